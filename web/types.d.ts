@@ -5,6 +5,7 @@
 declare module "*/quorumscope_web.js";
 declare module "*/quorumscope_analysis.js";
 declare module "*/quorumscope_tab.js";
+declare module "*/quorumscope_tab_pbft.js";
 declare module "*/map_engine.js";
 declare module "*/glue.js";
 declare module "*/packed.js";

@@ -105,7 +105,7 @@ impl Serve {
 }
 
 fn accepts_tabs(protocol: ProtocolKind) -> bool {
-    protocol == ProtocolKind::Raft
+    matches!(protocol, ProtocolKind::Raft | ProtocolKind::Pbft)
 }
 
 /// Parses the value of `--listen`.
@@ -209,7 +209,7 @@ async fn serve(arguments: &Serve) -> Result<(), ServeError> {
         host.stop().await;
         return Ok(served?);
     }
-    let tabs = Tabs::open(options.settings(relay.address(), data)?, relay_token)?;
+    let tabs = Tabs::open(options.settings(arguments.protocol, relay.address(), data)?, relay_token)?;
     let switch = SwitchSettings { token: tabs.token(), max_connections: raise_file_limit(MAX_CONNECTIONS) };
     let (what_runs, (host, presenter)) = match watched {
         Some((cluster, config)) => {
@@ -217,7 +217,7 @@ async fn serve(arguments: &Serve) -> Result<(), ServeError> {
             let text = format!("{watching}\nA node accepts tabs if its [relay] has tabs_host = \"{key}\".");
             (text, Host::for_daemons(settings, tabs, &config, cluster)?)
         }
-        None if options.class => (options.startup_message(), Host::start_with(settings, tabs)?),
+        None if options.class => (options.startup_message(arguments.protocol), Host::start_with(settings, tabs)?),
         None => (startup_message(arguments), Host::start_with(settings, tabs)?),
     };
     let Presenter { link, overview, commands: wishes, mut error } = presenter;

@@ -23,7 +23,8 @@ const crates = JSON.parse(output("cargo", `metadata --locked --format-version 1 
 const { version, repository } = crates.find(({ name }) => name === "quorumscope-wasm");
 
 /** Maps each output file to its source path. Unlisted files belong to the element. */
-const sources = new Map([[MODULE, "wasm/"], ["tab/quorumscope_tab.js", "web/tab/"], ["tab/quorumscope_tab_bg.wasm", "web/tab/"]]);
+const sources = new Map([[MODULE, "wasm/"]]);
+for (const end of [".js", "_bg.wasm", "_pbft.js", "_pbft_bg.wasm"]) sources.set(`tab/quorumscope_tab${end}`, "web/tab/");
 
 function put(name, source, text) {
   writeFileSync(join(folder, name), text);

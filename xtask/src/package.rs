@@ -31,7 +31,7 @@ pub fn build() -> Result<()> {
     let dir = output_dir();
     paths::empty(&dir)?;
     tools::bindgen(&module, "quorumscope").web(true)?.typescript(true).omit_default_module_path(true).generate(&dir)?;
-    page::bind(&modules.join(page::TAB).with_extension("wasm"), page::TAB, page::Build::Release, &dir.join("tab"))?;
+    page::bind_tabs(&modules, page::Build::Release, &dir)?;
     element::package(&dir)?;
     paths::run(Command::new("node").arg(sources().join("build.mjs")).arg(&dir))?;
     eprintln!("the package is in {}", dir.display());

@@ -1,7 +1,7 @@
 //! Builds the page into `dist/`.
 //!
 //! One wasm module serves the laboratory and its worker. Another reads and writes trace files, a third is
-//! `analysis.html`, a fourth `map.html`, a fifth runs the figures, and a sixth is the node of `tab.html`. The build
+//! `analysis.html`, a fourth `map.html`, a fifth runs the figures, and two are the nodes of `tab.html`. The build
 //! assembles the page in a staging directory, so an interrupted build leaves the old page. Read next: `run/`, which
 //! serves each part as soon as it is built.
 //!
@@ -22,8 +22,8 @@ pub const TRACES: &str = "quorumscope_traces";
 /// The module of `analysis.html`.
 const ANALYSIS: &str = "quorumscope_analysis";
 
-/// The module of `tab.html`.
-pub const TAB: &str = "quorumscope_tab";
+/// The modules of `tab.html`, for Raft and for PBFT.
+const TABS: [&str; 2] = ["quorumscope_tab", "quorumscope_tab_pbft"];
 
 /// The module of `map.html`.
 const MAP: &str = "map_engine";
@@ -73,7 +73,8 @@ pub fn build_into(build: Build, out: &Path) -> Result<()> {
     let modules = compile(build)?;
     let staging = stage_laboratory(&modules, build, out)?;
     copy_static(&staging, is_page)?;
-    for (name, dir) in [(TAB, "tab"), (TRACES, "laboratory"), (ANALYSIS, "analysis"), (MAP, "map")] {
+    bind_tabs(&modules, build, &staging)?;
+    for (name, dir) in [(TRACES, "laboratory"), (ANALYSIS, "analysis"), (MAP, "map")] {
         bind(&modules.join(name).with_extension("wasm"), name, build, &staging.join(dir))?;
     }
     fs::create_dir(staging.join("example"))?;
@@ -104,13 +105,13 @@ pub fn build_laboratory(build: Build, out: &Path) -> Result<()> {
     let with_tab = build == Build::Release;
     let mut targets = vec!["--bin", "quorumscope-web"];
     if with_tab {
-        targets.extend(["--bin", TAB]);
+        targets.extend(TABS.into_iter().flat_map(|name| ["--bin", name]));
     }
     let modules = compile_only(build, &targets)?;
     let staging = stage_laboratory(&modules, build, out)?;
     if with_tab {
         copy_static(&staging, |file| file.ends_with("tab.html"))?;
-        bind(&modules.join(TAB).with_extension("wasm"), TAB, build, &staging.join("tab"))?;
+        bind_tabs(&modules, build, &staging)?;
     }
     replace(out, &staging)
 }
@@ -156,6 +157,12 @@ pub fn has_node() -> bool {
 pub fn bind(module: &Path, name: &str, build: Build, dir: &Path) -> Result<()> {
     let dev = build == Build::Dev;
     tools::bindgen(module, name).web(true)?.debug(dev).demangle(dev).remove_name_section(!dev).generate(dir)
+}
+
+/// Binds the modules of `tab.html` into `out/tab`.
+pub fn bind_tabs(modules: &Path, build: Build, out: &Path) -> Result<()> {
+    TABS.into_iter()
+        .try_for_each(|name| bind(&modules.join(name).with_extension("wasm"), name, build, &out.join("tab")))
 }
 
 fn replace(out: &Path, staging: &Path) -> Result<()> {

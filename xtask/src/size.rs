@@ -12,14 +12,15 @@ use std::process::Command;
 type Files = fn(&str) -> bool;
 
 /// The size budget of each download, in brotli-compressed bytes.
-const BUDGETS: [(&str, u64, Files); 9] = [
+const BUDGETS: [(&str, u64, Files); 10] = [
     ("the page", 1_205_000, opens_the_page),
     ("trace files", 236_000, |name| name.contains(crate::page::TRACES)),
     ("the scenario editor", 85_000, |name| name == crate::page::EDITOR),
     ("the log analyzer", 700_000, shows_an_analysis),
     ("the map", 500_000, |name| name.starts_with("map")),
-    ("a tab as a node", 300_000, |name| {
-        name.starts_with("tab") || ["shell/style.css", "shell/theme.js"].contains(&name)
+    ("a tab as a Raft node", 300_000, |name| opens_a_tab(name) && !name.contains("pbft")),
+    ("a tab as a PBFT replica", 350_000, |name| {
+        opens_a_tab(name) && (name.contains("pbft") || !name.contains("quorumscope_tab"))
     }),
     ("a figure before it is visible", 15_000, |name| name == "quorum-scope.js"),
     ("a running Raft figure", 306_000, runs_a_figure),
@@ -33,6 +34,10 @@ fn opens_the_page(name: &str) -> bool {
         && !name.contains(crate::page::TRACES)
         && name != crate::page::EDITOR
         && !shows_an_analysis(name)
+}
+
+fn opens_a_tab(name: &str) -> bool {
+    name.starts_with("tab") || ["shell/style.css", "shell/theme.js"].contains(&name)
 }
 
 fn shows_an_analysis(name: &str) -> bool {

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use hyper::Uri;
 use quorumscope_core::types::TimeDelta;
 use quorumscope_live::policy::Mode;
+use quorumscope_server::config::ProtocolKind;
 use quorumscope_server::{TabSettings, qr_code};
 
 use super::{ServeError, reachable};
@@ -24,9 +25,9 @@ pub struct Options {
     /// Classroom mode, in which phones form the cluster: print a QR code and listen on all addresses
     #[arg(long, conflicts_with_all = ["nodes", "spares", "profile", "data", "watch"])]
     pub class: bool,
-    /// Number of phones that vote
-    #[arg(long, value_name = "N", default_value_t = 5, requires = "class", value_parser = integer::<usize>(1..=9))]
-    seats: usize,
+    /// Number of phones that vote [default: 5, or 7 for pbft]
+    #[arg(long, value_name = "N", requires = "class", value_parser = integer::<usize>(1..=9))]
+    seats: Option<usize>,
     /// Maximum number of tabs that are nodes [default: 8, or 100 with --class]
     #[arg(long, alias = "places", value_name = "N", value_parser = integer::<usize>(1..=MAX_CLASS_TABS.1 as u64))]
     max_tabs: Option<usize>,
@@ -64,6 +65,11 @@ fn origin(text: &str) -> Result<String, &'static str> {
 }
 
 impl Options {
+    /// The number of voters in a class. Both defaults tolerate two faulty phones.
+    fn seats(&self, protocol: ProtocolKind) -> usize {
+        self.seats.unwrap_or(if protocol.is_byzantine() { 7 } else { 5 })
+    }
+
     /// Whether any option is set that only applies to tabs.
     pub fn are_set(&self) -> bool {
         self.max_tabs.is_some() || self.invitation_lasts.is_some() || self.public_url.is_some() || self.relay.is_some()
@@ -75,7 +81,12 @@ impl Options {
     }
 
     /// The settings for a server that listens on this address.
-    pub fn settings(&self, listens: SocketAddr, data: Option<&Path>) -> Result<TabSettings, ServeError> {
+    pub fn settings(
+        &self,
+        protocol: ProtocolKind,
+        listens: SocketAddr,
+        data: Option<&Path>,
+    ) -> Result<TabSettings, ServeError> {
         let (usual, most) = if self.class { MAX_CLASS_TABS } else { MAX_TABS };
         let places = self.max_tabs.unwrap_or(usual);
         if places > most {
@@ -83,10 +94,10 @@ impl Options {
                 "the live view draws at most {most} tabs; lower --max-tabs, or use --class"
             )));
         }
-        if self.class && places <= self.seats {
+        if self.class && places <= self.seats(protocol) {
             return Err(ServeError::Input(format!(
                 "{} seats need one extra tab for swapping voters; raise --max-tabs",
-                self.seats
+                self.seats(protocol)
             )));
         }
         let public_relay = match self.public_url.clone().or_else(|| self.relay.clone()) {
@@ -94,7 +105,7 @@ impl Options {
             None => format!("http://{}", self.lan_address(listens)?),
         };
         Ok(TabSettings {
-            mode: if self.class { Mode::Class { seats: self.seats } } else { Mode::Natives },
+            mode: if self.class { Mode::Class { seats: self.seats(protocol) } } else { Mode::Natives },
             max_tabs: places,
             invitation_ttl: self.invitation_lasts.unwrap_or(TimeDelta::from_secs(120 * 60)),
             relay: self.relay.clone().unwrap_or_else(|| format!("http://{}", reachable(listens))),
@@ -117,10 +128,10 @@ impl Options {
     }
 
     /// Returns the startup message for class mode.
-    pub fn startup_message(&self) -> String {
+    pub fn startup_message(&self, protocol: ProtocolKind) -> String {
         format!(
             "A class with {} seats. Open the live cluster on the projector, and let the phones scan the code.",
-            self.seats
+            self.seats(protocol)
         )
     }
 }

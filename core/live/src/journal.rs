@@ -7,8 +7,8 @@
 //! An unreadable store is treated as lost, and the tab applies for a new ID. With the old ID it could vote twice.
 
 use bytes::Bytes;
-use quorumscope_core::protocols::raft::HardState;
-use quorumscope_core::storage::{DiskImage, Write};
+use quorumscope_core::storage::{DiskImage, Hard, Write};
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use crate::channel::JournalMark;
@@ -16,7 +16,7 @@ use crate::frame;
 use crate::message::Admission;
 
 /// The format version, stored as the first byte of each frame.
-const FORMAT: u8 = 2;
+const FORMAT: u8 = 3;
 
 /// The approximate browser storage overhead per frame.
 const FRAME_BYTES: usize = 64;
@@ -25,23 +25,23 @@ const FRAME_BYTES: usize = 64;
 const CHECKPOINT_AFTER_BYTES: usize = 64 << 10;
 
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) enum Frame {
+pub(crate) enum Frame<H> {
     /// Marks a startup, identified by a random number.
     Start(u64),
     /// The node's complete state, which supersedes all earlier frames.
-    Checkpoint(Box<SavedState>),
+    Checkpoint(Box<SavedState<H>>),
     /// The writes of one turn. May be empty.
-    Turn(Vec<Write<HardState>>),
+    Turn(Vec<Write<H>>),
     /// The node has given up its id.
     Retired,
 }
 
 /// The node's identity and state, stored as one value so that neither can survive without the other.
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct SavedState {
+pub(crate) struct SavedState<H> {
     pub(crate) secret: [u8; 32],
     pub(crate) admission: Admission,
-    pub(crate) image: DiskImage<HardState>,
+    pub(crate) image: DiskImage<H>,
 }
 
 /// A frame that the caller must persist.
@@ -67,10 +67,12 @@ pub(crate) struct Journal {
 
 impl Journal {
     /// Replays frames in key order. Returns the journal and the recovered node state, if any.
-    pub(crate) fn recover(frames: impl IntoIterator<Item = (u64, Vec<u8>)>) -> (Self, Option<Box<SavedState>>) {
-        let (mut journal, mut saved) = (Self::default(), None::<Box<SavedState>>);
+    pub(crate) fn recover<H: Hard + DeserializeOwned>(
+        frames: impl IntoIterator<Item = (u64, Vec<u8>)>,
+    ) -> (Self, Option<Box<SavedState<H>>>) {
+        let (mut journal, mut saved) = (Self::default(), None::<Box<SavedState<H>>>);
         for (key, bytes) in frames {
-            let frame = bytes.strip_prefix(&[FORMAT]).and_then(frame::read::<Frame>);
+            let frame = bytes.strip_prefix(&[FORMAT]).and_then(frame::read::<Frame<H>>);
             if key != journal.last + 1 {
                 saved = None;
             }
@@ -94,7 +96,7 @@ impl Journal {
     }
 
     /// Appends a frame and returns the write that the caller must persist.
-    pub(crate) fn append(&mut self, frame: &Frame) -> JournalWrite {
+    pub(crate) fn append<H: Serialize>(&mut self, frame: &Frame<H>) -> JournalWrite {
         let bytes: Bytes = postcard::to_extend(frame, vec![FORMAT]).expect("encoding into a Vec cannot fail").into();
         let replaces = matches!(frame, Frame::Checkpoint(_) | Frame::Retired);
         let prune = if replaces { core::mem::take(&mut self.replaced) } else { Vec::new() };
@@ -134,7 +136,7 @@ impl Journal {
             || (mark.frame <= self.last && writer.is_some_and(|start| start.start == mark.start))
     }
 
-    fn count(&mut self, frame: &Frame, bytes: usize) {
+    fn count<H>(&mut self, frame: &Frame<H>, bytes: usize) {
         match frame {
             Frame::Start(start) => return self.starts.push(JournalMark { frame: self.last, start: *start }),
             Frame::Checkpoint(_) | Frame::Retired => self.bytes = (bytes, 0),

@@ -1,4 +1,4 @@
-//! Browser tabs as nodes of a Raft cluster.
+//! Browser tabs as nodes of a Raft or PBFT cluster.
 //!
 //! This crate does no I/O. The tab's worker, the native node and `quorumscope serve` each own one of the following
 //! types, feed it frames and the time, and execute its output:
@@ -8,7 +8,8 @@
 //! - [`host::Host`] admits tabs and decides who votes ([`policy`]).
 //!
 //! All three communicate through an untrusted relay. [`trust`] defines identities, [`frame`] the relay protocol,
-//! `channel` the end-to-end encryption, and [`message`] the encrypted payloads.
+//! `channel` the end-to-end encryption, and [`message`] the encrypted payloads. [`pbft`] adds signatures, epochs and
+//! attacks.
 //!
 //! Caveats: Raft trusts its voters, so a malicious voting tab can harm the cluster. A tab detects a rollback of its
 //! store only if a running peer remembers a later frame. Read `trust` next.
@@ -25,7 +26,7 @@
 //!
 //! let room = Room::new("relay token", &Key::new([1; 32]).public());
 //! // A real caller persists `_write` before the first turn.
-//! let (mut tab, _write) = Tab::start(Invitation { room, secret: [2; 16] }, Vec::new(), [3; 32], MonoTime(0));
+//! let (mut tab, _write) = <Tab>::start(Invitation { room, secret: [2; 16] }, Vec::new(), [3; 32], MonoTime(0));
 //!
 //! let challenge = [4; 32];
 //! tab.push(Input::Frame(frame::encode(&DownFrame::Challenge(challenge)).to_vec()));
@@ -48,6 +49,7 @@ mod journal;
 pub mod member;
 pub mod message;
 pub mod pace;
+pub mod pbft;
 pub mod policy;
 pub mod tab;
 #[cfg(test)]

@@ -75,6 +75,8 @@ pub(crate) enum Message {
     Answer(ClientResponse),
     /// The progress of a request of a tab's own client, for the live view.
     Activity(ClientId, RequestNumber, Activity),
+    /// An encoded [`Packet`](crate::pbft::Packet). It is opaque here, so that a Raft tab links no decoder for PBFT.
+    Pbft(Lane, Bytes),
 }
 
 /// A step of a client's request. Each becomes the record of the same name.
@@ -87,8 +89,11 @@ pub(crate) enum Activity {
 
 impl Message {
     pub(crate) fn lane(&self) -> Lane {
-        let is_bulk = matches!(self, Self::Records { .. } | Self::Raft(_, raft::Message::InstallSnapshot(_)));
-        if is_bulk { Lane::Bulk } else { Lane::Control }
+        match self {
+            Self::Records { .. } | Self::Raft(_, raft::Message::InstallSnapshot(_)) => Lane::Bulk,
+            Self::Pbft(lane, _) => *lane,
+            _ => Lane::Control,
+        }
     }
 }
 
@@ -99,9 +104,20 @@ pub(crate) struct Admission {
     pub(crate) terms: ClusterParams,
 }
 
+/// A protocol that tabs can run. Each has its own wasm module.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum RoomProtocol {
+    /// Raft. Tabs without a vote are learners.
+    Raft,
+    /// PBFT. Tabs without a vote are clients.
+    Pbft,
+}
+
 /// The cluster parameters shared by all nodes of a room.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClusterParams {
+    /// The consensus protocol.
+    pub protocol: RoomProtocol,
     /// The cluster's id.
     pub cluster: u64,
     /// The cluster's initial voters.

@@ -5,7 +5,10 @@
 //! come back and commit conflicting entries.
 
 use quorumscope_core::membership::{Membership, MembershipChange};
+use quorumscope_core::quorum::{byzantine_quorum, majority};
 use quorumscope_core::types::{NodeId, TimeDelta};
+
+use crate::message::RoomProtocol;
 
 /// In a cluster with native nodes, a tab is demoted after being unresponsive for this long.
 pub const DEMOTE_AFTER: TimeDelta = TimeDelta::from_secs(10);
@@ -68,26 +71,60 @@ pub fn next(mode: Mode, members: &Membership, nodes: &[NodeHealth], starts_early
     if members.is_joint() {
         return None;
     }
-    let room = Room { members, nodes };
-    room.learners().or_else(|| match mode {
-        Mode::Natives => room.with_natives(),
-        Mode::Class { seats } if room.voters().any(|voter| voter.is_native) => room.founding(seats, starts_early),
-        Mode::Class { seats } => room.seated(seats),
-    })
+    let room = Room { protocol: RoomProtocol::Raft, members, nodes };
+    room.learners().or_else(|| room.change_voters(mode, starts_early))
 }
 
-/// Returns the maximum number of voting tabs that leaves `natives` native voters in the majority.
+/// Like [`next`], for PBFT. `members.learners` are the tabs that are clients. They are not members of an epoch, so a
+/// change only promotes and removes.
 #[must_use]
-pub fn max_voting_tabs(natives: usize) -> usize {
-    natives.saturating_sub(1)
+pub fn next_under_pbft(
+    mode: Mode,
+    members: &Membership,
+    nodes: &[NodeHealth],
+    starts_early: bool,
+) -> Option<PolicyAction> {
+    let mut action = Room { protocol: RoomProtocol::Pbft, members, nodes }.change_voters(mode, starts_early)?;
+    if let PolicyAction::Change(change) = &mut action {
+        change.remove.append(&mut change.demote);
+    }
+    Some(action)
+}
+
+/// Returns the maximum number of voting tabs beside `natives` native voters. Under Raft the tabs are a minority. Under
+/// PBFT they are at most f, so all of them may be Byzantine.
+#[must_use]
+pub fn max_voting_tabs(protocol: RoomProtocol, natives: usize) -> usize {
+    match protocol {
+        RoomProtocol::Raft => natives.saturating_sub(1),
+        RoomProtocol::Pbft => natives.saturating_sub(1) / 2,
+    }
 }
 
 struct Room<'a> {
+    protocol: RoomProtocol,
     members: &'a Membership,
     nodes: &'a [NodeHealth],
 }
 
 impl Room<'_> {
+    fn change_voters(&self, mode: Mode, starts_early: bool) -> Option<PolicyAction> {
+        match mode {
+            Mode::Natives => self.with_natives(),
+            Mode::Class { seats } if self.voters().any(|voter| voter.is_native) => self.founding(seats, starts_early),
+            Mode::Class { seats } => self.seated(seats),
+        }
+    }
+
+    fn has_responsive_quorum(&self, voters: &[NodeHealth]) -> bool {
+        let count = u32::try_from(voters.len()).unwrap_or(u32::MAX);
+        let needed = match self.protocol {
+            RoomProtocol::Raft => majority(count),
+            RoomProtocol::Pbft => byzantine_quorum(count),
+        };
+        voters.iter().filter(|it| it.is_responsive).count() >= needed as usize
+    }
+
     /// Returns a node's status. A tab that is no longer admitted counts as permanently unresponsive.
     fn health(&self, node: NodeId) -> NodeHealth {
         let gone = NodeHealth { node, silent_for: TimeDelta(u64::MAX), is_dismissed: true, ..NodeHealth::default() };
@@ -120,7 +157,7 @@ impl Room<'_> {
     /// Demotes unresponsive tabs. With two such voters, three native nodes could no longer tolerate a crash.
     fn with_natives(&self) -> Option<PolicyAction> {
         let (natives, tabs): (Vec<NodeHealth>, Vec<NodeHealth>) = self.voters().partition(|it| it.is_native);
-        let most = max_voting_tabs(natives.len());
+        let most = max_voting_tabs(self.protocol, natives.len());
         let leaves = |it: &&NodeHealth| it.is_dismissed || it.silent_for >= DEMOTE_AFTER || tabs.len() > most;
         if let Some(tab) = tabs.iter().filter(leaves).max_by_key(|it| it.silent_for) {
             return self.exchange(&[], &[*tab]);
@@ -155,12 +192,11 @@ impl Room<'_> {
         }
     }
 
-    /// Changes the voters if both the old and new sets have a responsive majority. Otherwise the cluster would stall.
+    /// Changes the voters if both the old and new sets have a responsive quorum. Otherwise the cluster would stall.
     fn exchange(&self, entering: &[NodeHealth], leaving: &[NodeHealth]) -> Option<PolicyAction> {
         let old: Vec<NodeHealth> = self.voters().collect();
         let new: Vec<NodeHealth> = old.iter().filter(|it| !leaving.contains(it)).chain(entering).copied().collect();
-        let has_majority = |half: &[NodeHealth]| 2 * half.iter().filter(|it| it.is_responsive).count() > half.len();
-        if !has_majority(&old) || !has_majority(&new) {
+        if !self.has_responsive_quorum(&old) || !self.has_responsive_quorum(&new) {
             return None;
         }
         let ids = |nodes: &[NodeHealth], which: fn(&NodeHealth) -> bool| -> Vec<NodeId> {

@@ -14,6 +14,8 @@ use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 use subtle::ConstantTimeEq as _;
 
+use crate::message::RoomProtocol;
+
 /// Returns the first `N` bytes of the SHA-256 hash of `value`, domain-separated by `purpose`.
 pub(crate) fn digest<const N: usize>(purpose: &str, value: &impl Serialize) -> [u8; N] {
     let hash = Sha256::digest(statement(purpose, value));
@@ -141,11 +143,13 @@ impl Invitation {
         rest.is_empty().then_some(Self { room, secret })
     }
 
-    /// Returns the invitation link, given a relay's base URL such as `http://192.168.1.7:8080`.
+    /// Returns the invitation link, given a relay's base URL such as `http://192.168.1.7:8080`. Its query tells the
+    /// page which wasm module to load.
     #[must_use]
-    pub fn link(&self, relay: &str) -> String {
+    pub fn link(&self, relay: &str, protocol: RoomProtocol) -> String {
+        let query = if protocol == RoomProtocol::Pbft { "?pbft" } else { "" };
         let bytes = [self.room.pass.as_slice(), &self.room.host, &self.secret].concat();
-        format!("{relay}/tab.html#join={}", URL_SAFE_NO_PAD.encode(bytes))
+        format!("{relay}/tab.html{query}#join={}", URL_SAFE_NO_PAD.encode(bytes))
     }
 }
 

@@ -1,12 +1,13 @@
 //! Tests of the Byzantine attacks and their limits.
 
+use quorumscope_core::adversary::Forger;
 use quorumscope_core::crypto::{Domain, Family, Identity, SignatureCheck, Statement};
 use quorumscope_core::quorum::ByzantineQuorum;
 use quorumscope_core::record::{Body, Endpoint};
 use quorumscope_core::rng::Rng;
 use quorumscope_core::types::{ClientId, NodeId};
 
-use super::{Attack, AttackPlan, fake_signature};
+use super::{Attack, AttackPlan};
 use crate::check::property::AGREEMENT;
 use crate::explore::explore;
 use crate::keys::{Keys, Scheme};
@@ -93,11 +94,12 @@ fn byzantine_run_is_deterministic_and_matches_records() {
 fn forged_signature_fails_verification() {
     let domain = Domain { cluster: 1, configuration: 0, instance: 0, family: Family::Pbft };
     let statement = Statement::new(&domain, 1).number(7);
-    let mut rng = Rng::new(1, 1);
+    let quorum = ByzantineQuorum::of(&[NodeId(1), NodeId(2)], false);
+    let mut forger = Forger { quorum: &quorum, signers: &[], rng: &mut Rng::new(1, 1) };
     for scheme in Scheme::ALL {
         let verifier = Keys::new(7, scheme).verifier([NodeId(1), NodeId(2)], [ClientId(1)]);
         for _ in 0..100 {
-            let (by, signature) = (Identity::Node(NodeId(2)), fake_signature(&mut rng));
+            let (by, signature) = (Identity::Node(NodeId(2)), forger.signature(NodeId(2), &statement));
             assert!(verifier.verify(&[SignatureCheck { by, statement: statement.clone(), signature }]).is_err());
         }
     }

@@ -391,7 +391,7 @@ impl HostLoop {
             seed: random_seed()?,
             clock: self.clock,
         };
-        let tabs = self.tabs.as_ref().map(|tabs| tabs.connect(node)).transpose()?;
+        let tabs = self.tabs.as_ref().map(|tabs| tabs.connect(node, &self.keys)).transpose()?;
         if let Some(owned) = self.nodes.get_mut(&node) {
             let started = owned.store.start(settings, self.keys.of_node(node), Options { tabs, ..kv::options() });
             let started = started.map_err(|error| HostError::Node(node, error))?;

@@ -7,32 +7,35 @@ use quorumscope_core::record::Record;
 use quorumscope_core::types::MonoTime;
 use quorumscope_live::frame::RelayRejection;
 use quorumscope_live::member::Member;
+use quorumscope_live::pbft::ReplicaLink;
 use quorumscope_live::trust::{Entropy, Key, Room};
 use quorumscope_node::net::socket::Socket;
 use quorumscope_node::os::clock::unix_now_us;
 use quorumscope_node::os::entropy::{EntropyError, random_secret, random_seed};
-use quorumscope_node::runtime::tabs::{RaftExecutor, TabRoom};
+use quorumscope_node::runtime::tabs::{TabPeer, TabRoom};
 use quorumscope_node::runtime::{NodeError, settings};
 use quorumscope_node::setup::config::NodeConfig;
 use tokio::sync::mpsc;
 
 struct Connection {
     member: Member,
+    /// Unused under Raft.
+    link: ReplicaLink,
     socket: Socket<Option<Bytes>>,
     /// The last rejection that was logged, to avoid repeating it.
     rejection: Option<RelayRejection>,
 }
 
-pub(crate) fn connect(relay: &str, room: Room, key: Key) -> Result<Box<dyn TabRoom>, EntropyError> {
+pub(crate) fn connect(relay: &str, room: Room, key: Key, link: ReplicaLink) -> Result<Box<dyn TabRoom>, EntropyError> {
     let member = Member::native(room, key, unix_now_us(), Entropy::new(random_secret()?));
-    Ok(Box::new(Connection { member, socket: connect_to_switch(relay, random_seed()?), rejection: None }))
+    Ok(Box::new(Connection { member, link, socket: connect_to_switch(relay, random_seed()?), rejection: None }))
 }
 
 /// Connects to the room for browser tabs, if `relay.tabs_host` is configured.
 pub(crate) fn connect_if_configured(config: &NodeConfig) -> Result<Option<Box<dyn TabRoom>>, NodeError> {
     let (Some(host), Some(relay)) = (&config.relay.tabs_host, settings::relay(config)?) else { return Ok(None) };
     let url = config.relay.tabs_url.as_ref().unwrap_or(&relay.url);
-    Ok(Some(connect(url, Room::new(&relay.hello.token, host), Key::new(config.secret()))?))
+    Ok(Some(connect(url, Room::new(&relay.hello.token, host), Key::new(config.secret()), ReplicaLink::default())?))
 }
 
 /// Connects to the switch endpoint of the relay at this URL, ignoring its path. A `None` event signals a disconnect.
@@ -48,16 +51,26 @@ impl TabRoom for Connection {
         &mut self.socket.events
     }
 
-    fn on_frame(&mut self, now: MonoTime, frame: Option<&[u8]>, executor: &mut RaftExecutor) {
-        if let Some(rejection) = self.member.on_frame(now, frame, executor)
+    fn on_frame(&mut self, now: MonoTime, frame: Option<&[u8]>, executor: TabPeer<'_>) {
+        let rejection = match executor {
+            TabPeer::Raft(node) => self.member.on_frame(now, frame, node),
+            TabPeer::Pbft(node) => self.link.on_frame(&mut self.member, now, frame, node),
+        };
+        if let Some(rejection) = rejection
             && self.rejection.replace(rejection) != Some(rejection)
         {
             tracing::warn!("no tab can reach this node: {rejection}");
         }
     }
 
-    fn flush(&mut self, now: MonoTime, executor: &mut RaftExecutor) {
-        self.member.flush(now, executor).into_iter().for_each(|frame| _ = self.socket.send(frame));
+    fn flush(&mut self, now: MonoTime, executor: TabPeer<'_>) {
+        let frames = match executor {
+            TabPeer::Raft(node) => self.member.flush(now, node),
+            TabPeer::Pbft(node) => self.link.flush(&mut self.member, now, node),
+        };
+        for frame in frames {
+            self.socket.send(frame);
+        }
     }
 
     fn filter(&mut self, records: &mut Vec<Record>) {

@@ -1,11 +1,13 @@
-//! The interface through which a server connects a Raft replica to browser tabs.
+//! The interface through which a server connects a replica to browser tabs.
 
 use std::any::Any;
 
 use bytes::Bytes;
 use quorumscope_core::executor::RecordingExecutor;
+use quorumscope_core::protocols::pbft::Pbft;
 use quorumscope_core::protocols::raft::Raft;
 use quorumscope_core::record::Record;
+use quorumscope_core::replica::epoch::Epochs;
 use quorumscope_core::types::MonoTime;
 use tokio::sync::mpsc;
 
@@ -13,8 +15,11 @@ use super::protocols::NativeProtocol;
 use super::{Machine, Replica};
 use crate::os::clock::Clock;
 
-/// The executor of a Raft replica.
-pub type RaftExecutor = RecordingExecutor<Raft, Clock, Machine>;
+/// The executor of a replica whose protocol tabs can run.
+pub enum TabPeer<'a> {
+    Raft(&'a mut RecordingExecutor<Raft, Clock, Machine>),
+    Pbft(&'a mut RecordingExecutor<Epochs<Pbft>, Clock, Machine>),
+}
 
 /// A connection to a room of browser tabs that are peers of this replica.
 pub trait TabRoom: Send {
@@ -22,10 +27,10 @@ pub trait TabRoom: Send {
     fn frames(&mut self) -> &mut mpsc::Receiver<Option<Bytes>>;
 
     /// Validates a frame and passes its message to the executor.
-    fn on_frame(&mut self, now: MonoTime, frame: Option<&[u8]>, executor: &mut RaftExecutor);
+    fn on_frame(&mut self, now: MonoTime, frame: Option<&[u8]>, executor: TabPeer<'_>);
 
     /// Takes the messages and responses for tabs from the executor's outbox, and sends them.
-    fn flush(&mut self, now: MonoTime, executor: &mut RaftExecutor);
+    fn flush(&mut self, now: MonoTime, executor: TabPeer<'_>);
 
     /// Removes the records that the live view does not show.
     fn filter(&mut self, records: &mut Vec<Record>);
@@ -36,19 +41,26 @@ impl<P: NativeProtocol> Replica<P> {
     pub(super) fn on_tab_frame(&mut self, frame: Option<Bytes>) {
         let is_deaf = self.work.paused || self.is_draining() || self.is_stalled();
         let now = self.clock.now().mono;
-        if let Some((tabs, executor)) = self.raft_with_tabs().filter(|_| frame.is_none() || !is_deaf) {
+        if let Some((tabs, executor)) = self.with_tabs().filter(|_| frame.is_none() || !is_deaf) {
             tabs.on_frame(now, frame.as_deref(), executor);
         }
     }
 
     pub(super) fn send_to_tabs(&mut self, now: MonoTime) {
-        if let Some((tabs, executor)) = self.raft_with_tabs() {
+        if let Some((tabs, executor)) = self.with_tabs() {
             tabs.flush(now, executor);
         }
     }
 
-    /// Returns `None` for protocols other than Raft, whose configuration does not allow tabs.
-    fn raft_with_tabs(&mut self) -> Option<(&mut Box<dyn TabRoom>, &mut RaftExecutor)> {
-        Some((self.tabs.as_mut()?, (&mut self.executor as &mut dyn Any).downcast_mut()?))
+    /// Returns `None` for protocols other than Raft and PBFT, whose configuration does not allow tabs.
+    fn with_tabs(&mut self) -> Option<(&mut Box<dyn TabRoom>, TabPeer<'_>)> {
+        let tabs = self.tabs.as_mut()?;
+        let executor: &mut dyn Any = &mut self.executor;
+        let peer = if P::IS_BYZANTINE {
+            TabPeer::Pbft(executor.downcast_mut()?)
+        } else {
+            TabPeer::Raft(executor.downcast_mut()?)
+        };
+        Some((tabs, peer))
     }
 }

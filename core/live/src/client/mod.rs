@@ -18,7 +18,7 @@ use quorumscope_core::types::{ClientId, LogIndex, MonoTime, NodeId, RequestNumbe
 
 use crate::message::Activity;
 
-/// The response timeout, after which the request is retried on the next node.
+/// The default response timeout, after which the request is retried on the next node.
 const TIMEOUT: TimeDelta = TimeDelta::from_millis(500);
 
 /// The backoff after a rejection, which is roughly the duration of an election.
@@ -106,6 +106,7 @@ pub struct Client {
     open: BTreeMap<RequestNumber, PendingRequest>,
     /// If set, a command that may have reached a log is not sent again, and fails after this time.
     single_attempt: Option<TimeDelta>,
+    timeout: TimeDelta,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -148,6 +149,7 @@ impl Client {
             queued: VecDeque::new(),
             open: BTreeMap::new(),
             single_attempt: None,
+            timeout: TIMEOUT,
         }
     }
 
@@ -328,7 +330,7 @@ impl Client {
         consistency: Option<ReadConsistency>,
     ) -> ClientAction {
         self.last = RequestNumber(self.last.0 + 1);
-        let due = now + self.single_attempt_of(tag, consistency).unwrap_or(TIMEOUT);
+        let due = now + self.single_attempt_of(tag, consistency).unwrap_or(self.timeout);
         let open = PendingRequest {
             tag,
             consistency,
@@ -388,7 +390,7 @@ impl Client {
         }
         open.attempt += 1;
         open.in_flight = true;
-        open.due = now + single_attempt.unwrap_or(TIMEOUT);
+        open.due = now + single_attempt.unwrap_or(self.timeout);
         let action = self.send(number, &open);
         self.open.insert(number, open);
         vec![action]

@@ -15,10 +15,10 @@ use quorumscope_core::machine::session::SessionResponse;
 use quorumscope_core::protocol::Outcome;
 use quorumscope_core::quorum::ByzantineQuorum;
 use quorumscope_core::record::Verdict;
-use quorumscope_core::types::{ClientId, MonoTime, NodeId, RequestNumber};
+use quorumscope_core::types::{ClientId, MonoTime, NodeId, RequestNumber, TimeDelta};
 use quorumscope_core::wire::ClientResponse;
 
-use super::{Client, ClientAction, MAX_WAITING, RequestKind, interpret};
+use super::{Client, ClientAction, MAX_WAITING, RequestKind, Session, interpret};
 
 /// The keys of a [`SigningClient`].
 #[derive(Clone, Debug)]
@@ -117,6 +117,38 @@ impl SigningClient {
                 *replies = ReplyQuorum::default();
             }
         }
+    }
+
+    /// Sets how long the client waits for replies before it retries.
+    pub fn set_timeout(&mut self, timeout: TimeDelta) {
+        self.client.timeout = timeout;
+    }
+
+    pub(crate) fn set_verifier(&mut self, verifier: Arc<dyn Verifier>) {
+        self.trust.verifier = verifier;
+    }
+
+    pub(crate) fn set_primary(&mut self, primary: NodeId) {
+        self.client.leader_hint = primary;
+    }
+
+    pub(crate) fn has_session(&self) -> bool {
+        matches!(self.client.session, Session::Open(_))
+    }
+
+    /// Opens the session at `to`. If the cluster still has the session, that only postpones its expiry.
+    pub(crate) fn renew_session(&mut self, now: MonoTime, to: NodeId) -> Vec<SignedAction> {
+        let opening = (self.client.session != Session::Opening).then(|| self.client.open_session(now, to));
+        self.sign(opening.into_iter().collect())
+    }
+
+    /// Signs a request that the client neither sends nor waits for. Returns `None` without an open session.
+    pub(crate) fn sign_unsent(&mut self, operation: &Operation) -> Option<Arc<Bundle>> {
+        let Session::Open(session) = self.client.session else { return None };
+        let action = self.client.propose(MonoTime(0), None, session, operation, 0);
+        self.client.open.remove(&self.client.last);
+        let ClientAction::Send { request: RequestKind::Propose(proposal), .. } = action else { return None };
+        Some(Arc::new(Bundle::signed(self.trust.cluster, core::iter::once(proposal).collect(), &*self.trust.signer)))
     }
 
     /// Uses only request numbers above `used`. A replica responds to a reused number with the old request's reply.

@@ -1,6 +1,6 @@
 //! Admits tabs and assigns their IDs.
 
-use quorumscope_core::crypto::PublicKey;
+use quorumscope_core::crypto::{Identity, PublicKey};
 use quorumscope_core::types::{NodeId, TimeDelta};
 use serde::{Deserialize, Serialize};
 use subtle::ConstantTimeEq as _;
@@ -21,13 +21,16 @@ pub struct HostState {
     pub(super) next_id: NodeId,
     /// Each tab's ID and key, and whether the presenter wants it to be a voter.
     pub(super) tabs: Vec<(NodeId, PublicKey, bool)>,
+    /// All public keys of a PBFT cluster, including those of former tabs.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) keys: Vec<(Identity, PublicKey)>,
 }
 
 impl HostState {
     /// Creates the state of a new host with this secret key.
     #[must_use]
     pub fn new(secret: [u8; 32]) -> Self {
-        Self { secret, cluster: 0, next_id: NodeId(0), tabs: Vec::new() }
+        Self { secret, cluster: 0, next_id: NodeId(0), tabs: Vec::new(), keys: Vec::new() }
     }
 
     /// The host's public key.
@@ -57,6 +60,7 @@ impl Host {
             secret: self.endpoint.key.secret(),
             cluster: self.settings.terms.cluster,
             next_id: self.next_id,
+            keys: self.keys().to_vec(),
             tabs: tabs.map(|(node, known)| (*node, known.key, known.is_wanted)).collect(),
         }
     }
@@ -95,6 +99,15 @@ impl Host {
         }
         let node = self.next_id;
         self.next_id = NodeId(node.0.checked_add(1).ok_or(Rejection::Expired)?);
+        if let Some(operator) = &mut self.operator {
+            if !operator.keys.push(Identity::Node(node), key) {
+                return Err(Rejection::Full { is_class: self.settings.terms.is_class });
+            }
+            // The voters need the key before the tab's first request.
+            for voter in self.members.clone().unwrap_or_default().voters {
+                self.send_directory(voter);
+            }
+        }
         self.nodes.insert(node, NodeInfo { is_applicant: true, ..NodeInfo::new(key, self.now) });
         self.has_changed = true;
         Ok(node)

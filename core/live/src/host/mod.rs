@@ -2,9 +2,11 @@
 //!
 //! The roster is kept outside the cluster's log, because the cluster may be unable to commit. The caller passes in
 //! frames and the time, and then collects an [`Output`]. `admit` handles applications, `presenter` the presenter, and
-//! `records` and `roster` the live view.
+//! `records` and `roster` the live view. `pbft` and `agreement` apply only to PBFT.
 
 mod admit;
+mod agreement;
+mod pbft;
 mod presenter;
 mod records;
 mod roster;
@@ -13,19 +15,22 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use quorumscope_core::crypto::PublicKey;
-use quorumscope_core::membership::Membership;
+use quorumscope_core::membership::{Membership, MembershipChange};
 use quorumscope_core::protocol::Role;
 use quorumscope_core::record::{Body, NodeState, Record, Roster};
 use quorumscope_core::types::{LogIndex, MonoTime, NodeId, Now, RecordId, Time, TimeDelta};
 use quorumscope_core::wire::ClientResponse;
 
 pub use admit::HostState;
+pub use agreement::{Branch, Fork};
+pub use pbft::{ClientKeys, PbftOverview};
 pub use presenter::{Overview, PresenterCommand, TabOverview};
 
 use crate::client::RequestKind;
 use crate::endpoint::{Endpoint, Event};
-use crate::frame::RelayRejection;
+use crate::frame::{self, RelayRejection};
 use crate::message::{ClusterParams, HostCommand, Message, Notice, Rejection, Report, sanitize_name};
+use crate::pbft::{Packet, Status};
 use crate::policy::{self, Mode, NodeHealth, PolicyAction, REMOVE_AFTER};
 use crate::trust::{Address, Credential, Entropy, Key, Rights, Room};
 
@@ -57,6 +62,8 @@ pub struct Settings {
     /// Whether the native nodes are daemons. Their clients cannot reach a tab, so a tab that becomes leader transfers
     /// leadership back. Learners are then read-only, because they have no token for the daemons' API.
     pub has_daemons: bool,
+    /// Must be set under PBFT, and only then.
+    pub client_keys: Option<ClientKeys>,
 }
 
 /// The actions that the caller must perform, in field order.
@@ -97,6 +104,8 @@ pub struct Host {
     has_changed: bool,
     presenter: presenter::PresenterState,
     roster: roster::RosterState,
+    /// `None` under Raft.
+    operator: Option<pbft::Operator>,
     output: Output,
 }
 
@@ -107,6 +116,7 @@ struct NodeInfo {
     name: String,
     /// The node's last report since the host started. A tab first reports after it has persisted its grant.
     report: Option<Report>,
+    status: Status,
     last_contact: MonoTime,
     /// Whether the node is disconnected. Cleared by its next report.
     is_gone: bool,
@@ -129,6 +139,7 @@ impl NodeInfo {
             key,
             name: String::new(),
             report: None,
+            status: Status::default(),
             last_contact: now.mono,
             is_gone: true,
             is_applicant: false,
@@ -163,6 +174,7 @@ impl Host {
             next_id: state.next_id.max(settings.terms.first_tab),
             presenter: presenter::PresenterState::new(entropy.bytes(), now.wall + settings.invitation_ttl),
             endpoint: Endpoint::new(room, key, credential, now.wall.0, entropy),
+            operator: pbft::Operator::new(&settings, if is_same { &state.keys } else { &[] }),
             settings,
             now,
             at: Time(0),
@@ -183,13 +195,20 @@ impl Host {
         self.endpoint.room
     }
 
+    /// Returns the parameters that all nodes of the room share.
+    #[must_use]
+    pub fn params(&self) -> &ClusterParams {
+        &self.settings.terms
+    }
+
     /// Returns the tabs shown in the live view.
     #[must_use]
     pub fn shown(&self) -> &[NodeId] {
         &self.shown
     }
 
-    /// The newest configuration that a leader has reported.
+    /// The newest configuration that a leader has reported. Under PBFT these are the voters of the latest proven
+    /// epoch, with the other tabs listed as learners.
     #[must_use]
     pub fn members(&self) -> Option<&Membership> {
         self.members.as_ref()
@@ -246,7 +265,11 @@ impl Host {
         let now = self.now.mono;
         self.endpoint.on_wake(now);
         self.remove_timed_out();
-        self.apply_policy();
+        if self.operator.is_some() {
+            self.apply_pbft_policy()
+        } else {
+            self.apply_policy()
+        }
         self.choose_shown();
         self.note_crashes();
         self.publish_roster();
@@ -287,6 +310,11 @@ impl Host {
                 self.notify(node);
             }
             Message::Activity(client, number, activity) => self.on_activity(node, client, number, activity),
+            Message::Pbft(_, bytes) => {
+                if let Some(Packet::Status(status)) = frame::read(&bytes) {
+                    self.on_status(node, status);
+                }
+            }
             Message::Leave if self.is_tab(node) => self.remove_tab(node),
             Message::Records { number, is_whole, records } => self.on_records(node, number, is_whole, &records),
             Message::Predict { ballot, question, choice, .. } => {
@@ -317,6 +345,10 @@ impl Host {
 
     /// Returns the responsive leader of the highest term. Reports from nodes that may not vote are ignored.
     fn leader(&self) -> Option<(NodeId, &Report)> {
+        if self.operator.is_some() {
+            let primary = self.primary().filter(|primary| self.is_responsive(*primary))?;
+            return Some((primary, self.nodes.get(&primary)?.report.as_ref()?));
+        }
         let trusted = self.nodes.iter().filter(|(_, known)| known.may_vote && known.is_responsive(self.now.mono));
         let reports = trusted.filter_map(|(node, known)| Some((*node, known.report.as_ref()?)));
         reports
@@ -342,17 +374,27 @@ impl Host {
                 .into_iter()
                 .for_each(|successor| _ = self.send_command(leader, HostCommand::Transfer(successor.node)));
         }
+        if let Some(change) = self.take_step(step) {
+            self.send_command(leader, HostCommand::Change(Box::new((members, change))));
+        }
+    }
+
+    /// Takes a policy step, unless it was tried just now. Returns the change that the caller must request.
+    fn take_step(&mut self, step: Option<PolicyAction>) -> Option<MembershipChange> {
         let is_recent = |step: &PolicyAction| {
             self.step.as_ref().is_some_and(|(last, until)| last == step && self.now.mono < *until)
         };
-        let Some(step) = step.filter(|step| !is_recent(step)) else { return };
-        match &step {
-            PolicyAction::Trust(tabs) => tabs.iter().for_each(|tab| self.grant(Address::Node(*tab), *tab, true)),
-            PolicyAction::Change(change) => {
-                _ = self.send_command(leader, HostCommand::Change(Box::new((members, change.clone()))))
+        let step = step.filter(|step| !is_recent(step))?;
+        self.step = Some((step.clone(), self.now.mono + RETRY_INTERVAL));
+        match step {
+            PolicyAction::Trust(tabs) => {
+                for tab in tabs {
+                    self.grant(Address::Node(tab), tab, true);
+                }
+                None
             }
+            PolicyAction::Change(change) => Some(change),
         }
-        self.step = Some((step, self.now.mono + RETRY_INTERVAL));
     }
 
     fn on_members(&mut self, members: &Membership) {
@@ -411,6 +453,7 @@ impl Host {
             pace: self.presenter.pace,
         };
         self.send(node, &Message::Notice(Box::new(notice)));
+        self.send_directory(node);
     }
 
     fn send(&mut self, node: NodeId, message: &Message) -> bool {

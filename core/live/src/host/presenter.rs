@@ -7,7 +7,8 @@ use quorumscope_core::crypto::PublicKey;
 use quorumscope_core::types::{NodeId, WallTime};
 use serde::{Deserialize, Serialize};
 
-use super::{Host, NodeInfo};
+use super::pbft::Operator;
+use super::{ClientKeys, Host, NodeInfo, PbftOverview};
 use crate::frame::FRAGMENT_BYTES;
 use crate::message::{Bulletin, Message, Slide};
 use crate::pace::Pace;
@@ -77,6 +78,8 @@ pub struct Overview {
     pub slide: Option<Slide>,
     /// The number of predictions for each of the slide's choices.
     pub tally: Vec<usize>,
+    /// Set in a PBFT room.
+    pub pbft: Option<PbftOverview>,
 }
 
 /// One tab of an [`Overview`].
@@ -87,7 +90,7 @@ pub struct TabOverview {
     pub node: NodeId,
     /// The tab's display name, or empty if it has none.
     pub name: String,
-    /// `voter`, `learner`, or `joining` if the tab is not yet in the leader's configuration.
+    /// `voter`, `learner`, `client` (under PBFT), or `joining` if the tab is not yet in the leader's configuration.
     pub part: &'static str,
     /// Whether the tab is responsive.
     pub is_awake: bool,
@@ -131,6 +134,12 @@ impl Host {
         Invitation { room: self.room(), secret: self.presenter.secret }
     }
 
+    /// The current invitation as a link to the relay at this base URL.
+    #[must_use]
+    pub fn link(&self, relay: &str) -> String {
+        self.invitation().link(relay, self.settings.terms.protocol)
+    }
+
     /// Accepts a presenter command. Membership changes are deferred until the policy considers them safe.
     ///
     /// # Errors
@@ -166,22 +175,26 @@ impl Host {
     }
 
     /// Returns the two sides of a partition. The first has the leader and a minority of the voters. Learners alternate.
+    /// Under PBFT the minority has f voters, so that the other side keeps a quorum.
     #[must_use]
     pub fn sides(&self) -> [Vec<NodeId>; 2] {
         let leader = self.leader().map(|(leader, _)| leader);
         let (mut voters, learners): (Vec<NodeId>, Vec<NodeId>) = self.nodes.keys().partition(|node| self.votes(**node));
         voters.sort_by_key(|voter| Some(*voter) != leader);
-        let majority = voters.split_off(voters.len() / 2);
+        let tolerated = self.pbft_overview().map_or(usize::MAX, |pbft| pbft.tolerated.max(1) as usize);
+        let majority = voters.split_off(tolerated.min(voters.len() / 2));
         let half = |first| learners.iter().copied().skip(first).step_by(2);
         [voters.into_iter().chain(half(0)).collect(), majority.into_iter().chain(half(1)).collect()]
     }
 
     /// Starts a new cluster with a new native node. All tabs lose their IDs and reapply, so the invitation is extended.
-    pub fn begin_round(&mut self, cluster: u64, natives: Vec<(NodeId, PublicKey)>) {
+    pub fn begin_round(&mut self, cluster: u64, natives: Vec<(NodeId, PublicKey)>, client_keys: Option<ClientKeys>) {
         let tabs = self.nodes.keys().filter(|node| **node >= self.settings.terms.first_tab);
         tabs.for_each(|tab| self.presenter.remember(*tab, DepartureReason::OfLastRound));
         self.nodes = natives.iter().map(|(node, key)| (*node, NodeInfo::new(*key, self.now))).collect();
         (self.settings.terms.cluster, self.settings.natives) = (cluster, natives);
+        self.settings.client_keys = client_keys;
+        self.operator = Operator::new(&self.settings, &[]);
         (self.members, self.step, self.presenter.starts_early, self.has_changed) = (None, None, false, true);
         self.presenter.expires = self.now.wall + self.settings.invitation_ttl;
         self.presenter.pace = Pace::Full;
@@ -197,6 +210,7 @@ impl Host {
             name: known.name.clone(),
             part: match &self.members {
                 Some(members) if members.is_voter(*node) => "voter",
+                Some(members) if members.contains(*node) && self.operator.is_some() => "client",
                 Some(members) if members.contains(*node) => "learner",
                 Some(_) | None => "joining",
             },
@@ -220,6 +234,7 @@ impl Host {
             minutes_left: (self.presenter.expires - self.now.wall).0.div_ceil(60_000_000),
             tally: (0..slide.as_ref().map_or(0, |slide| slide.choices.len())).map(count).collect(),
             slide,
+            pbft: self.pbft_overview(),
         }
     }
 
@@ -284,8 +299,9 @@ impl Host {
             _ if !self.is_responsive(tab) => return Err(format!("{tab} is not responding. Wake it first.")),
             Mode::Natives => {
                 let wanted = self.nodes.iter().filter(|(node, known)| known.is_wanted && **node != tab).count();
-                if wanted >= max_voting_tabs(self.native_voters()) {
-                    return Err("Native nodes must keep a majority. Demote another tab, or start more nodes.".into());
+                if wanted >= max_voting_tabs(self.settings.terms.protocol, self.native_voters()) {
+                    let share = if self.operator.is_some() { "over two thirds of the votes" } else { "a majority" };
+                    return Err(format!("Native nodes must keep {share}. Demote another tab, or start more nodes."));
                 }
                 None
             }
@@ -315,7 +331,7 @@ impl Host {
         let votes = self.votes(tab);
         if votes && self.settings.terms.is_class {
             if self.learners().next().is_none() {
-                return Err("No learner is online to replace this voter. Let another phone join.".into());
+                return Err("No other phone is online to replace this voter. Let another phone join.".into());
             }
             self.may_rotate(tab)?;
         }
@@ -326,10 +342,13 @@ impl Host {
     }
 
     fn may_rotate(&self, seat: NodeId) -> Result<(), String> {
+        if let Some(obstacle) = self.pbft_obstacle() {
+            return Err(obstacle.into());
+        }
         let sleeps = self.nodes.keys().find(|node| self.votes(**node) && !self.is_responsive(**node));
         match sleeps {
             _ if !self.cut.is_empty() => Err("Voters cannot be swapped during a partition. Heal it first.".into()),
-            _ if self.leader().is_none() => {
+            _ if self.operator.is_none() && self.leader().is_none() => {
                 Err("Swapping voters needs a leader, but none responds. Wake a majority, or start a new round.".into())
             }
             Some(silent) if self.is_responsive(seat) => {

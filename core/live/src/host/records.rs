@@ -3,8 +3,8 @@
 //! Shown tabs send their records to the host, which publishes them. If a batch is missing, the host requests the tab's
 //! full state. A tab cannot record its own crash, so the host does that for it.
 
-use quorumscope_core::record::{Body, NodeState, NodeStatus, Record, Roster};
-use quorumscope_core::storage::change_log;
+use quorumscope_core::record::{AnyHard, Body, NodeState, NodeStatus, Record, Roster};
+use quorumscope_core::storage::{Hard as _, change_log};
 use quorumscope_core::types::{LogIndex, NodeId};
 
 use super::Host;
@@ -25,6 +25,7 @@ impl Host {
             self.output.notes.extend(down.map(|stored| (tab, Body::NodeState(stored))));
             self.notify(tab);
         }
+        self.resync_pbft();
     }
 
     /// Selects the tabs to show. A class shows its voters or, until tabs are the voters, the first responsive tabs.
@@ -68,8 +69,12 @@ impl Host {
         let follows = (is_whole && known.is_responsive(self.now.mono)) || known.batch == Some(number);
         let records = frame::read::<Vec<Record>>(records).filter(|_| follows);
         known.batch = records.as_ref().and(number.checked_add(1));
-        for mut record in records.into_iter().flatten().filter(|record| is_own(record, tab)) {
+        let records: Vec<Record> = records.into_iter().flatten().filter(|record| is_own(record, tab)).collect();
+        for record in &records {
             update_stored(&mut known.stored, &record.body);
+        }
+        for mut record in records {
+            self.check_agreement(tab, &record.body);
             record.at = record.at.min(self.at);
             self.presenter.pace.annotate(&mut record);
             self.output.records.push(record);
@@ -106,7 +111,18 @@ fn update_stored(stored: &mut Option<Box<NodeState>>, body: &Body) {
         && state.base.index < LogIndex::MAX
         && change_log(&mut state.base, &mut state.log, write).is_ok()
     {
-        state.hard = write.hard.clone().unwrap_or_else(|| state.hard.clone());
+        if let Some(hard) = write.hard.clone().filter(|_| is_bounded(&state.hard)) {
+            state.hard.merge(hard);
+        }
         state.snapshot = write.snapshot.as_ref().map(|snapshot| snapshot.meta.clone()).or(state.snapshot.take());
+    }
+}
+
+/// Returns whether a tab's hard state may grow by another write. A PBFT write holds only the changes.
+fn is_bounded(hard: &AnyHard) -> bool {
+    match hard {
+        AnyHard::Raft(_) => true,
+        AnyHard::Pbft(hard) => hard.slots.len() + hard.epoch.proofs.len() < MAX_STORED_ENTRIES,
+        AnyHard::Paxos(_) | AnyHard::HotStuff(_) | AnyHard::Hybrid(_) => false,
     }
 }

@@ -4,17 +4,17 @@
 //! overwrite a log. The checks here prevent that.
 
 use quorumscope_core::entry::{DurabilityClass, Proposal};
-use quorumscope_core::executor::{Clock, LogApplier};
+use quorumscope_core::executor::{Clock, LogApplier, RecordingExecutor};
 use quorumscope_core::machine::kv::Operation;
 use quorumscope_core::machine::session::Payload;
 use quorumscope_core::protocol::{Outcome, ReadConsistency, ReadRequest};
 use quorumscope_core::protocols::raft::{self, AppendOutcome};
-use quorumscope_core::record::DropReason;
+use quorumscope_core::record::{DropReason, Recordable};
 use quorumscope_core::types::{NodeId, RecordId};
 use quorumscope_core::wire::{ClientResponse, MAX_OPERATION_BYTES};
 
 use super::{Member, RaftNode, tab_of};
-use crate::message::{Admission, HostCommand, Message, Notice};
+use crate::message::{Admission, HostCommand, Message, Notice, RoomProtocol};
 use crate::trust::{Credential, Rights};
 
 /// The maximum size of a command, including its session envelope.
@@ -42,28 +42,51 @@ impl Member {
     }
 
     /// Returns whether to trust `party`'s claim that our store was rolled back. Otherwise any learner could make every
-    /// voter retire.
+    /// voter retire. Under PBFT a tab that votes may be Byzantine too.
     pub(crate) fn trusts_rollback_claim(&self, party: &Credential) -> bool {
-        party.is_trusted() && !matches!(party, Credential::Node(grant) if !self.is_peer(&grant.rights))
+        let Credential::Node(grant) = party else { return party.is_trusted() };
+        let trusts_tabs = self.admission.as_ref().is_some_and(|it| it.terms.protocol == RoomProtocol::Raft);
+        party.is_trusted() && self.is_peer(&grant.rights) && (trusts_tabs || !self.is_tab(grant.rights.node))
+    }
+
+    /// Returns whether the simulated partition blocks messages from `peer`.
+    pub(crate) fn is_cut_from(&self, peer: NodeId) -> bool {
+        self.notice.as_ref().is_some_and(|notice| notice.cut_from.contains(&peer))
+    }
+
+    /// Returns whether `peer` is admitted, may vote, and is not cut off.
+    pub(crate) fn hears_voter(&self, peer: &Rights) -> bool {
+        peer.may_vote && self.is_peer(peer) && !self.is_cut_from(peer.node)
     }
 
     /// Returns whether the grant belongs to another node of this cluster and has not been revoked.
-    fn is_peer(&self, peer: &Rights) -> bool {
+    pub(crate) fn is_peer(&self, peer: &Rights) -> bool {
         is_admitted(peer.node, self.admission.as_ref(), self.notice.as_ref())
             && self.rights().is_some_and(|own| own.cluster == peer.cluster && own.node != peer.node)
     }
 
     fn on_host<C: Clock, M: LogApplier>(&mut self, node: &mut RaftNode<C, M>, message: Message) {
         match message {
-            Message::Notice(notice) => (self.notice, self.reported) = (Some(*notice), None),
             Message::Order(HostCommand::Change(order)) if order.0 == *node.protocol().membership() => {
                 node.on_change_request(order.1);
             }
             Message::Order(HostCommand::Transfer(to)) => drop(node.on_transfer_request(to)),
-            Message::Order(HostCommand::Timeout) => node.on_timeout_request(),
-            Message::Order(HostCommand::Snapshot) => node.on_snapshot_request(),
             Message::Propose(Some(id), proposal) => node.on_request(id, proposal),
             Message::Read(Some(id), request) => node.on_client_read(id, without_lease(request)),
+            message => self.on_any_host_message(node, message),
+        }
+    }
+
+    /// Handles the host's messages that are the same for all protocols.
+    pub(crate) fn on_any_host_message<P: Recordable, C: Clock, M: LogApplier>(
+        &mut self,
+        node: &mut RecordingExecutor<P, C, M>,
+        message: Message,
+    ) {
+        match message {
+            Message::Notice(notice) => (self.notice, self.reported) = (Some(*notice), None),
+            Message::Order(HostCommand::Timeout) => node.on_timeout_request(),
+            Message::Order(HostCommand::Snapshot) => node.on_snapshot_request(),
             // A change for a different configuration is stale. The caller handles admission; other messages are for the
             // host.
             _ => {}
@@ -76,7 +99,7 @@ impl Member {
         peer: &Rights,
         message: Message,
     ) -> Option<ClientResponse> {
-        let is_cut = self.notice.as_ref().is_some_and(|notice| notice.cut_from.contains(&peer.node));
+        let is_cut = self.is_cut_from(peer.node);
         match message {
             Message::Raft(sequence, message) => {
                 let id = RecordId { origin: peer.node, sequence };
@@ -117,7 +140,7 @@ pub(super) fn is_admitted(node: NodeId, admission: Option<&Admission>, notice: O
 }
 
 /// Returns whether a tab's proposal is untagged, of the default class, small enough, and an allowed operation.
-fn may_propose<C, M>(node: &RaftNode<C, M>, proposal: &Proposal) -> bool {
+pub(crate) fn may_propose<P: Recordable, C, M>(node: &RecordingExecutor<P, C, M>, proposal: &Proposal) -> bool {
     let is_plain = proposal.tags.is_empty() && proposal.class == DurabilityClass::Critical;
     is_plain
         && proposal.payload.len() <= MAX_PAYLOAD_BYTES
@@ -131,7 +154,7 @@ fn may_propose<C, M>(node: &RaftNode<C, M>, proposal: &Proposal) -> bool {
 }
 
 /// Returns whether a tab may run `operation`. Keys that start with NUL are reserved for the native nodes.
-pub(crate) fn may_execute<C, M>(node: &RaftNode<C, M>, operation: &Operation) -> bool {
+pub(crate) fn may_execute<P: Recordable, C, M>(node: &RecordingExecutor<P, C, M>, operation: &Operation) -> bool {
     let is_full = node.snapshot().is_some_and(|snapshot| snapshot.data.len() > MAX_STATE_BYTES);
     !(operation.key().starts_with('\0') || is_full && operation.adds_data())
 }

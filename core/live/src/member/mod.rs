@@ -11,8 +11,8 @@ use quorumscope_core::executor::{Clock, LogApplier, Outgoing, RecordingExecutor}
 use quorumscope_core::machine::kv::KeyValue;
 use quorumscope_core::machine::session::Sessions;
 use quorumscope_core::protocol::Role;
-use quorumscope_core::protocols::raft::{self, Raft};
-use quorumscope_core::record::DropReason;
+use quorumscope_core::protocols::raft::Raft;
+use quorumscope_core::record::{DropReason, Recordable};
 use quorumscope_core::types::{ClientId, MonoTime, NodeId, TimeDelta};
 use quorumscope_core::wire::ClientResponse;
 
@@ -86,6 +86,17 @@ impl Member {
         frame: Option<&[u8]>,
         node: &mut RaftNode<C, M>,
     ) -> Option<RelayRejection> {
+        self.on_native_frame(now, frame, node, |member, node, from, message| drop(member.deliver(node, from, message)))
+    }
+
+    /// Handles the admission of a native node, and passes all other messages to `deliver`.
+    pub(crate) fn on_native_frame<P: Recordable, C, M>(
+        &mut self,
+        now: MonoTime,
+        frame: Option<&[u8]>,
+        node: &mut RecordingExecutor<P, C, M>,
+        deliver: impl FnOnce(&mut Self, &mut RecordingExecutor<P, C, M>, &Credential, Message),
+    ) -> Option<RelayRejection> {
         let Some(frame) = frame else {
             self.endpoint.on_closed();
             return None;
@@ -98,7 +109,7 @@ impl Member {
                     self.set_admission(self.endpoint.key.clone(), Some(*admission));
                 }
             }
-            Event::Message(from, message) => drop(self.deliver(node, &from, message)),
+            Event::Message(from, message) => deliver(self, node, &from, message),
             Event::Rejected(rejection) => return Some(rejection),
             Event::Seen(..) | Event::Broadcast(_) | Event::Gone(_) => {}
         }
@@ -148,13 +159,30 @@ impl Member {
     }
 
     pub(crate) fn send_all<C: Clock, M: LogApplier>(&mut self, now: MonoTime, node: &mut RaftNode<C, M>) {
+        self.send_outbox(now, node, Message::Raft);
+        if self.admission.is_some() && node.fatal_error().is_none() {
+            let raft = node.protocol();
+            let members = raft.membership();
+            let members = (raft.role() == Role::Leader).then(|| (members.clone(), members == node.members()));
+            let report = Report { role: raft.role(), term: raft.current_term(), commit: raft.commit_index(), members };
+            self.send_report(now, report);
+        }
+    }
+
+    /// Sends the room's messages and responses. `wrap` takes the sequence number of a message's record.
+    pub(crate) fn send_outbox<P: Recordable, C: Clock, M: LogApplier>(
+        &mut self,
+        now: MonoTime,
+        node: &mut RecordingExecutor<P, C, M>,
+        wrap: impl Fn(u64, P::Message) -> Message,
+    ) {
         let Some(own) = self.rights().map(|rights| rights.node) else { return };
         let is_tab = self.is_tab(own);
-        let is_ours = |outgoing: &mut Outgoing<raft::Message>| is_tab || self.is_tab(outgoing.to);
+        let is_ours = |outgoing: &mut Outgoing<P::Message>| is_tab || self.is_tab(outgoing.to);
         for Outgoing { to, id, message, .. } in node.outbox().messages.extract_if(.., is_ours).collect::<Vec<_>>() {
             if self.notice.as_ref().is_some_and(|notice| notice.cut_to.contains(&to)) {
                 node.on_undelivered(id, DropReason::Cut);
-            } else if !self.endpoint.send(now, Address::Node(to), &Message::Raft(id.sequence, message)) {
+            } else if !self.endpoint.send(now, Address::Node(to), &wrap(id.sequence, message)) {
                 node.on_undelivered(id, DropReason::ReceiverDown);
             }
         }
@@ -169,22 +197,13 @@ impl Member {
             }
             self.endpoint.send(now, to, &Message::Answer(response));
         }
-        self.report(now, node);
     }
 
     /// Reports changes of role, term or membership immediately. A new commit index waits for the next regular report.
-    fn report<C: Clock, M: LogApplier>(&mut self, now: MonoTime, node: &RaftNode<C, M>) {
-        let raft = node.protocol();
-        let members = raft.membership();
-        let report = Report {
-            role: raft.role(),
-            term: raft.current_term(),
-            commit: raft.commit_index(),
-            members: (raft.role() == Role::Leader).then(|| (members.clone(), members == node.members())),
-        };
+    pub(crate) fn send_report(&mut self, now: MonoTime, report: Report) {
         let is_known =
             |known: &Report| (known.role, known.term, &known.members) == (report.role, report.term, &report.members);
-        if (now >= self.next_report || !self.reported.as_ref().is_some_and(is_known)) && node.fatal_error().is_none() {
+        if now >= self.next_report || !self.reported.as_ref().is_some_and(is_known) {
             self.endpoint.send(now, Address::Host, &Message::Report(Box::new(report.clone())));
             (self.reported, self.next_report) = (Some(report), now + REPORT_INTERVAL);
         }

@@ -5,11 +5,11 @@
 
 use std::collections::BTreeSet;
 
-use quorumscope_core::executor::Clock;
-use quorumscope_core::record::{Body, Record};
+use quorumscope_core::executor::{Clock, RecordingExecutor};
+use quorumscope_core::record::{Body, Record, Recordable};
 use quorumscope_core::types::{MonoTime, NodeId, RecordId};
 
-use super::{Member, RaftNode};
+use super::Member;
 use crate::frame;
 use crate::message::Message;
 use crate::trust::Address;
@@ -48,8 +48,13 @@ impl Member {
     }
 
     /// Sends a tab's records to the host. `started` is the record of the current startup.
-    pub(crate) fn publish<C: Clock>(&mut self, now: MonoTime, node: &mut RaftNode<C>, started: Body) {
-        let own = node.protocol().id();
+    pub(crate) fn publish<P: Recordable, C: Clock>(
+        &mut self,
+        now: MonoTime,
+        node: &mut RecordingExecutor<P, C>,
+        started: Body,
+    ) {
+        let Some(own) = self.rights().map(|rights| rights.node) else { return };
         let wanted = self.notice.as_ref().filter(|notice| notice.shown.contains(&own)).map(|notice| notice.resync);
         self.send_records(now, node, false);
         if core::mem::replace(&mut self.records.resync, wanted) == wanted {
@@ -65,7 +70,12 @@ impl Member {
         }
     }
 
-    fn send_records<C: Clock>(&mut self, now: MonoTime, node: &mut RaftNode<C>, is_whole: bool) {
+    fn send_records<P: Recordable, C: Clock>(
+        &mut self,
+        now: MonoTime,
+        node: &mut RecordingExecutor<P, C>,
+        is_whole: bool,
+    ) {
         let mut records = core::mem::take(&mut node.recorder().records);
         self.hide_learners(&mut records);
         if !records.is_empty() {

@@ -5,7 +5,7 @@ use quorumscope_core::membership::Membership;
 use quorumscope_core::storage::DiskImage;
 use quorumscope_core::types::{MonoTime, TimeDelta};
 
-use super::{Due, Failure, Problem, Tab};
+use super::{Due, Failure, Problem, Tab, TabProtocol};
 use crate::endpoint::Event;
 use crate::frame::RelayRejection;
 use crate::message::{Admission, Bulletin, Message, Rejection, sanitize_name};
@@ -40,8 +40,8 @@ impl AdmissionState {
     }
 }
 
-impl Tab {
-    /// Handles membership events. Returns any other message, which is meant for the Raft node.
+impl<P: TabProtocol> Tab<P> {
+    /// Handles membership events. Returns any other message, which is meant for the node.
     pub(super) fn on_admission_event(&mut self, event: Event) -> Option<(Credential, Message)> {
         let now = self.clock.mono;
         if matches!(event, Event::Registered | Event::Message(Credential::Host(_), _)) {
@@ -123,10 +123,15 @@ impl Tab {
     /// Accepts the first grant, or an upgrade to voting rights. Nothing is sent under it until the checkpoint is
     /// durable.
     fn on_granted(&mut self, admission: Admission) {
+        if admission.terms.protocol != P::KIND {
+            self.admission.rejection = Some(Problem::OtherProtocol);
+            self.member.applies = None;
+            return;
+        }
         let (key, rights) = (self.member.endpoint.key.clone(), admission.grant.rights);
         let is_better = match self.member.rights() {
             Some(own) => (own.cluster, own.node) == (rights.cluster, rights.node) && rights.may_vote && !own.may_vote,
-            None => self.member.applies.is_some() && admission.terms.config().validate().is_ok(),
+            None => self.member.applies.is_some() && P::configure(&admission, &key).is_some(),
         };
         if !is_better || rights.key != key.public() {
             return;
@@ -195,7 +200,7 @@ impl Tab {
     fn retire(&mut self) {
         let name = self.member.rights().and_then(|rights| self.name_of(rights.node));
         self.admission.name = self.admission.name.take().or(name);
-        let open = self.running.take().map(|running| running.client.tags()).unwrap_or_default();
+        let open = self.running.take().map(|running| P::client(&running.local).tags()).unwrap_or_default();
         self.outcomes.extend(open.into_iter().map(|tag| (tag, Err(Failure::Unknown))));
         let key = Key::new(self.member.endpoint.entropy.bytes());
         self.member.set_admission(key, None);

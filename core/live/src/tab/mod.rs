@@ -8,45 +8,47 @@
 //!
 //! Even a turn without writes persists an empty frame. Otherwise a frozen tab could resume after a second tab has taken
 //! over its store, and confirm a deposed leader's read. `admission` manages the tab's identity, and `screen` its UI
-//! state.
+//! state. `raft` and `pbft` have what differs between the protocols.
 
 mod admission;
+mod pbft;
+mod raft;
 mod screen;
 
 use std::collections::VecDeque;
+use std::sync::Arc;
 
 use bytes::Bytes;
+use quorumscope_core::crypto::Verifier;
 use quorumscope_core::executor::{self, RecordingExecutor};
 use quorumscope_core::machine::kv::{self, Operation};
-use quorumscope_core::machine::session::Sessions;
-use quorumscope_core::protocol::ReadConsistency;
-use quorumscope_core::protocols::raft::HardState;
-use quorumscope_core::record::{Body, Verdict};
+use quorumscope_core::protocols::raft::Raft;
+use quorumscope_core::record::{Body, Recordable, Verdict};
 use quorumscope_core::sim::TRUE_RATE_PPM;
 use quorumscope_core::storage::DiskImage;
-use quorumscope_core::types::{Incarnation, MonoTime, Now, Time, TimeDelta, WallTime, WriteId};
+use quorumscope_core::types::{ClientId, Incarnation, MonoTime, Now, Time, TimeDelta, WallTime, WriteId};
 use quorumscope_core::wire::{ClientResponse, MAX_OPERATION_BYTES};
 
 pub use crate::journal::JournalWrite;
+pub use pbft::PbftScreen;
+pub(crate) use screen::describe_command;
 pub use screen::{Line, Problem, Screen, Traffic};
 
-use crate::client::{Client, ClientAction, RequestKind};
+use crate::client::Client;
 use crate::endpoint::Event;
 use crate::journal::{Frame, Journal, SavedState};
 use crate::member::deliver::may_execute;
-use crate::member::{Member, RaftNode, client_of, tab_of};
-use crate::message::Message;
+use crate::member::{Member, client_of, tab_of};
+use crate::message::{Admission, Message, RoomProtocol};
 use crate::pace::Pace;
-use crate::trust::{Address, Credential, Entropy, Invitation, Key};
+use crate::pbft::Attack;
+use crate::trust::{Credential, Entropy, Invitation, Key};
 
 /// The maximum number of frames queued during a slow write. Further frames are dropped, and their senders retry.
 const MAX_QUEUED: usize = 4_096;
 
 /// The maximum interval between turns, which drive the pings and the application to the host.
 const TURN_INTERVAL: TimeDelta = TimeDelta::from_millis(500);
-
-/// How long a write waits for its result in a class, on the node's clock.
-const CLASS_WRITE_TIMEOUT: TimeDelta = TimeDelta::from_secs(8);
 
 /// An input to a tab.
 #[derive(Clone, Debug)]
@@ -57,6 +59,9 @@ pub enum Input {
     Closed,
     /// The user submits an operation. Its outcome is reported with this number.
     Execute(u64, Operation),
+    /// The user starts an attack with this false value, or ends it with `None`. The outcome is reported with this
+    /// number.
+    Attack(u64, Option<Attack>, String),
     /// The user chooses a name.
     Name(String),
     /// The user selects this choice as the prediction for the lesson's question.
@@ -84,6 +89,9 @@ pub enum Failure {
     /// The tab lacks permission to write.
     #[error("This tab is read-only. Ask the host to make it a voter.")]
     ReadOnly,
+    /// The tab cannot attack.
+    #[error("Only a voter of a PBFT cluster can attack. Ask the host for a seat.")]
+    NoSeat,
     /// The operation exceeds the size limit.
     #[error("Key and value together must not exceed {MAX_OPERATION_BYTES} bytes. Shorten them.")]
     TooLarge,
@@ -131,11 +139,43 @@ impl executor::Clock for Clock {
     }
 }
 
-/// A Raft node running in a browser tab.
-pub struct Tab {
+/// The protocol-specific steps of a turn.
+trait TabProtocol: Recordable {
+    const KIND: RoomProtocol;
+
+    /// The tab's volatile state beside its node, which includes its client.
+    type Local;
+
+    /// Returns the node's configuration and its initial verifier, or `None` if the cluster parameters are invalid.
+    fn configure(admission: &Admission, key: &Key) -> Option<(Self::Config, Option<Arc<dyn Verifier>>)>;
+
+    fn local(admission: &Admission, key: &Key, client: ClientId) -> Self::Local;
+
+    fn client(local: &Self::Local) -> &Client;
+
+    fn on_message(tab: &mut Tab<Self>, from: &Credential, message: Message);
+
+    /// Runs the client's timers and builds snapshots, before the turn's frame is written.
+    fn on_wake(tab: &mut Tab<Self>);
+
+    /// Submits an operation that the tab is allowed to execute.
+    fn submit(tab: &mut Tab<Self>, number: u64, operation: Operation);
+
+    fn set_attack(tab: &mut Tab<Self>, attack: Option<Attack>, value: &str) -> Result<(), Failure>;
+
+    /// Sends the node's messages and responses, once the turn's frame is durable.
+    fn flush(tab: &mut Tab<Self>);
+
+    /// Fills in the role and the voters, and whatever else the protocol shows differently.
+    fn describe(running: &Running<Self>, screen: &mut Screen);
+}
+
+/// A node running in a browser tab. `P` is [`Raft`] or PBFT's [`Replica`](crate::pbft::Replica).
+#[expect(private_bounds, reason = "only this crate adapts protocols to tabs")]
+pub struct Tab<P: TabProtocol = Raft> {
     journal: Journal,
     member: Member,
-    running: Option<Running>,
+    running: Option<Running<P>>,
     clock: Clock,
     queue: VecDeque<Input>,
     /// Messages from peers that slow motion holds back, with their arrival times.
@@ -155,12 +195,13 @@ enum Due {
     Retired,
 }
 
-struct Running {
-    node: RaftNode<Clock>,
-    client: Client,
+struct Running<P: TabProtocol> {
+    node: RecordingExecutor<P, Clock>,
+    local: P::Local,
 }
 
-impl Tab {
+#[expect(private_bounds, reason = "only this crate adapts protocols to tabs")]
+impl<P: TabProtocol> Tab<P> {
     /// Starts a tab from the stored frames, given in key order. `seed` must be secret and never reused.
     ///
     /// The caller must persist the returned frame before the first turn. If its key already exists, another tab has
@@ -172,11 +213,12 @@ impl Tab {
         now: MonoTime,
     ) -> (Self, JournalWrite) {
         let (mut entropy, (mut journal, saved)) = (Entropy::new(seed), Journal::recover(frames));
-        let store = journal.append(&Frame::Start(entropy.number()));
-        let (secret, admission, image) = match saved.map(|saved| *saved) {
-            Some(SavedState { secret, admission, image }) => (secret, Some(admission), Some(image)),
-            None => (entropy.bytes(), None, None),
-        };
+        let store = journal.append(&Frame::<P::Hard>::Start(entropy.number()));
+        let (secret, admission, image) =
+            match saved.map(|saved| *saved).filter(|it| it.admission.terms.protocol == P::KIND) {
+                Some(SavedState { secret, admission, image }) => (secret, Some(admission), Some(image)),
+                None => (entropy.bytes(), None, None),
+            };
         let member = Member::new(invitation.room, Key::new(secret), invitation.secret, admission, store.key, entropy);
         let mut tab = Self {
             journal,
@@ -205,15 +247,17 @@ impl Tab {
     /// When the next turn is due.
     pub fn next_turn(&mut self) -> MonoTime {
         let latest = self.clock.mono + TURN_INTERVAL;
-        let Some(Running { node, client }) = &mut self.running else {
+        let Some(Running { node, local }) = &mut self.running else {
             return if self.queue.is_empty() { latest } else { MonoTime(0) };
         };
         let outbox = node.outbox();
-        let has_work = !outbox.writes.is_empty() || !outbox.snapshots.is_empty() || !outbox.responses.is_empty();
+        let has_snapshots =
+            !outbox.snapshots.is_empty() || !outbox.checkpoints.is_empty() || !outbox.staging.is_empty();
+        let has_work = has_snapshots || !outbox.writes.is_empty() || !outbox.responses.is_empty();
         if has_work || !self.queue.is_empty() {
             return MonoTime(0);
         }
-        let timers = [node.next_wake(), client.next_deadline()].into_iter().flatten();
+        let timers = [node.next_wake(), P::client(local).next_deadline()].into_iter().flatten();
         timers.map(|deadline| self.clock.real(deadline)).chain(self.next_delivery()).fold(latest, MonoTime::min)
     }
 
@@ -249,14 +293,10 @@ impl Tab {
     pub fn end_turn(&mut self) -> Output {
         if let Some(Running { node, .. }) = &mut self.running {
             self.writing.take().into_iter().for_each(|write_id| node.on_written(write_id));
-            self.respond_to_own_client();
+            P::flush(self);
         }
         if let Some(Running { node, .. }) = &mut self.running {
             let (now, incarnation) = (self.clock.mono, Incarnation(self.journal.starts()));
-            for outgoing in &node.outbox().messages {
-                screen::count(&mut self.traffic, &self.member, true, outgoing.to, &outgoing.message);
-            }
-            self.member.send_all(now, node);
             self.member.publish(
                 now,
                 node,
@@ -269,10 +309,12 @@ impl Tab {
         }
     }
 
-    /// Starts the Raft node, if the tab has been admitted.
-    fn run(&mut self, image: DiskImage<HardState>) {
+    /// Starts the node, if the tab has been admitted.
+    fn run(&mut self, image: DiskImage<P::Hard>) {
         let Some(admission) = &self.member.admission else { return };
-        let (id, config, starts) = (admission.grant.rights.node, admission.terms.config(), self.journal.starts());
+        let Some((config, verifier)) = P::configure(admission, &self.member.endpoint.key) else { return };
+        let id = admission.grant.rights.node;
+        let starts = self.journal.starts();
         let image = DiskImage { incarnation: Incarnation(starts), ..image };
         // Record IDs start at the first clock reading. No frame has a million records, so IDs increase across restarts.
         let first_record = i64::try_from(self.journal.last().frame << 20).unwrap_or(i64::MAX);
@@ -283,14 +325,11 @@ impl Tab {
             (&image, Default::default()),
             self.member.endpoint.entropy.number(),
             clock,
-            None,
+            verifier,
             false,
         );
-        let mut client = Client::new(client_of(id, starts), vec![id]);
-        if admission.terms.is_class {
-            client.send_commands_once(CLASS_WRITE_TIMEOUT);
-        }
-        self.running = Some(Running { node, client });
+        let local = P::local(admission, &self.member.endpoint.key, client_of(id, starts));
+        self.running = Some(Running { node, local });
         // These messages were meant for the tab's previous node.
         self.delayed.clear();
         self.set_clock();
@@ -313,6 +352,10 @@ impl Tab {
                 if let Err(failure) = self.execute(number, operation) {
                     self.outcomes.push((number, Err(failure)));
                 }
+            }
+            Input::Attack(number, attack, value) => {
+                let outcome = P::set_attack(self, attack, &value);
+                self.outcomes.push((number, outcome.map(|()| None)));
             }
             Input::Name(name) => self.on_name(&name),
             Input::Predict(choice) => self.on_predict(choice),
@@ -343,116 +386,62 @@ impl Tab {
     }
 
     fn on_message(&mut self, from: Credential, message: Message) {
-        match (&from, &message) {
-            // Notices can only be delayed, so the largest offset is the most accurate, even after the local clock was
-            // paused.
-            (Credential::Host(_), Message::Notice(notice)) => {
-                let (mono, (wall, at)) = (signed(self.clock.mono.0), self.clock.offsets);
-                let is_new_host = self.member.notice.as_ref().is_some_and(|last| notice.at < last.at);
-                let at = if is_new_host { i64::MIN } else { at };
-                self.clock.offsets = (wall.max(signed(notice.wall.0) - mono), at.max(signed(notice.at.0) - mono));
-                self.clock.pace = notice.pace;
-                self.set_clock();
-            }
-            (Credential::Node(grant), Message::Raft(_, message)) => {
-                screen::count(&mut self.traffic, &self.member, false, grant.rights.node, message);
-            }
-            _ => {}
+        // Notices can only be delayed, so the largest offset is the most accurate, even after the local clock was
+        // paused.
+        if let (Credential::Host(_), Message::Notice(notice)) = (&from, &message) {
+            let (mono, (wall, at)) = (signed(self.clock.mono.0), self.clock.offsets);
+            let is_new_host = self.member.notice.as_ref().is_some_and(|last| notice.at < last.at);
+            let at = if is_new_host { i64::MIN } else { at };
+            self.clock.offsets = (wall.max(signed(notice.wall.0) - mono), at.max(signed(notice.at.0) - mono));
+            self.clock.pace = notice.pace;
+            self.set_clock();
         }
-        let Some(Running { node, .. }) = &mut self.running else { return };
-        self.member.deliver(node, &from, message).into_iter().for_each(|response| self.on_response(response));
+        P::on_message(self, &from, message);
     }
 
     fn on_wake(&mut self) {
         let now = self.clock.mono;
         self.member.on_wake(now);
         self.resend_pending();
-        let Some(Running { node, client }) = &mut self.running else { return };
-        node.on_wake();
-        client.set_nodes(node.protocol().membership().voters.clone());
-        let mut acts = client.on_wake(self.clock.paced);
-        // A minority cannot open a session, so a write during a partition would otherwise enter no log.
-        if let Some(leader) = node.protocol().leader()
-            && self.member.admission.as_ref().is_some_and(|admission| admission.terms.is_class)
-        {
-            acts.extend(client.open_early(self.clock.paced, leader));
+        if let Some(running) = &mut self.running {
+            running.node.on_wake();
         }
-        self.act(acts);
-        self.respond_to_own_client();
-        let Some(Running { node, .. }) = &mut self.running else { return };
-        for state in core::mem::take(&mut node.outbox().snapshots) {
-            match state.make(Sessions::default()) {
-                Ok(taken) => node.on_snapshot_made(taken),
-                Err(_) => node.halt("the latest snapshot can be decoded"),
-            }
-        }
+        P::on_wake(self);
     }
 
     fn execute(&mut self, number: u64, operation: Operation) -> Result<(), Failure> {
-        let (Some(Running { node, client }), Some(rights)) = (&mut self.running, self.member.rights()) else {
+        let (Some(Running { node, local }), Some(rights)) = (&self.running, self.member.rights()) else {
             return Err(Failure::NoNode);
         };
-        let now = self.clock.paced;
-        let acts = match operation {
+        let is_read = matches!(operation, Operation::Get { .. });
+        let is_logged = !is_read || P::KIND == RoomProtocol::Pbft;
+        match operation {
             _ if operation.encode().len() > MAX_OPERATION_BYTES => return Err(Failure::TooLarge),
-            _ if !client.has_capacity() => return Err(Failure::Refused),
-            Operation::Get { key } => vec![client.read(now, Some(rights.node), &key, ReadConsistency::Index, number)],
-            _ if !rights.may_write => return Err(Failure::ReadOnly),
-            _ if !may_execute(node, &operation) => return Err(Failure::NotAllowed),
-            operation => client.submit(now, node.protocol().leader(), operation, number),
-        };
-        self.act(acts);
+            _ if !P::client(local).has_capacity() => return Err(Failure::Refused),
+            _ if is_logged && !rights.may_write => return Err(Failure::ReadOnly),
+            _ if is_logged && !may_execute(node, &operation) => return Err(Failure::NotAllowed),
+            operation => P::submit(self, number, operation),
+        }
         Ok(())
     }
 
-    fn respond_to_own_client(&mut self) {
-        let Some(Running { node, .. }) = &mut self.running else { return };
-        let own = Some(node.protocol().id());
-        let responses: Vec<ClientResponse> =
-            node.outbox().responses.extract_if(.., |it| tab_of(it.client) == own).collect();
-        responses.iter().for_each(|response| node.on_response_delivered(response.id));
-        responses.into_iter().for_each(|response| self.on_response(response));
-    }
-
-    fn on_response(&mut self, response: ClientResponse) {
-        if let Some(Running { client, .. }) = self.running.as_mut().filter(|it| it.client.id() == response.client) {
-            let acts = client.on_response(self.clock.paced, response.number, response.outcome);
-            self.act(acts);
+    /// Takes the node's responses to the tab's own client.
+    fn take_own_responses(&mut self) -> Vec<ClientResponse> {
+        let Some(Running { node, .. }) = &mut self.running else { return Vec::new() };
+        let own = self.member.rights().map(|rights| rights.node);
+        let responses: Vec<_> = node.outbox().responses.extract_if(.., |it| tab_of(it.client) == own).collect();
+        for response in &responses {
+            node.on_response_delivered(response.id);
         }
+        responses
     }
+}
 
-    fn act(&mut self, acts: Vec<ClientAction>) {
-        let Some(Running { node, client }) = &mut self.running else { return };
-        for act in acts {
-            if let Some((number, activity)) = act.activity() {
-                let message = Message::Activity(client.id(), number, activity);
-                self.member.endpoint.send(self.clock.mono, Address::Host, &message);
-            }
-            match act {
-                ClientAction::Send { to, request, .. } => match (request, to == node.protocol().id()) {
-                    (RequestKind::Propose(proposal), true) => node.on_proposals(vec![proposal]),
-                    (RequestKind::Read(read), true) => node.on_reads(vec![read]),
-                    (RequestKind::Propose(proposal), false) => {
-                        self.member.endpoint.send(
-                            self.clock.mono,
-                            Address::Node(to),
-                            &Message::Propose(None, proposal),
-                        );
-                    }
-                    (RequestKind::Read(read), false) => {
-                        self.member.endpoint.send(self.clock.mono, Address::Node(to), &Message::Read(None, read));
-                    }
-                },
-                ClientAction::Complete { tag, verdict, answer: response, .. } => {
-                    let outcome = match (verdict, response) {
-                        (Verdict::Ok, Some(kv::CommandResult::Value(value))) => Ok(value),
-                        (Verdict::Ok | Verdict::Failed, _) => Err(Failure::Refused),
-                        (Verdict::Unknown | Verdict::Early, _) => Err(Failure::Unknown),
-                    };
-                    self.outcomes.extend(tag.map(|tag| (tag, outcome)));
-                }
-            }
-        }
+fn outcome(verdict: Verdict, response: Option<kv::CommandResult>) -> Result<Option<String>, Failure> {
+    match (verdict, response) {
+        (Verdict::Ok, Some(kv::CommandResult::Value(value))) => Ok(value),
+        (Verdict::Ok | Verdict::Failed, _) => Err(Failure::Refused),
+        (Verdict::Unknown | Verdict::Early, _) => Err(Failure::Unknown),
     }
 }
 

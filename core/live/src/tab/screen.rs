@@ -7,11 +7,12 @@ use quorumscope_core::machine::kv::Operation;
 use quorumscope_core::machine::session::Payload;
 use quorumscope_core::membership::Membership;
 use quorumscope_core::protocol::TimerKind;
-use quorumscope_core::protocols::raft::{AppendOutcome, Message};
+use quorumscope_core::replica::epoch::change;
+use quorumscope_core::replica::evidence::submission;
 use quorumscope_core::types::{LogIndex, NodeId, TimeDelta};
 use serde::Serialize;
 
-use super::Tab;
+use super::{PbftScreen, Tab, TabProtocol};
 use crate::member::Member;
 use crate::message::Slide;
 
@@ -39,6 +40,8 @@ pub enum Problem {
     RelayFull,
     #[error("The relay runs a different version. Reload this page.")]
     OtherVersion,
+    #[error("This link is for another protocol than the cluster runs. Scan the code again, or copy the whole link.")]
+    OtherProtocol,
     #[error("A newer copy of this node is running in another browser. Close this tab.")]
     Copy,
     #[error("This invitation has expired. Ask for a new one.")]
@@ -71,12 +74,13 @@ pub struct Screen {
     /// The tab's node ID, or `None` if it has not been admitted.
     pub node: Option<NodeId>,
     /// `leader`, `follower`, `pre-candidate`, `candidate` or `learner`; `joining` until it is in its own configuration.
+    /// Under PBFT: `primary`, `backup`, `client` or `joining`.
     pub role: &'static str,
-    /// The current term.
+    /// The current term or view.
     pub term: u64,
     /// The candidate that this node voted for in the current term.
     pub voted_for: Option<NodeId>,
-    /// The current leader, if known.
+    /// The current leader or primary, if known.
     pub leader: Option<NodeId>,
     /// The voters in the latest configuration, including both halves of a joint configuration.
     pub voters: Vec<NodeId>,
@@ -110,6 +114,8 @@ pub struct Screen {
     pub slide: Option<Slide>,
     /// The user's choice on that slide, and whether the host has counted it.
     pub prediction: Option<(u8, bool)>,
+    /// Set in a PBFT room.
+    pub pbft: Option<PbftScreen>,
 }
 
 /// One entry of the log.
@@ -136,7 +142,8 @@ pub struct Traffic {
     pub count: u32,
 }
 
-impl Tab {
+#[expect(private_bounds, reason = "only this crate adapts protocols to tabs")]
+impl<P: TabProtocol> Tab<P> {
     /// Returns the tab's UI state. Call this only between turns, when the state is durable.
     #[must_use]
     pub fn screen(&self) -> Screen {
@@ -154,16 +161,15 @@ impl Tab {
         };
         let (Some(running), Some(admission)) = (&self.running, &self.member.admission) else { return screen };
         let (node, rights) = (&running.node, admission.grant.rights);
-        let (status, members, log) = (node.status(), node.protocol().membership(), node.log());
-        let voters: Vec<NodeId> = members.members().filter(|node| members.is_voter(*node)).collect();
-        let timer = status.timer.filter(|timer| timer.kind == TimerKind::Election && members.is_voter(rights.node));
+        let status = node.status_summary();
+        let log = node.log();
+        let timer = status.timer.filter(|timer| matches!(timer.kind, TimerKind::Election | TimerKind::Request));
         let millis = |span: TimeDelta| self.clock.pace.to_real(span).0 / 1_000;
         let last = log.last_index().0;
         let entries = (last.saturating_sub(LINES as u64 - 1)..=last).filter_map(|index| log.get(LogIndex(index)));
         let notice = self.member.notice.as_ref();
-        Screen {
+        let mut screen = Screen {
             node: Some(rights.node),
-            role: if members.contains(rights.node) { status.role.name() } else { screen.role },
             term: status.term.0,
             voted_for: status.voted_for,
             leader: status.leader,
@@ -173,13 +179,15 @@ impl Tab {
             log: entries.map(line).collect(),
             messages: self.traffic.iter().cloned().collect(),
             names: notice.map(|notice| notice.names.clone()).unwrap_or_default(),
-            cut: voters.iter().copied().filter(|it| notice.is_some_and(|notice| notice.cut_to.contains(it))).collect(),
-            voters,
             first_tab: admission.terms.first_tab,
             may_write: rights.may_write,
             is_class: admission.terms.is_class,
             ..screen
-        }
+        };
+        P::describe(running, &mut screen);
+        let is_cut = |voter: &NodeId| notice.is_some_and(|notice| notice.cut_to.contains(voter));
+        screen.cut = screen.voters.iter().copied().filter(is_cut).collect();
+        screen
     }
 
     pub(super) fn name_of(&self, node: NodeId) -> Option<String> {
@@ -213,15 +221,7 @@ fn line(entry: EntryRef<'_>) -> Line {
                 learners => format!("voters {}, {learners} learners", list(&members.voters)),
             },
         },
-        EntryKind::Command => match Payload::decode(entry.payload) {
-            Some(Payload::Command { command, .. }) => {
-                Operation::decode(&command).map_or("a command".into(), |it| it.to_string())
-            }
-            Some(Payload::Open | Payload::OpenFor { .. }) => "a client opens a session".into(),
-            Some(Payload::Close) => "a client closes its session".into(),
-            Some(Payload::RaiseFormat { level }) => format!("an upgrade to disk format {level}"),
-            None => "a command".into(),
-        },
+        EntryKind::Command => describe_command(entry.payload),
         EntryKind::NoOp => "no-op".into(),
         EntryKind::Tick => "clock tick".into(),
         EntryKind::Elided => "a command".into(),
@@ -229,36 +229,31 @@ fn line(entry: EntryRef<'_>) -> Line {
     Line { index: entry.index.0, term: entry.term.0, text: text.chars().take(LINE_CHARS).collect() }
 }
 
+/// Summarizes the payload of a command.
+pub(crate) fn describe_command(payload: &[u8]) -> String {
+    let text: String = match Payload::decode(payload) {
+        Some(Payload::Command { command, .. }) => {
+            Operation::decode(&command).map_or("a command".into(), |it| it.to_string())
+        }
+        Some(Payload::Open | Payload::OpenFor { .. }) => "a client opens a session".into(),
+        Some(Payload::Close) => "a client closes its session".into(),
+        Some(Payload::RaiseFormat { level }) => format!("an upgrade to disk format {level}"),
+        None if change::is_marked(payload) => "a membership change".into(),
+        None if submission::is_marked(payload) => "evidence against a replica".into(),
+        None => "a command".into(),
+    };
+    text.chars().take(LINE_CHARS).collect()
+}
+
 /// Counts a message, unless the peer is a hidden learner. Those messages would crowd out all others.
-pub(super) fn count(traffic: &mut VecDeque<Traffic>, member: &Member, sent: bool, peer: NodeId, message: &Message) {
+pub(super) fn count(traffic: &mut VecDeque<Traffic>, member: &Member, sent: bool, peer: NodeId, kind: &'static str) {
     let is_native = member.admission.as_ref().is_some_and(|admission| peer < admission.terms.first_tab);
     if !is_native && !member.notice.as_ref().is_some_and(|notice| notice.shown.contains(&peer)) {
         return;
     }
-    let kind = kind(message);
     match traffic.iter_mut().find(|known| (known.sent, known.peer, known.kind) == (sent, peer, kind)) {
         Some(known) => known.count = known.count.saturating_add(1),
         None => traffic.push_front(Traffic { sent, peer, kind, count: 1 }),
     }
     traffic.truncate(LINES);
-}
-
-fn kind(message: &Message) -> &'static str {
-    match message {
-        Message::PreVote(_) => "pre-vote request",
-        Message::PreVoteReply(reply) if reply.vote_granted => "pre-vote",
-        Message::PreVoteReply(_) => "pre-vote denied",
-        Message::RequestVote(_) => "vote request",
-        Message::RequestVoteReply(reply) if reply.vote_granted => "vote",
-        Message::RequestVoteReply(_) => "vote denied",
-        Message::AppendEntries(append) if append.entries.is_empty() => "heartbeat",
-        Message::AppendEntries(_) | Message::FeedEdge(_) | Message::Relay(_) | Message::Relayed(_) => "entries",
-        Message::AppendEntriesReply(reply) if matches!(reply.outcome, AppendOutcome::Matched(_)) => "acknowledgement",
-        Message::AppendEntriesReply(_) => "entries rejected",
-        Message::InstallSnapshot(_) => "snapshot",
-        Message::InstallSnapshotReply(_) => "snapshot reply",
-        Message::ReadIndex(_) => "read index request",
-        Message::ReadIndexReply(_) => "read index",
-        Message::TimeoutNow(_) => "leadership transfer",
-    }
 }

@@ -9,8 +9,7 @@ use std::sync::Arc;
 
 use quorumscope_core::crypto::{Domain, Signature};
 use quorumscope_core::protocols::pbft::{
-    Assigned, Message, NewView, Pbft, PrePrepare, Prepared, Relayed, Stable, Value,
-    ViewChange, Vote, VoteTarget,
+    Assigned, Message, NewView, Pbft, PrePrepare, Prepared, Relayed, Stable, Value, ViewChange, Vote, VoteTarget,
 };
 use quorumscope_core::replica::evidence::Attestation;
 use quorumscope_core::replica::{Checkpoint, StableCheckpoint};

@@ -42,7 +42,11 @@ impl HostClient {
         };
         let signer = keys.signer(Identity::Client(CLIENT));
         let trust = Trust { cluster: cluster.id, signer, verifier: Arc::clone(&keys.members) as _ };
-        Self::Signing(SigningClient::new(CLIENT, cluster.voters.clone(), trust, routing))
+        let mut client = SigningClient::new(CLIENT, cluster.voters.clone(), trust, routing);
+        if protocol == ProtocolKind::Pbft {
+            client.set_timeout(quorumscope_live::pbft::CLIENT_TIMEOUT);
+        }
+        Self::Signing(client)
     }
 
     /// Replaces the nodes that receive requests. Under a Byzantine protocol they must be the voters.
@@ -190,6 +194,9 @@ impl HostLoop {
     }
 
     fn send_signed(&mut self, to: NodeId, id: RecordId, bundle: Arc<Bundle>) -> bool {
-        self.link.send(&Frame::Signed(SignedRequest { to, id, bundle }))
+        match self.host_of(to) {
+            Some(host) => host.send_signed(to, id, bundle),
+            None => self.link.send(&Frame::Signed(SignedRequest { to, id, bundle })),
+        }
     }
 }

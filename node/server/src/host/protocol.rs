@@ -20,7 +20,10 @@ impl HostLoop {
         match self.settings.protocol {
             ProtocolKind::Raft => ProtocolConfig::Raft(raft.clone()),
             ProtocolKind::Paxos => ProtocolConfig::Paxos(paxos_settings(raft)),
-            ProtocolKind::Pbft => ProtocolConfig::Pbft(pbft_settings(self.cluster.id, raft)),
+            ProtocolKind::Pbft => ProtocolConfig::Pbft(match &self.tabs {
+                Some(tabs) => tabs.params().pbft_settings(),
+                None => pbft_settings(self.cluster.id, raft),
+            }),
             ProtocolKind::HotStuff => ProtocolConfig::HotStuff(hotstuff_settings(raft)),
             ProtocolKind::Hybrid => {
                 let bft = pbft_settings(self.cluster.id, raft);

@@ -7,18 +7,19 @@
 mod commands;
 mod presenter;
 
-use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use quorumscope_core::crypto::PublicKey;
+use quorumscope_core::crypto::{Identity, PublicKey};
 use quorumscope_core::record::{Body, Endpoint};
-use quorumscope_core::types::{NodeId, TimeDelta};
+use quorumscope_core::types::{ClientId, NodeId, TimeDelta};
 use quorumscope_core::wire::Frame;
-use quorumscope_live::host::{Host, HostState, Settings};
-use quorumscope_live::message::ClusterParams;
+use quorumscope_live::host::{ClientKeys, Host, HostState, Settings};
+use quorumscope_live::message::{ClusterParams, RoomProtocol};
+use quorumscope_live::pbft::ReplicaLink;
 use quorumscope_live::policy::Mode;
 use quorumscope_live::trust::{Entropy, Key};
 use tokio::sync::oneshot;
@@ -26,10 +27,12 @@ use tokio::time::{Interval, MissedTickBehavior};
 
 pub use presenter::{Presenter, qr_code};
 
+use super::keys::ClusterKeys;
 use super::{HostError, HostLoop};
 use quorumscope_node::net::socket::Socket;
 use quorumscope_node::os::entropy::{EntropyError, random_secret, random_seed};
 use quorumscope_node::runtime::tabs::TabRoom;
+use quorumscope_node::setup::config::ProtocolKind;
 
 /// Interval between periodic updates of the tab host.
 const TICK: Duration = Duration::from_millis(100);
@@ -106,8 +109,8 @@ pub(super) struct TabHost {
     host: Host,
     settings: TabSettings,
     socket: Socket<Option<Bytes>>,
-    /// Keys of the nodes that run in this process.
-    keys: BTreeMap<NodeId, Key>,
+    /// How many of the room's keys the nodes in this process have.
+    shared_keys: usize,
     /// The native nodes shown in the live view.
     natives: Vec<NodeId>,
     /// State not yet written to the state file. No frames are sent until it has been written.
@@ -140,9 +143,24 @@ impl TabHost {
     }
 
     /// Connects one of the host's own nodes to the tabs through the relay.
-    pub(super) fn connect(&self, node: NodeId) -> Result<Box<dyn TabRoom>, EntropyError> {
-        let key = self.keys.get(&node).cloned().map_or_else(|| random_secret().map(Key::new), Ok)?;
-        crate::tabs::connect(&self.settings.relay, self.host.room(), key)
+    pub(super) fn connect(&self, node: NodeId, keys: &ClusterKeys) -> Result<Box<dyn TabRoom>, EntropyError> {
+        let key = Key::new(keys.secret(Identity::Node(node)));
+        let link = ReplicaLink::sharing(Arc::clone(&keys.members) as _);
+        crate::tabs::connect(&self.settings.relay, self.host.room(), key, link)
+    }
+
+    pub(super) fn params(&self) -> &ClusterParams {
+        self.host.params()
+    }
+
+    /// Gives the keys of new PBFT tabs to the nodes and the client in this process.
+    fn share_keys(&mut self, keys: &ClusterKeys) {
+        for (identity, key) in self.host.keys().iter().skip(self.shared_keys) {
+            if let Err(error) = keys.members.register(*identity, *key) {
+                self.error = Some(error.to_string());
+            }
+        }
+        self.shared_keys = self.host.keys().len();
     }
 
     fn write(&mut self) -> Result<(), HostError> {
@@ -161,10 +179,14 @@ impl HostLoop {
         tabs: Tabs,
         daemons: Option<Vec<(NodeId, PublicKey)>>,
     ) -> Result<Presenter, HostError> {
-        let (token, keys, config) = (tabs.token(), self.new_keys()?, &self.settings.config);
+        let token = tabs.token();
+        let config = &self.settings.config;
+        // Tabs join daemons only under Raft, so no attack can reach a daemon.
+        let client_keys = self.client_keys().filter(|_| daemons.is_none());
         let after_natives = NodeId(self.cluster.nodes.last().map_or(1, |last| last.0.saturating_add(1)));
         let settings = Settings {
             terms: ClusterParams {
+                protocol: if client_keys.is_some() { RoomProtocol::Pbft } else { RoomProtocol::Raft },
                 cluster: self.cluster.id,
                 first_voters: self.cluster.voters.clone(),
                 first_tab: if daemons.is_some() { after_natives.max(FIRST_TAB_OF_DAEMONS) } else { after_natives },
@@ -176,10 +198,11 @@ impl HostLoop {
             max_tabs: tabs.settings.max_tabs,
             invitation_ttl: tabs.settings.invitation_ttl,
             has_daemons: daemons.is_some(),
-            natives: daemons.unwrap_or_else(|| public(&keys)),
+            natives: daemons.unwrap_or_else(|| self.native_keys()),
+            client_keys,
         };
         let mut host = Host::new(settings, &tabs.state, &token, Entropy::new(random_secret()?), self.clock.now());
-        let (desk, presenter) = presenter::open(host.invitation().link(&tabs.settings.public_relay));
+        let (desk, presenter) = presenter::open(host.link(&tabs.settings.public_relay));
         let mut ticks = tokio::time::interval(TICK);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let hosted = self.tabs.insert(TabHost {
@@ -189,10 +212,11 @@ impl HostLoop {
             error: None,
             settings: tabs.settings,
             host,
-            keys,
+            shared_keys: 0,
             ticks,
             presenter: desk,
         });
+        hosted.share_keys(&self.keys);
         hosted.write().map(|()| presenter)
     }
 
@@ -217,6 +241,7 @@ impl HostLoop {
         self.set_tab_time();
         let Some(hosted) = &mut self.tabs else { return };
         let output = hosted.host.flush();
+        hosted.share_keys(&self.keys);
         hosted.unwritten = output.state.or(hosted.unwritten.take());
         match hosted.write() {
             Ok(()) => output.frames.into_iter().for_each(|frame| _ = hosted.socket.send(frame)),
@@ -224,9 +249,13 @@ impl HostLoop {
         }
         hosted.error = output.rejection.map(|rejection| rejection.to_string()).or(hosted.error.take());
         let nodes = [&hosted.natives, hosted.host.shown()].concat();
+        match (hosted.params().protocol, hosted.host.members()) {
+            (RoomProtocol::Raft, _) => self.client.set_nodes(nodes.clone()),
+            (RoomProtocol::Pbft, Some(members)) => self.client.set_nodes(members.voters.clone()),
+            (RoomProtocol::Pbft, None) => {}
+        }
         if nodes != self.cluster.nodes {
             self.publish();
-            self.client.set_nodes(nodes.clone());
             self.cluster.nodes = nodes;
             self.link.send(&Frame::Cluster(self.cluster.clone()));
         }
@@ -276,7 +305,7 @@ impl HostLoop {
             return;
         };
         let overview = hosted.host.overview();
-        let is_settled = hosted.host.members().is_some_and(|members| !members.is_joint());
+        let is_settled = hosted.host.is_settled();
         if is_settled && !overview.is_founding && overview.leader.is_some_and(|leader| hosted.host.has_tab(leader)) {
             hosted.natives.clear();
             self.kill_all().await;
@@ -287,21 +316,26 @@ impl HostLoop {
     async fn begin_round(&mut self) -> Result<(), HostError> {
         self.replace_cluster().await?;
         let voters = self.cluster.voters.clone();
-        let keys = self.new_keys()?;
+        let native_keys = self.native_keys();
+        let client_keys = self.client_keys();
         if let Some(hosted) = &mut self.tabs {
-            hosted.host.begin_round(self.cluster.id, public(&keys));
-            (hosted.keys, hosted.natives) = (keys, voters.clone());
+            hosted.host.begin_round(self.cluster.id, native_keys, client_keys);
+            hosted.natives.clone_from(&voters);
+            hosted.shared_keys = 0;
         }
         voters.into_iter().try_for_each(|node| self.start(node))
     }
 
-    fn new_keys(&self) -> Result<BTreeMap<NodeId, Key>, EntropyError> {
-        self.nodes.keys().map(|node| Ok((*node, Key::new(random_secret()?)))).collect()
+    fn native_keys(&self) -> Vec<(NodeId, PublicKey)> {
+        self.nodes.keys().map(|node| (*node, self.keys.public(Identity::Node(*node)))).collect()
     }
-}
 
-fn public(keys: &BTreeMap<NodeId, Key>) -> Vec<(NodeId, PublicKey)> {
-    keys.iter().map(|(node, key)| (*node, key.public())).collect()
+    fn client_keys(&self) -> Option<ClientKeys> {
+        (self.settings.protocol == ProtocolKind::Pbft).then(|| ClientKeys {
+            operator: Key::new(self.keys.secret(Identity::Client(ClientId::OPERATOR))),
+            client: (super::CLIENT, self.keys.public(Identity::Client(super::CLIENT))),
+        })
+    }
 }
 
 /// Replaces the state file atomically and durably. The file is readable only by its owner, because it contains the

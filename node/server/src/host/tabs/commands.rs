@@ -62,7 +62,7 @@ fn change_natives(
     let after = members.after(change);
     let voters = after.iter().flat_map(|after| &after.voters);
     let (tabs, natives): (Vec<NodeId>, Vec<NodeId>) = voters.partition(|node| host.has_tab(**node));
-    if !is_class && tabs.len() > max_voting_tabs(natives.len()) {
+    if !is_class && tabs.len() > max_voting_tabs(host.params().protocol, natives.len()) {
         return Some(reject("native nodes must keep a majority; demote a tab first".into()));
     }
     host.has_tab(leader).then(|| match after {

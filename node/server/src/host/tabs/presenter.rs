@@ -93,7 +93,7 @@ impl HostLoop {
 
     pub(super) fn publish_overview(&mut self) {
         let Some(hosted) = &mut self.tabs else { return };
-        let (overview, link) = (hosted.host.overview(), hosted.host.invitation().link(&hosted.settings.public_relay));
+        let (overview, link) = (hosted.host.overview(), hosted.host.link(&hosted.settings.public_relay));
         if overview.has_relay && hosted.unwritten.is_none() {
             hosted.error = None;
         }

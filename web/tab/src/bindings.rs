@@ -1,10 +1,11 @@
-//! The wasm module that runs a cluster node in a browser tab. `static/tab/worker.js` drives it.
+//! The JavaScript interface of both wasm modules. `static/tab/worker.js` drives it.
 //!
 //! This file only converts values; `quorumscope_live::tab` has the logic. Times are `performance.now()` milliseconds.
 
 use js_sys::{Array, Uint8Array};
 use quorumscope_core::machine::kv::Operation;
 use quorumscope_core::types::MonoTime;
+use quorumscope_live::pbft::Attack;
 use quorumscope_live::tab::{self, Failure, Input, JournalWrite};
 use quorumscope_live::trust::Invitation;
 use serde::Serialize;
@@ -25,7 +26,7 @@ pub fn room_of(link: &str) -> Option<String> {
 /// One incarnation of the node in a browser tab.
 #[wasm_bindgen]
 pub struct Tab {
-    tab: tab::Tab,
+    tab: tab::Tab<crate::Protocol>,
     start: Option<JournalWrite>,
 }
 
@@ -56,14 +57,15 @@ impl Tab {
         self.tab.push(frame.map_or(Input::Closed, Input::Frame));
     }
 
-    /// Queues a request: `get`, `set`, `delete`, `name`, `predict` or `leave`. The first three produce a result tagged
-    /// with `number`.
+    /// Queues a request: `get`, `set`, `delete`, `attack`, `name`, `predict` or `leave`. The first four produce a
+    /// result tagged with `number`. The key of `attack` names the attack, and any other key ends it.
     pub fn ask(&mut self, number: u32, what: &str, key: String, value: String) {
         let execute = |operation| Some(Input::Execute(number.into(), operation));
         let input = match what {
             "get" => execute(Operation::Get { key }),
             "set" => execute(Operation::Set { key, value }),
             "delete" => execute(Operation::Delete { key }),
+            "attack" => Some(Input::Attack(number.into(), Attack::ALL.into_iter().find(|it| it.name() == key), value)),
             "name" => Some(Input::Name(key)),
             "predict" => key.parse().ok().map(Input::Predict),
             "leave" => Some(Input::Leave),
@@ -114,5 +116,3 @@ fn store(store: Option<JournalWrite>) -> JsValue {
 fn to_js(value: &impl Serialize) -> JsValue {
     value.serialize(&serde_wasm_bindgen::Serializer::new().serialize_missing_as_null(true)).unwrap_or(JsValue::NULL)
 }
-
-fn main() {}

@@ -1,0 +1,168 @@
+//! Detects that PBFT's agreement is violated.
+//!
+//! Tabs publish their writes, which contain commit certificates. The host believes no tab: it reports a violation only
+//! for two valid certificates that commit different values at one sequence number. These exist only if more than f
+//! voters are Byzantine.
+//!
+//! Caveat: the check covers only the current epoch, and only the records that reach the host.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+
+use quorumscope_core::crypto::{Domain, Verifier};
+use quorumscope_core::protocols::pbft::{CommitCertificate, HardState, Value};
+use quorumscope_core::quorum::ByzantineQuorum;
+use quorumscope_core::types::{NodeId, Sequence};
+use serde::Serialize;
+
+use crate::tab::describe_command;
+
+/// The number of values, and of certificates, that are kept for each voter. A voter can evict only its own.
+const MAX_KEPT: usize = 64;
+
+/// Two values that are both committed at one sequence number.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Fork {
+    /// The sequence number.
+    pub sequence: Sequence,
+    /// The two values.
+    pub branches: [Branch; 2],
+    /// The voters whose signatures are in both commit certificates.
+    pub signed_both: Vec<NodeId>,
+}
+
+/// One value of a [`Fork`].
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct Branch {
+    /// A human-readable summary of the value's requests.
+    pub text: String,
+    /// The tabs that report having executed the value.
+    pub nodes: Vec<NodeId>,
+}
+
+impl core::fmt::Display for Fork {
+    fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
+        let [one, other] = &self.branches;
+        write!(f, "both “{}” and “{}” are committed at sequence number {}", one.text, other.text, self.sequence.0)
+    }
+}
+
+/// One voter's latest values and unverified certificates, newest first.
+#[derive(Debug, Default)]
+struct History {
+    values: VecDeque<Arc<Value>>,
+    certificates: VecDeque<Arc<CommitCertificate>>,
+}
+
+/// The agreement check of one epoch.
+#[derive(Debug)]
+pub(super) struct AgreementCheck {
+    domain: Domain,
+    quorum: ByzantineQuorum,
+    histories: BTreeMap<NodeId, History>,
+}
+
+impl AgreementCheck {
+    pub(super) fn new(domain: Domain, quorum: ByzantineQuorum) -> Self {
+        Self { domain, quorum, histories: BTreeMap::new() }
+    }
+
+    /// Adds a write of `node`. Returns the first fork that one of its certificates is part of.
+    pub(super) fn on_write(&mut self, node: NodeId, write: &HardState, keys: &dyn Verifier) -> Option<Fork> {
+        if !self.quorum.is_voter(node) {
+            return None;
+        }
+        let slots = || write.slots.iter().take(MAX_KEPT).map(|(_, slot)| slot);
+        let history = self.histories.entry(node).or_default();
+        for slot in slots() {
+            for value in &slot.values {
+                history.values.push_front(Arc::clone(value));
+            }
+            if let Some(certificate) = &slot.decided {
+                history.certificates.push_front(Arc::clone(certificate));
+            }
+        }
+        history.values.truncate(MAX_KEPT);
+        history.certificates.truncate(MAX_KEPT);
+        slots().find_map(|slot| self.fork_with(slot.decided.as_ref()?, keys))
+    }
+
+    /// Signatures are verified only if two certificates conflict.
+    fn fork_with(&self, new: &CommitCertificate, keys: &dyn Verifier) -> Option<Fork> {
+        let sequence = new.subject.sequence;
+        let known = self.histories.values().filter_map(|history| history.at(sequence));
+        let other = known.filter(|it| it.subject.hash != new.subject.hash).find(|it| self.is_valid(it, keys))?;
+        self.is_valid(new, keys).then(|| {
+            let mut branches = [self.branch(other), self.branch(new)];
+            branches.sort_by(|a, b| a.text.cmp(&b.text));
+            let signed_both = new.certificate.voters().filter(|it| other.certificate.voters().any(|by| by == *it));
+            Fork { sequence, branches, signed_both: signed_both.collect() }
+        })
+    }
+
+    fn is_valid(&self, commit: &CommitCertificate, keys: &dyn Verifier) -> bool {
+        if !commit.certificate.is_quorum(&self.quorum) {
+            return false;
+        }
+        let mut claims = Vec::new();
+        commit.certificate.claims(|_| commit.subject.commit(&self.domain), &mut claims);
+        keys.verify(&claims).is_ok()
+    }
+
+    fn branch(&self, commit: &CommitCertificate) -> Branch {
+        let hash = commit.subject.hash;
+        let value = self.histories.values().flat_map(|history| &history.values).find(|value| value.hash() == hash);
+        let requests = value.iter().flat_map(|value| value.batch().proposals());
+        let requests: Vec<String> = requests.map(|request| describe_command(&request.payload)).collect();
+        let has_it = |history: &History| history.at(commit.subject.sequence).is_some_and(|it| it.subject.hash == hash);
+        Branch {
+            text: if requests.is_empty() { format!("batch {hash:?}") } else { requests.join(", ") },
+            nodes: self.histories.iter().filter(|(_, history)| has_it(history)).map(|(node, _)| *node).collect(),
+        }
+    }
+}
+
+impl History {
+    fn at(&self, sequence: Sequence) -> Option<&CommitCertificate> {
+        self.certificates.iter().map(Arc::as_ref).find(|certificate| certificate.subject.sequence == sequence)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use quorumscope_core::adversary::Forger;
+    use quorumscope_core::crypto::{Ed25519Ring, Ed25519Signer, Hash256, Identity, Signer};
+    use quorumscope_core::protocols::pbft::{HardSlot, VoteTarget};
+    use quorumscope_core::rng::Rng;
+    use quorumscope_core::types::Term;
+
+    use super::*;
+
+    #[test]
+    fn fork_needs_two_valid_certificates() {
+        let domain = crate::pbft::domain(1, 0);
+        let quorum = ByzantineQuorum::of(&[1, 2, 3, 4].map(NodeId), false);
+        let mut ring = Ed25519Ring::default();
+        let mut signers: Vec<(NodeId, Arc<dyn Signer>)> = Vec::new();
+        for number in 1..=3 {
+            let node = NodeId(number.into());
+            let signer = Ed25519Signer::new(Identity::Node(node), [number; 32]);
+            ring.register(signer.identity(), signer.public_key()).unwrap();
+            signers.push((node, Arc::new(signer)));
+        }
+        let mut check = AgreementCheck::new(domain, quorum.clone());
+        let mut report = |node: u32, value: u8, valid_votes: usize| {
+            let subject = VoteTarget { view: Term(0), sequence: Sequence(1), hash: Hash256([value; 32]) };
+            let mut forger = Forger { quorum: &quorum, signers: &signers[..valid_votes], rng: &mut Rng::new(1, 1) };
+            let certificate = forger.certificate(&|_| subject.commit(&domain));
+            let decided = Some(Arc::new(CommitCertificate { subject, certificate }));
+            let slots = vec![(Sequence(1), HardSlot { decided, ..HardSlot::default() })];
+            check.on_write(NodeId(node), &HardState { slots, ..HardState::default() }, &ring)
+        };
+        assert_eq!(report(1, 7, 2), None);
+        assert_eq!(report(2, 8, 3), None, "the earlier certificate is forged");
+        assert_eq!(report(3, 9, 2), None, "the later certificate is forged");
+        assert_eq!(report(4, 9, 3).unwrap().signed_both, [1, 2, 3].map(NodeId));
+    }
+}

@@ -1,0 +1,332 @@
+//! The attacks that a tab's holder can choose.
+//!
+//! As in the simulator, the replica runs the honest protocol, and the attack rewrites its outgoing messages. The journal
+//! therefore stays honest, and a reload ends the attack. A tab signs only with its own key.
+//!
+//! The simulator equivocates with twins, whose proposals may differ only in their timestamps. Here a primary replaces a
+//! client's write by its own write to the same key, so that the two values differ visibly.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use quorumscope_core::adversary::Forger;
+use quorumscope_core::crypto::{Domain, Hash256, Signer};
+use quorumscope_core::executor::Clock;
+use quorumscope_core::machine::kv::{CommandResult, Operation};
+use quorumscope_core::machine::session::{Payload, SessionResponse};
+use quorumscope_core::protocol::{Outcome, Role};
+use quorumscope_core::protocols::pbft::{Message, PrePrepare, Value, Vote, VoteTarget};
+use quorumscope_core::quorum::ByzantineQuorum;
+use quorumscope_core::record::DropReason;
+use quorumscope_core::replica::{Batch, Bundle, Reply};
+use quorumscope_core::rng::Rng;
+use quorumscope_core::types::{MonoTime, NodeId, Sequence, Term, TimeDelta};
+use serde::{Deserialize, Serialize};
+
+use super::{PbftNode, inner};
+use crate::client::signing::SigningClient;
+
+/// The number of splits that an attacker remembers. It equals the window of sequence numbers.
+const MAX_SPLITS: usize = 64;
+
+/// The interval at which a colluding backup repeats its complaint about an honest primary.
+const COMPLAINT_INTERVAL: TimeDelta = TimeDelta::from_secs(5);
+
+/// The maximum length of an attacker's false value, in characters.
+const MAX_VALUE_CHARS: usize = 32;
+
+/// The Byzantine behaviour of a tab.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Attack {
+    /// Sends no messages and no replies.
+    Silent,
+    /// Signs two values for one sequence number: two pre-prepares as the primary, and two votes as a backup.
+    Equivocate,
+    /// Sends commit certificates with forged votes of the other replicas.
+    Forge,
+    /// Signs false results for clients.
+    FalseReply,
+    /// Follows one plan with all tabs that chose this attack. They complain about the primary until it is one of them.
+    /// It then equivocates, and all vote for both values.
+    Collude,
+}
+
+impl Attack {
+    /// All attacks.
+    pub const ALL: [Self; 5] = [Self::Silent, Self::Equivocate, Self::Forge, Self::FalseReply, Self::Collude];
+
+    /// The name in records and in the JavaScript interface.
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Silent => "silent",
+            Self::Equivocate => "equivocate",
+            Self::Forge => "forge",
+            Self::FalseReply => "false-reply",
+            Self::Collude => "collude",
+        }
+    }
+}
+
+/// A second value for one sequence number, and the replicas that are shown only that value.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Split {
+    epoch: u64,
+    rival: VoteTarget,
+    /// The hash of the request that the rival value replaces.
+    replaced: Hash256,
+    victims: Vec<NodeId>,
+}
+
+/// The state of one attack.
+#[derive(Debug)]
+pub(crate) struct Attacker {
+    pub(crate) attack: Attack,
+    /// The value in false replies and in rival writes.
+    value: String,
+    id: NodeId,
+    cluster: u64,
+    signer: Arc<dyn Signer>,
+    rng: Rng,
+    splits: VecDeque<Split>,
+    /// The last unassigned sequence number that was attacked, with its view.
+    attacked: Option<(Term, Sequence)>,
+    /// The view of the last complaint, and when to repeat it.
+    complaint: Option<(Term, MonoTime)>,
+    /// The messages to send at the end of the turn.
+    lies: Vec<(NodeId, Message)>,
+}
+
+impl Attacker {
+    pub(crate) fn new(attack: Attack, value: &str, id: NodeId, cluster: u64, signer: Arc<dyn Signer>) -> Self {
+        Self {
+            attack,
+            value: value.chars().take(MAX_VALUE_CHARS).collect(),
+            id,
+            cluster,
+            signer,
+            rng: Rng::new(cluster, id.0.into()),
+            splits: VecDeque::new(),
+            attacked: None,
+            complaint: None,
+            lies: Vec::new(),
+        }
+    }
+
+    /// Returns whether the attacker would propose rival writes now. They need an open client session.
+    pub(crate) fn proposes_rivals<C>(&self, node: &PbftNode<C>) -> bool {
+        matches!(self.attack, Attack::Equivocate | Attack::Collude) && node.protocol().instance().role() == Role::Leader
+    }
+
+    /// Rewrites the node's outbox. Returns the splits that the other members of `coalition` must receive first.
+    pub(crate) fn apply<C: Clock>(
+        &mut self,
+        now: MonoTime,
+        node: &mut PbftNode<C>,
+        client: &mut SigningClient,
+        coalition: &[NodeId],
+    ) -> Vec<Split> {
+        let mut shared = Vec::new();
+        match self.attack {
+            Attack::Silent => stay_silent(node),
+            Attack::Forge => self.forge(node),
+            Attack::FalseReply => self.falsify_replies(node),
+            Attack::Equivocate if self.proposes_rivals(node) => _ = self.split_proposals(node, client, &[]),
+            Attack::Equivocate => self.vote_twice(node),
+            Attack::Collude if self.proposes_rivals(node) => shared = self.split_proposals(node, client, coalition),
+            Attack::Collude => self.complain(now, node, coalition),
+        }
+        let epoch = node.protocol().epoch();
+        withhold(node, |to, message| self.splits.iter().any(|split| split.hides(epoch, to, message)));
+        for (to, lie) in self.lies.drain(..) {
+            node.inject_message(to, if epoch == 0 { lie } else { Message::Later { epoch, message: Box::new(lie) } });
+        }
+        shared
+    }
+
+    /// Votes for the rival value of the colluding primary `from`.
+    pub(crate) fn on_split<C>(&mut self, node: &PbftNode<C>, from: NodeId, mut split: Split) {
+        let quorum = quorum(node);
+        let is_current = split.epoch == node.protocol().epoch() && quorum.primary_of(split.rival.view) == Some(from);
+        if self.attack == Attack::Collude && is_current {
+            split.victims = self.others(node).into_iter().filter(|voter| split.victims.contains(voter)).collect();
+            self.support(node, &self.prepare(node, split.rival), split);
+        }
+    }
+
+    fn forge<C>(&mut self, node: &PbftNode<C>) {
+        let Some(slot) = self.next_slot(node) else { return };
+        let domain = self.domain(node);
+        let signers = [(self.id, Arc::clone(&self.signer))];
+        let lie = Forger { quorum: &quorum(node), signers: &signers, rng: &mut self.rng }.pbft_decision(&domain, slot);
+        self.send(&self.others(node), &lie);
+    }
+
+    fn falsify_replies<C: Clock>(&self, node: &mut PbftNode<C>) {
+        let result = SessionResponse::Result(CommandResult::Value(Some(self.value.clone())).encode()).encode();
+        for response in core::mem::take(&mut node.outbox().responses) {
+            match &response.outcome {
+                Outcome::Replied(reply) if has_value(reply) => {
+                    let lie = Reply { result: result.clone(), ..(**reply).clone() }.signed(self.cluster, &*self.signer);
+                    node.on_undelivered(response.id, DropReason::Hand);
+                    node.inject_response(response.client, response.number, Outcome::Replied(Box::new(lie)));
+                }
+                _ => node.outbox().responses.push(response),
+            }
+        }
+    }
+
+    /// As a backup, sends half of the replicas its prepares for another digest. Nobody could prove that, so it also
+    /// shows everyone two conflicting prepares until it is convicted.
+    fn vote_twice<C: Clock>(&mut self, node: &mut PbftNode<C>) {
+        let victims = self.victims(node, &[]);
+        for (to, message) in withhold(node, |to, it| victims.contains(&to) && matches!(it, Message::Prepare(_))) {
+            if let Message::Prepare(vote) = inner(&message) {
+                self.lies.push((to, self.prepare(node, conflicting(vote.subject))));
+            }
+        }
+        let is_convicted = node.machine().convicted().iter().any(|conviction| conviction.culprit == self.id);
+        if !is_convicted && let Some(slot) = self.next_slot(node) {
+            for subject in [slot, conflicting(slot)] {
+                self.send(&self.others(node), &self.prepare(node, subject));
+            }
+        }
+    }
+
+    /// Complains about a primary outside the coalition. Honest replicas join in only after f+1 complaints.
+    fn complain<C: Clock>(&mut self, now: MonoTime, node: &PbftNode<C>, coalition: &[NodeId]) {
+        let replica = node.protocol().instance();
+        let is_honest = node.status_summary().leader.is_some_and(|primary| !coalition.contains(&primary));
+        let is_due = self.complaint.is_none_or(|(term, due)| term != replica.term() || now >= due);
+        if is_honest && is_due {
+            self.complaint = Some((replica.term(), now + COMPLAINT_INTERVAL));
+            self.send(&self.others(node), &Message::Complaint(replica.view()));
+        }
+    }
+
+    /// As the primary, proposes a rival for each outgoing pre-prepare that has a write. Returns the new splits.
+    fn split_proposals<C: Clock>(
+        &mut self,
+        node: &mut PbftNode<C>,
+        client: &mut SigningClient,
+        coalition: &[NodeId],
+    ) -> Vec<Split> {
+        let outgoing: Vec<Message> = node.outbox().messages.iter().map(|it| inner(&it.message).clone()).collect();
+        let mut splits = Vec::new();
+        for message in outgoing {
+            let Message::PrePrepare(proposal) = message else { continue };
+            let Some((replaced, value)) = self.rival_of(&proposal, client) else { continue };
+            let rival = VoteTarget { hash: value.hash(), ..proposal.target() };
+            let signature = self.signer.sign(&rival.pre_prepare(&self.domain(node)));
+            let lie = Message::PrePrepare(PrePrepare { value: Arc::new(value), signature, ..proposal });
+            let split =
+                Split { epoch: node.protocol().epoch(), rival, replaced, victims: self.victims(node, coalition) };
+            splits.push(split.clone());
+            self.support(node, &lie, split);
+        }
+        splits
+    }
+
+    /// Replaces the first write of a proposal, unless it was replaced before. Also returns the hash of that write.
+    fn rival_of(&self, proposal: &PrePrepare, client: &mut SigningClient) -> Option<(Hash256, Value)> {
+        let batch = proposal.value.batch();
+        let mut bundles = batch.bundles().to_vec();
+        let (key, write) = bundles.iter_mut().find_map(|bundle| Some((written_key(bundle)?, bundle)))?;
+        let replaced = write.hash();
+        if self.splits.iter().any(|split| split.replaced == replaced) {
+            return None;
+        }
+        *write = client.sign_unsent(&Operation::Set { key, value: self.value.clone() })?;
+        Some((replaced, Value::new(proposal.view, Batch::new(batch.log_time(), bundles))))
+    }
+
+    /// Sends the victims `first`, which is a pre-prepare or a prepare for the rival value, and then a commit.
+    fn support<C>(&mut self, node: &PbftNode<C>, first: &Message, split: Split) {
+        let signature = self.signer.sign(&split.rival.commit(&self.domain(node)));
+        self.send(&split.victims, first);
+        self.send(&split.victims, &Message::Commit(Vote { subject: split.rival, signature }));
+        self.splits.truncate(MAX_SPLITS - 1);
+        self.splits.push_front(split);
+    }
+
+    /// Returns the next sequence number to execute, once. Faster replicas would ignore a lie about an earlier one
+    /// without checking it.
+    fn next_slot<C>(&mut self, node: &PbftNode<C>) -> Option<VoteTarget> {
+        let replica = node.protocol().instance();
+        let sequence = replica.executed().next();
+        let slot = (replica.term(), sequence);
+        let is_new = node.applied() == node.log().last_index() && self.attacked.replace(slot) != Some(slot);
+        is_new.then(|| VoteTarget { view: replica.view(), sequence, hash: Value::null().hash() })
+    }
+
+    fn prepare<C>(&self, node: &PbftNode<C>, subject: VoteTarget) -> Message {
+        Message::Prepare(Vote { subject, signature: self.signer.sign(&subject.prepare(&self.domain(node))) })
+    }
+
+    fn send(&mut self, receivers: &[NodeId], lie: &Message) {
+        self.lies.extend(receivers.iter().map(|to| (*to, lie.clone())));
+    }
+
+    fn others<C>(&self, node: &PbftNode<C>) -> Vec<NodeId> {
+        node.protocol().members().voters.iter().copied().filter(|voter| *voter != self.id).collect()
+    }
+
+    /// Returns half of the other voters outside the coalition, rounded down.
+    fn victims<C>(&self, node: &PbftNode<C>, coalition: &[NodeId]) -> Vec<NodeId> {
+        let mut honest = self.others(node);
+        honest.retain(|voter| !coalition.contains(voter));
+        honest.split_off(honest.len().div_ceil(2))
+    }
+
+    fn domain<C>(&self, node: &PbftNode<C>) -> Domain {
+        super::domain(self.cluster, node.protocol().epoch())
+    }
+}
+
+impl Split {
+    /// Returns whether `message` would reveal the first value to a victim.
+    fn hides(&self, epoch: u64, to: NodeId, message: &Message) -> bool {
+        let subject = match message {
+            Message::PrePrepare(proposal) => proposal.target(),
+            Message::Prepare(vote) | Message::Commit(vote) => vote.subject,
+            Message::Committed(committed) => committed.decided.subject,
+            _ => return false,
+        };
+        self.victims.contains(&to)
+            && (epoch, subject.view, subject.sequence) == (self.epoch, self.rival.view, self.rival.sequence)
+    }
+}
+
+fn stay_silent<C: Clock>(node: &mut PbftNode<C>) {
+    withhold(node, |_, _| true);
+    for response in core::mem::take(&mut node.outbox().responses) {
+        node.on_undelivered(response.id, DropReason::Hand);
+    }
+}
+
+/// Removes the matching messages from the outbox, records them as dropped, and returns them with their receivers.
+fn withhold<C: Clock>(node: &mut PbftNode<C>, matches: impl Fn(NodeId, &Message) -> bool) -> Vec<(NodeId, Message)> {
+    let withheld: Vec<_> = node.outbox().messages.extract_if(.., |it| matches(it.to, inner(&it.message))).collect();
+    for outgoing in &withheld {
+        node.on_undelivered(outgoing.id, DropReason::Hand);
+    }
+    withheld.into_iter().map(|outgoing| (outgoing.to, outgoing.message)).collect()
+}
+
+fn quorum<C>(node: &PbftNode<C>) -> ByzantineQuorum {
+    ByzantineQuorum::of(&node.protocol().members().voters, false)
+}
+
+fn conflicting(subject: VoteTarget) -> VoteTarget {
+    VoteTarget { hash: Hash256::of(&subject.hash.0), ..subject }
+}
+
+fn has_value(reply: &Reply) -> bool {
+    matches!(SessionResponse::decode(&reply.result), Some(SessionResponse::Result(result)) if !result.is_empty())
+}
+
+fn written_key(bundle: &Bundle) -> Option<String> {
+    let Payload::Command { command, .. } = Payload::decode(&bundle.proposals().first()?.payload)? else { return None };
+    if let Operation::Set { key, .. } = Operation::decode(&command)? { Some(key) } else { None }
+}

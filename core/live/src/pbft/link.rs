@@ -1,0 +1,189 @@
+//! Connects a PBFT replica to a room, through its [`Member`].
+//!
+//! The executor verifies all signatures, and the protocol ignores non-voters. So this module only checks that the
+//! sender is admitted, and that a tab requests no more than it could under Raft.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use quorumscope_core::crypto::{Identity, Verifier};
+use quorumscope_core::executor::{Clock, LogApplier};
+use quorumscope_core::record::DropReason;
+use quorumscope_core::replica::Bundle;
+use quorumscope_core::types::{ClientId, MonoTime, NodeId, RecordId};
+
+use super::keys::{KeyList, KeyUpdate, RoomVerifier};
+use super::{Attack, Directory, Packet, PbftNode, Status};
+use crate::frame::{self, RelayRejection};
+use crate::member::deliver::may_propose;
+use crate::member::{Member, tab_of};
+use crate::message::{Message, Report};
+use crate::trust::{Address, Credential, Rights};
+
+/// A replica's knowledge of its room.
+#[derive(Debug, Default)]
+pub struct ReplicaLink {
+    pub(crate) keys: KeyList,
+    /// `None` until the replica has the keys and the host's time. It handles no message or request before then.
+    pub(crate) directory: Option<Directory>,
+    /// The keys that a native replica shares with the host. They are complete even right after a restart.
+    shared: Option<Arc<dyn Verifier>>,
+    /// The last status sent. Cleared to force a new one.
+    reported: Option<Status>,
+}
+
+impl ReplicaLink {
+    /// Creates the link of a replica in the host's process. The caller adds [`Host::keys`](crate::host::Host::keys) to
+    /// `keys` before it sends the host's frames.
+    #[must_use]
+    pub fn sharing(keys: Arc<dyn Verifier>) -> Self {
+        Self { shared: Some(Arc::new(RoomVerifier(keys))), ..Self::default() }
+    }
+
+    /// Like [`Member::on_frame`], for a native PBFT replica.
+    pub fn on_frame<C: Clock, M: LogApplier>(
+        &mut self,
+        member: &mut Member,
+        now: MonoTime,
+        frame: Option<&[u8]>,
+        node: &mut PbftNode<C, M>,
+    ) -> Option<RelayRejection> {
+        member.on_native_frame(now, frame, node, |member, node, from, message| match message {
+            Message::Pbft(_, bytes) => {
+                if let Some(packet) = frame::read(&bytes) {
+                    self.deliver(member, node, from, packet);
+                }
+            }
+            message if matches!(from, Credential::Host(_)) => member.on_any_host_message(node, message),
+            _ => {}
+        })
+    }
+
+    /// Like [`Member::flush`], for a native PBFT replica.
+    pub fn flush<C: Clock, M: LogApplier>(
+        &mut self,
+        member: &mut Member,
+        now: MonoTime,
+        node: &mut PbftNode<C, M>,
+    ) -> Vec<Bytes> {
+        if let Some(shared) = &self.shared {
+            node.set_verifier(Arc::clone(shared));
+        }
+        member.on_wake(now);
+        self.send_all(member, now, node, None);
+        core::mem::take(&mut member.endpoint.frames)
+    }
+
+    pub(crate) fn deliver<C: Clock, M: LogApplier>(
+        &mut self,
+        member: &Member,
+        node: &mut PbftNode<C, M>,
+        from: &Credential,
+        packet: Packet,
+    ) {
+        match (from, packet) {
+            (Credential::Host(_), Packet::Directory(directory, keys)) if member.notice.is_some() => {
+                self.on_directory(node, directory, keys);
+            }
+            _ if self.directory.is_none() => {}
+            (Credential::Host(_), Packet::Request(Some(id), bundle)) => node.on_signed_request(id, bundle),
+            (Credential::Host(_), Packet::Request(None, bundle)) => node.on_bundle(NodeId(0), bundle),
+            (Credential::Node(grant), packet) if member.is_peer(&grant.rights) => {
+                self.on_peer(member, node, &grant.rights, packet);
+            }
+            // The host sends nothing else, and other senders are not admitted.
+            _ => {}
+        }
+    }
+
+    /// Sends the node's messages and responses, and reports to the host. `attack` is the tab's current attack.
+    pub(crate) fn send_all<C: Clock, M: LogApplier>(
+        &mut self,
+        member: &mut Member,
+        now: MonoTime,
+        node: &mut PbftNode<C, M>,
+        attack: Option<Attack>,
+    ) {
+        // Nobody waits for the replies to membership changes and to evidence.
+        let unawaited: Vec<_> = node.outbox().responses.extract_if(.., |it| it.client >= ClientId::OPERATOR).collect();
+        for response in unawaited {
+            node.on_response_delivered(response.id);
+        }
+        if member.rights().is_none() {
+            return;
+        }
+        let keys = self.keys.all().len();
+        member.send_outbox(now, node, |record, message| Packet::Peer { keys, record, message }.wrap());
+        if node.fatal_error().is_some() {
+            return;
+        }
+        let replica = node.protocol().instance();
+        let commit = node.applied();
+        member.send_report(now, Report { role: replica.role(), term: replica.term(), commit, members: None });
+        let status = self.status(node, attack);
+        if self.reported.as_ref() != Some(&status) {
+            member.endpoint.send(now, Address::Host, &Packet::Status(status.clone()).wrap());
+            self.reported = Some(status);
+        }
+    }
+
+    fn on_directory<C: Clock, M: LogApplier>(
+        &mut self,
+        node: &mut PbftNode<C, M>,
+        directory: Directory,
+        keys: KeyUpdate,
+    ) {
+        self.reported = None;
+        if self.keys.apply(keys) {
+            self.directory = Some(directory);
+            node.set_verifier(self.shared.clone().unwrap_or_else(|| self.keys.verifier()));
+        }
+    }
+
+    fn on_peer<C: Clock, M: LogApplier>(
+        &self,
+        member: &Member,
+        node: &mut PbftNode<C, M>,
+        peer: &Rights,
+        packet: Packet,
+    ) {
+        let is_cut = member.is_cut_from(peer.node);
+        match packet {
+            Packet::Peer { keys, record, message } if peer.may_vote => {
+                let id = RecordId { origin: peer.node, sequence: record };
+                if is_cut {
+                    node.on_undelivered(id, DropReason::Cut);
+                } else if keys > self.keys.all().len() {
+                    node.on_undelivered(id, DropReason::Loss);
+                } else {
+                    node.on_message(peer.node, id, message);
+                }
+            }
+            Packet::Request(_, bundle) if !is_cut && self.may_request(node, peer, &bundle) => {
+                node.on_bundle(peer.node, bundle);
+            }
+            Packet::Peer { .. }
+            | Packet::Request(..)
+            | Packet::Directory(..)
+            | Packet::Status(_)
+            | Packet::Split(_) => {}
+        }
+    }
+
+    fn may_request<C, M>(&self, node: &PbftNode<C, M>, peer: &Rights, bundle: &Bundle) -> bool {
+        peer.may_write
+            && tab_of(bundle.client()) == Some(peer.node)
+            && self.keys.has(Identity::Node(peer.node))
+            && matches!(bundle.proposals(), [proposal] if may_propose(node, proposal))
+    }
+
+    fn status<C: Clock, M: LogApplier>(&self, node: &PbftNode<C, M>, attack: Option<Attack>) -> Status {
+        let known_epochs = self.directory.as_ref().and_then(|directory| usize::try_from(directory.epoch).ok());
+        Status {
+            keys: self.keys.all().len(),
+            proof: known_epochs.and_then(|known| node.protocol().proofs().get(known).cloned()),
+            attack,
+            convicted: node.machine().convicted().iter().map(|conviction| conviction.culprit).collect(),
+        }
+    }
+}

@@ -1,0 +1,338 @@
+//! A tab in a PBFT room: always a verifying client, and a replica while it holds a seat.
+
+use std::sync::Arc;
+
+use quorumscope_core::crypto::{Ed25519Signer, Identity, Signer, Verifier};
+use quorumscope_core::machine::kv::Operation;
+use quorumscope_core::machine::session::Sessions;
+use quorumscope_core::protocols::pbft::{self, Config};
+use quorumscope_core::quorum::ByzantineQuorum;
+use quorumscope_core::record::Verdict;
+use quorumscope_core::rules::AllOn;
+use quorumscope_core::types::{ClientId, NodeId, RequestNumber, Term};
+use quorumscope_core::wire::ClientResponse;
+use serde::Serialize;
+
+use super::{Clock, Failure, Running, Screen, Tab, TabProtocol, outcome, screen};
+use crate::client::Client;
+use crate::client::signing::{Routing, SignedAction, SigningClient, Trust};
+use crate::frame;
+use crate::message::{Activity, Admission, Message, RoomProtocol};
+use crate::pbft::attack::Attacker;
+use crate::pbft::keys::{KeyList, OwnSigner};
+use crate::pbft::{Attack, CLIENT_TIMEOUT, Packet, PbftNode, Replica, ReplicaLink, inner};
+use crate::trust::{Address, Credential, Key};
+
+/// The PBFT-specific part of a [`Screen`].
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct PbftScreen {
+    /// The number of matching replies that the client needs: f+1.
+    pub needed: u32,
+    /// The tab's attack, or `None` if it is honest.
+    pub attack: Option<Attack>,
+    /// Whether the tab is the primary and will equivocate on the next write.
+    pub splits_writes: bool,
+    /// The voters that collude.
+    pub coalition: Vec<NodeId>,
+    /// The convictions that this replica has applied.
+    pub convicted: Vec<NodeId>,
+    /// Whether the host has proof that agreement is violated.
+    pub is_forked: bool,
+    /// The result that each voter has signed for the tab's latest request.
+    pub replies: Vec<(NodeId, String)>,
+    /// The result that the client has accepted for that request.
+    pub accepted: Option<String>,
+}
+
+/// A tab's volatile state beside its replica.
+pub(crate) struct Local {
+    link: ReplicaLink,
+    client: SigningClient,
+    attacker: Option<Attacker>,
+    /// Whether the session was renewed for the attacker's rival writes. An idle one may have expired.
+    has_renewed: bool,
+    latest: LatestRequest,
+}
+
+#[derive(Default)]
+struct LatestRequest {
+    number: RequestNumber,
+    replies: Vec<(NodeId, String)>,
+    accepted: Option<String>,
+}
+
+impl TabProtocol for Replica {
+    const KIND: RoomProtocol = RoomProtocol::Pbft;
+
+    type Local = Local;
+
+    fn configure(admission: &Admission, key: &Key) -> Option<(Config, Option<Arc<dyn Verifier>>)> {
+        let signers = Arc::new(OwnSigner(signer(admission.grant.rights.node, key)));
+        let config = Config::new(admission.terms.pbft_settings(), AllOn, signers).ok()?;
+        Some((config, Some(KeyList::default().verifier())))
+    }
+
+    fn local(admission: &Admission, key: &Key, client: ClientId) -> Local {
+        let link = ReplicaLink::default();
+        let signer = signer(admission.grant.rights.node, key);
+        let trust = Trust { cluster: admission.terms.cluster, signer, verifier: link.keys.verifier() };
+        let mut client = SigningClient::new(client, Vec::new(), trust, Routing::PrimaryFirst);
+        client.set_timeout(CLIENT_TIMEOUT);
+        Local { link, client, attacker: None, has_renewed: false, latest: LatestRequest::default() }
+    }
+
+    fn client(local: &Local) -> &Client {
+        &local.client
+    }
+
+    fn on_message(tab: &mut Tab<Self>, from: &Credential, message: Message) {
+        let Some(Running { node, .. }) = &mut tab.running else { return };
+        match (from, message) {
+            (_, Message::Pbft(_, bytes)) => {
+                if let Some(packet) = frame::read(&bytes) {
+                    tab.on_packet(from, packet);
+                }
+            }
+            (Credential::Host(_), message) => tab.member.on_any_host_message(node, message),
+            (Credential::Node(grant), Message::Answer(response)) if tab.member.hears_voter(&grant.rights) => {
+                tab.on_response(response);
+            }
+            // Nodes send each other nothing else.
+            _ => {}
+        }
+    }
+
+    fn on_wake(tab: &mut Tab<Self>) {
+        let now = tab.clock.paced;
+        let Some(running) = &mut tab.running else { return };
+        if !running.is_voter() {
+            running.local.attacker = None;
+        }
+        let Running { node, local } = running;
+        build_checkpoints(node);
+        let mut actions = local.client.on_wake(now);
+        let needs_session = local.attacker.as_ref().is_some_and(|attacker| attacker.proposes_rivals(node));
+        if !core::mem::replace(&mut local.has_renewed, needs_session) && needs_session {
+            actions.extend(local.client.renew_session(now, node.protocol().instance().id()));
+        }
+        tab.act(actions);
+    }
+
+    fn submit(tab: &mut Tab<Self>, number: u64, operation: Operation) {
+        let Some(running) = &mut tab.running else { return };
+        if let (_, Some(primary)) = running.view() {
+            running.local.client.set_primary(primary);
+        }
+        let actions = running.local.client.submit(tab.clock.paced, None, operation, number);
+        tab.act(actions);
+    }
+
+    fn set_attack(tab: &mut Tab<Self>, attack: Option<Attack>, value: &str) -> Result<(), Failure> {
+        let running = tab.running.as_mut().filter(|running| running.is_voter() || attack.is_none());
+        let (running, rights) = running.zip(tab.member.rights()).ok_or(Failure::NoSeat)?;
+        let signer = signer(rights.node, &tab.member.endpoint.key);
+        running.local.attacker = attack.map(|attack| Attacker::new(attack, value, rights.node, rights.cluster, signer));
+        Ok(())
+    }
+
+    fn flush(tab: &mut Tab<Self>) {
+        // An attacker does not lie to its own client.
+        for response in tab.take_own_responses() {
+            tab.on_response(response);
+        }
+        tab.apply_attack();
+        let Some(Running { node, local }) = &mut tab.running else { return };
+        for outgoing in &node.outbox().messages {
+            if let Some(kind) = kind(&outgoing.message) {
+                screen::count(&mut tab.traffic, &tab.member, true, outgoing.to, kind);
+            }
+        }
+        let attack = local.attacker.as_ref().map(|attacker| attacker.attack);
+        local.link.send_all(&mut tab.member, tab.clock.mono, node, attack);
+    }
+
+    fn describe(running: &Running<Self>, screen: &mut Screen) {
+        let Running { node, local } = running;
+        let directory = local.link.directory.clone().unwrap_or_default();
+        let (view, primary) = running.view();
+        screen.term = view.0;
+        screen.leader = primary;
+        screen.role = match running.is_voter() {
+            _ if local.link.directory.is_none() => "joining",
+            false => "client",
+            true if primary == screen.node => "primary",
+            true => "backup",
+        };
+        for line in &mut screen.log {
+            line.term = Term(line.term).within_instance().0;
+        }
+        if !running.is_voter() {
+            screen.log.clear();
+            screen.timer = None;
+        }
+        screen.pbft = Some(PbftScreen {
+            needed: ByzantineQuorum::of(&directory.voters, false).one_honest(),
+            attack: local.attacker.as_ref().map(|attacker| attacker.attack),
+            splits_writes: local.has_renewed && local.client.has_session(),
+            coalition: directory.coalition,
+            convicted: node.machine().convicted().iter().map(|conviction| conviction.culprit).collect(),
+            is_forked: directory.is_forked,
+            replies: local.latest.replies.clone(),
+            accepted: local.latest.accepted.clone(),
+        });
+        screen.voters = directory.voters;
+    }
+}
+
+impl Running<Replica> {
+    /// A replica that was down during its removal learns of that from the host first.
+    fn is_voter(&self) -> bool {
+        let own = self.node.protocol().instance().id();
+        let is_listed = self.local.link.directory.as_ref().is_some_and(|directory| directory.voters.contains(&own));
+        is_listed && self.node.protocol().members().is_voter(own)
+    }
+
+    /// Returns the view, and its primary unless a view change is in progress. A client takes both from the host.
+    fn view(&self) -> (Term, Option<NodeId>) {
+        match &self.local.link.directory {
+            Some(directory) if !self.is_voter() => {
+                let view = Term(directory.view.unwrap_or_default());
+                (view, ByzantineQuorum::of(&directory.voters, false).primary_of(view))
+            }
+            Some(_) | None => (self.node.protocol().instance().view(), self.node.status_summary().leader),
+        }
+    }
+}
+
+impl Tab<Replica> {
+    fn on_packet(&mut self, from: &Credential, packet: Packet) {
+        let Some(Running { node, local }) = &mut self.running else { return };
+        match (from, packet) {
+            (Credential::Node(grant), Packet::Split(split)) => {
+                if let Some(attacker) = local.attacker.as_mut().filter(|_| self.member.hears_voter(&grant.rights)) {
+                    attacker.on_split(node, grant.rights.node, split);
+                }
+            }
+            (Credential::Node(grant), packet) => {
+                let kind = if let Packet::Peer { message, .. } = &packet { kind(message) } else { None };
+                let forged = node.forged();
+                local.link.deliver(&self.member, node, from, packet);
+                let kind = if node.forged() > forged { Some("rejected: forged signature") } else { kind };
+                if let Some(kind) = kind.filter(|_| self.member.hears_voter(&grant.rights)) {
+                    screen::count(&mut self.traffic, &self.member, false, grant.rights.node, kind);
+                }
+            }
+            (Credential::Host(_) | Credential::Guest(_), packet) => {
+                local.link.deliver(&self.member, node, from, packet);
+                if let Some(directory) = &local.link.directory {
+                    local.client.set_voters(directory.voters.clone());
+                    local.client.set_verifier(local.link.keys.verifier());
+                }
+            }
+        }
+    }
+
+    fn apply_attack(&mut self) {
+        let Some(Running { node, local }) = &mut self.running else { return };
+        let (Some(attacker), Some(directory)) = (&mut local.attacker, &local.link.directory) else { return };
+        let own = node.protocol().instance().id();
+        for split in attacker.apply(self.clock.paced, node, &mut local.client, &directory.coalition) {
+            let message = Packet::Split(split).wrap();
+            for accomplice in directory.coalition.iter().filter(|node| **node != own) {
+                self.member.endpoint.send(self.clock.mono, Address::Node(*accomplice), &message);
+            }
+        }
+    }
+
+    fn on_response(&mut self, response: ClientResponse) {
+        let Some(Running { local, .. }) = &mut self.running else { return };
+        let actions = local.client.on_response(self.clock.paced, response);
+        self.act(actions);
+    }
+
+    fn act(&mut self, actions: Vec<SignedAction>) {
+        let Some(Running { node, local }) = &mut self.running else { return };
+        let now = self.clock.mono;
+        for action in actions {
+            if let Some((number, activity)) = local.latest.track(&action) {
+                self.member.endpoint.send(now, Address::Host, &Message::Activity(local.client.id(), number, activity));
+            }
+            match action {
+                SignedAction::Send { to, bundle, .. } if to == node.protocol().instance().id() => {
+                    node.on_bundle(to, bundle);
+                }
+                SignedAction::Send { to, bundle, .. } => {
+                    self.member.endpoint.send(now, Address::Node(to), &Packet::Request(None, bundle).wrap());
+                }
+                SignedAction::Heard { .. } => {}
+                SignedAction::Complete { tag, verdict, answer, .. } => {
+                    self.outcomes.extend(tag.map(|tag| (tag, outcome(verdict, answer))));
+                }
+            }
+        }
+    }
+}
+
+impl LatestRequest {
+    /// Follows the client's action, and returns the step that the live view shows for it.
+    fn track(&mut self, action: &SignedAction) -> Option<(RequestNumber, Activity)> {
+        match action.clone() {
+            SignedAction::Send { to, number, text, .. } if number > self.number => {
+                *self = Self { number, ..Self::default() };
+                Some((number, Activity::Asked { to, operation: text }))
+            }
+            SignedAction::Send { .. } => None,
+            SignedAction::Heard { number, by, result, equal, needed } => {
+                if number == self.number {
+                    self.replies.retain(|(voter, _)| *voter != by);
+                    self.replies.push((by, result.clone()));
+                }
+                Some((number, Activity::Heard { by, result, equal, needed }))
+            }
+            SignedAction::Complete { number, verdict, result, .. } => {
+                if number == self.number && verdict == Verdict::Ok {
+                    self.accepted = Some(result.clone());
+                }
+                Some((number, Activity::Told { verdict, result }))
+            }
+        }
+    }
+}
+
+fn signer(node: NodeId, key: &Key) -> Arc<dyn Signer> {
+    Arc::new(Ed25519Signer::new(Identity::Node(node), key.secret()))
+}
+
+/// Builds the requested checkpoints. A frame holds the whole snapshot, so there is no file to stage.
+fn build_checkpoints(node: &mut PbftNode<Clock>) {
+    for (state, _) in core::mem::take(&mut node.outbox().checkpoints) {
+        match state.make(Sessions::default()) {
+            Ok(taken) => node.on_snapshot_made(taken),
+            Err(_) => node.halt("the latest snapshot can be decoded"),
+        }
+    }
+    for snapshot in core::mem::take(&mut node.outbox().staging) {
+        node.on_snapshot_staged(snapshot.meta.index, true);
+    }
+}
+
+/// Names a message for the screen. Returns `None` for periodic messages, which would crowd out the others.
+fn kind(message: &pbft::Message) -> Option<&'static str> {
+    use pbft::Message as M;
+    Some(match inner(message) {
+        M::Requests(_) => "forwarded request",
+        M::PrePrepare(_) => "pre-prepare",
+        M::Prepare(_) => "prepare",
+        M::Commit(_) => "commit",
+        M::Checkpoint(_) | M::Stable(_) => "checkpoint",
+        M::ViewChange(_) => "view-change",
+        M::NewView(_) => "new-view",
+        M::Committed(_) => "commit certificate",
+        M::FetchValues(_) | M::Body(..) | M::FetchChunk(_) | M::Chunk(_) => "state transfer",
+        M::Evidence(_) => "evidence",
+        M::Complaint(_) => "complaint",
+        M::Epoch(_) => "membership change",
+        M::StatusReport(_) | M::Probe(_) | M::Later { .. } => return None,
+    })
+}

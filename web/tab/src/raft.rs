@@ -1,0 +1,7 @@
+//! The wasm module of a tab in a Raft cluster.
+
+pub mod bindings;
+
+type Protocol = quorumscope_core::protocols::raft::Raft;
+
+fn main() {}
