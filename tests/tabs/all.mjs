@@ -3,3 +3,4 @@ import "./storage.mjs";
 import "./cluster.mjs";
 import "./class.mjs";
 import "./daemons.mjs";
+import "./pbft.mjs";

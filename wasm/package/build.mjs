@@ -90,7 +90,7 @@ function provenance() {
 }
 
 const entries = ["index", "start", "workerd", "edge"].map((name) => `wasm/package/src/${name}.js`);
-const tab = ["join", "worker", "disk"].map((name) => `web/static/tab/${name}.js`);
+const tab = ["join", "worker", "worker-raft", "worker-pbft", "disk"].map((name) => `web/static/tab/${name}.js`);
 for (const path of [...tab, "wasm/package/src/join.d.ts"]) put(`tab/${basename(path)}`, path, read(root, path));
 for (const path of [...entries, "wasm/package/README.md", "CHANGELOG.md", "LICENSE-MIT", "LICENSE-APACHE"]) {
   put(basename(path), path, read(root, path));

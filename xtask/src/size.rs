@@ -20,7 +20,7 @@ const BUDGETS: [(&str, u64, Files); 10] = [
     ("the map", 500_000, |name| name.starts_with("map")),
     ("a tab as a Raft node", 300_000, |name| opens_a_tab(name) && !name.contains("pbft")),
     ("a tab as a PBFT replica", 350_000, |name| {
-        opens_a_tab(name) && (name.contains("pbft") || !name.contains("quorumscope_tab"))
+        opens_a_tab(name) && !name.contains("raft") && (name.contains("pbft") || !name.contains("quorumscope_tab"))
     }),
     ("a figure before it is visible", 15_000, |name| name == "quorum-scope.js"),
     ("a running Raft figure", 306_000, runs_a_figure),

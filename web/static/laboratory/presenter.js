@@ -9,6 +9,8 @@ const REJECTION_MS = 8_000;
 const MARGIN = 3;
 /** The speeds of a class, with their labels. */
 const PACES = { full: "Full", quarter: "1/4", tenth: "1/10" };
+/** What a tab with each attack does. */
+const ATTACKS = { silent: "stays silent", equivocate: "equivocates", forge: "forges votes", "false-reply": "lies to clients", collude: "colludes" };
 
 const make = (tag, properties, ...children) => {
   const element = Object.assign(document.createElement(tag), properties);
@@ -50,7 +52,7 @@ function invitation({ link, code: rows, minutesLeft, seats, tabs, places }) {
 }
 
 function row({ node, name, part, isAwake, isChanging }, ...actions) {
-  const state = !isAwake ? "silent" : isChanging ? "changing" : node === room.leader ? "leader" : part;
+  const state = !isAwake ? "silent" : isChanging ? "changing" : node === room.leader ? (room.pbft ? "primary" : "leader") : part;
   const line = make("li", { className: isAwake ? "" : "asleep" }, make("b", {}, `n${node}`), make("span", {}, name), make("small", {}, state), ...actions);
   line.dataset.tab = node;
   return line;
@@ -64,10 +66,11 @@ function tabList({ tabs }) {
   return [make("h2", {}, "Browser tabs"), ...invitation(room), make("ul", {}, ...tabs.map((tab) => row(tab, ...actions(tab))))];
 }
 
-function status({ seats, voters, tabs, isFounding, leader, isCut }) {
+function status({ seats, voters, tabs, isFounding, leader, isCut, pbft }) {
   const awake = tabs.filter(({ part, isAwake }) => isAwake && (isFounding || part === "voter")).length;
   if (isFounding) return `${Math.min(awake, seats)} of ${count(seats, "phone")}. A native node leads until the seats are full.`;
-  if (2 * awake <= voters) return `Only ${awake} of ${count(voters, "voter")} reachable, so nothing commits. Unlock a phone, or start a new round.`;
+  if (pbft ? awake < pbft.quorum : 2 * awake <= voters) return `Only ${awake} of ${count(voters, "voter")} reachable, so nothing commits. Unlock a phone, or start a new round.`;
+  if (pbft && leader === null) return "No primary responds. The next request will start a view change.";
   return leader === null ? "The host has not heard from a leader yet." : isCut ? "The room is partitioned." : "";
 }
 
@@ -98,9 +101,35 @@ function seats({ tabs }) {
   };
   return [
     voters.length > 0 && make("ul", { ariaLabel: "Seats" }, ...voters.map((tab) => row(tab, button("Swap", { unseat: tab.node }, { ariaLabel: `Swap the seat of n${tab.node}` })))),
-    learners.length > 0 && make("h2", {}, count(learners.length, "learner")),
+    learners.length > 0 && make("h2", {}, count(learners.length, room.pbft ? "client" : "learner")),
     make("div", { className: "learners" }, ...learners.map(learner)),
   ];
+}
+
+const nameOf = (id) => room.tabs.find(({ node }) => node === id)?.name || `n${id}`;
+
+/** The announced attacks, against the number that the cluster tolerates. */
+function attackers({ voters, pbft: { attacks, convicted, tolerated } }) {
+  const cells = Array.from({ length: voters }, (_, seat) => make("i", { className: seat < attacks.length ? "attacks" : "" }));
+  cells.splice(tolerated, 0, make("b", {}));
+  const attacker = ([node, attack]) => make("li", {}, make("span", {}, nameOf(node)), make("small", {}, ATTACKS[attack]));
+  return [
+    make("p", {}, `${count(attacks.length, "attacker")} of ${voters}. PBFT tolerates ${tolerated}.`),
+    make("div", { className: "faults" }, ...cells),
+    attacks.length > 0 && make("ul", { className: "attackers", ariaLabel: "Attackers" }, ...attacks.map(attacker)),
+    convicted.length > 0 && make("p", {}, `Convicted: ${convicted.map(nameOf).join(", ")}`),
+  ];
+}
+
+/** The two committed values, each with the replicas that executed it and did not sign both. */
+function fork({ sequence, branches, signedBoth }) {
+  const branch = ({ text, nodes }, at) => {
+    const side = make("p", {}, make("code", {}, text), nodes.filter((node) => !signedBoth.includes(node)).map(nameOf).join(", "));
+    side.dataset.hue = at + 1;
+    return side;
+  };
+  const cause = make("p", {}, `${signedBoth.map(nameOf).join(", ")} signed both at sequence number ${sequence}.`);
+  return make("div", { className: "fork" }, make("strong", {}, "Agreement is broken"), ...branches.map(branch), cause);
 }
 
 /** While the question is open, only the number of predictions shows, so that nobody copies the majority. */
@@ -122,7 +151,8 @@ function draw() {
     if (room.seats === null) return [...tabList(room), note];
     const code = folded("invitation", "Invitation", room.isFounding, invitation(room));
     if (room.slide) return [note, ...tally(room), code];
-    return [...controls(room), note, code, folded("seats", `Seats (${count(room.tabs.length, "phone")})`, false, seats(room))];
+    const byzantine = room.pbft && !room.isFounding ? [...attackers(room), room.pbft.fork && fork(room.pbft.fork)] : [];
+    return [...controls(room), note, ...byzantine, code, folded("seats", `Seats (${count(room.tabs.length, "phone")})`, false, seats(room))];
   };
   for (const element of room ? document.querySelectorAll("tab-room") : []) {
     const focused = element.contains(document.activeElement) && document.activeElement.getAttribute("name");

@@ -1,4 +1,4 @@
-// Runs a Raft node in a browser tab. `join.d.ts` in the npm package documents the API.
+// Runs a Raft or PBFT node in a browser tab. `join.d.ts` in the npm package documents the API.
 //
 // The node's worker is terminated when the page is frozen or left, so a suspended tab is a crashed node.
 
@@ -20,13 +20,18 @@ const STOPPED = "The node is not running.";
 /** After these errors, a tab does not rejoin automatically. */
 const FINAL = ["left", "removed"];
 /** `join` rejects on these errors. Others may be transient. */
-const FATAL = [...Object.keys(EXIT_MESSAGES), ...FINAL, "expired", "no-room", "other-version", "full", "class-full"];
+const FATAL = [...Object.keys(EXIT_MESSAGES), ...FINAL, "expired", "no-room", "other-version", "other-protocol", "full", "class-full"];
 /** A node restarts after a storage failure, at most this often. This recovers from cleared site data. */
 const RETRY_INTERVAL_MS = 30_000;
 
+const ATTACKS = ["silent", "equivocate", "forge", "false-reply", "collude"];
+
+/** Whether an invitation is to a PBFT cluster. */
+export const isPbft = (link) => /^[^#]*[?&]pbft\b/.test(link);
+
 const failure = ([code, message]) => Object.assign(new Error(message), { code });
 
-/** A Raft node in this tab. Dispatches `change` whenever `state` is updated. */
+/** A node in this tab. Dispatches `change` whenever `state` is updated. */
 export class Tab extends EventTarget {
   /** @type {State} */
   state = { node: null, role: "joining", problem: null, runs: false };
@@ -57,6 +62,11 @@ export class Tab extends EventTarget {
   predict = (choice) => this.#send(0, "predict", choice);
   leave = () => this.#send(0, "leave");
 
+  async attack(name, value = "Mallory") {
+    if (name !== null && !ATTACKS.includes(name)) throw new TypeError(`An attack must be null or one of ${ATTACKS.join(", ")}.`);
+    await this.#execute("attack", name ?? "", value);
+  }
+
   /** Stops the node like a crash. Stored data is kept. */
   close() {
     this.#listening.abort();
@@ -67,7 +77,9 @@ export class Tab extends EventTarget {
   #resume() {
     if (document.hidden && this.state.isClass) return this.#stop();
     if (this.#worker || FINAL.includes(this.state.problem?.[0])) return;
-    const worker = new Worker(new URL("./worker.js", import.meta.url), { type: "module" });
+    const worker = isPbft(this.#options.link)
+      ? new Worker(new URL("./worker-pbft.js", import.meta.url), { type: "module" })
+      : new Worker(new URL("./worker-raft.js", import.meta.url), { type: "module" });
     worker.onmessage = ({ data }) => this.#worker === worker && this.#onMessage(data);
     worker.onerror = () => this.#worker === worker && this.#onMessage({ ended: "not-running" });
     worker.postMessage(this.#options);

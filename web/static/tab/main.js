@@ -1,5 +1,5 @@
 // Renders the node that runs in tab.html. Names and values are always set as text.
-import { Tab } from "./join.js";
+import { Tab, isPbft } from "./join.js";
 import { showRing } from "./ring.js";
 
 /** The number of term hues in style.css. */
@@ -18,8 +18,12 @@ function setText(id, text) {
   if ($(id).textContent !== text) $(id).textContent = text;
 }
 
+const pbft = isPbft(location.href) ? await import("./pbft.js") : undefined;
+const TERM = pbft ? "view" : "term";
+
 /** The node. Exported for the browser console: `import("./tab/main.js")`. */
 export const tab = new Tab(location.href);
+pbft?.mount(tab);
 let timer, received, choices;
 /** @type {HTMLIFrameElement | undefined} */
 let frame;
@@ -37,7 +41,7 @@ function describe(state) {
   const vote = votedFor === null ? "" : ` You voted for ${votedFor === node ? "yourself" : nameOf(state, votedFor)} in term ${term}.`;
   const partition = cut.length > 0 ? ` You are cut off from ${cut.length} of ${voters.length} voters.` : "";
   const follows = leader === null ? "No leader is known." : `You follow ${nameOf(state, leader)}.`;
-  const [title, text] = {
+  const [title, text] = pbft?.describe(state, (node) => nameOf(state, node)) ?? {
     joining: ["Joining…", "The leader has not added you yet."],
     learner: ["Learner", `You replicate the log but do not vote. ${follows}`],
     follower: ["Follower", follows + vote],
@@ -54,7 +58,7 @@ function showNode(state) {
   setText("role", title);
   setText("doing", text);
   setText("id", node === null ? "" : `is n${node}`);
-  setText("term", node === null ? "" : `term ${term}`);
+  setText("term", node === null ? "" : `${TERM} ${term}`);
   Object.assign(document.querySelector("main").dataset, { role: runs || node === null ? role : "down", hue: hue(term ?? 0), node: node ?? "" });
   $("member").hidden = node === null || !runs;
   if (node === null) return;
@@ -64,7 +68,7 @@ function showNode(state) {
   setText("hint", state.isClass ? "Locking your phone crashes your node. Tap the screen now and then to keep it awake." : "Closing this tab crashes your node. Its log stays in this browser.");
   const entry = ({ index, term, text }) => {
     const line = make("li", { className: index <= commit ? "committed" : "" }, make("b", {}, index), make("span", {}, text));
-    line.append(make("small", {}, `term ${term}, ${index <= commit ? "committed" : "not known to be committed"}`));
+    line.append(make("small", {}, `${TERM} ${term}, ${index <= commit ? "committed" : "not known to be committed"}`));
     line.dataset.hue = hue(term);
     return line;
   };
@@ -128,6 +132,7 @@ function draw() {
     $("problem").hidden = !problem;
     showNode(state);
     showRing(state);
+    pbft?.show(state, (node) => nameOf(state, node));
     showLesson(state);
   }
   const left = timer ? Math.max(0, timer[1] - (performance.now() - received.at)) / timer[0] : 0;
@@ -156,7 +161,7 @@ $("asking").onsubmit = async (event) => {
   event.preventDefault();
   const [key, value] = [input("key").value, input("value").value];
   const writes = event.submitter !== $("read");
-  $("answer").textContent = "Waiting for a majority…";
+  $("answer").textContent = pbft ? "Waiting for matching replies…" : "Waiting for a majority…";
   const read = (found) => (found === null ? `${key} has no value.` : `${key} is ${found}.`);
   $("answer").textContent = await (writes ? tab.set(key, value).then(() => `Committed: ${key} = ${value}`) : tab.get(key).then(read)).catch((error) => error.message);
 };

@@ -2,7 +2,6 @@
 //
 // The page sends `{ link, store }` once, and then `{ request }`. The worker sends `{ state, outcomes }` after each turn, and
 // `{ ended, frame }` on exit.
-import init, { Tab, roomOf } from "./quorumscope_tab.js";
 import { isKeyConflict, openDisk } from "./disk.js";
 
 /** A running tab responds to a probe within this time. A frozen one does not. */
@@ -16,6 +15,8 @@ const MAX_BUFFERED_BYTES = 8 << 20;
 /** The first write may lose the race for its key to an unresponsive tab. */
 const MAX_START_ATTEMPTS = 50;
 
+/** The bindings of the protocol's wasm module. */
+let wasm;
 let tab;
 let socket;
 let wake = () => {};
@@ -66,7 +67,7 @@ async function start(link, disk, channel) {
   if ((await disk.read())[0].length > 0 && (await isRunning(channel))) return false;
   for (let attempt = 0; attempt < MAX_START_ATTEMPTS; attempt++) {
     const [keys, frames] = await disk.read();
-    const next = new Tab(link, new Float64Array(keys), frames, crypto.getRandomValues(new Uint8Array(32)), performance.now());
+    const next = new wasm.Tab(link, new Float64Array(keys), frames, crypto.getRandomValues(new Uint8Array(32)), performance.now());
     try {
       await disk.add(next.startFrame());
     } catch (error) {
@@ -108,8 +109,8 @@ async function eventLoop(disk) {
 
 /** Runs the node. Resolves to its exit reason. */
 async function run({ link, store }) {
-  await init();
-  const room = roomOf(link);
+  await wasm.default();
+  const room = wasm.roomOf(link);
   if (!room || !/^https?:\/\//.test(link)) return "no-invitation";
   const name = `quorumscope-${room}${store ? `-${store}` : ""}`;
   try {
@@ -130,8 +131,12 @@ function submit(request) {
   wake();
 }
 
-self.onmessage = async ({ data }) => {
-  if (data.request) return submit(data.request);
-  postMessage({ ended: await run(data).catch(() => "not-running"), frame: stored });
-  close();
-};
+/** Handles the page's messages with these wasm bindings. */
+export function serve(bindings) {
+  wasm = bindings;
+  self.onmessage = async ({ data }) => {
+    if (data.request) return submit(data.request);
+    postMessage({ ended: await run(data).catch(() => "not-running"), frame: stored });
+    close();
+  };
+}

@@ -13,7 +13,7 @@ mod link;
 use std::sync::Arc;
 
 use quorumscope_core::crypto::{Domain, Family};
-use quorumscope_core::executor::RecordingExecutor;
+use quorumscope_core::executor::{Clock, RecordingExecutor};
 use quorumscope_core::machine::kv::KeyValue;
 use quorumscope_core::machine::session::Sessions;
 use quorumscope_core::protocols::pbft::{self, Pbft, Settings};
@@ -113,6 +113,19 @@ pub(crate) struct Status {
     pub(crate) proof: Option<Arc<EpochProof>>,
     pub(crate) attack: Option<Attack>,
     pub(crate) convicted: Vec<NodeId>,
+}
+
+/// Builds the requested checkpoints. A tab's frame holds the whole snapshot, so there is no file to stage.
+pub(crate) fn build_checkpoints<C: Clock>(node: &mut PbftNode<C>) {
+    for (state, _) in core::mem::take(&mut node.outbox().checkpoints) {
+        match state.make(Sessions::default()) {
+            Ok(taken) => node.on_snapshot_made(taken),
+            Err(_) => node.halt("the latest snapshot can be decoded"),
+        }
+    }
+    for snapshot in core::mem::take(&mut node.outbox().staging) {
+        node.on_snapshot_staged(snapshot.meta.index, true);
+    }
 }
 
 /// Returns the signature domain of an epoch.

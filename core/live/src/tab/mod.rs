@@ -140,7 +140,7 @@ impl executor::Clock for Clock {
 }
 
 /// The protocol-specific steps of a turn.
-trait TabProtocol: Recordable {
+pub(crate) trait TabProtocol: Recordable {
     const KIND: RoomProtocol;
 
     /// The tab's volatile state beside its node, which includes its client.
@@ -195,7 +195,7 @@ enum Due {
     Retired,
 }
 
-struct Running<P: TabProtocol> {
+pub(crate) struct Running<P: TabProtocol> {
     node: RecordingExecutor<P, Clock>,
     local: P::Local,
 }

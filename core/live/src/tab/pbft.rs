@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use quorumscope_core::crypto::{Ed25519Signer, Identity, Signer, Verifier};
 use quorumscope_core::machine::kv::Operation;
-use quorumscope_core::machine::session::Sessions;
 use quorumscope_core::protocols::pbft::{self, Config};
 use quorumscope_core::quorum::ByzantineQuorum;
 use quorumscope_core::record::Verdict;
@@ -13,14 +12,14 @@ use quorumscope_core::types::{ClientId, NodeId, RequestNumber, Term};
 use quorumscope_core::wire::ClientResponse;
 use serde::Serialize;
 
-use super::{Clock, Failure, Running, Screen, Tab, TabProtocol, outcome, screen};
+use super::{Failure, Running, Screen, Tab, TabProtocol, outcome, screen};
 use crate::client::Client;
 use crate::client::signing::{Routing, SignedAction, SigningClient, Trust};
 use crate::frame;
 use crate::message::{Activity, Admission, Message, RoomProtocol};
 use crate::pbft::attack::Attacker;
 use crate::pbft::keys::{KeyList, OwnSigner};
-use crate::pbft::{Attack, CLIENT_TIMEOUT, Packet, PbftNode, Replica, ReplicaLink, inner};
+use crate::pbft::{Attack, CLIENT_TIMEOUT, Packet, Replica, ReplicaLink, build_checkpoints, inner};
 use crate::trust::{Address, Credential, Key};
 
 /// The PBFT-specific part of a [`Screen`].
@@ -302,19 +301,6 @@ impl LatestRequest {
 
 fn signer(node: NodeId, key: &Key) -> Arc<dyn Signer> {
     Arc::new(Ed25519Signer::new(Identity::Node(node), key.secret()))
-}
-
-/// Builds the requested checkpoints. A frame holds the whole snapshot, so there is no file to stage.
-fn build_checkpoints(node: &mut PbftNode<Clock>) {
-    for (state, _) in core::mem::take(&mut node.outbox().checkpoints) {
-        match state.make(Sessions::default()) {
-            Ok(taken) => node.on_snapshot_made(taken),
-            Err(_) => node.halt("the latest snapshot can be decoded"),
-        }
-    }
-    for snapshot in core::mem::take(&mut node.outbox().staging) {
-        node.on_snapshot_staged(snapshot.meta.index, true);
-    }
 }
 
 /// Names a message for the screen. Returns `None` for periodic messages, which would crowd out the others.

@@ -76,7 +76,7 @@ fn new_round_resets_ids_and_log_but_keeps_names() {
     world.set(0, "1").unwrap();
     let highest = world.voters().into_iter().max().unwrap();
     world.host.on_command(PresenterCommand::Invite).unwrap();
-    world.host.begin_round(8, vec![(NodeId(1), key_of(8, NodeId(1)).public())]);
+    world.host.begin_round(8, vec![(NodeId(1), key_of(8, NodeId(1)).public())], None);
     world.start_native(8, NodeId(1), &[NodeId(1)]);
     world.until("new seats", |world| world.voters().len() == 3);
     world.until("the learner is back too", |world| world.host.overview().tabs.len() == 4);

@@ -1,26 +1,31 @@
 //! Tests of whole rooms in virtual time, with the real host, tabs and members, and a simulated relay and disks.
 
 mod class;
+mod pbft;
 mod rogue;
 mod storage;
 mod trust;
 
 use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
 
 use bytes::Bytes;
+use quorumscope_core::crypto::Verifier;
 use quorumscope_core::executor::{self, RecordingExecutor};
 use quorumscope_core::machine::kv::Operation;
 use quorumscope_core::membership::Membership;
-use quorumscope_core::protocols::raft::{AllOn, Config};
+use quorumscope_core::protocols::raft::{AllOn, Config, Raft};
+use quorumscope_core::record::Record;
 use quorumscope_core::storage::DiskImage;
-use quorumscope_core::types::{MonoTime, NodeId, Now, Time, TimeDelta, WallTime};
+use quorumscope_core::types::{ClientId, MonoTime, NodeId, Now, Time, TimeDelta, WallTime};
 
 use crate::frame::{self, DownFrame, UpFrame};
-use crate::host::{Host, HostState, PresenterCommand, Settings};
-use crate::member::{Member, RaftNode};
-use crate::message::ClusterParams;
+use crate::host::{ClientKeys, Host, HostState, PresenterCommand, Settings};
+use crate::member::Member;
+use crate::message::{ClusterParams, RoomProtocol};
+use crate::pbft::ReplicaLink;
 use crate::policy::Mode;
-use crate::tab::{Failure, Input, JournalWrite, Screen, Tab};
+use crate::tab::{Failure, Input, JournalWrite, Screen, Tab, TabProtocol};
 use crate::trust::{Address, Entropy, Invitation, Key};
 
 const TOKEN: &str = "the relay's token";
@@ -56,14 +61,37 @@ enum Party {
     Tab(usize),
 }
 
-struct Native {
-    node: RaftNode<Clock>,
+/// How a native node of a protocol starts and connects to the room.
+trait TestProtocol: TabProtocol {
+    fn native_config(terms: &ClusterParams, id: NodeId) -> (Self::Config, Option<Arc<dyn Verifier>>);
+    fn on_native_frame(native: &mut Native<Self>, now: MonoTime, frame: &[u8]);
+    fn flush_native(native: &mut Native<Self>, now: MonoTime) -> Vec<Bytes>;
+}
+
+impl TestProtocol for Raft {
+    fn native_config(terms: &ClusterParams, _: NodeId) -> (Config, Option<Arc<dyn Verifier>>) {
+        (Config::wan(terms.first_voters.clone(), AllOn), None)
+    }
+
+    fn on_native_frame(native: &mut Native, now: MonoTime, frame: &[u8]) {
+        native.member.on_frame(now, Some(frame), &mut native.node);
+    }
+
+    fn flush_native(native: &mut Native, now: MonoTime) -> Vec<Bytes> {
+        native.member.flush(now, &mut native.node)
+    }
+}
+
+struct Native<P: TestProtocol = Raft> {
+    id: NodeId,
+    node: RecordingExecutor<P, Clock>,
+    link: ReplicaLink,
     member: Member,
     runs: bool,
 }
 
-struct Phone {
-    tab: Tab,
+struct Phone<P: TestProtocol> {
+    tab: Tab<P>,
     disk: usize,
     runs: bool,
     /// Whether a write has failed because its key already existed.
@@ -72,18 +100,20 @@ struct Phone {
     outcomes: BTreeMap<u64, Result<Option<String>, Failure>>,
 }
 
-struct World {
+struct World<P: TestProtocol = Raft> {
     now: MonoTime,
     entropy: Entropy,
     host: Host,
-    natives: Vec<Native>,
-    phones: Vec<Phone>,
+    natives: Vec<Native<P>>,
+    phones: Vec<Phone<P>>,
     disks: Vec<Disk>,
     addresses: BTreeMap<Address, Party>,
     frames: VecDeque<(Party, Bytes)>,
     carry: Carry,
     /// The number of responses that the host has accepted for its client.
     answers: usize,
+    /// The tabs' records, as the host has published them.
+    records: Vec<Record>,
 }
 
 impl World {
@@ -92,9 +122,16 @@ impl World {
     }
 
     fn new(natives: u32, mode: Mode, places: usize, has_daemons: bool) -> Self {
+        Self::start(natives, mode, places, has_daemons)
+    }
+}
+
+impl<P: TestProtocol> World<P> {
+    fn start(natives: u32, mode: Mode, places: usize, has_daemons: bool) -> Self {
         let (mut entropy, voters) = (Entropy::new([1; 32]), (1..=natives).map(NodeId).collect::<Vec<_>>());
         let Config { election_timeout, heartbeat, .. } = Config::wan(voters.clone(), AllOn);
         let terms = ClusterParams {
+            protocol: P::KIND,
             cluster: CLUSTER,
             first_voters: voters.clone(),
             first_tab: NodeId(natives + 1),
@@ -110,6 +147,8 @@ impl World {
             max_tabs: places,
             invitation_ttl: TimeDelta::from_secs(3_600),
             has_daemons,
+            client_keys: (P::KIND == RoomProtocol::Pbft)
+                .then(|| ClientKeys { operator: Key::new([3; 32]), client: (ClientId(1), Key::new([4; 32]).public()) }),
         };
         let now = executor::Clock::now(&Clock(MonoTime(0)));
         let host = Host::new(settings, &HostState::new(entropy.bytes()), TOKEN, Entropy::new(entropy.bytes()), now);
@@ -123,6 +162,7 @@ impl World {
             addresses: BTreeMap::new(),
             frames: VecDeque::from([(Party::Host, frame::encode(&DownFrame::Challenge(CHALLENGE)))]),
             answers: 0,
+            records: Vec::new(),
             carry: Box::new(|from, to, packet| vec![(from, to, packet)]),
         };
         voters.iter().for_each(|node| world.start_native(CLUSTER, *node, &voters));
@@ -132,19 +172,19 @@ impl World {
 
     fn start_native(&mut self, cluster: u64, id: NodeId, voters: &[NodeId]) {
         let image = DiskImage::formatted(cluster, id, Membership::of(voters.to_vec()));
-        let config = Config::wan(voters.to_vec(), AllOn);
+        let (config, verifier) = P::native_config(self.host.params(), id);
         let node = RecordingExecutor::start(
             &config,
             id,
             (&image, Default::default()),
             self.entropy.number(),
             Clock(self.now),
-            None,
+            verifier,
             false,
         );
         let member = Member::native(self.host.room(), key_of(cluster, id), 1, Entropy::new(self.entropy.bytes()));
         self.down(Party::Native(self.natives.len()), &DownFrame::Challenge(CHALLENGE));
-        self.natives.push(Native { node, member, runs: true });
+        self.natives.push(Native { id, node, link: ReplicaLink::default(), member, runs: true });
     }
 
     /// Opens the invitation in a new browser.
@@ -231,8 +271,7 @@ impl World {
             match party {
                 Party::Host => self.host.on_frame(Some(&bytes)),
                 Party::Native(at) if self.natives[at].runs => {
-                    let Native { node, member, .. } = &mut self.natives[at];
-                    member.on_frame(now, Some(&bytes), node);
+                    P::on_native_frame(&mut self.natives[at], now, &bytes);
                 }
                 Party::Native(_) => {}
                 Party::Tab(at) => self.phones[at].tab.push(Input::Frame(bytes.to_vec())),
@@ -240,6 +279,7 @@ impl World {
         }
         let output = self.host.flush();
         self.answers += output.responses.len();
+        self.records.extend(output.records);
         output.frames.iter().for_each(|bytes| self.up(Party::Host, bytes));
         (0..self.natives.len()).for_each(|at| self.step_native(at));
         (0..self.phones.len()).for_each(|at| self.step_phone(at));
@@ -247,14 +287,15 @@ impl World {
 
     /// Native nodes have direct links and an instant disk.
     fn step_native(&mut self, at: usize) {
-        let Native { node, member, runs: true } = &mut self.natives[at] else { return };
+        let Native { node, runs: true, .. } = &mut self.natives[at] else { return };
         node.on_wake();
         while let Some(write) = core::mem::take(&mut node.outbox().writes).pop() {
             node.on_written(write.ticket);
         }
-        let (frames, from) = (member.flush(self.now, node), node.protocol().id());
-        for outgoing in core::mem::take(&mut node.outbox().messages) {
-            if let Some(peer) = self.natives.iter_mut().find(|it| it.runs && it.node.protocol().id() == outgoing.to) {
+        let frames = P::flush_native(&mut self.natives[at], self.now);
+        let from = self.natives[at].id;
+        for outgoing in core::mem::take(&mut self.natives[at].node.outbox().messages) {
+            if let Some(peer) = self.natives.iter_mut().find(|it| it.runs && it.id == outgoing.to) {
                 peer.node.on_message(from, outgoing.id, outgoing.message);
             }
         }

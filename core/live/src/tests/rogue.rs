@@ -3,7 +3,8 @@
 use quorumscope_core::entry::Proposal;
 use quorumscope_core::machine::session::Payload;
 use quorumscope_core::protocol::Outcome;
-use quorumscope_core::types::{ClientId, LogIndex, RecordId, RequestNumber};
+use quorumscope_core::protocols::raft::HardState;
+use quorumscope_core::types::{LogIndex, RecordId, RequestNumber};
 use quorumscope_core::wire::ClientResponse;
 
 use super::*;
@@ -21,7 +22,7 @@ struct Rogue(Endpoint, usize);
 impl Rogue {
     fn of(world: &mut World, phone: usize) -> Self {
         world.phones[phone].runs = false;
-        let saved = Journal::recover(world.disks[world.phones[phone].disk].clone()).1.unwrap();
+        let saved = Journal::recover::<HardState>(world.disks[world.phones[phone].disk].clone()).1.unwrap();
         let (key, credential) = (Key::new(saved.secret), Credential::Node(saved.admission.grant));
         let mut rogue = Self(Endpoint::new(world.host.room(), key, credential, 99, Entropy::new([8; 32])), phone);
         world.down(Party::Tab(phone), &DownFrame::Challenge(CHALLENGE));

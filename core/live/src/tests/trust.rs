@@ -184,7 +184,7 @@ fn hello_is_bound_to_sender_and_receiver() {
 #[test]
 fn invitation_link_is_short_and_rejects_truncation() {
     let invitation = Invitation { room: Room::new(TOKEN, &Key::new([1; 32]).public()), secret: [2; 16] };
-    let link = invitation.link("http://192.168.100.100:8080");
+    let link = invitation.link("http://192.168.100.100:8080", RoomProtocol::Raft);
     assert!(link.len() <= 100, "{link}");
     assert!(Invitation::from_link(&format!(" {link}\n")) == Some(invitation));
     assert!((0..link.len()).all(|length| Invitation::from_link(&link[..length]).is_none()));

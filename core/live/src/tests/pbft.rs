@@ -1,0 +1,310 @@
+//! Tests of PBFT rooms: a tab beside three native replicas, and a class of seven.
+
+use std::sync::Arc;
+
+use quorumscope_core::crypto::{Ed25519Signer, Identity};
+use quorumscope_core::event::Event;
+use quorumscope_core::protocols::pbft::{self, Message};
+use quorumscope_core::record::{AnyMessage, Body};
+use quorumscope_core::rng::Rng;
+
+use super::*;
+use crate::host::PbftOverview;
+use crate::pace::Pace;
+use crate::pbft::keys::{KeyList, OwnSigner};
+use crate::pbft::{Attack, Replica, inner};
+use crate::tab::{PbftScreen, Problem};
+
+type Room = World<Replica>;
+
+/// The phone without a seat in a class.
+const CLIENT: usize = 7;
+
+impl TestProtocol for Replica {
+    fn native_config(terms: &ClusterParams, id: NodeId) -> (pbft::Config, Option<Arc<dyn Verifier>>) {
+        let signer = Arc::new(Ed25519Signer::new(Identity::Node(id), key_of(terms.cluster, id).secret()));
+        let config = pbft::Config::new(terms.pbft_settings(), AllOn, Arc::new(OwnSigner(signer))).unwrap();
+        (config, Some(KeyList::default().verifier()))
+    }
+
+    fn on_native_frame(native: &mut Native<Self>, now: MonoTime, frame: &[u8]) {
+        native.link.on_frame(&mut native.member, now, Some(frame), &mut native.node);
+    }
+
+    fn flush_native(native: &mut Native<Self>, now: MonoTime) -> Vec<Bytes> {
+        crate::pbft::build_checkpoints(&mut native.node);
+        native.link.flush(&mut native.member, now, &mut native.node)
+    }
+}
+
+impl Room {
+    /// Three native replicas, phone 0 as the replica n4, and phone 1 as a client.
+    fn of_four() -> Self {
+        let mut room = Self::start(3, Mode::Natives, 3, false);
+        room.join();
+        room.join();
+        room.set(1, "free").unwrap();
+        room.host.on_command(PresenterCommand::Seat(NodeId(4))).unwrap();
+        room.until_seated(0);
+        room
+    }
+
+    /// Phones 0 to 6 hold the seats, and phone 0 is the primary.
+    fn of_seven() -> Self {
+        let mut room = Self::start(1, Mode::Class { seats: 7 }, 9, false);
+        for _ in 0..=CLIENT {
+            room.join();
+        }
+        room.until("a quorum with the state", |room| room.voters().len() == 7 && room.host.is_settled());
+        room.natives[0].runs = false;
+        room.set(CLIENT, "free").unwrap();
+        room
+    }
+
+    fn join(&mut self) {
+        let phone = self.open();
+        self.until("a client", |room| room.screen(phone).role != "joining");
+    }
+
+    fn until_seated(&mut self, phone: usize) {
+        self.until("a seat", |room| ["backup", "primary"].contains(&room.screen(phone).role));
+        self.until("the state", |room| room.screen(phone).commit > 0);
+        self.pass(1);
+    }
+
+    fn behave(&mut self, phones: &[usize], attack: Option<Attack>) {
+        for phone in phones {
+            self.phones[*phone].tab.push(Input::Attack(0, attack, "Mallory".into()));
+        }
+        self.pass(2);
+    }
+
+    fn begin_write(&mut self, phone: usize, value: &str) {
+        self.phones[phone].tab.push(Input::Execute(1, Operation::Set { key: "x".into(), value: value.into() }));
+    }
+
+    fn pbft(&self) -> PbftOverview {
+        self.host.overview().pbft.unwrap()
+    }
+
+    fn pbft_screen(&self, phone: usize) -> PbftScreen {
+        self.screen(phone).pbft.unwrap()
+    }
+
+    /// Whether these phones have logged the same entry at each index. This is independent of the host's check.
+    fn logs_agree(&self, phones: &[usize]) -> bool {
+        let nodes: Vec<NodeId> = phones.iter().map(|phone| self.id(*phone)).collect();
+        let mut log = BTreeMap::new();
+        let mut agree = true;
+        for record in self.records.iter().filter(|record| nodes.contains(&record.id.origin)) {
+            let Body::WriteBegan(write) = &record.body else { continue };
+            for entry in write.append.iter() {
+                let request = (entry.client, entry.number);
+                agree &= *log.entry(entry.index).or_insert(request) == request;
+            }
+        }
+        assert!(!log.is_empty());
+        agree
+    }
+}
+
+#[test]
+fn view_change_and_write_need_the_tab() {
+    let mut room = Room::of_four();
+    room.natives[0].runs = false;
+    room.behave(&[0], Some(Attack::Silent));
+    room.begin_write(1, "Delft");
+    room.pass(8);
+    assert!(!room.phones[1].outcomes.contains_key(&1));
+    assert_eq!(room.natives[1].node.status().leader, None, "two view-change messages are not a quorum");
+    room.behave(&[0], None);
+    room.until("the write", |room| room.phones[1].outcomes.contains_key(&1));
+    assert_eq!(room.get(0).as_deref(), Some("Delft"));
+    assert!(room.screen(0).term > 0);
+}
+
+/// The primary reloads at each step of a round, while the backups have yet to hear of its proposal. Its next request
+/// differs, so a tab that forgot the proposal would sign a second value for that sequence number.
+#[test]
+fn reloaded_tab_never_equivocates() {
+    let mut room = Room::of_seven();
+    let mut primary = 0;
+    for steps in 1..=5 {
+        room.get(primary);
+        let is_muted = steps % 2 == 1;
+        if is_muted {
+            let own = Address::Node(room.id(primary));
+            room.carry =
+                Box::new(
+                    move |from, to, packet| {
+                        if from == own && to != Address::Host { Vec::new() } else { vec![(from, to, packet)] }
+                    },
+                );
+        }
+        room.begin_write(primary, &steps.to_string());
+        for _ in 0..steps {
+            room.step();
+        }
+        primary = room.reload(primary);
+        room.carry = Box::new(|from, to, packet| vec![(from, to, packet)]);
+        room.until("the restart", |room| room.screen(primary).role == "primary");
+    }
+    assert_eq!(room.get(primary).as_deref(), Some("5"));
+    let mut signed = BTreeMap::new();
+    for record in room.records.iter().filter(|record| record.id.origin == NodeId(2)) {
+        let Body::Sent { message: AnyMessage::Pbft(message), .. } = &record.body else { continue };
+        let subject = match inner(message) {
+            Message::PrePrepare(proposal) => proposal.target(),
+            Message::Prepare(vote) | Message::Commit(vote) => vote.subject,
+            _ => continue,
+        };
+        assert_eq!(*signed.entry((subject.view, subject.sequence)).or_insert(subject.hash), subject.hash);
+    }
+    assert!(signed.len() > 16, "the run includes a checkpoint");
+    assert_eq!(room.pbft().convicted, []);
+}
+
+#[test]
+fn natives_and_client_reject_each_lie() {
+    let mut room = Room::of_four();
+    assert!(room.natives.iter().all(|native| native.node.forged() == 0));
+    room.behave(&[0], Some(Attack::Forge));
+    assert!(room.natives.iter().all(|native| native.node.forged() == 1));
+    assert_eq!(room.pbft().convicted, [], "a forgery proves nothing about its sender");
+
+    room.behave(&[0], Some(Attack::FalseReply));
+    assert_eq!(room.get(1).as_deref(), Some("free"));
+    room.until("the lie", |room| room.pbft_screen(1).replies.contains(&(NodeId(4), "Mallory".into())));
+
+    room.behave(&[0], Some(Attack::Equivocate));
+    room.until("a conviction", |room| room.pbft().convicted == [NodeId(4)]);
+    room.set(1, "Ann").unwrap();
+
+    let reloaded = room.reload(0);
+    room.until_seated(reloaded);
+    assert_eq!(room.pbft().attacks, []);
+}
+
+#[test]
+fn tabs_beside_natives_are_at_most_f() {
+    let mut room = Room::of_four();
+    assert!(room.host.on_command(PresenterCommand::Seat(room.id(1))).unwrap_err().contains("two thirds"));
+    room.behave(&[1], Some(Attack::Silent));
+    assert_eq!(room.phones[1].outcomes[&0], Err(Failure::NoSeat));
+
+    room.phones[0].runs = false;
+    room.until("the demotion", |room| room.voters().len() == 3);
+    room.set(1, "Ann").unwrap();
+    let returned = room.reload(0);
+    room.until_seated(returned);
+    room.natives[2].runs = false;
+    assert_eq!(room.get(returned).as_deref(), Some("Ann"));
+}
+
+#[test]
+fn voting_tab_cannot_claim_a_rollback() {
+    let room = Room::of_four();
+    let member = &room.natives[0].member;
+    let mut grant = member.admission.as_ref().unwrap().grant;
+    for (node, is_trusted) in [(2, true), (4, false)] {
+        grant.rights.node = NodeId(node);
+        assert_eq!(member.trusts_rollback_claim(&crate::trust::Credential::Node(grant)), is_trusted);
+    }
+}
+
+#[test]
+fn tab_reports_link_for_another_protocol() {
+    let mut room = Room::start(1, Mode::Natives, 3, false);
+    let mut raft = World::beside(1);
+    core::mem::swap(&mut raft.host, &mut room.host);
+    let phone = raft.open();
+    raft.until("the problem", |world| matches!(world.screen(phone).problem, Some((Problem::OtherProtocol, _))));
+}
+
+#[test]
+fn seat_passes_to_a_client_with_the_state() {
+    let mut room = Room::of_seven();
+    room.phones[0].tab.push(Input::Leave);
+    room.until_seated(CLIENT);
+    room.behave(&[1, 2], Some(Attack::Silent));
+    room.join();
+    assert_eq!(room.get(8).as_deref(), Some("free"), "the quorum needs the new voter");
+    let is_forgery = |record: &Record| matches!(record.body, Body::Noted(Event::Pbft(pbft::Event::Forged { .. })));
+    assert!(!room.records.iter().any(is_forgery), "no replica lacks a key");
+}
+
+#[test]
+fn two_colluders_do_not_break_agreement() {
+    let mut room = Room::of_seven();
+    room.behave(&[5, 6], Some(Attack::Collude));
+    assert_eq!(room.screen(0).role, "primary", "two complaints change no view");
+    room.behave(&[5], None);
+    room.behave(&[0], Some(Attack::Collude));
+    room.set(CLIENT, "Ann").unwrap();
+    room.until("both convictions", |room| room.pbft().convicted == [room.id(0), room.id(6)]);
+    assert!(room.logs_agree(&[1, 2, 3, 4, 5]));
+    assert_eq!(room.pbft().fork, None);
+}
+
+#[test]
+fn three_colluders_break_agreement() {
+    for pace in [Pace::Full, Pace::Quarter] {
+        let mut room = Room::of_seven();
+        room.host.on_command(PresenterCommand::Pace(pace)).unwrap();
+        room.behave(&[2, 4, 6], Some(Attack::Collude));
+        room.until("a colluding primary", |room| room.pbft_screen(2).splits_writes);
+        room.set(CLIENT, "Ann").unwrap();
+        room.until("the fork", |room| room.pbft_screen(CLIENT).is_forked);
+        assert!(room.logs_agree(&[0, 1]) && room.logs_agree(&[3, 5]) && !room.logs_agree(&[0, 3]));
+        let fork = room.pbft().fork.unwrap();
+        assert_eq!(fork.branches.map(|branch| branch.text), ["set x = Ann", "set x = Mallory"]);
+        assert_eq!(fork.signed_both, [2, 4, 6].map(|phone| room.id(phone)));
+    }
+}
+
+#[test]
+fn three_separate_equivocators_do_not_break_agreement() {
+    let mut room = Room::of_seven();
+    room.behave(&[0, 1, 2], Some(Attack::Equivocate));
+    room.begin_write(CLIENT, "Ann");
+    room.pass(10);
+    assert!(room.logs_agree(&[3, 4, 5, 6]));
+    assert_eq!(room.pbft().fork, None);
+}
+
+/// The primary and a backup attack on a lossy network. Writes must complete, and only attackers may be convicted.
+fn survives_two_attackers(attacks: [Attack; 2], seed: u64) {
+    let mut room = Room::of_seven();
+    let mut rng = Rng::new(seed, 0);
+    let backup = 1 + rng.below(6) as usize;
+    room.carry =
+        Box::new(
+            move |from, to, packet| {
+                if to != Address::Host && rng.below(50) == 0 { Vec::new() } else { vec![(from, to, packet)] }
+            },
+        );
+    room.behave(&[0], Some(attacks[0]));
+    room.behave(&[backup], Some(attacks[1]));
+    let case = format!("{attacks:?}, seed {seed}");
+    for value in ["Ann", "Bob"] {
+        assert!(room.set(CLIENT, value).is_ok(), "{case}");
+    }
+    room.pass(3);
+    let honest: Vec<usize> = (1..7).filter(|phone| *phone != backup).collect();
+    assert!(room.logs_agree(&honest) && room.pbft().fork.is_none(), "{case}");
+    assert!(honest.iter().all(|phone| !room.pbft().convicted.contains(&room.id(*phone))), "{case}");
+}
+
+#[test]
+fn class_survives_equivocating_primary_and_forger() {
+    survives_two_attackers([Attack::Equivocate, Attack::Forge], 0);
+}
+
+#[test]
+#[ignore = "runs 25 classes"]
+fn class_survives_every_pair_of_attacks() {
+    let pairs = Attack::ALL.into_iter().flat_map(|first| Attack::ALL.map(|second| [first, second]));
+    for (seed, attacks) in (1..).zip(pairs) {
+        survives_two_attackers(attacks, seed);
+    }
+}

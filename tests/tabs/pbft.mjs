@@ -1,0 +1,134 @@
+// Tests tabs as PBFT replicas: one beside three native replicas, and a class of seven in which students attack.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { ENGINES, Site, axe, call, screenshot, stateOf, until, untilMember, untilState, untilText } from "./harness.mjs";
+
+const NAMES = ["Ada", "Grace", "Leslie", "Barbara", "Nancy", "Diego", "Miguel", "Radia"];
+
+const ring = (page) => page.$$eval(".ring [data-node]", (nodes) => nodes.map(({ dataset }) => ({ ...dataset })));
+const click = (page, selector) => until(`a click on ${selector}`, () => page.$eval(selector, (element) => element.dispatchEvent(new MouseEvent("click", { bubbles: true }))));
+const theme = (value) => (page) => page.emulateMediaFeatures([{ name: "prefers-color-scheme", value }, { name: "prefers-reduced-motion", value: "reduce" }]);
+const untilLogged = (page, text) => untilState(page, `${text} in the log`, ({ log }) => log.some((line) => line.text === text));
+
+async function behave(phone, name) {
+  await click(phone, `#attacks [name=${name}]`);
+  await untilState(phone, name, ({ pbft }) => (pbft.attack ?? "honest") === name);
+}
+
+/** Collects the labels of the messages that the ring draws. */
+const watchMessages = (page) =>
+  page.evaluate(() => {
+    window.drawn = new Set();
+    const note = () => {
+      for (const message of document.querySelectorAll(".ring .message")) window.drawn.add(message.getAttribute("aria-label"));
+    };
+    new MutationObserver(note).observe(document.body, { subtree: true, childList: true });
+  });
+
+for (const engine of ENGINES) {
+  test(`${engine}: a view change and the next write need the tab's votes, and its lies are rejected`, async (t) => {
+    const site = new Site(t);
+    const host = await site.serve(["--protocol", "pbft", "--nodes", 3]);
+    const browser = await site.browser(engine);
+    const live = await site.open(browser, host.live, { viewport: { width: 1440, height: 900 } });
+    // Its own context gives the tab its own window, so that both pages keep drawing.
+    const tab = await site.open(await browser.createBrowserContext(), host.link);
+    await untilText(tab, "#role", /Client/);
+    await host.seat(4);
+    await untilText(tab, "#role", /Backup/);
+    await call(tab, "set", "x", "Leiden");
+    const before = await untilLogged(tab, "set x = Leiden");
+    await tab.reload();
+    await untilState(tab, "the same replica", ({ node, role, commit }) => node === 4 && role === "backup" && commit >= before.commit);
+
+    // A quorum is three of four, so without the primary it includes the tab.
+    await until("four replicas", async () => (await ring(live)).filter(({ status }) => status === "up").length === 4);
+    const primary = `n${before.leader}`;
+    await click(live, `.ring [data-node=${primary}] .body`);
+    await click(live, "[data-testid=crash]");
+    await until("the crash", async () => (await ring(live)).some(({ status }) => status === "crashed"));
+    await watchMessages(live);
+    await tab.type("#value", "Delft\n");
+    await untilText(tab, "#answer", /^Committed: x = Delft/);
+    assert.ok((await stateOf(tab)).term > before.term);
+    await until("a new primary", async () => (await ring(live)).some(({ role, node }) => role === "leader" && node !== primary));
+    for (const kind of ["view.change", "prepare", "commit"]) {
+      await until(`the tab's ${kind} in the ring`, async () => {
+        assert.match((await live.evaluate(() => [...window.drawn])).join("\n"), new RegExp(`${kind}.*from n4`, "i"));
+        return true;
+      });
+    }
+    assert.deepEqual(host.room().pbft.convicted, []);
+    await screenshot(live, `pbft-${engine}-view-change`);
+
+    await click(live, "[data-testid=restart]");
+    await behave(tab, "forge");
+    await untilText(live, "[data-testid=rejections]", /n4.*signature/);
+    await behave(tab, "equivocate");
+    await untilText(tab, "#doing", /convicted you/);
+    await screenshot(live, `pbft-${engine}-rejections`);
+    await screenshot(tab, `pbft-${engine}-attacker`);
+    assert.deepEqual(await axe(tab), []);
+    assert.deepEqual(site.complaints, []);
+  });
+}
+
+test("two phones of seven cannot break agreement, and three that collude can", async (t) => {
+  const site = new Site(t);
+  const host = await site.serve(["--protocol", "pbft", "--class"]);
+  const browser = await site.browser("chromium");
+  const projector = await site.open(browser, host.live, { viewport: { width: 1280, height: 720 }, prepare: theme("dark") });
+  await untilText(projector, "body > tab-room", /0 of 7 phones/);
+  const phones = [];
+  for (const name of NAMES) {
+    const phone = await site.open(await browser.createBrowserContext(), host.link, { prepare: theme(phones.length % 2 ? "light" : "dark") });
+    await untilMember(phone);
+    await call(phone, "setName", name);
+    phones.push(phone);
+  }
+  const client = phones.pop();
+  await untilState(client, "seven voters", ({ voters }) => voters.length === 7);
+  await call(client, "set", "x", "free");
+  await until("the native node has left", async () => (await ring(projector)).length === 7);
+
+  // The phones in the order in which they become the primary, starting with the current one.
+  const { term } = await untilLogged(phones[0], "set x = free");
+  const seats = phones.map((_, at) => phones[(term + at) % 7]);
+  for (const phone of seats.slice(0, 2)) await behave(phone, "false-reply");
+  await click(client, "#read");
+  await untilText(client, "#answer", /^x is free/);
+  await untilText(client, "#replies", /(Mallory✕.*){2}/);
+  await untilText(projector, "[data-testid=rejections]", /Mallory/);
+  await screenshot(client, "pbft-class-client");
+
+  for (const phone of seats.slice(0, 2)) await behave(phone, "collude");
+  await untilState(seats[0], "a coalition of two", ({ pbft }) => pbft.coalition.length === 2 && pbft.splitsWrites);
+  await call(client, "set", "x", "Ann");
+  for (const phone of seats.slice(2)) {
+    const { log } = await untilLogged(phone, "set x = Ann");
+    assert.ok(log.every(({ text }) => text !== "set x = Mallory"));
+  }
+  await until("a conviction", () => host.room().pbft.convicted.length > 0);
+  assert.equal(host.room().pbft.fork, null);
+  await screenshot(projector, "pbft-class-two");
+
+  await behave(seats[2], "collude");
+  // A slow victim may catch up from the other half before it commits the rival. The attack repeats with each write.
+  const fork = await until("a fork", async () => host.room().pbft.fork ?? void (await call(client, "set", "x", "Bob")));
+  assert.deepEqual(fork.branches.map(({ text }) => text), ["set x = Bob", "set x = Mallory"]);
+  assert.deepEqual(fork.signedBoth, host.room().pbft.attacks.map(([node]) => node));
+  const victim = phones[fork.branches[1].nodes[0] - 2];
+  assert.equal((await untilLogged(victim, "set x = Mallory")).pbft.attack, null);
+  await untilText(projector, "body > tab-room .fork", /x = Bob.*x = Mallory/);
+  await victim.waitForSelector("#forked", { visible: true });
+  await screenshot(projector, "pbft-class-three");
+  await screenshot(seats[0], "pbft-class-primary");
+  await screenshot(victim, "pbft-class-victim");
+  assert.deepEqual([await axe(projector), await axe(client)], [[], []]);
+
+  host.wish("new-round");
+  await untilState(client, "a new cluster", ({ node, voters, pbft }) => node > 9 && voters.length === 7 && !pbft.isForked);
+  assert.equal(await call(client, "get", "x"), null);
+  assert.deepEqual(site.complaints, []);
+});
