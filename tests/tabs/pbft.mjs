@@ -16,14 +16,18 @@ async function behave(phone, name) {
   await untilState(phone, name, ({ pbft }) => (pbft.attack ?? "honest") === name);
 }
 
-/** Collects the labels of the messages that the ring draws. */
+/** Collects the labels of the messages that the ring draws on the links of the tab n4. */
 const watchMessages = (page) =>
   page.evaluate(() => {
     window.drawn = new Set();
+    const middle = (element) => (({ x, y, width, height }) => [x + width / 2, y + height / 2])(element.getBoundingClientRect());
+    const distance = (message, node) => Math.hypot(...middle(message).map((part, at) => part - middle(document.querySelector(`[data-node=${node}] .body`))[at]));
     const note = () => {
-      for (const message of document.querySelectorAll(".ring .message")) window.drawn.add(message.getAttribute("aria-label"));
+      for (const message of document.querySelectorAll(".ring .message")) {
+        if (["n1", "n2", "n3"].every((node) => distance(message, "n4") < distance(message, node))) window.drawn.add(message.textContent);
+      }
     };
-    new MutationObserver(note).observe(document.body, { subtree: true, childList: true });
+    new MutationObserver(note).observe(document.querySelector(".ring"), { subtree: true, childList: true, attributes: true });
   });
 
 for (const engine of ENGINES) {
@@ -54,8 +58,8 @@ for (const engine of ENGINES) {
     assert.ok((await stateOf(tab)).term > before.term);
     await until("a new primary", async () => (await ring(live)).some(({ role, node }) => role === "leader" && node !== primary));
     for (const kind of ["view.change", "prepare", "commit"]) {
-      await until(`the tab's ${kind} in the ring`, async () => {
-        assert.match((await live.evaluate(() => [...window.drawn])).join("\n"), new RegExp(`${kind}.*from n4`, "i"));
+      await until(`a ${kind} message at the tab`, async () => {
+        assert.match((await live.evaluate(() => [...window.drawn])).join("\n"), new RegExp(`^${kind}`, "im"));
         return true;
       });
     }

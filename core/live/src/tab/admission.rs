@@ -40,6 +40,7 @@ impl AdmissionState {
     }
 }
 
+#[expect(private_bounds, reason = "only this crate adapts protocols to tabs")]
 impl<P: TabProtocol> Tab<P> {
     /// Handles membership events. Returns any other message, which is meant for the node.
     pub(super) fn on_admission_event(&mut self, event: Event) -> Option<(Credential, Message)> {

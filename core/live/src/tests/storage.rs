@@ -75,7 +75,8 @@ fn frozen_tab_is_fenced_after_store_takeover() {
 #[test]
 fn journal_detects_lost_frames_of_earlier_start() {
     let mut journal = Journal::default();
-    let frames = [Frame::Start(50), Frame::Turn(Vec::new()), Frame::Start(60), Frame::Turn(Vec::new())];
+    let frames =
+        [Frame::<()>::Start(50), Frame::<()>::Turn(Vec::new()), Frame::<()>::Start(60), Frame::<()>::Turn(Vec::new())];
     frames.iter().for_each(|frame| drop(journal.append(frame)));
     let held = |start, frame| journal.was_written(JournalMark { frame, start });
     assert_eq!([held(50, 2), held(60, 4)], [true; 2]);
