@@ -23,7 +23,8 @@ const crates = JSON.parse(output("cargo", `metadata --locked --format-version 1 
 const { version, repository } = crates.find(({ name }) => name === "quorumscope-wasm");
 
 /** Maps each output file to its source path. Unlisted files belong to the element. */
-const sources = new Map([[MODULE, "wasm/"], ["tab/quorumscope_tab.js", "web/tab/"], ["tab/quorumscope_tab_bg.wasm", "web/tab/"]]);
+const sources = new Map([[MODULE, "wasm/"]]);
+for (const end of [".js", "_bg.wasm", "_pbft.js", "_pbft_bg.wasm"]) sources.set(`tab/quorumscope_tab${end}`, "web/tab/");
 
 function put(name, source, text) {
   writeFileSync(join(folder, name), text);
@@ -89,7 +90,7 @@ function provenance() {
 }
 
 const entries = ["index", "start", "workerd", "edge"].map((name) => `wasm/package/src/${name}.js`);
-const tab = ["join", "worker", "disk"].map((name) => `web/static/tab/${name}.js`);
+const tab = ["join", "worker", "worker-raft", "worker-pbft", "disk"].map((name) => `web/static/tab/${name}.js`);
 for (const path of [...tab, "wasm/package/src/join.d.ts"]) put(`tab/${basename(path)}`, path, read(root, path));
 for (const path of [...entries, "wasm/package/README.md", "CHANGELOG.md", "LICENSE-MIT", "LICENSE-APACHE"]) {
   put(basename(path), path, read(root, path));

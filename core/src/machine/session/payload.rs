@@ -93,10 +93,14 @@ pub fn session_of(payload: &[u8]) -> Option<(LogIndex, RequestNumber)> {
     }
 }
 
-/// The bytes that follow a valid [`Payload`]. The session layer ignores them; a server keeps a client's signature there.
+/// The client and the request number of a signed request, or `None` for any other payload. Nothing is verified.
+///
+/// A node proposes a verifying client's request under its own name. The client's name then follows the [`Payload`],
+/// with a signature that the server checks. The session layer ignores these bytes.
 #[must_use]
-pub fn trailer(payload: &[u8]) -> &[u8] {
-    postcard::take_from_bytes::<PayloadRef<'_>>(payload).map_or(&[], |(_, rest)| rest)
+pub fn signed_as(payload: &[u8]) -> Option<(ClientId, RequestNumber)> {
+    let (_, name): (PayloadRef<'_>, _) = postcard::from_bytes(payload).ok()?;
+    Some(name)
 }
 
 /// The ranges of a machine's state that a payload touches. Empty if every node needs the payload.

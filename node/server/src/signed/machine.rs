@@ -8,7 +8,7 @@ use std::collections::VecDeque;
 
 use bytes::Bytes;
 use quorumscope_core::conviction::Conviction;
-use quorumscope_core::crypto::{Hash256, Hasher256};
+use quorumscope_core::crypto::Hash256;
 use quorumscope_core::entry::{EntryKind, EntryRef};
 use quorumscope_core::executor::LogApplier;
 use quorumscope_core::machine::kv::{CommandResult, KeyValue, ListRequest, Operation, Page, WriteResult};
@@ -19,17 +19,15 @@ use quorumscope_core::protocol::ApplyResult;
 use quorumscope_core::replica::receipt;
 use quorumscope_core::snapshot::Snapshot;
 use quorumscope_core::tree::StateTree;
-use quorumscope_core::types::{ClientId, Digest, LogIndex, Term, WallTime};
+use quorumscope_core::types::{Digest, LogIndex, Term, WallTime};
 use quorumscope_node::setup::token::{Capability, Operation as Permission};
 
 use super::authenticate::AuthenticRequest;
-use super::{Authenticator, Rejection, RequestResult};
+use super::request::SIGNED_SESSION;
+use super::{Authenticator, Rejection, Request, RequestResult};
 
 /// The number of recent executions for which a replica can sign a receipt. They take 2.5 MiB.
 const REMEMBERED_EXECUTIONS: usize = 1 << 16;
-
-/// The bit that marks the client ID of a signed session. No node can sign a bundle under such an ID.
-const SIGNED_SESSION: u64 = 1 << 63;
 
 /// A key-value store that checks the signature and the permissions of each signed entry.
 #[derive(Clone, Debug)]
@@ -72,16 +70,18 @@ impl AuthenticatedStore {
         if now.0 / 1_000_000 >= by.expires_s {
             return Err(Rejection::Expired);
         }
+        if signed.request.client != Request::client_of(&signed.client.key, signed.request.nonce) {
+            return Err(Rejection::Malformed);
+        }
         match (&signed.request.payload, &signed.request.list) {
-            (Payload::Open, None) => {
-                let open = Payload::OpenFor { owner: Owner::named(&by.subject) }.encode();
-                let SessionResponse::Opened(id) = self.apply_in_session(signed, entry, &open) else {
+            (Payload::OpenFor { owner }, None) if *owner == Owner::named(&by.subject) => {
+                let SessionResponse::Opened(id) = self.apply_in_session(signed, entry) else {
                     return Err(Rejection::NoSession);
                 };
                 Ok(RequestResult::Opened(id))
             }
             (Payload::Close, None) => {
-                self.apply_in_session(signed, entry, entry.payload);
+                self.apply_in_session(signed, entry);
                 Ok(RequestResult::Closed)
             }
             (Payload::Command { command, .. }, None) => self.execute_command(signed, entry, command),
@@ -91,7 +91,9 @@ impl AuthenticatedStore {
                 let revision = store.revision_at(entry.index);
                 Ok(RequestResult::Page { page: readable_page(store, list, by), revision, now })
             }
-            (Payload::OpenFor { .. } | Payload::RaiseFormat { .. }, _) | (_, Some(_)) => Err(Rejection::Malformed),
+            (Payload::Open | Payload::OpenFor { .. } | Payload::RaiseFormat { .. }, _) | (_, Some(_)) => {
+                Err(Rejection::Malformed)
+            }
         }
     }
 
@@ -107,7 +109,7 @@ impl AuthenticatedStore {
         if let Operation::Read { key } = &operation {
             return Ok(RequestResult::Item { item: self.values.machine().item(key), now: entry.log_time });
         }
-        match self.apply_in_session(signed, entry, entry.payload) {
+        match self.apply_in_session(signed, entry) {
             SessionResponse::Bound { request, result } if request == Fingerprint::of(command) => {
                 write_result(&result, entry.term, by.allows(Permission::Get, operation.key()))
             }
@@ -115,14 +117,9 @@ impl AuthenticatedStore {
         }
     }
 
-    fn apply_in_session(&mut self, signed: &AuthenticRequest, entry: EntryRef<'_>, payload: &[u8]) -> SessionResponse {
-        self.values.apply(entry.index, entry.log_time, session_client(signed), signed.request.number, payload)
+    fn apply_in_session(&mut self, signed: &AuthenticRequest, entry: EntryRef<'_>) -> SessionResponse {
+        self.values.apply(entry.index, entry.log_time, signed.request.client, signed.request.number, entry.payload)
     }
-}
-
-pub(super) fn session_client(signed: &AuthenticRequest) -> ClientId {
-    let hash = Hasher256::new().update(&signed.client.key.0).update(&signed.request.nonce.to_le_bytes()).finish();
-    ClientId(u64::from_le_bytes(std::array::from_fn(|position| hash.0[position])) | SIGNED_SESSION)
 }
 
 /// Converts the store's result. A client that may not read the key learns only whether the key existed.
@@ -150,7 +147,7 @@ fn readable_page(store: &KeyValue, list: &ListRequest, by: &Capability) -> Page 
 
 impl LogApplier for AuthenticatedStore {
     fn apply(&mut self, entry: EntryRef<'_>) -> Option<ApplyResult> {
-        let is_ordinary = || session::trailer(entry.payload).is_empty() && self.accepts_unsigned(entry);
+        let is_ordinary = || session::signed_as(entry.payload).is_none() && self.accepts_unsigned(entry);
         if entry.kind != EntryKind::Command || is_ordinary() {
             return self.values.apply_entry(entry);
         }

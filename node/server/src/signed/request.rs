@@ -4,10 +4,10 @@
 //! ordinary [`Payload`], which log viewers can display.
 
 use bytes::Bytes;
-use quorumscope_core::crypto::{Hash256, Signature};
+use quorumscope_core::crypto::{Hash256, Hasher256, PublicKey, Signature};
 use quorumscope_core::machine::kv::{Action, ListRequest, MAX_REVISIONS, Operation, Revisions, Update};
 use quorumscope_core::machine::session::Payload;
-use quorumscope_core::types::{RequestNumber, TimeDelta};
+use quorumscope_core::types::{ClientId, RequestNumber, TimeDelta};
 use quorumscope_node::setup::credential::Credential;
 use quorumscope_node::setup::token::{Capability, Operation as Permission};
 use serde::{Deserialize, Serialize};
@@ -19,18 +19,23 @@ use crate::api::{MAX_KEY_BYTES, MAX_PAGE_KEYS, MAX_TTL_MS, MAX_VALUE_BYTES};
 /// The maximum size of an encoded [`SignedBatch`].
 pub const MAX_BATCH_BYTES: usize = 2 * MAX_VALUE_BYTES;
 
+/// The bit that marks the client ID of a signed session. No node can sign a bundle under such an ID.
+pub(super) const SIGNED_SESSION: u64 = 1 << 63;
+
 /// One request of a verifying client.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Request {
-    /// `Open`, `Close`, or a `Command` with an [`Operation::Update`] or [`Operation::Read`]. Only an update needs an
-    /// open session. The command of a list is empty.
+    /// `OpenFor` the certificate's subject, `Close`, or a `Command` with an [`Operation::Update`] or
+    /// [`Operation::Read`]. Only an update needs an open session. The command of a list is empty.
     pub payload: Payload,
+    /// The result of [`Self::client_of`]. With it, a log viewer can replay the entry without decoding the rest.
+    pub client: ClientId,
+    /// Increases with each request under one `nonce`, so that no two requests have the same hash.
+    pub number: RequestNumber,
     /// The keys to list, if the request is a list.
     pub list: Option<ListRequest>,
     /// A random value. Together with the client's key, it identifies the session.
     pub nonce: u128,
-    /// Increases with each request under one `nonce`, so that no two requests have the same hash.
-    pub number: RequestNumber,
 }
 
 /// The body of `POST /bft/requests`.
@@ -106,6 +111,13 @@ impl SignedBatch {
 }
 
 impl Request {
+    /// The client ID under which `key` makes requests with this `nonce`.
+    #[must_use]
+    pub fn client_of(key: &PublicKey, nonce: u128) -> ClientId {
+        let hash = Hasher256::new().update(&key.0).update(&nonce.to_le_bytes()).finish();
+        ClientId(u64::from_le_bytes(std::array::from_fn(|position| hash.0[position])) | SIGNED_SESSION)
+    }
+
     /// The operation in the payload, if it has one.
     pub(crate) fn operation(&self) -> Option<Operation> {
         let Payload::Command { command, .. } = &self.payload else { return None };

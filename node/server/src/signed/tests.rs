@@ -4,7 +4,7 @@ use bytes::Bytes;
 use quorumscope_core::entry::{EntryKind, EntryRef};
 use quorumscope_core::executor::LogApplier as _;
 use quorumscope_core::machine::kv::{Condition, ListRequest, Operation, Update, WriteResult};
-use quorumscope_core::machine::session::Payload;
+use quorumscope_core::machine::session::{Owner, Payload};
 use quorumscope_core::types::{ClientId, LogIndex, RequestNumber, Term, WallTime};
 use quorumscope_node::setup::credential::Credential;
 use quorumscope_node::setup::keys::SecretKey;
@@ -39,7 +39,13 @@ fn unrestricted() -> Credential {
 }
 
 fn request(number: u64, payload: Payload) -> Request {
-    Request { payload, list: None, nonce: 7, number: RequestNumber(number) }
+    Request {
+        payload,
+        client: Request::client_of(&key(2).public(), 7),
+        list: None,
+        nonce: 7,
+        number: RequestNumber(number),
+    }
 }
 
 /// A command in the session that [`Log::new`] opens.
@@ -60,7 +66,7 @@ fn set(number: u64, value: &'static str) -> Bytes {
 }
 
 fn open() -> Bytes {
-    entry(&unrestricted(), request(1, Payload::Open))
+    entry(&unrestricted(), request(1, Payload::OpenFor { owner: Owner::named("alice") }))
 }
 
 struct Log {
@@ -161,7 +167,7 @@ fn replayed_write_takes_effect_once() {
 #[test]
 fn unsigned_entry_cannot_use_signed_session() {
     let mut log = Log::new(false);
-    let victim = machine::session_client(&authenticator().verify_entry(&open()).unwrap());
+    let victim = request(1, Payload::Close).client;
     log.apply_as(victim, &update(2, Update::set("x", "forged")).payload.encode());
     log.apply_as(victim, &Payload::Close.encode());
     log.apply(&set(2, "1"));
@@ -189,6 +195,8 @@ fn replicas_enforce_permissions_limits_and_expiry() {
         (request(2, command(Operation::Read { key: "x".into() }.encode())), Rejection::Forbidden(Permission::Get)),
         (update(2, Update::set("\0x", "1")), Rejection::InvalidKey),
         (update(2, Update::set("x", vec![0; crate::api::MAX_VALUE_BYTES + 1])), Rejection::ValueTooLarge),
+        (request(2, Payload::OpenFor { owner: Owner::named("bob") }), Rejection::Malformed),
+        (Request { client: PROPOSER, ..request(2, Payload::Close) }, Rejection::Malformed),
         (request(2, Payload::RaiseFormat { level: 9 }), Rejection::Malformed),
     ] {
         assert_eq!(log.apply(&entry(&writer, request)), Some(RequestResult::Rejected(rejection)));

@@ -1,8 +1,12 @@
 //! Tests of the verifying client against honest daemons. `tests/tests/all/native/verifying` adds a Byzantine replica.
 
 use futures_util::future::join_all;
-use quorumscope_core::machine::kv::Update;
+use quorumscope_core::entry::EntryRef;
+use quorumscope_core::executor::LogApplier as _;
+use quorumscope_core::machine::kv::{KeyValue, Update};
+use quorumscope_core::machine::session::{Sessions, signed_as};
 use quorumscope_core::protocol::ReadConsistency::Index;
+use quorumscope_core::types::LogIndex;
 
 use super::*;
 use crate::api::MAX_VALUE_BYTES;
@@ -104,4 +108,24 @@ async fn signed_writes_only_binds_tokens_nodes_and_stores() {
     cluster.configs[0].cluster.signed_writes_only = false;
     let error = Daemon::start(cluster.configs[0].clone()).await.unwrap_err().to_string();
     assert!(error.contains("signed_writes_only"), "{error}");
+}
+
+/// The page rebuilds a node's state this way.
+#[tokio::test]
+async fn signed_entries_replay_without_keys() {
+    let cluster = Cluster::start(1, ProtocolKind::Pbft, |_| {}).await;
+    let mut writer = cluster.client();
+    let mut reader = writer.clone();
+    writer.set("x", "1", None).await.unwrap();
+    tokio::try_join!(writer.delete("y"), reader.get("x", Index)).unwrap();
+    let digests = cluster.daemons[0].as_ref().unwrap().node().local_read(|view| {
+        let mut replayed = Sessions::<KeyValue>::default();
+        for entry in (1..=view.applied.0).map(|index| view.log.get(LogIndex(index)).unwrap()) {
+            let (client, number) = signed_as(entry.payload).unwrap_or((entry.client, entry.number));
+            replayed.apply_entry(EntryRef { client, number, ..entry });
+        }
+        (replayed.digest(), view.machine.recorded_digest())
+    });
+    let (replayed, recorded) = digests.await.unwrap();
+    assert_eq!(replayed, recorded);
 }

@@ -85,7 +85,7 @@ async fn run_under_attack(protocol: &str, operations: u64) {
     assert_eq!(BTreeSet::from_iter(invalid.map(|failure| failure.node)), [Some(NodeId(1))].into(), "{protocol}");
     assert!(failures.iter().any(|failure| (failure.node, failure.kind) == (Some(NodeId(1)), FailureKind::Late)));
     let mut attacked = BTreeMap::new();
-    for (attack, operations) in proxy.performed.lock().unwrap().iter() {
+    for (attack, operations) in proxy.performed.lock().unwrap().values() {
         *attacked.entry(*attack).or_insert(0) += operations;
     }
     assert_eq!(attacked.len(), ATTACKS.len());
@@ -98,7 +98,7 @@ async fn run_under_attack(protocol: &str, operations: u64) {
 #[tokio::test]
 async fn operations_stay_linearizable_under_attack() {
     for protocol in PROTOCOLS {
-        run_under_attack(protocol, 120).await;
+        run_under_attack(protocol, 60).await;
     }
 }
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
-use quorumscope_core::crypto::{Ed25519Signer, Identity, Signer as _};
+use quorumscope_core::crypto::{Ed25519Signer, Identity, Signature, Signer as _};
 use quorumscope_core::machine::kv::{Item, Operation, Update, WriteResult};
 use quorumscope_core::machine::session::Payload;
 use quorumscope_core::replica::{Certificate, receipt};
@@ -51,8 +51,8 @@ type Reply = (u16, Vec<u8>);
 
 pub struct Proxy {
     pub url: String,
-    /// Each attack so far, with the number of operations in its batch.
-    pub performed: Mutex<Vec<(Attack, usize)>>,
+    /// The attack on each batch so far, and its number of operations.
+    pub performed: Mutex<BTreeMap<Signature, (Attack, usize)>>,
     attacks: &'static [Attack],
     n1: NodeConfig,
     /// The last committed batch of each size, with its response.
@@ -95,7 +95,7 @@ impl Proxy {
             return self.forward(&batch).await;
         }
         let size = batch.requests.len();
-        match self.next_attack(size) {
+        match self.attack_on(&batch) {
             Attack::AlterResults => {
                 let genuine = BatchResponse::decode(&self.forward(&batch).await?.1, size)?;
                 let executions =
@@ -131,11 +131,11 @@ impl Proxy {
         }
     }
 
-    fn next_attack(&self, operations: usize) -> Attack {
+    /// A retry meets the same attack.
+    fn attack_on(&self, batch: &SignedBatch) -> Attack {
         let mut performed = self.performed.lock().unwrap();
         let attack = self.attacks[performed.len() % self.attacks.len()];
-        performed.push((attack, operations));
-        attack
+        performed.entry(batch.signature).or_insert((attack, batch.requests.len())).0
     }
 
     async fn forward(&self, batch: &SignedBatch) -> Option<Reply> {

@@ -5,10 +5,10 @@
 //! are not followed, and the token is not sent.
 
 use std::collections::BTreeMap;
-use std::fmt;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
+use std::{fmt, io};
 
 use bytes::Bytes;
 use futures_util::StreamExt as _;
@@ -19,13 +19,11 @@ use quorumscope_core::crypto::Hash256;
 use quorumscope_core::types::NodeId;
 use quorumscope_node::os::lock;
 use quorumscope_node::setup::config::Trust;
-use tokio::time::{Instant, sleep, timeout_at};
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::{VerifiedResult, VerifyingClient};
 use crate::api::body::BYTES;
-use crate::api::client::{
-    ATTEMPT_TIMEOUT, CONNECT_TIMEOUT, ClientError, Connection, Problem, RETRY_DELAY, TransportError, parse, within,
-};
+use crate::api::client::{ATTEMPT_TIMEOUT, ClientError, Connection, Problem, RETRY_DELAY, parse};
 use crate::signed::{BatchResponse, Request, RequestResult, SignedBatch};
 
 /// A response is late after this long, or after a quarter of the client's timeout if that is shorter.
@@ -164,8 +162,7 @@ impl Exchange<'_> {
                     }
                 },
                 () = sleep(late_after), if !untried.is_empty() => {
-                    let detail = format!("no response within {} ms", late_after.as_millis());
-                    errors.insert(first, AttemptError::new(FailureKind::Late, detail));
+                    errors.insert(first, AttemptError::late(late_after));
                 }
             }
             attempts.extend(untried.drain(..).map(|position| self.attempt(position, false)));
@@ -198,25 +195,26 @@ impl Exchange<'_> {
             sleep(RETRY_DELAY).await;
         }
         let known_epoch = lock(&self.client.trust).known_epoch();
-        let outcome = match self.post(&self.client.endpoints[position], known_epoch).await {
-            Ok(response) if response.status().is_success() => self.verify(response.body(), known_epoch),
-            Ok(response) => Err(AttemptError::of_response(&response)),
-            Err(TransportError { reason, .. }) => Err(AttemptError::new(FailureKind::Unreachable, reason)),
+        let outcome = match timeout(ATTEMPT_TIMEOUT, self.post(&self.client.endpoints[position], known_epoch)).await {
+            Ok(Ok(response)) if response.status().is_success() => self.verify(response.body(), known_epoch),
+            Ok(Ok(response)) => Err(AttemptError::of_response(&response)),
+            Ok(Err(error)) => Err(AttemptError::new(FailureKind::Unreachable, error.to_string())),
+            Err(_) => Err(AttemptError::late(ATTEMPT_TIMEOUT)),
         };
         (position, outcome)
     }
 
-    async fn post(&self, endpoint: &Endpoint, known_epoch: Option<u64>) -> Result<Response<Bytes>, TransportError> {
+    async fn post(&self, endpoint: &Endpoint, known_epoch: Option<u64>) -> io::Result<Response<Bytes>> {
         let idle = lock(&endpoint.idle_connections).pop();
         let mut connection = match idle.filter(Connection::is_open) {
             Some(connection) => connection,
-            None => within(CONNECT_TIMEOUT, false, Connection::open(&endpoint.url, self.client.tls.as_ref())).await?,
+            None => Connection::open(&endpoint.url, self.client.tls.as_ref()).await?,
         };
         let request = hyper::Request::post("/bft/requests").header(CONTENT_TYPE, BYTES);
         let body = SignedBatch { known_epoch, ..self.batch.clone() }.encode();
         let limit = BatchResponse::max_bytes(self.hashes.len());
         self.was_sent.store(true, Relaxed);
-        let response = within(ATTEMPT_TIMEOUT, true, connection.send(request, body, limit)).await?;
+        let response = connection.send(request, body, limit).await?;
         lock(&endpoint.idle_connections).push(connection);
         Ok(response)
     }
@@ -243,6 +241,10 @@ impl Exchange<'_> {
 impl AttemptError {
     fn new(kind: FailureKind, detail: impl Into<String>) -> Self {
         Self { kind, detail: detail.into(), permanent: None }
+    }
+
+    fn late(limit: Duration) -> Self {
+        Self::new(FailureKind::Late, format!("no response within {} ms", limit.as_millis()))
     }
 
     fn of_response(response: &Response<Bytes>) -> Self {

@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use quorumscope_core::machine::kv::ListRequest;
-use quorumscope_core::machine::session::{Payload, SESSION_IDLE_LIMIT};
+use quorumscope_core::machine::session::{Owner, Payload, SESSION_IDLE_LIMIT};
 use quorumscope_core::types::{LogIndex, RequestNumber};
 use quorumscope_node::os::entropy::random_seed;
 use tokio::time::Instant;
@@ -54,7 +54,7 @@ impl Sender {
     /// Closes the session. If that fails, the session expires by itself.
     pub(super) async fn close(mut self, client: &VerifyingClient) {
         if self.session.is_some()
-            && let Ok(close) = self.next_request(Payload::Close, None)
+            && let Ok(close) = self.next_request(client, Payload::Close, None)
         {
             drop(client.exchange(vec![close], Instant::now() + CONNECT_TIMEOUT.min(client.timeout)).await);
         }
@@ -75,14 +75,16 @@ impl Sender {
         let acknowledged = RequestNumber(self.last_number);
         let mut requests = Vec::new();
         for PendingRequest { body, .. } in batch {
+            let session = if body.is_write { session } else { LogIndex::ZERO };
             let payload = Payload::Command { session, acknowledged, command: body.command.clone() };
-            requests.push(self.next_request(payload, body.list.clone())?);
+            requests.push(self.next_request(client, payload, body.list.clone())?);
         }
         Ok(requests)
     }
 
     async fn open(&mut self, client: &VerifyingClient, deadline: Instant) -> Result<LogIndex, ClientError> {
-        let open = self.next_request(Payload::Open, None)?;
+        let owner = Owner::named(&client.credential()?.capability.subject);
+        let open = self.next_request(client, Payload::OpenFor { owner }, None)?;
         let sent = Instant::now();
         let mut results = client.exchange(vec![open], deadline).await.map_err(|failure| failure.to_error(false))?;
         match results.pop().map(|(_, result)| result) {
@@ -105,13 +107,19 @@ impl Sender {
         }
     }
 
-    fn next_request(&mut self, payload: Payload, list: Option<ListRequest>) -> Result<Request, ClientError> {
+    fn next_request(
+        &mut self,
+        client: &VerifyingClient,
+        payload: Payload,
+        list: Option<ListRequest>,
+    ) -> Result<Request, ClientError> {
         let random = || random_seed().map(u128::from).map_err(|error| ClientError::Config(error.to_string()));
         let nonce = match self.nonce {
             Some(nonce) => nonce,
             None => *self.nonce.insert(random()? << 64 | random()?),
         };
         self.last_number += 1;
-        Ok(Request { payload, list, nonce, number: RequestNumber(self.last_number) })
+        let client = Request::client_of(&client.credential()?.key.public(), nonce);
+        Ok(Request { payload, client, list, nonce, number: RequestNumber(self.last_number) })
     }
 }
