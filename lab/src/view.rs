@@ -81,7 +81,7 @@ pub struct Rejection {
 }
 
 /// Why a PBFT replica or a client rejected a node's message.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RejectionReason {
     /// A signature in the message is invalid.
     InvalidSignature,
@@ -91,8 +91,8 @@ pub enum RejectionReason {
     Offence(Offence),
     /// The node was the primary, and a request was not executed in time. The node may be honest.
     RequestTimeout,
-    /// The reply differs from the result that the client accepted.
-    OutvotedReply,
+    /// The reply has this result, but the client accepted another.
+    OutvotedReply(String),
 }
 
 /// The conviction of a Byzantine node.

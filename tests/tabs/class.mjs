@@ -63,16 +63,18 @@ test("five phones elect a leader, and the presenter replaces a voter, partitions
 
   // The cut-off leader keeps its role. A write on its side enters two logs, and is replaced after the heal.
   await theme("light")(projector);
+  await press(projector, "1/4");
+  await until("the slow pace", () => host.room().pace === "quarter");
+  await surely(await leader(), "set", "x", "3");
   await press(projector, "Partition the room");
   const isOldLeader = ({ cut, role }) => cut.length === 3 && role === "leader";
   const few = await until("the old leader", async () => (await Promise.all(phones.slice(1).map(async (phone) => isOldLeader(await stateOf(phone)) && phone))).find(Boolean));
   await untilText(projector, "[data-testid=hint]", /^[A-Z][a-z]+ and [A-Z][a-z]+ both act as leader/);
-  await press(projector, "1/4");
-  await until("the slow pace", () => host.room().pace === "quarter");
   const copies = () => projector.$$eval(".log-tail", (logs) => logs.filter((log) => log.textContent.includes("x=lost")).length);
   await few.type("#value", "lost\n");
   await until("the doomed entry", async () => (await copies()) === 2);
   await surely(await leader(), "set", "x", "won");
+  await untilText(projector, "[data-testid=requests] .ok", /x=won/);
   await screenshot(projector, "class-cut");
   await screenshot(few, "cut-off");
   await press(projector, "Heal the partition");

@@ -77,6 +77,8 @@ for (const [protocol, count] of Object.entries({ raft: 3, pbft: 4 })) {
 
     const headers = { Authorization: `Bearer ${readFileSync(join(dir, "admin.token"), "utf8").trim()}` };
     const put = (node) => fetch(`http://127.0.0.1:${port + Number(node.slice(1))}/kv/y`, { method: "PUT", headers, body: "1", redirect: "manual" });
+    // Drawing every batch's votes would slow the nodes.
+    await press(page, "views-ring");
     let leader = next;
     for (let written = 0; written < WRITES[protocol]; written += 1) {
       await until("a write", async () => {
@@ -89,7 +91,7 @@ for (const [protocol, count] of Object.entries({ raft: 3, pbft: 4 })) {
     await untilInLogs(page, "four", count);
 
     await press(page, "tab-debug");
-    const events = ["x = one", `${old.node} crashed`, "x = two", "x = three", "healed", `${old.node} install`];
+    const events = ["x = one", `${old.node} left the relay`, "x = two", "x = three", "healed", `${old.node} install`];
     const times = [];
     for (const text of events) times.push(await timeOf(page, text));
     t.diagnostic(events.map((text, at) => `${text}: ${times[at]} s`).join(", "));

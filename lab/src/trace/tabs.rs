@@ -64,7 +64,7 @@ impl TabsView {
     }
 
     fn reject(&mut self, at: Time, rejecter: Endpoint, from: NodeId, reason: RejectionReason) {
-        let earlier = self.rejections.iter().position(|known| (known.from, known.reason) == (from, reason));
+        let earlier = self.rejections.iter().position(|known| known.from == from && known.reason == reason);
         let earlier = earlier.map(|position| self.rejections.remove(position));
         let mut by = earlier.filter(|it| at - it.at < SAME_INCIDENT).map(|it| it.by).unwrap_or_default();
         if let Err(position) = by.binary_search(&rejecter) {
@@ -83,14 +83,16 @@ impl Rejection {
     #[must_use]
     pub fn describe(&self) -> (String, String) {
         let from = self.from;
-        let (what, why) = match self.reason {
+        let (what, why) = match &self.reason {
             RejectionReason::InvalidSignature => ("A message from", "a signature in it is invalid".into()),
             RejectionReason::ConflictingPrePrepare => {
                 ("A pre-prepare of", "another batch already has that sequence number".into())
             }
-            RejectionReason::Offence(proven) => ("Signed messages of", format!("{from} {}", offence(proven).0)),
+            RejectionReason::Offence(proven) => ("Signed messages of", format!("{from} {}", offence(*proven).0)),
             RejectionReason::RequestTimeout => ("The primary", "a request was not executed in time".into()),
-            RejectionReason::OutvotedReply => ("A reply from", "f+1 replicas signed a different result".into()),
+            RejectionReason::OutvotedReply(result) => {
+                ("A reply from", format!("it says “{result}”, but f+1 others agree on another result"))
+            }
         };
         (format!("{what} {from}"), why)
     }
@@ -110,8 +112,8 @@ impl View {
                 }
             }
             (Body::Heard { client, number, .. } | Body::Told { client, number, .. }, _) => {
-                for from in self.outvoted(*client, *number).unwrap_or_default() {
-                    self.tabs.reject(record.at, Endpoint::Client(*client), from, RejectionReason::OutvotedReply);
+                for (from, reason) in self.outvoted(*client, *number).unwrap_or_default() {
+                    self.tabs.reject(record.at, Endpoint::Client(*client), from, reason);
                 }
             }
             _ => {}
@@ -119,10 +121,11 @@ impl View {
     }
 
     /// The replicas whose replies differ from a request's accepted result, or `None` if there is no such result.
-    fn outvoted(&mut self, client: ClientId, number: RequestNumber) -> Option<Vec<NodeId>> {
+    fn outvoted(&mut self, client: ClientId, number: RequestNumber) -> Option<Vec<(NodeId, RejectionReason)>> {
         let operation = self.operation(client, number)?;
         let (_, Verdict::Ok, accepted) = operation.completion.as_ref()? else { return None };
-        Some(operation.replies.iter().filter(|reply| reply.result != *accepted).map(|reply| reply.by).collect())
+        let different = operation.replies.iter().filter(|reply| reply.result != *accepted);
+        Some(different.map(|reply| (reply.by, RejectionReason::OutvotedReply(reply.result.clone()))).collect())
     }
 }
 
@@ -200,7 +203,7 @@ mod tests {
         fold(&mut view, 5, Body::Told { client: PHONE, number, verdict: Verdict::Ok, result: "true".into() });
         assert!(matches!(
             view.tabs.rejections[..],
-            [Rejection { from: ADA, reason: RejectionReason::OutvotedReply, .. }]
+            [Rejection { from: ADA, reason: RejectionReason::OutvotedReply(_), .. }]
         ));
     }
 }

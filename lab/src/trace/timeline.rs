@@ -188,6 +188,10 @@ impl Timeline {
             | Body::LinksCut { .. }
             | Body::Held { .. }
             | Body::ConditionChanged { .. } => Some(MarkKind::Fault),
+            // The host of browser tabs repeats this record, and also uses it to end an attack.
+            Body::Lies { .. } if before.is_some_and(|it| it.is_byzantine) && !self.end.tabs.roster.tabs.is_empty() => {
+                None
+            }
             Body::Lies { .. } => Some(MarkKind::Lie),
             Body::Decided { .. } => Some(MarkKind::Commit),
             Body::Noted(Event::Epoch(epoch::Event::Begun { epoch, .. })) => {

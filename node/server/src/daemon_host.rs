@@ -32,6 +32,8 @@ const OPERATION_TIMEOUT: Duration = Duration::from_secs(20);
 /// How long an admin request may delay the next command.
 const ADMIN_TIMEOUT: Duration = Duration::from_secs(5);
 
+const UNSUPPORTED: &str = "the operation must be a set, a get or a delete";
+
 /// What the page wants done to a daemon's process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ProcessAction {
@@ -91,6 +93,8 @@ impl DaemonHost {
         let first = daemons.first().ok_or_else(|| ClientError::Config("the cluster has no nodes".into()))?;
         let members = daemons.iter().flat_map(|daemon| &daemon.cluster.members);
         let endpoints: BTreeMap<_, _> = members.map(|member| (member.id, member.api.clone())).collect();
+        // The file does not list nodes that were added later.
+        let client = &ClientConfig { endpoints: endpoints.values().cloned().collect(), ..client.clone() };
         let mut abilities = vec![Capability::Propose, Capability::Crash, Capability::Links];
         abilities.extend((!first.cluster.protocol.is_byzantine()).then_some(Capability::Snapshot));
         let nodes = endpoints.keys().copied().collect();
@@ -286,8 +290,6 @@ impl DaemonHost {
         self.link.publish(&mut self.unpublished, self.clock.global(self.clock.now().mono));
     }
 }
-
-const UNSUPPORTED: &str = "the operation must be a set, a get or a delete";
 
 /// Executes an operation, and returns its result as text.
 async fn send(client: &mut Client, operation: Operation) -> Result<Option<String>, ClientError> {

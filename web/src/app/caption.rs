@@ -38,7 +38,10 @@ impl App {
         let instead = match model.computing() {
             Some(computing) => Some(words::computing(&computing)),
             None if !choosing && let Some(age) = model.age() => Some(age),
-            None if choosing || model.is_projector() && model.follows_stream() => None,
+            None if choosing => None,
+            None if model.is_projector() && model.follows_stream() => {
+                model.has_native_node().then(|| words::live::SCAN.into())
+            }
             None => {
                 let silence = || model.is_fast_forwarding().then(|| hints::SILENCE.into());
                 model

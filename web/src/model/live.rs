@@ -28,6 +28,13 @@ impl Model {
         self.following && self.playing
     }
 
+    /// Whether any node is not a browser tab. A class has such a node until its seats are full.
+    #[must_use]
+    pub fn has_native_node(&self) -> bool {
+        let view = &self.cursor.view;
+        view.nodes.keys().any(|node| !view.tabs.contains(*node))
+    }
+
     /// Applies a link's choice of lecture mode. In a class, only the presenter ends that mode.
     pub fn set_lecture_from_link(&mut self, lecture: bool) {
         self.lecture = lecture || self.has_class && self.lecture;
@@ -37,10 +44,9 @@ impl Model {
     #[must_use]
     pub fn live_suggestions(&self) -> Vec<&'static str> {
         let view = &self.cursor.view;
-        let has_native = view.nodes.keys().any(|node| !view.tabs.contains(*node));
         let all = [
             (self.offers.propose, words::TRY_WRITE),
-            (self.offers.crash && has_native, words::try_crash(view.protocol_name())),
+            (self.offers.crash && self.has_native_node(), words::try_crash(view.protocol_name())),
             (self.offers.network, words::TRY_PARTITION),
             (!self.offers.propose && !self.disconnected, words::TRY_OUTSIDE),
             (true, words::TRY_REPLAY),

@@ -132,6 +132,7 @@ fn of_node(id: NodeId, props: &Props) -> Html {
     let up = matches!(node.liveness, Liveness::Up | Liveness::Paused);
     let durable_log = node.durable.0.min(node.last_index().0);
     let (members, cluster) = (props.view.members_at(node), props.view.members());
+    let offers = props.offers.for_node(&props.view, id);
     let rounds = props.insight.rounds.as_ref();
     let verdict = view_model::verdict(&props.view, id);
     html! {
@@ -144,7 +145,7 @@ fn of_node(id: NodeId, props: &Props) -> Html {
                 <div>{ row(&words::debugger::column(*column, props.view.era()), debugger::value(*column, &props.view, id, None)) }</div>
             }) }</dl>
             if !status.progress.is_empty() { { progress(id, node, props) } }
-            { actions_of_node(id, node, cluster.is_voter(id), props.offers, &props.on) }{ why(props) }
+            { actions_of_node(id, node, cluster.is_voter(id), offers, &props.on) }{ why(props) }
             <dl class="values">
                 if let Some(lies) = &props.insight.lies { { row(inspect::LIES, attack_rows(lies, props)) } }
                 if let Some(verdict) = verdict { { row(inspect::CONVICTED, html! { <span data-testid="verdict"><b>{ words::inspector::at(verdict.at) }</b>{ ": " }{ verdict.text }</span> }) } }
@@ -171,7 +172,7 @@ fn of_node(id: NodeId, props: &Props) -> Html {
             if props.offers.members { { actions_of_member(id, &props.view, subscribing(props), &props.on) } }
             { in_flight(id, props) }
             if props.offers.network { { links(id, props) } }
-            if props.offers.crash { { actions_of_disk(id, &props.on) } }
+            if offers.pause { { actions_of_disk(id, &props.on) } }
         </>
     }
 }

@@ -42,7 +42,7 @@ pub fn sizes(count: usize, letters: f64) -> [(f64, f64); 2] {
 
 /// Renders the menu, or nothing if the node has no actions.
 pub fn menu(Props { view, cluster, node, offers, on }: &Props) -> Html {
-    let (items, letters) = (items(view, *node, *offers), cluster.layout.space.font_size);
+    let (items, letters) = (items(view, *node, offers.for_node(view, *node)), cluster.layout.space.font_size);
     let sizes = sizes(items.len(), letters);
     let Some((form, bounds)) = cluster.menu(*node, &sizes).filter(|_| !items.is_empty()) else {
         return Html::default();

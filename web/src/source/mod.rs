@@ -5,7 +5,7 @@
 //! (`live`). The page distinguishes them only by their capabilities.
 
 use quorumscope_core::record::{Command, Record};
-use quorumscope_core::types::Time;
+use quorumscope_core::types::{NodeId, Time};
 use quorumscope_lab::protocols::Feature;
 use quorumscope_lab::scenario::StepSummary;
 use quorumscope_lab::view::View;
@@ -154,7 +154,7 @@ pub struct Capabilities {
     pub propose: bool,
     /// Nodes can be crashed and restarted.
     pub crash: bool,
-    /// Nodes can be paused and timed out.
+    /// Nodes can be paused and timed out, and their disks slowed.
     pub pause: bool,
     /// Nodes can take a snapshot on demand.
     pub snapshot: bool,
@@ -196,6 +196,12 @@ impl Capabilities {
             members,
             ..self
         }
+    }
+
+    /// The capabilities that apply to `node`. Only its own browser can stop a tab.
+    #[must_use]
+    pub fn for_node(self, view: &View, node: NodeId) -> Self {
+        if view.tabs.contains(node) { Self { crash: false, pause: false, ..self } } else { self }
     }
 
     /// The capabilities of a run from a file: another run can replace it.

@@ -50,7 +50,7 @@ pub mod bar {
     pub const OFFLINE: &str = "offline";
     /// Note on the durability of a live cluster's data.
     pub const LIVE_NOTE: &str =
-        "A node's stored data survives its crash. The nodes of “serve” lose theirs on exit, unless it has --data.";
+        "A node's stored data survives its crash. Without a data directory, it is lost when the server stops.";
     /// Button that opens the scenario panel in a narrow window.
     pub const OPEN_LESSON: &str = "Scenario";
     /// Button that opens the inspector in a narrow window.

@@ -79,6 +79,8 @@ pub fn try_crash(protocol: ProtocolName) -> &'static str {
     }
 }
 
+/// The projector's caption until the seats of a class are full.
+pub const SCAN: &str = "Scan the code to join the cluster with your phone.";
 /// The legend of the badge on a node that runs in a browser.
 pub const TAB: &str = "browser tab";
 /// The name of the page's own client in a class.

@@ -2,9 +2,11 @@
 //!
 //! Each protocol contributes through the module `picture` in its directory.
 
-use quorumscope_core::entry::EntryRef;
+use quorumscope_core::entry::{EntryKind, EntryRef};
+use quorumscope_core::machine::session::Payload;
 use quorumscope_core::protocol::Outcome;
 use quorumscope_core::record::{Endpoint, Verdict};
+use quorumscope_core::small_sort;
 use quorumscope_core::types::{ClientId, LogIndex, NodeId, Term};
 
 use super::{EntryClass, Glyph, MessageDisplay, is_rejection, is_running};
@@ -190,10 +192,9 @@ pub struct LogTails {
 pub fn log_tails(view: &View, count: u64) -> LogTails {
     let accepted: Vec<_> = view.nodes.values().map(view.presentation().accepted).collect();
     let logged = view.nodes.values().map(NodeView::last_index);
-    let last =
-        logged.chain(accepted.iter().flatten().map(|(index, _)| *index)).map(|index| index.0).fold(count, u64::max);
+    let last = logged.chain(accepted.iter().flatten().map(|(index, _)| *index)).map(|index| index.0).fold(0, u64::max);
     let indexes: Vec<LogIndex> = if view.tabs.roster.tabs.is_empty() {
-        (last - count + 1..=last).map(LogIndex).collect()
+        (last.saturating_sub(count) + 1..=last.max(count)).map(LogIndex).collect()
     } else {
         indexes_of_writes(view, count, last)
     };
@@ -218,30 +219,33 @@ pub fn log_tails(view: &View, count: u64) -> LogTails {
     LogTails { nodes: view.nodes.iter().zip(&accepted).map(tail).collect(), indexes }
 }
 
-/// Returns `count` indexes: the latest up to `last` that hold a client's command, and then unused ones. A no-op after a
-/// command counts too, because it may have replaced one.
+/// Returns `count` indexes, sorted. In order of priority: the first at which the logs disagree about a command, the
+/// latest up to `last` that hold a command, the latest no-op after a command, which may have replaced one, and unused
+/// ones.
 fn indexes_of_writes(view: &View, count: u64, last: u64) -> Vec<LogIndex> {
     /// The number of indexes to search. A class of 100 phones adds about 200 entries while it joins.
     const SEARCHED: u64 = 256;
     let logged = view.nodes.values().map(NodeView::last_index).max().unwrap_or_default();
-    let mut indexes = Vec::new();
-    let mut through_command = 0;
-    for index in (last.saturating_sub(SEARCHED)..=last).rev().map(LogIndex) {
-        let mut entries: Vec<_> = view.nodes.values().filter_map(|node| node.entry(index)).collect();
-        entries.dedup_by_key(|entry| entry.term);
-        let class = entries.iter().map(|entry| super::entry(entry.borrowed()).class).min();
-        if class == Some(EntryClass::Command) || index > logged {
-            indexes.push(index);
-            through_command = indexes.len();
-        } else if class == Some(EntryClass::NoOp) {
-            indexes.push(index);
-        }
-        if through_command as u64 >= count {
-            break;
-        }
-    }
-    indexes.truncate(through_command.min(count as usize));
-    indexes.into_iter().rev().chain((last + 1..).map(LogIndex)).take(count as usize).collect()
+    let searched = || (last.saturating_sub(SEARCHED)..=last).map(LogIndex);
+    let entries = |index: LogIndex| view.nodes.values().filter_map(move |node| node.entry(index));
+    let holds_command = |index: &LogIndex| {
+        let mut commands = entries(*index).filter(|entry| entry.kind == EntryKind::Command);
+        commands.any(|entry| matches!(Payload::decode(&entry.payload), Some(Payload::Command { .. })))
+    };
+    let is_disputed = |index: &LogIndex| {
+        let mut pairs = entries(*index).zip(entries(*index).skip(1));
+        pairs.any(|(one, next)| one.payload != next.payload) && holds_command(index)
+    };
+    let disputed = searched().find(is_disputed);
+    let commands =
+        searched().rev().filter(|index| Some(*index) != disputed && (*index > logged || holds_command(index)));
+    let mut indexes: Vec<LogIndex> = disputed.into_iter().chain(commands).take(count as usize).collect();
+    let first = indexes.iter().copied().min().unwrap_or(LogIndex::MAX);
+    let is_no_op = |index: &LogIndex| entries(*index).any(|entry| entry.kind == EntryKind::NoOp);
+    let no_op = searched().rfind(is_no_op).filter(|index| *index > first && !indexes.contains(index));
+    indexes.extend(no_op.into_iter().chain((last + 1..=last + count).map(LogIndex)));
+    indexes.truncate(count as usize);
+    small_sort::distinct(indexes)
 }
 
 /// A set of nodes that back the same value or the same leader. It may be smaller than a quorum.

@@ -95,6 +95,11 @@ fn command(entry: EntryRef<'_>) -> EntryDisplay {
         Some(Payload::Open | Payload::OpenFor { .. }) => session("open {client}", "{client} opens its session"),
         Some(Payload::Close) => session("close {client}", "{client} closes its session"),
         Some(Payload::RaiseFormat { .. }) => session("upgrade", "{client} upgrades the disk format"),
+        Some(Payload::Command { command, .. }) if command.is_empty() => EntryDisplay {
+            class: EntryClass::NoOp,
+            label: "no-op".into(),
+            text: "no-op: an empty command, with which a native node checks that the cluster commits".into(),
+        },
         Some(Payload::Command { command, .. }) => match AnyCommand::decode(&command) {
             Some(operation) => EntryDisplay {
                 class: EntryClass::Command,

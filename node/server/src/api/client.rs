@@ -251,11 +251,14 @@ impl Client {
 
     /// The base URL that the next request tries first.
     pub(crate) fn target(&self) -> &str {
-        &self.target
+        self.verifying.as_ref().map_or(&self.target, |verifying| verifying.preferred())
     }
 
     /// Makes the next request try `endpoint` first.
     pub(crate) fn set_target(&mut self, endpoint: &str) {
+        if let Some(verifying) = &self.verifying {
+            verifying.prefer(endpoint);
+        }
         if self.target != endpoint {
             self.target = endpoint.into();
             self.connection = None;

@@ -102,6 +102,18 @@ impl Endpoint {
 }
 
 impl VerifyingClient {
+    /// The base URL of the replica that gets the next batch first.
+    pub(in crate::api::client) fn preferred(&self) -> &str {
+        &self.endpoints[self.preferred.load(Relaxed)].url
+    }
+
+    /// Sends the next batch to `url` first, if it is one of the endpoints.
+    pub(in crate::api::client) fn prefer(&self, url: &str) {
+        if let Some(position) = self.endpoints.iter().position(|endpoint| endpoint.url == url) {
+            self.preferred.store(position, Relaxed);
+        }
+    }
+
     /// Signs the requests, and returns a verified result for each.
     pub(super) async fn exchange(
         &self,
