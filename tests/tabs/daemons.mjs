@@ -27,7 +27,8 @@ async function write(page, through, value) {
 /** Waits until exactly `count` logs show the write. */
 async function untilInLogs(page, value, count) {
   await press(page, "views-log");
-  await until(`${value} in ${count} logs`, async () => (await textOf(page, ".log")).split(`x = ${value}`).length === count + 1);
+  const holders = () => page.$$eval("[data-testid=log] .row", (rows, text) => rows.filter((row) => row.textContent.includes(text)).length, `x = ${value}`);
+  await until(`${value} in ${count} logs`, async () => (await holders()) === count);
   await press(page, "views-both");
 }
 
@@ -65,7 +66,9 @@ for (const [protocol, count] of Object.entries({ raft: 3, pbft: 4 })) {
     assert.ok(Number(next.term) > Number(old.term));
     await select(page, old.node);
     await press(page, "restart");
-    await untilInLogs(page, "two", count);
+    await untilStatus(page, old.node, "up");
+    await write(page, next.node, "back");
+    await untilInLogs(page, "back", count);
 
     await press(page, "partition");
     await select(page, old.node);
