@@ -38,8 +38,10 @@ impl View {
             Body::Began(began) => {
                 self.protocol.clone_from(&began.protocol);
                 self.name.clone_from(&began.name);
-                self.voters = began.voters.iter().take(MAX_NAMED).copied().collect();
-                // A live stream repeats this record whenever a browser tab joins or leaves.
+                // A live stream repeats this record, with the initial voters, whenever a browser tab joins or leaves.
+                if self.epoch == 0 {
+                    self.voters = began.voters.iter().take(MAX_NAMED).copied().collect();
+                }
                 let mut known = core::mem::take(&mut self.nodes);
                 let kept = |node: &NodeId| (*node, known.remove(node).unwrap_or_default());
                 self.nodes.extend(began.nodes.iter().take(MAX_NAMED).map(kept));
@@ -133,19 +135,30 @@ impl View {
                     node.fold(record);
                 }
                 self.convict(record);
+                // An observer that joins late has missed the event that began the epoch.
+                if let Body::NodeState(state) = &record.body
+                    && let Some(proof) = state.hard.epoch().and_then(|epoch| epoch.proofs.last())
+                {
+                    self.begin_epoch(record.node, proof.epoch, &proof.members.voters);
+                }
             }
             Body::Noted(Event::Epoch(epoch::Event::Begun { epoch, voters, .. })) => {
-                let lies = record.node.and_then(|node| self.nodes.get(&node)).is_some_and(|node| node.is_byzantine);
-                if *epoch > self.epoch && !lies {
-                    self.epoch = *epoch;
-                    self.voters = voters.iter().take(MAX_NAMED).copied().collect();
-                }
+                self.begin_epoch(record.node, *epoch, voters);
             }
             // All other records are informational and do not change the view.
             _ => {}
         }
         if !self.tabs.roster.tabs.is_empty() {
             self.fold_attacks(record);
+        }
+    }
+
+    /// Adopts a newer epoch, unless a Byzantine node reports it.
+    fn begin_epoch(&mut self, by: Option<NodeId>, epoch: u64, voters: &[NodeId]) {
+        let lies = by.and_then(|node| self.nodes.get(&node)).is_some_and(|node| node.is_byzantine);
+        if epoch > self.epoch && !lies {
+            self.epoch = epoch;
+            self.voters = voters.iter().take(MAX_NAMED).copied().collect();
         }
     }
 

@@ -88,10 +88,10 @@ impl Rejection {
             RejectionReason::ConflictingPrePrepare => {
                 ("A pre-prepare of", "another batch already has that sequence number".into())
             }
-            RejectionReason::Offence(proven) => ("Signed messages of", format!("{from} {}", offence(*proven).0)),
+            RejectionReason::Offence(proven) => ("Messages of", format!("{from} {}", offence(*proven).0)),
             RejectionReason::RequestTimeout => ("The primary", "a request was not executed in time".into()),
             RejectionReason::OutvotedReply(result) => {
-                ("A reply from", format!("it says “{result}”, but f+1 others agree on another result"))
+                ("A reply from", format!("it says “{result}”, but f+1 others signed another result"))
             }
         };
         (format!("{what} {from}"), why)

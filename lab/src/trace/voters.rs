@@ -46,8 +46,12 @@ pub fn changes(records: &[Record]) -> Vec<VoterEvent> {
 
 #[cfg(test)]
 mod tests {
+    use quorumscope_core::record::NodeState;
+    use quorumscope_core::types::NodeId;
+
     use super::*;
     use crate::scenario::{Run, Scenario};
+    use crate::view::NodeView;
 
     fn told(toml: &str) -> Vec<(u64, bool, String)> {
         let mut run = Run::new(&Scenario::from_toml(toml).expect("it is a scenario")).expect("it can run");
@@ -71,6 +75,30 @@ mod tests {
             assert!(begun.contains("voters n1, n2, n3; no Byzantine fault is tolerated"), "{begun}");
             assert!(warned.starts_with("n2 is Byzantine, but only 0 of 3 can be tolerated"), "{warned}");
         }
+    }
+
+    /// A live stream repeats `Began`, and gives a late observer only the nodes' states.
+    #[test]
+    fn live_observers_know_the_current_voters() {
+        let toml = "name = 'fewer'\nprotocol = 'pbft'\nnodes = 4\nseed = 3\nuntil = '2s'\n\
+                    [[step]]\nat = '100ms'\nmembers = { remove = 'n4' }";
+        let mut run = Run::new(&Scenario::from_toml(toml).unwrap()).unwrap();
+        run.run_to_end();
+        let records = run.take_records();
+        let mut early = View::default();
+        for record in records.iter().chain(records.first()) {
+            early.fold(record);
+        }
+        assert_eq!(early.voters, [1, 2, 3].map(NodeId));
+
+        let node = early.nodes[&NodeId(1)].clone();
+        let NodeView { incarnation, status, log, base, snapshot, new_disk, .. } = node;
+        let state =
+            NodeState { incarnation, up: true, status, hard: node.hard.unwrap(), log, base, snapshot, new_disk };
+        let mut late = View::default();
+        late.fold(&records[0]);
+        late.fold(&Record { node: Some(NodeId(1)), body: Body::NodeState(Box::new(state)), ..records[0].clone() });
+        assert_eq!(late.voters, early.voters);
     }
 
     #[test]

@@ -18,6 +18,9 @@ use crate::scene::sides::is_weakened;
 const SMALLEST: f64 = 0.65;
 /// The height of the stage that logs leave free for its padding and a notice, if they are its only view.
 const STAGE_MARGIN: f64 = 70.0;
+/// With more seats than this, a projector needs a smaller font to keep names and logs outside the ring.
+const ROOMY_SEATS: usize = 5;
+const CROWDED_FONT_SIZE: f64 = 11.5;
 
 impl App {
     /// Returns the optional elements to show in the cluster picture.
@@ -49,7 +52,10 @@ impl App {
 
     fn cluster_of(&self, run: &Model, on: &Callback<Action>) -> Html {
         let (Model { cursor, scenario, .. }, details) = (run, self.details());
-        let space = self.viewport().space(self.ring_size, details);
+        let mut space = self.viewport().space(self.ring_size, details);
+        if self.model.is_projector() && cursor.view.nodes.len() > ROOMY_SEATS {
+            space.font_size = CROWDED_FONT_SIZE;
+        }
         // A challenge has the layout of a lesson, but its nodes can be selected.
         let details = Details { controls: details.controls || self.model.challenges.game().is_some(), ..details };
         html! {

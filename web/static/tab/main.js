@@ -28,7 +28,7 @@ let timer, received, choices;
 /** @type {HTMLIFrameElement | undefined} */
 let frame;
 
-function nameOf({ names }, node) {
+function nameOf({ names = [] }, node) {
   const name = names.find(([named]) => named === node)?.[1];
   return name ? `${name} (n${node})` : `n${node}`;
 }

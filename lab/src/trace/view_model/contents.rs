@@ -2,6 +2,7 @@
 //!
 //! Each protocol contributes through the module `picture` in its directory.
 
+use quorumscope_core::client::request;
 use quorumscope_core::entry::{EntryKind, EntryRef};
 use quorumscope_core::machine::session::Payload;
 use quorumscope_core::protocol::Outcome;
@@ -196,7 +197,7 @@ pub fn log_tails(view: &View, count: u64) -> LogTails {
     let indexes: Vec<LogIndex> = if view.tabs.roster.tabs.is_empty() {
         (last.saturating_sub(count) + 1..=last.max(count)).map(LogIndex).collect()
     } else {
-        indexes_of_writes(view, count, last)
+        indexes_of_writes(view, &accepted.concat(), count, last)
     };
     let tail = |((id, node), accepted): ((&NodeId, &NodeView), &Vec<(LogIndex, ShownValue)>)| {
         let slot = |index: LogIndex| match (node.entry(index), accepted.iter().rfind(|(at, _)| *at == index)) {
@@ -222,10 +223,12 @@ pub fn log_tails(view: &View, count: u64) -> LogTails {
 /// Returns `count` indexes, sorted. In order of priority: the first at which the logs disagree about a command, the
 /// latest up to `last` that hold a command, the latest no-op after a command, which may have replaced one, and unused
 /// ones.
-fn indexes_of_writes(view: &View, count: u64, last: u64) -> Vec<LogIndex> {
+fn indexes_of_writes(view: &View, accepted: &[(LogIndex, ShownValue)], count: u64, last: u64) -> Vec<LogIndex> {
     /// The number of indexes to search. A class of 100 phones adds about 200 entries while it joins.
     const SEARCHED: u64 = 256;
-    let logged = view.nodes.values().map(NodeView::last_index).max().unwrap_or_default();
+    // Replicas also submit requests of their own, such as evidence.
+    let is_write = |value: &ShownValue| value.client.is_some_and(|client| !request::is_node(client));
+    let is_accepted = |index: &LogIndex| accepted.iter().any(|(at, value)| at == index && is_write(value));
     let searched = || (last.saturating_sub(SEARCHED)..=last).map(LogIndex);
     let entries = |index: LogIndex| view.nodes.values().filter_map(move |node| node.entry(index));
     let holds_command = |index: &LogIndex| {
@@ -238,7 +241,7 @@ fn indexes_of_writes(view: &View, count: u64, last: u64) -> Vec<LogIndex> {
     };
     let disputed = searched().find(is_disputed);
     let commands =
-        searched().rev().filter(|index| Some(*index) != disputed && (*index > logged || holds_command(index)));
+        searched().rev().filter(|index| Some(*index) != disputed && (is_accepted(index) || holds_command(index)));
     let mut indexes: Vec<LogIndex> = disputed.into_iter().chain(commands).take(count as usize).collect();
     let first = indexes.iter().copied().min().unwrap_or(LogIndex::MAX);
     let is_no_op = |index: &LogIndex| entries(*index).any(|entry| entry.kind == EntryKind::NoOp);

@@ -23,6 +23,9 @@ const MAX_MESSAGES: usize = 400;
 /// With more nodes, the messages of an all-to-all phase are symbols.
 const MAX_NODES_ALL_TO_ALL: usize = 4;
 
+/// Messages pile up at slow phones. With more in flight, all are symbols, so that the names stay readable.
+const MAX_CARDS_AMONG_TABS: usize = 16;
+
 /// The maximum width of a value or a name, in multiples of the font size.
 const MAX_TEXT: f64 = 11.0;
 
@@ -99,6 +102,7 @@ fn draw(
         MessageKind::Prepare | MessageKind::Commit | MessageKind::Checkpoint | MessageKind::ViewChange
     );
     let is_crowded = view.nodes.len() > if is_all_to_all { MAX_NODES_ALL_TO_ALL } else { RING_LIMIT };
+    let is_crowded = is_crowded || !view.tabs.roster.tabs.is_empty() && view.messages.len() > MAX_CARDS_AMONG_TABS;
     let arrow = Some(if is_crowded {
         0.2
     } else if is_all_to_all {
