@@ -57,9 +57,9 @@ for (const engine of ENGINES) {
     await untilText(tab, "#answer", /^Committed: x = Delft/);
     assert.ok((await stateOf(tab)).term > before.term);
     await until("a new primary", async () => (await ring(live)).some(({ role, node }) => role === "leader" && node !== primary));
-    for (const kind of ["view.change", "prepare", "commit"]) {
+    for (const kind of ["View-change", "New-view", "Prepare", "Commit"]) {
       await until(`a ${kind} message at the tab`, async () => {
-        assert.match((await live.evaluate(() => [...window.drawn])).join("\n"), new RegExp(`^${kind}`, "im"));
+        assert.match((await live.evaluate(() => [...window.drawn])).join("\n"), new RegExp(kind));
         return true;
       });
     }
