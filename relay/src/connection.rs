@@ -15,7 +15,7 @@ use futures_util::stream::{SplitSink, SplitStream};
 use futures_util::{SinkExt as _, StreamExt as _};
 use quorumscope_core::wire::{BATCHES_PER_SECOND, ErrorCode, Frame, Hello, Problem, Role};
 use tokio::sync::{mpsc, watch};
-use tokio::time::{MissedTickBehavior, interval, timeout};
+use tokio::time::{MissedTickBehavior, interval, interval_at, timeout};
 
 use crate::limits::{
     HELLO_TIMEOUT, IDLE_TIMEOUT, MAX_HELLO_BYTES, PING_INTERVAL, QUEUE_FRAMES, RateLimiter, WRITE_TIMEOUT, frame_rate,
@@ -189,13 +189,14 @@ async fn write(
     };
     let mut batches = interval(Duration::from_secs(1) / BATCHES_PER_SECOND);
     batches.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    let mut pings = interval(PING_INTERVAL);
+    let mut pings = interval_at((Instant::now() + PING_INTERVAL).into(), PING_INTERVAL);
     loop {
         let sent = tokio::select! {
+            // Pings go first. For a slow observer a batch is always due, and without pings it would time out as idle.
             biased;
+            _ = pings.tick() => within(sink.send(Message::Ping(Bytes::new()))).await,
             Some(frame) = queued.recv() => send_all(sink, [frame], &mut queued).await,
             _ = batches.tick(), if observes => send_all(sink, member.room.next(cursor), &mut queued).await,
-            _ = pings.tick() => within(sink.send(Message::Ping(Bytes::new()))).await,
         };
         if let ControlFlow::Break(close_reason) = sent {
             return close_reason;

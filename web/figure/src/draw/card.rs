@@ -23,7 +23,7 @@ const MAX_MESSAGES: usize = 400;
 /// With more nodes, the messages of an all-to-all phase are symbols.
 const MAX_NODES_ALL_TO_ALL: usize = 4;
 
-/// Messages pile up at slow phones. With more in flight, all are symbols, so that the names stay readable.
+/// Messages pile up at slow phones. With more in flight, each link shows only its oldest, as a symbol.
 const MAX_CARDS_AMONG_TABS: usize = 16;
 
 /// The maximum width of a value or a name, in multiples of the font size.
@@ -56,6 +56,10 @@ struct InFlight<'a> {
 pub(super) fn all(view: &View, layout: &Layout, details: Details) -> Vec<Card> {
     let mut flights = Vec::new();
     for (key, message) in view.messages.iter().take(MAX_MESSAGES) {
+        let shares_link = |other: &InFlight<'_>| (other.message.from, other.message.to) == (message.from, message.to);
+        if is_congested(view) && flights.iter().any(shares_link) {
+            continue;
+        }
         let Some(lane) = layout.lane(message.from, message.to) else { continue };
         let display = view_model::message(&message.content);
         let label = view_model::message_label(view, message, &display);
@@ -73,6 +77,10 @@ pub(super) fn all(view: &View, layout: &Layout, details: Details) -> Vec<Card> {
     };
     let card = |flight| draw(flight, view, (layout, details), tags.tag(&flight.display), is_outermost(flight));
     flights.iter().map(card).collect()
+}
+
+fn is_congested(view: &View) -> bool {
+    !view.tabs.roster.tabs.is_empty() && view.messages.len() > MAX_CARDS_AMONG_TABS
 }
 
 fn draw(
@@ -102,7 +110,7 @@ fn draw(
         MessageKind::Prepare | MessageKind::Commit | MessageKind::Checkpoint | MessageKind::ViewChange
     );
     let is_crowded = view.nodes.len() > if is_all_to_all { MAX_NODES_ALL_TO_ALL } else { RING_LIMIT };
-    let is_crowded = is_crowded || !view.tabs.roster.tabs.is_empty() && view.messages.len() > MAX_CARDS_AMONG_TABS;
+    let is_crowded = is_crowded || is_congested(view);
     let arrow = Some(if is_crowded {
         0.2
     } else if is_all_to_all {

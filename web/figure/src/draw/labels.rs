@@ -24,6 +24,9 @@ const LEADING: f64 = 1.22;
 /// The maximum number of state machine values shown next to a node.
 const VALUES: usize = 2;
 
+/// In a ring of more browser tabs, names and logs only fit radially outside their nodes.
+const MAX_CENTRED_TABS: usize = 5;
+
 #[derive(Clone)]
 struct LabelLine {
     text: String,
@@ -60,7 +63,7 @@ pub(super) fn of_node(
     };
     let (within, mut middle) = layout.home(shape.id);
     let mut outward = 0.0;
-    if logs.is_some() {
+    if logs.is_some() && (view.tabs.roster.tabs.len() <= MAX_CENTRED_TABS || !layout.sides.is_empty()) {
         // Logs are easiest to compare if they are centred on their nodes: above the top node, and below the others.
         let is_top = at.y < middle.y - layout.radius && (at.x - middle.x).abs() < layout.radius;
         // A log below a node at the side moves outwards, away from the link to the next node.
