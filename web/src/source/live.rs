@@ -17,6 +17,7 @@ use wasm_bindgen::prelude::*;
 use web_sys::{BinaryType, MessageEvent, WebSocket};
 use yew::Callback;
 
+use super::backlog::{Backlog, Delivery};
 use super::{Capabilities, Request, Response, Source};
 use crate::js;
 use crate::words::{live as words, notice};
@@ -94,6 +95,7 @@ pub struct LiveSource {
 struct State {
     number: u64,
     known: Time,
+    backlog: Backlog,
     /// The relay's last error. If the relay then closes the connection, this is the reason.
     problem: Option<String>,
     /// Whether the relay has accepted the token.
@@ -158,14 +160,23 @@ impl LiveSource {
 }
 
 /// Translates a relay frame into a `Response`.
-fn receive(frame: Frame, state: &RefCell<State>, respond: &Callback<Response>) {
+fn receive(frame: Frame, state: &Rc<RefCell<State>>, respond: &Callback<Response>) {
     match frame {
         Frame::Cluster(cluster) => respond.emit(Response::Attached { offers: offers(&cluster) }),
         Frame::Records(Records { at, records, .. }) => {
             let newest = records.iter().map(|record| record.at).max().unwrap_or_default();
             let known = at.max(newest).max(state.borrow().known);
             state.borrow_mut().known = known;
-            respond.emit(Response::Records { records, known });
+            let due = state.borrow_mut().backlog.push(records, known, js::now_ms());
+            match due {
+                Delivery::Now => deliver(state, respond),
+                Delivery::After(milliseconds) => {
+                    let state = Rc::clone(state);
+                    let respond = respond.clone();
+                    js::after(milliseconds, move || deliver(&state, &respond));
+                }
+                Delivery::Scheduled => {}
+            }
         }
         Frame::Done { problem: Some(problem), .. } => respond.emit(Response::Rejected { reason: problem.text }),
         Frame::Problem(problem) => {
@@ -195,6 +206,14 @@ fn receive(frame: Frame, state: &RefCell<State>, respond: &Callback<Response>) {
         | Frame::Links { .. }
         | Frame::Joined(_)
         | Frame::Left(_) => {}
+    }
+}
+
+fn deliver(state: &RefCell<State>, respond: &Callback<Response>) {
+    let known = state.borrow().known;
+    let records = state.borrow_mut().backlog.take();
+    if !records.is_empty() {
+        respond.emit(Response::Records { records, known });
     }
 }
 

@@ -11,6 +11,7 @@ use quorumscope_lab::scenario::StepSummary;
 use quorumscope_lab::view::View;
 use serde::{Deserialize, Serialize};
 
+mod backlog;
 pub mod captions;
 pub mod file;
 pub mod live;

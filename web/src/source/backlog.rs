@@ -1,0 +1,80 @@
+//! Holds back a live stream's records while the page is behind the stream.
+//!
+//! Each delivery redraws the page. If that takes longer than the interval between batches, the page falls further and
+//! further behind, until the relay closes the connection. So a late page reads on without drawing.
+
+use quorumscope_core::record::Record;
+use quorumscope_core::types::Time;
+
+/// A batch that arrives later than this is held back, in milliseconds.
+const MAX_LAG_MS: f64 = 500.0;
+
+/// The longest time without a delivery, in milliseconds.
+const MAX_HOLD_MS: f64 = 5_000.0;
+
+/// The most records that are held back.
+const MAX_RECORDS: usize = 16_384;
+
+/// When to deliver the backlog.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Delivery {
+    Now,
+    /// After at most this many milliseconds.
+    After(i32),
+    /// An earlier batch has set the time.
+    Scheduled,
+}
+
+#[derive(Default)]
+pub(super) struct Backlog {
+    records: Vec<Record>,
+    /// The smallest difference so far between the page's clock and the stream's, in milliseconds.
+    best_offset: Option<f64>,
+}
+
+impl Backlog {
+    /// Adds a batch that the relay sent at `sent` on the stream's clock, and that arrives at `now_ms` on the page's.
+    pub(super) fn push(&mut self, records: Vec<Record>, sent: Time, now_ms: f64) -> Delivery {
+        let offset = now_ms - sent.0 as f64 / 1_000.0;
+        let best = self.best_offset.map_or(offset, |best| best.min(offset));
+        self.best_offset = Some(best);
+        let lag = offset - best;
+        let is_first = self.records.is_empty();
+        self.records.extend(records);
+        if lag <= MAX_LAG_MS || self.records.len() >= MAX_RECORDS {
+            Delivery::Now
+        } else if is_first {
+            Delivery::After(lag.min(MAX_HOLD_MS) as i32)
+        } else {
+            Delivery::Scheduled
+        }
+    }
+
+    pub(super) fn take(&mut self) -> Vec<Record> {
+        core::mem::take(&mut self.records)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use quorumscope_core::record::Body;
+    use quorumscope_core::types::{MonoTime, RecordId};
+
+    use super::*;
+
+    #[test]
+    fn late_batches_wait_until_the_page_catches_up() {
+        let mut backlog = Backlog::default();
+        let push = |backlog: &mut Backlog, seconds: u64, now_ms| {
+            let at = Time(seconds * 1_000_000);
+            let record =
+                Record { id: RecordId::default(), cause: None, at, node: None, mono: MonoTime(0), body: Body::Paused };
+            backlog.push(vec![record], at, now_ms)
+        };
+        assert_eq!(push(&mut backlog, 60, 0.0), Delivery::Now);
+        backlog.take();
+        let due = [61, 62, 63].map(|seconds| push(&mut backlog, seconds, 3_000.0));
+        assert_eq!(due, [Delivery::After(2_000), Delivery::Scheduled, Delivery::Now]);
+        assert_eq!(backlog.take().len(), 3);
+    }
+}
