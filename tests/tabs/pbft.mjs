@@ -11,24 +11,30 @@ const click = (page, selector) => until(`a click on ${selector}`, () => page.$ev
 const theme = (value) => (page) => page.emulateMediaFeatures([{ name: "prefers-color-scheme", value }, { name: "prefers-reduced-motion", value: "reduce" }]);
 const untilLogged = (page, text) => untilState(page, `${text} in the log`, ({ log }) => log.some((line) => line.text === text));
 
+/** Collects all log entries that a phone shows. A checkpoint may remove them at any time. */
+const collectLog = (phone) =>
+  phone.evaluate(async () => {
+    const { tab } = await import("./tab/main.js");
+    window.logged = new Set();
+    tab.addEventListener("change", () => {
+      for (const { text } of tab.state.log) window.logged.add(text);
+    });
+  });
+const hasSeen = (phone, text) => phone.evaluate((text) => window.logged.has(text), text);
+const untilSeen = (phone, text) => until(`${text} in the log`, () => hasSeen(phone, text));
+
 async function behave(phone, name) {
   await click(phone, `#attacks [name=${name}]`);
   await untilState(phone, name, ({ pbft }) => (pbft.attack ?? "honest") === name);
 }
 
-/** Collects the labels of the messages that the ring draws on the links of the tab n4. */
-const watchMessages = (page) =>
-  page.evaluate(() => {
-    window.drawn = new Set();
-    const middle = (element) => (({ x, y, width, height }) => [x + width / 2, y + height / 2])(element.getBoundingClientRect());
-    const distance = (message, node) => Math.hypot(...middle(message).map((part, at) => part - middle(document.querySelector(`[data-node=${node}] .body`))[at]));
-    const note = () => {
-      for (const message of document.querySelectorAll(".ring .message")) {
-        if (["n1", "n2", "n3"].every((node) => distance(message, "n4") < distance(message, node))) window.drawn.add(message.textContent);
-      }
-    };
-    new MutationObserver(note).observe(document.querySelector(".ring"), { subtree: true, childList: true, attributes: true });
-  });
+/** Rewinds to the tab's last message of this kind, and finds it in flight. A busy machine may draw no frame of it live. */
+async function replay(page, kind) {
+  await page.$eval("[data-testid=event-filter]", (field, value) => Object.assign(field, { value }).dispatchEvent(new InputEvent("input", { bubbles: true })), `n4 ${kind}`);
+  const pick = (rows, kind) => !rows.findLast((row) => row.textContent.includes(`n4 → n3: ${kind} `)).click();
+  await until(`the tab's ${kind} in the list`, () => page.$$eval("[data-testid=event-list] button", pick, kind));
+  await untilText(page, ".ring .message.selected", new RegExp(kind));
+}
 
 for (const engine of ENGINES) {
   test(`${engine}: a view change and the next write need the tab's votes, and its lies are rejected`, async (t) => {
@@ -52,21 +58,19 @@ for (const engine of ENGINES) {
     await click(live, `.ring [data-node=${primary}] .body`);
     await click(live, "[data-testid=crash]");
     await until("the crash", async () => (await ring(live)).some(({ status }) => status === "crashed"));
-    await watchMessages(live);
     await tab.type("#value", "Delft\n");
     await untilText(tab, "#answer", /^Committed: x = Delft/);
     assert.ok((await stateOf(tab)).term > before.term);
     await until("a new primary", async () => (await ring(live)).some(({ role, node }) => role === "leader" && node !== primary));
-    for (const kind of ["View-change", "New-view", "Prepare", "Commit"]) {
-      await until(`a ${kind} message at the tab`, async () => {
-        assert.match((await live.evaluate(() => [...window.drawn])).join("\n"), new RegExp(kind));
-        return true;
-      });
-    }
+    await untilText(live, ".clients li.ok", /x = Delft/);
+    await click(live, "[data-testid=restart]");
     assert.deepEqual(host.room().pbft.convicted, []);
+    await click(live, "[data-testid=tab-debug]");
+    await click(live, "[data-testid=event-messages]");
+    for (const kind of ["Commit", "Prepare", "View-change"]) await replay(live, kind);
     await screenshot(live, `pbft-${engine}-view-change`);
 
-    await click(live, "[data-testid=restart]");
+    await live.keyboard.press("End");
     await behave(tab, "forge");
     await untilText(live, "[data-testid=rejections]", /n4.*signature/);
     await behave(tab, "equivocate");
@@ -89,6 +93,7 @@ test("two phones of seven cannot break agreement, and three that collude can", a
     const phone = await site.open(await browser.createBrowserContext(), host.link, { prepare: theme(phones.length % 2 ? "light" : "dark") });
     await untilMember(phone);
     await call(phone, "setName", name);
+    await collectLog(phone);
     phones.push(phone);
   }
   const client = phones.pop();
@@ -109,12 +114,10 @@ test("two phones of seven cannot break agreement, and three that collude can", a
   for (const phone of seats.slice(0, 2)) await behave(phone, "collude");
   await untilState(seats[0], "a coalition of two", ({ pbft }) => pbft.coalition.length === 2 && pbft.splitsWrites);
   await call(client, "set", "x", "Ann");
-  for (const phone of seats.slice(2)) {
-    const { log } = await untilLogged(phone, "set x = Ann");
-    assert.ok(log.every(({ text }) => text !== "set x = Mallory"));
-  }
+  for (const phone of seats.slice(2)) await untilSeen(phone, "set x = Ann");
   await until("a conviction", () => host.room().pbft.convicted.length > 0);
   assert.equal(host.room().pbft.fork, null);
+  for (const phone of seats.slice(2)) assert.equal(await hasSeen(phone, "set x = Mallory"), false);
   await screenshot(projector, "pbft-class-two");
 
   await behave(seats[2], "collude");
@@ -123,7 +126,8 @@ test("two phones of seven cannot break agreement, and three that collude can", a
   assert.deepEqual(fork.branches.map(({ text }) => text), ["set x = Bob", "set x = Mallory"]);
   assert.deepEqual(fork.signedBoth, host.room().pbft.attacks.map(([node]) => node));
   const victim = phones[fork.branches[1].nodes[0] - 2];
-  assert.equal((await untilLogged(victim, "set x = Mallory")).pbft.attack, null);
+  await untilSeen(victim, "set x = Mallory");
+  assert.equal((await stateOf(victim)).pbft.attack, null);
   await untilText(projector, "body > tab-room .fork", /x = Bob.*x = Mallory/);
   await victim.waitForSelector("#forked", { visible: true });
   await screenshot(projector, "pbft-class-three");

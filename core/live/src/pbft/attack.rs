@@ -29,7 +29,7 @@ use crate::client::signing::SigningClient;
 /// The number of splits that an attacker remembers. It equals the window of sequence numbers.
 const MAX_SPLITS: usize = 64;
 
-/// The interval at which a colluding backup repeats its complaint about an honest primary.
+/// The interval at which a colluder repeats its complaint.
 const COMPLAINT_INTERVAL: TimeDelta = TimeDelta::from_secs(5);
 
 /// The maximum length of an attacker's false value, in characters.
@@ -94,6 +94,8 @@ pub(crate) struct Attacker {
     attacked: Option<(Term, Sequence)>,
     /// The view of the last complaint, and when to repeat it.
     complaint: Option<(Term, MonoTime)>,
+    /// The last view that some replica was seen to have left.
+    deserted: Option<Term>,
     /// The messages to send at the end of the turn.
     lies: Vec<(NodeId, Message)>,
 }
@@ -110,6 +112,7 @@ impl Attacker {
             splits: VecDeque::new(),
             attacked: None,
             complaint: None,
+            deserted: None,
             lies: Vec::new(),
         }
     }
@@ -134,8 +137,12 @@ impl Attacker {
             Attack::FalseReply => self.falsify_replies(node),
             Attack::Equivocate if self.proposes_rivals(node) => _ = self.split_proposals(node, client, &[]),
             Attack::Equivocate => self.vote_twice(node),
-            Attack::Collude if self.proposes_rivals(node) => shared = self.split_proposals(node, client, coalition),
-            Attack::Collude => self.complain(now, node, coalition),
+            Attack::Collude => {
+                self.complain(now, node, coalition);
+                if self.proposes_rivals(node) {
+                    shared = self.split_proposals(node, client, coalition);
+                }
+            }
         }
         let epoch = node.protocol().epoch();
         withhold(node, |to, message| self.splits.iter().any(|split| split.hides(epoch, to, message)));
@@ -143,6 +150,14 @@ impl Attacker {
             node.inject_message(to, if epoch == 0 { lie } else { Message::Later { epoch, message: Box::new(lie) } });
         }
         shared
+    }
+
+    /// Watches a peer's message for a sign that the peer has left the current view.
+    pub(crate) fn observe<C>(&mut self, node: &PbftNode<C>, message: &Message) {
+        let replica = node.protocol().instance();
+        if matches!(inner(message), Message::ViewChange(change) if change.view > replica.view()) {
+            self.deserted = Some(replica.term());
+        }
     }
 
     /// Votes for the rival value of the colluding primary `from`.
@@ -194,12 +209,15 @@ impl Attacker {
         }
     }
 
-    /// Complains about a primary outside the coalition. Honest replicas join in only after f+1 complaints.
+    /// Complains about a primary outside the coalition, or about a view that a replica has left: two quorums need
+    /// all honest votes. Honest replicas join in only after f+1 complaints.
     fn complain<C: Clock>(&mut self, now: MonoTime, node: &PbftNode<C>, coalition: &[NodeId]) {
         let replica = node.protocol().instance();
-        let is_honest = node.status_summary().leader.is_some_and(|primary| !coalition.contains(&primary));
+        let Some(primary) = node.status_summary().leader else { return };
+        let is_honest = primary != self.id && !coalition.contains(&primary);
+        let is_deserted = self.deserted == Some(replica.term());
         let is_due = self.complaint.is_none_or(|(term, due)| term != replica.term() || now >= due);
-        if is_honest && is_due {
+        if (is_honest || is_deserted) && is_due {
             self.complaint = Some((replica.term(), now + COMPLAINT_INTERVAL));
             self.send(&self.others(node), &Message::Complaint(replica.view()));
         }

@@ -49,6 +49,8 @@ impl ClusterParams {
     pub fn pbft_settings(&self) -> Settings {
         let timeout = self.election_timeout.0.saturating_add(PHONE_ALLOWANCE.0);
         let mut settings = Settings {
+            // Requests that arrive during a round share the next one, which keeps the phones' load bounded.
+            pipeline: 1,
             checkpoint_interval: CHECKPOINT_INTERVAL,
             window: 4 * CHECKPOINT_INTERVAL,
             request_timeout: (TimeDelta(timeout), TimeDelta(timeout.saturating_mul(4))),

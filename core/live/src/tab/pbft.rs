@@ -215,6 +215,9 @@ impl Tab<Replica> {
             }
             (Credential::Node(grant), packet) => {
                 let kind = if let Packet::Peer { message, .. } = &packet { kind(message) } else { None };
+                if let (Packet::Peer { message, .. }, Some(attacker)) = (&packet, &mut local.attacker) {
+                    attacker.observe(node, message);
+                }
                 let forged = node.forged();
                 local.link.deliver(&self.member, node, from, packet);
                 let kind = if node.forged() > forged { Some("rejected: forged signature") } else { kind };

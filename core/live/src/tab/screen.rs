@@ -90,7 +90,7 @@ pub struct Screen {
     pub commit: u64,
     /// The election timeout's total and remaining duration, in milliseconds.
     pub timer: Option<(u64, u64)>,
-    /// The last log entries, oldest first.
+    /// The last log entries, oldest first, without evidence.
     pub log: Vec<Line>,
     /// Counters for the recent kinds of messages, newest first.
     pub messages: Vec<Traffic>,
@@ -165,8 +165,11 @@ impl<P: TabProtocol> Tab<P> {
         let log = node.log();
         let timer = status.timer.filter(|timer| matches!(timer.kind, TimerKind::Election | TimerKind::Request));
         let millis = |span: TimeDelta| self.clock.pace.to_real(span).0 / 1_000;
-        let last = log.last_index().0;
-        let entries = (last.saturating_sub(LINES as u64 - 1)..=last).filter_map(|index| log.get(LogIndex(index)));
+        let newest = (0..=log.last_index().0).rev().map_while(|index| log.get(LogIndex(index)));
+        // Every honest replica submits its own evidence, which would push the disputed write off the screen.
+        let mut lines: Vec<Line> =
+            newest.filter(|it| !submission::is_marked(it.payload)).take(LINES).map(line).collect();
+        lines.reverse();
         let notice = self.member.notice.as_ref();
         let mut screen = Screen {
             node: Some(rights.node),
@@ -176,7 +179,7 @@ impl<P: TabProtocol> Tab<P> {
             commit: status.commit.0,
             timer: timer
                 .map(|it| (millis(it.deadline - it.armed), millis(it.deadline - self.clock.paced.max(it.armed)))),
-            log: entries.map(line).collect(),
+            log: lines,
             messages: self.traffic.iter().cloned().collect(),
             names: notice.map(|notice| notice.names.clone()).unwrap_or_default(),
             first_tab: admission.terms.first_tab,

@@ -262,6 +262,23 @@ fn three_colluders_break_agreement() {
     }
 }
 
+/// A replica that has timed out alone casts no votes until the others follow it into the next view.
+#[test]
+fn colluders_recover_a_replica_that_left_the_view() {
+    let mut room = Room::of_seven();
+    room.host.set_cut((0..6).map(|phone| (room.id(6), room.id(phone))).collect());
+    room.pass(1);
+    room.begin_write(6, "alone");
+    room.until("a lone view change", |room| room.screen(6).term == 1);
+    room.host.set_cut(Default::default());
+    room.until("the write", |room| room.phones[6].outcomes.contains_key(&1));
+    room.behave(&[0, 1, 2], Some(Attack::Collude));
+    room.pass(8);
+    room.set(CLIENT, "Ann").unwrap();
+    room.pass(1);
+    assert!(!room.logs_agree(&[3, 4, 5, 6]));
+}
+
 #[test]
 fn three_separate_equivocators_do_not_break_agreement() {
     let mut room = Room::of_seven();
