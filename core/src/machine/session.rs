@@ -45,7 +45,7 @@ mod tree;
 
 pub use owner::{Fingerprint, MAX_OWNED_SESSIONS, Owner};
 use payload::PayloadRef;
-pub use payload::{Payload, SessionResponse, ranges, session_of, signed_as};
+pub use payload::{Payload, SIGNED_SESSION, SessionResponse, ranges, session_of, signed_as};
 
 /// The maximum number of open sessions. Each session uses memory on every replica.
 pub const MAX_SESSIONS: usize = 4_096;

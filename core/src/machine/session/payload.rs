@@ -10,6 +10,9 @@ use crate::entry::{Proposal, Tags};
 use crate::machine::{RawStateMachine, encode};
 use crate::types::{ClientId, LogIndex, RequestNumber};
 
+/// The bit that marks the client ID of a signed session. No node can sign a bundle under such an ID.
+pub const SIGNED_SESSION: u64 = 1 << 63;
+
 /// The content of a command entry's payload.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Payload {
@@ -99,8 +102,8 @@ pub fn session_of(payload: &[u8]) -> Option<(LogIndex, RequestNumber)> {
 /// with a signature that the server checks. The session layer ignores these bytes.
 #[must_use]
 pub fn signed_as(payload: &[u8]) -> Option<(ClientId, RequestNumber)> {
-    let (_, name): (PayloadRef<'_>, _) = postcard::from_bytes(payload).ok()?;
-    Some(name)
+    let (_, client, number): (PayloadRef<'_>, ClientId, _) = postcard::from_bytes(payload).ok()?;
+    (client.0 & SIGNED_SESSION != 0).then_some((client, number))
 }
 
 /// The ranges of a machine's state that a payload touches. Empty if every node needs the payload.

@@ -12,7 +12,9 @@ use quorumscope_core::crypto::Hash256;
 use quorumscope_core::entry::{EntryKind, EntryRef};
 use quorumscope_core::executor::LogApplier;
 use quorumscope_core::machine::kv::{CommandResult, KeyValue, ListRequest, Operation, Page, WriteResult};
-use quorumscope_core::machine::session::{self, Fingerprint, Owner, Payload, SessionResponse, Sessions};
+use quorumscope_core::machine::session::{
+    self, Fingerprint, Owner, Payload, SIGNED_SESSION, SessionResponse, Sessions,
+};
 use quorumscope_core::machine::stream::Stream;
 use quorumscope_core::machine::{InvalidSnapshot, RawStateMachine as _};
 use quorumscope_core::protocol::ApplyResult;
@@ -23,7 +25,6 @@ use quorumscope_core::types::{Digest, LogIndex, Term, WallTime};
 use quorumscope_node::setup::token::{Capability, Operation as Permission};
 
 use super::authenticate::AuthenticRequest;
-use super::request::SIGNED_SESSION;
 use super::{Authenticator, Rejection, Request, RequestResult};
 
 /// The number of recent executions for which a replica can sign a receipt. They take 2.5 MiB.

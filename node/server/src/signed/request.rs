@@ -6,7 +6,7 @@
 use bytes::Bytes;
 use quorumscope_core::crypto::{Hash256, Hasher256, PublicKey, Signature};
 use quorumscope_core::machine::kv::{Action, ListRequest, MAX_REVISIONS, Operation, Revisions, Update};
-use quorumscope_core::machine::session::Payload;
+use quorumscope_core::machine::session::{Payload, SIGNED_SESSION};
 use quorumscope_core::types::{ClientId, RequestNumber, TimeDelta};
 use quorumscope_node::setup::credential::Credential;
 use quorumscope_node::setup::token::{Capability, Operation as Permission};
@@ -18,9 +18,6 @@ use crate::api::{MAX_KEY_BYTES, MAX_PAGE_KEYS, MAX_TTL_MS, MAX_VALUE_BYTES};
 
 /// The maximum size of an encoded [`SignedBatch`].
 pub const MAX_BATCH_BYTES: usize = 2 * MAX_VALUE_BYTES;
-
-/// The bit that marks the client ID of a signed session. No node can sign a bundle under such an ID.
-pub(super) const SIGNED_SESSION: u64 = 1 << 63;
 
 /// One request of a verifying client.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -196,7 +196,10 @@ fn replicas_enforce_permissions_limits_and_expiry() {
         (update(2, Update::set("\0x", "1")), Rejection::InvalidKey),
         (update(2, Update::set("x", vec![0; crate::api::MAX_VALUE_BYTES + 1])), Rejection::ValueTooLarge),
         (request(2, Payload::OpenFor { owner: Owner::named("bob") }), Rejection::Malformed),
-        (Request { client: PROPOSER, ..request(2, Payload::Close) }, Rejection::Malformed),
+        (
+            Request { client: Request::client_of(&key(3).public(), 7), ..request(2, Payload::Close) },
+            Rejection::Malformed,
+        ),
         (request(2, Payload::RaiseFormat { level: 9 }), Rejection::Malformed),
     ] {
         assert_eq!(log.apply(&entry(&writer, request)), Some(RequestResult::Rejected(rejection)));

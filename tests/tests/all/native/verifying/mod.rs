@@ -98,7 +98,7 @@ async fn run_under_attack(protocol: &str, operations: u64) {
 #[tokio::test]
 async fn operations_stay_linearizable_under_attack() {
     for protocol in PROTOCOLS {
-        run_under_attack(protocol, 60).await;
+        run_under_attack(protocol, 80).await;
     }
 }
 

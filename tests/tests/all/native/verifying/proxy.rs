@@ -134,7 +134,9 @@ impl Proxy {
     /// A retry meets the same attack.
     fn attack_on(&self, batch: &SignedBatch) -> Attack {
         let mut performed = self.performed.lock().unwrap();
-        let attack = self.attacks[performed.len() % self.attacks.len()];
+        // Batches of sets and of reads alternate. Each round starts one attack later, so that each attack meets both.
+        let round = performed.len() / self.attacks.len();
+        let attack = self.attacks[(performed.len() + round) % self.attacks.len()];
         performed.entry(batch.signature).or_insert((attack, batch.requests.len())).0
     }
 

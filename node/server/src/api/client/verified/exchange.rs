@@ -124,7 +124,7 @@ impl VerifyingClient {
     fn timed_out(&self, errors: &BTreeMap<usize, AttemptError>) -> ClientError {
         let mut text = String::from("no verified response arrived in time");
         for (position, error) in errors {
-            text += &format!("\n  {}", self.endpoints[*position].failure(error));
+            text += &format!("; {}", self.endpoints[*position].failure(error));
         }
         ClientError::Unavailable(text)
     }
