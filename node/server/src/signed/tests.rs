@@ -120,19 +120,20 @@ fn each_entry_of_a_batch_verifies_alone() {
     }
 }
 
-/// The first entry of the batch puts the certificate and the signature into the caches.
+/// The first entry of the batch puts the certificate and the signature into the caches. A corrupt entry may be a
+/// valid unsigned one, such as the proposer opening its own session. It must not touch the client's session.
 #[test]
-fn entry_with_any_altered_byte_has_no_effect() {
+fn altered_entry_changes_no_key_and_gets_no_receipt() {
     let mut log = Log::new(false);
     let requests = vec![update(2, Update::set("x", "1")), update(3, Update::set("x", "2"))];
     let entries = SignedBatch::new(&unrestricted(), requests, None).entries();
     log.apply(&entries[0]);
-    let before = log.store.values.digest();
+    let before = log.store.values.machine().clone();
     for position in 0..entries[1].len() {
         let mut altered = entries[1].to_vec();
         altered[position] ^= 1;
-        assert_eq!((log.apply(&altered), log.store.values.digest()), (None, before), "byte {position}");
-        assert_eq!((log.apply(&entries[1][..position]), log.store.values.digest()), (None, before));
+        assert_eq!((log.apply(&altered), log.store.values.machine()), (None, &before), "byte {position}");
+        assert_eq!((log.apply(&entries[1][..position]), log.store.values.machine()), (None, &before));
     }
     log.apply(&entries[1]);
     assert_eq!(log.x(), Some("2"));
