@@ -43,6 +43,7 @@ const SHARED_FLAGS: &[(&str, &str)] = &[
     ("shrink", "minimize the failing run"),
     ("ttl", "the key's time to live"),
     ("until", "the virtual time at which the run or the output ends"),
+    ("web", "show it on the page"),
 ];
 
 /// Returns the visible leaf commands, keyed by their path, such as `kv get`. They include inherited options.

@@ -18,8 +18,8 @@ use tokio::sync::{mpsc, watch};
 use tokio::time::{MissedTickBehavior, interval, interval_at, timeout};
 
 use crate::limits::{
-    HELLO_TIMEOUT, IDLE_TIMEOUT, MAX_HELLO_BYTES, PING_INTERVAL, QUEUE_FRAMES, RateLimiter, WRITE_TIMEOUT, frame_rate,
-    max_frame_bytes,
+    HELLO_TIMEOUT, IDLE_TIMEOUT, MAX_HELLO_BYTES, OBSERVER_TIMEOUT, PING_INTERVAL, QUEUE_FRAMES, RateLimiter,
+    WRITE_TIMEOUT, frame_rate, max_frame_bytes,
 };
 use crate::room::{Peer, Room, Rooms};
 use crate::stream::Cursor;
@@ -154,12 +154,19 @@ async fn next_frame(source: &mut Source) -> ControlFlow<CloseReason, Option<Byte
     }
 }
 
+fn is_observer(role: Role) -> bool {
+    matches!(role, Role::Observer | Role::Controller)
+}
+
 async fn read(source: &mut Source, member: &RoomGuard<'_>, cursor: &Mutex<Cursor>) -> CloseReason {
     let mut rate: RateLimiter = frame_rate(member.role);
     let limit = max_frame_bytes(member.role);
+    let idle = if is_observer(member.role) { OBSERVER_TIMEOUT } else { IDLE_TIMEOUT };
     loop {
-        let bytes = match timeout(IDLE_TIMEOUT, next_frame(source)).await {
-            Err(_) => return Some(ErrorCode::TooSlow.with("nothing was received for 30 seconds")),
+        let bytes = match timeout(idle, next_frame(source)).await {
+            Err(_) => {
+                return Some(ErrorCode::TooSlow.with(format!("nothing was received for {} seconds", idle.as_secs())));
+            }
             Ok(ControlFlow::Break(close_reason)) => return close_reason,
             Ok(ControlFlow::Continue(None)) => continue,
             Ok(ControlFlow::Continue(Some(bytes))) => bytes,
@@ -183,10 +190,8 @@ async fn write(
     cursor: &Mutex<Cursor>,
     mut queued: mpsc::Receiver<Bytes>,
 ) -> CloseReason {
-    let observes = match member.role {
-        Role::Observer | Role::Controller => true,
-        Role::Node(_) | Role::Host => false,
-    };
+    let observes = is_observer(member.role);
+    let limit = if observes { OBSERVER_TIMEOUT } else { WRITE_TIMEOUT };
     let mut batches = interval(Duration::from_secs(1) / BATCHES_PER_SECOND);
     batches.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut pings = interval_at((Instant::now() + PING_INTERVAL).into(), PING_INTERVAL);
@@ -194,9 +199,9 @@ async fn write(
         let sent = tokio::select! {
             // Pings go first. For a slow observer a batch is always due, and without pings it would time out as idle.
             biased;
-            _ = pings.tick() => within(sink.send(Message::Ping(Bytes::new()))).await,
-            Some(frame) = queued.recv() => send_all(sink, [frame], &mut queued).await,
-            _ = batches.tick(), if observes => send_all(sink, member.room.next(cursor), &mut queued).await,
+            _ = pings.tick() => within(limit, sink.send(Message::Ping(Bytes::new()))).await,
+            Some(frame) = queued.recv() => send_all(sink, [frame], &mut queued, limit).await,
+            _ = batches.tick(), if observes => send_all(sink, member.room.next(cursor), &mut queued, limit).await,
         };
         if let ControlFlow::Break(close_reason) = sent {
             return close_reason;
@@ -209,20 +214,21 @@ async fn send_all(
     sink: &mut Sink,
     frames: impl IntoIterator<Item = Bytes>,
     queued: &mut mpsc::Receiver<Bytes>,
+    limit: Duration,
 ) -> ControlFlow<CloseReason> {
     for frame in frames {
-        within(sink.feed(Message::Binary(frame))).await?;
+        within(limit, sink.feed(Message::Binary(frame))).await?;
     }
     while let Ok(frame) = queued.try_recv() {
-        within(sink.feed(Message::Binary(frame))).await?;
+        within(limit, sink.feed(Message::Binary(frame))).await?;
     }
-    within(sink.flush()).await
+    within(limit, sink.flush()).await
 }
 
-async fn within(sending: impl Future<Output = Result<(), axum::Error>>) -> ControlFlow<CloseReason> {
-    match timeout(WRITE_TIMEOUT, sending).await {
+async fn within(limit: Duration, sending: impl Future<Output = Result<(), axum::Error>>) -> ControlFlow<CloseReason> {
+    match timeout(limit, sending).await {
         Ok(Ok(())) => ControlFlow::Continue(()),
         Ok(Err(_)) => ControlFlow::Break(None),
-        Err(_) => ControlFlow::Break(Some(ErrorCode::TooSlow.with("timed out after 10 seconds while sending a frame"))),
+        Err(_) => ControlFlow::Break(Some(ErrorCode::TooSlow.with("timed out while sending a frame"))),
     }
 }

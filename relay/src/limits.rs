@@ -43,6 +43,10 @@ pub(crate) const PING_INTERVAL: Duration = Duration::from_secs(10);
 /// Idle timeout. The connection is closed if nothing is received for this long, not even a keep-alive.
 pub(crate) const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 
+/// Replaces the write and idle timeouts for an observer. After a burst of records, a slow page must read megabytes of
+/// socket buffers before it sees a ping. Waiting costs the relay no memory, and the page cannot reconnect.
+pub(crate) const OBSERVER_TIMEOUT: Duration = Duration::from_secs(120);
+
 /// How long a resync round waits for an unresponsive node to send its state.
 pub(crate) const ROUND_TIMEOUT: Duration = Duration::from_secs(2);
 

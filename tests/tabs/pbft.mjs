@@ -130,6 +130,7 @@ test("two phones of seven cannot break agreement, and three that collude can", a
   assert.equal((await stateOf(victim)).pbft.attack, null);
   await untilText(projector, "body > tab-room .fork", /x = Bob.*x = Mallory/);
   await victim.waitForSelector("#forked", { visible: true });
+  assert.match(await untilText(projector, ".stage", /Violated|connection ended/), /Violated: Agreement/);
   await screenshot(projector, "pbft-class-three");
   await screenshot(seats[0], "pbft-class-primary");
   await screenshot(victim, "pbft-class-victim");
