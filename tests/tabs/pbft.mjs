@@ -124,7 +124,8 @@ test("two phones of seven cannot break agreement, and three that collude can", a
   await behave(seats[2], "collude");
   // A slow victim may catch up from the other half before it commits the rival. The attack repeats with each write.
   const fork = await until("a fork", async () => host.room().pbft.fork ?? void (await call(client, "set", "x", "Bob")));
-  assert.deepEqual(fork.branches.map(({ text }) => text), ["set x = Bob", "set x = Mallory"]);
+  // A batch may hold several writes.
+  assert.deepEqual(fork.branches.map(({ text }) => text.split(", ")[0]), ["set x = Bob", "set x = Mallory"]);
   assert.deepEqual(fork.signedBoth, host.room().pbft.attacks.map(([node]) => node));
   const victim = phones[fork.branches[1].nodes[0] - 2];
   await untilSeen(victim, "set x = Mallory");
