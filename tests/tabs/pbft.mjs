@@ -71,7 +71,7 @@ for (const engine of ENGINES) {
     for (const kind of ["Commit", "Prepare", "View-change"]) await replay(live, kind);
     await screenshot(live, `pbft-${engine}-view-change`);
 
-    await live.keyboard.press("End");
+    await live.evaluate(() => document.dispatchEvent(new CustomEvent("shell-command", { detail: { name: "end", value: "" } })));
     await behave(tab, "forge");
     await untilText(live, "[data-testid=rejections]", /n4.*signature/);
     await behave(tab, "equivocate");
@@ -112,16 +112,19 @@ test("two phones of seven cannot break agreement, and three that collude can", a
   await untilText(projector, "[data-testid=rejections]", /Mallory/);
   await screenshot(client, "pbft-class-client");
 
+  // Slow motion lengthens the timeouts. Otherwise eight phones on one busy machine keep changing views.
+  host.wish({ pace: "quarter" });
   for (const phone of seats.slice(0, 2)) await behave(phone, "collude");
   await untilState(seats[0], "a coalition of two", ({ pbft }) => pbft.coalition.length === 2 && pbft.splitsWrites);
   await call(client, "set", "x", "Ann");
   for (const phone of seats.slice(2)) await untilSeen(phone, "set x = Ann");
-  await until("a conviction", () => host.room().pbft.convicted.length > 0);
+  await until("both convictions", () => host.room().pbft.convicted.length === 2);
   assert.equal(host.room().pbft.fork, null);
   for (const phone of seats.slice(2)) assert.equal(await hasSeen(phone, "set x = Mallory"), false);
   await screenshot(projector, "pbft-class-two");
 
   await behave(seats[2], "collude");
+  await untilState(seats[0], "a coalition of three", ({ pbft }) => pbft.coalition.length === 3);
   // A slow victim may catch up from the other half before it commits the rival. The attack repeats with each write.
   const fork = await until("a fork", async () => host.room().pbft.fork ?? void (await call(client, "set", "x", "Bob")));
   assert.deepEqual(fork.branches.map(({ text }) => text), ["set x = Bob", "set x = Mallory"]);

@@ -10,6 +10,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use quorumscope_core::crypto::{Domain, Verifier};
+use quorumscope_core::entry::Proposal;
 use quorumscope_core::protocols::pbft::{CommitCertificate, HardState, Value};
 use quorumscope_core::quorum::ByzantineQuorum;
 use quorumscope_core::types::{NodeId, Sequence};
@@ -35,7 +36,7 @@ pub struct Fork {
 /// One value of a [`Fork`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Branch {
-    /// A human-readable summary of the value's requests.
+    /// A human-readable summary of the first request in which the value differs from the other one.
     pub text: String,
     /// The tabs that report having executed the value.
     pub nodes: Vec<NodeId>,
@@ -94,7 +95,7 @@ impl AgreementCheck {
         let known = self.histories.values().filter_map(|history| history.at(sequence));
         let other = known.filter(|it| it.subject.hash != new.subject.hash).find(|it| self.is_valid(it, keys))?;
         self.is_valid(new, keys).then(|| {
-            let mut branches = [self.branch(other), self.branch(new)];
+            let mut branches = [self.branch(other, new), self.branch(new, other)];
             branches.sort_by(|a, b| a.text.cmp(&b.text));
             let signed_both = new.certificate.voters().filter(|it| other.certificate.voters().any(|by| by == *it));
             Fork { sequence, branches, signed_both: signed_both.collect() }
@@ -110,14 +111,19 @@ impl AgreementCheck {
         keys.verify(&claims).is_ok()
     }
 
-    fn branch(&self, commit: &CommitCertificate) -> Branch {
+    /// The requests of a committed value. Empty if no voter has published the value.
+    fn requests(&self, commit: &CommitCertificate) -> impl Iterator<Item = &Proposal> {
+        let mut values = self.histories.values().flat_map(|history| &history.values);
+        values.find(|value| value.hash() == commit.subject.hash).into_iter().flat_map(|value| value.batch().proposals())
+    }
+
+    fn branch(&self, commit: &CommitCertificate, rival: &CommitCertificate) -> Branch {
         let hash = commit.subject.hash;
-        let value = self.histories.values().flat_map(|history| &history.values).find(|value| value.hash() == hash);
-        let requests = value.iter().flat_map(|value| value.batch().proposals());
-        let requests: Vec<String> = requests.map(|request| describe_command(&request.payload)).collect();
+        let mut rivals = self.requests(rival);
+        let difference = self.requests(commit).find(|request| rivals.next() != Some(request));
         let has_it = |history: &History| history.at(commit.subject.sequence).is_some_and(|it| it.subject.hash == hash);
         Branch {
-            text: if requests.is_empty() { format!("batch {hash:?}") } else { requests.join(", ") },
+            text: difference.map_or_else(|| format!("batch {hash:?}"), |request| describe_command(&request.payload)),
             nodes: self.histories.iter().filter(|(_, history)| has_it(history)).map(|(node, _)| *node).collect(),
         }
     }
