@@ -43,8 +43,8 @@ for (const engine of ENGINES) {
     const host = await site.serve(["--protocol", "pbft", "--nodes", 3]);
     const browser = await site.browser(engine);
     const live = await site.open(browser, host.live, { viewport: { width: 1440, height: 900 } });
-    // Its own context gives the tab its own window, so that both pages keep drawing.
-    const tab = await site.open(await browser.createBrowserContext(), host.link);
+    // A page in the background stops drawing, so the tab gets its own browser.
+    const tab = await site.open(await site.browser(engine, "phone"), host.link);
     await untilText(tab, "#role", /Client/);
     await host.seat(4);
     await untilText(tab, "#role", /Backup/);
@@ -71,7 +71,7 @@ for (const engine of ENGINES) {
     for (const kind of ["Commit", "Prepare", "View-change"]) await replay(live, kind);
     await screenshot(live, `pbft-${engine}-view-change`);
 
-    await live.evaluate(() => document.dispatchEvent(new CustomEvent("shell-command", { detail: { name: "end", value: "" } })));
+    await live.keyboard.press("End");
     await behave(tab, "forge");
     await untilText(live, "[data-testid=rejections]", /n4.*signature/);
     await behave(tab, "equivocate");
