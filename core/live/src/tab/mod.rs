@@ -139,6 +139,9 @@ impl executor::Clock for Clock {
     }
 }
 
+/// The public keys that a node starts with, or `None` if its protocol has no signatures.
+type InitialKeys = Option<Arc<dyn Verifier>>;
+
 /// The protocol-specific steps of a turn.
 pub(crate) trait TabProtocol: Recordable {
     const KIND: RoomProtocol;
@@ -146,8 +149,8 @@ pub(crate) trait TabProtocol: Recordable {
     /// The tab's volatile state beside its node, which includes its client.
     type Local;
 
-    /// Returns the node's configuration and its initial verifier, or `None` if the cluster parameters are invalid.
-    fn configure(admission: &Admission, key: &Key) -> Option<(Self::Config, Option<Arc<dyn Verifier>>)>;
+    /// Returns the node's configuration and its keys, or `None` if the cluster parameters are invalid.
+    fn configure(admission: &Admission, key: &Key) -> Option<(Self::Config, InitialKeys)>;
 
     fn local(admission: &Admission, key: &Key, client: ClientId) -> Self::Local;
 
