@@ -38,6 +38,11 @@ pub fn next(view: &View, playing: bool, offers: Capabilities, device: Device) ->
     let asked_for = view.clients.values().any(|client| !client.operations.is_empty());
     if let Some(violation) = ring::main_violation(view) {
         let conflict = ring::find_conflict(view);
+        if let Some(liars) =
+            view_model::byzantine_voters(view).filter(|it| it.too_many && !offers.past && conflict.is_none())
+        {
+            return liars.text;
+        }
         return words::violated(&violation.property, conflict.as_ref(), violation.at == view.at, device);
     }
     if view.nodes.is_empty() {

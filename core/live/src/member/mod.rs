@@ -158,6 +158,15 @@ impl Member {
         }
     }
 
+    /// Keeps a halted node in contact with the host. It sends no reports, and would otherwise miss a new round. The host
+    /// ignores an application from a node that it still knows.
+    pub(crate) fn on_halted(&mut self, now: MonoTime) {
+        if now >= self.next_report {
+            self.next_report = now + REPORT_INTERVAL;
+            self.endpoint.send(now, Address::Host, &Message::Apply { secret: self.secret });
+        }
+    }
+
     pub(crate) fn send_all<C: Clock, M: LogApplier>(&mut self, now: MonoTime, node: &mut RaftNode<C, M>) {
         self.send_outbox(now, node, Message::Raft);
         if self.admission.is_some() && node.fatal_error().is_none() {

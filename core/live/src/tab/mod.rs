@@ -240,6 +240,12 @@ impl<P: TabProtocol> Tab<P> {
         (tab, store)
     }
 
+    /// Halts the node, as a checkpoint does to the victim of a fork.
+    #[cfg(test)]
+    pub(crate) fn halt(&mut self) {
+        self.running.as_mut().expect("the tab is a node").node.halt("the test lets it run");
+    }
+
     /// Queues an input for the next turn.
     pub fn push(&mut self, input: Input) {
         if self.queue.len() < MAX_QUEUED || !matches!(input, Input::Frame(_)) {
@@ -405,6 +411,9 @@ impl<P: TabProtocol> Tab<P> {
     fn on_wake(&mut self) {
         let now = self.clock.mono;
         self.member.on_wake(now);
+        if self.running.as_ref().is_some_and(|running| running.node.fatal_error().is_some()) {
+            self.member.on_halted(now);
+        }
         self.resend_pending();
         if let Some(running) = &mut self.running {
             running.node.on_wake();

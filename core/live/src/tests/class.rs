@@ -87,6 +87,18 @@ fn new_round_resets_ids_and_log_but_keeps_names() {
 }
 
 #[test]
+fn halted_tab_joins_the_next_round() {
+    let mut world = class(3);
+    world.pass(2);
+    world.phones[0].tab.halt();
+    world.pass(5);
+    assert_eq!(problem(&world, 0), Some(Problem::Broken));
+    world.host.begin_round(8, vec![(NodeId(1), key_of(8, NodeId(1)).public())], None);
+    world.start_native(8, NodeId(1), &[NodeId(1)]);
+    world.until("new seats", |world| world.voters().len() == 3);
+}
+
+#[test]
 fn partition_puts_leader_in_minority() {
     let mut world = class(3);
     let (old, [small, large]) = (world.host.overview().leader.unwrap(), world.host.sides());
