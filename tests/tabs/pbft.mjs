@@ -83,6 +83,26 @@ for (const engine of ENGINES) {
   });
 }
 
+test("a tab keeps its seat across a host restart, and the live view's client outvotes its lie", async (t) => {
+  const site = new Site(t);
+  const options = ["--protocol", "pbft", "--nodes", 3, "--data", `${site.dir}/data`];
+  const first = await site.serve(options);
+  const browser = await site.browser("chromium");
+  const tab = await site.open(browser, first.link);
+  await first.seat((await untilMember(tab)).node);
+  await call(tab, "set", "x", "Delft");
+  await first.kill("SIGTERM");
+  const host = await site.serve(options, { port: first.port });
+  assert.equal(await call(tab, "get", "x"), "Delft");
+  await untilState(tab, "the seat", ({ role }) => role === "backup");
+  await behave(tab, "false-reply");
+  const live = await site.open(browser, host.live, { viewport: { width: 1440, height: 900 } });
+  await click(live, ".ring [data-node=n4] .body");
+  await click(live, "[data-testid=propose-get]");
+  await untilText(live, ".clients li.ok", /Delft/);
+  await untilText(live, "[data-testid=rejections]", /n4.*Mallory/);
+});
+
 test("two phones of seven cannot break agreement, and three that collude can", async (t) => {
   const site = new Site(t);
   const host = await site.serve(["--protocol", "pbft", "--class"]);

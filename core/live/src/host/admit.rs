@@ -54,7 +54,9 @@ impl core::fmt::Debug for HostState {
 }
 
 impl Host {
-    pub(super) fn persistent_state(&self) -> HostState {
+    /// Returns the state that a restarted host needs.
+    #[must_use]
+    pub fn persistent_state(&self) -> HostState {
         let tabs = self.nodes.iter().filter(|(node, _)| self.is_tab(**node));
         HostState {
             secret: self.endpoint.key.secret(),

@@ -201,14 +201,14 @@ impl HostLoop {
             natives: daemons.unwrap_or_else(|| self.native_keys()),
             client_keys,
         };
-        let mut host = Host::new(settings, &tabs.state, &token, Entropy::new(random_secret()?), self.clock.now());
+        let host = Host::new(settings, &tabs.state, &token, Entropy::new(random_secret()?), self.clock.now());
         let (desk, presenter) = presenter::open(host.link(&tabs.settings.public_relay));
         let mut ticks = tokio::time::interval(TICK);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let hosted = self.tabs.insert(TabHost {
             socket: crate::tabs::connect_to_switch(&tabs.settings.relay, random_seed()?),
             natives: self.cluster.nodes.clone(),
-            unwritten: host.flush().state,
+            unwritten: Some(host.persistent_state()),
             error: None,
             settings: tabs.settings,
             host,
