@@ -104,10 +104,20 @@ async fn operations_stay_linearizable_under_attack() {
 
 #[tokio::test]
 #[ignore = "it takes several minutes"]
-async fn ten_thousand_operations_under_attack() {
-    for protocol in PROTOCOLS {
-        run_under_attack(protocol, 10_000).await;
-    }
+async fn ten_thousand_pbft_operations_under_attack() {
+    run_under_attack("pbft", 10_000).await;
+}
+
+#[tokio::test]
+#[ignore = "it takes several minutes"]
+async fn ten_thousand_hotstuff_operations_under_attack() {
+    run_under_attack("hotstuff", 10_000).await;
+}
+
+#[tokio::test]
+#[ignore = "it takes several minutes"]
+async fn ten_thousand_hybrid_operations_under_attack() {
+    run_under_attack("hybrid", 10_000).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
