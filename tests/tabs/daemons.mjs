@@ -27,7 +27,8 @@ async function write(page, through, value) {
 /** Waits until exactly `count` logs show the write. */
 async function untilInLogs(page, value, count) {
   await press(page, "views-log");
-  await until(`${value} in ${count} logs`, async () => (await textOf(page, ".log")).split(`x = ${value}`).length === count + 1);
+  const holders = () => page.$$eval("[data-testid=log] .row", (rows, text) => rows.filter((row) => row.textContent.includes(text)).length, `x = ${value}`);
+  await until(`${value} in ${count} logs`, async () => (await holders()) === count);
   await press(page, "views-both");
 }
 
@@ -65,7 +66,9 @@ for (const [protocol, count] of Object.entries({ raft: 3, pbft: 4 })) {
     assert.ok(Number(next.term) > Number(old.term));
     await select(page, old.node);
     await press(page, "restart");
-    await untilInLogs(page, "two", count);
+    await untilStatus(page, old.node, "up");
+    await write(page, next.node, "back");
+    await untilInLogs(page, "back", count);
 
     await press(page, "partition");
     await select(page, old.node);
@@ -77,6 +80,8 @@ for (const [protocol, count] of Object.entries({ raft: 3, pbft: 4 })) {
 
     const headers = { Authorization: `Bearer ${readFileSync(join(dir, "admin.token"), "utf8").trim()}` };
     const put = (node) => fetch(`http://127.0.0.1:${port + Number(node.slice(1))}/kv/y`, { method: "PUT", headers, body: "1", redirect: "manual" });
+    // Drawing every batch's votes would slow the nodes.
+    await press(page, "views-ring");
     let leader = next;
     for (let written = 0; written < WRITES[protocol]; written += 1) {
       await until("a write", async () => {
@@ -89,7 +94,7 @@ for (const [protocol, count] of Object.entries({ raft: 3, pbft: 4 })) {
     await untilInLogs(page, "four", count);
 
     await press(page, "tab-debug");
-    const events = ["x = one", `${old.node} crashed`, "x = two", "x = three", "healed", `${old.node} install`];
+    const events = ["x = one", `${old.node} left the relay`, "x = two", "x = three", "healed", `${old.node} install`];
     const times = [];
     for (const text of events) times.push(await timeOf(page, text));
     t.diagnostic(events.map((text, at) => `${text}: ${times[at]} s`).join(", "));
