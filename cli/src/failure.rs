@@ -4,6 +4,8 @@ use std::io;
 use std::path::Path;
 use std::process::ExitCode;
 
+use crate::serve::ServeError;
+
 /// A command's error: a one-line message and an exit code.
 #[derive(Debug, thiserror::Error)]
 #[error("{message}")]
@@ -54,5 +56,11 @@ impl Failure {
     pub fn report(&self) -> ExitCode {
         eprintln!("quorumscope: {}", self.message.replace('\n', "; "));
         ExitCode::from(self.code)
+    }
+}
+
+impl From<ServeError> for Failure {
+    fn from(error: ServeError) -> Self {
+        Self::with_code(error.code(), error.to_string())
     }
 }

@@ -2,3 +2,5 @@
 import "./storage.mjs";
 import "./cluster.mjs";
 import "./class.mjs";
+import "./daemons.mjs";
+import "./pbft.mjs";

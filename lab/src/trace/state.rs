@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use quorumscope_core::entry::{Entry, EntryKind};
 use quorumscope_core::machine::any::AnyCommand;
-use quorumscope_core::machine::session::Payload;
+use quorumscope_core::machine::session::{Payload, signed_as};
 use quorumscope_core::types::{LogIndex, NodeId};
 
 use crate::sim::MachineSetup;
@@ -32,9 +32,9 @@ pub fn state_of(
         let own = node.entry(index).filter(|entry| entry.kind != EntryKind::Elided).cloned();
         entries.push(own.or_else(|| earlier(index))?);
     }
-    let (machine, session) = entries.iter().find_map(|entry| match Payload::decode(&entry.payload)? {
+    let (machine, was_open) = entries.iter().find_map(|entry| match Payload::decode(&entry.payload)? {
         Payload::Command { command, session, .. } if entry.kind == EntryKind::Command => {
-            Some((AnyCommand::decode(&command)?, session))
+            Some((AnyCommand::decode(&command)?, session == LogIndex::ZERO && signed_as(&entry.payload).is_none()))
         }
         Payload::Command { .. }
         | Payload::Open
@@ -42,12 +42,13 @@ pub fn state_of(
         | Payload::Close
         | Payload::RaiseFormat { .. } => None,
     })?;
-    // A session without an opening entry has been open since the start of the run.
-    let open_sessions = view.clients.keys().copied().max().filter(|_| session == LogIndex::ZERO);
+    // A session without an opening entry has been open since the start of the run. A signed read has no session.
+    let open_sessions = view.clients.keys().copied().max().filter(|_| was_open);
     let mut sessions = MachineSetup { kind: machine.kind()?, session_timeout: None, open_sessions }.empty();
     for entry in entries {
         if entry.kind == EntryKind::Command {
-            sessions.apply(entry.index, entry.log_time, entry.client, entry.number, &entry.payload);
+            let (client, number) = signed_as(&entry.payload).unwrap_or((entry.client, entry.number));
+            sessions.apply(entry.index, entry.log_time, client, number, &entry.payload);
         } else {
             sessions.advance(entry.log_time);
         }

@@ -2,7 +2,7 @@
 //!
 //! - [`Daemon`] is a key-value server. [`GroupDaemon`] serves a [`federation`] or a sharded cluster.
 //! - [`Node`] is a key-value node without a REST API. A [`Handle`] sends it requests.
-//! - [`Host`] runs the web app's cluster in one process.
+//! - [`Host`] runs the web app's cluster in one process. [`DaemonHost`] lets the web app control daemons.
 //!
 //! # Time
 //!
@@ -40,6 +40,7 @@
 
 pub mod api;
 mod daemon;
+mod daemon_host;
 pub mod federation;
 mod group_backup;
 mod group_daemon;
@@ -47,10 +48,12 @@ mod group_stores;
 mod host;
 mod kv;
 mod shards;
+pub mod signed;
 mod tabs;
 pub mod telemetry;
 
 pub use daemon::{Daemon, RetiredState};
+pub use daemon_host::{DaemonHost, ProcessAction, ProcessRequest};
 pub use group_daemon::GroupDaemon;
 pub use host::{Host, HostError, HostSettings, Presenter, TabSettings, Tabs, qr_code};
 pub use kv::{Commit, Commits, Compacted, ExecuteResponse, GetResponse, Handle, ListResponse, Node, UpdateResponse};
@@ -62,6 +65,6 @@ pub use quorumscope_node::runtime::propose::ProposeError;
 pub use quorumscope_node::runtime::settings::ROOM;
 pub use quorumscope_node::runtime::{NodeError, NodeSettings};
 pub use quorumscope_node::setup::kind::ClusterKind;
-pub use quorumscope_node::setup::{advice, backup, config, keys, tls, token};
+pub use quorumscope_node::setup::{advice, backup, config, credential, keys, tls, token};
 pub use quorumscope_node::storage::disk::{DiskFaults, NEWEST_FORMAT, OLDEST_FORMAT};
 pub use quorumscope_node::storage::store::{MemoryStore, StoreError};

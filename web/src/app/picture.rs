@@ -18,10 +18,18 @@ use crate::scene::sides::is_weakened;
 const SMALLEST: f64 = 0.65;
 /// The height of the stage that logs leave free for its padding and a notice, if they are its only view.
 const STAGE_MARGIN: f64 = 70.0;
+/// With more seats than this, a projector needs a smaller font to keep names and logs outside the ring.
+const ROOMY_SEATS: usize = 5;
+const CROWDED_FONT_SIZE: f64 = 11.5;
 
 impl App {
     /// Returns the optional elements to show in the cluster picture.
     fn details(&self) -> Details {
+        if self.model.is_projector() {
+            // The writes are next to the nodes and in a list below them.
+            let plain = Details { legend: false, disks: false, clients: false, ..Details::default() };
+            return Details { entries: true, client_names: false, ..plain };
+        }
         let Some(show) = self.model.display() else {
             // A small picture needs all its space for the nodes.
             let roomy = self.model.has_two || self.model.pair.is_none() && self.model.shown_views() != Views::Both;
@@ -44,14 +52,17 @@ impl App {
 
     fn cluster_of(&self, run: &Model, on: &Callback<Action>) -> Html {
         let (Model { cursor, scenario, .. }, details) = (run, self.details());
-        let space = self.viewport().space(self.ring_size, details);
+        let mut space = self.viewport().space(self.ring_size, details);
+        if self.model.is_projector() && cursor.view.nodes.len() > ROOMY_SEATS {
+            space.font_size = CROWDED_FONT_SIZE;
+        }
         // A challenge has the layout of a lesson, but its nodes can be selected.
         let details = Details { controls: details.controls || self.model.challenges.game().is_some(), ..details };
         html! {
             <Stage view={cursor.view.clone()} recent={cursor.recent.clone()} insight={run.insight.clone()}
                 {space} {details} weakened={scenario.parsed().is_some_and(is_weakened)}
                 time={cursor.time} linger={run.linger()} pace={run.pace} selection={run.selection} tool={run.tool.clone()}
-                offers={run.offered()} names={self.names.clone()} history={(run.can_undo(), run.can_redo())} on={on.clone()} />
+                offers={run.offered()} history={(run.can_undo(), run.can_redo())} on={on.clone()} />
         }
     }
 

@@ -368,6 +368,6 @@ mod tests {
     #[test]
     fn unknown_crate_error_lists_the_crates() {
         let error = find(&members().unwrap(), "kore").unwrap_err().to_string();
-        assert!(error.contains("`kore`") && error.contains("cli, core, core/federation"), "{error}");
+        assert!(error.contains("`kore`") && error.contains("cli, cli/serve, core, core/federation"), "{error}");
     }
 }

@@ -168,6 +168,11 @@ impl<P: Recordable, C: Clock, M: LogApplier> RecordingExecutor<P, C, M> {
         self.node.hook.clock = clock;
     }
 
+    /// Replaces the keys with which signatures are verified. `keys` must accept all signatures that the old ones did.
+    pub fn set_verifier(&mut self, keys: Arc<dyn Verifier>) {
+        self.keys = Some(keys);
+    }
+
     /// Starts or stops recording.
     pub fn set_recording(&mut self, watched: bool) {
         self.node.hook.recording = watched;
@@ -226,6 +231,18 @@ impl<P: Recordable, C: Clock, M: LogApplier> RecordingExecutor<P, C, M> {
             return self.node.act(|_, effects| effects.respond(client, number, Outcome::Overloaded));
         }
         self.propose(now, vec![proposal]);
+    }
+
+    /// Handles a client's signed requests that arrived through the relay. `id` is the record that sent them. Requests
+    /// with an invalid signature are counted and dropped.
+    pub fn on_signed_request(&mut self, id: RecordId, bundle: Arc<Bundle>) {
+        let number = bundle.proposals().first().map_or(RequestNumber(0), |proposal| proposal.number);
+        let now = self.begin_relayed(id, bundle.client(), number);
+        if self.verify(|protocol, claims| protocol.request_claims(&bundle, claims)) {
+            self.step(now, Input::Requests(vec![bundle]));
+        } else {
+            self.forged += 1;
+        }
     }
 
     /// Handles a client read that arrived through the relay. `id` is the record that sent it.
@@ -295,6 +312,17 @@ impl<P: Recordable, C: Clock, M: LogApplier> RecordingExecutor<P, C, M> {
     /// Changes a setting of the protocol that needs no step.
     pub fn configure(&mut self, change: impl FnOnce(&mut P)) {
         self.node.act(|protocol, _| change(protocol));
+    }
+
+    /// Records and queues a message that the protocol did not produce, on behalf of a Byzantine replica.
+    pub fn inject_message(&mut self, to: NodeId, message: P::Message) {
+        self.node.hook.read_clock();
+        self.node.act(|_, effects| effects.send(to, message, None));
+    }
+
+    /// Records and queues a response that the protocol did not produce, on behalf of a Byzantine replica.
+    pub fn inject_response(&mut self, client: ClientId, number: RequestNumber, outcome: Outcome) {
+        self.node.act(|_, effects| effects.respond(client, number, outcome));
     }
 
     /// Records an event that is not a protocol input.

@@ -10,6 +10,9 @@ use crate::entry::{Proposal, Tags};
 use crate::machine::{RawStateMachine, encode};
 use crate::types::{ClientId, LogIndex, RequestNumber};
 
+/// The bit that marks the client ID of a signed session. No node can sign a bundle under such an ID.
+pub const SIGNED_SESSION: u64 = 1 << 63;
+
 /// The content of a command entry's payload.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Payload {
@@ -91,6 +94,16 @@ pub fn session_of(payload: &[u8]) -> Option<(LogIndex, RequestNumber)> {
         PayloadRef::Command { session, acknowledged, .. } => Some((session, acknowledged)),
         PayloadRef::Open | PayloadRef::OpenFor { .. } | PayloadRef::Close | PayloadRef::RaiseFormat { .. } => None,
     }
+}
+
+/// The client and the request number of a signed request, or `None` for any other payload. Nothing is verified.
+///
+/// A node proposes a verifying client's request under its own name. The client's name then follows the [`Payload`],
+/// with a signature that the server checks. The session layer ignores these bytes.
+#[must_use]
+pub fn signed_as(payload: &[u8]) -> Option<(ClientId, RequestNumber)> {
+    let (_, client, number): (PayloadRef<'_>, ClientId, _) = postcard::from_bytes(payload).ok()?;
+    (client.0 & SIGNED_SESSION != 0).then_some((client, number))
 }
 
 /// The ranges of a machine's state that a payload touches. Empty if every node needs the payload.

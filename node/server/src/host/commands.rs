@@ -4,7 +4,7 @@
 //! proposals go through the host's client. Commands that require a simulation or are invalid in the node's current
 //! state are rejected with a reason.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use quorumscope_core::event::{ChangeRejection, TransferRejection};
@@ -21,6 +21,10 @@ impl HostLoop {
     pub(super) async fn execute(&mut self, order: u64, command: Command) -> Result<CommandProgress, Problem> {
         if let Some(done) = self.execute_on_tab(&command) {
             return done.map(|()| CommandProgress::Done);
+        }
+        let protocol = self.settings.protocol;
+        if let Some(feature) = super::protocol::missing_feature(protocol, &command) {
+            return Err(ErrorCode::NotSupported.with(format!("this {protocol} cluster does not support {feature}")));
         }
         match command {
             Command::Propose { to, operation } => self.propose(to, &operation)?,
@@ -63,8 +67,7 @@ impl HostLoop {
             return Err(ErrorCode::Malformed.with("cannot decode the operation: encode it as a set, get or delete"));
         };
         self.check_request(to)?;
-        let acts = self.client.submit(self.clock.now().mono, to, operation, 0);
-        self.run_client_actions(None, acts);
+        self.submit(to, operation);
         Ok(())
     }
 
@@ -73,8 +76,7 @@ impl HostLoop {
             return Err(ErrorCode::Malformed.with("cannot decode the query: encode it as a get"));
         };
         self.check_request(to)?;
-        let act = self.client.read(self.clock.now().mono, to, &key, consistency, 0);
-        self.run_client_actions(None, vec![act]);
+        self.submit_read(to, key, consistency);
         Ok(())
     }
 
@@ -196,14 +198,16 @@ impl HostLoop {
     }
 
     pub(super) fn cut_into(&mut self, groups: &[Vec<NodeId>], nodes: &[NodeId]) {
-        let group = |node: &NodeId| groups.iter().position(|group| group.contains(node));
-        let pairs = nodes.iter().flat_map(|a| nodes.iter().map(move |b| (a, b)));
-        self.cut = pairs
-            .filter(|(a, b)| group(a) != group(b))
-            .map(|(a, b)| (Endpoint::Node(*a), Endpoint::Node(*b)))
-            .collect();
+        self.cut = links_between(groups, nodes);
         self.record_cuts();
     }
+}
+
+/// Returns the directed links between `nodes` of different groups. Unlisted nodes form one additional group.
+pub(crate) fn links_between(groups: &[Vec<NodeId>], nodes: &[NodeId]) -> BTreeSet<(Endpoint, Endpoint)> {
+    let group = |node: &NodeId| groups.iter().position(|group| group.contains(node));
+    let pairs = nodes.iter().flat_map(|a| nodes.iter().map(move |b| (a, b)));
+    pairs.filter(|(a, b)| group(a) != group(b)).map(|(a, b)| (Endpoint::Node(*a), Endpoint::Node(*b))).collect()
 }
 
 /// Whether a command has completed, or will complete asynchronously.
