@@ -343,6 +343,7 @@ fn startup_message(arguments: &Serve) -> String {
     format!("{nodes} native nodes{waiting}, protocol {protocol}, profile {name}, {kept}.")
 }
 
+/// Returns the page in the named directory. Without one, returns the embedded page, or else the page in `dist`.
 pub fn find_page(named: Option<&Path>) -> Result<Page, ServeError> {
     let page = page::choose(named);
     match (page.text("index.html"), named) {
