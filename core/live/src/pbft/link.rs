@@ -1,7 +1,9 @@
 //! Connects a PBFT replica to a room, through its [`Member`].
 //!
 //! The executor verifies all signatures, and the protocol ignores non-voters. So this module only checks that the
-//! sender is admitted, and that a tab requests no more than it could under Raft.
+//! sender is admitted, and that a tab's client requests no more than it could under Raft.
+//!
+//! Caveat: the requests that a voter forwards or proposes are not checked against those limits.
 
 use std::sync::Arc;
 
