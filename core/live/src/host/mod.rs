@@ -131,6 +131,8 @@ struct NodeInfo {
     batch: Option<u64>,
     /// The node's persistent state, rebuilt from its records, for observers that connect while the node is down.
     stored: Option<Box<NodeState>>,
+    /// The violated invariant, if the node has halted. A halted node sends no reports, but it has not crashed.
+    halted: Option<String>,
 }
 
 impl NodeInfo {
@@ -151,6 +153,7 @@ impl NodeInfo {
             resync: now.wall.0,
             batch: None,
             stored: None,
+            halted: None,
         }
     }
 
@@ -272,6 +275,7 @@ impl Host {
         }
         self.choose_shown();
         self.note_crashes();
+        self.abandon_requests();
         self.publish_roster();
         if now >= self.next_notices {
             self.next_notices = now + NOTICE_INTERVAL;

@@ -23,6 +23,7 @@ impl Host {
             known.resync += 1;
             let down = known.stored.clone().filter(|stored| !stored.up);
             self.output.notes.extend(down.map(|stored| (tab, Body::NodeState(stored))));
+            self.output.notes.extend(known.halted.clone().map(|fact| (tab, Body::Broke { fact })));
             self.notify(tab);
         }
         self.resync_pbft();
@@ -45,6 +46,7 @@ impl Host {
         if shown != self.shown {
             for (_, known) in self.nodes.iter_mut().filter(|(node, _)| !shown.contains(node)) {
                 (known.batch, known.stored) = (None, None);
+                known.halted = None;
                 known.resync += 1;
             }
             (self.shown, self.next_notices) = (shown, self.now.mono);
@@ -56,7 +58,9 @@ impl Host {
             let is_awake = known.is_responsive(self.now.mono);
             if let Some(stored) = known.stored.as_mut().filter(|stored| stored.up && !is_awake) {
                 (stored.up, stored.status, known.batch) = (false, NodeStatus::default(), None);
-                self.output.notes.push((*node, Body::Crashed { survived: None }));
+                if known.halted.is_none() {
+                    self.output.notes.push((*node, Body::Crashed { survived: None }));
+                }
             }
             if known.batch.is_none() && self.now.mono >= self.next_notices {
                 known.resync += 1;
@@ -72,6 +76,13 @@ impl Host {
         let records: Vec<Record> = records.into_iter().flatten().filter(|record| is_own(record, tab)).collect();
         for record in &records {
             update_stored(&mut known.stored, &record.body);
+            if let Body::Broke { fact } = &record.body {
+                known.halted = Some(fact.clone());
+            } else if let Body::NodeState(state) = &record.body {
+                // A state says only that the node is down, which the live view takes for a crash.
+                known.halted = known.halted.take().filter(|_| !state.up);
+                self.output.notes.extend(known.halted.clone().map(|fact| (tab, Body::Broke { fact })));
+            }
         }
         for mut record in records {
             self.check_agreement(tab, &record.body);

@@ -4,7 +4,7 @@
 
 use std::collections::VecDeque;
 
-use quorumscope_core::record::{Body, Roster};
+use quorumscope_core::record::{Body, Roster, Verdict};
 use quorumscope_core::types::{ClientId, NodeId, RequestNumber};
 
 use super::Host;
@@ -14,6 +14,9 @@ use crate::message::Activity;
 /// The number of clients whose requests the live view keeps.
 const MAX_CLIENTS: usize = 32;
 
+/// The number of pending requests that the host tracks.
+const MAX_PENDING: usize = 256;
+
 /// The maximum length of an operation or a result, in characters.
 const MAX_TEXT_CHARS: usize = 80;
 
@@ -21,6 +24,8 @@ const MAX_TEXT_CHARS: usize = 80;
 pub(super) struct RosterState {
     /// The clients that have sent a request, most recent first.
     clients: VecDeque<ClientId>,
+    /// The requests whose outcome their tab has yet to report, most recent first.
+    pending: VecDeque<(NodeId, ClientId, RequestNumber)>,
     /// The roster that the live view has. Reset it to send the roster again.
     pub(super) published: Roster,
 }
@@ -36,14 +41,32 @@ impl Host {
                 self.roster.clients.retain(|known| *known != client);
                 self.roster.clients.push_front(client);
                 self.roster.clients.truncate(MAX_CLIENTS);
+                self.roster.pending.push_front((tab, client, number));
+                self.roster.pending.truncate(MAX_PENDING);
                 Body::Asked { client, number, to, operation: short(operation), attempt: 1 }
             }
             Activity::Heard { by, result, equal, needed } => {
                 Body::Heard { client, number, by, result: short(result), equal, needed }
             }
-            Activity::Told { verdict, result } => Body::Told { client, number, verdict, result: short(result) },
+            Activity::Told { verdict, result } => {
+                self.roster.pending.retain(|request| *request != (tab, client, number));
+                Body::Told { client, number, verdict, result: short(result) }
+            }
         };
         self.output.notes.push((tab, body));
+    }
+
+    /// Gives the pending requests of unresponsive tabs an unknown outcome. A tab that returns may still report another.
+    pub(super) fn abandon_requests(&mut self) {
+        self.roster.pending.retain(|&(tab, client, number)| {
+            let Some(known) = self.nodes.get(&tab) else { return false };
+            let is_responsive = known.is_responsive(self.now.mono);
+            if !is_responsive {
+                let result = "the tab stopped responding".into();
+                self.output.notes.push((tab, Body::Told { client, number, verdict: Verdict::Unknown, result }));
+            }
+            is_responsive
+        });
     }
 
     /// Publishes the roster if it has changed.

@@ -1,5 +1,7 @@
 //! Tests of the host's membership policy, invitations, predictions and rounds.
 
+use quorumscope_core::record::Verdict;
+
 use super::*;
 use crate::message::Slide;
 use crate::pace::Pace;
@@ -96,6 +98,37 @@ fn halted_tab_joins_the_next_round() {
     world.host.begin_round(8, vec![(NodeId(1), key_of(8, NodeId(1)).public())], None);
     world.start_native(8, NodeId(1), &[NodeId(1)]);
     world.until("new seats", |world| world.voters().len() == 3);
+}
+
+#[test]
+fn halted_tab_is_not_shown_as_crashed() {
+    let mut world = class(3);
+    world.pass(3);
+    world.notes.clear();
+    world.phones[0].tab.halt();
+    world.pass(5);
+    world.host.resync();
+    world.step();
+    assert!(matches!(world.notes[..], [.., (_, Body::NodeState(_)), (_, Body::Broke { .. })]));
+    assert!(!world.notes.iter().any(|(_, body)| matches!(body, Body::Crashed { .. })));
+
+    let reloaded = world.reload(0);
+    world.pass(5);
+    world.phones[reloaded].runs = false;
+    world.until("a crash", |world| matches!(world.notes.last(), Some((_, Body::Crashed { .. }))));
+}
+
+#[test]
+fn request_of_locked_phone_becomes_unknown() {
+    let mut world = class(3);
+    world.pass(2);
+    world.set(0, "1").unwrap();
+    world.phones[0].tab.push(Input::Execute(1, Operation::Set { key: "x".into(), value: "2".into() }));
+    world.step();
+    world.phones[0].runs = false;
+    world.pass(5);
+    let unknown = world.notes.iter().filter(|(_, body)| matches!(body, Body::Told { verdict: Verdict::Unknown, .. }));
+    assert_eq!(unknown.count(), 1);
 }
 
 #[test]

@@ -15,7 +15,7 @@ use quorumscope_core::executor::{self, RecordingExecutor};
 use quorumscope_core::machine::kv::Operation;
 use quorumscope_core::membership::Membership;
 use quorumscope_core::protocols::raft::{AllOn, Config, Raft};
-use quorumscope_core::record::Record;
+use quorumscope_core::record::{Body, Record};
 use quorumscope_core::storage::DiskImage;
 use quorumscope_core::types::{ClientId, MonoTime, NodeId, Now, Time, TimeDelta, WallTime};
 
@@ -114,6 +114,8 @@ struct World<P: TestProtocol = Raft> {
     answers: usize,
     /// The tabs' records, as the host has published them.
     records: Vec<Record>,
+    /// The records that the host has created on behalf of tabs.
+    notes: Vec<(NodeId, Body)>,
 }
 
 impl World {
@@ -163,6 +165,7 @@ impl<P: TestProtocol> World<P> {
             frames: VecDeque::from([(Party::Host, frame::encode(&DownFrame::Challenge(CHALLENGE)))]),
             answers: 0,
             records: Vec::new(),
+            notes: Vec::new(),
             carry: Box::new(|from, to, packet| vec![(from, to, packet)]),
         };
         voters.iter().for_each(|node| world.start_native(CLUSTER, *node, &voters));
@@ -280,6 +283,7 @@ impl<P: TestProtocol> World<P> {
         let output = self.host.flush();
         self.answers += output.responses.len();
         self.records.extend(output.records);
+        self.notes.extend(output.notes);
         output.frames.iter().for_each(|bytes| self.up(Party::Host, bytes));
         (0..self.natives.len()).for_each(|at| self.step_native(at));
         (0..self.phones.len()).for_each(|at| self.step_phone(at));

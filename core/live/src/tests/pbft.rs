@@ -5,7 +5,7 @@ use std::sync::Arc;
 use quorumscope_core::crypto::{Ed25519Signer, Identity};
 use quorumscope_core::event::Event;
 use quorumscope_core::protocols::pbft::{self, Message};
-use quorumscope_core::record::{AnyMessage, Body};
+use quorumscope_core::record::AnyMessage;
 use quorumscope_core::rng::Rng;
 
 use super::*;
