@@ -150,10 +150,11 @@ test("two phones of seven cannot break agreement, and three that collude can", a
   // A batch may hold several writes.
   assert.deepEqual(fork.branches.map(({ text }) => text.split(", ")[0]), ["set x = Bob", "set x = Mallory"]);
   assert.deepEqual(fork.signedBoth, host.room().pbft.attacks.map(([node]) => node));
-  const victim = phones[fork.branches[1].nodes[0] - 2];
+  const victim = phones[fork.branches[1].nodes.find((node) => !fork.signedBoth.includes(node)) - 2];
   await untilSeen(victim, "set x = Mallory");
   assert.equal((await stateOf(victim)).pbft.attack, null);
   await untilText(projector, "body > tab-room .fork", /x = Bob.*x = Mallory/);
+  await untilText(projector, "body > tab-room", /cannot recover/);
   await victim.waitForSelector("#forked", { visible: true });
   assert.match(await untilText(projector, ".stage", /Violated|connection ended/), /Violated: Agreement/);
   await screenshot(projector, "pbft-class-three");

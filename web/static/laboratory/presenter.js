@@ -69,6 +69,7 @@ function tabList({ tabs }) {
 function status({ seats, voters, tabs, isFounding, leader, isCut, pbft }) {
   const awake = tabs.filter(({ part, isAwake }) => isAwake && (isFounding || part === "voter")).length;
   if (isFounding) return `${Math.min(awake, seats)} of ${count(seats, "phone")}. A native node leads until the seats are full.`;
+  if (pbft?.fork) return "The replicas cannot recover. Start a new round.";
   if (pbft ? awake < pbft.quorum : 2 * awake <= voters) return `Only ${awake} of ${count(voters, "voter")} reachable, so nothing commits. Unlock a phone, or start a new round.`;
   if (pbft && leader === null) return "No primary responds. The next request will start a view change.";
   return leader === null ? "The host has not heard from a leader yet." : isCut ? "The room is partitioned." : "";
