@@ -8,6 +8,7 @@ use quorumscope_core::machine::any::AnyCommand;
 use quorumscope_core::machine::session::Payload;
 use quorumscope_core::membership::Membership;
 use quorumscope_core::replica::epoch::change;
+use quorumscope_core::replica::evidence::submission;
 
 use crate::text::text;
 
@@ -90,6 +91,10 @@ fn command(entry: EntryRef<'_>) -> EntryDisplay {
         let text =
             text!("a membership change (request {number} of {client})", client, number = entry.number.to_string());
         return EntryDisplay { class: EntryClass::Configuration, label: "members".into(), text };
+    }
+    if submission::is_marked(entry.payload) {
+        let text = "evidence against a replica: it leads to a conviction if it is valid".into();
+        return EntryDisplay { class: EntryClass::Command, label: "evidence".into(), text };
     }
     match Payload::decode(entry.payload) {
         Some(Payload::Open | Payload::OpenFor { .. }) => session("open {client}", "{client} opens its session"),

@@ -121,6 +121,7 @@ fn entry_labels_decode_sessions_and_commands() {
     assert_eq!((command.label.as_str(), command.text.as_str()), ("x=1", "set x = 1 (request #4 of c1)"));
     assert_eq!(entry(an_entry(1, EntryKind::Command, set("x", "a long value")).borrowed()).label, "x=a long …");
     assert_eq!(entry(an_entry(1, EntryKind::Command, vec![9; 5].into()).borrowed()).label, "5 B");
+    assert_eq!(entry(an_entry(1, EntryKind::Command, "evidence".into()).borrowed()).label, "evidence");
 }
 
 #[test]
