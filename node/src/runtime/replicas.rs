@@ -21,6 +21,7 @@ use crate::net::link::LinkEvent;
 use crate::net::peers::{Inbox, Peers};
 use crate::os::clock::Clock;
 use crate::storage::store::Store;
+use crate::storage::writer::FormatUpgrade;
 
 /// Capacity of the event loop's request queue. Callers wait while it is full.
 const REQUEST_QUEUE: usize = 4_096;
@@ -283,7 +284,9 @@ impl<P: NativeProtocol> Replicas<P> {
         let format = self.all.first().map_or(0, |first| first.executor.machine().format());
         if format > self.format {
             self.format = format;
-            self.all.iter().for_each(|replica| replica.writer.set_format(format));
+            for replica in &self.all {
+                replica.writer.set_format(FormatUpgrade { level: format, is_trusted: replica.signer.is_none() });
+            }
         }
     }
 }

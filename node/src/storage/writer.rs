@@ -61,7 +61,7 @@ struct Shared<H> {
 #[derive(Debug)]
 struct Queue<H> {
     writes: Vec<Write<H>>,
-    format: Option<u8>,
+    format: Option<FormatUpgrade>,
     closed: bool,
 }
 
@@ -123,8 +123,8 @@ impl<H> Writer<H> {
         Duration::from_micros(self.unwritten.front().map_or(0, |(_, since)| (now - *since).0))
     }
 
-    pub(crate) fn set_format(&self, level: u8) {
-        self.change(|queue| queue.format = Some(level));
+    pub(crate) fn set_format(&self, upgrade: FormatUpgrade) {
+        self.change(|queue| queue.format = Some(upgrade));
     }
 
     fn change<T>(&self, change: impl FnOnce(&mut Queue<H>) -> T) -> T {
@@ -138,6 +138,26 @@ impl<H> Drop for Writer<H> {
     fn drop(&mut self) {
         self.change(|queue| queue.closed = true);
         self.disk.abandon();
+    }
+}
+
+/// A committed request to raise the disk format.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct FormatUpgrade {
+    pub(crate) level: u8,
+    /// False if a Byzantine replica could have proposed it. An unsupported level must then not stop the node.
+    pub(crate) is_trusted: bool,
+}
+
+impl FormatUpgrade {
+    fn apply<H>(self, store: &mut impl Store<H>) -> Result<(), StoreError> {
+        match store.set_format(self.level) {
+            Err(StoreError::NewerFormat { found, known }) if !self.is_trusted => {
+                tracing::warn!(requested = found, used = known, "a replica requested an unsupported disk format");
+                store.set_format(known)
+            }
+            result => result,
+        }
     }
 }
 
@@ -160,8 +180,8 @@ impl<H> Shared<H> {
             let (format, count) = (queue.format.take(), batch_length(&queue.writes));
             batch.extend(queue.writes.drain(..count));
             drop(queue);
-            if let Some(level) = format {
-                store.set_format(level)?;
+            if let Some(upgrade) = format {
+                upgrade.apply(&mut store)?;
             }
             match batch.last().map(|last| last.ticket) {
                 Some(write_id) => {

@@ -7,7 +7,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use super::revisions::generate;
-use crate::{Daemon, GroupDaemon, NodeError, OLDEST_FORMAT, StoreError};
+use super::{Cluster, ProtocolKind, until};
+use crate::{Daemon, GroupDaemon, NEWEST_FORMAT, NodeError, OLDEST_FORMAT, StoreError};
 use quorumscope_node::setup::backup::{self, BackupError};
 use quorumscope_node::setup::keys::ClusterPlan;
 
@@ -58,4 +59,18 @@ fn older_backup_is_rejected_before_formatting() {
     let error = Daemon::restore(&config, &saved).unwrap_err().to_string();
     assert!(error.contains(&BackupError::Version(1).to_string()), "{error}");
     assert!(!config.node.data.exists());
+}
+
+/// A Byzantine replica can skip the check of `admin upgrade`.
+#[tokio::test]
+async fn unsupported_upgrade_does_not_stop_byzantine_replicas() {
+    for protocol in [ProtocolKind::Pbft, ProtocolKind::HotStuff, ProtocolKind::Hybrid] {
+        let cluster = Cluster::in_format(OLDEST_FORMAT, 1, protocol, |_| {}).await;
+        let mut client = cluster.client();
+        client.set("x", "1", None).await.unwrap();
+        cluster.daemons[0].as_ref().unwrap().node().upgrade_format(NEWEST_FORMAT + 1).await.unwrap();
+        client.set("x", "2", None).await.unwrap();
+        until(async || (client.status_of(cluster.url(0)).await.unwrap()["format"] == NEWEST_FORMAT).then_some(()))
+            .await;
+    }
 }
