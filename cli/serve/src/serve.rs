@@ -13,6 +13,7 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::sync::Arc;
 
+use clap::builder::{PossibleValuesParser, TypedValueParser};
 use futures_util::FutureExt as _;
 use quorumscope_core::protocols::raft::{AllOn, Config, Profile, SnapshotConfig};
 use quorumscope_core::types::{NodeId, TimeDelta};
@@ -63,7 +64,7 @@ pub struct Serve {
     #[arg(long, value_name = "N", default_value_t = 0, value_parser = integer::<u32>(0..=16))]
     spares: u32,
     /// Network profile for timeouts and windows: lan, wan or throughput
-    #[arg(long, value_name = "PROFILE", default_value = "lan", value_parser = profile)]
+    #[arg(long, value_name = "PROFILE", default_value = "lan", value_parser = profile(), hide_possible_values = true)]
     profile: Profile,
     /// Directory for the nodes' logs, so that the cluster survives a restart [default: in memory]
     #[arg(long, value_name = "DIR")]
@@ -112,9 +113,9 @@ pub fn listen(text: &str) -> Result<SocketAddr, &'static str> {
     text.parse().map_err(|_| "expected an IP address and a port, such as 127.0.0.1:8080")
 }
 
-fn profile(name: &str) -> Result<Profile, String> {
-    let found = Profile::ALL.into_iter().find(|profile| profile.name() == name);
-    found.ok_or_else(|| format!("expected one of: {}", Profile::ALL.map(Profile::name).join(", ")))
+fn profile() -> impl TypedValueParser<Value = Profile> {
+    let find = |name: String| Profile::ALL.into_iter().find(|profile| profile.name() == name).ok_or("unknown profile");
+    PossibleValuesParser::new(Profile::ALL.map(Profile::name)).try_map(find)
 }
 
 /// An error that prevents or stops serving.

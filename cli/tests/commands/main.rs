@@ -83,7 +83,7 @@ fn explore_and_serve_share_network_profiles() {
     let line = expect_error(&[&explore[..], &["--profile", "wam"]].concat());
     assert!(line.contains("unknown profile \"wam\"; did you mean \"wan\"?"), "{line}");
     let line = expect_error(&["serve", "--profile", "wam"]);
-    assert!(line.contains("did you mean \"wan\"?"), "{line}");
+    assert!(line.contains("a similar value exists: 'wan'"), "{line}");
     assert!(expect_error(&["serve", "--spares", "17"]).contains("--spares"));
     let hunt = ["explore", "--protocol", "raft", "--rule-off", "raft.majority-quorum", "--profile", "wan"];
     assert!(expect_error(&hunt).contains("also pass --faults"));
