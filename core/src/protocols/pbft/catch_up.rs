@@ -163,12 +163,33 @@ impl<R: Rules> Pbft<R> {
             out.send(from, Message::Stable(Box::new(Stable { proof, gone })), None);
         }
         if gone {
-            // The peer needs the state first. Its report cannot acknowledge batches this far ahead, so every poll would
-            // send them again and take the link from the transfer.
-            return;
+            return self.send_batches_once(from, stable, out);
         }
         let active = view == self.view && !changing && !self.changing;
         self.send_missing(from, report, active, out);
+    }
+
+    /// Sends a peer that needs the state the committed batches that it may execute afterwards.
+    ///
+    /// Its reports cannot acknowledge batches this far ahead. Repeating them would take the link from the transfer, so
+    /// a batch is sent again only if it was beyond the window that starts at the peer's `stable` checkpoint.
+    fn send_batches_once(&mut self, to: NodeId, stable: Sequence, out: &mut Effects) {
+        let window = self.window();
+        let high = Sequence(stable.0.saturating_add(window));
+        let sent = self.sent_ahead.entry(to).or_insert(Sequence(0));
+        let mut bytes = 0;
+        for (sequence, slot) in self.slots.following(*sent).take(MAX_SLOTS_PER_RESPONSE.max(window as usize)) {
+            let (Some(value), Some(decided)) = (slot.decided(), &slot.hard.decided) else { return };
+            let committed = Committed { value: Arc::clone(value), decided: Arc::clone(decided) };
+            out.send(to, Message::Committed(Box::new(committed)), None);
+            if sequence <= high {
+                *sent = sequence;
+            }
+            bytes += value.batch().bytes();
+            if bytes > u64::from(self.config.settings.max_batch_bytes) {
+                return;
+            }
+        }
     }
 
     /// Sends the messages that a peer lacks after its last executed sequence number.

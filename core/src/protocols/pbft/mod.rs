@@ -56,7 +56,7 @@ mod tests;
 mod timers;
 mod view_change;
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 pub(crate) use accuse::attestations_in_pbft;
@@ -119,6 +119,8 @@ pub struct Pbft<R: Rules = AllOn> {
     /// Per-peer rate limits for responses to status reports (`response_limiter`) and to `FetchValues` (`bodies`).
     response_limiter: RateLimiter,
     bodies: RateLimiter,
+    /// The last committed batch that each peer was sent while it needed a state transfer.
+    sent_ahead: BTreeMap<NodeId, Sequence>,
     accuser: Accuser,
     /// Whether the first step has run and emitted `Event::Recovered`.
     has_started: bool,
@@ -168,6 +170,7 @@ impl<R: Rules> Protocol for Pbft<R> {
             complaints: Vec::new(),
             response_limiter: RateLimiter::default(),
             bodies: RateLimiter::default(),
+            sent_ahead: BTreeMap::new(),
             accuser: accuse::accuser(config, node),
             has_started: false,
             suspended: config.root().is_some_and(|root| hard.executed < root.stable.checkpoint.sequence),
