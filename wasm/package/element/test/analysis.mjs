@@ -186,7 +186,7 @@ inTab("a history opens at its violation, with the operations outlined", async (p
   assert.match(await page.locator(".finding.broken.selected").textContent(), /linearizab/i);
   assert.ok((await page.getByTestId("lanes").locator(".outline").count()) > 0);
   assert.deepEqual(await axe(page), []);
-  await open(page, [sample("jepsen-etcd-register.edn")]);
+  await drop(page, [sample("jepsen-etcd-register.edn")]);
   assert.match(await page.locator(".finding.holds").first().textContent(), /linearizab/i);
   assert.equal(await page.locator(".outline").count(), 0);
 }, WIDE);
