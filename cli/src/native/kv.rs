@@ -247,7 +247,7 @@ impl From<ClientError> for Failure {
 
 /// Runs the command.
 pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
-    let config = arguments.verification.apply(arguments.target.config()?);
+    let config = arguments.verification.apply(arguments.target.config()?, &arguments.command)?;
     with_client(&config, arguments.target.timeout, async |mut client| {
         verification::warn_if_unverified(&config, &arguments.command);
         let done = perform(&mut client, &arguments.command, arguments.format).await;

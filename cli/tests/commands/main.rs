@@ -90,6 +90,17 @@ fn explore_and_serve_share_network_profiles() {
 }
 
 #[test]
+fn unverified_request_rejects_a_credential() {
+    let kv = ["kv", "--endpoint", "http://127.0.0.1:1", "--credential-file", "alice.credential"];
+    for command in
+        [&["watch", "x"][..], &["get", "x", "--consistency", "stale"], &["list", "x", "--consistency", "stale"]]
+    {
+        let line = expect_error(&[&kv[..], command].concat());
+        assert!(line.contains("use --token-file instead"), "{line}");
+    }
+}
+
+#[test]
 fn run_json_has_documented_fields() {
     let output = quorumscope(&["run", &shipped("first-election.toml"), "--json", "--seed", "5"]);
     let report: Value = serde_json::from_slice(&output.stdout).expect("JSON");

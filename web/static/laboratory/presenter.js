@@ -61,8 +61,8 @@ function row({ node, name, part, isAwake, isChanging }, ...actions) {
 function tabList({ tabs }) {
   const actions = ({ node, part, isChanging }) =>
     part === "voter" || isChanging
-      ? [button("Demote", { unseat: node })]
-      : [button("Promote", { seat: node }), button("✕", { remove: node }, { ariaLabel: `Remove n${node}`, className: "plain" })];
+      ? [button("Demote", { unseat: node }, { name: `vote-${node}` })]
+      : [button("Promote", { seat: node }, { name: `vote-${node}` }), button("✕", { remove: node }, { ariaLabel: `Remove n${node}`, className: "plain" })];
   return [make("h2", {}, "Browser tabs"), ...invitation(room), make("ul", {}, ...tabs.map((tab) => row(tab, ...actions(tab))))];
 }
 

@@ -6,6 +6,7 @@ use quorumscope_server::api::client::Client;
 use quorumscope_server::config::ClientConfig;
 
 use super::{Command, Consistency};
+use crate::failure::Failure;
 
 /// The options for Byzantine clusters.
 #[derive(Debug, clap::Args)]
@@ -19,23 +20,33 @@ pub struct Options {
 }
 
 impl Options {
-    pub fn apply(&self, config: ClientConfig) -> ClientConfig {
+    pub(super) fn apply(&self, config: ClientConfig, command: &Command) -> Result<ClientConfig, Failure> {
         if self.no_verify {
-            return ClientConfig { trust: None, credential_file: None, ..config };
+            return Ok(ClientConfig { trust: None, credential_file: None, ..config });
         }
-        ClientConfig { credential_file: self.credential_file.clone().or(config.credential_file), ..config }
+        // The file's token may have more permissions than the credential that was asked for.
+        if let Some(request) = unverified(command).filter(|_| self.credential_file.is_some()) {
+            return Err(Failure::input(format!(
+                "{request} needs a token; use --token-file instead of --credential-file"
+            )));
+        }
+        Ok(ClientConfig { credential_file: self.credential_file.clone().or(config.credential_file), ..config })
+    }
+}
+
+/// Describes `command` if its results cannot be verified.
+fn unverified(command: &Command) -> Option<&'static str> {
+    match command {
+        Command::Watch { .. } => Some("a watch"),
+        Command::Get { consistency: Consistency::Stale, .. }
+        | Command::List { consistency: Consistency::Stale, .. } => Some("a stale read"),
+        _ => None,
     }
 }
 
 /// Warns if a verifying client cannot verify the results of `command`.
 pub(super) fn warn_if_unverified(config: &ClientConfig, command: &Command) {
-    let request = match command {
-        Command::Watch { .. } => "a watch",
-        Command::Get { consistency: Consistency::Stale, .. }
-        | Command::List { consistency: Consistency::Stale, .. } => "a stale read",
-        _ => return,
-    };
-    if config.trust.is_some() {
+    if let Some(request) = unverified(command).filter(|_| config.trust.is_some()) {
         eprintln!("quorumscope: warning: {request} is not verified: it sends the token to one replica and trusts it");
     }
 }

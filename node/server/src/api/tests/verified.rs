@@ -31,6 +31,17 @@ fn status_of<T: std::fmt::Debug>(result: Result<T, ClientError>) -> u16 {
 }
 
 #[tokio::test]
+async fn lost_quorum_blames_no_running_replica() {
+    let mut cluster = Cluster::start(4, ProtocolKind::Pbft, |_| {}).await;
+    cluster.stop(2).await;
+    cluster.stop(3).await;
+    let config = ClientConfig::load(cluster.dir.path().join("client.toml")).unwrap();
+    let mut client = Client::new(&config, Duration::from_secs(1)).unwrap();
+    let error = client.get("x", Index).await.unwrap_err().to_string();
+    assert!(error.contains("no verified response") && !error.contains("was late"), "{error}");
+}
+
+#[tokio::test]
 async fn verified_and_unverified_operations_agree() {
     let cluster = Cluster::start(1, ProtocolKind::Pbft, |_| {}).await;
     let hour = Duration::from_secs(3_600);

@@ -134,8 +134,9 @@ impl VerifyingClient {
     }
 
     fn timed_out(&self, errors: &BTreeMap<usize, AttemptError>) -> ClientError {
-        let mut text = String::from("no verified response arrived in time");
-        for (position, error) in errors {
+        let mut text = String::from("no verified response arrived in time; check that a quorum is running");
+        // No replica did better, so being late is not held against the one that was tried first.
+        for (position, error) in errors.iter().filter(|(_, error)| error.kind != FailureKind::Late) {
             text += &format!("; {}", self.endpoints[*position].failure(error));
         }
         ClientError::Unavailable(text)
