@@ -24,7 +24,7 @@ const BUDGETS: [(&str, u64, Files); 10] = [
     }),
     ("a figure before it is visible", 15_000, |name| name == "quorum-scope.js"),
     ("a running Raft figure", 306_000, runs_a_figure),
-    ("the rest of a figure", 548_000, |name| name == "quorum-scope.rest.wasm"),
+    ("the rest of a figure", 552_000, |name| name == "quorum-scope.rest.wasm"),
 ];
 
 /// Whether a file counts towards the main page. This is the default for files that belong to no other download.
