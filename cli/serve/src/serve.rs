@@ -134,8 +134,11 @@ pub enum ServeError {
     NotBuilt,
     #[error(transparent)]
     Config(#[from] ConfigError),
-    #[error("{0}; write a long random secret into a file, and set `url` and `token_file` in [relay] of each node")]
-    NoToken(String),
+    #[error(
+        "the node has no relay; write a long random secret into a file, and set `url` and `token_file` in [relay] of \
+         each node"
+    )]
+    NoRelay,
     #[error(transparent)]
     Relay(#[from] RelayError),
     #[error(transparent)]
@@ -150,9 +153,7 @@ impl ServeError {
     /// Returns the exit code: 2 for invalid input, 3 for an environment error.
     pub fn code(&self) -> u8 {
         match self {
-            Self::Input(_) | Self::NoPage(_) | Self::Config(_) | Self::NoToken(_) | Self::Host(HostError::Data(..)) => {
-                2
-            }
+            Self::Input(_) | Self::NoPage(_) | Self::Config(_) | Self::NoRelay | Self::Host(HostError::Data(..)) => 2,
             Self::NoNetwork
             | Self::HostEnded
             | Self::NotBuilt
@@ -286,10 +287,7 @@ fn relay_token(options: &tabs::Options, watched: Option<(&NodeConfig, &Tokens)>)
 fn host_settings(arguments: &Serve, address: SocketAddr, tokens: &Tokens) -> HostSettings {
     let (name, config) = match arguments.tabs.class {
         true => ("a class".into(), config(Profile::Wan, 1)),
-        false => (
-            format!("{} native nodes", arguments.nodes() + arguments.spares),
-            config(arguments.profile, arguments.nodes()),
-        ),
+        false => (native_nodes(arguments.nodes() + arguments.spares), config(arguments.profile, arguments.nodes())),
     };
     HostSettings {
         name,
@@ -315,12 +313,8 @@ pub fn read_token(file: &Path) -> Result<String, String> {
 }
 
 fn token_of(config: &NodeConfig) -> Result<String, ServeError> {
-    let file = config.relay.token_file.as_ref().ok_or(ServeError::NoToken("the node has no relay".into()))?;
-    match std::fs::read_to_string(file) {
-        Ok(token) if (16..=128).contains(&token.trim().len()) => Ok(token.trim().into()),
-        Ok(_) => Err(ServeError::NoToken(format!("{}: the token must have 16 to 128 characters", file.display()))),
-        Err(error) => Err(ServeError::NoToken(format!("{}: {error}", file.display()))),
-    }
+    let file = config.relay.token_file.as_ref().ok_or(ServeError::NoRelay)?;
+    read_token(file).map_err(ServeError::Input)
 }
 
 /// Returns the Raft configuration for a cluster of `nodes` voters.
@@ -328,9 +322,13 @@ fn config(profile: Profile, nodes: u32) -> Config<AllOn> {
     Config { snapshots: SNAPSHOTS, ..Config::of(profile, (1..=nodes).map(NodeId).collect(), AllOn) }
 }
 
+fn native_nodes(count: u32) -> String {
+    if count == 1 { "1 native node".into() } else { format!("{count} native nodes") }
+}
+
 fn startup_message(arguments: &Serve) -> String {
     let Serve { protocol, spares, profile, data, .. } = arguments;
-    let nodes = arguments.nodes();
+    let nodes = native_nodes(arguments.nodes());
     let waiting = match spares {
         0 => String::new(),
         1 => " and 1 spare".into(),
@@ -341,7 +339,7 @@ fn startup_message(arguments: &Serve) -> String {
         Some(data) => format!("on disk in {}", data.display()),
         None => "in memory: data is lost on exit unless you pass --data DIR".into(),
     };
-    format!("{nodes} native nodes{waiting}, protocol {protocol}, profile {name}, {kept}.")
+    format!("{nodes}{waiting}, protocol {protocol}, profile {name}, {kept}.")
 }
 
 /// Returns the page in the named directory. Without one, returns the embedded page, or else the page in `dist`.
@@ -404,6 +402,7 @@ mod tests {
         for (line, start) in [
             ("", "3 native nodes, protocol raft, profile lan, in memory:"),
             ("--spares 2 --profile wan", "3 native nodes and 2 spares, protocol raft, profile wan,"),
+            ("--nodes 1", "1 native node, protocol raft,"),
             ("--protocol hotstuff", "4 native nodes, protocol hotstuff,"),
         ] {
             assert!(startup_message(&parse(line)).starts_with(start), "{line}");
