@@ -25,6 +25,7 @@ pub fn binary() -> PathBuf {
 }
 
 /// The path of the `quorumscope-serve` binary, which `./run` starts.
+#[cfg(feature = "run")]
 pub fn serve_binary() -> PathBuf {
     target().join("debug/quorumscope-serve").with_extension(env::consts::EXE_EXTENSION)
 }

@@ -50,6 +50,7 @@ const SKIPPED: [Skipped; 6] = [
             "explore::sustained_tests::",
             "fold::",
             "distributed::merged_shards_match_single_run",
+            "machine::session::tree::tests::trees_agree_after_history",
             "model::breaking::tests::every_witness_plays",
             "model::breaking::tests::search_",
             "model::lesson_tests::forward_key_completes",
