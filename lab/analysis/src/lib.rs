@@ -35,6 +35,6 @@ pub mod watch;
 pub use import::journal;
 pub use logs::{LogReader, is_log};
 pub use model::{
-    Analysis, Arrow, Axis, Cause, Check, Ending, Fact, Lane, LaneId, LaneKind, Leaderless, Leadership, Line, LineId,
-    Mark, MarkKind, Offset, Span, SpanKind, Timestamp, Value,
+    Analysis, Arrow, Axis, Cause, Check, Ending, Fact, Impairment, Lane, LaneId, LaneKind, Leaderless, Leadership,
+    Level, Line, LineId, Mark, MarkKind, Offset, Span, SpanKind, Timestamp, Value, Warning,
 };

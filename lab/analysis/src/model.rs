@@ -28,6 +28,16 @@ pub struct Analysis {
     /// Why there is no leader, if the input ends without one.
     #[serde(default)]
     pub leaderless: Option<Leaderless>,
+    /// Members that are stuck or failing, the most severe first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub impairments: Vec<Impairment>,
+    /// The warnings and errors that are not known consensus messages, the most severe and most frequent first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<Warning>,
+    /// Why the input may not show every leader, in one or two sentences. Empty if no log or log level is known to be
+    /// missing. Otherwise `leaders` is a lower bound.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub coverage: String,
     /// The name of this consensus group if the servers run several, each with its own leader. Empty otherwise.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub group: String,
@@ -158,12 +168,83 @@ pub struct Ending {
     pub next: String,
     /// Evidence for the cause.
     pub lines: Vec<LineId>,
+    /// For a partition, the members known to be on the leader's side and on the other side. Otherwise empty.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub sides: Vec<Vec<LaneId>>,
+    /// Other warnings and errors that began around the change. They may be unrelated to it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub nearby: Vec<LineId>,
+}
+
+/// The diagnosis of why a member is stuck or failing.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Impairment {
+    /// The member; `None` if the writer of the lines is unknown.
+    pub lane: Option<LaneId>,
+    /// The time of the first evidence.
+    pub at: Timestamp,
+    /// The probable cause.
+    pub cause: Cause,
+    /// False if the evidence is also consistent with other causes.
+    pub sure: bool,
+    /// The explanation, in a few sentences.
+    pub explanation: String,
+    /// Advice on what to do next.
+    pub next: String,
+    /// As [`Ending::sides`].
+    pub sides: Vec<Vec<LaneId>>,
+    /// Evidence for the cause.
+    pub lines: Vec<LineId>,
+}
+
+/// The lines that share one message template.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Warning {
+    /// The log level.
+    pub level: Level,
+    /// The first words of the message, with `<*>` for numbers and for words that vary.
+    pub template: String,
+    /// The message of the first line.
+    pub example: String,
+    /// The number of lines.
+    pub count: u64,
+    /// The first and the last line.
+    pub lines: Vec<LineId>,
+}
+
+/// A log level, least severe first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Level {
+    /// INFO or below.
+    Info,
+    /// The line reports a failure but has no level, as with a Java exception.
+    Unstated,
+    /// A warning.
+    Warning,
+    /// An error.
+    Error,
+    /// An error after which the process exits.
+    Fatal,
+}
+
+impl Level {
+    /// Returns the display name.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Info => "info",
+            Self::Unstated => "no level",
+            Self::Warning => "warning",
+            Self::Error => "error",
+            Self::Fatal => "fatal",
+        }
+    }
 }
 
 /// The diagnosis of why the cluster has no leader. Covers only the members whose logs are in the input.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Leaderless {
-    /// The start of the leaderless period, which lasts until [`Analysis::end`].
+    /// The start of the leaderless period. No later line shows a leader.
     pub since: Timestamp,
     /// The explanation, in one to three sentences.
     pub explanation: String,
@@ -184,7 +265,7 @@ pub struct Fact {
     pub lines: Vec<LineId>,
 }
 
-/// The cause of a leader change.
+/// The cause of a leader change or of an [`Impairment`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Cause {
@@ -212,6 +293,16 @@ pub enum Cause {
     QuorumChanged,
     /// A clock jumped.
     Clock,
+    /// The member logged that its disk is full.
+    DiskFull,
+    /// The member logged that its database has reached its size limit.
+    QuotaReached,
+    /// The member logged another fatal error.
+    FatalError,
+    /// The member logged that it is behind the leader.
+    Lagging,
+    /// The member logged another error, which the explanation gives.
+    LoggedError,
     /// The input does not reveal the cause.
     Unknown,
 }
@@ -232,6 +323,11 @@ impl Cause {
             Self::Disrupted => "higher term",
             Self::QuorumChanged => "quorum changed",
             Self::Clock => "clock",
+            Self::DiskFull => "full disk",
+            Self::QuotaReached => "quota reached",
+            Self::FatalError => "fatal error",
+            Self::Lagging => "lagging",
+            Self::LoggedError => "logged error",
             Self::Unknown => "unknown",
         }
     }

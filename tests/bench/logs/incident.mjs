@@ -2,7 +2,7 @@
 // Starts etcd under a light load, injects a fault into the leader, heals it, and writes the logs and truth.json to
 // DIR. truth.json records the leader and term, because a busy machine also causes spurious elections. Multiple
 // causes are injected in sequence; truth.json then describes the last one and lists the others under `earlier`.
-import { execFileSync, spawn } from "node:child_process";
+import { execFileSync, spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
 import { writeFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -14,6 +14,7 @@ const SETTLE_MS = 6000;
 const HOLDS_MS = [8000, 12_000, 4000, 20_000, 6000];
 const SYNC_DELAYS_MS = [3100, 4000, 2600, 6000, 3500];
 const WRITE_EVERY_MS = 200;
+const QUOTA_BYTES = 4 << 20;
 
 /**
  * TCP needs both directions, so "one way" has two meanings. A firewall rule blocks the connections that one side opens,
@@ -29,6 +30,9 @@ const ONE_WAY = [
 const [dir, count, causes, number, etcd, ...options] = process.argv.slice(2);
 const pick = choices => choices[(number - 1) % choices.length];
 const members = machines(dir, Number(count));
+// Each member has its own file system, so that one of them can fill up.
+for (const { name } of members) execFileSync("mount", ["--mkdir", "-ttmpfs", "-osize=200m,mode=700", "tmpfs", `/run/${name}`]);
+if (causes.includes("quota")) options.push(`--quota-backend-bytes=${QUOTA_BYTES}`);
 
 function start(member) {
   const [peer, client] = [`http://${member.ip}:2380`, `http://${member.ip}:2379`];
@@ -63,9 +67,27 @@ async function agreed(some) {
 
 const decimal = member => BigInt(`0x${member.id}`).toString();
 
-function cut(leader, detail, rules) {
-  leader.drop(rules);
-  return { detail, heal: () => leader.heal() };
+const ALL_PACKETS = { input: "", output: "" };
+const names = some => some.map(member => member.name).sort();
+
+/** Drops packets between the members `near` and the members `far`. */
+function cut(near, far, detail, rules) {
+  for (const member of near) member.drop(far, rules);
+  const heal = () => {
+    for (const member of near) member.heal();
+  };
+  return { detail, heal, sides: [names(near), names(far)] };
+}
+
+/** Writes 16 MB through `member`, or less if a write fails. */
+async function writeUntilFailure(member) {
+  const value = btoa("x".repeat(256 << 10));
+  try {
+    for (let index = 0; index < 64; index++) await call(member, "/v3/kv/put", { key: btoa(`large-${index}`), value });
+  } catch (error) {
+    return error.message;
+  }
+  throw new Error("every write succeeded");
 }
 
 async function stop(leader, signal) {
@@ -74,7 +96,10 @@ async function stop(leader, signal) {
   return { detail: signal, heal: () => start(leader) };
 }
 
-/** Each function injects a fault, and returns a description and, if the fault can be undone, a `heal` function. */
+/**
+ * Each function injects a fault. It returns a description, a `heal` function if the fault can be undone, and the
+ * `electorate` that chooses a new leader unless that is all the other members.
+ */
 const FAULTS = {
   killed: leader => stop(leader, "SIGKILL"),
   restarted: leader => stop(leader, "SIGTERM"),
@@ -93,8 +118,26 @@ const FAULTS = {
     };
     return { detail: `each fdatasync takes ${delay} ms`, heal };
   },
-  "cut-one-way": leader => cut(leader, ...pick(ONE_WAY)),
-  "cut-both-ways": leader => cut(leader, "all packets", { input: "", output: "" }),
+  "cut-one-way": (leader, others) => cut([leader], others, ...pick(ONE_WAY)),
+  "cut-both-ways": (leader, others) => cut([leader], others, "all packets", ALL_PACKETS),
+  /** The leader keeps as many followers as it can without a quorum. With an even size, neither side has one. */
+  split(leader, others) {
+    const kept = Math.floor(members.length / 2) - 1;
+    const far = others.slice(kept);
+    const electorate = 2 * far.length > members.length ? far : [];
+    return { ...cut([leader, ...others.slice(0, kept)], far, "all packets", ALL_PACKETS), electorate };
+  },
+  /** One follower still reaches everyone. In odd runs the leader keeps a quorum through it. */
+  bridge(leader, [bridge, ...rest]) {
+    const kept = pick([Math.floor(members.length / 2) - 1, 0]);
+    const near = [leader, ...rest.slice(0, kept)];
+    return { ...cut(near, rest.slice(kept), `through ${bridge.name}`, ALL_PACKETS), electorate: [] };
+  },
+  async "full-disk"(leader) {
+    spawnSync("dd", ["if=/dev/zero", `of=/run/${leader.name}/filler`, "bs=1M"]);
+    return { detail: await writeUntilFailure(leader), gone: true };
+  },
+  quota: async leader => ({ detail: await writeUntilFailure(leader), electorate: [] }),
   async transfer(leader, [next]) {
     await call(leader, "/v3/maintenance/transfer-leadership", { targetID: decimal(next) });
     return { detail: `to ${next.name}` };
@@ -112,15 +155,15 @@ async function incident(cause) {
   const { leader, term } = await eventually("the members agree", () => agreed(members));
   const others = members.filter(member => member !== leader);
   const at = new Date();
-  const { detail, heal, gone } = await FAULTS[cause](leader, others);
-  const next = await eventually("another member leads", () => agreed(others));
+  const { detail, heal, gone, sides, electorate = others } = await FAULTS[cause](leader, others);
+  if (electorate.length) await eventually("another member leads", () => agreed(electorate));
   if (heal) await sleep(Math.max(0, at.getTime() + pick(HOLDS_MS) - Date.now()));
   await heal?.();
   const healed = new Date();
-  await eventually("the members agree again", () => agreed(gone ? others : members));
+  const last = await eventually("the members agree again", () => agreed(gone ? others : members));
   await sleep(3000);
   const hit = { leader: leader.name, leader_id: leader.id, term };
-  return { cause, detail, at, healed, ...hit, next_leader: next.leader.name, next_term: next.term };
+  return { cause, detail, at, healed, sides, ...hit, deposed: last.term > term };
 }
 
 const began = Date.now();

@@ -67,14 +67,15 @@ class Machine {
   }
 
   /**
-   * Drops packets from and to the other machines, but not clients. `input` and `output` are nftables matches;
-   * "" matches all packets.
+   * Drops packets from and to `peers`, but not clients. `input` and `output` are nftables matches; "" matches all
+   * packets.
    */
-  drop({ input, output }) {
+  drop(peers, { input, output }) {
+    const addresses = `{ ${peers.map(peer => peer.ip)} }`;
     const chain = (hook, address, match) =>
       match === undefined
         ? ""
-        : `chain ${hook} { type filter hook ${hook} priority 0; ip ${address} 10.0.0.11-10.0.0.19 ${match} drop; }\n`;
+        : `chain ${hook} { type filter hook ${hook} priority 0; ip ${address} ${addresses} ${match} drop; }\n`;
     const rules = `table ip cut {\n${chain("input", "saddr", input)}${chain("output", "daddr", output)}}`;
     execFileSync("nsenter", [this.enter, "nft", rules]);
   }

@@ -13,6 +13,7 @@ import { stretch } from "./stretch.mjs";
 const LEAST_MB_PER_SECOND = 300;
 const MOST_MEMORY_MB = 200;
 const LEAST_TIMES_JQ = 10;
+const ROUNDS = 5;
 const CAUSES = "killed,paused,slow-disk,transfer,cut-both-ways,restarted";
 /** Time in which five busy members log about one megabyte. */
 const MS_PER_MB = 200_000;
@@ -21,16 +22,18 @@ const FILTER = 'fromjson? | select(.caller | startswith("raft/"))';
 
 const USAGE = `Usage: cargo xtask bench-logs [OPTIONS]
   --binary FILE   The quorumscope to measure; without it, the logs are only made
+  --baseline FILE An earlier quorumscope to measure in turns with it
+  --distinct      Make logs in which every routine line is a different warning; only memory is checked
   --megabytes N   The size of the logs together [1000]
   --keep DIR      Keep the logs there; if it has some already, they are measured`;
 
-async function make(dir, megabytes) {
+async function make(dir, megabytes, distinct) {
   checkMachine({ etcd: "etcd-server" });
   const run = mkdtempSync(join(tmpdir(), "bench-logs-run-"));
   const script = fileURLToPath(new URL("incident.mjs", import.meta.url));
   console.error("Recording five members of etcd; this takes two minutes.");
   if (!(await isolated(script, [run, "5", CAUSES, "1", "etcd", "--logger=zap"]))) fail(`See the logs in ${run}.`);
-  const faults = stretch(run, dir, { bytes: megabytes * 1e6, ms: megabytes * MS_PER_MB });
+  const faults = stretch(run, dir, { bytes: megabytes * 1e6, ms: megabytes * MS_PER_MB, distinct });
   writeFileSync(join(dir, "faults.json"), `${JSON.stringify(faults, null, 2)}\n`);
   rmSync(run, { recursive: true });
 }
@@ -44,37 +47,45 @@ function measure(words) {
 }
 
 /** Prints the table. Returns the checks that failed. */
-function compare(binary, dir) {
+function compare(binary, baseline, dir, distinct) {
   const logs = readdirSync(dir).flatMap(name => (name.endsWith(".log") ? [join(dir, name)] : []));
   const megabytes = logs.reduce((sum, log) => sum + statSync(log).size, 0) / 1e6;
-  const [ours, jq] = [measure([binary, "analyze", "--json", ...logs]), measure(["jq", "-cR", FILTER, ...logs])];
+  // `open` is the earlier name of `analyze`, and every version knows it.
+  const programs = baseline ? [binary, resolve(baseline)] : [binary];
+  const rounds = Array.from({ length: ROUNDS }, () => programs.map(it => measure([it, "open", "--json", ...logs])));
+  const median = index => rounds.map(round => round[index]).sort((a, b) => a.seconds - b.seconds)[ROUNDS >> 1];
+  const ours = median(0);
+  const jq = measure(["jq", "-cR", FILTER, ...logs]);
+  const results = { "quorumscope analyze --json": ours, ...(baseline && { baseline: median(1) }), jq };
   console.log(`${megabytes.toFixed(0)} MB from ${logs.length} members\n`);
   console.log("| program | processor time | MB/s | peak memory | output |\n| --- | --- | --- | --- | --- |");
-  for (const [name, { seconds, memory, output }] of Object.entries({ "quorumscope analyze --json": ours, jq })) {
+  for (const [name, { seconds, memory, output }] of Object.entries(results)) {
     const cells = [`${seconds.toFixed(2)} s`, (megabytes / seconds).toFixed(0), `${memory.toFixed(0)} MB`];
     console.log(`| ${name} | ${cells.join(" | ")} | ${(output.length / 1e6).toFixed(2)} MB |`);
   }
-  console.log(`\nopen is ${(jq.seconds / ours.seconds).toFixed(1)} times as fast as jq.`);
-  const ended = JSON.parse(ours.output).leaders.flatMap(leader => (leader.ending ? [leader.term] : []));
+  console.log(`\nanalyze is ${(jq.seconds / ours.seconds).toFixed(1)} times as fast as jq.`);
+  if (baseline) console.log(`It has ${(results.baseline.seconds / ours.seconds).toFixed(2)} of the baseline's speed.`);
+const ended = JSON.parse(ours.output).leaders.flatMap(leader => (leader.ending ? [leader.term] : []));
   const faults = JSON.parse(readFileSync(join(dir, "faults.json")));
   return [
     faults.some(fault => !ended.includes(fault.term)) && "analyze missed a change of leader",
-    megabytes / ours.seconds < LEAST_MB_PER_SECOND && `analyze must read ${LEAST_MB_PER_SECOND} MB/s`,
+    !distinct && megabytes / ours.seconds < LEAST_MB_PER_SECOND && `analyze must read ${LEAST_MB_PER_SECOND} MB/s`,
     ours.memory > MOST_MEMORY_MB && `analyze may take ${MOST_MEMORY_MB} MB`,
-    jq.seconds / ours.seconds < LEAST_TIMES_JQ && `analyze must be ${LEAST_TIMES_JQ} times as fast as jq`,
+    !distinct && jq.seconds / ours.seconds < LEAST_TIMES_JQ && `analyze must be ${LEAST_TIMES_JQ} times as fast as jq`,
   ].filter(Boolean);
 }
 
 function readOptions() {
-  const [text, help] = [{ type: "string" }, { type: "boolean" }];
+  const text = { type: "string" };
+const flag = { type: "boolean" };
   try {
-    return parseArgs({ options: { binary: text, megabytes: { ...text, default: "1000" }, keep: text, help } }).values;
+    return parseArgs({ options: { binary: text, megabytes: { ...text, default: "1000" }, keep: text, baseline: text, distinct: flag, help: flag } }).values;
   } catch (error) {
     fail(`${error.message}\n${USAGE}`);
   }
 }
 
-const { binary, megabytes, keep, help } = readOptions();
+const { binary, baseline, distinct, megabytes, keep, help } = readOptions();
 if (help) {
   console.log(USAGE);
   process.exit(0);
@@ -86,7 +97,7 @@ for (const program of binary ? ["jq", "time"] : []) {
 const dir = keep ?? mkdtempSync(join(tmpdir(), "bench-logs-"));
 if (!keep) process.on("exit", () => rmSync(dir, { recursive: true }));
 mkdirSync(dir, { recursive: true });
-if (!existsSync(join(dir, "faults.json"))) await make(dir, megabytes);
-const failures = binary ? compare(resolve(binary), dir) : [];
+if (!existsSync(join(dir, "faults.json"))) await make(dir, megabytes, distinct);
+const failures = binary ? compare(resolve(binary), baseline, dir, distinct) : [];
 for (const failure of failures) console.error(`Missed: ${failure}.`);
 process.exitCode = failures.length ? 1 : 0;

@@ -23,11 +23,13 @@ const shifted = (text, ms) => text.replace(TIME, time => new Date(Date.parse(tim
 const timeOf = line => Date.parse(line.match(TIME)?.[0]);
 
 /** Writes about `bytes` of routine lines, spread over `ms` starting at `begin`. Deterministic for a given `seed`. */
-function fill(file, id, seed, begin, ms, bytes) {
+function fill(file, id, seed, { begin, ms, bytes, distinct }) {
   const random = () => {
     seed = (seed * 48271) % 2147483647;
     return seed / 2147483647;
   };
+  const word = () => random().toString(26).slice(2, 9).replace(/\d/g, digit => "qrstuvwxyz"[digit]);
+  const reword = lines => lines.replaceAll('"info"', '"warn"').replace(/(?<="msg":")[^"]*/g, () => `${word()} ${word()} ${word()}`);
   const count = Math.round(bytes / GROUP_BYTES);
   let text = "";
   for (let index = 0; index < count; index++) {
@@ -38,14 +40,14 @@ function fill(file, id, seed, begin, ms, bytes) {
       .replace(/\d+\.\d+(?=ms)/g, took => (took * scale).toFixed(6))
       .replace(/trace\[\d+\]/g, trace);
     if (text.length > WRITE_CHARACTERS || index === count - 1) {
-      writeSync(file, text);
+      writeSync(file, distinct ? reword(text) : text);
       text = "";
     }
   }
 }
 
 /** Copies the logs in `from` to `to`, padded to about `bytes` and `ms` in total. Returns the time-shifted faults. */
-export function stretch(from, to, { bytes, ms }) {
+export function stretch(from, to, { bytes, ms, distinct }) {
   const { earlier = [], ...last } = JSON.parse(readFileSync(join(from, "truth.json")));
   const faults = [...earlier, last];
   const logs = readdirSync(from).filter(name => name.endsWith(".log"));
@@ -59,7 +61,7 @@ export function stretch(from, to, { bytes, ms }) {
     calms.forEach((calm, index) => {
       const later = lines.findIndex(line => timeOf(line) >= calm);
       writeSync(file, shifted(lines.splice(0, later < 0 ? lines.length : later).join(""), index * calmMs));
-      fill(file, id, 1_000_003 * (1 + member + 10 * index), calm + index * calmMs, calmMs, calmBytes);
+      fill(file, id, 1_000_003 * (1 + member + 10 * index), { begin: calm + index * calmMs, ms: calmMs, bytes: calmBytes, distinct });
     });
     closeSync(file);
   });

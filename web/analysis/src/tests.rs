@@ -26,7 +26,15 @@ fn mark(lane: u32, at: Timestamp, kind: MarkKind) -> Mark {
 
 /// Of two members, the first leads until 40 s and the second from 42 s.
 fn change(end_s: Timestamp) -> Analysis {
-    let ending = Ending { cause: Cause::Paused, sure: false, explanation: "".into(), next: "".into(), lines: vec![] };
+    let ending = Ending {
+        cause: Cause::Paused,
+        sure: false,
+        explanation: "".into(),
+        next: "".into(),
+        lines: vec![],
+        sides: Vec::new(),
+        nearby: Vec::new(),
+    };
     let leader =
         |n, from, until, ending| Leadership { term: None, leader: LaneId(n), from, until, lines: vec![], ending };
     Analysis {

@@ -62,6 +62,10 @@ pub const PROBLEMS: &str = "Problems with the input";
 pub const VIOLATIONS: &str = "Violations";
 pub const LEADERS: &str = "Leaders, and why each stopped";
 pub const NO_LEADER: &str = "Why is there no leader?";
+pub const IMPAIRMENTS: &str = "Stuck or failing members";
+pub const WARNINGS: &str = "Warnings and errors";
+pub const OTHER_WARNINGS: &str = "Other warnings and errors";
+pub const NEARBY_LINES: &str = "Other warnings and errors around that time";
 pub const NEXT_STEP: &str = "Next: ";
 pub const TO_SETTLE: &str = "How to confirm";
 pub const CHECKS: &str = "Checks";
@@ -72,7 +76,7 @@ pub const NEXT: &str = "Next step: ";
 pub const ENDING_LINES: &str = "Lines that show the cause";
 pub const WINNING_LINES: &str = "Lines that show the election";
 pub const QUOTED_LINES: &str = "Input lines";
-pub const STILL_LEADS: &str = "Still leader when the input ends.";
+pub const STILL_LEADS: &str = "The input shows no end of this leadership.";
 pub const EARLIER: &str = "Earlier";
 pub const LATER: &str = "Later";
 
@@ -142,13 +146,12 @@ pub fn headline(analysis: &Analysis) -> String {
         return firsts.map(|sentence| sentence.trim_end_matches('.')).collect::<Vec<_>>().join(". ");
     }
     if let Some(leaderless) = &analysis.leaderless {
-        return format!("No leader for the last {}", length(analysis.axis, leaderless.since, analysis.end));
+        return leaderless.explanation.split(": ").next().unwrap_or_default().to_owned();
     }
-    match analysis.leaders.len() {
-        0 => "The input names no leader".into(),
-        1 => "The input shows one leader".into(),
-        2 => "The leader changed once".into(),
-        leaders => format!("The leader changed {} times", leaders - 1),
+    match analysis.impairments.first() {
+        Some(_) if analysis.leaders.is_empty() => "A member reports a problem".into(),
+        None if report::is_summary_only(analysis) => WARNINGS.into(),
+        _ => report::leader_count(analysis),
     }
 }
 

@@ -18,7 +18,9 @@ pub(crate) fn merge(analyses: Vec<Analysis>, history_start: Option<Timestamp>) -
             .filter(|analysis| analysis.axis == Axis::Elapsed)
             .for_each(|analysis| to_wall_time(analysis, start));
     }
-    analyses.sort_by_key(|analysis| (analysis.axis != Axis::Wall, analysis.axis != Axis::Elapsed));
+    analyses.sort_by_key(|analysis| {
+        (crate::report::is_summary_only(analysis), analysis.axis != Axis::Wall, analysis.axis != Axis::Elapsed)
+    });
     let (mut analyses, mut empty) = (analyses.into_iter(), empty.into_iter());
     let mut whole = analyses.next().or_else(|| empty.next()).unwrap_or_default();
     for mut analysis in analyses {
@@ -72,6 +74,11 @@ fn absorb(whole: &mut Analysis, mut part: Analysis) {
     if whole.to_settle.is_empty() {
         whole.to_settle = part.to_settle;
     }
+    if whole.coverage.is_empty() {
+        whole.coverage = part.coverage;
+    }
+    whole.impairments.extend(part.impairments);
+    whole.warnings.extend(part.warnings);
     whole.other_groups.extend(part.other_groups);
     whole.spans.extend(part.spans);
     whole.marks.extend(part.marks);
@@ -114,6 +121,12 @@ pub(crate) fn sort(analysis: &mut Analysis) {
 pub(crate) fn each_lane(analysis: &mut Analysis, mut visit: impl FnMut(&mut LaneId)) {
     analysis.leaders.iter_mut().for_each(|leadership| visit(&mut leadership.leader));
     analysis.leaderless.iter_mut().flat_map(|it| &mut it.facts).for_each(|fact| visit(&mut fact.lane));
+    for ending in analysis.leaders.iter_mut().filter_map(|leadership| leadership.ending.as_mut()) {
+        ending.sides.iter_mut().flatten().for_each(&mut visit);
+    }
+    for impairment in &mut analysis.impairments {
+        impairment.sides.iter_mut().flatten().chain(&mut impairment.lane).for_each(&mut visit);
+    }
     analysis.spans.iter_mut().for_each(|span| visit(&mut span.lane));
     analysis.marks.iter_mut().chain(&mut analysis.stderr).filter_map(|mark| mark.lane.as_mut()).for_each(&mut visit);
     analysis.arrows.iter_mut().flat_map(|arrow| [&mut arrow.from, &mut arrow.to]).for_each(&mut visit);
@@ -122,10 +135,12 @@ pub(crate) fn each_lane(analysis: &mut Analysis, mut visit: impl FnMut(&mut Lane
 
 pub(crate) fn each_line(analysis: &mut Analysis, mut visit: impl FnMut(&mut LineId)) {
     for leadership in &mut analysis.leaders {
-        let ending = leadership.ending.iter_mut().flat_map(|ending| &mut ending.lines);
+        let ending = leadership.ending.iter_mut().flat_map(|ending| ending.lines.iter_mut().chain(&mut ending.nearby));
         leadership.lines.iter_mut().chain(ending).for_each(&mut visit);
     }
     analysis.leaderless.iter_mut().flat_map(|it| &mut it.facts).flat_map(|fact| &mut fact.lines).for_each(&mut visit);
+    analysis.impairments.iter_mut().flat_map(|impairment| &mut impairment.lines).for_each(&mut visit);
+    analysis.warnings.iter_mut().flat_map(|warning| &mut warning.lines).for_each(&mut visit);
     analysis.spans.iter_mut().flat_map(|span| &mut span.lines).for_each(&mut visit);
     analysis.marks.iter_mut().chain(&mut analysis.stderr).flat_map(|mark| &mut mark.lines).for_each(&mut visit);
     analysis.arrows.iter_mut().flat_map(|arrow| &mut arrow.lines).for_each(&mut visit);
@@ -135,6 +150,7 @@ pub(crate) fn each_line(analysis: &mut Analysis, mut visit: impl FnMut(&mut Line
 pub(crate) fn each_time(analysis: &mut Analysis, mut visit: impl FnMut(&mut Timestamp)) {
     visit(&mut analysis.begin);
     visit(&mut analysis.end);
+    analysis.impairments.iter_mut().map(|impairment| &mut impairment.at).for_each(&mut visit);
     analysis.leaders.iter_mut().flat_map(|it| it.until.iter_mut().chain([&mut it.from])).for_each(&mut visit);
     analysis.leaderless.iter_mut().for_each(|leaderless| visit(&mut leaderless.since));
     analysis.spans.iter_mut().flat_map(|span| [&mut span.from, &mut span.until]).for_each(&mut visit);

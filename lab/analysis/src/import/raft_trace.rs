@@ -180,7 +180,15 @@ impl Trace<'_> {
         if let Some(leadership) = member.leadership {
             let explanation = format!("The events of {name} stop while it is leader, and its next event is a restart.");
             let next = format!("Check the log of {name} for a crash or a graceful shutdown.");
-            let ending = Ending { cause: Cause::ProcessEnded, sure: false, explanation, next, lines };
+            let ending = Ending {
+                cause: Cause::ProcessEnded,
+                sure: false,
+                explanation,
+                next,
+                lines,
+                sides: Vec::new(),
+                nearby: Vec::new(),
+            };
             self.end_leadership(leadership, member.last.at, ending);
         }
     }
@@ -291,7 +299,7 @@ impl Trace<'_> {
 
 fn unknown(explanation: String, lines: Vec<LineId>) -> Ending {
     let next = "Check the last messages received from the leader.".into();
-    Ending { cause: Cause::Unknown, sure: false, explanation, next, lines }
+    Ending { cause: Cause::Unknown, sure: false, explanation, next, lines, sides: Vec::new(), nearby: Vec::new() }
 }
 
 /// Parses a role name such as `StateLeader`, `PreVoteCandidate` or `follower`.

@@ -34,15 +34,23 @@ impl<'a> LeaderChange<'a> {
     /// Returns the TOML steps and a sentence that describes them, or `None` if no step can reproduce the cause.
     pub(super) fn steps(&self, node: impl Fn(LaneId) -> Option<String>, nodes: usize) -> Option<(String, String)> {
         let old = node(self.old.leader)?;
+        let side: Vec<String> =
+            self.old.ending.as_ref()?.sides.iter().take(1).flatten().filter_map(|&lane| node(lane)).collect();
         let step = |at: &str, action: String| format!("\n[[step]]\nat = \"{at}\"\n{action}\n");
         let fault = |action| step(FAULT_AT, action);
         let pause = || fault(format!("pause = \"{old}\"")) + &step(STALL_ENDS_AT, format!("resume = \"{old}\""));
         let (steps, deed) = match self.cause {
-            Cause::ProcessEnded | Cause::Shutdown => (fault(format!("crash = \"{old}\"")), format!("{old} crashes")),
+            Cause::ProcessEnded | Cause::Shutdown | Cause::DiskFull | Cause::FatalError => {
+                (fault(format!("crash = \"{old}\"")), format!("{old} crashes"))
+            }
             Cause::Paused => (pause(), format!("{old} pauses for {STALL}")),
             // The simulated leader keeps sending heartbeats during fsync, so a slow disk alone would have no effect.
             Cause::SlowDisk => (pause(), format!("{old} pauses for {STALL} to simulate a blocking disk sync")),
             _ if nodes < 2 => return None,
+            Cause::NetworkCut if side.len() > 1 => (
+                fault(format!("partition = [{side:?}, [\"rest\"]]")),
+                format!("{} are partitioned from the others", side.join(" and ")),
+            ),
             Cause::NetworkCut => (
                 fault(format!("partition = [[\"{old}\"], [\"rest\"]]")),
                 format!("{old} is partitioned from the others"),
@@ -61,6 +69,7 @@ impl<'a> LeaderChange<'a> {
             Cause::ConfigurationChange => {
                 (fault(format!("members = {{ remove = \"{old}\" }}")), format!("{old} is removed"))
             }
+            Cause::QuotaReached | Cause::Lagging | Cause::LoggedError => return None,
             Cause::Disrupted | Cause::QuorumChanged | Cause::Clock | Cause::Unknown => return None,
         };
         Some((

@@ -4,6 +4,7 @@ use super::cause::Finding;
 use super::cluster::Cluster;
 use super::detail::Detail;
 use super::event::{Event, EventKind, Failure, MemberIndex};
+use super::impairments::AFTER_FATAL;
 use super::incident::{BEFORE, Incident, MAX_READ};
 use super::leaderless;
 use super::leaders::LeaderTerm;
@@ -14,8 +15,14 @@ use crate::{Analysis, Cause};
 /// The number of most recent connection failures that are checked for a later success.
 const MAX_BROKEN: usize = 32;
 
+pub(super) const BETTER_LOGS: &str =
+    "Collect the logs of all members with timestamps, and with consensus messages at level INFO.";
+
 /// Returns advice on what to check next.
 pub(super) fn advice(incident: &Incident, found: &Finding, system: &System) -> String {
+    if let Some(next) = found.next {
+        return next.to_owned();
+    }
     let (name, disk) = (incident.name, &system.disk);
     let suspect = found.suspect.map_or("that member", |member| incident.cluster.name(member));
     let rest = incident.log_end().filter(|_| !found.sure && !incident.cluster.mixed);
@@ -40,6 +47,12 @@ pub(super) fn advice(incident: &Incident, found: &Finding, system: &System) -> S
         ),
         Cause::SlowDisk => {
             format!("Look at {disk} on that host, and check for backups or other writers on the same disk.")
+        }
+        Cause::DiskFull | Cause::QuotaReached | Cause::FatalError | Cause::Lagging | Cause::LoggedError => {
+            AFTER_FATAL.to_owned()
+        }
+        Cause::NetworkCut if found.sides.as_ref().is_some_and(|sides| sides.near.len() + sides.bridges.len() > 1) => {
+            "Check the links, routes and firewall rules between the two sides on the peer port.".to_owned()
         }
         Cause::NetworkCut => {
             format!("Check the links, routes and firewall rules between {name} and the others on the peer port.")
@@ -72,13 +85,16 @@ pub(super) fn advice(incident: &Incident, found: &Finding, system: &System) -> S
 
 /// Returns a request for the log that would confirm this finding, if there is one.
 pub(super) fn log_request(incident: &Incident, found: &Finding) -> Option<String> {
+    if incident.cluster.is_untimed || incident.lacks_info() {
+        return Some(BETTER_LOGS.to_owned());
+    }
     let (cluster, at) = (incident.cluster, of_day(incident.onset));
     let covers = |member: &MemberIndex| {
         cluster.members[*member]
             .log
             .is_some_and(|(first, last)| first <= incident.onset - BEFORE && last >= incident.lost)
     };
-    if found.cause == Cause::Transfer && !found.sure {
+    if found.cause == Cause::Transfer && !found.sure && (cluster.reader.server.is_none() || !covers(&incident.leader)) {
         let name = incident.name;
         return Some(format!("Add the whole log of {name}, from a minute before {at} to a minute after it."));
     }
@@ -125,7 +141,7 @@ pub(super) fn next_evidence(cluster: &Cluster, leaders: &[LeaderTerm], analysis:
             .filter(|event| matches!(event.kind, EventKind::Unreachable | EventKind::VoteRejected));
         let all = last.map(|led| led.leader).into_iter().chain(peers.filter_map(|event| event.peer));
         let wanted = all.chain(0..cluster.members.len()).find(is_unlogged).map(|member| cluster.name(member));
-        let since = of_day(leaderless.since);
+        let since = if cluster.is_untimed { "these lines".to_owned() } else { of_day(leaderless.since) };
         wanted.map_or_else(
             || system.query_advice(),
             |name| format!("Add the log of {name}, starting a minute before {since}."),

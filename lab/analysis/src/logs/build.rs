@@ -6,16 +6,18 @@ use super::advice::{advice, log_request, next_evidence};
 use super::cluster::{Cluster, WRITER};
 use super::detail::Detail;
 use super::event::{Event, EventKind, Failure, MemberIndex, Priority};
-use super::incident::Incident;
+use super::graph::Sides;
+use super::incident::{BEFORE, Incident};
 use super::leaders::{self, LeaderTerm};
+use super::record::Layout;
 use super::stamp::SECOND;
 use super::system::System;
 use super::votes::{causes_first, voters};
-use super::{cause, leaderless, roles};
-use crate::time::{self, count, duration, of_day};
+use super::{cause, coverage, impairments, leaderless, roles, warnings};
+use crate::time::{count, duration};
 use crate::{
-    Analysis, Arrow, Axis, Cause, Check, Ending, LaneId, Leadership, Line, LineId, Mark, MarkKind, Span, SpanKind,
-    Timestamp, Value,
+    Analysis, Arrow, Cause, Check, Ending, LaneId, Leadership, Line, LineId, Mark, MarkKind, Span, SpanKind, Timestamp,
+    Value,
 };
 
 /// The maximum number of marks, about one per pixel and lane on a wide screen. The merge window widens until they fit.
@@ -33,10 +35,14 @@ pub(super) fn lane(who: MemberIndex) -> LaneId {
 pub(super) struct Quotes<'a> {
     files: &'a [usize],
     ids: BTreeMap<(usize, u64, Box<str>), LineId>,
-    lines: Vec<Line>,
+    pub lines: Vec<Line>,
 }
 
-impl Quotes<'_> {
+impl<'a> Quotes<'a> {
+    pub fn new(cluster: &'a Cluster) -> Self {
+        Self { files: &cluster.files, ids: BTreeMap::new(), lines: Vec::new() }
+    }
+
     /// Quotes the lines of `events` in chronological order.
     pub fn all<'e>(&mut self, events: impl IntoIterator<Item = &'e Event>) -> Vec<LineId> {
         let mut events: Vec<&Event> = events.into_iter().collect();
@@ -59,7 +65,13 @@ pub(super) fn build(cluster: &Cluster, analysis: &mut Analysis) {
     analysis.begin = logs().map(|(first, _)| first).min().unwrap_or(0);
     analysis.end = logs().map(|(_, last)| last).max().unwrap_or(0);
     analysis.lanes = cluster.members.iter().map(|member| member.lane.clone()).collect();
-    let mut quotes = Quotes { files: &cluster.files, ids: BTreeMap::new(), lines: Vec::new() };
+    if cluster.reader.layouts.contains(&Layout::Log4j) {
+        // A ZooKeeper server has two ports. Its address here has the quorum port, whichever its lines have.
+        for address in analysis.lanes.iter_mut().filter_map(|lane| lane.address.as_mut()) {
+            address.truncate(address.rfind(':').unwrap_or(address.len()));
+        }
+    }
+    let mut quotes = Quotes::new(cluster);
     let leaders = leaders::find(cluster);
     let deaths = leaderships(cluster, &leaders, &mut quotes, analysis);
     roles::add_spans(cluster, &leaders, &deaths, &mut quotes, analysis);
@@ -80,8 +92,11 @@ pub(super) fn build(cluster: &Cluster, analysis: &mut Analysis) {
     analysis.values.extend(voters(cluster, analysis.begin));
     analysis.values.sort_by_key(|value| value.at);
     analysis.checks.extend(election_safety(cluster, &leaders, &mut quotes));
-    analysis.leaderless = leaderless::explain(cluster, &leaders, &mut quotes);
-    missing(cluster, &leaders, analysis);
+    analysis.coverage = coverage::caveat(cluster, analysis.files.len());
+    analysis.leaderless = leaderless::explain(cluster, &leaders, !analysis.coverage.is_empty(), &mut quotes);
+    impairments::add(cluster, &leaders, &mut quotes, analysis);
+    warnings::list(cluster, &mut quotes, analysis);
+    coverage::missing(cluster, &leaders, analysis);
     analysis.to_settle = next_evidence(cluster, &leaders, analysis);
     analysis.lines = quotes.lines;
     let endings = analysis.leaders.iter_mut().filter_map(|led| led.ending.as_mut()).map(|it| &mut it.explanation);
@@ -123,13 +138,21 @@ fn leaderships(
             let lines =
                 quotes.all(found.lines.into_iter().chain(incident.missed.is_none().then_some(led.own_end).flatten()));
             match found.fault {
-                Some((from, ..)) if found.cause == Cause::ProcessEnded => deaths.push((led.leader, from)),
+                Some((from, ..))
+                    if matches!(found.cause, Cause::ProcessEnded | Cause::FatalError | Cause::DiskFull) =>
+                {
+                    deaths.push((led.leader, from))
+                }
                 Some((from, until, text)) => {
                     analysis.spans.push(fault(led.leader, from.max(analysis.begin), until, text, lines.clone()))
                 }
                 None => {}
             }
-            Ending { cause: found.cause, sure: found.sure, explanation: found.explanation, next, lines }
+            let mut nearby = quotes
+                .all(cluster.warnings.nearby((incident.onset - BEFORE / 2).max(led.from), incident.lost + SECOND));
+            nearby.retain(|line| !lines.contains(line));
+            let sides = found.sides.as_ref().map(Sides::lanes).unwrap_or_default();
+            Ending { cause: found.cause, sure: found.sure, explanation: found.explanation, next, lines, sides, nearby }
         });
         let lines = quotes.all([led.line]);
         analysis.leaders.push(Leadership {
@@ -171,6 +194,9 @@ fn sentence(cluster: &Cluster, event: &Event) -> Option<(MarkKind, String)> {
         EventKind::SteppedDown => (MarkKind::Election, format!("{me} stepped down without a quorum.")),
         EventKind::Transferring => (MarkKind::Election, format!("{me} transferred leadership to {peer}.")),
         EventKind::TakesOver => (MarkKind::Election, format!("{me} was asked to take over leadership.")),
+        EventKind::TimedOut if event.leader.is_none() && cluster.lacks_info(event.me) => {
+            (MarkKind::Election, format!("{me} timed out and started an election."))
+        }
         EventKind::TimedOut | EventKind::LostLeader => {
             let leader = cluster.name(event.leader.filter(|&leader| leader != event.me)?);
             (MarkKind::Election, format!("{me} lost its leader {leader}."))
@@ -178,6 +204,7 @@ fn sentence(cluster: &Cluster, event: &Event) -> Option<(MarkKind, String)> {
         EventKind::Silent => (MarkKind::Contact, format!("{me} had not heard from {peer} for {took}.")),
         EventKind::Unreachable => match event.failure {
             Failure::Closed => (MarkKind::Contact, format!("{me} found its connection to {peer} closed or refused.")),
+            Failure::TimedOut if event.is_unroutable() => (MarkKind::Contact, format!("{me} had no route to {peer}.")),
             Failure::TimedOut => (MarkKind::Contact, format!("The connection from {me} to {peer} timed out.")),
             Failure::Name => (MarkKind::Contact, format!("{me} could not resolve the name of {peer}.")),
             Failure::Certificate => {
@@ -195,7 +222,7 @@ fn sentence(cluster: &Cluster, event: &Event) -> Option<(MarkKind, String)> {
         },
         EventKind::VoteRejected => (MarkKind::Election, format!("{me} was denied a vote by {peer}.")),
         EventKind::NoVoter => {
-            (MarkKind::Election, format!("{me} did not start an election because it is not a voter."))
+            (MarkKind::Election, format!("{me} did not start an election because {}.", event.abstention()))
         }
         EventKind::NoLeader => (MarkKind::Election, format!("{me} had no leader.")),
         EventKind::Announced if event.leader.is_none() => {
@@ -209,6 +236,7 @@ fn sentence(cluster: &Cluster, event: &Event) -> Option<(MarkKind, String)> {
         EventKind::Reached => (MarkKind::Contact, format!("{me} reached {peer} again.")),
         EventKind::SlowSync => (MarkKind::Slow, format!("The disk of {me} took {took} to sync.")),
         EventKind::LateHeartbeat => (MarkKind::Slow, format!("{me} sent a heartbeat {took} late.")),
+        EventKind::SlowRequest if event.duration == 0 => (MarkKind::Slow, format!("A request on {me} took too long.")),
         EventKind::SlowRequest => (MarkKind::Slow, format!("A request on {me} took too long: {took}.")),
         EventKind::Drift => (MarkKind::Step, format!("{me} found the clock of {peer} off by {took}.")),
         EventKind::ClockJump => (MarkKind::Step, format!("The clock of {me} jumped back by {took}.")),
@@ -384,63 +412,6 @@ fn election_safety(cluster: &Cluster, leaders: &[LeaderTerm], quotes: &mut Quote
         (check.holds, check.at, check.lines) = (Some(false), Some(b.from), quotes.all([a.line, b.line]));
     }
     (terms > 0).then_some(check)
-}
-
-fn missing(cluster: &Cluster, leaders: &[LeaderTerm], analysis: &mut Analysis) {
-    let members =
-        |test: &dyn Fn(MemberIndex) -> bool| cluster.names((0..cluster.members.len()).filter(|&who| test(who)));
-    let has = |kind: EventKind| cluster.events.iter().any(|event| event.kind == kind);
-    // Servers log a step-down at level WARN.
-    let is_info = |event: &Event| {
-        (event.kind.sets_role() && event.kind != EventKind::SteppedDown) || event.kind == EventKind::Follows
-    };
-    let unlogged = members(&|who| cluster.members[who].log.is_none());
-    let zoneless = members(&|who| cluster.members[who].zoneless);
-    let mut sentences = vec![
-        (!unlogged.is_empty()).then(|| format!("The input has no log of {unlogged}; add it to confirm the causes.")),
-        (!zoneless.is_empty())
-            .then(|| format!("The lines of {zoneless} have no time zone; their local time is shown as UTC.")),
-        cluster
-            .events
-            .iter()
-            .any(|event| event.coarse)
-            .then(|| "Some timestamps have only one-second resolution.".to_owned()),
-        (has(EventKind::Won) && !has(EventKind::GotVote) && analysis.arrows.is_empty() && cluster.members.len() > 1)
-            .then(|| cluster.reader.without_votes.to_owned()),
-        (!cluster.verbose && !cluster.events.iter().any(is_info)).then(|| {
-            "No role changes found. If the logs contain only warnings, collect them at level INFO.".to_owned()
-        }),
-        (leaders.is_empty() && analysis.leaderless.is_none())
-            .then(|| "No line names a leader. Members log the leader only when it changes.".to_owned()),
-    ];
-    let election =
-        leaders.iter().rfind(|led| led.won && !cluster.mixed).map_or(Timestamp::MIN, |led| led.from - 2 * SECOND);
-    sentences.extend(cluster.members.iter().enumerate().map(|(who, member)| {
-        let (_, last) = member.log.filter(|&(_, last)| last < election)?;
-        let (name, last) = (cluster.name(who), of_day(last));
-        Some(format!(
-            "The log of {name} ends at {last}, before the last election. If {name} kept running, add the rest."
-        ))
-    }));
-    for alone in
-        leaderless::periods(cluster, leaders.last()).iter().filter(|it| !it.open && analysis.leaderless.is_none())
-    {
-        let (name, since) = (cluster.name(alone.member), of_day(alone.first.at));
-        sentences.push(Some(format!("{name} has no leader from {since} until its log ends, but the others have one.")));
-    }
-    let unseen: Vec<&LeaderTerm> = leaders.iter().filter(|led| !led.won).collect();
-    sentences.push(unseen.first().map(|first| {
-        let (name, more) = (cluster.name(first.leader), unseen.len() - 1);
-        let more = if more > 0 { format!(" or of {}", count(more, "later leader")) } else { String::new() };
-        format!("The logs do not show the election of {name}{more}; such a leadership is shown from its first mention.")
-    }));
-    analysis.missing.splice(0..0, sentences.into_iter().flatten());
-    if let Some(first) = leaders.iter().find(|led| led.life > 0) {
-        let at = time::format(Axis::Wall, first.from);
-        analysis
-            .problems
-            .push(format!("Terms restart at {at}: the cluster was recreated, or the files are from two clusters."));
-    }
 }
 
 /// Capitalizes the placeholder [`WRITER`] at the start of a sentence. Real names keep their case.

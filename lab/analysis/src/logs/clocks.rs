@@ -66,6 +66,7 @@ pub(super) fn align(cluster: &mut Cluster, analysis: &mut Analysis) {
     for event in &mut cluster.events {
         (event.at, event.last) = (event.at - ahead[event.me], event.last - ahead[event.me]);
     }
+    cluster.warnings.visit(&mut |line, _, _| line.at -= ahead.get(line.me).unwrap_or(&0));
     for (member, ahead) in cluster.members.iter_mut().zip(ahead) {
         member.log = member.log.map(|(first, last)| (first - ahead, last - ahead));
     }

@@ -5,10 +5,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::READERS;
 use super::event::{Event, EventKind, MemberIndex, Priority, UNKNOWN_WRITER};
 use super::gather::{Collector, MAX_MEMBERS, Names, Source};
+use super::retime::LINE_STEP;
 use super::table::LogFormat;
+use super::warnings::Warnings;
 use super::writers::{self, UNIQUE_ID, resolve};
 use super::{announcements, mixed};
-use crate::{Analysis, Lane, Timestamp};
+use crate::{Analysis, Lane, Level, Timestamp, time};
 
 /// The placeholder name of a member that no line identifies.
 pub(super) const WRITER: &str = "the writer";
@@ -23,9 +25,11 @@ pub(super) struct Cluster {
     pub events: Vec<Event>,
     /// The log collectors' tags, which may identify the product.
     pub tags: BTreeSet<String>,
-    /// Whether any log has lines at level INFO.
-    pub verbose: bool,
-    /// The file of each source.
+    /// The warnings and errors that are not events. A writer that is not a member is [`UNKNOWN_WRITER`].
+    pub warnings: Warnings,
+    /// Whether the times only stand for line numbers.
+    pub is_untimed: bool,
+    /// The file of each source. The warnings have one further source per file.
     pub files: Vec<usize>,
     /// Whether any clock was corrected by an estimate that may be off by seconds.
     pub rough_clocks: bool,
@@ -42,6 +46,8 @@ pub(super) struct Member {
     pub log: Option<(Timestamp, Timestamp)>,
     /// Whether the member's id and address are unknown. If so, it matches no member list and may have a second lane.
     pub anonymous: bool,
+    /// Whether the member's consensus library is seen to log at level INFO, so that its log shows every election.
+    pub has_info: bool,
     /// Whether the member's timestamps lack a time zone.
     pub zoneless: bool,
     /// Indexes into `Cluster::events`.
@@ -49,6 +55,31 @@ pub(super) struct Member {
 }
 
 impl Cluster {
+    pub fn empty(reader: &'static LogFormat) -> Self {
+        Self {
+            reader,
+            members: Vec::new(),
+            events: Vec::new(),
+            tags: BTreeSet::new(),
+            warnings: Warnings::default(),
+            is_untimed: false,
+            files: Vec::new(),
+            rough_clocks: false,
+            mixed: false,
+            thinned: None,
+        }
+    }
+
+    /// Formats a time of day, or the line number that it stands for.
+    pub fn time(&self, at: Timestamp) -> String {
+        if self.is_untimed { format!("line {}", at / LINE_STEP) } else { time::of_day(at) }
+    }
+
+    /// Whether the input has a log of `member`, but one without INFO lines.
+    pub fn lacks_info(&self, member: MemberIndex) -> bool {
+        self.members[member].log.is_some() && !self.members[member].has_info
+    }
+
     /// Sorts the events by time and rebuilds each member's event index.
     pub fn sort(&mut self) {
         self.events.sort_by_key(|event| event.at);
@@ -112,12 +143,7 @@ impl Roster<'_> {
 /// Assembles the largest cluster in the input, if any. Reports omitted input in `analysis.problems`.
 pub(super) fn assemble(mut gathered: Collector, analysis: &mut Analysis) -> Option<Cluster> {
     let (ours, others) = writers::split(&gathered);
-    let Some(&first) = ours.first() else {
-        if !gathered.sources.is_empty() {
-            analysis.problems.push("No Raft events found. Collect logs at level INFO that cover the incident.".into());
-        }
-        return None;
-    };
+    let &first = ours.first()?;
     let reader = gathered.sources[first].reader;
     let foreign: BTreeSet<_> = others.iter().map(|&n| (gathered.sources[n].file, gathered.sources[n].reader)).collect();
     analysis.problems.extend(foreign.into_iter().map(|(file, other)| {
@@ -130,6 +156,7 @@ pub(super) fn assemble(mut gathered: Collector, analysis: &mut Analysis) -> Opti
     }));
     let found = writers::writers(&gathered, &ours, &analysis.files);
     let mut events = std::mem::take(&mut gathered.events);
+    let mut warnings = std::mem::take(&mut gathered.warnings);
     events.retain(|event| ours.binary_search(&event.source).is_ok());
     let mixed = mixed::separate(&mut events, &gathered, analysis);
     let Collector { sources, names, .. } = &gathered;
@@ -151,12 +178,19 @@ pub(super) fn assemble(mut gathered: Collector, analysis: &mut Analysis) -> Opti
     let mut members: Vec<Member> = roster.keys.iter().map(|&key| describe(key, names)).collect();
     cover(&mut members, &events, sources, &lanes, gathered.horizons[Priority::Essential as usize]);
     label(&mut members, &gathered, &lanes, analysis);
-    let files = sources.iter().map(|source| source.file).collect();
+    warnings
+        .retain(|template, origin| template.level > Level::Info && origin.source.is_none_or(|n| !others.contains(&n)));
+    warnings.visit(&mut |line, file, source| {
+        let signed = (line.me != UNKNOWN_WRITER).then(|| Ok(resolve(names, line.me, line.at)));
+        let lane = roster.keys.iter().position(|&key| Some(key) == signed).or_else(|| lanes.get(&source?).copied());
+        line.me = lane.filter(|_| !mixed).unwrap_or(UNKNOWN_WRITER);
+        line.source = sources.len() + file;
+    });
+    let files = sources.iter().map(|source| source.file).chain(0..analysis.files.len()).collect();
     let tags = ours.iter().map(|&n| sources[n].tag.clone()).collect();
-    let verbose = ours.iter().any(|&n| sources[n].verbose);
     let thinned = gathered.horizons[Priority::Evidence as usize];
     let mut cluster =
-        Cluster { reader: READERS[reader], members, events, tags, verbose, files, rough_clocks: false, mixed, thinned };
+        Cluster { members, events, tags, warnings, files, mixed, thinned, ..Cluster::empty(READERS[reader]) };
     cluster.sort();
     drop_duplicates(&mut cluster, sources, &lanes, analysis);
     analysis.formats.push(cluster.reader.format.to_owned());
@@ -196,12 +230,13 @@ fn cover(
     horizon: Option<Timestamp>,
 ) {
     let whole = lanes.iter().map(|(&n, &lane)| (&sources[n], lane)).filter(|(source, _)| source.writers.len() <= 2);
-    let whole = whole.map(|(source, lane)| (lane, source.first, source.last, source.zoneless));
-    let single = events.iter().map(|event| (event.me, event.at, event.last, sources[event.source].zoneless));
-    for (lane, first, last, zoneless) in whole.chain(single).filter(|&(_, _, last, _)| Some(last) > horizon) {
+    let whole = whole.map(|(source, lane)| (lane, source.first, source.last, source));
+    let single = events.iter().map(|event| (event.me, event.at, event.last, &sources[event.source]));
+    for (lane, first, last, source) in whole.chain(single).filter(|&(_, _, last, _)| Some(last) > horizon) {
         let (member, first) = (&mut members[lane], horizon.map_or(first, |horizon| first.max(horizon)));
         member.log = Some(member.log.map_or((first, last), |(a, b)| (a.min(first), b.max(last))));
-        member.zoneless |= zoneless;
+        member.zoneless |= source.zoneless;
+        member.has_info |= source.has_info;
     }
 }
 
@@ -214,7 +249,12 @@ fn label(members: &mut [Member], gathered: &Collector, lanes: &BTreeMap<usize, M
             member.name.clone_from(&gathered.names.texts[name]);
         }
         let (file, tag, _) = writers::family(source, &analysis.files);
-        let pod = tag.strip_prefix("[pod/").unwrap_or(tag).split(['/', ' ']).next().filter(|pod| !pod.is_empty());
+        let pod = tag
+            .strip_prefix("[pod/")
+            .unwrap_or(tag)
+            .split(['/', ' '])
+            .next()
+            .filter(|pod| pod.contains(|c: char| !c.is_ascii_digit()));
         let hint = pod.or_else(|| file.rsplit(['/', '\\']).find(|part| part.contains(char::is_alphabetic)));
         hints.entry(lane).or_insert(hint.unwrap_or_default());
         tagged.extend(pod.map(|_| lane));
@@ -231,7 +271,9 @@ fn label(members: &mut [Member], gathered: &Collector, lanes: &BTreeMap<usize, M
     let mut taken = BTreeSet::new();
     for (n, Member { lane, .. }) in members.iter_mut().enumerate() {
         let hint = hints.get(&n).copied().filter(|hint| hints.values().filter(|other| *other == hint).count() == 1);
-        let short = lane.id.as_deref().map(|id| &id[..id.floor_char_boundary(8)]);
+        let short = lane.id.as_deref().map(|id| {
+            if id.bytes().take(8).all(|byte| byte.is_ascii_hexdigit()) { &id[..id.len().min(8)] } else { id }
+        });
         let host = hosts[n].as_deref().filter(|_| hosts.iter().filter(|other| **other == hosts[n]).count() == 1);
         // Operators recognize etcd's 16-digit ids. For longer ids, prefer the address.
         let address = lane.address.as_deref().filter(|_| lane.id.as_ref().is_none_or(|id| id.len() > 16));

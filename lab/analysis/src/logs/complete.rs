@@ -1,7 +1,9 @@
 //! Infers missing event fields from neighbouring lines, and drops events that a member merely replays at startup.
 
+use std::collections::BTreeSet;
+
 use super::cluster::Cluster;
-use super::event::{Event, EventKind};
+use super::event::{Event, EventKind, MemberIndex};
 use super::incident::MAX_READ;
 use super::stamp::SECOND;
 
@@ -11,7 +13,10 @@ const REPLAY: i64 = 5 * SECOND;
 pub(super) fn complete(cluster: &mut Cluster) {
     let pre_vote = uses_pre_vote(cluster);
     let mut added = Vec::new();
+    let is_win = |event: &&Event| event.kind == EventKind::Won;
+    let wins: BTreeSet<_> = cluster.events.iter().filter(is_win).map(|event| (event.term, Some(event.me))).collect();
     for member in &cluster.members {
+        false_leaders(&mut cluster.events, &member.events, &wins);
         campaigns(&mut cluster.events, &member.events, pre_vote, &mut added);
         lost_terms(&mut cluster.events, &member.events);
         kept_terms(&mut cluster.events, &member.events);
@@ -36,6 +41,36 @@ pub(super) fn complete(cluster: &mut Cluster) {
     cluster.events.splice(0..0, added);
     cluster.events.retain(|event| event.kind != EventKind::Names);
     cluster.sort();
+}
+
+/// Drops the leader that etcd 3.1 and 3.2 name after a response with a higher term: they take its sender for one.
+fn false_leaders(events: &mut [Event], own: &[usize], wins: &BTreeSet<(Option<u64>, Option<MemberIndex>)>) {
+    let mut response = None;
+    let mut impostor = None;
+    for &n in own {
+        let event = &mut events[n];
+        match event.kind {
+            EventKind::HigherTerm => {
+                // JSON and the `INFO:` prefix came with 3.4.
+                let is_old = !event.text.starts_with('{') && !event.text.contains("INFO:");
+                response = (is_old && event.text.contains("Resp message")).then_some((event.term, event.peer));
+            }
+            EventKind::Follows => {
+                event.peer.take_if(|peer| Some(*peer) == impostor);
+                let claim = (event.term, event.leader);
+                impostor = event.leader.filter(|_| response.take() == Some(claim) && !wins.contains(&claim));
+                if impostor.is_some() {
+                    event.kind = EventKind::LostLeader;
+                    event.leader = event.peer.take();
+                }
+            }
+            EventKind::LostLeader => {
+                event.leader.take_if(|leader| Some(*leader) == impostor);
+                response = None;
+            }
+            _ => {}
+        }
+    }
 }
 
 /// Whether the cluster uses pre-vote. Without pre-vote, every campaign increments the term.

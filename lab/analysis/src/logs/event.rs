@@ -276,6 +276,34 @@ impl Event {
         self.at + if self.coarse { SECOND } else { 0 }
     }
 
+    /// Describes the connection error of this line.
+    pub fn error(&self) -> &'static str {
+        match self.failure {
+            Failure::Closed if self.refused => "the connection is refused",
+            Failure::Closed => "the connection is closed",
+            Failure::TimedOut if self.is_unroutable() => "there is no route to the host",
+            Failure::TimedOut => "the connection times out",
+            Failure::Name => "the name does not resolve",
+            Failure::Certificate => "TLS certificate error",
+            Failure::ClusterId => "the cluster ids differ",
+            Failure::Other => "the connection fails",
+        }
+    }
+
+    /// Returns the reason that a `NoVoter` line gives.
+    pub fn abstention(&self) -> &'static str {
+        if self.text.contains("no known peers") {
+            "it knows no peers"
+        } else {
+            "it is not a voter in its configuration"
+        }
+    }
+
+    /// Whether the error is a missing route. The rules treat it as a timeout, but a report must not call it one.
+    pub fn is_unroutable(&self) -> bool {
+        self.text.contains("o route to host") || self.text.contains(" is unreachable")
+    }
+
     pub fn new(kind: EventKind, at: Timestamp) -> Self {
         Self {
             kind,

@@ -9,12 +9,13 @@ use super::event::{Event, EventKind, MemberIndex, Priority, UNKNOWN_WRITER};
 use super::record::Record;
 use super::stamp::SECOND;
 use super::table::{Matched, Member};
+use super::warnings::Warnings;
 use crate::Timestamp;
 
 /// The maximum number of stored events: a few thousand elections, in about 40 MB.
 const MAX_EVENTS: usize = 60_000;
 /// The maximum quoted length of a line, in bytes. The longest line that serves as evidence fits.
-const MAX_QUOTE: usize = 420;
+pub(super) const MAX_QUOTE: usize = 420;
 /// The maximum number of ids, addresses and names. Enough for a cluster that replaces a member daily for a year.
 const MAX_NAMES: usize = 2000;
 /// The maximum length of a name, which fits a Kubernetes host name with its port.
@@ -27,11 +28,6 @@ pub(super) const MAX_MEMBERS: usize = 64;
 const MAX_OPEN: usize = 32;
 /// The tolerated backward step in time, due to threads and coarse timestamps. A larger step starts a new source.
 pub(super) const MAX_DISORDER: i64 = 2 * SECOND;
-/// The spellings of the log levels INFO and DEBUG.
-const VERBOSE: [&str; 10] = ["\"info\"", "INFO", "[INF]", "info]", "=info", " I | ", "\"I\"", " I  ", "DEBUG", "[DBG]"];
-/// The number of initial lines of a source that are searched for `VERBOSE`.
-const PROBED_LINES: u64 = 200;
-
 /// A run of lines in one file, with one tag and one reader, whose time does not jump back.
 #[derive(Default)]
 pub(super) struct Source {
@@ -43,14 +39,14 @@ pub(super) struct Source {
     pub first: Timestamp,
     pub last: Timestamp,
     pub lines: u64,
-    /// Whether one of the first lines has level INFO or DEBUG.
-    pub verbose: bool,
+    /// Whether the consensus library is seen to log at level INFO.
+    pub has_info: bool,
     /// Whether any line lacks a time zone.
     pub zoneless: bool,
     /// The writers named by the lines, in order of first appearance.
     pub writers: Vec<MemberIndex>,
     /// The writer of the latest line that names one.
-    writer: Option<MemberIndex>,
+    pub writer: Option<MemberIndex>,
     /// The members that this source refers to as peers, which therefore cannot be its writer.
     pub peers: BTreeSet<MemberIndex>,
     /// Every id and address that the lines mention.
@@ -120,6 +116,7 @@ pub(super) struct Collector {
     pub sources: Vec<Source>,
     pub events: Vec<Event>,
     pub names: Names,
+    pub warnings: Warnings,
     /// For each [`Priority`], the time up to which its events were dropped.
     pub horizons: [Option<Timestamp>; 3],
     /// Whether lines were dropped because there were too many sources.
@@ -135,12 +132,19 @@ impl Collector {
         self.tags.clear();
     }
 
-    /// Adds one record, and its event if it matched a pattern.
-    pub fn add(&mut self, file: usize, number: u64, reader: usize, record: &Record, matched: Option<Matched>) {
+    /// Adds one record, and its event if it matched a pattern. Returns the index of its source.
+    pub fn add(
+        &mut self,
+        file: usize,
+        number: u64,
+        reader: usize,
+        record: &Record,
+        matched: Option<Matched>,
+    ) -> Option<usize> {
         let known = self.sources.len();
         let Some(index) = self.source(file, reader, record) else {
             self.crowded = true;
-            return;
+            return None;
         };
         if let Some(before) = self.sources[index].continues.filter(|_| index == known) {
             let took = self.sources[before].last - record.stamp.at;
@@ -161,9 +165,6 @@ impl Collector {
         };
         (source.first, source.last) = (source.first.min(at), source.last.max(at));
         source.lines += 1;
-        if !source.verbose && source.lines < PROBED_LINES {
-            source.verbose = VERBOSE.iter().any(|level| record.text.contains(level));
-        }
         source.zoneless |= !record.stamp.zoned;
         if let Some(matched) = matched {
             let event =
@@ -172,6 +173,7 @@ impl Collector {
                 self.keep(event, record);
             }
         }
+        Some(index)
     }
 
     fn source(&mut self, file: usize, reader: usize, record: &Record) -> Option<usize> {
@@ -293,8 +295,7 @@ impl Collector {
         } else if event.kind.merge_window().is_some() && open.len() < MAX_OPEN {
             open.push(self.events.len());
         }
-        let quoted = &record.text[..record.text.floor_char_boundary(MAX_QUOTE)];
-        event.text = [quoted, if quoted.len() < record.text.len() { "…" } else { "" }].concat().into();
+        event.text = shorten(record.text, MAX_QUOTE).into();
         self.events.push(event);
     }
 
@@ -317,4 +318,9 @@ impl Collector {
         self.events = events;
         self.sources.iter_mut().for_each(|source| source.open.clear());
     }
+}
+
+/// Truncates `text` to `length` bytes, and marks a truncation with an ellipsis.
+pub(super) fn shorten(text: &str, length: usize) -> String {
+    [&text[..text.floor_char_boundary(length)], if text.len() > length { "…" } else { "" }].concat()
 }

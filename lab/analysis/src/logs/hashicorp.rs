@@ -22,6 +22,7 @@ pub(super) const READER: LogFormat = LogFormat {
     // After three leases that line is logged at DEBUG, so a leader that resumes from a pause steps down without it.
     logs_silence: true,
     shortest_stall_us: 500 * MS,
+    logs_vote_requests: false,
     followers_name_leaders: false,
     logs_transfers: false,
     without_votes: "The logs contain no votes. hashicorp/raft logs them only at level DEBUG.",
@@ -117,6 +118,10 @@ const PATTERNS: &[PatternRow] = &[
     (EventKind::Announced, "New leader elected", &[("payload", "<leader>")]),
     (EventKind::Announced, "New leader elected: <leader>", &[]),
     (EventKind::TransferBegun, "transferred leadership", &[]),
+    (EventKind::TransferBegun, "stepping down from active operation to standby", &[]),
+    // SeaweedFS passes on only the library's errors.
+    (EventKind::Won, "is leader true change event:<_>=> <me>", &[]),
+    (EventKind::Resigned, "is leader false change event: <me> =><_>", &[]),
     (EventKind::Stopping, "caught signal, shutting down", &[]),
     (EventKind::Stopping, "Gracefully shutting down agent<_>", &[]),
     (EventKind::Stopping, "Graceful shutdown disabled<_>", &[]),
@@ -127,6 +132,12 @@ const PATTERNS: &[PatternRow] = &[
 
 /// Parses an id, an address, `Node at ADDRESS [Leader]`, `{Voter ID ADDRESS}`, or a server or address in JSON.
 fn member(text: &str) -> Member<'_> {
+    // SeaweedFS writes `HOST:HTTP_PORT.RAFT_PORT`, and its id is the HTTP address.
+    if let Some((id, port)) = text.rsplit_once('.').filter(|(_, port)| port.parse::<u16>().is_ok())
+        && let Some((host, _)) = id.split_once(':')
+    {
+        return Member { id: id.into(), address: format!("{host}:{port}").into(), ..Member::default() };
+    }
     let field = |name| Fields::Json(text).find(|&(key, _)| key == name).map_or("", |(_, value)| value);
     let (id, address) = if text.starts_with("{\"IP\"") {
         return Member { address: Cow::Owned(format!("{}:{}", field("IP"), field("Port"))), ..Member::default() };

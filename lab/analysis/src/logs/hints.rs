@@ -23,7 +23,7 @@ pub(super) fn higher_term<'a>(incident: &Incident<'a>) -> Option<Finding<'a>> {
         Some((term, won)) => won <= term && (end.detail != Detail::Plain || cluster.members[other].log.is_some()),
         None => next.from <= end.at,
     });
-    if replaced || end.detail == Detail::FromLeader {
+    if (replaced && !incident.precedes_election(end)) || end.detail == Detail::FromLeader {
         return None;
     }
     let own = cluster.before(incident.leader, end.at).take(MAX_READ).take_while(|event| event.last > end.at - EARLIER);

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::cluster::Cluster;
+use super::detail::Detail;
 use super::event::{Event, EventKind, Failure, MAX_MERGE_WINDOW, MemberIndex};
 use super::leaders::LeaderTerm;
 use super::stamp::{MS, SECOND};
@@ -136,10 +137,23 @@ impl<'a> Incident<'a> {
         self.cluster.members[self.leader].log.is_some_and(|(first, last)| first <= self.lost && last >= self.led.from)
     }
 
+    /// Whether the next election came clearly after `end`, a response with a higher term, and so did not cause it.
+    pub fn precedes_election(&self, end: &Event) -> bool {
+        end.detail == Detail::AsLeader
+            && self.next.is_some_and(|next| next.won && next.from > end.latest() + SECOND / 2)
+            && end.term.is_some()
+    }
+
+    /// Whether the leader's log is present but has no INFO lines.
+    pub fn lacks_info(&self) -> bool {
+        self.cluster.lacks_info(self.leader)
+    }
+
     /// The time of the last line of the leader's log, if that log ends before the change.
     pub fn log_end(&self) -> Option<Timestamp> {
         let (_, last) = self.cluster.members[self.leader].log?;
-        (self.has_log() && self.own_after().next().is_none() && last <= self.elected()).then_some(last)
+        (self.has_log() && !self.lacks_info() && self.own_after().next().is_none() && last <= self.elected())
+            .then_some(last)
     }
 
     /// Whether the leader is, or may be, an anonymous writer.

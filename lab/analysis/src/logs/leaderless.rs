@@ -6,15 +6,17 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::build::{Quotes, lane};
+use super::cause::{Finding, finding};
 use super::cluster::Cluster;
 use super::detail::Detail;
 use super::event::{Event, EventKind, Failure, MemberIndex};
 use super::incident::{BEFORE, MAX_READ};
 use super::leaders::LeaderTerm;
+use super::servers::ServerEvent;
 use super::stamp::SECOND;
 use super::system::System;
-use crate::time::{count, duration, of_day};
-use crate::{Fact, Leaderless, Timestamp};
+use crate::time::{count, duration};
+use crate::{Cause, Fact, Leaderless, Timestamp};
 
 /// The maximum interval between lines that show a lack of a leader. Consul's election timeout is up to 10 s.
 const REPEATS: i64 = 30 * SECOND;
@@ -59,6 +61,10 @@ pub(super) fn period(cluster: &Cluster, member: MemberIndex) -> Option<Leaderles
             EventKind::GotVoteRequest => event.detail == Detail::HasLeader,
             EventKind::Won | EventKind::Follows | EventKind::Announced | EventKind::Stopping => true,
             EventKind::Silent | EventKind::LateHeartbeat | EventKind::Configured => true,
+            EventKind::Specific(ServerEvent::Following | ServerEvent::InSync | ServerEvent::Leading) => true,
+            EventKind::Reached | EventKind::Unreachable if event.detail == Detail::AsLeader && last.is_none() => {
+                event.kind == EventKind::Reached || event.refused
+            }
             _ => lost.is_some_and(|at| event.at < at - SECOND),
         };
         // If election losers log no result, there may have been a leader during a long gap between campaigns.
@@ -85,7 +91,22 @@ pub(super) fn period(cluster: &Cluster, member: MemberIndex) -> Option<Leaderles
     let (last, (_, end)) = (last?, cluster.members[member].log?);
     let first = first?;
     let brief = cluster.reader.server.is_some_and(|server| last.last - first.at < server.elects_within_us);
-    Some(LeaderlessPeriod { member, first, last, open: followed || brief || end - last.last > REPEATS })
+    // A member without a leader keeps saying so. If it stops, it may have logged a result that is filtered or unknown.
+    let is_single = last.last - first.at < SECOND && last.kind != EventKind::NoVoter;
+    let silence = match cluster.members[member].has_info {
+        true if is_single && last.group == 0 => BEFORE / 2,
+        true => REPEATS,
+        false => 0,
+    };
+    let is_weak = is_single && cluster.lacks_info(member) && !cluster.is_untimed;
+    let is_old = cluster.members.iter().filter_map(|member| member.log).any(|(_, end)| end > last.last + BEFORE);
+    let open = followed || brief || is_weak || end - last.last > silence;
+    (!is_weak || (last.kind == EventKind::NoLeader && !is_old)).then_some(LeaderlessPeriod {
+        member,
+        first,
+        last,
+        open,
+    })
 }
 
 /// Returns the members that know no leader at the end, excluding those that merely missed the last election.
@@ -94,7 +115,12 @@ pub(super) fn periods<'a>(cluster: &'a Cluster, last: Option<&LeaderTerm>) -> Ve
     all.filter(|stretch| last.is_none_or(|led| stretch.last.last >= led.until.unwrap_or(led.from + SECOND))).collect()
 }
 
-pub(super) fn explain(cluster: &Cluster, leaders: &[LeaderTerm], quotes: &mut Quotes) -> Option<Leaderless> {
+pub(super) fn explain(
+    cluster: &Cluster,
+    leaders: &[LeaderTerm],
+    is_partial: bool,
+    quotes: &mut Quotes,
+) -> Option<Leaderless> {
     let ended = leaders.last().map_or(Some(Timestamp::MIN), |led| led.until)?;
     let mut all = periods(cluster, leaders.last());
     // A single campaign that ends in the follower state is just a lost election.
@@ -114,25 +140,17 @@ pub(super) fn explain(cluster: &Cluster, leaders: &[LeaderTerm], quotes: &mut Qu
     };
     let until = all.iter().map(end).max()?.max(since);
     let system = System::of(cluster);
-    let mut facts = Vec::new();
-    for stretch in &all {
-        let own: Vec<&Event> = cluster.since(stretch.member, stretch.first.at).collect();
-        let (voters, broken) = (voters(cluster, stretch, &own), unreachable(cluster, stretch.member, since));
-        facts.push(campaigns(cluster, stretch, &own));
-        facts.extend(connections(cluster, stretch.member, &broken, voters.as_ref(), &system));
-        facts.extend(problems(cluster, stretch.member, since, &system));
-        facts.extend(votes(cluster, stretch.member, &own, voters.as_ref(), &broken));
-    }
+    let mut facts: Vec<_> = all.iter().flat_map(|stretch| member_facts(cluster, stretch, since, &system)).collect();
     facts.extend(rejections(cluster, since));
     let main =
         facts.iter().rev().filter_map(|fact| Some((fact.member, fact.reason.as_ref()?))).max_by_key(|(_, it)| it.0);
     let told = all.iter().find(|stretch| main.is_some_and(|(member, _)| member == stretch.member)).unwrap_or(&all[0]);
-    let length = if until >= since + SECOND {
-        format!("for {}", duration(until - since))
-    } else {
-        format!("at {}", of_day(since))
+    let length = match until - since {
+        _ if cluster.is_untimed => String::new(),
+        length @ SECOND.. => format!(" for {}{}", if is_partial { "at least " } else { "" }, duration(length)),
+        _ => format!(" at {}", cluster.time(since)),
     };
-    let mut explanation = format!("No leader {length}: {}", facts.iter().find(|fact| fact.member == told.member)?.text);
+    let mut explanation = format!("No leader{length}: {}", facts.iter().find(|fact| fact.member == told.member)?.text);
     if let Some((_, (_, clause, _))) = main {
         let own = clause.strip_prefix(cluster.name(told.member)).filter(|rest| rest.starts_with(' '));
         let clause = own.map_or(clause.clone(), |rest| format!("it{rest}"));
@@ -155,11 +173,48 @@ pub(super) fn explain(cluster: &Cluster, leaders: &[LeaderTerm], quotes: &mut Qu
         explanation += &format!(" {name} has no leader when its log ends; the others may have one.");
     }
     let next = main.map_or_else(|| system.query_advice(), |(_, (_, _, next))| next.clone());
+    let mut nearby = cluster.warnings.nearby(since - BEFORE, since + BEFORE);
+    nearby.retain(|line| facts.iter().flat_map(|fact| &fact.lines).all(|quoted| quoted.text != line.text));
+    if !nearby.is_empty() {
+        let text = "Other warnings and errors began around that time.".to_owned();
+        facts.push(MemberFinding { member: told.member, text, lines: nearby, reason: None });
+    }
     let facts = facts.into_iter().map(|it| Fact { lane: lane(it.member), text: it.text, lines: quotes.all(it.lines) });
     Some(Leaderless { since, explanation, facts: facts.collect(), next })
 }
 
-fn times(n: usize) -> String {
+/// Diagnoses each member that has no leader although the others have one, and returns the advice for it.
+pub(super) fn stuck_members<'a>(cluster: &'a Cluster, last: Option<&LeaderTerm>) -> Vec<(Finding<'a>, String)> {
+    let system = System::of(cluster);
+    let diagnose = |period: &LeaderlessPeriod<'a>| {
+        let mut facts = member_facts(cluster, period, period.first.at, &system);
+        facts.extend(rejections(cluster, period.first.at).into_iter().filter(|fact| fact.member == period.member));
+        let (main, (_, _, next)) =
+            facts.iter().filter_map(|fact| Some((fact, fact.reason.as_ref()?))).max_by_key(|(_, reason)| reason.0)?;
+        let lines = facts[0].lines.iter().chain(&main.lines).copied().map(Some);
+        Some((finding(Cause::Unknown, false, format!("{} {}", facts[0].text, main.text), lines), next.clone()))
+    };
+    periods(cluster, last).iter().filter(|period| !period.open).filter_map(diagnose).collect()
+}
+
+/// Returns the facts about one member, starting with its campaigns.
+fn member_facts<'a>(
+    cluster: &'a Cluster,
+    period: &LeaderlessPeriod<'a>,
+    since: Timestamp,
+    system: &System,
+) -> Vec<MemberFinding<'a>> {
+    let own: Vec<&Event> = cluster.since(period.member, period.first.at).collect();
+    let voters = voters(cluster, period, &own);
+    let broken = unreachable(cluster, period.member, since);
+    let mut facts = vec![campaigns(cluster, period, &own)];
+    facts.extend(connections(cluster, period.member, &broken, voters.as_ref(), system));
+    facts.extend(problems(cluster, period.member, since, system));
+    facts.extend(votes(cluster, period.member, &own, voters.as_ref(), &broken));
+    facts
+}
+
+pub(super) fn times(n: usize) -> String {
     if n == 1 { "once".to_owned() } else { format!("{n} times") }
 }
 
@@ -171,10 +226,10 @@ fn campaigns<'a>(cluster: &Cluster, stretch: &LeaderlessPeriod<'a>, own: &[&'a E
         .find(|event| matches!(event.kind, EventKind::LostLeader | EventKind::TimedOut) && event.leader.is_some());
     let mut clauses = Vec::from_iter(lost.and_then(|event| match event.leader? {
         leader if leader == stretch.member => None,
-        leader => Some(format!("lost its leader {} at {}", cluster.name(leader), of_day(event.at))),
+        leader => Some(format!("lost its leader {} at {}", cluster.name(leader), cluster.time(event.at))),
     }));
     if stretch.first.kind == EventKind::SteppedDown {
-        clauses.push(format!("stepped down without a quorum at {}", of_day(stretch.first.at)));
+        clauses.push(format!("stepped down without a quorum at {}", cluster.time(stretch.first.at)));
     }
     let (asked, stood) = (of(EventKind::PreCandidate).count(), of(EventKind::Candidate).count());
     clauses.extend((asked > 0).then(|| format!("requested pre-votes {}", times(asked))));
@@ -218,7 +273,7 @@ fn voters(cluster: &Cluster, stretch: &LeaderlessPeriod, own: &[&Event]) -> Opti
 }
 
 /// Returns the most informative error for each peer to which `member` has not reconnected.
-fn unreachable(cluster: &Cluster, member: MemberIndex, since: Timestamp) -> BTreeMap<MemberIndex, &Event> {
+pub(super) fn unreachable(cluster: &Cluster, member: MemberIndex, since: Timestamp) -> BTreeMap<MemberIndex, &Event> {
     let mut broken = BTreeMap::<MemberIndex, &Event>::new();
     for event in cluster.since(member, since - 2 * BEFORE).filter(|event| event.last >= since - BEFORE) {
         let Some(peer) = event.peer else { continue };
@@ -246,24 +301,25 @@ fn connections<'a>(
     system: &System,
 ) -> Vec<MemberFinding<'a>> {
     let mut kinds = BTreeMap::<_, Vec<(MemberIndex, &Event)>>::new();
-    broken.iter().for_each(|(&peer, &line)| kinds.entry((line.failure, line.refused)).or_default().push((peer, line)));
+    broken.iter().for_each(|(&peer, &line)| {
+        kinds.entry((line.failure, line.refused, line.error())).or_default().push((peer, line))
+    });
     let mut kinds: Vec<_> = kinds.into_iter().collect();
     kinds.sort_by_key(|(_, peers)| Reverse(peers.len()));
-    let found = |((failure, refused), peers): ((Failure, bool), Vec<(MemberIndex, &'a Event)>)| {
+    let found = |((failure, refused, error), peers): ((Failure, bool, &str), Vec<(MemberIndex, &'a Event)>)| {
         let (name, names) = (cluster.name(member), cluster.names(peers.iter().map(|&(peer, _)| peer)));
         let all = voters.is_some_and(|voters| voters.iter().all(|v| *v == member || peers.iter().any(|it| it.0 == *v)));
         let both = all && peers.len() == 2 && voters.is_some_and(|voters| voters.len() == 3);
         let (them, s) = (if both { "both other voters" } else { &names }, if peers.len() == 1 { "s" } else { "" });
-        let (error, clause) = match failure {
-            Failure::Closed if refused => ("the connection is refused", format!("{them} refuse{s} its connections")),
-            Failure::Closed => ("the connection is closed", format!("{them} close{s} its connections")),
-            Failure::TimedOut => ("timeout or no route to host", format!("its connections to {them} time out")),
-            Failure::Name => ("the name does not resolve", format!("it cannot resolve the name of {them}")),
-            Failure::Certificate => {
-                ("TLS certificate error", format!("TLS with {them} fails with a certificate error"))
-            }
-            Failure::ClusterId => ("the cluster ids differ", format!("its cluster id differs from that of {them}")),
-            Failure::Other => ("the connection fails", format!("it cannot reach {them}")),
+        let clause = match failure {
+            Failure::Closed if refused => format!("{them} refuse{s} its connections"),
+            Failure::Closed => format!("{them} close{s} its connections"),
+            Failure::TimedOut if peers[0].1.is_unroutable() => format!("it has no route to {them}"),
+            Failure::TimedOut => format!("its connections to {them} time out"),
+            Failure::Name => format!("it cannot resolve the name of {them}"),
+            Failure::Certificate => format!("TLS with {them} fails with a certificate error"),
+            Failure::ClusterId => format!("its cluster id differs from that of {them}"),
+            Failure::Other => format!("it cannot reach {them}"),
         };
         let weight = match failure {
             Failure::Name | Failure::Certificate | Failure::ClusterId => Significance::Misconfigured,
@@ -299,7 +355,7 @@ fn problems<'a>(
             ),
             (EventKind::NoVoter, _) => (
                 Significance::Misconfigured,
-                "does not campaign because it is not a voter in its configuration".to_owned(),
+                format!("does not campaign because {}", event.abstention()),
                 format!("Check that {name} has joined the others, and that the cluster was bootstrapped."),
             ),
             (EventKind::LowerTerm, _) if event.detail == Detail::FromLeader && event.at >= since => {

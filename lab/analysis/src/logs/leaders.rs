@@ -66,15 +66,18 @@ pub(super) fn find(cluster: &Cluster) -> Vec<LeaderTerm<'_>> {
         let is_news = found == Some(first.leader) && cluster.reader.server.is_none();
         let follower = (cluster.reader.followers_name_leaders && !is_news).then_some(first.line.me);
         let witnesses = [Some(first.leader), follower];
-        let calm =
-            |&member: &MemberIndex| !cluster.before(member, first.from - SECOND).any(|event| event.kind.sets_role());
+        let calm = |&member: &MemberIndex| {
+            cluster.members[member].has_info
+                && !cluster.before(member, first.from - SECOND).any(|event| event.kind.sets_role())
+        };
         let begins = witnesses.into_iter().flatten().filter(calm).filter_map(|member| cluster.members[member].log);
         let started = cluster.before(first.leader, first.from).find(|event| event.kind == EventKind::Started);
         if started.is_none() {
             first.from = begins.map(|(begin, _)| begin).fold(first.from, Timestamp::min);
         }
         // The same holds for the leader's own log, if it starts with the end of that leadership.
-        let end = first_role(cluster, first.leader).filter(|end| gives_up(end) && first.from - end.at < MISSED);
+        let end = first_role(cluster, first.leader)
+            .filter(|end| cluster.members[end.me].has_info && gives_up(end) && first.from - end.at < MISSED);
         let fits = |end: &&Event| end.old_term.or(end.term).zip(first.term).is_none_or(|(own, term)| own >= term);
         if let Some((begin, _)) = end.filter(fits).and(cluster.members[first.leader].log) {
             first.from = first.from.min(begin);
@@ -88,6 +91,8 @@ pub(super) fn find(cluster: &Cluster) -> Vec<LeaderTerm<'_>> {
         // A line from the member's next leadership does not end this one.
         let again = returns.insert(led.leader, led.from).filter(|_| !is_logged(cluster, led));
         led.own_end = own_end(cluster, led).filter(|end| again.is_none_or(|again| end.at < again));
+        // Without INFO lines, the member may have restarted and won again unseen.
+        led.own_end.take_if(|end| cluster.lacks_info(end.me) && next.is_some_and(|next| end.at > next + BEFORE));
         let until = led.own_end.map(|end| end.at).into_iter().chain(next).min();
         led.until = until
             .or_else(|| vanished(cluster, led))
@@ -153,7 +158,15 @@ fn numbered(cluster: &Cluster) -> Vec<LeaderTerm<'_>> {
         }
     }
     let mut all: Vec<LeaderTerm> = terms.into_values().collect();
-    all.sort_by_key(|led| (led.life, led.term, led.from));
+    // A term has a second leader only if each claims it. Otherwise the winner's own line counts, or the latest report.
+    let is_hearsay = |led: &LeaderTerm| led.line.me != led.leader;
+    all.sort_by_key(|led| (led.life, led.term, is_hearsay(led), if is_hearsay(led) { -led.from } else { led.from }));
+    let is_unidentified = |led: &LeaderTerm| cluster.members[led.leader].anonymous;
+    all.dedup_by(|other, first| {
+        (other.life, other.term) == (first.life, first.term)
+            && (is_hearsay(other)
+                || ((is_unidentified(other) || is_unidentified(first)) && other.line.text == first.line.text))
+    });
     all
 }
 
@@ -164,12 +177,18 @@ fn add_unnumbered<'a>(cluster: &Cluster, event: &'a Event, all: &mut Vec<LeaderT
         EventKind::Won if event.term.is_none() => Some(event.me),
         EventKind::Silent | EventKind::SteppedDown | EventKind::LateHeartbeat | EventKind::Configured => Some(event.me),
         EventKind::Specific(ServerEvent::Leading) => Some(event.me),
+        EventKind::TimedOut if event.old_term.is_none() && cluster.lacks_info(event.me) => event.leader,
+        // A timeout may be logged long after the leadership, but a refusal is immediate.
+        EventKind::Unreachable if event.detail == Detail::AsLeader && event.refused && cluster.lacks_info(event.me) => {
+            Some(event.me)
+        }
         _ => None,
     };
     let Some(leader) = leader else { return };
     let position = all.partition_point(|led| led.from <= event.at);
     // The leader's log would show any election win between this line and its next term.
     if let Some(next) = all.get_mut(position).filter(|next| next.leader == leader && !next.won && event.me == leader)
+        && cluster.members[leader].has_info
         && cluster.members[leader].log.is_some_and(|(_, last)| last >= next.from)
     {
         next.from = event.at;
@@ -177,7 +196,29 @@ fn add_unnumbered<'a>(cluster: &Cluster, event: &'a Event, all: &mut Vec<LeaderT
     }
     let earlier = |back: usize| position.checked_sub(back).map(|n| &all[n]);
     let won = event.kind == EventKind::Won;
-    if let Some(current) = earlier(1).filter(|_| !won) {
+    if won && earlier(1).is_some_and(|led| led.leader == leader && !led.won && event.at - led.from < SECOND) {
+        // A follower, or another thread of the winner, logged the result first.
+        let led = &mut all[position - 1];
+        *led = LeaderTerm { won, ..LeaderTerm::new(led.life, led.term, leader, event) };
+        return;
+    }
+    let may_be = |anonymous: MemberIndex, named: MemberIndex| {
+        cluster.members[anonymous].anonymous && cluster.members[named].log.is_none()
+    };
+    let has_other_name = |led: &LeaderTerm| {
+        event.me != led.leader && led.line.me != leader && (may_be(led.leader, leader) || may_be(leader, led.leader))
+    };
+    // A paused leader steps down long after its successor has won.
+    let may_be_known = |led: &LeaderTerm| event.kind == EventKind::SteppedDown || has_other_name(led);
+    if !won && cluster.lacks_info(event.me) && earlier(1).is_some_and(may_be_known) {
+        return;
+    }
+    if !won && cluster.lacks_info(leader) {
+        let previous = all[..position].iter().rposition(|led| led.leader == leader);
+        if previous.is_some_and(|n| !knows_end(cluster, event, &all[n..position])) {
+            return;
+        }
+    } else if let Some(current) = earlier(1).filter(|_| !won) {
         let stale = earlier(2).is_some_and(|old| old.leader == leader) && event.at - current.from < STALE;
         // The member's own log would have recorded its election win.
         let logged = cluster.members[leader].log.is_some_and(|(first, last)| first <= current.from && event.at <= last);
@@ -192,6 +233,24 @@ fn add_unnumbered<'a>(cluster: &Cluster, event: &'a Event, all: &mut Vec<LeaderT
         Some(next) if next.leader == leader && event.me != leader && next.from - event.at < STALE => {}
         _ => all.insert(position, LeaderTerm { won, ..LeaderTerm::new(life, None, leader, event) }),
     }
+}
+
+/// Whether the writer of `event` already knew that the first of `leaders` had ended. Only then does `event` show that
+/// the same member leads again.
+fn knows_end(cluster: &Cluster, event: &Event, leaders: &[LeaderTerm]) -> bool {
+    let [old, later @ ..] = leaders else { return false };
+    let mut own = cluster.before(event.me, event.at - SECOND).take(MAX_READ).take_while(|line| line.at >= old.from);
+    // It had contact with a follower after another member was seen to lead.
+    if event.kind == EventKind::Silent && later.last().is_some_and(|led| event.at - event.duration > led.from + SECOND)
+    {
+        return true;
+    }
+    if event.me == old.leader {
+        let is_stale = |end: &Event| event.kind == EventKind::Unreachable && event.at < end.at + BEFORE;
+        return own.any(|line| (gives_up(line) || line.kind == EventKind::TimedOut) && !is_stale(line));
+    }
+    let is_later = |member| later.iter().any(|led| led.leader == member);
+    is_later(event.me) || own.any(|line| line.leader.is_some_and(is_later))
 }
 
 /// Finds a leader that precedes all known ones, from indirect evidence: a follower's timeout, or a message sent as
@@ -268,7 +327,7 @@ fn abandoned(cluster: &Cluster, led: &LeaderTerm) -> Option<Timestamp> {
     let loss = |member: MemberIndex| {
         let named = cluster.before(member, Timestamp::MAX).take(MAX_READ).find(names);
         let lost = named.filter(|event| matches!(event.kind, EventKind::TimedOut | EventKind::LostLeader));
-        let campaigns = || leaderless::period(cluster, member).filter(|it| !it.open && it.first.at > led.from);
+        let campaigns = || leaderless::period(cluster, member).filter(|it| !it.open && it.first.at >= led.from);
         lost.or_else(|| Some(campaigns()?.first)).map(|event| event.at)
     };
     let losses: Vec<Option<Timestamp>> = (0..cluster.members.len()).map(loss).collect();
@@ -282,7 +341,7 @@ fn abandoned(cluster: &Cluster, led: &LeaderTerm) -> Option<Timestamp> {
 }
 
 fn is_logged(cluster: &Cluster, led: &LeaderTerm) -> bool {
-    cluster.members[led.leader].log.is_some_and(|(first, _)| first <= led.from)
+    cluster.members[led.leader].has_info && cluster.members[led.leader].log.is_some_and(|(first, _)| first <= led.from)
 }
 
 fn own_end<'a>(cluster: &'a Cluster, led: &LeaderTerm<'a>) -> Option<&'a Event> {

@@ -8,6 +8,9 @@
 //! infers missing fields from neighbouring lines, and `clocks` corrects clock skew. Then `leaders` finds the
 //! leaderships, `cause` explains why each ended, `leaderless` explains a missing leader, and `roles` and `build`
 //! assemble the analysis. `servers` covers the servers that use neither etcd's nor HashiCorp's Raft library.
+//!
+//! Below the tables, `warnings` keeps every other warning and error. `impairments` explains stuck members, and
+//! `coverage` states what the logs cannot show.
 
 mod advice;
 mod announcements;
@@ -16,6 +19,7 @@ mod cause;
 mod clocks;
 mod cluster;
 mod complete;
+mod coverage;
 mod detail;
 mod etcd;
 mod event;
@@ -23,8 +27,10 @@ mod excerpt;
 mod fields;
 mod frame;
 mod gather;
+mod graph;
 mod hashicorp;
 mod hints;
+mod impairments;
 mod incident;
 mod leaderless;
 mod leaders;
@@ -33,12 +39,14 @@ mod mixed;
 mod paste;
 mod quorumscope;
 mod record;
+mod retime;
 mod roles;
 mod servers;
 pub(crate) mod stamp;
 mod system;
 mod table;
 mod votes;
+mod warnings;
 mod wrapper;
 mod writers;
 
@@ -46,6 +54,7 @@ pub(crate) use self::build::capitalize;
 use self::frame::{Frame, Framed};
 use self::lines::LineParser;
 use self::table::LogFormat;
+pub(crate) use self::warnings::summary::FORMAT as SUMMARY_FORMAT;
 use crate::{Analysis, Axis, time};
 
 /// A file up to this size (about 10,000 lines) is buffered completely so that its lines can be reordered.
@@ -138,15 +147,25 @@ impl LogReader {
                     .to_owned(),
             );
         }
-        if let Some(mut cluster) = cluster::assemble(gathered, &mut analysis) {
+        let mut is_untimed = self.lines.is_untimed;
+        if gathered.events.iter().all(|event| event.kind == event::EventKind::ClockJump) {
+            is_untimed |= warnings::summary::build(gathered, self.lines.signature, &mut analysis);
+        } else if let Some(mut cluster) = cluster::assemble(gathered, &mut analysis) {
+            cluster.is_untimed = is_untimed;
             servers::identity::name(&mut cluster);
             if cluster.reader.server.is_some_and(|server| server.has_groups) {
-                return servers::groups::tell(cluster, &memory, analysis);
+                analysis = servers::groups::tell(cluster, &memory, analysis);
+            } else {
+                complete::complete(&mut cluster);
+                servers::complete(&mut cluster);
+                if !is_untimed {
+                    clocks::align(&mut cluster, &mut analysis);
+                }
+                build::build(&cluster, &mut analysis);
             }
-            complete::complete(&mut cluster);
-            servers::complete(&mut cluster);
-            clocks::align(&mut cluster, &mut analysis);
-            build::build(&cluster, &mut analysis);
+        }
+        if is_untimed {
+            retime::to_steps(&mut analysis);
         }
         analysis
     }

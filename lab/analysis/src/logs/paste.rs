@@ -6,6 +6,7 @@
 use std::borrow::Cow;
 
 use super::frame::MAX_LINE;
+use super::record::MAX_PREFIX;
 use super::stamp;
 
 /// The escape character, and the ways in which terminals, syslog and browsers show it.
@@ -149,7 +150,7 @@ pub(super) fn unwrap(lines: &mut [String]) {
     let has_time = |line: &str| {
         let timed =
             |at| line.get(at..).is_some_and(|it| stamp::leading(it).is_some() || stamp::syslog(it, None).is_some());
-        (0..line.len().min(64)).any(timed)
+        (0..line.len().min(MAX_PREFIX)).any(timed)
     };
     let unquoted = |line: &str| line.len() - line.trim_start_matches(['>', ' ']).len();
     let rests: Vec<usize> = (1..lines.len()).filter(|&n| !lines[n].is_empty() && !has_time(&lines[n])).collect();
@@ -265,6 +266,7 @@ fn start_of_record(line: &str, at: usize) -> Option<usize> {
     let found = match bytes[at] {
         b'{' => bytes.get(at + 1) == Some(&b'"'),
         b'2' => bytes.get(at + 1) == Some(&b'0') && stamp::leading(&line[at..]).is_some(),
+        b'I' | b'W' | b'E' | b'F' if super::wrapper::klog(&line[at..], None).is_some() => true,
         b'A'..=b'S' => bytes.get(at + 3) == Some(&b' ') && stamp::syslog(&line[at..], None).is_some(),
         _ => false,
     };

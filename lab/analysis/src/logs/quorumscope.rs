@@ -16,6 +16,7 @@ pub(super) const READER: LogFormat = LogFormat {
     // The leader checks its quorum once per maximum election timeout, which is 300 ms.
     steps_down_within_us: 600 * MS,
     shortest_stall_us: 100 * MS,
+    logs_vote_requests: false,
     followers_name_leaders: true,
     logs_transfers: true,
     logs_silence: false,

@@ -10,7 +10,7 @@ use super::stamp::{self, Stamp};
 use crate::Timestamp;
 
 /// The maximum length of a collector's prefix, which fits a namespace, a pod and a container.
-const MAX_PREFIX: usize = 200;
+pub(super) const MAX_PREFIX: usize = 200;
 /// The maximum number of nested prefixes. `kubectl logs --prefix --timestamps` has two; a container's journal has
 /// three.
 const MAX_WRAPPINGS: usize = 4;

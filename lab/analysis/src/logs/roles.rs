@@ -24,18 +24,29 @@ pub(super) fn add_spans(
 ) {
     for member in 0..cluster.members.len() {
         let mut turns = vec![RoleChange { at: analysis.begin, kind: SpanKind::Unknown, term: None, line: None }];
+        // Such a log shows too few changes of role to say how long any role lasted.
+        let lacks_info = cluster.lacks_info(member);
         for led in leaders.iter().filter(|led| led.leader == member) {
+            if lacks_info && led.won {
+                turns.push(RoleChange {
+                    at: (led.from - 1).max(analysis.begin),
+                    kind: SpanKind::Candidate,
+                    term: led.term,
+                    line: None,
+                });
+            }
             turns.push(RoleChange { at: led.from, kind: SpanKind::Leader, term: led.term, line: Some(led.line) });
             // A killed or paused leader does not log the end of its leadership.
             let died = deaths.iter().find(|&&(dead, at)| dead == member && at >= led.from && Some(at) <= led.until);
-            let unseen = led.until.filter(|&until| led.own_end.is_none_or(|end| end.at > until));
+            let unseen = led.until.filter(|&until| lacks_info || led.own_end.is_none_or(|end| end.at > until));
             let end = died.map(|&(_, at)| (at, SpanKind::Down)).or(unseen.map(|at| (at, SpanKind::Unknown)));
             turns.extend(end.map(|(at, kind)| RoleChange { at, kind, term: None, line: None }));
         }
         // The member's own turns already include its election wins, correctly ordered after the candidacy.
-        let own = own_changes(cluster, member);
-        turns.retain(|turn| turn.line.is_none_or(|line| line.kind != EventKind::Won));
-        turns.extend(own);
+        if !lacks_info {
+            turns.retain(|turn| turn.line.is_none_or(|line| line.kind != EventKind::Won));
+            turns.extend(own_changes(cluster, member));
+        }
         turns.sort_by_key(|turn| turn.at);
         turns.dedup_by(|later, earlier| (later.kind, later.term) == (earlier.kind, earlier.term));
         let ends = turns.iter().skip(1).map(|turn| turn.at).chain([analysis.end]);

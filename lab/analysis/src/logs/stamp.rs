@@ -23,6 +23,8 @@ pub(crate) struct Stamp {
     /// UTC; local time if `zoned` is false.
     pub at: Timestamp,
     pub zoned: bool,
+    /// The offset of the writer's local time from UTC in microseconds, or 0 if unknown.
+    pub zone: i64,
     /// Whether the timestamp has one-second resolution.
     pub coarse: bool,
 }
@@ -35,6 +37,8 @@ impl Stamp {
         // Two local times may also differ. Prefer the collector's, because some lines have no other timestamp.
         if !self.zoned {
             stamp = Stamp { at: self.at - nearest_zone(self.at - outer.at), zoned: outer.zoned, ..self };
+        } else if !outer.zoned {
+            stamp.zone = nearest_zone(outer.at - self.at);
         }
         if stamp.coarse && !outer.coarse && (0..SECOND).contains(&(outer.at - stamp.at)) {
             stamp = Stamp { at: outer.at, coarse: false, ..stamp };
@@ -51,7 +55,7 @@ pub(super) fn nearest_zone(us: i64) -> i64 {
 /// Reads `2026-12-18T22:53:38.599+0530` or `2026/12/18 22:53:38` from the start of `text`, and returns the rest.
 pub(crate) fn leading(text: &str) -> Option<(Stamp, &str)> {
     let head: &[u8; 11] = text.as_bytes().first_chunk()?;
-    if !matches!((head[4], head[7], head[10]), (b'-', b'-', b'T' | b' ') | (b'/', b'/', b' ')) {
+    if !matches!((head[4], head[7], head[10]), (b'-', b'-', b'T' | b' ') | (b'/', b'/', b' ') | (b'.', b'.', b' ')) {
         return None;
     }
     on_day(digits(&head[..4])?, digits(&head[5..7])?, digits(&head[8..10])?, text.get(11..)?)
@@ -96,17 +100,23 @@ fn on_day(year: i64, month: i64, day: i64, text: &str) -> Option<(Stamp, &str)> 
     }
     let minutes =
         (i64::from(date.to_julian_day()) - EPOCH_DAY) * 1440 + digits(&clock[..2])? * 60 + digits(&clock[3..5])?;
-    let mut stamp = Stamp { at: (minutes * 60 + digits(&clock[6..])?) * SECOND, zoned: true, coarse: true };
+    let mut stamp = Stamp { at: (minutes * 60 + digits(&clock[6..])?) * SECOND, zoned: true, zone: 0, coarse: true };
     if let [b'.', fraction @ ..] = rest {
         let length = fraction.iter().take_while(|byte| byte.is_ascii_digit()).count();
         stamp.at += digits(&fraction[..length.min(6)])? * 10_i64.pow(6 - length.min(6) as u32);
         (stamp.coarse, rest) = (false, &fraction[length..]);
     }
+    if let [b' ', half @ (b'A' | b'P'), b'M', b' ' | b'\t', ..] = rest {
+        let hour = digits(&clock[..2])?;
+        stamp.at += (hour % 12 + if *half == b'P' { 12 } else { 0 } - hour) * 3600 * SECOND;
+        rest = &rest[3..];
+    }
     match rest {
         [b'Z', after @ ..] => rest = after,
         [sign @ (b'+' | b'-'), a, b, b':', c, d, after @ ..] | [sign @ (b'+' | b'-'), a, b, c, d, after @ ..] => {
             let zone = (digits(&[*a, *b])? * 60 + digits(&[*c, *d])?) * 60 * SECOND;
-            stamp.at -= if *sign == b'+' { zone } else { -zone };
+            stamp.zone = if *sign == b'+' { zone } else { -zone };
+            stamp.at -= stamp.zone;
             rest = after;
         }
         _ => stamp.zoned = false,
@@ -123,7 +133,7 @@ fn digits(bytes: &[u8]) -> Option<i64> {
 pub(super) fn field(text: &str) -> Option<Stamp> {
     leading(text).map(|(stamp, _)| stamp).or_else(|| {
         let seconds = text.parse::<f64>().ok().filter(|seconds| (1e9..1e10).contains(seconds))?;
-        Some(Stamp { at: (seconds * 1e6) as Timestamp, zoned: true, coarse: false })
+        Some(Stamp { at: (seconds * 1e6) as Timestamp, zoned: true, zone: 0, coarse: false })
     })
 }
 

@@ -40,6 +40,8 @@ pub(super) struct LogFormat {
     pub logs_silence: bool,
     /// The shortest leader stall that can cause an election with default settings.
     pub shortest_stall_us: i64,
+    /// Whether a member logs every vote request that it receives.
+    pub logs_vote_requests: bool,
     /// Whether followers log every leader change.
     pub followers_name_leaders: bool,
     /// Whether a leader logs leadership transfers, and transfers leadership on shutdown.
@@ -165,6 +167,10 @@ impl Table {
         {
             if let Some((_, pattern)) = row.fields.iter().find(|(name, _)| *name == key) {
                 wanted -= 1;
+                // A log viewer may drop the quotes around an error.
+                let unquoted =
+                    || record.text.split_once(" error=").map(|(_, rest)| rest).filter(|rest| rest.starts_with(value));
+                let value = if key == "error" && !value.contains(' ') { unquoted().unwrap_or(value) } else { value };
                 if let Some(texts) = pattern.split(value) {
                     self.fill(&mut matched, pattern, texts);
                 }
@@ -177,7 +183,8 @@ impl Table {
     /// Recognizes the "no leader" error that Consul, Nomad and etcd append to many different messages.
     pub fn no_leader_error<'a>(record: &Record<'a>) -> Option<Matched<'a>> {
         let errors = ["No cluster leader", "etcdserver: no leader", "; no leader", "RAFT NO LEADER"];
-        let complains = errors.iter().any(|error| record.text.contains(error));
+        // Consul passes on the error of another datacenter.
+        let complains = !record.text.contains(" in DC") && errors.iter().any(|error| record.text.contains(error));
         complains.then(|| Matched::new(Event::new(EventKind::NoLeader, record.stamp.at)))
     }
 

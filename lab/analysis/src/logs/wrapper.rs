@@ -246,7 +246,7 @@ fn dated(text: &str) -> Option<(Option<Stamp>, &str)> {
 }
 
 /// Parses a klog timestamp such as `I0909 10:00:07.100123`.
-fn klog(text: &str, near: Option<Timestamp>) -> Option<(Option<Stamp>, &str)> {
+pub(super) fn klog(text: &str, near: Option<Timestamp>) -> Option<(Option<Stamp>, &str)> {
     let (day, rest) = text.strip_prefix(['I', 'W', 'E', 'F'])?.split_at_checked(4)?;
     stamp::without_year(day.get(..2)?.parse().ok()?, day.get(2..)?.parse().ok()?, rest.strip_prefix(' ')?, near)
 }

@@ -3,6 +3,7 @@
 //! The report's length is bounded for any analysis. It states how much it omits; the JSON output has the rest.
 
 mod groups;
+mod members;
 mod render;
 mod unchanged;
 mod verdict;
@@ -10,8 +11,8 @@ mod verdict;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
+pub use self::members::{impairment, warning};
 use self::render::Block;
-pub use self::unchanged::findings as troubles;
 pub use self::verdict::verdict as of_checks;
 use crate::time::{self, count};
 use crate::{Analysis, Axis, Cause, Ending, LaneId, LaneKind, Leadership, LineId, MarkKind, Span, SpanKind};
@@ -33,6 +34,29 @@ pub fn text(analysis: &Analysis) -> String {
     render::text(&blocks(analysis))
 }
 
+/// Whether the input has no known consensus message, so that the analysis has only its warnings and errors.
+pub fn is_summary_only(analysis: &Analysis) -> bool {
+    analysis.formats == [crate::logs::SUMMARY_FORMAT]
+}
+
+/// Returns the summary's sentences about problems other than leader changes.
+pub fn troubles(analysis: &Analysis) -> Vec<String> {
+    let mut sentences = unchanged::findings(analysis);
+    sentences.extend(members::summary(analysis));
+    sentences
+}
+
+/// States the number of leader changes, without a full stop. It is a lower bound if logs are missing.
+pub fn leader_count(analysis: &Analysis) -> String {
+    let bound = if analysis.coverage.is_empty() { "" } else { "at least " };
+    match analysis.leaders.len() {
+        0 => "The input names no leader".to_owned(),
+        1 => format!("The input shows {bound}one leader"),
+        2 => format!("The leader changed {bound}once"),
+        leaders => format!("The leader changed {bound}{} times", leaders - 1),
+    }
+}
+
 /// Renders one finding for a terminal: two paragraphs followed by the evidence.
 pub(crate) fn finding(head: &str, text: &str, lines: &[String]) -> String {
     let mut blocks = vec![Block::Paragraph(head.to_owned()), Block::Paragraph(text.to_owned())];
@@ -42,7 +66,7 @@ pub(crate) fn finding(head: &str, text: &str, lines: &[String]) -> String {
 
 fn blocks(analysis: &Analysis) -> Vec<Block> {
     let mut out = vec![Block::Paragraph(groups::named(analysis, &summary(analysis)))];
-    if !analysis.lanes.is_empty() {
+    if !analysis.lanes.is_empty() && !is_summary_only(analysis) {
         out.push(Block::Paragraph(scope(analysis)));
     }
     let mut section = |title: &str, body: Vec<Block>| {
@@ -53,6 +77,7 @@ fn blocks(analysis: &Analysis) -> Vec<Block> {
     };
     section("Violations", checks(analysis, true));
     section("Why is there no leader?", leaderless(analysis));
+    section("Stuck or failing members", members::impairments(analysis));
     section("Other groups", list(&groups::other_groups(analysis)));
     section("Causes", causes(analysis));
     let title = if analysis.group.is_empty() { "Leaders".to_owned() } else { format!("Leaders of {}", analysis.group) };
@@ -61,6 +86,10 @@ fn blocks(analysis: &Analysis) -> Vec<Block> {
     section("Checks", checks(analysis, false));
     section("Events", events(analysis));
     groups::sections(analysis).for_each(|(title, body)| section(&title, body));
+    section(
+        if is_summary_only(analysis) { "Warnings and errors" } else { "Other warnings and errors" },
+        members::warnings(analysis),
+    );
     section("Members", members(analysis));
     section("Missing information", list(&analysis.missing));
     section("Problems with the input", list(&analysis.problems));
@@ -76,16 +105,20 @@ fn summary(analysis: &Analysis) -> String {
     sentences.extend(analysis.leaderless.iter().map(|leaderless| leaderless.explanation.clone()));
     if let Some(last) = analysis.leaders.last() {
         let leader = format!("{}{}", name(analysis, last.leader), in_term(last));
+        let last_leader =
+            format!("The last {}leader was {leader}.", if analysis.coverage.is_empty() { "" } else { "known " });
+        let is_first = sentences.is_empty();
+        if is_first && analysis.leaders.len() > 1 {
+            sentences.push(leader_count(analysis) + ".");
+        }
         sentences.push(match analysis.leaders.len() - 1 {
-            _ if !sentences.is_empty() => format!("The last leader was {leader}."),
-            0 if last.ending.is_some() => {
+            0 if is_first && last.ending.is_some() => {
                 let until = last.until.map(|at| time::format(analysis.axis, at)).unwrap_or_default();
                 let term = last.term.map(|term| format!(" term {term}")).unwrap_or_default();
                 format!("{} led{term} until {until}, and the input shows no later leader.", name(analysis, last.leader))
             }
-            0 => format!("The input shows one leader, {leader}."),
-            1 => format!("The leader changed once. The last leader was {leader}."),
-            n => format!("The leader changed {n} times. The last leader was {leader}."),
+            0 if is_first => format!("{}, {leader}.", leader_count(analysis)),
+            _ => last_leader,
         });
         let mut verdicts = BTreeMap::<String, usize>::new();
         endings(analysis).for_each(|(_, ending)| *verdicts.entry(verdict(ending)).or_default() += 1);
@@ -94,6 +127,17 @@ fn summary(analysis: &Analysis) -> String {
         let listed: Vec<String> = verdicts.iter().map(|(verdict, times)| format!("{times} × {verdict}")).collect();
         match endings(analysis).collect::<Vec<_>>()[..] {
             [] => {}
+            // In an excerpt, what happened says more than the name of a cause.
+            [(_, only)] if !analysis.coverage.is_empty() && analysis.leaderless.is_none() => {
+                sentences.push(format!("Cause: {}.", verdict(only)));
+                sentences.extend(
+                    only.explanation
+                        .split_inclusive(". ")
+                        .next()
+                        .filter(|first| !first.starts_with("The log"))
+                        .map(|first| first.trim_end().to_owned()),
+                );
+            }
             [(_, only)] => sentences.push(format!("Cause: {}.", verdict(only))),
             _ => sentences.push(format!("Causes: {}.", listed.join(", "))),
         }
@@ -101,13 +145,17 @@ fn summary(analysis: &Analysis) -> String {
         let held = analysis.checks.iter().filter(|check| check.holds == Some(true));
         sentences.extend(held.map(|check| format!("Holds: {}.", check.name)));
     }
-    if sentences.is_empty() {
+    if sentences.is_empty() && !is_summary_only(analysis) && analysis.impairments.is_empty() {
         let empty = analysis.lanes.is_empty() && analysis.marks.is_empty() && analysis.values.is_empty();
         sentences.push(
             if empty { "The input contains nothing to analyze." } else { "The input names no leader." }.to_owned(),
         );
     }
+    let position = usize::from(!sentences.is_empty() || !analysis.impairments.is_empty());
     sentences.extend(troubles(analysis));
+    if !analysis.coverage.is_empty() {
+        sentences.insert(position.min(sentences.len()), analysis.coverage.clone());
+    }
     if !analysis.problems.is_empty() {
         sentences.push(format!("The input has {}, listed at the end.", count(analysis.problems.len(), "problem")));
     }
@@ -231,6 +279,9 @@ fn changes(analysis: &Analysis) -> Vec<Block> {
         ));
         out.push(Block::Paragraph(ending.explanation.clone()));
         out.extend(quote(analysis, &ending.lines));
+        if let Some(nearby) = quote(analysis, &ending.nearby) {
+            out.extend([Block::Paragraph("Other warnings and errors around that time:".to_owned()), nearby]);
+        }
         if !ending.next.is_empty() && advised.insert(&ending.next) {
             out.push(Block::Paragraph(format!("Next: {}", ending.next)));
         }
@@ -243,7 +294,7 @@ fn changes(analysis: &Analysis) -> Vec<Block> {
 fn events(analysis: &Analysis) -> Vec<Block> {
     let told = |kind| analysis.leaders.is_empty() || !matches!(kind, MarkKind::Step | MarkKind::Election);
     let marks: Vec<_> = analysis.marks.iter().filter(|mark| told(mark.kind)).collect();
-    if marks.is_empty() || endings(analysis).next().is_some() {
+    if marks.is_empty() || is_summary_only(analysis) || endings(analysis).next().is_some() {
         return Vec::new();
     }
     let skipped = marks.len().saturating_sub(MAX_ROWS);

@@ -8,14 +8,14 @@ use crate::{Analysis, Axis, MarkKind, SpanKind, time};
 const LONG_ELECTION_US: i64 = 3_000_000;
 
 /// Returns additional summary sentences. Empty if the leader changed or if there is no leader.
-pub fn findings(analysis: &Analysis) -> Vec<String> {
+pub(super) fn findings(analysis: &Analysis) -> Vec<String> {
     if analysis.axis != Axis::Wall
         || analysis.leaderless.is_some()
         || analysis.leaders.iter().any(|led| led.until.is_some())
     {
         return Vec::new();
     }
-    election(analysis).into_iter().chain(trouble(analysis)).collect()
+    election(analysis).into_iter().chain(trouble(analysis).filter(|_| analysis.impairments.is_empty())).collect()
 }
 
 fn election(analysis: &Analysis) -> Option<String> {
@@ -33,7 +33,7 @@ fn trouble(analysis: &Analysis) -> Option<String> {
         // The election that produced the leader is not a problem.
         let is_vain = mark.kind == MarkKind::Election
             && analysis.leaders.first().is_none_or(|led| mark.at > led.from + LONG_ELECTION_US);
-        if is_trouble || is_vain {
+        if is_trouble || is_vain || (mark.kind == MarkKind::Members && analysis.leaders.is_empty()) {
             let count = counts.entry(&mark.text).or_default();
             *count = count.saturating_add(mark.count);
         }

@@ -344,7 +344,15 @@ impl Recording {
 
 fn unknown_ending(explanation: String) -> Ending {
     let next = "Status responses do not show the cause. Open the members' logs for that minute.".to_owned();
-    Ending { cause: Cause::Unknown, sure: false, explanation, next, lines: Vec::new() }
+    Ending {
+        cause: Cause::Unknown,
+        sure: false,
+        explanation,
+        next,
+        lines: Vec::new(),
+        sides: Vec::new(),
+        nearby: Vec::new(),
+    }
 }
 
 fn in_term(term: Option<u64>) -> String {

@@ -8,7 +8,7 @@ use proptest::sample::Index;
 use proptest::test_runner::{Config, RngSeed};
 use quorumscope_analysis::{Analysis, Lane, Leadership, report};
 
-use crate::{Files, etcd, hashicorp, read, rows, sweep};
+use crate::{Files, etcd, hashicorp, read, rows, sweep, year_shift};
 
 /// How long an excerpt may show a leader after its leadership ended, in microseconds. A RabbitMQ leader takes 45 s to
 /// notice a partition.
@@ -98,8 +98,9 @@ impl Sample {
             true => other.name == self.writer(file).name,
             false => names(lane).any(|name| names(other).any(|known| known == name)),
         };
-        let during = led.from <= real.until.unwrap_or(whole.end) + LINGERS
-            && real.from <= led.until.unwrap_or(analysis.end) + 1_000_000;
+        let shift = year_shift(analysis, whole);
+        let during = led.from + shift <= real.until.unwrap_or(whole.end) + LINGERS
+            && real.from <= led.until.unwrap_or(analysis.end) + shift + 1_000_000;
         same && analysis.group == whole.group && led.term.zip(real.term).map_or(during, |(term, real)| term == real)
     }
 

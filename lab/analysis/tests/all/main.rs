@@ -1,9 +1,11 @@
 //! Integration tests of the analyzer on real logs and on modified copies of them.
 
 mod bad_input;
+mod clusters;
 mod collectors;
 mod excerpts;
 mod import;
+mod omissions;
 mod partial;
 mod pasted;
 mod pasted_damage;
@@ -14,6 +16,7 @@ mod servers;
 mod sweep;
 mod systems;
 mod systems_pasted;
+mod unknown_lines;
 mod votes;
 
 use quorumscope_analysis::{Analysis, Cause, LogReader};
@@ -24,10 +27,23 @@ type Files = Vec<(String, String)>;
 /// A leadership: its term, its leader, the cause of its end, and whether that cause is certain.
 type Row = (Option<u64>, String, Option<(Cause, bool)>);
 
+fn sample_path(name: &str) -> String {
+    format!("{}/../../tests/samples/{name}", env!("CARGO_MANIFEST_DIR"))
+}
+
 fn load(names: [String; 3]) -> Files {
-    let text =
-        |name: &str| std::fs::read_to_string(format!("{}/../../tests/samples/{name}", env!("CARGO_MANIFEST_DIR")));
-    names.map(|name| (name.clone(), text(&name).unwrap())).into()
+    names.map(|name| (name.clone(), std::fs::read_to_string(sample_path(&name)).unwrap())).into()
+}
+
+/// Loads the logs in a directory of samples, sorted by name.
+fn directory(name: &str) -> Files {
+    let entries = std::fs::read_dir(sample_path(name)).unwrap().map(Result::unwrap);
+    let mut files: Files = entries
+        .map(|entry| (entry.file_name().into_string().unwrap(), std::fs::read_to_string(entry.path()).unwrap()))
+        .collect();
+    files.retain(|(name, _)| name.ends_with(".log"));
+    files.sort();
+    files
 }
 
 fn etcd() -> Files {
@@ -72,4 +88,10 @@ fn rows(analysis: &Analysis) -> Vec<Row> {
 
 fn row(term: u64, leader: &str, ending: Option<(Cause, bool)>) -> Row {
     (Some(term), leader.to_owned(), ending)
+}
+
+/// Returns the whole days, in microseconds, by which `part` lies before `whole` because its lines have no year.
+fn year_shift(part: &Analysis, whole: &Analysis) -> i64 {
+    const DAY_US: i64 = 86_400_000_000;
+    (whole.begin - part.begin + DAY_US / 2).div_euclid(DAY_US) * DAY_US
 }

@@ -120,7 +120,7 @@ fn anonymous_log_is_attributed_by_file_name() {
 #[test]
 fn warning_only_logs_suggest_info_level() {
     let text = report::text(&read(&keep(&hashicorp(), |line| line.contains("[WARN]"))));
-    assert!(text.contains("No role changes found"), "{text}");
+    assert!(text.contains("Elections are logged at level INFO"), "{text}");
 }
 
 /// Uses the full logs as the reference, then truncates each file at each line, from either end.

@@ -5,28 +5,28 @@ use quorumscope_analysis::{Analysis, Cause, LogReader, is_log, report};
 
 use crate::{Files, edit, fault, keep, load, read, row, rows};
 
-fn sample(name: &str) -> String {
+pub fn sample(name: &str) -> String {
     std::fs::read_to_string(format!("{}/../../tests/samples/pasted/{name}", env!("CARGO_MANIFEST_DIR"))).unwrap()
 }
 
-fn open(text: &str) -> Analysis {
+pub fn open(text: &str) -> Analysis {
     read(&[("incident.log".to_owned(), text)])
 }
 
 /// Returns the text report on a single line, so that assertions do not depend on line wrapping.
-fn told(analysis: &Analysis) -> String {
+pub fn told(analysis: &Analysis) -> String {
     report::text(analysis).split_whitespace().collect::<Vec<_>>().join(" ")
 }
 
 #[track_caller]
-fn tells(analysis: &Analysis, sentences: &[&str]) {
+pub fn tells(analysis: &Analysis, sentences: &[&str]) {
     let told = told(analysis);
     for sentence in sentences {
         assert!(told.contains(sentence), "no \"{sentence}\" in:\n{}", report::text(analysis));
     }
 }
 
-fn each_line(text: &str, change: impl Fn(&str) -> String) -> String {
+pub fn each_line(text: &str, change: impl Fn(&str) -> String) -> String {
     text.lines().map(|line| change(line) + "\n").collect()
 }
 
@@ -41,7 +41,8 @@ fn hclog(module: &str, lines: &[&str]) -> String {
 fn leaderless_report_lists_candidate_and_missing_votes() {
     let analysis = open(&sample("no-leader.log"));
     assert!(told(&analysis).starts_with(
-        "No leader for 7.4 s: a41c07be requested pre-votes 6 times, and both other voters refuse its connections."
+        "No leader for at least 7.4 s: a41c07be requested pre-votes 6 times, and both other voters refuse its \
+         connections."
     ));
     tells(&analysis, &["needs 2 votes of 3 but has 1, so it is 1 short.", "Next: Start 5d8e2f90 and e7305b6a."]);
     assert!(!told(&analysis).contains("level INFO") && !told(&analysis).contains("may have one"));
@@ -322,20 +323,17 @@ fn paste_may_start_mid_record() {
 fn summary_without_leader_change_names_main_problem() {
     let line = "Jul 20 17:50:43 u2 etcd[5]: request sent was ignored (cluster ID mismatch: peer[5d8e2f90c1b7a344]=2e, local=7c)\n";
     let analysis = open(&line.repeat(3));
-    tells(
-        &analysis,
-        &["names no leader. Most frequent event (3 times): u2 found that 5d8e2f90 has a different cluster id."],
-    );
+    tells(&analysis, &["u2 logged 3 times that it cannot reach 5d8e2f90: the cluster ids differ."]);
     assert!(analysis.to_settle.contains("bootstrapped as different clusters"));
     let won = r#"{"ts":"2031-03-04T09:10:09.204Z","msg":"a41c07be93d2f615 became leader at term 13"}"#;
-    tells(&open(&(sample("no-leader.log") + won)), &["in term 13. The election took 8.0 s."]);
+    tells(&open(&(sample("no-leader.log") + won)), &["in term 13.", "The election took 8.0 s."]);
 }
 
 #[test]
 fn distant_campaigns_are_separate_leaderless_periods() {
     let text = sample("no-leader.log");
     let analysis = open(&(text.replace("T09:10", "T09:04") + &text));
-    assert!(told(&analysis).starts_with("No leader for 7.4 s"));
+    assert!(told(&analysis).starts_with("No leader for at least 7.4 s"));
 }
 
 #[test]
@@ -378,7 +376,11 @@ fn mongodb_legacy_text_format_is_parsed() {
     let analysis = open(&hclog("x", &lines).replace("Z [INFO]  x:", "+0000 I  REPL     [replexec-1]"));
     tells(
         &analysis,
-        &["The last leader was elm in term 4.", "fir refuses its connections", "because the log of elm is behind"],
+        &[
+            "The last known leader was elm in term 4.",
+            "fir refuses its connections",
+            "because the log of elm is behind",
+        ],
     );
     assert!(analysis.lines.iter().all(|line| line.text.contains("[replexec-1]")));
 }

@@ -110,7 +110,7 @@ fn finished_transfer_identifies_next_leader() {
 
 #[test]
 fn health_checks_and_step_down_show_no_leader() {
-    assert!(told(&written(ZAP, &["serving /health false; no leader"; 3])).starts_with("No leader for 2.0 s"));
+    assert!(told(&written(ZAP, &["serving /health false; no leader"; 3])).starts_with("No leader for at least 2.0 s"));
     let lines = ["failed to contact quorum of nodes, stepping down", "failed to dequeue: error=\"No cluster leader\""];
     let explanation = open(&written(HCLOG, &lines)).leaderless.unwrap().explanation;
     assert!(explanation.contains("stepped down without a quorum at 10:00:00.000"), "{explanation}");

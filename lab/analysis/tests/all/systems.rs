@@ -37,6 +37,7 @@ impl Truth {
             Cause::Disrupted => says("higher term"),
             Cause::QuorumChanged => says("lowest rank") || says("left out") || says("elects again"),
             Cause::SlowDisk | Cause::OneWayCut | Cause::QuorumLost | Cause::Clock | Cause::Unknown => false,
+            Cause::DiskFull | Cause::QuotaReached | Cause::FatalError | Cause::Lagging | Cause::LoggedError => false,
         }
     }
 

@@ -283,3 +283,16 @@ inTab("the example passes axe in both themes, and fits a laptop, a projector and
   await page.reload();
   await page.locator('[data-theme="dark"]').waitFor();
 }, { ...WIDE, colorScheme: "light", reducedMotion: "reduce" });
+
+inTab("a stuck member, an unsupported log and missing levels are explained", async (page) => {
+  await open(page, [sample("pasted/stuck-member.log")]);
+  await page.getByTestId("impairment").getByText("has applied nothing").click();
+  await page.getByTestId("impairment").getByText("commit 7531").waitFor();
+
+  await open(page, [sample("pasted/other-system.log")]);
+  await page.getByTestId("coverage").getByText("Kafka, which is unsupported").waitFor();
+  await page.getByTestId("warnings").getByText("2 × warning").waitFor();
+
+  await open(page, [1, 2, 3].map((member) => sample(`versions/vault-2.0.1-warn/m${member}.log`)));
+  await page.getByRole("heading", { name: "The leader changed at least 4 times" }).waitFor();
+}, WIDE);

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use quorumscope_analysis::{Analysis, Arrow, Check, Fact, Leadership, LineId, report};
+use quorumscope_analysis::{Analysis, Arrow, Check, Fact, Impairment, Leadership, LineId, report};
 use yew::prelude::*;
 
 use super::{Choice, MAX_LISTED, On, chooser, emits, hue, listed, quotes};
@@ -26,13 +26,16 @@ pub struct Props {
 #[function_component]
 pub fn Answer(props: &Props) -> Html {
     let analysis = &props.index.analysis;
+    let mut troubles = report::troubles(analysis);
+    troubles.retain(|trouble| analysis.impairments.iter().all(|listed| listed.explanation != *trouble));
     let clocks: Vec<_> =
         analysis.lanes.iter().filter_map(|lane| Some(words::offset(&lane.name, lane.clock?))).collect();
     html! {
         <section class="answer scrolls" aria-label={words::ANSWER} tabindex="0">
             { groups(props) }
             <h2>{ words::headline(analysis) }</h2>
-            { for report::troubles(analysis).into_iter().map(|trouble| html! { <p>{ trouble }</p> }) }
+            if !analysis.coverage.is_empty() { <p data-testid="coverage">{ &analysis.coverage }</p> }
+            { for troubles.into_iter().map(|trouble| html! { <p>{ trouble }</p> }) }
             <p class="quiet">{ words::extent(analysis) }</p>
             if let Some(is_kept) = props.kept {
                 <p class="quiet kept" data-testid="kept" role="status">{ if is_kept { words::KEPT } else { words::NOT_KEPT } }
@@ -42,8 +45,10 @@ pub fn Answer(props: &Props) -> Html {
             { sentences(words::PROBLEMS, "problems", &props.whole.analysis.problems) }
             { checks(props, words::VIOLATIONS, true) }
             { leaderless(analysis) }
+            { impairments(analysis) }
             { leaders(props) }
             { checks(props, words::CHECKS, false) }
+            { warnings(analysis) }
             { sentences(words::MISSING, "missing", &analysis.missing) }
             if !analysis.to_settle.is_empty() { { sentences(words::TO_SETTLE, "to-settle", std::slice::from_ref(&analysis.to_settle)) } }
             { sentences(words::CLOCKS, "clocks", &clocks) }
@@ -148,15 +153,7 @@ fn evidence(props: &Props, check: &Check) -> Html {
 /// The answer to "Why is there no leader?". Each fact opens to the lines that show it.
 fn leaderless(analysis: &Analysis) -> Html {
     let Some(answer) = &analysis.leaderless else { return Html::default() };
-    let fact = |fact: &Fact| {
-        html! {
-            if fact.lines.is_empty() {
-                { &fact.text }
-            } else {
-                <details><summary>{ &fact.text }</summary>{ quotes(analysis, &fact.lines) }</details>
-            }
-        }
-    };
+    let fact = |fact: &Fact| statement(analysis, &fact.text, &fact.lines);
     html! {
         <>
             <h3>{ words::NO_LEADER }</h3>
@@ -166,6 +163,48 @@ fn leaderless(analysis: &Analysis) -> Html {
                 if !answer.next.is_empty() { <p><b>{ words::NEXT_STEP }</b>{ &answer.next }</p> }
             </div>
         </>
+    }
+}
+
+/// Renders a statement that opens to the lines that show it.
+fn statement(analysis: &Analysis, text: &str, lines: &[LineId]) -> Html {
+    html! {
+        if lines.is_empty() {
+            { text }
+        } else {
+            <details><summary>{ text }</summary>{ quotes(analysis, lines) }</details>
+        }
+    }
+}
+
+/// The answer to "Why is this member stuck?". Members with the same remedy share a box.
+fn impairments(analysis: &Analysis) -> Html {
+    let group = |alike: &[Impairment]| {
+        html! {
+            <div class="finding leaderless" data-testid="impairment">
+                <ul>{ listed(alike.iter().map(|one| statement(analysis, &report::impairment(one), &one.lines))) }</ul>
+                <p><b>{ words::NEXT_STEP }</b>{ &alike[0].next }</p>
+            </div>
+        }
+    };
+    html! {
+        if !analysis.impairments.is_empty() {
+            <h3>{ words::IMPAIRMENTS }</h3>
+            { for analysis.impairments.chunk_by(|one, other| one.next == other.next).take(MAX_LISTED).map(group) }
+        }
+    }
+}
+
+fn warnings(analysis: &Analysis) -> Html {
+    let is_all = report::is_summary_only(analysis);
+    let all = analysis.warnings.iter().map(|warning| statement(analysis, &report::warning(warning), &warning.lines));
+    html! {
+        if !analysis.warnings.is_empty() {
+            <details class="warnings" data-testid="warnings" open={analysis.leaders.is_empty()}>
+                <summary>{ if is_all { words::WARNINGS } else { words::OTHER_WARNINGS } }</summary>
+                <ul>{ listed(all) }</ul>
+            </details>
+        }
     }
 }
 
@@ -227,6 +266,7 @@ fn leader(props: &Props, position: usize, leadership: &Leadership) -> Html {
                 if let Some(ending) = ending {
                     if !ending.next.is_empty() { <p><b>{ words::NEXT }</b>{ &ending.next }</p> }
                     { proof(analysis, words::ENDING_LINES, &ending.lines) }
+                    { proof(analysis, words::NEARBY_LINES, &ending.nearby) }
                 }
                 { proof(analysis, words::WINNING_LINES, &leadership.lines) }
             </>

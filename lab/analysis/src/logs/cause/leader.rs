@@ -1,11 +1,13 @@
 //! Rules that find the cause in the leader's own process: a shutdown, a transfer, a slow disk, an exit or a pause.
 
 use super::{Finding, STOPPING, finding};
-use crate::Cause;
 use crate::logs::event::{Event, EventKind, Failure};
+use crate::logs::impairments::{AFTER_FATAL, stated_cause};
 use crate::logs::incident::{BEFORE, Incident, MAX_READ, SLACK};
 use crate::logs::stamp::SECOND;
+use crate::logs::warnings::message;
 use crate::time::{duration, of_day};
+use crate::{Cause, Level};
 
 /// A process that restarts within this time cannot have been paused or partitioned and then killed by a health check.
 const QUICK_RESTART: i64 = 5 * SECOND;
@@ -44,6 +46,82 @@ pub(super) fn ordered<'a>(incident: &Incident<'a>) -> Option<Finding<'a>> {
     Some(finding(Cause::ConfigurationChange, true, explanation, [stop, removal]))
 }
 
+/// Rule: the leader logged a fatal error and nothing after it, or a blocking error just before it lost its term.
+pub(super) fn logged_error<'a>(incident: &Incident<'a>) -> Option<Finding<'a>> {
+    let Incident { cluster, leader, led, name, .. } = *incident;
+    let from = if led.won { led.from } else { led.from.min(incident.onset - STOPPING) };
+    let until = led.own_end.map_or(incident.lost + SLACK, |end| end.latest().min(incident.lost + SECOND));
+    let own = || cluster.warnings.between(from, until).filter(|(_, _, line)| line.me == leader);
+    let is_final = |line: &Event| {
+        cluster.since(leader, line.at + SECOND).next().is_none_or(|e| e.kind == EventKind::Started)
+            || led.own_end.is_some_and(|end| end.at <= line.at + SECOND)
+    };
+    let fatal = own().find(|(template, _, line)| template.level == Level::Fatal && is_final(line));
+    let blocking = own().find(|(template, _, line)| {
+        let can_depose = template
+            .condition
+            .is_some_and(|it| it.is_blocking && matches!(it.cause, Cause::DiskFull | Cause::LoggedError));
+        // A leader also logs the errors of its followers.
+        can_depose && !line.text.contains("peer") && line.at >= incident.onset - BEFORE
+    });
+    let (template, group, line) = fatal.or(blocking)?;
+    let mut explanation = match fatal {
+        Some(_) => format!("{name} stopped with a fatal error: “{}”.", message(line)),
+        None => format!("Just before the change, {name} logged an error: “{}”.", message(line)),
+    };
+    // The fatal line may be only an assertion that follows the real error.
+    let earlier = blocking.filter(|_| template.condition.is_none());
+    if let Some((_, _, line)) = earlier {
+        explanation += &format!(" It also logged: “{}”.", message(line));
+    }
+    let condition = template.condition.or(earlier.and_then(|(template, ..)| template.condition));
+    // A panic has no timestamp, so it may have come after the change.
+    let sure = fatal.is_some() && (group.origin.is_timed || incident.closed().is_some());
+    Some(Finding {
+        fault: (sure && group.origin.is_timed).then(|| (line.at, line.at, String::new())),
+        next: Some(condition.map_or(AFTER_FATAL, |condition| condition.next)),
+        ..finding(
+            stated_cause(template),
+            sure,
+            explanation,
+            [Some(line), earlier.map(|(_, _, line)| line), incident.closed()],
+        )
+    })
+}
+
+/// Rule: the successor won without a timeout, and only then did the old leader close its connections.
+pub(super) fn left_after_election<'a>(incident: &Incident<'a>) -> Option<Finding<'a>> {
+    let next = incident.next.filter(|next| next.won && next.leader != incident.leader)?;
+    let closed = incident.failures_to(Failure::Closed).next()?;
+    // Both lines must be in one log, so that their order is certain.
+    let mut earlier =
+        incident.cluster.before(closed.me, closed.at).take(MAX_READ).take_while(|e| e.at > closed.at - 2 * SECOND);
+    let elected =
+        earlier.find(|e| e.kind == EventKind::Follows && e.leader == Some(next.leader) && e.number < closed.number)?;
+    let is_timeout =
+        |e: &Event| matches!(e.kind, EventKind::TimedOut | EventKind::PreCandidate | EventKind::GotVoteRequest);
+    if !incident.cluster.reader.logs_transfers
+        || incident.own_after().next().is_some()
+        || incident.events().any(|e| is_timeout(e) && e.at <= closed.at)
+    {
+        return None;
+    }
+    let explanation = format!(
+        "{} closed its connection {} after its successor had won, so it probably transferred leadership and shut down.",
+        incident.name,
+        duration(closed.at - elected.at)
+    );
+    Some(finding(Cause::Shutdown, false, explanation, [Some(elected), Some(closed)]))
+}
+
+/// Rule: the leader was asked to step down and then did, but no line shows the transfer itself.
+pub(super) fn asked_to_step_down<'a>(incident: &Incident<'a>) -> Option<Finding<'a>> {
+    let end = incident.led.own_end.filter(|end| matches!(end.kind, EventKind::HigherTerm | EventKind::Follower))?;
+    let asked = incident.own_before().find(|e| e.kind == EventKind::TransferBegun && end.at - e.at < 2 * SECOND)?;
+    let explanation = format!("{} began to give up leadership at {}.", incident.name, of_day(asked.at));
+    Some(finding(Cause::Transfer, false, explanation, [Some(asked), Some(end)]))
+}
+
 /// Rule: Vault initializes a new cluster in one term, then restarts Raft and leads the next term.
 pub(super) fn initialised<'a>(incident: &Incident<'a>) -> Option<Finding<'a>> {
     let end = incident.led.own_end.filter(|end| end.kind == EventKind::Started)?;
@@ -78,7 +156,10 @@ pub(super) fn transfer<'a>(incident: &Incident<'a>) -> Option<Finding<'a>> {
     let whole = incident.led.line.kind == EventKind::Won
         || incident.has_log_for(BEFORE)
         || !incident.cluster.reader.logs_transfers;
-    let sure = logged && whole && (begun.is_some() || handed.is_none());
+    // A campaign whose timeout line is missing looks like a transfer, but the old leader does not follow at once.
+    let is_prompt = handed.is_some()
+        || incident.led.own_end.is_some_and(|end| end.latest() >= at - 3 * SLACK && end.at <= at + SECOND);
+    let sure = logged && whole && is_prompt && (begun.is_some() || handed.is_none());
     let doubt = if sure {
         ""
     } else {
@@ -133,9 +214,11 @@ pub(super) fn process_ended<'a>(incident: &Incident<'a>) -> Option<Finding<'a>> 
     let (sure, explanation) = match (closed, first) {
         (Some(closed), _) if !ran_on => {
             let (witness, at) = (incident.cluster.name(closed.me), of_day(closed.at));
-            let sure = incident.has_log() && (first.is_some() || rules_out_stop(incident, closed));
+            let sure =
+                incident.has_log() && !incident.lacks_info() && (first.is_some() || rules_out_stop(incident, closed));
             let log = match incident.log_end() {
                 _ if sure => "its own log ends abruptly without a shutdown".to_owned(),
+                _ if incident.lacks_info() => "a graceful shutdown cannot be ruled out".to_owned(),
                 Some(end) => format!(
                     "its log ends at {}; if lines are missing, a graceful shutdown is also possible",
                     of_day(end)
@@ -213,7 +296,9 @@ pub(super) fn silent<'a>(incident: &Incident<'a>, lease: Option<i64>) -> Option<
     let expired = incident.failures_from(Failure::TimedOut).find(|event| event.at <= woke.latest() + SECOND);
     let witnessed = incident.events().find(unheard).or(expired);
     // A clock that is ahead also makes a prompt reaction look late.
-    let clock = incident.cluster.members[incident.leader].lane.clock;
+    let clock_of = |member: usize| incident.cluster.members[member].lane.clock;
+    let clock = clock_of(incident.leader)
+        .and_then(|own| if own.uncertainty_us == 0 { clock_of(incident.next?.leader) } else { Some(own) });
     let proven = witnessed.is_some() || clock.is_some_and(|clock| (1..late / 2).contains(&clock.uncertainty_us));
     let replaced =
         quiet && proven && late > reader.steps_down_within_us && incident.next.is_some_and(|next| next.from < woke.at);

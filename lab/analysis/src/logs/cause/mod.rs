@@ -1,15 +1,20 @@
 //! Diagnoses why a leadership ended.
 //!
-//! Each rule looks for evidence of one cause, and the first match wins. Rules based on lines that state a cause run
-//! before those based on circumstantial evidence. A finding is `sure` only if the logs also rule out similar causes.
+//! Every rule may propose a cause. `evidence` discards the candidates that other lines contradict. Of the rest, a cause
+//! that a line states outranks one that is inferred. A finding is `sure` only if its rule excludes similar causes, the
+//! logs could have shown otherwise, and no different cause is as well supported.
 //! `docs/how-to/logs.md` describes the rules for users.
 
+mod evidence;
 mod leader;
+mod partition;
 mod peers;
 
+use super::advice::BETTER_LOGS;
 use super::event::{Event, Failure, MemberIndex};
+use super::graph::{Graph, Sides};
 use super::hints;
-use super::incident::{BEFORE, Incident};
+use super::incident::{BEFORE, Incident, SLACK};
 use super::stamp::SECOND;
 use crate::{Cause, Timestamp};
 
@@ -29,6 +34,9 @@ pub(super) struct Finding<'a> {
     pub suspect: Option<MemberIndex>,
     /// A slow fsync just before the leader change, even if the diagnosis does not depend on it.
     pub sync: Option<&'a Event>,
+    pub sides: Option<Sides>,
+    /// Advice that replaces the usual one for the cause.
+    pub next: Option<&'static str>,
 }
 
 pub(super) fn finding<'a>(
@@ -45,30 +53,50 @@ pub(super) fn finding<'a>(
         fault: None,
         suspect: None,
         sync: None,
+        sides: None,
+        next: None,
     }
 }
 
 /// Diagnoses the end of a leadership. `lease` is the shortest loss of contact that any leader has logged.
 pub(super) fn explain<'a>(incident: &Incident<'a>, lease: Option<i64>) -> Finding<'a> {
-    let own = incident.cluster.reader.server.map(|server| super::servers::explain(server, incident));
-    let found = own
-        .or_else(|| leader::ordered(incident))
-        .or_else(|| leader::initialised(incident))
-        .or_else(|| leader::transfer(incident))
-        .or_else(|| leader::slow_disk(incident))
-        .or_else(|| leader::process_ended(incident))
-        .or_else(|| leader::stalled(incident))
-        .or_else(|| peers::disrupted(incident))
-        .or_else(|| leader::silent(incident, lease))
-        .or_else(|| peers::quorum_lost(incident))
-        .or_else(|| peers::one_way_partition(incident))
-        .or_else(|| peers::partitioned(incident))
-        .or_else(|| hints::clock(incident))
-        .or_else(|| hints::higher_term(incident));
-    let stated = |cause| matches!(cause, Cause::Shutdown | Cause::Transfer | Cause::ConfigurationChange);
-    let mut found = found.unwrap_or_else(|| unknown(incident));
+    let Incident { cluster, led, next, .. } = *incident;
+    // A leader names its silent followers just before it steps down.
+    let graph = Graph::new(
+        cluster,
+        led,
+        next,
+        (incident.onset - SECOND / 2).max(if led.won { led.from + SLACK } else { led.from }),
+    );
+    let sides = graph.sides().filter(|_| !cluster.mixed && !cluster.rough_clocks && !incident.may_have_two_lanes());
+    let mut candidates = candidates(incident, &graph, sides.as_ref(), lease)
+        .into_iter()
+        .filter(|candidate| !evidence::refutes(incident, &graph, sides.as_ref(), candidate));
+    let mut found = candidates.next().unwrap_or_else(|| unknown(incident));
+    if cluster.is_untimed {
+        return without_times(found);
+    }
+    if !is_stated(found.cause)
+        && let Some(other) = candidates.find(|other| other.sure && evidence::conflict(found.cause, other.cause))
+    {
+        found.sure = false;
+        found.explanation += &format!(" The lines also fit another cause: {}.", other.cause.name());
+        found.lines.extend(other.lines);
+    }
+    if let Some(sides) = sides.filter(|_| matches!(found.cause, Cause::NetworkCut | Cause::OneWayCut)) {
+        found.explanation += &format!(" {}", sides.describe(cluster));
+        found.sides = Some(sides);
+    }
+    if incident.lacks_info() && !is_stated(found.cause) {
+        if found.cause == Cause::Unknown {
+            "The logs do not show why.".clone_into(&mut found.explanation);
+            found.next = Some(BETTER_LOGS);
+        }
+        found.sure = false;
+        found.explanation += &format!(" The log of {} has no consensus lines at level INFO.", incident.name);
+    }
     hints::add(incident, &mut found);
-    if Some(incident.onset - BEFORE) <= incident.cluster.thinned && !stated(found.cause) {
+    if Some(incident.onset - BEFORE) <= incident.cluster.thinned && !is_stated(found.cause) {
         found = finding(
             Cause::Unknown,
             false,
@@ -76,11 +104,80 @@ pub(super) fn explain<'a>(incident: &Incident<'a>, lease: Option<i64>) -> Findin
             [],
         );
     }
-    found.sure &= !incident.cluster.rough_clocks || stated(found.cause);
+    found.sure &= !incident.cluster.rough_clocks || is_stated(found.cause);
     found.sure &= !incident.cluster.mixed && !incident.may_have_two_lanes();
     found.explanation = format!("{} {}", found.explanation, incident.election());
     found.lines.extend(incident.missed.into_iter().chain(incident.next.map(|next| next.line)));
     found
+}
+
+/// Runs every rule, and returns the proposed causes with the most direct evidence first.
+fn candidates<'a>(
+    incident: &Incident<'a>,
+    graph: &Graph<'a>,
+    sides: Option<&Sides>,
+    lease: Option<i64>,
+) -> Vec<Finding<'a>> {
+    let mut all = match incident.cluster.reader.server {
+        Some(server) => super::servers::candidates(server, incident),
+        None => Vec::from_iter(
+            [
+                leader::ordered(incident),
+                leader::initialised(incident),
+                leader::transfer(incident),
+                leader::asked_to_step_down(incident),
+                leader::left_after_election(incident),
+                leader::slow_disk(incident),
+                leader::process_ended(incident),
+                leader::stalled(incident),
+                peers::disrupted(incident),
+                leader::silent(incident, lease),
+                peers::quorum_lost(incident),
+                partition::split(incident, graph, sides),
+                partition::one_way_partition(incident, sides),
+                partition::partitioned(incident, sides),
+                hints::clock(incident),
+                hints::higher_term(incident),
+            ]
+            .into_iter()
+            .flatten(),
+        ),
+    };
+    if let Some(error) = leader::logged_error(incident) {
+        // An error during a requested shutdown is not its cause. A fatal one outranks every inference.
+        let is_earlier =
+            |other: &Finding| other.lines.first().map(|line| line.at) < error.lines.first().map(|line| line.at);
+        let outranks = |other: &&Finding| {
+            other.sure
+                && if error.sure {
+                    is_stated(other.cause) && is_earlier(other)
+                } else {
+                    other.cause != Cause::ProcessEnded
+                }
+        };
+        all.insert(all.iter().take_while(outranks).count(), error);
+    }
+    all
+}
+
+/// Whether the evidence for this cause is a line that states it.
+fn is_stated(cause: Cause) -> bool {
+    matches!(
+        cause,
+        Cause::Shutdown | Cause::Transfer | Cause::ConfigurationChange | Cause::DiskFull | Cause::FatalError
+    )
+}
+
+/// Reduces a finding to what holds without timestamps. Every inference depends on them.
+fn without_times(found: Finding<'_>) -> Finding<'_> {
+    let (cause, explanation) = match is_stated(found.cause) {
+        true => (found.cause, "The lines suggest this cause, but have no timestamps to confirm it."),
+        false => (Cause::Unknown, "The cause cannot be inferred without timestamps."),
+    };
+    Finding {
+        next: found.next.or(Some(BETTER_LOGS)),
+        ..finding(cause, false, explanation.to_owned(), found.lines.into_iter().map(Some))
+    }
 }
 
 fn unknown<'a>(incident: &Incident<'a>) -> Finding<'a> {
@@ -99,6 +196,11 @@ fn unknown<'a>(incident: &Incident<'a>) -> Finding<'a> {
         (true, Some(_)) if !incident.has_log_for(SECOND) => {
             format!("The log of {name} begins at the leader change, so the relevant lines are missing.")
         }
+        (true, Some(first)) if first.at > incident.lost + 2 * SECOND => format!(
+            "{name} logged no Raft activity until {}. Possible causes are a pause or, if its clock is ahead, a brief \
+             stall.",
+            crate::time::of_day(first.at)
+        ),
         (true, Some(_)) if incident.stall_of(incident.leader).is_some() => {
             format!("{name} logged neither a shutdown nor a loss of quorum.")
         }

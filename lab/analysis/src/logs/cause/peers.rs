@@ -1,6 +1,6 @@
-//! Rules that find the cause outside a running leader: failed followers, a partition or a disruptive member.
+//! Rules that find the cause outside a running leader: failed followers or a disruptive member.
 
-use super::{Finding, STOPPING, finding};
+use super::{Finding, finding};
 use crate::logs::event::{Event, EventKind, Failure, MAX_MERGE_WINDOW, MemberIndex};
 use crate::logs::hints;
 use crate::logs::incident::{BEFORE, Incident, MAX_READ, SLACK};
@@ -58,109 +58,13 @@ pub(super) fn quorum_lost<'a>(incident: &Incident<'a>) -> Option<Finding<'a>> {
         .then(|| finding(Cause::SlowDisk, false, explanation, lines))
 }
 
-/// Rule: one-way partition in which the leader receives messages but its own are lost.
-pub(super) fn one_way_partition<'a>(incident: &Incident<'a>) -> Option<Finding<'a>> {
-    incident.missed.and(incident.next.filter(|next| next.leader != incident.leader))?;
-    let campaigns =
-        incident.events().filter(|e| e.kind.is_campaign() && e.me != incident.leader && e.latest() >= incident.onset);
-    let heard =
-        campaigns.take(2).find_map(|campaign| incident.response(campaign, |member| member == incident.leader))?;
-    let timeout = incident.failures_to(Failure::TimedOut).next()?;
-    let name = incident.name;
-    let explanation = format!(
-        "{name} was running and saw the election immediately, but its heartbeats did not reach the others. The \
-         connection from {} to {name} timed out at {}.",
-        incident.cluster.name(timeout.me),
-        of_day(timeout.at),
-    );
-    let sure = incident.failures_from(Failure::TimedOut).next().is_none();
-    sure.then(|| finding(Cause::OneWayCut, true, explanation, [Some(heard), Some(timeout)]))
-}
-
-/// Rule: the leader was running but received no messages from its peers.
-pub(super) fn partitioned<'a>(incident: &Incident<'a>) -> Option<Finding<'a>> {
-    let (end, name) = (incident.stepped_down()?, incident.name);
-    // hashicorp/raft followers do not log a new leader. They name it only when it times out or when rejecting a vote.
-    let rejoins = |e: &Event| {
-        let named = e.leader.is_some_and(|leader| leader != incident.leader) || e.kind == EventKind::Announced;
-        named
-            || (matches!(e.kind, EventKind::Follows | EventKind::Won | EventKind::Started | EventKind::GotVote)
-                && e.peer != Some(e.me))
-    };
-    let later = incident.next.and_then(|next| next.until).unwrap_or(Timestamp::MAX);
-    let since_end = || incident.own_after().skip_while(|event| !std::ptr::eq(*event, end));
-    let alone = || since_end().take_while(|event| !rejoins(event));
-    let campaigns: Vec<&Event> =
-        alone().filter(|event| event.kind.is_campaign() && event.at < end.at + STOPPING).take(4).collect();
-    let heard: Vec<&Event> = campaigns
-        .iter()
-        .map_while(|&campaign| incident.response(campaign, |member| member != incident.leader))
-        .collect();
-    let (own, theirs) =
-        (incident.failures_from(Failure::TimedOut).next(), incident.failures_to(Failure::TimedOut).next());
-    let stepped = format!("{name} was running, lost contact with a quorum, and stepped down at {}.", of_day(end.at));
-    // After a short partition, the peers also receive one or two vote requests before the connections recover.
-    if heard.len() >= 3
-        || (!heard.is_empty() && own.is_some() && theirs.is_none() && incident.cluster.reader.followers_name_leaders)
-    {
-        let explanation = format!(
-            "{stepped} The others then received its vote requests, but it received no responses and saw no new leader."
-        );
-        let sure = theirs.is_none() && heard.len() > if own.is_some() { 1 } else { 3 };
-        return Some(finding(
-            Cause::OneWayCut,
-            sure,
-            explanation,
-            [Some(end), campaigns.first().copied(), heard.first().copied(), own],
-        ));
-    }
-    // Followers that stall together also isolate the leader, but then no other leader is elected in the meantime.
-    let rival = incident.next.filter(|next| next.leader != incident.leader && next.from - end.at < STOPPING);
-    let apart = rival.and_then(|next| {
-        // A silence that starts later, or a campaign after the next leadership has ended, belongs to the next fault.
-        let unheard = |e: &&Event| {
-            e.kind == EventKind::Silent
-                && e.me == next.leader
-                && e.peer == Some(incident.leader)
-                && e.at - e.duration < next.from + SECOND
-        };
-        let campaign =
-            alone().find(|event| event.kind.is_campaign() && event.at > next.from + SLACK && event.at < later);
-        // A hashicorp/raft request times out after 10 s, by which time the partition may have healed.
-        let back = since_end().find(|event| rejoins(event)).map_or(later, |event| event.at.min(later));
-        let timeout =
-            || incident.failures_to(Failure::TimedOut).find(|event| (next.from + SECOND..back).contains(&event.at));
-        let timeout = || timeout().filter(|_| incident.cluster.reader.followers_name_leaders);
-        campaign.or_else(|| incident.events().find(unheard)).or_else(timeout).filter(|_| next.won)
-    });
-    // Evidence of a one-way partition appears late, so a log that ends during the partition may lack it.
-    let ends_early = incident.cluster.members[incident.leader].log.is_some_and(|(_, last)| last < end.at + BEFORE)
-        && since_end().all(|event| !rejoins(event))
-        && !heard.is_empty();
-    let (cause, doubt) = match apart {
-        Some(_) if ends_early => {
-            (Cause::NetworkCut, " Its log ends during the partition, which may have been one-way.")
-        }
-        Some(_) => (Cause::NetworkCut, " It was still isolated after the others had elected a leader."),
-        None if own.is_some() || campaigns.len() > 1 => {
-            (Cause::NetworkCut, " The others may also have stalled or exited.")
-        }
-        None if rival.is_some() && incident.cluster.reader.logs_silence => (
-            Cause::NetworkCut,
-            " Nothing shows that it stayed isolated, so the partition was brief or one-way, or the others stalled.",
-        ),
-        None => (Cause::Unknown, " Possible causes are a brief partition or a brief stall of the followers."),
-    };
-    Some(finding(cause, apart.is_some() && !ends_early, stepped + doubt, [Some(end), apart, own, theirs]))
-}
-
 /// Rule: an isolated member increased its term, which forces the leader to step down when it sees that term.
 pub(super) fn disrupted<'a>(incident: &Incident<'a>) -> Option<Finding<'a>> {
     let end = incident.led.own_end.filter(|end| end.kind == EventKind::HigherTerm)?;
     let other = end.peer?;
     let elected =
         |next: &&LeaderTerm| end.term.zip(next.term).map_or(next.from <= end.latest(), |(term, won)| won <= term);
-    if incident.next.filter(elected).is_some() {
+    if incident.next.filter(elected).is_some() && !incident.precedes_election(end) {
         return None;
     }
     let earlier = incident.cluster.before(other, end.latest() + SLACK).take(MAX_READ);

@@ -44,6 +44,9 @@ const TIMES_OUT_WITHIN: i64 = 2 * SECOND;
 /// The maximum timestamp difference for the same line in the cluster log and in a monitor's own log.
 const SAME_LINE: i64 = 10 * MS;
 
+/// An election round lasts at most 5 s by default. A later win belongs to an epoch whose line is missing.
+const MAX_ROUND: i64 = 8 * SECOND;
+
 #[rustfmt::skip]
 const PATTERNS: &[PatternRow] = &[
     (EventKind::Started, "starting <me> rank <_> fsid <cluster>", &[]),
@@ -136,23 +139,27 @@ fn amend<'a>(_: &mut ParserState, record: &Record<'a>, matched: &mut Matched<'a>
 fn complete(events: &mut [Event], own: &[usize], added: &mut Vec<Event>) {
     let (mut term, mut role, mut won) = (None, None::<usize>, None::<usize>);
     let mut called = None::<usize>;
+    let mut round_start = 0;
     for &n in own {
         let at = events[n].at;
         match events[n].kind {
             EventKind::Specific(ServerEvent::Term) => {
+                round_start = at;
                 // A restarted election logs only its epoch.
                 let is_told = called.is_some_and(|m| at < events[m].at + SECOND);
                 (term, events[n].kind) =
                     (events[n].term.take(), if is_told { EventKind::Names } else { EventKind::Candidate });
             }
             EventKind::Started => term = None,
+            // Each election has its own epoch. The cluster log repeats this line later, so it does not count.
+            EventKind::Candidate if events[n].text.contains("log_channel") => term = None,
             EventKind::Won
                 if won.is_some_and(|m| events[m].source != events[n].source && at - events[m].at < SAME_LINE) =>
             {
                 events[n].kind = EventKind::Names;
             }
             EventKind::Won => {
-                (events[n].term, won) = (term.take(), Some(n));
+                (events[n].term, won) = (term.take().filter(|_| at - round_start < MAX_ROUND), Some(n));
                 if let Some(m) = role.filter(|&m| events[m].kind == EventKind::Candidate) {
                     events[m].term = events[n].term;
                 }

@@ -10,9 +10,10 @@ use super::{MAX_GROUPS, ParserState};
 use crate::import::merge::each_line;
 use crate::logs::cluster::Cluster;
 use crate::logs::event::{Event, EventKind};
+use crate::logs::incident::{BEFORE, MAX_READ};
 use crate::logs::{build, complete};
 use crate::time::count;
-use crate::{Analysis, LineId, Mark, MarkKind};
+use crate::{Analysis, Cause, LineId, Mark, MarkKind};
 
 /// The maximum number of groups that get an analysis. Each needs a copy of the server-wide lines.
 const MAX_ANALYZED: usize = 24;
@@ -44,6 +45,7 @@ pub(in crate::logs) fn tell(mut cluster: Cluster, memory: &ParserState, base: An
         analysis
     };
     let mut analyses: Vec<Analysis> = groups.into_iter().map(analysis).collect();
+    share_pauses(&mut analyses);
     analyses.sort_by_key(|analysis| {
         let is_violated = analysis.checks.iter().any(|check| check.holds == Some(false));
         (!is_violated, analysis.leaderless.is_none(), Reverse(analysis.leaders.len()))
@@ -72,6 +74,30 @@ pub(in crate::logs) fn tell(mut cluster: Cluster, memory: &ParserState, base: An
     first
 }
 
+/// Replaces a guessed partition by a pause if another group shows that the same process was paused at that time.
+fn share_pauses(analyses: &mut [Analysis]) {
+    let leaders = analyses.iter().flat_map(|analysis| &analysis.leaders);
+    let pauses: Vec<_> = leaders
+        .filter_map(|led| {
+            let ending = led.ending.as_ref().filter(|ending| ending.cause == Cause::Paused)?;
+            Some((led.leader, led.until?, ending.next.clone()))
+        })
+        .take(MAX_READ)
+        .collect();
+    for led in analyses.iter_mut().flat_map(|analysis| &mut analysis.leaders) {
+        if let Some(ending) = led.ending.as_mut().filter(|ending| ending.cause == Cause::NetworkCut && !ending.sure)
+            && let Some(until) = led.until
+            && let Some((_, _, next)) =
+                pauses.iter().find(|(leader, at, _)| *leader == led.leader && (at - until).abs() < BEFORE)
+        {
+            ending.cause = Cause::Paused;
+            ending.explanation += " Its lines in another group suggest a pause.";
+            ending.next.clone_from(next);
+            ending.sides.clear();
+        }
+    }
+}
+
 /// Marks causes as uncertain if only winners log a group's leader, because a member without a log may have led in
 /// between.
 fn doubt_unseen_leaders(cluster: &Cluster, analysis: &mut Analysis) {
@@ -98,10 +124,12 @@ fn drop_first_terms(events: &mut Vec<Event>, group: &str) {
     });
 }
 
-/// Keeps only the latest marks and the quoted lines. Input problems are reported by the first analysis only.
+/// Keeps only the latest marks and the quoted lines. Only the first analysis reports what concerns whole servers.
 fn shorten(analysis: &mut Analysis) {
     analysis.marks.drain(..analysis.marks.len().saturating_sub(MAX_MARKS));
     analysis.problems.clear();
+    analysis.warnings.clear();
+    analysis.impairments.clear();
     let (all, mut ids, mut lines) = (std::mem::take(&mut analysis.lines), BTreeMap::new(), Vec::new());
     each_line(analysis, |id| {
         *id = *ids.entry(*id).or_insert_with(|| {

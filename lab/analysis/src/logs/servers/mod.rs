@@ -58,7 +58,7 @@ pub(super) struct Server {
     pub amend: for<'a> fn(&mut ParserState, &Record<'a>, &mut Matched<'a>),
     /// Infers missing fields in one member's events, given by index, from their neighbours. May add events.
     complete: fn(&mut [Event], &[usize], &mut Vec<Event>),
-    /// The diagnosis rules. The first match wins.
+    /// The diagnosis rules, those with the most direct evidence first.
     rules: &'static [Rule],
     /// With default settings, the maximum time from the election until a running but partitioned leader logs a problem.
     notices_within_us: i64,
@@ -85,6 +85,7 @@ const READER: LogFormat = LogFormat {
     logs_silence: false,
     // These leaders keep sending heartbeats during fsync, so a slow fsync is never the cause.
     shortest_stall_us: i64::MAX,
+    logs_vote_requests: false,
     followers_name_leaders: false,
     logs_transfers: false,
     without_votes: "",
@@ -225,10 +226,10 @@ fn trust_winners(cluster: &mut Cluster) {
     }
 }
 
-/// Diagnoses the end of one leadership.
-pub(super) fn explain<'a>(server: &'static Server, incident: &Incident<'a>) -> Finding<'a> {
+/// Returns the candidate causes for the end of one leadership. The last one is [`Cause::Unknown`].
+pub(super) fn candidates<'a>(server: &'static Server, incident: &Incident<'a>) -> Vec<Finding<'a>> {
     let end = LeadershipEnd::new(server, incident);
-    server.rules.iter().find_map(|rule| rule(&end)).unwrap_or_else(|| rules::unknown(&end))
+    server.rules.iter().filter_map(|rule| rule(&end)).chain([rules::unknown(&end)]).collect()
 }
 
 /// The part of a line before its message.

@@ -178,7 +178,7 @@ fn gave_up<'a>(end: &LeadershipEnd<'_, 'a>) -> Option<Finding<'a>> {
         _ if own.kind == EventKind::SteppedDown => {
             (Cause::Unknown, format!("{name} had no quorum at {at}. The logs do not show why."))
         }
-        Some(late) if late > -SLACK && late <= 0 => match alone(end, own) {
+        Some(late) if late > -PROMPT && late <= SLACK => match alone(end, own) {
             Some(alone) => {
                 let (other, since) = (end.cluster.name(alone.me), of_day(alone.at));
                 let analysis = format!(
@@ -191,8 +191,8 @@ fn gave_up<'a>(end: &LeadershipEnd<'_, 'a>) -> Option<Finding<'a>> {
             None => (
                 Cause::Transfer,
                 format!(
-                    "{name} stepped down at {at}, just before its successor won. A member rejoining with a higher \
-                     term would look the same."
+                    "{name} stepped down at {at}, as its successor won. Its removal from the cluster, or a member \
+                     rejoining with a higher term, would look the same."
                 ),
             ),
         },

@@ -95,7 +95,9 @@ pub(super) fn process_ended<'a>(end: &LeadershipEnd<'_, 'a>) -> Option<Finding<'
     // If the server never logs a shutdown, the leader's log cannot rule one out.
     let logs_stop = end.cluster.reader.patterns.iter().any(|sentence| sentence.0 == EventKind::Stopping);
     // A normal election waits for a timeout. An immediate one may be a transfer that only the winner logs.
-    let at_once = end.loss.is_none() && end.won.is_some_and(|won| won < closed.at + SLACK);
+    let logs_takeover = end.cluster.reader.patterns.iter().any(|sentence| sentence.0 == EventKind::TakesOver);
+    let at_once = (end.loss.is_none() || (logs_takeover && !end.server.has_groups))
+        && end.won.is_some_and(|won| won < closed.at + SLACK);
     let sure = peer == end.leader && !at_once && (logged || (!logs_stop && refused.is_some()));
     let log = match (logs_stop, logged) {
         _ if at_once => "The election followed immediately, so it may have transferred leadership first.",

@@ -36,6 +36,12 @@ pub(in crate::logs) enum ServerEvent {
     Waited,
     /// The member's connection to `peer` failed. The next line gives the reason.
     Failed,
+    /// The member's election connection to `peer` broke. This is routine during an election.
+    ChannelBroken,
+    /// The member's election ended in its favour. It leads once a quorum has connected.
+    Elected,
+    /// The member's election ended in favour of another member.
+    Following,
     /// A reconfiguration transfers leadership to another member.
     Reconfigured,
     /// The member is entering maintenance mode.
@@ -63,7 +69,7 @@ impl ServerEvent {
     pub fn priority(self) -> Priority {
         match self {
             Self::Leading | Self::InSync | Self::Waited => Priority::Noise,
-            Self::HearsElection | Self::Ahead | Self::Failed => Priority::Evidence,
+            Self::HearsElection | Self::Ahead | Self::Failed | Self::ChannelBroken => Priority::Evidence,
             _ => Priority::Essential,
         }
     }
@@ -86,6 +92,9 @@ impl ServerEvent {
             }
             Self::Term | Self::Announced | Self::Connected | Self::InSync | Self::Disconnected => return None,
             Self::Leading | Self::NotLeader | Self::Failed => return None,
+            Self::ChannelBroken => return None,
+            Self::Elected => (MarkKind::Election, format!("{me} was elected.")),
+            Self::Following => (MarkKind::Election, format!("{me} found a leader.")),
             Self::LeaderStopped | Self::LeaderLeft | Self::Joins => return None,
         })
     }

@@ -57,7 +57,13 @@ const PATTERNS: &[PatternRow] = &[
     (EventKind::NoLeader, "Notification time out: <_>", &[]),
     (EventKind::Names, "Notification: my state:<_>", &[]),
     (EventKind::Names, "Suggested leader: <leader>", &[]),
-    (EventKind::Won, "Have quorum of supporters, <_>", &[]),
+    (EventKind::Won, "Have quorum of supporters<_>", &[]),
+    (EventKind::Specific(ServerEvent::Elected), "LEADING<_>", &[]),
+    (EventKind::Specific(ServerEvent::Following), "FOLLOWING<_>", &[]),
+    (EventKind::Specific(ServerEvent::Following), "OBSERVING", &[]),
+    (EventKind::Specific(ServerEvent::NotLeader), "LOOKING", &[]),
+    (EventKind::Specific(ServerEvent::ChannelBroken), "Connection broken for id <peer>, my id = <me>, <_>", &[]),
+    (EventKind::Specific(ServerEvent::ChannelBroken), "Connection broken for id <peer>, my id = <me>", &[]),
     (EventKind::Specific(ServerEvent::Connected), "Successfully connected to leader, using address: <leader>", &[]),
     (EventKind::Specific(ServerEvent::InSync), "Learner received UPTODATE message", &[]),
     (EventKind::Specific(ServerEvent::InSync), "Peer state changed: following - broadcast", &[]),
@@ -175,7 +181,14 @@ fn amend<'a>(memory: &mut ParserState, record: &Record<'a>, matched: &mut Matche
 fn complete(events: &mut [Event], own: &[usize], added: &mut Vec<Event>) {
     let (mut connected, mut following, mut lost) = (None, None::<usize>, None::<usize>);
     let (mut has_role, mut reconfigured) = (false, false);
+    let mut elected = None;
     for &n in own {
+        // An elected server that never finds a quorum starts another election.
+        if events[n].kind == EventKind::Specific(ServerEvent::Elected) {
+            elected = elected.or(Some(n));
+        } else if events[n].kind.sets_role() || events[n].kind == EventKind::Specific(ServerEvent::NotLeader) {
+            elected = None;
+        }
         match events[n].kind {
             EventKind::Specific(ServerEvent::Failed) if events[n].peer.is_some() => {
                 events[n].kind = EventKind::Unreachable
@@ -221,6 +234,9 @@ fn complete(events: &mut [Event], own: &[usize], added: &mut Vec<Event>) {
             _ => {}
         }
         has_role |= events[n].kind.sets_role();
+    }
+    if let Some(n) = elected {
+        events[n].kind = EventKind::Won;
     }
 }
 

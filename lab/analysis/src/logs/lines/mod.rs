@@ -2,21 +2,26 @@
 //!
 //! A long file of clean lines bypasses all three, which would dominate the running time and find nothing.
 
-use std::collections::BTreeMap;
+mod short;
+
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::READERS;
-use super::event::EventKind;
-use super::excerpt::{self, Entry, Repairs};
+use super::event::{EventKind, UNKNOWN_WRITER};
+use super::excerpt::Repairs;
 use super::frame::{End, Frame, Framed};
 use super::gather::{Collector, MAX_MEMBERS};
 use super::paste::{self, Cleaner};
 use super::record::{self, Layout};
+use super::retime::{self, MAX_GAP, STRAY, Zones};
 use super::servers::{self, ParserState};
 use super::stamp::SECOND;
 use super::table::Table;
+use super::warnings::summary::Signature;
+use super::warnings::{NO_TIME, Origin, line};
 use super::wrapper::{self, Parsed, Piece};
 use crate::time::count;
-use crate::{Analysis, Timestamp};
+use crate::{Analysis, Level, Timestamp};
 
 /// If this many initial lines of a long file need no repair, later lines are repaired only if they fail to parse.
 const PROBED_LINES: u64 = 200;
@@ -32,6 +37,10 @@ pub(super) struct LineParser {
     near: Option<Timestamp>,
     /// Whether the year had to be assumed because no line contained one.
     pub assumed: bool,
+    /// Whether the records have no timestamps, and were given times that stand for their line numbers.
+    pub is_untimed: bool,
+    /// The system that the first lines of the files suggest.
+    pub signature: Option<Signature>,
     /// By file index, the message to show after the file name if the file contains no record.
     pub guesses: BTreeMap<usize, String>,
     file: File,
@@ -55,6 +64,22 @@ struct File {
     failure: Option<u64>,
     truncated: Count,
     unread: Count,
+    strays: Count,
+    /// The election messages without a timestamp, in a file that has timestamps.
+    untimed: Count,
+    /// The lines that have been counted as skipped, and that `unread` must not count again.
+    counted: BTreeSet<u64>,
+    zones: Zones,
+    signature: Option<Signature>,
+    /// Whether the file is short enough to be read as a whole.
+    is_short: bool,
+    /// Whether the lines have only a time of day.
+    is_undated: bool,
+    /// The origin of the latest line with a timestamp. A line without one, such as a panic, continues it.
+    anchor: Option<Origin>,
+    /// A record of a long file that is far from its predecessor in time, with that time and its tag. The next record
+    /// shows whether its timestamp is stray.
+    suspect: Option<(BufferedRecord, Timestamp, String)>,
     arranged: Repairs,
 }
 
@@ -74,6 +99,8 @@ struct BufferedRecord {
     number: u64,
     end: End,
     heading: bool,
+    /// The text to quote, if `piece` has a repaired timestamp.
+    original: Option<String>,
 }
 
 impl Default for LineParser {
@@ -84,6 +111,8 @@ impl Default for LineParser {
             memory: ParserState::default(),
             near: None,
             assumed: false,
+            is_untimed: false,
+            signature: None,
             guesses: BTreeMap::new(),
             file: File::default(),
         }
@@ -103,53 +132,18 @@ impl LineParser {
             && !self.file.damaged
             && let Some(parsed) = &mut wrapper::plain(&self.tables, line.text, self.near)
         {
-            return self.keep(parsed, line.number, line.end);
+            return self.keep(parsed, line);
         }
         for held in self.pieces(line) {
             if let Some(parsed) = &mut self.parse(&held) {
                 self.file.damaged |=
                     parsed.matched.is_some() && (parsed.wrapped || held.piece.text != line.text.trim());
                 self.learn(parsed);
-                self.keep(parsed, held.number, held.end);
+                self.keep(parsed, &Framed { text: &held.piece.text, number: held.number, end: held.end });
+            } else {
+                self.add_foreign(&held.piece.text, held.number, None);
             }
         }
-    }
-
-    /// Reads a short file. Unless `due` is set, returns `None` to defer a file whose year a later file may supply.
-    pub fn read_whole(&mut self, bytes: &[u8], due: bool) -> Option<Frame> {
-        let (mut frame, mut all) = (Frame::default(), Vec::<BufferedRecord>::new());
-        let (mut texts, mut places) = (Vec::new(), Vec::new());
-        let mut hold = |line: Framed| {
-            texts.push(line.text.to_owned());
-            places.push((line.number, line.end));
-        };
-        frame.push(bytes, &mut hold);
-        frame.finish(&mut hold);
-        paste::unwrap(&mut texts);
-        for (text, (number, end)) in texts.iter().zip(places) {
-            all.extend(self.pieces(&Framed { text, number, end }));
-        }
-        let dated = all.iter().find_map(|held| held.piece.parse(&self.tables, None).filter(|it| it.reader.is_some()));
-        self.near = dated.map(|parsed| parsed.record.stamp.at).or(self.near);
-        let has_time = |held: &BufferedRecord| held.piece.parse(&self.tables, Some(ASSUMED)).is_some();
-        if !due && self.near.is_none() && all.iter().any(has_time) {
-            return None;
-        }
-        let (mut entries, mut breaks, mut section) = (Vec::new(), 0, 0);
-        for held in &all {
-            let Some(parsed) = self.parse(held) else {
-                (breaks, section) = (breaks + 1, section + usize::from(held.heading));
-                continue;
-            };
-            self.learn(&parsed);
-            if self.is_whole(&parsed, held.number, held.end) {
-                entries.push(Entry { parsed, number: held.number, breaks, section });
-            }
-        }
-        entries.retain_mut(|entry| self.assign(&mut entry.parsed, entry.number));
-        self.file.arranged = excerpt::arrange(&mut entries);
-        entries.iter_mut().for_each(|entry| self.add(&mut entry.parsed, entry.number, entry.section));
-        Some(frame)
     }
 
     /// Whether a known server wrote this line.
@@ -160,6 +154,9 @@ impl LineParser {
 
     fn pieces(&mut self, line: &Framed) -> Vec<BufferedRecord> {
         let text = self.file.cleaner.clean(line.text);
+        if line.number <= PROBED_LINES {
+            self.file.signature = self.file.signature.into_iter().chain(Signature::of(&text)).min();
+        }
         let is_record = |text: &str| {
             let piece = Piece::new(text);
             let parsed = piece.parse(&self.tables, Some(ASSUMED));
@@ -173,6 +170,7 @@ impl LineParser {
         }
         let held = |(n, part): (usize, &&str)| BufferedRecord {
             piece: Piece::new(part),
+            original: None,
             number: line.number,
             end: if n + 1 == parts.len() { line.end } else { End::LineFeed },
             heading: part.len() < 200 && paste::is_heading(line.text, part),
@@ -185,6 +183,10 @@ impl LineParser {
         let text = &held.piece.text;
         if let Some(failure) = self.file.failure.take_if(|failure| *failure < held.number) {
             self.memory.note_reason(self.file.index, failure, text);
+        }
+        // Once line numbers stand for times, the timestamps of a later file do not fit.
+        if self.is_untimed && held.original.is_none() {
+            return None;
         }
         let mut parsed = held.piece.parse(&self.tables, self.near);
         if parsed.is_none() && self.near.is_none() {
@@ -199,8 +201,10 @@ impl LineParser {
             || (held.end == End::File && held.number > 1 && text.starts_with("20"))
         {
             self.file.truncated.add(held.number);
-        } else if text.contains(char::is_alphanumeric) {
-            self.file.unread.add(held.number);
+            self.file.counted.insert(held.number);
+        }
+        if let Some((parsed, original)) = parsed.as_mut().zip(held.original.as_ref()) {
+            parsed.record.text = original;
         }
         parsed
     }
@@ -218,7 +222,7 @@ impl LineParser {
     }
 
     /// Assigns the writer's reader to a line that matched no pattern. Returns whether the line has a reader.
-    fn assign(&mut self, parsed: &mut Parsed, number: u64) -> bool {
+    fn assign(&mut self, parsed: &mut Parsed) -> bool {
         let common = |kind| matches!(kind, EventKind::Stopping | EventKind::Names);
         if parsed.reader.is_none()
             || (parsed.wrapped && parsed.matched.as_ref().is_some_and(|it| common(it.event.kind)))
@@ -227,9 +231,7 @@ impl LineParser {
             parsed.matched.take_if(|_| known != parsed.reader);
             parsed.reader = known;
         }
-        if parsed.reader.is_none() {
-            self.file.unread.add(number);
-        }
+
         parsed.reader.is_some()
     }
 
@@ -261,17 +263,83 @@ impl LineParser {
         self.file.highest_term = self.file.highest_term.max(term.unwrap_or(0));
         if !whole {
             self.file.truncated.add(number);
+            self.file.counted.insert(number);
         }
         whole
     }
 
-    fn keep(&mut self, parsed: &mut Parsed, number: u64, end: End) {
-        if self.is_whole(parsed, number, end) && self.assign(parsed, number) {
-            self.add(parsed, number, 0);
+    /// Adds a record of a long file.
+    fn keep(&mut self, parsed: &mut Parsed, &Framed { text, number, end }: &Framed) {
+        self.file.zones.apply(&mut parsed.record);
+        let at = parsed.record.stamp.at;
+        if !self.is_whole(parsed, number, end) || !self.assign(parsed) {
+            return self.add_foreign(text, number, Some((at, parsed.record.tag)));
+        }
+        if self.file.suspect.is_some() {
+            self.resolve_suspect(Some((at, parsed.record.tag)));
+        }
+        if self.file.latest.is_some_and(|latest| (at - latest).abs() <= STRAY) {
+            return self.add(parsed, number, 0);
+        }
+        let held = BufferedRecord { piece: Piece::new(text), original: None, number, end, heading: false };
+        self.file.suspect = Some((held, at, parsed.record.tag.to_owned()));
+    }
+
+    /// Adds or skips the suspect record, given the time and the tag of the `next` one.
+    fn resolve_suspect(&mut self, next: Option<(Timestamp, &str)>) {
+        let Some((held, at, tag)) = self.file.suspect.take() else { return };
+        let is_stray = match (self.file.latest, next) {
+            (Some(before), Some((after, next_tag))) => tag == next_tag && (after - before).abs() < STRAY / 2,
+            (Some(other), None) | (None, Some((other, _))) => (at - other).abs() > MAX_GAP,
+            (None, None) => false,
+        };
+        if is_stray {
+            self.file.strays.add(held.number);
+            self.file.counted.insert(held.number);
+            self.add_foreign(&held.piece.text, held.number, None);
+        } else if let Some(parsed) = &mut held.piece.parse(&self.tables, Some(at))
+            && self.assign(parsed)
+        {
+            parsed.record.stamp.at = at;
+            self.add(parsed, held.number, 0);
         }
     }
 
-    fn add(&mut self, Parsed { reader, record, matched, .. }: &mut Parsed, number: u64, section: usize) {
+    /// Offers a line that is not a known server's record to the warnings. `stamp` is its time and tag, if it has any.
+    fn add_foreign(&mut self, text: &str, number: u64, stamp: Option<(Timestamp, &str)>) {
+        let same_writer = self.file.anchor.filter(|anchor| {
+            let known = anchor.source.map_or("", |source| &self.gathered.sources[source].tag);
+            stamp.map_or_else(|| text.starts_with(known), |(_, tag)| tag == known)
+        });
+        let origin = Origin {
+            file: self.file.index,
+            number,
+            source: same_writer.and_then(|anchor| anchor.source),
+            writer: same_writer.map_or(UNKNOWN_WRITER, |anchor| anchor.writer),
+            at: stamp.map(|(at, _)| at).or(self.file.anchor.map(|anchor| anchor.at)).unwrap_or(NO_TIME),
+            is_timed: stamp.is_some() && !self.is_untimed,
+        };
+        if self.file.records == 0 {
+            self.file.anchor = Some(origin);
+        }
+        if stamp.is_none() && self.file.is_short && self.file.records > 0 && !self.file.counted.contains(&number) {
+            let timed = Piece::new(&retime::add_time(text, number));
+            if timed
+                .parse(&self.tables, None)
+                .is_some_and(|parsed| parsed.matched.is_some_and(|it| it.event.kind.sets_role()))
+            {
+                self.file.untimed.add(number);
+                self.file.counted.insert(number);
+            }
+        }
+        let is_counted = self.file.counted.remove(&number);
+        let is_kept = self.gathered.warnings.add(text, origin, self.file.is_short);
+        if !is_kept && !is_counted && text.contains(char::is_alphanumeric) && !servers::is_stack_trace(text) {
+            self.file.unread.add(number);
+        }
+    }
+
+    fn add(&mut self, Parsed { reader, record, matched, wrapped }: &mut Parsed, number: u64, section: usize) {
         let Some(reader) = *reader else { return };
         if std::mem::replace(&mut self.gathered.section, section) != section {
             self.memory.forget_note();
@@ -283,15 +351,56 @@ impl LineParser {
         self.file.backwards +=
             self.file.latest.replace(record.stamp.at).map_or(0, |at| at.cmp(&record.stamp.at) as i64);
         self.near = Some(record.stamp.at);
-        self.gathered.add(self.file.index, number, reader, record, matched.take());
+        let kind = matched.as_ref().map(|matched| matched.event.kind);
+        // A program that embeds a library may log at another level than the library does.
+        let is_library = !*wrapped
+            || matched.as_ref().is_some_and(|it| {
+                it.event.term.is_some() || it.event.kind.is_campaign() || it.event.kind == EventKind::Follower
+            });
+        let Some(index) = self.gathered.add(self.file.index, number, reader, record, matched.take()) else { return };
+        let source = &mut self.gathered.sources[index];
+        source.has_info = source.has_info
+            || (is_library
+                && line::level(record.text).map_or(record.layout != Layout::Ceph, |(level, _)| level == Level::Info));
+        let writer = source.writer.unwrap_or(UNKNOWN_WRITER);
+        let origin = Origin {
+            file: self.file.index,
+            number,
+            source: Some(index),
+            writer,
+            at: record.stamp.at,
+            is_timed: !self.is_untimed,
+        };
+        self.file.anchor = Some(origin);
+        // These events leave out most of what their lines say.
+        if matches!(kind, None | Some(EventKind::Names | EventKind::Rejected | EventKind::NoLeader)) {
+            self.gathered.warnings.add(record.text, origin, self.file.is_short);
+        }
     }
 
     /// Reports what was repaired or skipped in the file that `frame` has split.
     pub fn end_file(&mut self, frame: &Frame, analysis: &mut Analysis) {
+        self.resolve_suspect(None);
         let file = std::mem::take(&mut self.file);
         let name = &analysis.files[file.index];
-        if let Some(guess) = self.guesses.remove(&file.index).filter(|_| file.records == 0) {
-            return analysis.problems.push(format!("{name} {guess}"));
+        self.signature = self.signature.into_iter().chain(file.signature).min();
+        let guess = self.guesses.remove(&file.index);
+        if file.records == 0 {
+            // Files of many other kinds contain the word "error".
+            let is_log = self.gathered.warnings.groups().any(|(template, group)| {
+                group.origin.file == file.index
+                    && (group.origin.is_timed || (!frame.binary && (guess.is_none() || template.level == Level::Fatal)))
+            });
+            let system = file.signature.and_then(Signature::unsupported);
+            let unsupported = system.map(|system| format!("seems to be a log of {system}, which is unsupported"));
+            if is_log && !(frame.binary && guess.is_some()) {
+                let what = unsupported.as_deref().unwrap_or("has no timestamped line in a supported format");
+                return analysis.missing.push(format!("{name} {what}; only its warnings and errors were read."));
+            }
+            self.gathered.warnings.retain(|_, origin| origin.file != file.index);
+            if let Some(guess) = guess.or(unsupported.map(|what| what + ", and it has no warnings or errors.")) {
+                return analysis.problems.push(format!("{name} {guess}"));
+            }
         }
         analysis.problems.extend(match file.truncated.0 {
             _ if frame.lines == 0 => Some(format!("{name} is empty; check the command that collected it.")),
@@ -315,6 +424,12 @@ impl LineParser {
         if file.records == 0 {
             return;
         }
+        if let Some((number, n)) = file.untimed.0 {
+            let lines = count(n, "election message");
+            analysis.problems.push(format!(
+                "Skipped {lines} without a timestamp in {name}, from line {number}; open that part separately."
+            ));
+        }
         if file.backwards > PROBED_LINES as i64 {
             analysis
                 .problems
@@ -327,6 +442,13 @@ impl LineParser {
                     "{name} has {n} lines that are not server log lines, the first at line {number}; they were skipped."
                 ),
             }),
+            file.strays.0.map(|(number, n)| {
+                format!(
+                    "Ignored {} in {name}, far from the neighbouring lines, from line {number}.",
+                    count(n, "stray timestamp")
+                )
+            }),
+            file.is_undated.then(|| format!("{name} has only times of day; its date is assumed.")),
             file.arranged.reversed.then(|| format!("{name} has its newest line first; it was read in reverse.")),
             file.arranged.sorted.then(|| format!("{name} has lines out of order; they were sorted by time.")),
         ];

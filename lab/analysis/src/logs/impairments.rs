@@ -1,0 +1,314 @@
+//! Explains why a member is stuck or failing, apart from any leader change.
+//!
+//! The evidence is an error that states its cause, a period in which a member campaigns while the leader stays, or a
+//! connection that keeps failing.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::build::{Quotes, capitalize, lane};
+use super::cause::{Finding, finding};
+use super::cluster::Cluster;
+use super::event::{Event, EventKind, Failure, MemberIndex};
+use super::graph::{Graph, Sides, extent};
+use super::incident::{BEFORE, MAX_READ};
+use super::leaderless::{self, times};
+use super::leaders::LeaderTerm;
+use super::servers::ServerEvent;
+use super::stamp::SECOND;
+use super::system::System;
+use super::warnings::{Group, Template, message};
+use crate::time::duration;
+use crate::{Analysis, Cause, Ending, Impairment, Leadership, Level};
+
+/// The maximum number of impairments of each kind.
+const MAX_PER_KIND: usize = 12;
+
+/// The advice for a fatal line that states no known condition.
+pub(super) const AFTER_FATAL: &str = "Start from that error, and read the lines just before it in the same log.";
+
+/// A finding whose first line is by the member concerned, and the advice for it.
+type Diagnosis<'a> = (Finding<'a>, String);
+
+/// Adds the impairments. `analysis` must have its leaders and its `leaderless` finding.
+pub(super) fn add(cluster: &Cluster, leaders: &[LeaderTerm], quotes: &mut Quotes, analysis: &mut Analysis) {
+    let is_unexplained = analysis.leaderless.is_none() && leaders.iter().all(|led| led.until.is_none());
+    let mut all = stated(cluster, leaders.is_empty() && is_unexplained, &analysis.files);
+    all.extend(removed(cluster));
+    let isolated = isolated(cluster, leaders, analysis);
+    if is_unexplained && isolated.is_empty() {
+        all.extend(lost_unnamed_leader(cluster).filter(|_| leaders.is_empty()));
+        all.extend(leaderless::stuck_members(cluster, leaders.last()));
+        all.extend(disconnected(cluster));
+        all.extend([EventKind::SlowSync, EventKind::Drift].into_iter().filter_map(|kind| measured(cluster, kind)));
+    }
+    all.extend(isolated);
+    for (mut found, next) in all {
+        let Some(&first) = found.lines.first() else { continue };
+        let lines = quotes.all(found.lines);
+        let explains = |led: &Leadership, ending: &Ending| {
+            let is_same = ending.cause == Cause::ConfigurationChange && led.leader == lane(first.me);
+            ending.cause == found.cause && (is_same || lines.iter().all(|line| ending.lines.contains(line)))
+        };
+        if analysis.leaders.iter().any(|led| led.ending.as_ref().is_some_and(|ending| explains(led, ending))) {
+            continue;
+        }
+        capitalize(&mut found.explanation);
+        analysis.impairments.push(Impairment {
+            lane: (first.me < cluster.members.len()).then(|| lane(first.me)),
+            at: first.at,
+            cause: found.cause,
+            sure: found.sure,
+            explanation: found.explanation,
+            next,
+            sides: found.sides.as_ref().map(Sides::lanes).unwrap_or_default(),
+            lines,
+        });
+    }
+}
+
+/// Returns the cause that a line with this template states.
+pub(super) fn stated_cause(template: &Template) -> Cause {
+    match template.condition.map_or(Cause::LoggedError, |condition| condition.cause) {
+        Cause::LoggedError if template.level == Level::Fatal => Cause::FatalError,
+        cause => cause,
+    }
+}
+
+/// Reports each member's fatal lines and conditions. Conditions that need not block it count only if `is_lenient`.
+fn stated<'a>(cluster: &'a Cluster, is_lenient: bool, files: &[String]) -> Vec<Diagnosis<'a>> {
+    let mut kinds = BTreeMap::<_, (&Template, &Group)>::new();
+    for (template, group) in cluster.warnings.groups() {
+        let is_blocking = template.condition.is_some_and(|condition| condition.is_blocking);
+        if template.level == Level::Fatal || is_blocking || (is_lenient && template.condition.is_some()) {
+            let key = (group.first.me, template.condition.map(|condition| condition.description));
+            let rank = |(template, group): (&Template, &Group)| {
+                (template.level, progress(&group.first).is_some(), Reverse(group.first.at))
+            };
+            let best = kinds.entry(key).or_insert((template, group));
+            if rank((template, group)) > rank(*best) {
+                *best = (template, group);
+            }
+        }
+    }
+    let mut kinds: Vec<_> = kinds.into_values().collect();
+    kinds.sort_by_key(|(template, group)| {
+        (template.level != Level::Fatal, template.condition.is_none_or(|it| !it.is_blocking), group.first.at)
+    });
+    let diagnose = |(template, group): (&Template, &'a Group)| {
+        let unknown = || format!("A process in {}", files[group.origin.file]);
+        let name = cluster.members.get(group.first.me).map_or_else(unknown, |member| member.lane.name.clone());
+        let what = match (template.level, template.condition) {
+            (Level::Fatal, Some(condition)) => format!("{}, as a fatal error", condition.description),
+            (_, Some(condition)) => condition.description.to_owned(),
+            (_, None) => "a fatal error".to_owned(),
+        };
+        let when = match (group.count, group.origin.is_timed) {
+            (1, true) => format!(" at {}", cluster.time(group.first.at)),
+            (1, false) => String::new(),
+            (count, _) => format!(" ({count} such lines)"),
+        };
+        let quoted = format!("{name} logged {what}{when}: “{}”.", message(&group.first).trim_end_matches('.'));
+        let explanation = stalled_apply(&name, group).unwrap_or(quoted);
+        let next = template.condition.map_or(AFTER_FATAL, |condition| condition.next);
+        (finding(stated_cause(template), true, explanation, [Some(&group.first), Some(&group.last)]), next.to_owned())
+    };
+    kinds.into_iter().take(MAX_PER_KIND).map(diagnose).collect()
+}
+
+/// Returns the commit index and the applied index, if a line has both.
+fn progress(line: &Event) -> Option<(u64, u64)> {
+    let number = |key| line.text.split_once(key)?.1.split(|c: char| !c.is_ascii_digit()).next()?.parse().ok();
+    number("commit ").zip(number("applied "))
+}
+
+/// Describes a member whose applied index is the same in the first and the last line of `group`.
+fn stalled_apply(name: &str, Group { first, last, origin, .. }: &Group) -> Option<String> {
+    let (old_commit, applied) = progress(first)?;
+    let (commit, _) = progress(last).filter(|&(commit, still)| still == applied && commit > applied)?;
+    // NATS names the server and the group as `RAFT [SERVER - GROUP]`.
+    let [one, other] = [first, last].map(|line| Some(line.text.split_once("RAFT [")?.1.split_once(']')?.0));
+    let group = match one.and_then(|names| names.rsplit(' ').next()) {
+        Some("_meta_") => " in the metadata group".to_owned(),
+        group => group.map(|group| format!(" in group {group}")).unwrap_or_default(),
+    };
+    let period = duration(last.at - first.at);
+    let verb = if commit > old_commit { "rises to" } else { "is" };
+    (one == other && origin.is_timed && last.at > first.at).then(|| {
+        format!(
+            "{name} has applied nothing{group} for {period}. It stays at index {applied}, while the commit index \
+             {verb} {commit}."
+        )
+    })
+}
+
+/// Reports a member that starts after its removal, or whose removal is all that its log shows.
+fn removed(cluster: &Cluster) -> Option<Diagnosis<'_>> {
+    let line = cluster.events.iter().rfind(|event| event.kind == EventKind::RemovedSelf)?;
+    let has_role = |event: &Event| matches!(event.kind, EventKind::Won | EventKind::Follows);
+    let mut life = cluster.before(line.me, line.at).take_while(|event| event.kind != EventKind::Started);
+    if life.any(has_role) || cluster.since(line.me, line.at).any(|event| event.kind.sets_role()) {
+        return None;
+    }
+    let explanation =
+        format!("{} logged at {} that it was removed from the cluster.", cluster.name(line.me), cluster.time(line.at));
+    let next = "If it should be a member, add it to the cluster again.".to_owned();
+    Some((finding(Cause::ConfigurationChange, true, explanation, [Some(line)]), next))
+}
+
+/// Reports the partitions that left the leader with a quorum, latest first.
+fn isolated<'a>(cluster: &'a Cluster, leaders: &'a [LeaderTerm], analysis: &Analysis) -> Vec<Diagnosis<'a>> {
+    let mut all = Vec::new();
+    if !cluster.reader.logs_vote_requests || cluster.mixed || cluster.is_untimed {
+        return all;
+    }
+    for (led, shown) in leaders.iter().zip(&analysis.leaders).rev().take(MAX_READ) {
+        let until = led.until.unwrap_or(analysis.end);
+        let survives = shown.ending.as_ref().is_none_or(|ending| ending.cause == Cause::Disrupted);
+        let during = &cluster.events[cluster.events.partition_point(|event| event.at < led.from)..];
+        let mut covered = led.from;
+        for loss in during.iter().take_while(|event| event.at < until) {
+            if loss.kind != EventKind::LostLeader
+                || loss.leader != Some(led.leader)
+                || loss.at < covered
+                || all.len() == MAX_PER_KIND
+            {
+                continue;
+            }
+            let own = cluster.since(loss.me, loss.at).take(MAX_READ).take_while(|event| event.at < until);
+            let back = own.clone().find(|event| event.kind == EventKind::Follows);
+            let alone = own.take_while(|event| event.kind != EventKind::Follows);
+            let campaigns: Vec<&Event> = alone.filter(|event| event.kind.is_campaign()).collect();
+            if (back.is_some() || survives) && campaigns.last().is_some_and(|last| last.at > loss.at + 2 * SECOND) {
+                covered = back.map_or(until, |back| back.at);
+                all.extend(isolation(cluster, led, loss, back));
+            }
+        }
+    }
+    all
+}
+
+fn isolation<'a>(
+    cluster: &'a Cluster,
+    led: &'a LeaderTerm,
+    loss: &'a Event,
+    back: Option<&'a Event>,
+) -> Option<Diagnosis<'a>> {
+    let graph = Graph::new(cluster, led, None, (loss.at - SECOND).max(led.from + 1));
+    let sides = graph.sides()?;
+    // A member that was removed, or whose connections are rejected, campaigns too.
+    let is_excluded = |event: &Event| {
+        let is_rejected = matches!(event.failure, Failure::Certificate | Failure::ClusterId | Failure::Name);
+        (event.kind == EventKind::Removed || is_rejected) && (event.peer == Some(loss.me) || event.me == loss.me)
+    };
+    let around =
+        |member| cluster.since(member, loss.at - BEFORE).take(MAX_READ).take_while(|e| e.at < loss.at + BEFORE);
+    if around(led.leader).chain(around(loss.me)).any(is_excluded) {
+        return None;
+    }
+    let name = cluster.name(loss.me);
+    let leader = cluster.name(led.leader);
+    let mut explanation = format!(
+        "{name} stopped hearing from the leader {leader} at {}, and campaigned without success.",
+        cluster.time(loss.at)
+    );
+    if let Some(back) = back {
+        explanation += &format!(" It had a leader again {} later.", duration(back.at - loss.at));
+    }
+    let heard = graph.delivered(&sides.far, &[led.leader]);
+    let cause = if extent(&heard) >= SECOND { Cause::OneWayCut } else { Cause::NetworkCut };
+    if cause == Cause::OneWayCut {
+        explanation += &format!(" {leader} still received vote requests from that side.");
+    }
+    explanation = format!("{explanation} {}", sides.describe(cluster));
+    // A follower that kept its leader shows that the leader was still sending heartbeats.
+    let sure = sides.near.len() + sides.bridges.len() > 1 + sides.assumed.len() && !cluster.rough_clocks;
+    let witness = graph.delivered(&sides.far, &sides.bridges).last().or(heard.last()).copied();
+    let next = format!("Check the links, routes and firewall rules between {name} and {leader} on the peer port.");
+    Some((Finding { sides: Some(sides), ..finding(cause, sure, explanation, [Some(loss), witness, back]) }, next))
+}
+
+/// Reports a follower that lost a leader which no line names.
+fn lost_unnamed_leader(cluster: &Cluster) -> Option<Diagnosis<'_>> {
+    let loss = cluster.events.iter().rfind(|event| event.kind == EventKind::LostLeader && event.leader.is_none())?;
+    let reason = match loss.failure {
+        Failure::Other => String::new(),
+        _ => format!(": {}", loss.error()),
+    };
+    let mut explanation = format!("{} lost its leader at {}{reason}.", cluster.name(loss.me), cluster.time(loss.at));
+    let around = cluster.since(loss.me, loss.at - SECOND).take_while(|event| event.at <= loss.at + SECOND);
+    let broken: Vec<&Event> =
+        around.filter(|event| event.kind == EventKind::Specific(ServerEvent::ChannelBroken)).collect();
+    let peers = BTreeSet::from_iter(broken.iter().filter_map(|event| event.peer));
+    if peers.len() == 1 {
+        explanation +=
+            &format!(" That was probably {}, whose election connection broke at the same time.", cluster.names(peers));
+    }
+    let next = "Read the old leader's log at that time.".to_owned();
+    Some((finding(Cause::Unknown, false, explanation, [Some(loss), broken.first().copied()]), next))
+}
+
+/// Reports the connections that fail up to the end of a member's log.
+fn disconnected(cluster: &Cluster) -> Vec<Diagnosis<'_>> {
+    let system = System::of(cluster);
+    let diagnose = |member: MemberIndex| {
+        let (_, end) = cluster.members[member].log?;
+        let mut broken = leaderless::unreachable(cluster, member, end - 2 * BEFORE);
+        broken.retain(|&peer, _| !cluster.events.iter().any(|e| e.kind == EventKind::Removed && e.peer == Some(peer)));
+        // The member cannot have won an election without reaching anyone.
+        let has_won =
+            |line: &Event| cluster.since(member, line.last + SECOND).any(|event| event.kind == EventKind::Won);
+        broken.retain(|_, line| !has_won(line));
+        let runs = |peer: MemberIndex, line: &Event| {
+            cluster.members[peer].log.is_some_and(|(_, last)| last > line.last + BEFORE / 2)
+        };
+        broken.retain(|&peer, line| line.failure != Failure::Closed || !runs(peer, line));
+        // The peer has started since.
+        broken.retain(|&peer, line| !cluster.since(peer, line.last).any(|event| event.kind.sets_role()));
+        let &worst = broken.values().max_by_key(|line| (line.failure != Failure::Other, line.failure, line.refused))?;
+        broken.retain(|_, line| line.error() == worst.error());
+        let is_alike = |e: &&Event| {
+            e.kind == EventKind::Unreachable
+                && e.error() == worst.error()
+                && e.peer.is_some_and(|peer| broken.contains_key(&peer))
+        };
+        let count = cluster.before(member, end).filter(is_alike).map(|event| event.count as usize).sum();
+        let name = cluster.name(member);
+        let peers = cluster.names(broken.keys().copied());
+        let error = if worst.failure == Failure::Other {
+            format!("“{}”", message(worst))
+        } else {
+            worst.error().to_owned()
+        };
+        let explanation = format!("{name} logged {} that it cannot reach {peers}: {error}.", times(count));
+        let next = system.remedy(worst.failure, worst.refused, name, &peers);
+        Some((finding(Cause::LoggedError, true, explanation, broken.into_values().map(Some)), next))
+    };
+    (0..cluster.members.len()).filter_map(diagnose).take(MAX_PER_KIND).collect()
+}
+
+/// Reports the slowest disk sync or the largest clock offset, as `kind` selects.
+fn measured(cluster: &Cluster, kind: EventKind) -> Option<Diagnosis<'_>> {
+    let worst = cluster.events.iter().filter(|event| event.kind == kind).max_by_key(|event| event.duration)?;
+    let count = cluster
+        .events
+        .iter()
+        .filter(|event| event.kind == kind && event.me == worst.me)
+        .map(|event| event.count as usize)
+        .sum();
+    let name = cluster.name(worst.me);
+    let amount = duration(worst.duration);
+    let (cause, what, next) = match worst.peer {
+        Some(peer) => (
+            Cause::Clock,
+            format!("a clock offset, as large as {amount} to {}", cluster.name(peer)),
+            "Check time synchronization on both hosts.".to_owned(),
+        ),
+        None => (
+            Cause::SlowDisk,
+            format!("a slow disk sync, taking up to {amount}"),
+            format!("Look at {} on that host.", System::of(cluster).disk),
+        ),
+    };
+    Some((finding(cause, true, format!("{name} logged {what} ({}).", times(count)), [Some(worst)]), next))
+}

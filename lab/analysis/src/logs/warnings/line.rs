@@ -1,0 +1,190 @@
+//! Reads the level and the message of a line without knowing its format.
+
+use crate::Level;
+use crate::logs::fields::Fields;
+
+/// The number of bytes searched for a level, which fits a collector's prefix, two timestamps and a thread name.
+const MAX_HEAD: usize = 200;
+
+/// The spellings of each level. The numbers are those of pino and bunyan. Levels below INFO count as INFO.
+const LEVELS: [(Level, &[&str]); 4] = [
+    (
+        Level::Info,
+        &["info", "inf", "i", "debug", "debu", "dbg", "d", "trace", "trc", "notice", "n", "information", "30"],
+    ),
+    (Level::Warning, &["warn", "warning", "wrn", "w", "40"]),
+    // Erlang and syslog continue after a critical line. capnslog's `C` ends the process.
+    (Level::Error, &["error", "erro", "err", "e", "severe", "crit", "critical", "dpanic", "50"]),
+    (Level::Fatal, &["fatal", "fata", "ftl", "f", "c", "panic", "emer", "60"]),
+];
+
+const LEVEL_KEYS: [&str; 8] = ["level", "levelname", "loglevel", "@level", "s", "severity", "lvl", "log.level"];
+const MESSAGE_KEYS: [&str; 4] = ["msg", "@message", "message", "log"];
+const ERROR_KEYS: [&str; 6] = ["error", "err", "alarm", "reason", "exception", "attr"];
+
+/// Returns the level that `line` states, and the text that holds its message.
+pub(in crate::logs) fn level(line: &str) -> Option<(Level, &str)> {
+    // This is most of a large etcd log.
+    if line.starts_with("{\"level\":\"info\"") {
+        return Some((Level::Info, line));
+    }
+    let bytes = line.as_bytes();
+    let mut at = 0;
+    while at < bytes.len().min(MAX_HEAD) {
+        if bytes[at..].starts_with(b"{\"") {
+            let (_, name) = Fields::Json(&line[at..]).find(|(key, _)| LEVEL_KEYS.contains(key))?;
+            return Some((named(name)?, &line[at..]));
+        }
+        let length = bytes[at..].iter().take_while(|byte| byte.is_ascii_alphabetic()).count();
+        if length > 0 {
+            let (before, rest) = line.split_at(at);
+            let (word, after) = rest.split_at(length);
+            if is_delimited(before, word, after)
+                && let Some(level) = named(word)
+            {
+                return Some((level, after));
+            }
+        }
+        at += length.max(1);
+    }
+    // Ceph's levels are numbers, and a Rust panic has none.
+    let ceph = line.split_once(" -1 ").filter(|(head, _)| head.starts_with("20") && head.len() < 48);
+    let panic = || line.find("panicked at ").map(|at| (Level::Error, &line[at..]));
+    ceph.map(|(_, rest)| (Level::Error, rest)).or_else(panic)
+}
+
+fn named(word: &str) -> Option<Level> {
+    LEVELS.iter().find(|(_, names)| names.iter().any(|name| name.eq_ignore_ascii_case(word))).map(|&(level, _)| level)
+}
+
+/// Whether `word` is set off as a level is, rather than being part of a sentence or a name.
+fn is_delimited(before: &str, word: &str, after: &str) -> bool {
+    let is_upper = word.bytes().all(|byte| byte.is_ascii_uppercase());
+    let starts = before.is_empty() || before.ends_with([' ', '\t']);
+    let follows_time = || {
+        let previous = before.split_whitespace().next_back().unwrap_or_default();
+        starts && previous.starts_with(|c: char| c.is_ascii_digit()) && previous.matches(':').count() >= 2
+    };
+    let is_enclosed = before.ends_with(['[', '<', '|', '\t']) && after.starts_with([']', '>', '|', '\t']);
+    if word.len() == 1 {
+        let rest = after.trim_start_matches(|c: char| c.is_ascii_digit());
+        let is_klog = starts && after.len() - rest.len() >= 4 && rest.as_bytes().get(3) == Some(&b':');
+        return is_upper
+            && (is_klog || (starts && after.starts_with(" | ")) || (after.starts_with(' ') && follows_time()));
+    }
+    let is_name = before.ends_with(['_', '.', '/']) || after.starts_with(['_', '=', '.', '/']);
+    let is_first = || before.is_empty() || before.trim_end().ends_with([':', '|']) || follows_time();
+    let is_label = (after.starts_with([':', '\t']) || after.starts_with(" error:")) && starts && is_first();
+    let is_prose = || before.contains(char::is_alphabetic) && !before.contains([':', '[', '|', '=', '\t']);
+    let is_value = || ["level=", "level=\"", "lvl="].iter().any(|key| before.ends_with(key));
+    !is_name
+        && ((is_upper && !is_prose())
+            || is_enclosed
+            || is_label
+            || is_value()
+            || (after.starts_with(' ') && follows_time()))
+}
+
+/// Returns the message in `text`, and the error if that is a separate field.
+pub(super) fn message(text: &str) -> [&str; 2] {
+    let is_json = text.starts_with("{\"");
+    let logfmt = || text.find(" msg=").map(|at| Fields::Text(&text[at..]));
+    let Some(fields) = is_json.then_some(Fields::Json(text)).or_else(logfmt) else {
+        return [without_decoration(text), ""];
+    };
+    let mut parts = [text, ""];
+    for (key, value) in fields {
+        if MESSAGE_KEYS.contains(&key) {
+            parts[0] = value;
+        } else if ERROR_KEYS.contains(&key) {
+            parts[1] = value;
+        }
+    }
+    parts
+}
+
+/// Skips timestamps, thread names, source locations and separators.
+fn without_decoration(text: &str) -> &str {
+    let mut rest = text.split_once("] - ").filter(|(thread, _)| thread.contains('@')).map_or(text, |(_, rest)| rest);
+    loop {
+        rest = rest.trim_start_matches([' ', '\t', ']', '>', '|', ':', '-']);
+        let Some((word, after)) = rest.split_once([' ', '\t']) else { return rest };
+        let is_location = [".go:", ".rs:", ".cc:", ".cpp:"].iter().any(|suffix| word.contains(suffix));
+        let is_number = !word.contains(|c: char| c.is_alphabetic() && c != 'T' && c != 'Z');
+        if !is_location && !is_number && !(word.starts_with('[') && word.ends_with(']')) {
+            return rest;
+        }
+        rest = after;
+    }
+}
+
+/// Whether a line without a warning level still reports a failure.
+pub(super) fn reports_failure(line: &str) -> bool {
+    const WORDS: [&str; 12] = [
+        "ailed",
+        "ailure",
+        "rror",
+        "timed out",
+        "annot ",
+        "nable to",
+        "ould not",
+        "ouldn't",
+        "efused",
+        "Exception",
+        "ut of memory",
+        "ejected",
+    ];
+    WORDS.iter().any(|word| line.contains(word))
+}
+
+/// Whether a line has a time of day near its start, as a log line in an unknown format does.
+pub(super) fn has_clock(line: &str) -> bool {
+    line.as_bytes()
+        .windows(8)
+        .take(MAX_HEAD / 4)
+        .any(|bytes| matches!(bytes, [_, b'0'..=b'9', b':', _, _, b':', b'0'..=b'5', b'0'..=b'9']))
+}
+
+/// Whether a line starts with the qualified name of a Java exception.
+pub(super) fn is_exception(line: &str) -> bool {
+    let name = line.trim_start_matches("Caused by: ").split(':').next().unwrap_or_default();
+    name.contains('.') && !name.contains(' ') && (name.ends_with("Exception") || name.ends_with("Error"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn level_and_message_are_read_in_any_layout() {
+        for (line, expected) in [
+            (r#"{"t":{"$date":"2031-01-02T03:04:05Z"},"s":"F","msg":"it broke"}"#, Level::Fatal),
+            (r#"pod-1 | {"msg":"it broke","severity":"ERROR"}"#, Level::Error),
+            (r#"time="2031-01-02T03:04:05Z" level=warning msg="it broke" id=4"#, Level::Warning),
+            ("E0102 03:04:05.000006     931 server.go:61] it broke", Level::Error),
+            ("2031-01-02 03:04:05.000006 C | it broke", Level::Fatal),
+            ("2031-01-02T03:04:05Z|00012|raft|WARN|it broke", Level::Warning),
+            ("2031.01.02 03:04:05.6 [ 47 ] {} <Error> it broke", Level::Error),
+            ("2031-01-02 03:04:05.6 [warning] <0.51.0> it broke", Level::Warning),
+            ("[INFO] it broke", Level::Info),
+            ("Jan 02 03:04:05 oak etcd[7]: panic: it broke", Level::Fatal),
+        ] {
+            let (found, rest) = level(line).expect(line);
+            assert_eq!((found, message(rest)[0]), (expected, "it broke"), "{line}");
+        }
+    }
+
+    #[test]
+    fn words_in_prose_and_names_are_not_levels() {
+        for line in [
+            "I get this error:",
+            "then a panic: why?",
+            "ON_FATAL=1",
+            "runtime/panic.go:12",
+            "node C is down",
+            "DO NOT PANIC yet",
+        ] {
+            assert_eq!(level(line), None, "{line}");
+        }
+    }
+}

@@ -1,0 +1,200 @@
+//! Keeps the warnings and errors that no pattern table knows, from a log of any system.
+//!
+//! `line` reads a level and a message, `template` groups the messages, and `condition` recognizes errors that state a
+//! cause. `summary` is the whole analysis if the input has no known consensus message.
+
+mod condition;
+pub(super) mod line;
+pub(super) mod summary;
+mod template;
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+
+pub(super) use self::template::Template;
+use self::template::Templates;
+use super::build::Quotes;
+use super::cluster::Cluster;
+use super::event::{Event, EventKind, MemberIndex};
+use super::gather::{MAX_QUOTE, shorten};
+use super::stamp::SECOND;
+use crate::time::count;
+use crate::{Analysis, Level, Timestamp, Warning};
+
+/// The maximum number of groups and of bursts, about 15 MB together. Severe lines may use as many groups again.
+const MAX_GROUPS: usize = 6000;
+const MAX_BURSTS: usize = 10_000;
+
+/// A message starts a new burst after this long without it. Steady noise is thus never quoted near an event.
+const BURST_GAP: i64 = 10 * SECOND;
+
+/// The maximum number of templates in an analysis, and of lines quoted near one event.
+const MAX_LISTED: usize = 200;
+const MAX_NEARBY: usize = 4;
+
+/// The maximum length in bytes of a message that is quoted within a sentence.
+const MAX_MESSAGE: usize = 260;
+
+/// The time of a line that has no timestamp and follows no line with one.
+pub(super) const NO_TIME: Timestamp = 0;
+
+/// The position and the writer of a line.
+#[derive(Clone, Copy)]
+pub(super) struct Origin {
+    pub file: usize,
+    pub number: u64,
+    /// `None` if no known server wrote the line.
+    pub source: Option<usize>,
+    pub writer: MemberIndex,
+    pub at: Timestamp,
+    /// Whether `at` is the line's own timestamp, rather than that of a neighbour.
+    pub is_timed: bool,
+}
+
+/// The lines of one source that share a template.
+pub(super) struct Group {
+    pub template: usize,
+    pub origin: Origin,
+    pub count: u64,
+    pub first: Event,
+    pub last: Event,
+}
+
+#[derive(Default)]
+pub(super) struct Warnings {
+    templates: Templates,
+    /// By file, source and template.
+    groups: BTreeMap<GroupKey, Group>,
+    /// The first line of each burst. Sorted by time once [`Self::visit`] has run.
+    bursts: Vec<(GroupKey, Event)>,
+    /// The number of lines that exceeded `MAX_GROUPS`.
+    dropped: usize,
+}
+
+type GroupKey = (usize, Option<usize>, usize);
+
+impl Warnings {
+    /// Keeps `text` if it is a warning or worse, and returns whether it did. If `is_thorough` is set, also keeps other
+    /// lines that report a failure.
+    pub fn add(&mut self, text: &str, origin: Origin, is_thorough: bool) -> bool {
+        let (level, rest) = match line::level(text) {
+            Some((Level::Info, _)) if !is_thorough || !line::reports_failure(text) => return false,
+            Some(stated) => stated,
+            None if line::is_exception(text)
+                || ((origin.is_timed || line::has_clock(text)) && line::reports_failure(text)) =>
+            {
+                (Level::Unstated, text)
+            }
+            None => return false,
+        };
+        let template = self.templates.index(level, line::message(rest));
+        let is_severe = level == Level::Fatal || self.templates.all[template].condition.is_some();
+        let key = (origin.file, origin.source, template);
+        if self.groups.len() >= MAX_GROUPS * (1 + usize::from(is_severe)) && !self.groups.contains_key(&key) {
+            self.dropped += 1;
+            return true;
+        }
+        let event = Event {
+            me: origin.writer,
+            number: origin.number,
+            // The cause of an error is often at the end of a long line.
+            text: shorten(text, if is_severe { 2 * MAX_QUOTE } else { MAX_QUOTE }).into(),
+            ..Event::new(EventKind::Names, origin.at)
+        };
+        let new = || Group { template, origin, count: 0, first: event.clone(), last: event.clone() };
+        let group = self.groups.entry(key).or_insert_with(new);
+        if group.count == 0 || level == Level::Fatal || event.at - group.last.at > BURST_GAP {
+            self.bursts.push((key, event.clone()));
+        }
+        group.count += 1;
+        group.last = event;
+        if self.bursts.len() > MAX_BURSTS {
+            self.bursts.sort_by_key(|(key, line)| Reverse((self.templates.all[key.2].level, line.at)));
+            self.bursts.truncate(MAX_BURSTS / 2);
+        }
+        true
+    }
+
+    pub fn groups(&self) -> impl Iterator<Item = (&Template, &Group)> + Clone {
+        self.groups.values().map(|group| (&self.templates.all[group.template], group))
+    }
+
+    pub fn retain(&mut self, keep: impl Fn(&Template, &Origin) -> bool) {
+        self.groups.retain(|_, group| keep(&self.templates.all[group.template], &group.origin));
+        self.bursts.retain(|(key, _)| self.groups.contains_key(key));
+    }
+
+    /// Calls `change` with each stored line, its file and its source.
+    pub fn visit(&mut self, change: &mut dyn FnMut(&mut Event, usize, Option<usize>)) {
+        for (&(file, source, _), group) in &mut self.groups {
+            change(&mut group.first, file, source);
+            change(&mut group.last, file, source);
+        }
+        for ((file, source, _), line) in &mut self.bursts {
+            change(line, *file, *source);
+        }
+        self.bursts.sort_by_key(|(_, line)| line.at);
+    }
+
+    /// Returns the first line of each burst that starts in `from..=until`, with its template and its group.
+    pub fn between(&self, from: Timestamp, until: Timestamp) -> impl Iterator<Item = (&Template, &Group, &Event)> {
+        let later = &self.bursts[self.bursts.partition_point(|(_, line)| line.at < from)..];
+        let within = later.iter().take_while(move |(_, line)| line.at <= until);
+        within.filter_map(|(key, line)| Some((&self.templates.all[key.2], self.groups.get(key)?, line)))
+    }
+
+    /// Returns the most severe lines that start a burst in `from..=until`, one per template.
+    pub fn nearby(&self, from: Timestamp, until: Timestamp) -> Vec<&Event> {
+        let mut lines = BTreeMap::new();
+        for (template, group, line) in self.between(from, until) {
+            lines.entry((Reverse(template.level), template.condition.is_none(), group.template)).or_insert(line);
+        }
+        lines.into_values().take(MAX_NEARBY).collect()
+    }
+}
+
+/// Returns the message of a line, for quoting within a sentence.
+pub(super) fn message(event: &Event) -> String {
+    let rest = line::level(&event.text).map_or(&*event.text, |(_, rest)| rest);
+    let message = template::join(line::message(rest));
+    if message.len() <= MAX_MESSAGE {
+        return message;
+    }
+    // A chain of errors ends with its cause.
+    shorten(&message, MAX_MESSAGE / 2) + &message[message.floor_char_boundary(message.len() - MAX_MESSAGE / 2)..]
+}
+
+/// Adds the templates to the analysis, the most severe and most frequent first.
+pub(super) fn list(cluster: &Cluster, quotes: &mut Quotes, analysis: &mut Analysis) {
+    let warnings = &cluster.warnings;
+    let mut by_template = BTreeMap::<usize, Vec<&Group>>::new();
+    for group in warnings.groups.values() {
+        by_template.entry(group.template).or_default().push(group);
+    }
+    let total = |groups: &[&Group]| groups.iter().map(|group| group.count).sum::<u64>();
+    let mut ranked = BTreeSet::new();
+    for (&index, groups) in &by_template {
+        ranked.insert((Reverse((warnings.templates.all[index].level, total(groups))), index));
+    }
+    let mut unlisted = warnings.dropped;
+    for (Reverse((level, count)), index) in ranked {
+        let groups = &by_template[&index];
+        let first = groups.iter().map(|group| &group.first).min_by_key(|line| line.at);
+        let last = groups.iter().map(|group| &group.last).max_by_key(|line| line.at);
+        let Some(first) = first.filter(|_| analysis.warnings.len() < MAX_LISTED) else {
+            unlisted += count as usize;
+            continue;
+        };
+        analysis.warnings.push(Warning {
+            level,
+            template: warnings.templates.all[index].words.join(" "),
+            example: message(first),
+            count,
+            lines: quotes.all([first].into_iter().chain(last)),
+        });
+    }
+    if unlisted > 0 {
+        let lines = count(unlisted, "line");
+        analysis.missing.push(format!("The list of warnings omits {lines} of the rarer kinds; open a shorter period."));
+    }
+}

@@ -1,0 +1,132 @@
+//! The analysis of logs without a known consensus message: their system, their warnings, and the errors they state.
+
+use std::collections::BTreeMap;
+
+use super::{NO_TIME, message};
+use crate::logs::build::{Quotes, lane};
+use crate::logs::cluster::{Cluster, Member, WRITER};
+use crate::logs::gather::{Collector, MAX_MEMBERS};
+use crate::logs::retime::LINE_STEP;
+use crate::logs::{READERS, impairments, writers};
+use crate::{Analysis, Lane, Level, Mark, MarkKind, Timestamp};
+
+/// The entry in [`Analysis::formats`] for such logs.
+pub(crate) const FORMAT: &str = "warnings and errors only";
+
+/// The maximum number of marks, which are the latest bursts.
+const MAX_MARKS: usize = 1000;
+
+/// Names of systems, whether each is supported, and parts of their lines. A system precedes those that it mentions.
+const SYSTEMS: &[(&str, bool, &[&str])] = &[
+    ("Kafka", false, &["org.apache.kafka.", "(kafka.", "[RaftManager ", "[KafkaServer "]),
+    ("Redpanda", false, &["redpanda/", "[shard "]),
+    ("TiKV", false, &["[region_id=", "raftstore"]),
+    ("CockroachDB", false, &["kv/kvserver", "cockroach"]),
+    ("ClickHouse", false, &["RaftInstance:", "DB::Exception", "KeeperDispatcher"]),
+    ("Elasticsearch or OpenSearch", false, &["[o.e.", "[o.o.", "org.elasticsearch."]),
+    ("Apache Ratis", false, &["org.apache.ratis."]),
+    ("SOFAJRaft", false, &["sofa.jraft."]),
+    ("YugabyteDB or Kudu", false, &["raft_consensus.cc"]),
+    ("dqlite", false, &["dqlite"]),
+    ("Patroni", false, &["patroni"]),
+    (
+        "etcd",
+        true,
+        &["etcdserver/", "etcdmain", "| etcdserver:", "rafthttp", "local-member-id", " etcd[", "go.etcd.io"],
+    ),
+    ("Nomad", true, &[" nomad:", " nomad."]),
+    ("Vault", true, &["storage.raft", " core: "]),
+    ("Consul", true, &["agent.server", " consul:", " consul["]),
+    ("a server with hashicorp/raft", true, &["hashicorp/raft", "] raft: "]),
+    ("ZooKeeper", true, &["QuorumPeer", "[myid:", "zookeeper.server"]),
+    ("NATS", true, &["JetStream", "] RAFT ["]),
+    ("MongoDB", true, &["{\"t\":{\"$date\"", " REPL "]),
+    ("RabbitMQ", true, &["rabbit@", "rabbit_"]),
+    ("ovsdb-server", true, &["|raft|", "ovsdb"]),
+    ("Ceph", true, &["log_channel(", "ceph-mon", ").paxos"]),
+];
+
+/// A system that a line seems to come from. The least value is the most specific guess.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(in crate::logs) struct Signature(usize);
+
+impl Signature {
+    pub fn of(line: &str) -> Option<Self> {
+        SYSTEMS.iter().position(|(_, _, parts)| parts.iter().any(|part| line.contains(part))).map(Self)
+    }
+
+    /// Returns the system's name, unless it is supported.
+    pub fn unsupported(self) -> Option<&'static str> {
+        let (name, is_supported, _) = SYSTEMS[self.0];
+        (!is_supported).then_some(name)
+    }
+}
+
+/// Fills in `analysis`, or adds a problem if there are no warnings either. Returns whether the lines have no times.
+pub(in crate::logs) fn build(gathered: Collector, signature: Option<Signature>, analysis: &mut Analysis) -> bool {
+    let subject = match signature.map(|signature| SYSTEMS[signature.0]) {
+        Some((name, false, _)) => format!("This seems to be a log of {name}, which is unsupported"),
+        Some((name, true, _)) => format!("This seems to be a log of {name}, but no election message was recognized"),
+        None => "No election message was recognized, so the system may be unsupported".to_owned(),
+    };
+    let is_unsupported = signature.and_then(Signature::unsupported).is_some();
+    let advice = "Collect the whole logs of all members for the time of the incident, at level INFO.";
+    if gathered.warnings.groups.is_empty() {
+        if is_unsupported && !gathered.sources.is_empty() {
+            analysis.problems.push(format!("{subject}, and it has no warnings or errors."));
+        } else if !gathered.sources.is_empty() {
+            analysis.problems.push(format!("No Raft events found, and no warnings or errors. {advice}"));
+        }
+        return false;
+    }
+    let cluster = assemble(gathered, analysis);
+    let mut quotes = Quotes::new(&cluster);
+    analysis.formats.push(FORMAT.to_owned());
+    analysis.coverage = format!("{subject}. Only its warnings and errors are summarized.");
+    analysis.lanes = cluster.members.iter().map(|member| member.lane.clone()).collect();
+    let bursts = cluster.warnings.between(Timestamp::MIN, Timestamp::MAX);
+    for (template, _, line) in bursts.skip(cluster.warnings.bursts.len().saturating_sub(MAX_MARKS)) {
+        analysis.marks.push(Mark {
+            lane: (line.me < cluster.members.len()).then(|| lane(line.me)),
+            at: line.at,
+            kind: if template.level == Level::Fatal { MarkKind::Process } else { MarkKind::Step },
+            text: message(line),
+            count: 1,
+            lines: quotes.all([line]),
+        });
+    }
+    let times = || cluster.warnings.groups().flat_map(|(_, group)| [group.first.at, group.last.at]);
+    analysis.begin = times().min().unwrap_or_default();
+    analysis.end = times().max().unwrap_or_default();
+    impairments::add(&cluster, &[], &mut quotes, analysis);
+    super::list(&cluster, &mut quotes, analysis);
+    analysis.lines = quotes.lines;
+    if !is_unsupported && analysis.impairments.is_empty() {
+        advice.clone_into(&mut analysis.to_settle);
+    }
+    cluster.is_untimed
+}
+
+/// Returns a cluster without events, with one member per file and tag.
+fn assemble(Collector { mut warnings, sources, .. }: Collector, analysis: &Analysis) -> Cluster {
+    let times = warnings.groups().flat_map(|(_, group)| [group.first.at, group.last.at]);
+    let begin = times.filter(|&at| at != NO_TIME).min();
+    let mut members = Vec::new();
+    let mut indexes = BTreeMap::new();
+    warnings.visit(&mut |line, file, source| {
+        let tag = source.map_or("", |source| writers::family(&sources[source], &analysis.files).1);
+        line.source = file;
+        if line.at == NO_TIME {
+            line.at = begin.unwrap_or(line.number as i64 * LINE_STEP);
+        }
+        line.me = *indexes.entry((file, tag)).or_insert_with(|| {
+            let untagged = if analysis.files.len() > 1 { &analysis.files[file] } else { WRITER };
+            let name = if tag.is_empty() { untagged } else { tag }.to_owned();
+            members.push(Member { lane: Lane { name, ..Lane::default() }, ..Member::default() });
+            members.len() - 1
+        });
+    });
+    members.truncate(MAX_MEMBERS);
+    let files = (0..analysis.files.len()).collect();
+    Cluster { members, warnings, files, is_untimed: begin.is_none(), ..Cluster::empty(READERS[0]) }
+}

@@ -1,0 +1,222 @@
+//! Tests pasted logs whose wording, timestamps or system the pattern tables do not know.
+
+use quorumscope_analysis::import::Reader;
+use quorumscope_analysis::{Analysis, Axis, Cause, Level, time};
+
+use crate::pasted::{each_line, open, sample, tells, told};
+use crate::{directory, edit, fault, keep, read, row, rows};
+
+/// Too many lines to be read as a whole, so that the file is streamed.
+fn padding() -> String {
+    "\n".repeat(40_001)
+}
+
+#[test]
+fn named_leader_without_own_claim_is_no_violation() {
+    let files = directory("pasted/false-leader");
+    let analysis = read(&files);
+    let disrupted = Some((Cause::Disrupted, false));
+    assert_eq!(rows(&analysis), [row(25, "fir", disrupted), row(26, "elm", disrupted), row(27, "ash", None)]);
+    tells(&analysis, &["election safety passed", "box contacted fir", "box contacted elm"]);
+
+    assert_eq!(read(&keep(&files, |line| !line.contains("higher term"))).checks[0].holds, Some(true));
+    assert!(rows(&read(&files[3..4])).iter().all(|row| !row.1.starts_with("25d6")));
+}
+
+#[test]
+fn zookeeper_win_is_read_in_older_wording() {
+    let log = sample("other-wording.log");
+    assert_eq!(rows(&open(&log)), [row(5, "server.3", None)]);
+    assert_eq!(rows(&open(&log.replace("Have quorum", "Got"))), [(None, "server.3".to_owned(), None)]);
+    assert_eq!(open(&log.replace("Have quorum", "Got").replace("LEADING", "FOLLOWING")).leaderless, None);
+    let unknown = open(&log.replace("Have quorum", "Got").replace("LEADING", "IN CHARGE"));
+    tells(&unknown, &["No leader at 14:02:11.206", "do not show whether it found a leader"]);
+}
+
+#[test]
+fn fatal_line_outranks_inferred_cause() {
+    let files = directory("pasted/stated-error");
+    let analysis = read(&files);
+    assert_eq!(rows(&analysis)[0], row(2, "bay", Some((Cause::DiskFull, true))));
+    tells(&analysis, &[r#"bay.log:11: {"level":"fatal""#, "Free or add space"]);
+    assert!(!told(&analysis).contains("out-of-memory"));
+
+    let panic =
+        |_, line: &str| format!("{}\n", if line.contains("fatal") { "panic: lease table is odd" } else { line });
+    let analysis = read(&edit(&files, panic));
+    assert_eq!(rows(&analysis)[0], row(2, "bay", Some((Cause::FatalError, true))));
+    tells(&analysis, &["“lease table is odd”"]);
+}
+
+#[test]
+fn fatal_line_of_another_program_is_not_the_cause() {
+    let journal = |n, line: &str| {
+        let other = "F1228 13:32:22.189000 9 main.go:1] giving up";
+        let (program, line) = if line.contains("fatal") { ("kubelet", other) } else { ("etcd", line) };
+        format!("Dec 28 13:32:22 host{n} {program}[9]: {line}\n")
+    };
+    let analysis = read(&edit(&directory("pasted/stated-error"), journal));
+    assert_eq!(rows(&analysis)[0].2.unwrap().0, Cause::ProcessEnded);
+    tells(&analysis, &["A process in bay.log logged a fatal error"]);
+}
+
+#[test]
+fn unknown_warning_is_quoted_near_the_change() {
+    let reword = |_, line: &str| line.replace("fatal", "warn").replace("no space left on device", "odd") + "\n";
+    let analysis = read(&edit(&directory("pasted/stated-error"), reword));
+    let nearby = &analysis.leaders[0].ending.as_ref().unwrap().nearby;
+    assert!(analysis.lines[nearby[0].0 as usize].text.contains("failed to commit tx"));
+}
+
+#[test]
+fn stuck_member_reports_its_applied_index() {
+    let log = sample("stuck-member.log");
+    tells(&open(&log), &["applied nothing in the metadata group for 20.0 s", "stays at index 7302", "rises to 7531"]);
+    let advancing = open(&log.replace("7531 != applied 7302", "7531 != applied 7500"));
+    assert!(told(&advancing).starts_with("The writer logged that it is behind"));
+}
+
+#[test]
+fn announcement_in_same_second_does_not_last() {
+    tells(&open(&sample("old-news.log")), &["No leader for at least 55.0 s", "because it knows no peers"]);
+}
+
+#[test]
+fn close_after_election_suggests_shutdown() {
+    assert_eq!(rows(&open(&sample("handover-as-crash.log")))[0].2, Some((Cause::Shutdown, false)));
+}
+
+#[test]
+fn loss_of_unnamed_leader_is_reported() {
+    let expected = "server.1 lost its leader at 16:33:20.419: the connection is closed. That was probably server.3";
+    tells(&open(&sample("nameless-leader.log")), &[expected]);
+}
+
+#[test]
+fn misplaced_or_partial_timestamps_are_read() {
+    let log = sample("time-on-its-own-line.log");
+    let joined = log.replace("Z\n", "Z ");
+    let undated = joined.replace("2032-02-17T", "");
+    let over_midnight =
+        undated.replace("19:52:04", "23:59:59").replace("19:52:05", "00:00:00").replace("19:52:07", "00:00:02");
+    for text in [&log, &log.replace("Z\n", "Z"), &joined.replace("2032", "4be19d07|2032"), &undated, &over_midnight] {
+        tells(&open(text), &["2.9 s: 4be19d07 requested pre-votes 3 times, and 91c6e0f2 refuses its connections"]);
+    }
+}
+
+#[test]
+fn line_order_stands_for_missing_times() {
+    let analysis = open(&sample("time-missing.log"));
+    assert_eq!((analysis.axis, analysis.begin, analysis.end), (Axis::Step, 1, 6));
+    tells(&analysis, &["No leader: safe-0 campaigned in terms 5 to 7, and safe-1 refuses its connections"]);
+
+    let untimed = each_line(&crate::hashicorp()[1].1, |line| line.split_once(' ').unwrap().1.to_owned());
+    for analysis in [analysis, open(&untimed)] {
+        assert!(!told(&analysis).contains("1970") && !told(&analysis).contains("00:00:"), "{}", told(&analysis));
+    }
+}
+
+#[test]
+fn long_prefix_does_not_join_lines() {
+    let analysis =
+        open(&each_line(&sample("stuck-member.log").replace(" with the meta leader", &" ".repeat(36)), |line| {
+            format!("{} | {line}", "h".repeat(70))
+        }));
+    assert_eq!(analysis.warnings.iter().map(|warning| warning.count).sum::<u64>(), 6);
+}
+
+#[test]
+fn zoneless_lines_take_their_writers_zone() {
+    let log = sample("two-zones.log");
+    let in_utc = log.replace("T10:", "T08:").replace("+0200", "Z");
+    for text in [log.clone() + &padding(), log, in_utc] {
+        let analysis = open(&text);
+        assert_eq!(time::duration(analysis.end - analysis.leaders[0].from), "8.0 s");
+    }
+}
+
+#[test]
+fn stray_timestamp_does_not_stretch_timeline() {
+    let files = fault("etcd-3.4-slow-disk");
+    let outline = |analysis: &Analysis| (analysis.begin, analysis.end, rows(analysis));
+    let expected = outline(&read(&files));
+    let length = files[0].1.lines().count();
+    for (position, time) in
+        [(0, "1970-01-02T00"), (9, "2026-12-25T20"), (9, "2027-01-04T00"), (length, "2038-01-01T00")]
+    {
+        let stray = format!(r#"{{"level":"warn","ts":"{time}:00:00.000Z","msg":"odd clock"}}"#);
+        let mut lines: Vec<&str> = files[0].1.lines().collect();
+        lines.insert(position, &stray);
+        for end in ["\n".to_owned(), padding()] {
+            let mut files = files.clone();
+            files[0].1 = lines.join("\n") + &end;
+            let analysis = read(&files);
+            assert_eq!(outline(&analysis), expected, "{time}, {} line feeds", end.len());
+            tells(&analysis, &["1 stray timestamp", "1 × warning: odd clock"]);
+        }
+    }
+}
+
+#[test]
+fn unsupported_system_is_named_and_summarized() {
+    let analysis = open(&sample("other-system.log"));
+    tells(&analysis, &["Kafka, which is unsupported", "to node 2", "to node 3", "Election has timed out"]);
+    assert_eq!((analysis.warnings[0].level, analysis.warnings[0].count), (Level::Warning, 2));
+}
+
+#[test]
+fn summary_survives_saving() {
+    for analysis in [open(&sample("stuck-member.log")), open("ERROR shard 4 is gone\nFATAL giving up\n")] {
+        let mut reader = Reader::default();
+        reader.push(&serde_json::to_vec(&analysis).unwrap());
+        assert_eq!((analysis.impairments.len(), analysis.warnings.len()), (1, 2));
+        assert_eq!(reader.finish(), analysis);
+    }
+}
+
+#[test]
+fn connection_error_keeps_its_port_and_reason() {
+    let log = sample("retold-error.log");
+    let text = told(&open(&log));
+    assert!(text.contains("192.0.2.73:3888") && !text.contains("2888"), "{text}");
+    let text = told(&open(
+        &log.replace("SocketTimeoutException: Connect timed out", "NoRouteToHostException: No route to host"),
+    ));
+    assert!(text.contains("no route") && !text.contains("timed out") && !text.contains("times out"), "{text}");
+}
+
+#[test]
+fn unusual_clocks_keep_durations() {
+    let won = "[info] 4be19d07c3a2f586 became leader at term 4";
+    let lost = "[info] 4be19d07c3a2f586 became follower at term 5";
+    for text in [
+        format!("{won}\n2032-02-17T08:00:00Z\n{lost}\n2032-02-17T21:00:00Z\n"),
+        format!("08:00:00 {won}\n21:00:00 {lost}\n"),
+        format!("2032-02-17 08:00:00 AM {won}\n2032-02-17 09:00:00 PM {lost}\n"),
+    ] {
+        let led = &open(&text).leaders[0];
+        assert_eq!(time::duration(led.until.unwrap() - led.from), "13 h 0 min", "{text}");
+    }
+    tells(&open(&format!("2032-02-17T08:00:00Z {won}\n{lost}\n")), &["Skipped 1 election message without a timestamp"]);
+    let files = [("a".to_owned(), won), ("b".to_owned(), lost)];
+    tells(&read(&files), &["only one file was searched"]);
+}
+
+#[test]
+fn errors_about_something_else_are_not_diagnosed() {
+    for message in
+        ["RPC failed to server in DC: error=\"No cluster leader\"", "inotify_add_watch: no space left on device"]
+    {
+        let analysis = open(&format!("2032-02-17T08:00:00Z [ERROR] agent: {message}\n"));
+        assert_eq!((analysis.leaderless, analysis.impairments.len(), analysis.warnings.len()), (None, 0, 1));
+    }
+}
+
+#[test]
+fn zookeeper_elected_without_quorum_is_no_leader() {
+    let log = sample("other-wording.log");
+    let failed = each_line(&log, |line| {
+        line.split_once("Have quorum").map_or(line.to_owned(), |(head, _)| format!("{head}LOOKING"))
+    });
+    assert_eq!(open(&failed).leaders, []);
+}
