@@ -31,7 +31,8 @@ pub struct Analysis {
     /// Members that are stuck or failing, the most severe first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub impairments: Vec<Impairment>,
-    /// The warnings and errors that are not known consensus messages, the most severe and most frequent first.
+    /// The warnings and errors that are not known consensus messages. Fatal ones come first, then those about
+    /// consensus, each by level and frequency.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<Warning>,
     /// Why the input may not show every leader, in one or two sentences. Empty if no log or log level is known to be

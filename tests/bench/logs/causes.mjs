@@ -59,8 +59,13 @@ async function make(root, options) {
   checkMachine({ [options.etcd]: "etcd-server" });
   const script = fileURLToPath(new URL("incident.mjs", import.meta.url));
   const runs = Array.from({ length: options.runs }, (_, index) =>
-    sizes.flatMap(size => causes.map(cause => ({ cause, size, number: `${index + 1}`, dir: join(root, `${cause}-of-${size}-${index + 1}`) }))),
-).flat();
+    sizes.flatMap(size =>
+      causes.map(cause => {
+        const number = `${index + 1}`;
+        return { cause, size, number, dir: join(root, `${cause}-of-${size}-${number}`) };
+      }),
+    ),
+  ).flat();
   const queue = runs.values();
   const work = async () => {
     for (const { cause, size, number, dir } of queue) {
@@ -92,7 +97,8 @@ function judge(binary, dir, truth) {
   }
   if (truth.deposed !== Boolean(hit.ending)) return ["wrong", `it is wrong about the end of term ${truth.term}`];
   // A fault that the leader survives is an impairment. Without pre-vote, a higher term deposes it after the heal.
-  const survives = !hit.ending || (hit.ending.cause === "disrupted" && hit.until >= (Date.parse(truth.healed) - HEAL_MS) * 1000);
+  const healedUs = (Date.parse(truth.healed) - HEAL_MS) * 1000;
+  const survives = !hit.ending || (hit.ending.cause === "disrupted" && hit.until >= healedUs);
   const finding = survives ? impairments[0] : hit.ending;
   if (!finding) return ["unnamed", "nothing"];
   const { cause, sure, sides = [] } = finding;
@@ -116,7 +122,8 @@ function report(binary, dirs) {
     table[truth.cause][verdict]++;
     if (verdict !== "right") console.log(`${verdict}: ${dir} (${truth.detail}; term ${truth.term}): ${said}`);
   }
-  console.log("\n| cause | right | right, unconfirmed | right but for the direction | cause or sides missing | wrong |\n| --- | --- | --- | --- | --- | --- |");
+  console.log("\n| cause | right | right, unconfirmed | no direction | cause or sides missing | wrong |");
+  console.log("| --- | --- | --- | --- | --- | --- |");
   for (const [cause, row] of Object.entries(table)) console.log(`| ${cause} | ${Object.values(row).join(" | ")} |`);
   return Object.values(table).every(row => row.wrong === 0);
 }

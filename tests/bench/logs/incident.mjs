@@ -31,7 +31,9 @@ const [dir, count, causes, number, etcd, ...options] = process.argv.slice(2);
 const pick = choices => choices[(number - 1) % choices.length];
 const members = machines(dir, Number(count));
 // Each member has its own file system, so that one of them can fill up.
-for (const { name } of members) execFileSync("mount", ["--mkdir", "-ttmpfs", "-osize=200m,mode=700", "tmpfs", `/run/${name}`]);
+for (const { name } of members) {
+  execFileSync("mount", ["--mkdir", "-ttmpfs", "-osize=200m,mode=700", "tmpfs", `/run/${name}`]);
+}
 if (causes.includes("quota")) options.push(`--quota-backend-bytes=${QUOTA_BYTES}`);
 
 function start(member) {

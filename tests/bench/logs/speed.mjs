@@ -65,7 +65,7 @@ function compare(binary, baseline, dir, distinct) {
   }
   console.log(`\nanalyze is ${(jq.seconds / ours.seconds).toFixed(1)} times as fast as jq.`);
   if (baseline) console.log(`It has ${(results.baseline.seconds / ours.seconds).toFixed(2)} of the baseline's speed.`);
-const ended = JSON.parse(ours.output).leaders.flatMap(leader => (leader.ending ? [leader.term] : []));
+  const ended = JSON.parse(ours.output).leaders.flatMap(leader => (leader.ending ? [leader.term] : []));
   const faults = JSON.parse(readFileSync(join(dir, "faults.json")));
   return [
     faults.some(fault => !ended.includes(fault.term)) && "analyze missed a change of leader",
@@ -77,9 +77,11 @@ const ended = JSON.parse(ours.output).leaders.flatMap(leader => (leader.ending ?
 
 function readOptions() {
   const text = { type: "string" };
-const flag = { type: "boolean" };
+  const flag = { type: "boolean" };
+  const megabytes = { ...text, default: "1000" };
+  const options = { binary: text, baseline: text, megabytes, keep: text, distinct: flag, help: flag };
   try {
-    return parseArgs({ options: { binary: text, megabytes: { ...text, default: "1000" }, keep: text, baseline: text, distinct: flag, help: flag } }).values;
+    return parseArgs({ options }).values;
   } catch (error) {
     fail(`${error.message}\n${USAGE}`);
   }

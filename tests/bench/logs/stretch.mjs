@@ -29,7 +29,8 @@ function fill(file, id, seed, { begin, ms, bytes, distinct }) {
     return seed / 2147483647;
   };
   const word = () => random().toString(26).slice(2, 9).replace(/\d/g, digit => "qrstuvwxyz"[digit]);
-  const reword = lines => lines.replaceAll('"info"', '"warn"').replace(/(?<="msg":")[^"]*/g, () => `${word()} ${word()} ${word()}`);
+  const reword = lines =>
+    lines.replaceAll('"info"', '"warn"').replace(/(?<="msg":")[^"]*/g, () => `${word()} ${word()} ${word()}`);
   const count = Math.round(bytes / GROUP_BYTES);
   let text = "";
   for (let index = 0; index < count; index++) {
@@ -61,7 +62,8 @@ export function stretch(from, to, { bytes, ms, distinct }) {
     calms.forEach((calm, index) => {
       const later = lines.findIndex(line => timeOf(line) >= calm);
       writeSync(file, shifted(lines.splice(0, later < 0 ? lines.length : later).join(""), index * calmMs));
-      fill(file, id, 1_000_003 * (1 + member + 10 * index), { begin: calm + index * calmMs, ms: calmMs, bytes: calmBytes, distinct });
+      const gap = { begin: calm + index * calmMs, ms: calmMs, bytes: calmBytes, distinct };
+      fill(file, id, 1_000_003 * (1 + member + 10 * index), gap);
     });
     closeSync(file);
   });

@@ -14,6 +14,9 @@ use crate::{Analysis, Lane, Level, Timestamp, time};
 
 /// The placeholder name of a member that no line identifies.
 pub(super) const WRITER: &str = "the writer";
+/// The start of the note about such a member.
+pub(crate) const UNKNOWN_WRITER_NOTE: &str = "Cannot determine which member wrote";
+
 /// The number of backdated lines that indicates a clock jump. A thread may write one or two lines late.
 const MIN_BEHIND: u64 = 3;
 
@@ -68,6 +71,14 @@ impl Cluster {
             mixed: false,
             thinned: None,
         }
+    }
+
+    /// Whether another program wrote the messages of etcd's Raft library. etcd's own ids are long and random.
+    pub fn embeds_etcd_raft(&self) -> bool {
+        let is_numbered = |Member { lane, .. }: &Member| {
+            lane.id.as_ref().unwrap_or(&lane.name).parse::<u32>().is_ok_and(|id| id < 1_000_000)
+        };
+        self.reader.logs_vote_requests && self.members.iter().all(is_numbered)
     }
 
     /// Formats a time of day, or the line number that it stands for.
@@ -178,8 +189,10 @@ pub(super) fn assemble(mut gathered: Collector, analysis: &mut Analysis) -> Opti
     let mut members: Vec<Member> = roster.keys.iter().map(|&key| describe(key, names)).collect();
     cover(&mut members, &events, sources, &lanes, gathered.horizons[Priority::Essential as usize]);
     label(&mut members, &gathered, &lanes, analysis);
-    warnings
-        .retain(|template, origin| template.level > Level::Info && origin.source.is_none_or(|n| !others.contains(&n)));
+    warnings.retain(|template, origin| {
+        (template.level > Level::Info || template.is_about_consensus || template.condition.is_some())
+            && origin.source.is_none_or(|n| !others.contains(&n))
+    });
     warnings.visit(&mut |line, file, source| {
         let signed = (line.me != UNKNOWN_WRITER).then(|| Ok(resolve(names, line.me, line.at)));
         let lane = roster.keys.iter().position(|&key| Some(key) == signed).or_else(|| lanes.get(&source?).copied());
@@ -193,7 +206,9 @@ pub(super) fn assemble(mut gathered: Collector, analysis: &mut Analysis) -> Opti
         Cluster { members, events, tags, warnings, files, mixed, thinned, ..Cluster::empty(READERS[reader]) };
     cluster.sort();
     drop_duplicates(&mut cluster, sources, &lanes, analysis);
-    analysis.formats.push(cluster.reader.format.to_owned());
+    analysis
+        .formats
+        .push(if cluster.embeds_etcd_raft() { "etcd-io/raft log" } else { cluster.reader.format }.to_owned());
     Some(cluster)
 }
 
@@ -292,7 +307,7 @@ fn label(members: &mut [Member], gathered: &Collector, lanes: &BTreeMap<usize, M
         if lane.id.is_none() && lane.address.is_none() {
             let file = lanes.iter().find(|&(_, &lane)| lane == n).map(|(&source, _)| gathered.sources[source].file);
             analysis.missing.push(format!(
-                "Cannot determine which member wrote {}, so it may also appear under its id; add that member's \
+                "{UNKNOWN_WRITER_NOTE} {}, so it may also appear under its id; add that member's \
                  log since its last start.",
                 file.map_or(&name, |file| &analysis.files[file])
             ));

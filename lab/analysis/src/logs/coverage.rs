@@ -45,8 +45,12 @@ pub(super) fn missing(cluster: &Cluster, leaders: &[LeaderTerm], analysis: &mut 
     let unlogged = members(&|who| cluster.members[who].log.is_none());
     let zoneless = members(&|who| cluster.members[who].zoneless);
     let mut sentences = vec![
-        (!unlogged.is_empty() && !cluster.is_untimed)
-            .then(|| format!("The input has no log of {unlogged}; add it to confirm the causes.")),
+        (!unlogged.is_empty() && !cluster.is_untimed).then(|| {
+            match cluster.members.iter().any(|member| member.anonymous) {
+                true => format!("No log is known to be from {unlogged}; add those that are missing."),
+                false => format!("The input has no log of {unlogged}; add it to confirm the causes."),
+            }
+        }),
         (!zoneless.is_empty())
             .then(|| format!("The lines of {zoneless} have no time zone; their local time is shown as UTC.")),
         cluster

@@ -33,16 +33,31 @@ type Diagnosis<'a> = (Finding<'a>, String);
 /// Adds the impairments. `analysis` must have its leaders and its `leaderless` finding.
 pub(super) fn add(cluster: &Cluster, leaders: &[LeaderTerm], quotes: &mut Quotes, analysis: &mut Analysis) {
     let is_unexplained = analysis.leaderless.is_none() && leaders.iter().all(|led| led.until.is_none());
-    let mut all = stated(cluster, leaders.is_empty() && is_unexplained, &analysis.files);
+    let mut all = stated(cluster, true, &analysis.files);
     all.extend(removed(cluster));
     let isolated = isolated(cluster, leaders, analysis);
     if is_unexplained && isolated.is_empty() {
         all.extend(lost_unnamed_leader(cluster).filter(|_| leaders.is_empty()));
         all.extend(leaderless::stuck_members(cluster, leaders.last()));
         all.extend(disconnected(cluster));
-        all.extend([EventKind::SlowSync, EventKind::Drift].into_iter().filter_map(|kind| measured(cluster, kind)));
+        all.extend(leaderless::rejected_candidates(cluster, leaders.last()));
+        let kinds = [
+            EventKind::SlowSync,
+            EventKind::LateHeartbeat,
+            EventKind::Silent,
+            EventKind::Drift,
+            EventKind::SlowRequest,
+        ];
+        // Complete logs without a leader change show that a delay did no harm.
+        all.extend(
+            kinds.into_iter().filter(|_| !analysis.coverage.is_empty()).filter_map(|kind| measured(cluster, kind)),
+        );
     }
     all.extend(isolated);
+    let has_reason = analysis.leaderless.as_ref().is_some_and(|it| it.next != System::of(cluster).query_advice());
+    if !analysis.coverage.is_empty() && leaders.len() < 2 && !has_reason && all.is_empty() {
+        all = stated(cluster, false, &analysis.files);
+    }
     for (mut found, next) in all {
         let Some(&first) = found.lines.first() else { continue };
         let lines = quotes.all(found.lines);
@@ -75,12 +90,12 @@ pub(super) fn stated_cause(template: &Template) -> Cause {
     }
 }
 
-/// Reports each member's fatal lines and conditions. Conditions that need not block it count only if `is_lenient`.
-fn stated<'a>(cluster: &'a Cluster, is_lenient: bool, files: &[String]) -> Vec<Diagnosis<'a>> {
+/// Reports each member's fatal lines and blocking conditions if `wants_blocking` is set, or else its other conditions.
+fn stated<'a>(cluster: &'a Cluster, wants_blocking: bool, files: &[String]) -> Vec<Diagnosis<'a>> {
     let mut kinds = BTreeMap::<_, (&Template, &Group)>::new();
     for (template, group) in cluster.warnings.groups() {
         let is_blocking = template.condition.is_some_and(|condition| condition.is_blocking);
-        if template.level == Level::Fatal || is_blocking || (is_lenient && template.condition.is_some()) {
+        if template.level == Level::Fatal || is_blocking || (!wants_blocking && template.condition.is_some()) {
             let key = (group.first.me, template.condition.map(|condition| condition.description));
             let rank = |(template, group): (&Template, &Group)| {
                 (template.level, progress(&group.first).is_some(), Reverse(group.first.at))
@@ -92,9 +107,7 @@ fn stated<'a>(cluster: &'a Cluster, is_lenient: bool, files: &[String]) -> Vec<D
         }
     }
     let mut kinds: Vec<_> = kinds.into_values().collect();
-    kinds.sort_by_key(|(template, group)| {
-        (template.level != Level::Fatal, template.condition.is_none_or(|it| !it.is_blocking), group.first.at)
-    });
+    kinds.sort_by_key(|(template, group)| (template.rank(), group.first.at));
     let diagnose = |(template, group): (&Template, &'a Group)| {
         let unknown = || format!("A process in {}", files[group.origin.file]);
         let name = cluster.members.get(group.first.me).map_or_else(unknown, |member| member.lane.name.clone());
@@ -287,9 +300,14 @@ fn disconnected(cluster: &Cluster) -> Vec<Diagnosis<'_>> {
     (0..cluster.members.len()).filter_map(diagnose).take(MAX_PER_KIND).collect()
 }
 
-/// Reports the slowest disk sync or the largest clock offset, as `kind` selects.
+/// Reports the line of one `kind` with the longest duration.
 fn measured(cluster: &Cluster, kind: EventKind) -> Option<Diagnosis<'_>> {
-    let worst = cluster.events.iter().filter(|event| event.kind == kind).max_by_key(|event| event.duration)?;
+    let worst = cluster
+        .events
+        .iter()
+        .filter(|event| event.kind == kind)
+        .max_by_key(|event| event.duration)
+        .filter(|event| event.duration > 0)?;
     let count = cluster
         .events
         .iter()
@@ -298,17 +316,27 @@ fn measured(cluster: &Cluster, kind: EventKind) -> Option<Diagnosis<'_>> {
         .sum();
     let name = cluster.name(worst.me);
     let amount = duration(worst.duration);
-    let (cause, what, next) = match worst.peer {
-        Some(peer) => (
+    let peer = worst.peer.map_or("a peer", |peer| cluster.name(peer));
+    let disk = System::of(cluster).disk;
+    let overload = format!("Check the disk with {disk}, then CPU load and large requests.");
+    let (cause, what, next) = match kind {
+        EventKind::Drift => (
             Cause::Clock,
-            format!("a clock offset, as large as {amount} to {}", cluster.name(peer)),
+            format!("a clock offset, such as {amount} to {peer}"),
             "Check time synchronization on both hosts.".to_owned(),
         ),
-        None => (
+        EventKind::SlowSync => (
             Cause::SlowDisk,
             format!("a slow disk sync, taking up to {amount}"),
-            format!("Look at {} on that host.", System::of(cluster).disk),
+            format!("Look at {disk} on that host."),
         ),
+        EventKind::Silent => (
+            Cause::LoggedError,
+            format!("that a follower does not respond, such as {peer} for {amount}"),
+            format!("Check that {peer} is running and not overloaded, and that {name} can reach it."),
+        ),
+        EventKind::LateHeartbeat => (Cause::LoggedError, format!("a late heartbeat, such as by {amount}"), overload),
+        _ => (Cause::LoggedError, format!("a slow request, taking up to {amount}"), overload),
     };
     Some((finding(cause, true, format!("{name} logged {what} ({}).", times(count)), [Some(worst)]), next))
 }

@@ -40,12 +40,13 @@ impl System {
         let has = |word: &&str| lines().chain(cluster.tags.iter().map(String::as_str)).any(|text| text.contains(word));
         let product =
             PRODUCTS.iter().find(|(format, words, ..)| *format == cluster.reader.format && words.iter().any(has));
+        let product = product.filter(|_| !cluster.embeds_etcd_raft());
         let (status, prefix) = (product.map(|product| product.2), product.map_or("", |product| product.3));
         let (is_etcd, is_swarm) = (status == Some(PRODUCTS[1].2), status == Some(PRODUCTS[0].2));
         let metric = cluster.reader.disk_metric;
         Self {
             status,
-            disk: if is_swarm || metric.is_empty() {
+            disk: if is_swarm || cluster.embeds_etcd_raft() || metric.is_empty() {
                 "iostat".to_owned()
             } else {
                 format!("{prefix}{metric} and iostat")

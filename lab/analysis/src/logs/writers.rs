@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::READERS;
 use super::event::{EventKind, MemberIndex};
 use super::gather::{Collector, Names, Source};
+use super::incident::MAX_READ;
 use super::stamp::SECOND;
 use crate::Timestamp;
 
@@ -136,6 +137,29 @@ pub(super) fn writers(gathered: &Collector, ours: &[usize], files: &[String]) ->
             {
                 found.insert(n, member);
             }
+        }
+    }
+    // Go's network errors have the writer's own host: `read tcp HOST:PORT->PEER`.
+    for event in events
+        .iter()
+        .filter(|event| event.kind == EventKind::Unreachable && open.contains(&event.source))
+        .take(MAX_READ)
+    {
+        let Some((host, _)) = event
+            .text
+            .split_once("read tcp ")
+            .filter(|(_, rest)| rest.split(' ').next().is_some_and(|pair| pair.matches(':').count() > 2))
+            .and_then(|(_, rest)| rest.split_once(':'))
+        else {
+            continue;
+        };
+        let on_host = (0..names.texts.len())
+            .filter(|&name| names.texts[name].split_once(':').is_some_and(|(known, _)| known == host));
+        let on_host: Vec<_> = on_host.map(|address| resolve(names, address, event.at)).collect();
+        if let [member] = on_host[..]
+            && !peers[&event.source].contains(&member)
+        {
+            found.entry(event.source).or_insert(member);
         }
     }
     let mut families = BTreeMap::<_, BTreeSet<MemberIndex>>::new();

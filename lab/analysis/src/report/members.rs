@@ -5,26 +5,31 @@ use super::{MAX_DETAILS, omitted, quote};
 use crate::time::count;
 use crate::{Analysis, Cause, Impairment, Level, Warning};
 
-/// Returns the summary's sentence about the worst impairment, or about the worst warning if nothing else is known.
-pub(super) fn summary(analysis: &Analysis) -> Option<String> {
-    let is_quiet = analysis.leaders.len() < 2;
-    if let Some(first) = analysis.impairments.first() {
-        let is_severe = matches!(first.cause, Cause::FatalError | Cause::DiskFull | Cause::QuotaReached);
-        return (is_severe || analysis.leaders.len() < 3).then(|| first.explanation.clone());
-    }
-    let worst = analysis
-        .warnings
-        .iter()
-        .find(|warning| analysis.leaderless.is_none() || !warning.example.contains("leader"))
-        .filter(|worst| is_quiet && (analysis.leaders.is_empty() || worst.level >= Level::Error))?;
-    let kind = match worst.level {
-        Level::Error | Level::Fatal => "error",
-        Level::Warning => "warning",
-        Level::Info | Level::Unstated => "failure",
+/// The maximum number of impairments and warnings in the summary.
+const MAX_SUMMARIZED: usize = 3;
+
+/// Returns the summary's sentences about impairments, and about other warnings if the leader did not change.
+pub(super) fn summary(analysis: &Analysis) -> Vec<String> {
+    let is_severe = |one: &&Impairment| {
+        analysis.leaders.len() < 3 || matches!(one.cause, Cause::FatalError | Cause::DiskFull | Cause::QuotaReached)
     };
-    let other = if super::is_summary_only(analysis) { "" } else { "other " };
-    let lines = count(worst.count as usize, "line");
-    Some(format!("Most frequent {other}{kind} ({lines}): “{}”.", worst.example.trim_end_matches('.')))
+    let kinds = analysis.impairments.chunk_by(|one, other| one.next == other.next).map(|alike| &alike[0]);
+    let mut sentences: Vec<_> =
+        kinds.filter(is_severe).take(MAX_SUMMARIZED - 1).map(|one| one.explanation.clone()).collect();
+
+    let facts = analysis.leaderless.iter().filter_map(|leaderless| leaderless.facts.first());
+    let quoted = facts.flat_map(|fact| &fact.lines).chain(analysis.impairments.iter().flat_map(|one| &one.lines));
+    let is_news = |warning: &&Warning| {
+        let is_notable = !analysis.coverage.is_empty() || warning.level >= Level::Error;
+        analysis.leaders.len() < 2 && is_notable && !quoted.clone().any(|line| warning.lines.contains(line))
+    };
+    let others = analysis.warnings.iter().filter(is_news).take(MAX_SUMMARIZED - sentences.len().max(1));
+    let others: Vec<_> =
+        others.map(|one| format!("“{}” ({})", one.example, count(one.count as usize, "line"))).collect();
+    if !others.is_empty() {
+        sentences.push(format!("Logged, but not interpreted: {}.", others.join("; ")));
+    }
+    sentences
 }
 
 /// Returns the explanation of an impairment, with its cause if the lines do not state it.

@@ -151,7 +151,10 @@ fn summary(analysis: &Analysis) -> String {
             if empty { "The input contains nothing to analyze." } else { "The input names no leader." }.to_owned(),
         );
     }
-    let position = usize::from(!sentences.is_empty() || !analysis.impairments.is_empty());
+    // A log of an unsupported system says so first.
+    let position = usize::from(
+        !analysis.coverage.contains("is unsupported") && (!sentences.is_empty() || !analysis.impairments.is_empty()),
+    );
     sentences.extend(troubles(analysis));
     if !analysis.coverage.is_empty() {
         sentences.insert(position.min(sentences.len()), analysis.coverage.clone());
@@ -164,9 +167,18 @@ fn summary(analysis: &Analysis) -> String {
 }
 
 fn scope(analysis: &Analysis) -> String {
+    let may_repeat = analysis.missing.iter().any(|note| note.starts_with(crate::logs::UNKNOWN_WRITER_NOTE));
     let lanes = [(LaneKind::Member, "member"), (LaneKind::Client, "client")].map(|(kind, noun)| {
         let n = analysis.lanes.iter().filter(|lane| lane.kind == kind).count();
-        if n == 0 { String::new() } else { format!("{}, ", count(n, noun)) }
+        if n == 0 {
+            String::new()
+        } else {
+            format!(
+                "{}{}, ",
+                count(n, noun),
+                if n > 1 && may_repeat { " (one may appear under two names)" } else { "" }
+            )
+        }
     });
     // The last state is drawn one step wide, so `analysis.end` lies past the last step.
     let last_step = analysis.marks.last().filter(|_| analysis.axis == Axis::Step);

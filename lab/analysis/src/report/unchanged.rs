@@ -15,13 +15,25 @@ pub(super) fn findings(analysis: &Analysis) -> Vec<String> {
     {
         return Vec::new();
     }
-    election(analysis).into_iter().chain(trouble(analysis).filter(|_| analysis.impairments.is_empty())).collect()
+    election(analysis)
+        .into_iter()
+        .chain(sole_voter(analysis))
+        .chain(trouble(analysis).filter(|_| analysis.impairments.is_empty()))
+        .collect()
 }
 
 fn election(analysis: &Analysis) -> Option<String> {
     let first = analysis.spans.iter().find(|span| matches!(span.kind, SpanKind::PreCandidate | SpanKind::Candidate))?;
     let length = analysis.leaders.first()?.from.saturating_sub(first.from);
     (length >= LONG_ELECTION_US).then(|| format!("The election took {}.", time::duration(length)))
+}
+
+/// Points out a leader that needed no other vote, which is a fault if it was meant to join a cluster.
+fn sole_voter(analysis: &Analysis) -> Option<String> {
+    let win = &analysis.lines.get(analysis.leaders.last()?.lines.first()?.0 as usize)?.text;
+    let is_alone = ["tally=1", "Tally: 1", " of 1 servers"].iter().any(|tally| win.ends_with(tally));
+    is_alone
+        .then(|| "The leader won with its own vote alone, so its cluster had no other voter at that time.".to_owned())
 }
 
 /// Describes the most frequent problem. A single occurrence is reported only if no leader is known.

@@ -220,3 +220,35 @@ fn zookeeper_elected_without_quorum_is_no_leader() {
     });
     assert_eq!(open(&failed).leaders, []);
 }
+
+#[test]
+fn embedded_raft_library_is_not_called_etcd() {
+    let text = told(&open("2032/02/17 08:00:00 raft.go:9: INFO: 2 no leader at term 6; dropping proposal\n"));
+    assert!(
+        text.contains("(etcd-io/raft log)") && !text.contains("etcdctl") && !text.contains("no consensus lines"),
+        "{text}"
+    );
+}
+
+#[test]
+fn writer_is_found_by_its_local_address() {
+    let analysis = open(concat!(
+        "2032/02/17 08:00:00 [WARN] raft: Rejecting vote request from 192.0.2.2:8300 since we have a leader: ",
+        "192.0.2.1:8300\n",
+        "2032/02/17 08:00:01 [ERR] raft: Failed to heartbeat to 192.0.2.2:8300: ",
+        "read tcp 192.0.2.1:40000->192.0.2.2:8300: i/o timeout\n"
+    ));
+    assert_eq!(analysis.lanes.len(), 2);
+    tells(&analysis, &["192.0.2.2:8300 campaigned, and 192.0.2.1:8300 rejected"]);
+}
+
+#[test]
+fn excerpt_reports_failed_terms_and_sole_voter() {
+    let id = "2032-02-17T08:00:00Z [info] 4be19d07c3a2f586";
+    let request = "[logterm: 3, index: 9] sent MsgVote request to 91c6e0f25d7b3a48 at term 90";
+    tells(
+        &open(&format!("{id} became candidate at term 90\n{id} {request}\n")),
+        &["no entry from a leader for 87 terms"],
+    );
+    tells(&open("2032-02-17T08:00:00Z [INFO]  raft: election won: term=2 tally=1\n"), &["with its own vote alone"]);
+}

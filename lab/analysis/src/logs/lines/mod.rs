@@ -7,7 +7,7 @@ mod short;
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::READERS;
-use super::event::{EventKind, UNKNOWN_WRITER};
+use super::event::{Event, EventKind, UNKNOWN_WRITER};
 use super::excerpt::Repairs;
 use super::frame::{End, Frame, Framed};
 use super::gather::{Collector, MAX_MEMBERS};
@@ -353,10 +353,9 @@ impl LineParser {
         self.near = Some(record.stamp.at);
         let kind = matched.as_ref().map(|matched| matched.event.kind);
         // A program that embeds a library may log at another level than the library does.
-        let is_library = !*wrapped
-            || matched.as_ref().is_some_and(|it| {
-                it.event.term.is_some() || it.event.kind.is_campaign() || it.event.kind == EventKind::Follower
-            });
+        let is_application =
+            |event: &Event| matches!(event.kind, EventKind::Won | EventKind::Resigned) && event.term.is_none();
+        let is_library = !*wrapped || matched.as_ref().is_some_and(|matched| !is_application(&matched.event));
         let Some(index) = self.gathered.add(self.file.index, number, reader, record, matched.take()) else { return };
         let source = &mut self.gathered.sources[index];
         source.has_info = source.has_info

@@ -26,6 +26,7 @@ pub(super) fn find(message: &str) -> Option<&'static Condition> {
     CONDITIONS.iter().find(|condition| condition.phrases.iter().any(|phrase| message.contains(phrase)))
 }
 
+/// Causes precede symptoms, because the first match counts.
 const CONDITIONS: &[Condition] = &[
     Condition {
         cause: Cause::DiskFull,
@@ -168,5 +169,89 @@ const CONDITIONS: &[Condition] = &[
         description: "a permission error",
         phrases: &["permission denied"],
         next: "Check the permissions of what the line names, and the user or token that the process uses.",
+    },
+    Condition {
+        cause: Cause::LoggedError,
+        is_blocking: false,
+        description: "that a service exited with a failure",
+        phrases: &["/failure", "code=killed", "code=dumped"],
+        next: "Unless it was being stopped, the process crashed or was killed. Read its last lines, and the kernel \
+               log.",
+    },
+    Condition {
+        cause: Cause::LoggedError,
+        is_blocking: false,
+        description: "a disagreement about who is a member",
+        phrases: &[
+            "not a member",
+            "does not have local node",
+            "not in configuration",
+            "not in the configuration",
+            "unknown peer",
+            "failed to find member",
+            "failed to find remote peer",
+            "member count is unequal",
+            "unmatched member",
+            "invalid server id",
+            "does not include us",
+        ],
+        next: "Compare the member list, with ids and addresses, on every member. An address may have changed, or a \
+               member may have old data.",
+    },
+    Condition {
+        cause: Cause::LoggedError,
+        is_blocking: false,
+        description: "that it waits for a server with a higher id to connect back",
+        phrases: &["have smaller server identifier"],
+        next: "This is routine once per election. If it repeats, check that those servers can resolve and reach \
+               this server's election port.",
+    },
+    Condition {
+        cause: Cause::Lagging,
+        is_blocking: false,
+        description: "that a replica is not up to date",
+        phrases: &["to catch up", "is not current", "not in sync", "failed to get previous log", "sending older logs"],
+        next: "This is routine just after a restart or a join. If it lasts, check that replica's log, its disk and \
+               its link to the leader.",
+    },
+    Condition {
+        cause: Cause::LoggedError,
+        is_blocking: false,
+        description: "that a server is shutting down",
+        phrases: &["shutdowninprogress"],
+        next: "That server cannot vote. Check that a majority of the voters is still running.",
+    },
+    Condition {
+        cause: Cause::LoggedError,
+        is_blocking: false,
+        description: "a refused connection",
+        phrases: &["connection refused", "econnrefused", "actively refused"],
+        next: "Nothing accepts connections at that address. Check that the server there is running and listens on \
+               it, and read its log.",
+    },
+    Condition {
+        cause: Cause::LoggedError,
+        is_blocking: false,
+        description: "a peer that it cannot reach",
+        phrases: &[
+            "no route to host",
+            "is unreachable",
+            "could not be established",
+            "not responding",
+            "i/o timeout",
+            "no acks received",
+            "connection timed out",
+            "nodedown",
+        ],
+        next: "Check that the peer is running at that address, and check the routes and firewall rules in both \
+               directions.",
+    },
+    Condition {
+        cause: Cause::LoggedError,
+        is_blocking: false,
+        description: "a request that got no response in time",
+        phrases: &["deadline exceeded", "request timed out", "timed out waiting"],
+        next: "The server that should respond may be down, overloaded or without a quorum. Read its log for that \
+               time.",
     },
 ];

@@ -106,10 +106,15 @@ pub(super) fn message(text: &str) -> [&str; 2] {
 /// Skips timestamps, thread names, source locations and separators.
 fn without_decoration(text: &str) -> &str {
     let mut rest = text.split_once("] - ").filter(|(thread, _)| thread.contains('@')).map_or(text, |(_, rest)| rest);
+    if let Some((_, after)) =
+        rest.split_once("]: ").filter(|(journal, _)| has_clock(journal) && journal.split_whitespace().count() <= 5)
+    {
+        rest = after;
+    }
     loop {
         rest = rest.trim_start_matches([' ', '\t', ']', '>', '|', ':', '-']);
         let Some((word, after)) = rest.split_once([' ', '\t']) else { return rest };
-        let is_location = [".go:", ".rs:", ".cc:", ".cpp:"].iter().any(|suffix| word.contains(suffix));
+        let is_location = [".go:", ".rs:", ".cc:", ".cpp:", ".h:"].iter().any(|suffix| word.contains(suffix));
         let is_number = !word.contains(|c: char| c.is_alphabetic() && c != 'T' && c != 'Z');
         if !is_location && !is_number && !(word.starts_with('[') && word.ends_with(']')) {
             return rest;
@@ -120,21 +125,36 @@ fn without_decoration(text: &str) -> &str {
 
 /// Whether a line without a warning level still reports a failure.
 pub(super) fn reports_failure(line: &str) -> bool {
-    const WORDS: [&str; 12] = [
-        "ailed",
-        "ailure",
-        "rror",
+    const WORDS: &[&str] = &[
+        "fail",
+        "error",
+        "exception",
         "timed out",
-        "annot ",
-        "nable to",
-        "ould not",
-        "ouldn't",
-        "efused",
-        "Exception",
-        "ut of memory",
-        "ejected",
+        "cannot ",
+        "can't ",
+        "unable to",
+        "could not",
+        "couldn't",
+        "refus",
+        "reject",
+        "invalid",
+        "mismatch",
+        "not ready",
     ];
-    WORDS.iter().any(|word| line.contains(word))
+    has_any(line, WORDS) || super::condition::find(line).is_some()
+}
+
+/// Whether a message is about replication or membership, rather than about a client or another subsystem.
+pub(super) fn is_about_consensus(message: &str) -> bool {
+    has_any(
+        message,
+        &["raft", "peer", "leader", "quorum", "vote", "election", "member ", "snapshot", "heartbeat", "replic"],
+    )
+}
+
+fn has_any(text: &str, words: &[&str]) -> bool {
+    let text = text.to_ascii_lowercase();
+    words.iter().any(|word| text.contains(word))
 }
 
 /// Whether a line has a time of day near its start, as a log line in an unknown format does.

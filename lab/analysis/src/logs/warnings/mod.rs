@@ -78,7 +78,9 @@ impl Warnings {
     /// lines that report a failure.
     pub fn add(&mut self, text: &str, origin: Origin, is_thorough: bool) -> bool {
         let (level, rest) = match line::level(text) {
-            Some((Level::Info, _)) if !is_thorough || !line::reports_failure(text) => return false,
+            Some((Level::Info, rest)) if !is_thorough || !line::reports_failure(line::message(rest)[0]) => {
+                return false;
+            }
             Some(stated) => stated,
             None if line::is_exception(text)
                 || ((origin.is_timed || line::has_clock(text)) && line::reports_failure(text)) =>
@@ -88,7 +90,8 @@ impl Warnings {
             None => return false,
         };
         let template = self.templates.index(level, line::message(rest));
-        let is_severe = level == Level::Fatal || self.templates.all[template].condition.is_some();
+        let is_severe =
+            level == Level::Fatal || self.templates.all[template].condition.is_some_and(|it| it.is_blocking);
         let key = (origin.file, origin.source, template);
         if self.groups.len() >= MAX_GROUPS * (1 + usize::from(is_severe)) && !self.groups.contains_key(&key) {
             self.dropped += 1;
@@ -147,7 +150,7 @@ impl Warnings {
     pub fn nearby(&self, from: Timestamp, until: Timestamp) -> Vec<&Event> {
         let mut lines = BTreeMap::new();
         for (template, group, line) in self.between(from, until) {
-            lines.entry((Reverse(template.level), template.condition.is_none(), group.template)).or_insert(line);
+            lines.entry((template.rank(), group.template)).or_insert(line);
         }
         lines.into_values().take(MAX_NEARBY).collect()
     }
@@ -164,7 +167,7 @@ pub(super) fn message(event: &Event) -> String {
     shorten(&message, MAX_MESSAGE / 2) + &message[message.floor_char_boundary(message.len() - MAX_MESSAGE / 2)..]
 }
 
-/// Adds the templates to the analysis, the most severe and most frequent first.
+/// Adds the templates to the analysis, the most telling first.
 pub(super) fn list(cluster: &Cluster, quotes: &mut Quotes, analysis: &mut Analysis) {
     let warnings = &cluster.warnings;
     let mut by_template = BTreeMap::<usize, Vec<&Group>>::new();
@@ -174,10 +177,10 @@ pub(super) fn list(cluster: &Cluster, quotes: &mut Quotes, analysis: &mut Analys
     let total = |groups: &[&Group]| groups.iter().map(|group| group.count).sum::<u64>();
     let mut ranked = BTreeSet::new();
     for (&index, groups) in &by_template {
-        ranked.insert((Reverse((warnings.templates.all[index].level, total(groups))), index));
+        ranked.insert((warnings.templates.all[index].rank(), Reverse(total(groups)), index));
     }
     let mut unlisted = warnings.dropped;
-    for (Reverse((level, count)), index) in ranked {
+    for (Reverse((.., level)), Reverse(count), index) in ranked {
         let groups = &by_template[&index];
         let first = groups.iter().map(|group| &group.first).min_by_key(|line| line.at);
         let last = groups.iter().map(|group| &group.last).max_by_key(|line| line.at);

@@ -21,14 +21,12 @@ const SYSTEMS: &[(&str, bool, &[&str])] = &[
     ("Kafka", false, &["org.apache.kafka.", "(kafka.", "[RaftManager ", "[KafkaServer "]),
     ("Redpanda", false, &["redpanda/", "[shard "]),
     ("TiKV", false, &["[region_id=", "raftstore"]),
-    ("CockroachDB", false, &["kv/kvserver", "cockroach"]),
+    ("CockroachDB", false, &["kv/kvserver"]),
     ("ClickHouse", false, &["RaftInstance:", "DB::Exception", "KeeperDispatcher"]),
     ("Elasticsearch or OpenSearch", false, &["[o.e.", "[o.o.", "org.elasticsearch."]),
     ("Apache Ratis", false, &["org.apache.ratis."]),
     ("SOFAJRaft", false, &["sofa.jraft."]),
     ("YugabyteDB or Kudu", false, &["raft_consensus.cc"]),
-    ("dqlite", false, &["dqlite"]),
-    ("Patroni", false, &["patroni"]),
     (
         "etcd",
         true,
@@ -44,6 +42,9 @@ const SYSTEMS: &[(&str, bool, &[&str])] = &[
     ("RabbitMQ", true, &["rabbit@", "rabbit_"]),
     ("ovsdb-server", true, &["|raft|", "ovsdb"]),
     ("Ceph", true, &["log_channel(", "ceph-mon", ").paxos"]),
+    ("k3s or RKE2", true, &["k3s", "rke2"]),
+    ("dqlite", false, &["dqlite"]),
+    ("Patroni", false, &["patroni"]),
 ];
 
 /// A system that a line seems to come from. The least value is the most specific guess.

@@ -4,9 +4,11 @@
 //! the templates of the same length and first word, and joins the most similar one. Unlike in the paper, messages of
 //! different levels or conditions never share a template, so a full disk cannot disappear behind a wildcard.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use super::condition::{self, Condition};
+use super::line;
 use crate::Level;
 
 const WILDCARD: &str = "<*>";
@@ -27,7 +29,17 @@ const CACHE_SLOTS: usize = 4096;
 pub(in crate::logs) struct Template {
     pub level: Level,
     pub condition: Option<&'static Condition>,
+    pub is_about_consensus: bool,
     pub words: Vec<String>,
+}
+
+impl Template {
+    /// Returns a key that puts the most telling templates first: fatal ones, then those about consensus, then by level.
+    pub fn rank(&self) -> Reverse<(bool, bool, Level)> {
+        let is_blocking = self.condition.is_some_and(|condition| condition.is_blocking);
+        let is_relevant = self.level > Level::Info && self.is_about_consensus;
+        Reverse((self.level == Level::Fatal, is_blocking || is_relevant, self.level))
+    }
 }
 
 /// A level, and the description of a condition.
@@ -76,7 +88,13 @@ impl Templates {
         }
         *count += 1;
         self.leaves.entry(key).or_default().push(self.all.len());
-        self.all.push(Template { level, condition, words: words.iter().map(|&word| word.to_owned()).collect() });
+        let is_about_consensus = line::is_about_consensus(&words.join(" "));
+        self.all.push(Template {
+            level,
+            condition,
+            is_about_consensus,
+            words: words.iter().map(|&word| word.to_owned()).collect(),
+        });
         self.all.len() - 1
     }
 }
