@@ -66,6 +66,15 @@ pub(super) fn read(line: &str, near: Option<Timestamp>) -> Option<Record<'_>> {
                 return Some(Record { layout, stamp: stamp.refined(outer), message, fields, tag, text: rest });
             }
             let stream = after.strip_prefix(" stderr ").or_else(|| after.strip_prefix(" stdout "));
+            // A viewer may name its time zone. Such names are ambiguous, so the server's own timestamp counts.
+            let zone = after.bytes().skip(1).take_while(u8::is_ascii_uppercase).count();
+            if after.starts_with(' ')
+                && (3..=4).contains(&zone)
+                && (after[..=zone].ends_with('T') || after.starts_with(" UTC"))
+            {
+                rest = &after[zone + 1..];
+                continue;
+            }
             (outer, rest) = (Some(stamp), stream.and_then(|flagged| flagged.get(2..)).unwrap_or(after));
         } else if let Some(record) = servers::bracketed(rest, tag) {
             return Some(Record { stamp: record.stamp.refined(outer), ..record });

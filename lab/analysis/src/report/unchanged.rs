@@ -23,8 +23,16 @@ pub(super) fn findings(analysis: &Analysis) -> Vec<String> {
 }
 
 fn election(analysis: &Analysis) -> Option<String> {
-    let first = analysis.spans.iter().find(|span| matches!(span.kind, SpanKind::PreCandidate | SpanKind::Candidate))?;
-    let length = analysis.leaders.first()?.from.saturating_sub(first.from);
+    let campaign = analysis.spans.iter().find(|span| matches!(span.kind, SpanKind::PreCandidate | SpanKind::Candidate));
+    let complaint = analysis.marks.iter().find(|mark| mark.text.ends_with("had no leader."));
+    let won = analysis.leaders.first()?.from;
+    if let Some(wait) = complaint.map(|mark| won.saturating_sub(mark.at)).filter(|&wait| wait >= LONG_ELECTION_US) {
+        return Some(format!(
+            "That leader appears {} after a member first logged that it had none.",
+            time::duration(wait)
+        ));
+    }
+    let length = won.saturating_sub(campaign?.from);
     (length >= LONG_ELECTION_US).then(|| format!("The election took {}.", time::duration(length)))
 }
 

@@ -252,3 +252,20 @@ fn excerpt_reports_failed_terms_and_sole_voter() {
     );
     tells(&open("2032-02-17T08:00:00Z [INFO]  raft: election won: term=2 tally=1\n"), &["with its own vote alone"]);
 }
+
+#[test]
+fn refusing_follower_explains_step_down_in_excerpt() {
+    let lines = [
+        "failed to heartbeat to: peer=192.0.2.2:8201 error=\"connection refused\"",
+        "failed to contact: server-id=oak time=2.5s",
+        "failed to contact quorum of nodes, stepping down",
+    ];
+    let analysis = open(&lines.map(|line| format!("2032-02-17T08:00:00.100Z [WARN]  raft: {line}\n")).concat());
+    assert_eq!(rows(&analysis)[0].2, Some((Cause::QuorumLost, false)));
+}
+
+#[test]
+fn viewers_time_zone_is_not_a_member() {
+    let log = sample("stuck-member.log");
+    assert_eq!(told(&open(&each_line(&log, |line| format!("2032-04-02 17:15:02.511 JST{line}")))), told(&open(&log)));
+}

@@ -87,6 +87,18 @@ pub(super) fn explain<'a>(incident: &Incident<'a>, lease: Option<i64>) -> Findin
         found.explanation += &format!(" {}", sides.describe(cluster));
         found.sides = Some(sides);
     }
+    if !found.sure
+        && matches!(found.cause, Cause::Unknown | Cause::NetworkCut)
+        && let Some(end) = incident.stepped_down()
+        && let Some(refused) =
+            incident.failures_from(Failure::Closed).find(|line| line.refused && line.at <= end.latest())
+    {
+        found.explanation +=
+            &format!(" {} had refused its connections.", refused.peer.map_or("A follower", |peer| cluster.name(peer)));
+        found.lines.push(refused);
+        found.next =
+            Some("Check the member that refused connections first, and then the links to the other followers.");
+    }
     if incident.lacks_info() && !is_stated(found.cause) {
         if found.cause == Cause::Unknown {
             "The logs do not show why.".clone_into(&mut found.explanation);

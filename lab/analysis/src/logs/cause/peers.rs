@@ -1,5 +1,7 @@
 //! Rules that find the cause outside a running leader: failed followers or a disruptive member.
 
+use std::collections::BTreeSet;
+
 use super::{Finding, finding};
 use crate::logs::event::{Event, EventKind, Failure, MAX_MERGE_WINDOW, MemberIndex};
 use crate::logs::hints;
@@ -51,6 +53,14 @@ pub(super) fn quorum_lost<'a>(incident: &Incident<'a>) -> Option<Finding<'a>> {
         let explanation = format!("{stepped}: {} had exited.", cluster.names(gone.iter().map(|&(member, _)| member)));
         let sure = gone.iter().all(|&(member, _)| cluster.members[member].log.is_some());
         return Some(finding(Cause::QuorumLost, sure, explanation, lines));
+    }
+    // An excerpt may not list the voters, but the leader names each follower that it misses.
+    let silent = incident.own_before().filter(|e| e.kind == EventKind::Silent && e.last > end.at - SECOND);
+    let missed = BTreeSet::from_iter(silent.filter_map(|event| event.peer)).len();
+    let refusing: Vec<_> = gone.iter().filter(|(_, line)| line.refused).map(|&(member, _)| member).collect();
+    if listed.is_none() && incident.next.is_none() && (1..=refusing.len()).contains(&missed) {
+        let explanation = format!("{stepped}: {} refused its connections.", cluster.names(refusing));
+        return Some(finding(Cause::QuorumLost, false, explanation, lines));
     }
     let explanation =
         format!("{stepped}, while {} waited for slow disks.", cluster.names(slow.iter().map(|sync| sync.me)));

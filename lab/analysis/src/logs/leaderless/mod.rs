@@ -99,7 +99,7 @@ pub(super) fn period(cluster: &Cluster, member: MemberIndex) -> Option<Leaderles
     let silence = match cluster.members[member].has_info {
         // Only the winner logs the election of a NATS stream.
         true if last.text.contains("NO quorum") => 0,
-        true if is_single && last.group == 0 => BEFORE / 2,
+        true if is_single && last.group == 0 && last.kind != EventKind::NoLeader => BEFORE / 2,
         true => REPEATS,
         false => 0,
     };
@@ -172,7 +172,7 @@ pub(super) fn explain(
         .filter(|&member| all.iter().all(|it| it.member != member) && !is_down(member))
         .count();
     if all.iter().all(|stretch| stretch.open) {
-        explanation += " The later lines do not show whether it found a leader.";
+        explanation += " The recognized lines do not show whether it found a leader.";
     } else if 2 * others >= cluster.members.len() || cluster.members.len() == 1 {
         let name = cluster.name(told.member);
         explanation += &format!(" {name} has no leader when its log ends; the others may have one.");

@@ -372,7 +372,7 @@ impl LineParser {
         };
         self.file.anchor = Some(origin);
         // These events leave out most of what their lines say.
-        if matches!(kind, None | Some(EventKind::Names | EventKind::Rejected | EventKind::NoLeader)) {
+        if matches!(kind, None | Some(EventKind::Names | EventKind::Rejected)) {
             self.gathered.warnings.add(record.text, origin, self.file.is_short);
         }
     }

@@ -87,6 +87,14 @@ impl Warnings {
             {
                 (Level::Unstated, text)
             }
+            // A start script or a tool writes plain lines between the server's. Prose starts with a capital.
+            None if origin.source.is_some()
+                && text.starts_with(char::is_lowercase)
+                && text.contains('/')
+                && condition::find(text).is_some() =>
+            {
+                (Level::Unstated, text)
+            }
             None => return false,
         };
         let template = self.templates.index(level, line::message(rest));

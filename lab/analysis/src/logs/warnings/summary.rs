@@ -30,7 +30,17 @@ const SYSTEMS: &[(&str, bool, &[&str])] = &[
     (
         "etcd",
         true,
-        &["etcdserver/", "etcdmain", "| etcdserver:", "rafthttp", "local-member-id", " etcd[", "go.etcd.io"],
+        &[
+            "etcdserver/",
+            "etcdmain",
+            "| etcdserver:",
+            " etcdhttp:",
+            "coreos/etcd",
+            "rafthttp",
+            "local-member-id",
+            " etcd[",
+            "go.etcd.io",
+        ],
     ),
     ("Nomad", true, &[" nomad:", " nomad."]),
     ("Vault", true, &["storage.raft", " core: "]),
