@@ -73,6 +73,9 @@ pub(super) fn advice(incident: &Incident, found: &Finding, system: &System) -> S
         Cause::QuorumChanged => "Read the log of the member that was outside the quorum.".to_owned(),
         Cause::Clock => format!("Check time synchronization on {name}, and whether its VM was suspended or migrated."),
         Cause::Unknown if incident.cluster.mixed => "Provide a separate log file for each member.".to_owned(),
+        Cause::Unknown if incident.stepped_down().is_some() => {
+            format!("Check that the followers were running and that {name} could reach them, then the load on {name}.")
+        }
         Cause::Unknown if !incident.has_log() => format!("Add the log of {name} for this period."),
         Cause::Unknown => {
             format!("Check CPU load, packet loss, {disk} on the host of {name}; short stalls are not logged.")
@@ -103,7 +106,11 @@ pub(super) fn log_request(incident: &Incident, found: &Finding) -> Option<String
     let all = order.chain(0..cluster.members.len());
     let member = all.clone().take(1).find(|member| !covers(member)).or_else(|| all.clone().find(unlogged));
     let name = cluster.name(member.or_else(|| all.clone().find(|member| !covers(member))).filter(|_| !found.sure)?);
-    Some(format!("Add the log of {name}, from a minute before {at} to a minute after it."))
+    let has_part = cluster.members.iter().any(|member| member.lane.name == name && member.log.is_some());
+    Some(format!(
+        "Add the {}log of {name}, from a minute before {at} to a minute after it.",
+        if has_part { "whole " } else { "" }
+    ))
 }
 
 /// Returns the log or command that would resolve the remaining uncertainty. `analysis.to_settle` already holds the
@@ -133,6 +140,8 @@ pub(super) fn next_evidence(cluster: &Cluster, leaders: &[LeaderTerm], analysis:
     let alone = leaderless::periods(cluster, last).iter().find(|stretch| !stretch.open).map(|stretch| stretch.member);
     if cluster.mixed {
         "Provide a separate log file for each member.".to_owned()
+    } else if leaders.is_empty() && !analysis.impairments.is_empty() && refused.is_none() {
+        String::new()
     } else if let Some(leaderless) = &analysis.leaderless {
         let peers = cluster
             .events
@@ -155,7 +164,7 @@ pub(super) fn next_evidence(cluster: &Cluster, leaders: &[LeaderTerm], analysis:
         )
     } else if let Some(member) = alone {
         format!("Check that {} is a voter and that the leader can reach it.", cluster.name(member))
-    } else if let Some(line) = broken.filter(|_| leaders.len() < 2) {
+    } else if let Some(line) = broken.filter(|_| leaders.len() < 2 && analysis.impairments.is_empty()) {
         let peer = line.peer.map_or("the others", |peer| cluster.name(peer));
         system.remedy(line.failure, line.refused, cluster.name(line.me), peer)
     } else if last.is_some_and(|led| led.until.is_none()) {

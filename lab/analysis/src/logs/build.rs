@@ -211,7 +211,7 @@ fn sentence(cluster: &Cluster, event: &Event) -> Option<(MarkKind, String)> {
                 (MarkKind::Contact, format!("TLS between {me} and {peer} failed with a certificate error."))
             }
             Failure::ClusterId => (MarkKind::Contact, format!("{me} found that {peer} has a different cluster id.")),
-            Failure::Other => (MarkKind::Contact, format!("{me} lost its connection to {peer}.")),
+            Failure::Other => (MarkKind::Contact, format!("A connection from {me} to {peer} failed.")),
         },
         EventKind::Rejected => match event.failure {
             Failure::Certificate => {

@@ -14,9 +14,6 @@ use crate::{Analysis, Lane, Level, Timestamp, time};
 
 /// The placeholder name of a member that no line identifies.
 pub(super) const WRITER: &str = "the writer";
-/// The start of the note about such a member.
-pub(crate) const UNKNOWN_WRITER_NOTE: &str = "Cannot determine which member wrote";
-
 /// The number of backdated lines that indicates a clock jump. A thread may write one or two lines late.
 const MIN_BEHIND: u64 = 3;
 
@@ -307,11 +304,12 @@ fn label(members: &mut [Member], gathered: &Collector, lanes: &BTreeMap<usize, M
         if lane.id.is_none() && lane.address.is_none() {
             let file = lanes.iter().find(|&(_, &lane)| lane == n).map(|(&source, _)| gathered.sources[source].file);
             analysis.missing.push(format!(
-                "{UNKNOWN_WRITER_NOTE} {}, so it may also appear under its id; add that member's \
-                 log since its last start.",
+                "The id of the member that wrote {} was not recognized, so it may appear twice; add its log since \
+                 its last start.",
                 file.map_or(&name, |file| &analysis.files[file])
             ));
         }
+        analysis.missing.dedup();
         lane.id.take_if(|id| *id == name);
         taken.insert(name.clone());
         lane.name = name;

@@ -86,7 +86,7 @@ pub(super) fn missing(cluster: &Cluster, leaders: &[LeaderTerm], analysis: &mut 
     sentences.push(unseen.first().map(|first| {
         let (name, more) = (cluster.name(first.leader), unseen.len() - 1);
         let more = if more > 0 { format!(" or of {}", count(more, "later leader")) } else { String::new() };
-        format!("The logs do not show the election of {name}{more}; such a leadership is shown from its first mention.")
+        format!("The logs do not show the election of {name}{more}; such a leadership may have begun earlier.")
     }));
     analysis.missing.splice(0..0, sentences.into_iter().flatten());
     if let Some(first) = leaders.iter().find(|led| led.life > 0) {

@@ -49,7 +49,7 @@ pub(super) fn higher_term<'a>(incident: &Incident<'a>) -> Option<Finding<'a>> {
     let (name, them) = (incident.name, cluster.name(other));
     let term = end.term.map_or("a higher term".to_owned(), |term| format!("the higher term {term}"));
     let mut analysis =
-        format!("{them} contacted {name} with {term} at {}, which forced it to step down.", of_day(end.at));
+        format!("{name} received {term} from {them} at {}, which forced it to step down.", of_day(end.at));
     if !before.is_empty() {
         analysis += &format!(" Before that, {them} {}.", before.join(" and "));
     }

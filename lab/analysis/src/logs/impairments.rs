@@ -58,6 +58,9 @@ pub(super) fn add(cluster: &Cluster, leaders: &[LeaderTerm], quotes: &mut Quotes
     if !analysis.coverage.is_empty() && leaders.len() < 2 && !has_reason && all.is_empty() {
         all = stated(cluster, false, &analysis.files);
     }
+    if let Some((leaderless, (_, next))) = analysis.leaderless.as_mut().zip(all.first()).filter(|_| !has_reason) {
+        leaderless.next.clone_from(next);
+    }
     for (mut found, next) in all {
         let Some(&first) = found.lines.first() else { continue };
         let lines = quotes.all(found.lines);
@@ -119,7 +122,7 @@ fn stated<'a>(cluster: &'a Cluster, wants_blocking: bool, files: &[String]) -> V
         let when = match (group.count, group.origin.is_timed) {
             (1, true) => format!(" at {}", cluster.time(group.first.at)),
             (1, false) => String::new(),
-            (count, _) => format!(" ({count} such lines)"),
+            (count, _) => format!(" ({count} similar lines)"),
         };
         let quoted = format!("{name} logged {what}{when}: “{}”.", message(&group.first).trim_end_matches('.'));
         let explanation = stalled_apply(&name, group).unwrap_or(quoted);
@@ -262,9 +265,9 @@ fn lost_unnamed_leader(cluster: &Cluster) -> Option<Diagnosis<'_>> {
 }
 
 /// Reports the connections that fail up to the end of a member's log.
-fn disconnected(cluster: &Cluster) -> Vec<Diagnosis<'_>> {
+fn disconnected<'a>(cluster: &'a Cluster) -> Vec<Diagnosis<'a>> {
     let system = System::of(cluster);
-    let diagnose = |member: MemberIndex| {
+    let failures = |member: MemberIndex| {
         let (_, end) = cluster.members[member].log?;
         let mut broken = leaderless::unreachable(cluster, member, end - 2 * BEFORE);
         broken.retain(|&peer, _| !cluster.events.iter().any(|e| e.kind == EventKind::Removed && e.peer == Some(peer)));
@@ -278,14 +281,24 @@ fn disconnected(cluster: &Cluster) -> Vec<Diagnosis<'_>> {
         broken.retain(|&peer, line| line.failure != Failure::Closed || !runs(peer, line));
         // The peer has started since.
         broken.retain(|&peer, line| !cluster.since(peer, line.last).any(|event| event.kind.sets_role()));
-        let &worst = broken.values().max_by_key(|line| (line.failure != Failure::Other, line.failure, line.refused))?;
-        broken.retain(|_, line| line.error() == worst.error());
+        let mut by_error = BTreeMap::<_, BTreeMap<_, _>>::new();
+        for (peer, line) in broken {
+            by_error
+                .entry((line.failure == Failure::Other, Reverse(line.failure), line.error()))
+                .or_default()
+                .insert(peer, line);
+        }
+        Some(by_error.into_values())
+    };
+    let diagnose = |broken: BTreeMap<MemberIndex, &'a Event>| {
+        let &worst = broken.values().next()?;
+        let member = worst.me;
         let is_alike = |e: &&Event| {
             e.kind == EventKind::Unreachable
                 && e.error() == worst.error()
                 && e.peer.is_some_and(|peer| broken.contains_key(&peer))
         };
-        let count = cluster.before(member, end).filter(is_alike).map(|event| event.count as usize).sum();
+        let count = cluster.before(member, i64::MAX).filter(is_alike).map(|event| event.count as usize).sum();
         let name = cluster.name(member);
         let peers = cluster.names(broken.keys().copied());
         let error = if worst.failure == Failure::Other {
@@ -293,11 +306,12 @@ fn disconnected(cluster: &Cluster) -> Vec<Diagnosis<'_>> {
         } else {
             worst.error().to_owned()
         };
-        let explanation = format!("{name} logged {} that it cannot reach {peers}: {error}.", times(count));
+        let verb = if worst.failure == Failure::ClusterId { "replicate with" } else { "reach" };
+        let explanation = format!("{name} logged {} that it cannot {verb} {peers}: {error}.", times(count));
         let next = system.remedy(worst.failure, worst.refused, name, &peers);
         Some((finding(Cause::LoggedError, true, explanation, broken.into_values().map(Some)), next))
     };
-    (0..cluster.members.len()).filter_map(diagnose).take(MAX_PER_KIND).collect()
+    (0..cluster.members.len()).filter_map(failures).flatten().filter_map(diagnose).take(MAX_PER_KIND).collect()
 }
 
 /// Reports the line of one `kind` with the longest duration.

@@ -219,7 +219,7 @@ impl<'a> Incident<'a> {
             });
         };
         let winner = self.cluster.name(next.leader);
-        let term = next.term.map_or("the next term".to_owned(), |term| format!("term {term}"));
+        let term = next.term.map_or("an election".to_owned(), |term| format!("term {term}"));
         let Some((event, lost)) = missed else {
             if !next.won && next.term.is_none() {
                 return format!("The next leader in the logs is {winner}.");

@@ -51,7 +51,7 @@ mod wrapper;
 mod writers;
 
 pub(crate) use self::build::capitalize;
-pub(crate) use self::cluster::UNKNOWN_WRITER_NOTE;
+
 use self::frame::{Frame, Framed};
 use self::lines::LineParser;
 use self::table::LogFormat;

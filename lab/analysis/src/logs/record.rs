@@ -155,6 +155,10 @@ fn without_module(text: &str) -> &str {
 fn bare(rest: &str, stamp: Stamp) -> Option<Record<'_>> {
     let end = memmem::find(rest.as_bytes(), b"]: ")? + 1;
     let (tag, message) = (&rest[..end], &rest[end + 2..]);
+    // So does Open vSwitch.
+    if let Some(after) = message.strip_prefix("ovs").filter(|_| tag.contains(" ovsdb-server[")) {
+        return servers::record(stamp, after, message, tag);
+    }
     let record = Record { layout: Layout::Capnslog, stamp, message, fields: Fields::Text(""), tag, text: message };
     tag.contains(" etcd[").then_some(record)
 }

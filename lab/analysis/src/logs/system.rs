@@ -70,6 +70,11 @@ impl System {
 
     /// Returns advice on how to repair the connections from `name` to `peers`.
     pub fn remedy(&self, failure: Failure, refused: bool, name: &str, peers: &str) -> String {
+        if peers.contains("127.0.0.1") && !name.contains("127.0.0.1") && refused {
+            return format!(
+                "Start {peers}. Unless all members share one host, 127.0.0.1 is a wrong advertised address."
+            );
+        }
         match failure {
             Failure::Closed if refused => {
                 format!(

@@ -21,13 +21,23 @@ pub(super) fn summary(analysis: &Analysis) -> Vec<String> {
     let quoted = facts.flat_map(|fact| &fact.lines).chain(analysis.impairments.iter().flat_map(|one| &one.lines));
     let is_news = |warning: &&Warning| {
         let is_notable = !analysis.coverage.is_empty() || warning.level >= Level::Error;
-        analysis.leaders.len() < 2 && is_notable && !quoted.clone().any(|line| warning.lines.contains(line))
+        // A pasted excerpt often ends within a line.
+        let is_fragment = !warning.example.contains(' ') || warning.example.starts_with('{');
+        analysis.leaders.len() < 2
+            && is_notable
+            && !is_fragment
+            && warning.level != Level::Fatal
+            && !quoted.clone().any(|line| warning.lines.contains(line))
     };
     let others = analysis.warnings.iter().filter(is_news).take(MAX_SUMMARIZED - sentences.len().max(1));
-    let others: Vec<_> =
-        others.map(|one| format!("“{}” ({})", one.example, count(one.count as usize, "line"))).collect();
+    let others: Vec<_> = others
+        .map(|one| match one.count {
+            0 | 1 => format!("“{}”", one.example),
+            n => format!("“{}” and {}", one.example, count(n as usize - 1, "similar line")),
+        })
+        .collect();
     if !others.is_empty() {
-        sentences.push(format!("Logged, but not interpreted: {}.", others.join("; ")));
+        sentences.push(format!("Notable lines: {}.", others.join("; ")));
     }
     sentences
 }

@@ -167,26 +167,23 @@ fn summary(analysis: &Analysis) -> String {
 }
 
 fn scope(analysis: &Analysis) -> String {
-    let may_repeat = analysis.missing.iter().any(|note| note.starts_with(crate::logs::UNKNOWN_WRITER_NOTE));
     let lanes = [(LaneKind::Member, "member"), (LaneKind::Client, "client")].map(|(kind, noun)| {
         let n = analysis.lanes.iter().filter(|lane| lane.kind == kind).count();
-        if n == 0 {
+        // Partial logs may not mention every member, and may mention one under two names.
+        if n == 0 || (kind == LaneKind::Member && !analysis.coverage.is_empty()) {
             String::new()
         } else {
-            format!(
-                "{}{}, ",
-                count(n, noun),
-                if n > 1 && may_repeat { " (one may appear under two names)" } else { "" }
-            )
+            format!("{}, ", count(n, noun))
         }
     });
     // The last state is drawn one step wide, so `analysis.end` lies past the last step.
-    let last_step = analysis.marks.last().filter(|_| analysis.axis == Axis::Step);
+    let last_step = analysis.marks.last().filter(|_| analysis.axis == Axis::Step && analysis.coverage.is_empty());
     format!(
-        "The input has {} ({}): {}from {} to {}{}.",
+        "The input has {} ({}): {}{}from {} to {}{}.",
         count(analysis.files.len(), "file"),
         analysis.formats.join(", "),
         lanes.concat(),
+        if analysis.coverage.is_empty() { "" } else { "recognized lines " },
         time::format(analysis.axis, analysis.begin),
         time::format(analysis.axis, last_step.map_or(analysis.end, |mark| mark.at)),
         if analysis.axis == Axis::Wall { " UTC" } else { "" },
@@ -200,7 +197,7 @@ fn endings(analysis: &Analysis) -> impl DoubleEndedIterator<Item = (&Leadership,
 fn leaderless(analysis: &Analysis) -> Vec<Block> {
     let Some(leaderless) = &analysis.leaderless else { return Vec::new() };
     let since = time::format(analysis.axis, leaderless.since);
-    let mut out = vec![Block::Paragraph(format!("The logs show no leader since {since}."))];
+    let mut out = vec![Block::Paragraph(format!("At least one member had no leader from {since} on."))];
     for fact in leaderless.facts.iter().take(MAX_ROWS) {
         out.push(Block::Paragraph(fact.text.clone()));
         out.extend(quote(analysis, &fact.lines));
@@ -337,7 +334,7 @@ fn checks(analysis: &Analysis, violated: bool) -> Vec<Block> {
 /// Returns a table of the members' names, clock offsets and problem counts. Empty columns are omitted.
 fn members(analysis: &Analysis) -> Vec<Block> {
     let mut rows =
-        vec![head(&["member", "id", "address", "clock ahead by", "slowness warnings", "connection changes", "down"])];
+        vec![head(&["member", "id", "address", "clock ahead by", "slowness warnings", "connection events", "down"])];
     let lanes = (0..).map(LaneId).zip(&analysis.lanes).filter(|(_, lane)| lane.kind == LaneKind::Member);
     for (id, lane) in lanes.take(MAX_ROWS) {
         let tally = |n: usize, noun| if n == 0 { String::new() } else { count(n, noun) };

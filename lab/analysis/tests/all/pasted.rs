@@ -105,7 +105,7 @@ fn lost_leader_line_ends_leadership() {
 fn leader_only_line_implies_leader() {
     let analysis = open(&sample("change-missed.log"));
     assert!(told(&analysis).starts_with("safe-0 led until 2031-04-08 16:02:37.815"));
-    tells(&analysis, &["safe-2 contacted safe-0 with a higher term", "safe-2 had refused connections"]);
+    tells(&analysis, &["safe-0 received a higher term from safe-2", "safe-2 had refused connections"]);
 }
 
 #[test]
@@ -162,7 +162,7 @@ fn quote_prefix_is_not_a_member() {
     assert!(
         matches!(&rows(&analysis)[..], [(_, old, Some((Cause::Paused, _))), (_, new, None)] if [old, new] == ["a41c07be", "5d8e2f90"])
     );
-    tells(&analysis, &["incident.log has 2 lines that are not server log lines, the first at line 1"]);
+    tells(&analysis, &["incident.log has 2 lines that were not recognized, the first at line 1"]);
 }
 
 #[test]
@@ -316,15 +316,15 @@ fn consul_leader_name_does_not_duplicate_leader() {
 #[test]
 fn paste_may_start_mid_record() {
     let text = sample("higher-term.log").replacen('\n', "", 1);
-    tells(&open(&text[200..]), &["denied a vote 2 times", "incident.log:1 is not a server log line"]);
+    tells(&open(&text[200..]), &["denied a vote 2 times", "incident.log:1 was not recognized"]);
 }
 
 #[test]
 fn summary_without_leader_change_names_main_problem() {
     let line = "Jul 20 17:50:43 u2 etcd[5]: request sent was ignored (cluster ID mismatch: peer[5d8e2f90c1b7a344]=2e, local=7c)\n";
     let analysis = open(&line.repeat(3));
-    tells(&analysis, &["u2 logged 3 times that it cannot reach 5d8e2f90: the cluster ids differ."]);
-    assert!(analysis.to_settle.contains("bootstrapped as different clusters"));
+    tells(&analysis, &["u2 logged 3 times that it cannot replicate with 5d8e2f90: the cluster ids differ."]);
+    assert!(analysis.impairments[0].next.contains("bootstrapped as different clusters"));
     let won = r#"{"ts":"2031-03-04T09:10:09.204Z","msg":"a41c07be93d2f615 became leader at term 13"}"#;
     tells(&open(&(sample("no-leader.log") + won)), &["in term 13.", "The election took 8.0 s."]);
 }

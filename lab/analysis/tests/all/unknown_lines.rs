@@ -17,7 +17,7 @@ fn named_leader_without_own_claim_is_no_violation() {
     let analysis = read(&files);
     let disrupted = Some((Cause::Disrupted, false));
     assert_eq!(rows(&analysis), [row(25, "fir", disrupted), row(26, "elm", disrupted), row(27, "ash", None)]);
-    tells(&analysis, &["election safety passed", "box contacted fir", "box contacted elm"]);
+    tells(&analysis, &["election safety passed", "fir received the higher term 26 from box", "term 27 from box"]);
 
     assert_eq!(read(&keep(&files, |line| !line.contains("higher term"))).checks[0].holds, Some(true));
     assert!(rows(&read(&files[3..4])).iter().all(|row| !row.1.starts_with("25d6")));
@@ -268,4 +268,17 @@ fn refusing_follower_explains_step_down_in_excerpt() {
 fn viewers_time_zone_is_not_a_member() {
     let log = sample("stuck-member.log");
     assert_eq!(told(&open(&each_line(&log, |line| format!("2032-04-02 17:15:02.511 JST{line}")))), told(&open(&log)));
+}
+
+#[test]
+fn repeated_nats_complaints_are_one_period() {
+    let lines = ["00:00", "00:20", "00:45"]
+        .map(|at| format!("[1] 2032/04/02 08:{at}.000000 [INF] JetStream cluster no metadata leader\n"));
+    tells(&open(&lines.concat()), &["No leader for at least 45.0 s: the writer logged 3 times"]);
+}
+
+#[test]
+fn ovsdb_is_read_from_syslog() {
+    let line = "Feb 17 08:00:00 oak ovsdb-server[9]: ovs|00031|raft|INFO|term 6: elected leader by 2+ of 3 servers\n";
+    assert_eq!(rows(&open(line)), [row(6, "oak", None)]);
 }

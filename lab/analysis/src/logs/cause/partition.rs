@@ -140,9 +140,12 @@ pub(super) fn partitioned<'a>(incident: &Incident<'a>, sides: Option<&Sides>) ->
             Cause::NetworkCut,
             " Nothing shows that it stayed isolated, so the partition was brief or one-way, or the others stalled.",
         ),
-        None => (Cause::Unknown, " Possible causes are a brief partition or a brief stall of the followers."),
+        None => (Cause::Unknown, " Possible causes are a partition, or followers that stalled or exited."),
     };
-    Some(finding(cause, apart.is_some() && !ends_early, stepped + doubt, [Some(end), apart, own, theirs]))
+    let silent = incident.own_before().filter(|event| event.kind == EventKind::Silent && event.last > end.at - SECOND);
+    let silent = incident.cluster.names(silent.filter_map(|event| event.peer));
+    let silent = if silent.is_empty() { silent } else { format!(" It had not heard from {silent}.") };
+    Some(finding(cause, apart.is_some() && !ends_early, stepped + &silent + doubt, [Some(end), apart, own, theirs]))
 }
 
 /// Whether `member` is on the far side. With three members, a leader without a quorum has no companion.

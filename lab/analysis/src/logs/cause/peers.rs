@@ -87,14 +87,18 @@ pub(super) fn disrupted<'a>(incident: &Incident<'a>) -> Option<Finding<'a>> {
     }
     let term = end.term.map_or("a higher term".to_owned(), |term| format!("term {term}"));
     let mut explanation = format!(
-        "{} contacted {} with {term} at {}, which forced it to step down.",
+        "{} sent {} a message with {term} at {}, which ended its leadership.",
         incident.cluster.name(other),
         incident.name,
         of_day(end.at)
     );
     if let Some(first) = campaigns.last() {
-        explanation +=
-            &format!(" It had started {} on its own since {}.", count(campaigns.len(), "election"), of_day(first.at));
+        explanation += &format!(
+            " {} had started {} on its own since {}.",
+            incident.cluster.name(other),
+            count(campaigns.len(), "election"),
+            of_day(first.at)
+        );
     }
     let sure = campaigns.last().is_some_and(|first| campaigns.len() > 1 || first.at < incident.led.from + 2 * SECOND);
     if campaigns.is_empty() {

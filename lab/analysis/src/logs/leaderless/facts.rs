@@ -51,17 +51,20 @@ fn campaigns<'a>(cluster: &Cluster, stretch: &LeaderlessPeriod<'a>, own: &[&'a E
         clauses.push(format!("stepped down without a quorum at {}", cluster.time(stretch.first.at)));
     }
     let (asked, stood) = (of(EventKind::PreCandidate).count(), of(EventKind::Candidate).count());
+    // An excerpt may have the timeout of a campaign but not its start.
+    let bound = if of(EventKind::TimedOut).count() >= asked + stood { "at least " } else { "" };
     clauses.extend((asked > 0).then(|| format!("requested pre-votes {}", times(asked))));
     let terms = || of(EventKind::Candidate).filter_map(|event| event.term);
     clauses.extend(match (terms().min(), terms().max()) {
         (Some(low), Some(high)) if low < high => Some(format!("campaigned in terms {low} to {high}")),
         (Some(term), _) => Some(format!("campaigned in term {term}")),
-        _ => (stood > 0).then(|| format!("campaigned {}", times(stood))),
+        _ => (stood > 0).then(|| format!("campaigned {bound}{}", times(stood))),
     });
     if asked + stood == 0 {
         let complaints = of(EventKind::NoLeader).map(|event| event.count as usize).sum();
         clauses.push(match of(EventKind::TimedOut).count() {
             0 if complaints == 0 => "timed out".to_owned(),
+            0 if !stretch.last.text.contains("leader") => "logged that it is not part of a quorum".to_owned(),
             0 => format!("logged {} that it has no leader", times(complaints)),
             n => format!("started an election {}", times(n)),
         });
@@ -307,7 +310,7 @@ pub(super) fn rejections(cluster: &Cluster, since: Timestamp) -> Vec<MemberFindi
         let (why, next) = match detail {
             Detail::HasLeader => (
                 ", because it still had a leader".to_owned(),
-                format!("Find out why {name} does not hear from the leader that {voter} follows."),
+                format!("Find out why {name} does not hear from the leader that {voter} knows."),
             ),
             Detail::LogBehind => (
                 format!(", because the log of {name} is behind"),

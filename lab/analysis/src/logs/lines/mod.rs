@@ -351,7 +351,12 @@ impl LineParser {
         self.file.backwards +=
             self.file.latest.replace(record.stamp.at).map_or(0, |at| at.cmp(&record.stamp.at) as i64);
         self.near = Some(record.stamp.at);
-        let kind = matched.as_ref().map(|matched| matched.event.kind);
+        // Some events leave out most of what their lines say.
+        let is_understood = matched.as_ref().is_some_and(|matched| match matched.event.kind {
+            EventKind::Names | EventKind::Rejected => false,
+            EventKind::Unreachable => !matched.peer.id.is_empty() || !matched.peer.address.is_empty(),
+            _ => true,
+        });
         // A program that embeds a library may log at another level than the library does.
         let is_application =
             |event: &Event| matches!(event.kind, EventKind::Won | EventKind::Resigned) && event.term.is_none();
@@ -371,8 +376,7 @@ impl LineParser {
             is_timed: !self.is_untimed,
         };
         self.file.anchor = Some(origin);
-        // These events leave out most of what their lines say.
-        if matches!(kind, None | Some(EventKind::Names | EventKind::Rejected)) {
+        if !is_understood {
             self.gathered.warnings.add(record.text, origin, self.file.is_short);
         }
     }
@@ -393,8 +397,8 @@ impl LineParser {
             let system = file.signature.and_then(Signature::unsupported);
             let unsupported = system.map(|system| format!("seems to be a log of {system}, which is unsupported"));
             if is_log && !(frame.binary && guess.is_some()) {
-                let what = unsupported.as_deref().unwrap_or("has no timestamped line in a supported format");
-                return analysis.missing.push(format!("{name} {what}; only its warnings and errors were read."));
+                let what = unsupported.as_deref().unwrap_or("is not in a recognized format");
+                return analysis.missing.push(format!("{name} {what}; only its warnings and failures were read."));
             }
             self.gathered.warnings.retain(|_, origin| origin.file != file.index);
             if let Some(guess) = guess.or(unsupported.map(|what| what + ", and it has no warnings or errors.")) {
@@ -436,9 +440,9 @@ impl LineParser {
         }
         let notes = [
             file.unread.0.map(|unread| match unread {
-                (number, 1) => format!("{name}:{number} is not a server log line and was skipped."),
+                (number, 1) => format!("{name}:{number} was not recognized and was skipped."),
                 (number, n) => format!(
-                    "{name} has {n} lines that are not server log lines, the first at line {number}; they were skipped."
+                    "{name} has {n} lines that were not recognized, the first at line {number}; they were skipped."
                 ),
             }),
             file.strays.0.map(|(number, n)| {

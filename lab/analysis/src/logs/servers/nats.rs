@@ -18,7 +18,7 @@ pub(in crate::logs) const READER: LogFormat = LogFormat {
     layouts: &[Layout::Nats],
     patterns: PATTERNS,
     member,
-    without_votes: "The logs contain no votes or terms. NATS does not log them.",
+    without_votes: "Votes and terms are not shown. NATS logs them only at level DEBUG.",
     disk_metric: "",
     server: Some(&Server {
         amend,
@@ -139,7 +139,11 @@ fn complete(events: &mut [Event], own: &[usize], added: &mut Vec<Event>) {
             }
             EventKind::LostLeader if won.take().is_some() => events[n].kind = EventKind::Follower,
             EventKind::LostLeader => {
-                added.push(Event { leader: followed.take(), ..events[n].clone() });
+                // A server repeats this line with each failed election.
+                let previous = own[..position].iter().rev().take(MAX_READ).map(|&m| &events[m]).find(|e| e.group != 0);
+                if previous.is_none_or(|previous| previous.kind != EventKind::NoLeader) {
+                    added.push(Event { leader: followed.take(), ..events[n].clone() });
+                }
                 events[n].kind = EventKind::NoLeader;
             }
             EventKind::NoLeader => {

@@ -74,9 +74,9 @@ const CONDITIONS: &[Condition] = &[
         cause: Cause::LoggedError,
         is_blocking: true,
         description: "that its log lacks entries that it should have",
-        phrases: &["raft log corrupted, truncated, or lost"],
-        next: "If the member lost its data, remove it from the cluster and add it again with an empty data \
-               directory.",
+        phrases: &["raft log corrupted, truncated, or lost", "is out of range ["],
+        next: "Keep a copy of the data directory. If the others have a quorum, remove this member and add it again \
+               with an empty directory; otherwise restore a backup.",
     },
     Condition {
         cause: Cause::LoggedError,
@@ -174,6 +174,20 @@ const CONDITIONS: &[Condition] = &[
     Condition {
         cause: Cause::LoggedError,
         is_blocking: false,
+        description: "a missing file",
+        phrases: &["no such file or directory"],
+        next: "Check that the path exists, that its volume is mounted, and that nothing deletes files there.",
+    },
+    Condition {
+        cause: Cause::LoggedError,
+        is_blocking: false,
+        description: "that disk space is low",
+        phrases: &["disk space is insufficient", "disk resource limit alarm set", "low on available space"],
+        next: "Free or add disk space, or lower the server's limit if it is set too high.",
+    },
+    Condition {
+        cause: Cause::LoggedError,
+        is_blocking: false,
         description: "that a service exited with a failure",
         phrases: &["/failure", "code=killed", "code=dumped"],
         next: "Unless it was being stopped, the process crashed or was killed. Read its last lines, and the kernel \
@@ -189,6 +203,7 @@ const CONDITIONS: &[Condition] = &[
             "not in configuration",
             "not in the configuration",
             "unknown peer",
+            "not in the peer list",
             "failed to find member",
             "failed to find remote peer",
             "member count is unequal",
@@ -196,8 +211,7 @@ const CONDITIONS: &[Condition] = &[
             "invalid server id",
             "does not include us",
         ],
-        next: "Compare the member list, with ids and addresses, on every member. An address may have changed, or a \
-               member may have old data.",
+        next: "Compare this member's id and address with the member list in the configuration of every member.",
     },
     Condition {
         cause: Cause::LoggedError,
@@ -262,5 +276,12 @@ const CONDITIONS: &[Condition] = &[
         phrases: &["deadline exceeded", "request timed out", "timed out waiting"],
         next: "The server that should respond may be down, overloaded or without a quorum. Read its log for that \
                time.",
+    },
+    Condition {
+        cause: Cause::LoggedError,
+        is_blocking: false,
+        description: "a missing leader or quorum",
+        phrases: &["no leader", "no quorum", "election has timed out"],
+        next: "Check that a majority of the voters is running, and that they can reach each other.",
     },
 ];

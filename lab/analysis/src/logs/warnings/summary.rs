@@ -93,7 +93,7 @@ pub(in crate::logs) fn build(gathered: Collector, signature: Option<Signature>, 
     let cluster = assemble(gathered, analysis);
     let mut quotes = Quotes::new(&cluster);
     analysis.formats.push(FORMAT.to_owned());
-    analysis.coverage = format!("{subject}. Only its warnings and errors are summarized.");
+    analysis.coverage = format!("{subject}. Only its warnings and failures are summarized.");
     analysis.lanes = cluster.members.iter().map(|member| member.lane.clone()).collect();
     let bursts = cluster.warnings.between(Timestamp::MIN, Timestamp::MAX);
     for (template, _, line) in bursts.skip(cluster.warnings.bursts.len().saturating_sub(MAX_MARKS)) {
