@@ -1,7 +1,7 @@
 //! The page's static text. Descriptions of findings come from the `Analysis` itself.
 
 use quorumscope_analysis::{
-    Analysis, Axis, Cause, Check, Ending, MarkKind, Offset, Span, SpanKind, Timestamp, report, time,
+    Analysis, Axis, Cause, Check, Ending, Leadership, MarkKind, Offset, Span, SpanKind, Timestamp, report, time,
 };
 
 pub const TITLE: &str = "Log analysis";
@@ -191,7 +191,11 @@ pub fn reported_at(analysis: &Analysis, at: Timestamp, cursor: Timestamp) -> Opt
     (analysis.axis != Axis::Step && at < cursor).then(|| format!(" at {}", instant(analysis, at)))
 }
 
-pub fn reign(analysis: &Analysis, from: Timestamp, until: Option<Timestamp>) -> String {
+pub fn reign(analysis: &Analysis, leadership: &Leadership) -> String {
+    let Leadership { from, until, .. } = *leadership;
+    if !report::is_seen_to_begin(analysis, leadership) {
+        return format!("by {}", instant(analysis, from));
+    }
     format!("{} for {}", instant(analysis, from), length(analysis.axis, from, until.unwrap_or(analysis.end)))
 }
 

@@ -17,7 +17,7 @@ use super::leaders::LeaderTerm;
 use super::servers::ServerEvent;
 use super::stamp::SECOND;
 use super::system::System;
-use super::warnings::{Group, Template, message};
+use super::warnings::{Group, Template, is_blocking, message};
 use crate::time::duration;
 use crate::{Analysis, Cause, Ending, Impairment, Leadership, Level};
 
@@ -274,7 +274,7 @@ fn disconnected<'a>(cluster: &'a Cluster) -> Vec<Diagnosis<'a>> {
         // The member cannot have won an election without reaching anyone.
         let has_won =
             |line: &Event| cluster.since(member, line.last + SECOND).any(|event| event.kind == EventKind::Won);
-        broken.retain(|_, line| !has_won(line));
+        broken.retain(|_, line| !has_won(line) && !is_blocking(&line.text));
         let runs = |peer: MemberIndex, line: &Event| {
             cluster.members[peer].log.is_some_and(|(_, last)| last > line.last + BEFORE / 2)
         };

@@ -282,6 +282,14 @@ fn before_all<'a>(cluster: &'a Cluster, first: Option<&LeaderTerm>) -> Option<Le
 
 /// Returns the writer of a leader-only line, unless its log shows that the line was written after it stopped leading.
 fn own(cluster: &Cluster, event: &Event) -> Option<MemberIndex> {
+    // A leader has voted for itself, so this is a late response from an earlier leadership.
+    if cluster
+        .before(event.me, event.at)
+        .take(MAX_READ)
+        .any(|line| line.number < event.number && line.text.contains(" vote: 0]"))
+    {
+        return None;
+    }
     // A candidate logs the same line as a leader when it becomes a follower.
     let stated = |role: &Event| role.kind != EventKind::Follower || event.kind == EventKind::Resigned;
     let leads = |role: &Event| gives_up(role) && (stated(role) || event.at <= role.latest() + SLACK);

@@ -13,6 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 pub use self::members::{impairment, warning};
 use self::render::Block;
+pub use self::unchanged::findings as troubles;
 pub use self::verdict::verdict as of_checks;
 use crate::time::{self, count};
 use crate::{Analysis, Axis, Cause, Ending, LaneId, LaneKind, Leadership, LineId, MarkKind, Span, SpanKind};
@@ -37,13 +38,6 @@ pub fn text(analysis: &Analysis) -> String {
 /// Whether the input has no known consensus message, so that the analysis has only its warnings and errors.
 pub fn is_summary_only(analysis: &Analysis) -> bool {
     analysis.formats == [crate::logs::SUMMARY_FORMAT]
-}
-
-/// Returns the summary's sentences about problems other than leader changes.
-pub fn troubles(analysis: &Analysis) -> Vec<String> {
-    let mut sentences = unchanged::findings(analysis);
-    sentences.extend(members::summary(analysis));
-    sentences
 }
 
 /// States the number of leader changes, without a full stop. It is a lower bound if logs are missing.
@@ -156,6 +150,7 @@ fn summary(analysis: &Analysis) -> String {
         !analysis.coverage.contains("is unsupported") && (!sentences.is_empty() || !analysis.impairments.is_empty()),
     );
     sentences.extend(troubles(analysis));
+    sentences.extend(members::summary(analysis));
     if !analysis.coverage.is_empty() {
         sentences.insert(position.min(sentences.len()), analysis.coverage.clone());
     }
@@ -265,7 +260,7 @@ fn leaders(analysis: &Analysis) -> Vec<Block> {
 }
 
 /// Whether the input shows the leader's previous role. If not, the leadership may have started earlier.
-fn is_seen_to_begin(analysis: &Analysis, led: &Leadership) -> bool {
+pub fn is_seen_to_begin(analysis: &Analysis, led: &Leadership) -> bool {
     let unknown = |span: &Span| (span.lane, span.kind, span.until) == (led.leader, SpanKind::Unknown, led.from);
     analysis.axis != Axis::Wall || (led.from > analysis.begin && !analysis.spans.iter().any(unknown))
 }

@@ -8,7 +8,7 @@ use crate::{Analysis, Axis, MarkKind, SpanKind, time};
 const LONG_ELECTION_US: i64 = 3_000_000;
 
 /// Returns additional summary sentences. Empty if the leader changed or if there is no leader.
-pub(super) fn findings(analysis: &Analysis) -> Vec<String> {
+pub fn findings(analysis: &Analysis) -> Vec<String> {
     if analysis.axis != Axis::Wall
         || analysis.leaderless.is_some()
         || analysis.leaders.iter().any(|led| led.until.is_some())

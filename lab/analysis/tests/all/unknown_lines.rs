@@ -282,3 +282,22 @@ fn ovsdb_is_read_from_syslog() {
     let line = "Feb 17 08:00:00 oak ovsdb-server[9]: ovs|00031|raft|INFO|term 6: elected leader by 2+ of 3 servers\n";
     assert_eq!(rows(&open(line)), [row(6, "oak", None)]);
 }
+
+#[test]
+fn member_that_has_not_voted_is_no_leader() {
+    let lines = [
+        "[logterm: 3, index: 9, vote: 0] ignored MsgVote from 91c6e0f25d7b3a48 [logterm: 3, index: 8] at term 5",
+        "[term: 5] received a MsgAppResp message with higher term from 91c6e0f25d7b3a48 [term: 6]",
+    ];
+    assert_eq!(
+        open(&lines.map(|line| format!("2032-02-17T08:00:00Z [info] 4be19d07c3a2f586 {line}\n")).concat()).leaders,
+        []
+    );
+}
+
+#[test]
+fn stated_reason_for_a_failed_connection_is_the_cause() {
+    let line = "2032-02-17 08:00:00.0 E | rafthttp: failed to dial 91c6e0f25d7b3a48 on stream Message";
+    let analysis = open(&format!("{line} (the member has been permanently removed from the cluster)\n"));
+    assert_eq!(Vec::from_iter(analysis.impairments.iter().map(|it| it.cause)), [Cause::ConfigurationChange]);
+}

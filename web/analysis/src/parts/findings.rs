@@ -26,8 +26,6 @@ pub struct Props {
 #[function_component]
 pub fn Answer(props: &Props) -> Html {
     let analysis = &props.index.analysis;
-    let mut troubles = report::troubles(analysis);
-    troubles.retain(|trouble| analysis.impairments.iter().all(|listed| listed.explanation != *trouble));
     let clocks: Vec<_> =
         analysis.lanes.iter().filter_map(|lane| Some(words::offset(&lane.name, lane.clock?))).collect();
     html! {
@@ -35,7 +33,7 @@ pub fn Answer(props: &Props) -> Html {
             { groups(props) }
             <h2>{ words::headline(analysis) }</h2>
             if !analysis.coverage.is_empty() { <p data-testid="coverage">{ &analysis.coverage }</p> }
-            { for troubles.into_iter().map(|trouble| html! { <p>{ trouble }</p> }) }
+            { for report::troubles(analysis).into_iter().map(|trouble| html! { <p>{ trouble }</p> }) }
             <p class="quiet">{ words::extent(analysis) }</p>
             if let Some(is_kept) = props.kept {
                 <p class="quiet kept" data-testid="kept" role="status">{ if is_kept { words::KEPT } else { words::NOT_KEPT } }
@@ -251,7 +249,7 @@ fn leader(props: &Props, position: usize, leadership: &Leadership) -> Html {
             <span class="head">
                 if let Some(term) = leadership.term { <span class="chip" data-hue={hue(Some(term))}>{ words::term(term) }</span> }
                 <b>{ props.index.name(leadership.leader) }</b>
-                <span class="quiet">{ words::reign(analysis, leadership.from, leadership.until) }</span>
+                <span class="quiet">{ words::reign(analysis, leadership) }</span>
             </span>
             if let Some(ending) = ending {
                 <span><span class="cause">{ words::cause(ending) }</span>{ ": " }{ &ending.explanation }</span>

@@ -150,7 +150,7 @@ fn connections<'a>(
     });
     let mut kinds: Vec<_> = kinds.into_iter().collect();
     kinds.sort_by_key(|(_, peers)| Reverse(peers.len()));
-    let found = |((failure, refused, error), peers): ((Failure, bool, &str), Vec<(MemberIndex, &'a Event)>)| {
+    let found = |((failure, refused, error), peers): ((_, bool, _), Vec<(_, &'a Event)>)| {
         let (name, names) = (cluster.name(member), cluster.names(peers.iter().map(|&(peer, _)| peer)));
         let all = voters.is_some_and(|voters| voters.iter().all(|v| *v == member || peers.iter().any(|it| it.0 == *v)));
         let both = all && peers.len() == 2 && voters.is_some_and(|voters| voters.len() == 3);

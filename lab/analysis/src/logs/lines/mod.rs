@@ -7,7 +7,7 @@ mod short;
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::READERS;
-use super::event::{Event, EventKind, UNKNOWN_WRITER};
+use super::event::{Event, EventKind, Failure, UNKNOWN_WRITER};
 use super::excerpt::Repairs;
 use super::frame::{End, Frame, Framed};
 use super::gather::{Collector, MAX_MEMBERS};
@@ -18,7 +18,7 @@ use super::servers::{self, ParserState};
 use super::stamp::SECOND;
 use super::table::Table;
 use super::warnings::summary::Signature;
-use super::warnings::{NO_TIME, Origin, line};
+use super::warnings::{self, NO_TIME, Origin, line};
 use super::wrapper::{self, Parsed, Piece};
 use crate::time::count;
 use crate::{Analysis, Level, Timestamp};
@@ -354,6 +354,9 @@ impl LineParser {
         // Some events leave out most of what their lines say.
         let is_understood = matched.as_ref().is_some_and(|matched| match matched.event.kind {
             EventKind::Names | EventKind::Rejected => false,
+            EventKind::Unreachable if matched.event.failure == Failure::Other && warnings::is_blocking(record.text) => {
+                false
+            }
             EventKind::Unreachable => !matched.peer.id.is_empty() || !matched.peer.address.is_empty(),
             _ => true,
         });

@@ -116,7 +116,8 @@ fn without_decoration(text: &str) -> &str {
         let Some((word, after)) = rest.split_once([' ', '\t']) else { return rest };
         let is_location = [".go:", ".rs:", ".cc:", ".cpp:", ".h:"].iter().any(|suffix| word.contains(suffix));
         let is_number = !word.contains(|c: char| c.is_alphabetic() && c != 'T' && c != 'Z');
-        if !is_location && !is_number && !(word.starts_with('[') && word.ends_with(']')) {
+        let is_bracketed = word.starts_with('[') && word.ends_with(']');
+        if !(is_location || is_number || is_bracketed) {
             return rest;
         }
         rest = after;
@@ -136,7 +137,8 @@ pub(super) fn reports_failure(line: &str) -> bool {
         "could not",
         "couldn't",
         "refus",
-        "reject",
+        "rejected",
+        "rejecti",
         "invalid",
         "mismatch",
         "not ready",

@@ -164,6 +164,11 @@ impl Warnings {
     }
 }
 
+/// Whether a line states an error that affects a member as a whole.
+pub(super) fn is_blocking(line: &str) -> bool {
+    condition::find(line).is_some_and(|condition| condition.is_blocking)
+}
+
 /// Returns the message of a line, for quoting within a sentence.
 pub(super) fn message(event: &Event) -> String {
     let rest = line::level(&event.text).map_or(&*event.text, |(_, rest)| rest);
