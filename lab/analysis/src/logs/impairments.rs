@@ -194,8 +194,8 @@ fn isolated<'a>(cluster: &'a Cluster, leaders: &'a [LeaderTerm], analysis: &Anal
             let own = cluster.since(loss.me, loss.at).take(MAX_READ).take_while(|event| event.at < until);
             let back = own.clone().find(|event| event.kind == EventKind::Follows);
             let alone = own.take_while(|event| event.kind != EventKind::Follows);
-            let campaigns: Vec<&Event> = alone.filter(|event| event.kind.is_campaign()).collect();
-            if (back.is_some() || survives) && campaigns.last().is_some_and(|last| last.at > loss.at + 2 * SECOND) {
+            let last = back.or_else(|| alone.filter(|event| event.kind.is_campaign()).last().filter(|_| survives));
+            if last.is_some_and(|last| last.at > loss.at + 2 * SECOND) {
                 covered = back.map_or(until, |back| back.at);
                 all.extend(isolation(cluster, led, loss, back));
             }
