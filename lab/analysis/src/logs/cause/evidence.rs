@@ -16,34 +16,24 @@ pub(super) fn refutes(incident: &Incident, graph: &Graph, sides: Option<&Sides>,
                 && graph.delivered(near, far).is_empty()
                 && graph.delivered(far, near).is_empty()
         }),
-        // The kernel accepts connections for a paused process.
-        Cause::Paused
-            if candidate.fault.as_ref().is_some_and(|&(from, until, _)| {
-                incident.failures_to(Failure::Closed).any(|line| line.refused && line.last >= from && line.at < until)
-            }) =>
-        {
-            true
+        Cause::Paused => {
+            let (from, until) = candidate.fault.as_ref().map_or((0, 0), |&(from, until, _)| (from, until));
+            // The kernel accepts connections for a paused process.
+            let refused =
+                incident.failures_to(Failure::Closed).any(|line| line.refused && line.last >= from && line.at < until);
+            // A paused process logs nothing, whether or not the tables know its lines.
+            let mut lines = incident.cluster.warnings.between(incident.lost + SLACK, until - 10 * SLACK);
+            let kept_logging = lines.any(|(_, group, line)| line.me == incident.leader && group.origin.is_timed);
+            // A pause that has ended does not explain why the leader's vote requests are lost afterwards.
+            let lost = sides.map(|sides| graph.lost(&[incident.leader], &sides.far)).unwrap_or_default();
+            let stayed_cut_off = lost.iter().any(|line| line.kind.is_campaign());
+            refused
+                || (kept_logging && !is_logged(EventKind::LateHeartbeat))
+                || (stayed_cut_off && !candidate.sure && !is_logged(EventKind::SlowSync))
         }
         // A leader that transfers leadership has a quorum.
         Cause::Transfer if !is_logged(EventKind::Transferring) && !is_logged(EventKind::TransferBegun) => {
             incident.stepped_down().is_some() && is_logged(EventKind::TakesOver)
-        }
-        // A stall that has ended does not explain why the leader's vote requests are lost afterwards.
-        Cause::Paused | Cause::SlowDisk
-            if !candidate.sure
-                && sides.is_some_and(|sides| {
-                    let lost = graph.lost(&[incident.leader], &sides.far);
-                    !is_logged(EventKind::SlowSync) && lost.iter().any(|line| line.kind.is_campaign())
-                }) =>
-        {
-            true
-        }
-        // A paused process logs nothing, whether or not the tables know its lines.
-        Cause::Paused if !is_logged(EventKind::LateHeartbeat) => {
-            candidate.fault.as_ref().is_some_and(|&(_, until, _)| {
-                let mut lines = incident.cluster.warnings.between(incident.lost + SLACK, until - 10 * SLACK);
-                lines.any(|(_, group, line)| line.me == incident.leader && group.origin.is_timed)
-            })
         }
         // Without INFO lines, every regular election ends the old term with a higher one.
         Cause::Disrupted => incident.lacks_info() && !is_logged(EventKind::Candidate),
