@@ -134,9 +134,11 @@ impl Peer {
                 let attestations = self.attestations.iter().map(|(_, known)| known);
                 attestations.chain(&self.stop).find(|known| against(known)).map(pair)
             }
-            Attestation::Timeout { .. } => {
-                let votes = self.attestations.iter().filter_map(|(_, known)| voted_for(known));
-                votes.into_iter().find(against).map(|vote| pair(&vote))
+            Attestation::Timeout { high, .. } => {
+                // Only the vote for a block with a higher QC can conflict, and there is rarely such a block.
+                let higher = headers.iter().filter(|(_, _, header)| header.justify.view > *high);
+                let known = higher.flat_map(|(view, ..)| self.at_slot((*view, Sequence(0))));
+                known.filter_map(|(_, known)| voted_for(known)).find(against).map(|vote| pair(&vote))
             }
             Attestation::PrePrepare(_)
             | Attestation::Prepare(_)
