@@ -4,19 +4,19 @@ use super::cause::Finding;
 use super::cluster::Cluster;
 use super::detail::Detail;
 use super::event::{Event, EventKind, Failure, MemberIndex};
-use super::impairments::AFTER_FATAL;
+use super::impairments::{AFTER_ERRORS, AFTER_FATAL};
 use super::incident::{BEFORE, Incident, MAX_READ};
 use super::leaderless;
 use super::leaders::LeaderTerm;
 use super::system::System;
 use crate::time::of_day;
-use crate::{Analysis, Cause};
+use crate::{Analysis, Cause, Level};
 
 /// The number of most recent connection failures that are checked for a later success.
 const MAX_BROKEN: usize = 32;
 
 pub(super) const BETTER_LOGS: &str =
-    "Collect the logs of all members with timestamps, and with consensus messages at level INFO.";
+    "Collect the whole logs of all members, including the consensus messages at level INFO.";
 
 /// Returns advice on what to check next.
 pub(super) fn advice(incident: &Incident, found: &Finding, system: &System) -> String {
@@ -66,7 +66,7 @@ pub(super) fn advice(incident: &Incident, found: &Finding, system: &System) -> S
         Cause::QuorumLost => format!("Check the followers first; {name} only detected that they were unreachable."),
         Cause::Disrupted => {
             format!(
-                "Find out why {suspect} lost contact with the leader. Possible causes are a restart, a stall or a \
+                "Find out why {suspect} lost contact with the leader. The cause may be a restart, a stall or a \
                  partition."
             )
         }
@@ -76,7 +76,9 @@ pub(super) fn advice(incident: &Incident, found: &Finding, system: &System) -> S
         Cause::Unknown if incident.stepped_down().is_some() => {
             format!("Check that the followers were running and that {name} could reach them, then the load on {name}.")
         }
-        Cause::Unknown if !incident.has_log() => format!("Add the log of {name} for this period."),
+        Cause::Unknown if !incident.has_log() => {
+            format!("Add the log of {name} for this period, and look for a restart, a slow disk or CPU starvation.")
+        }
         Cause::Unknown => {
             format!("Check CPU load, packet loss, {disk} on the host of {name}; short stalls are not logged.")
         }
@@ -149,7 +151,9 @@ pub(super) fn next_evidence(cluster: &Cluster, leaders: &[LeaderTerm], analysis:
             .rev()
             .filter(|event| matches!(event.kind, EventKind::Unreachable | EventKind::VoteRejected));
         let all = last.map(|led| led.leader).into_iter().chain(peers.filter_map(|event| event.peer));
-        let wanted = all.chain(0..cluster.members.len()).find(is_unlogged).map(|member| cluster.name(member));
+        let mut names = all.chain(0..cluster.members.len()).filter(is_unlogged).map(|member| cluster.name(member));
+        // A loopback address may belong to no member at all.
+        let wanted = names.find(|name| !name.starts_with("127.0.0.1:"));
         let since = if cluster.is_untimed { "these lines".to_owned() } else { of_day(leaderless.since) };
         wanted.map_or_else(
             || system.query_advice(),
@@ -158,10 +162,7 @@ pub(super) fn next_evidence(cluster: &Cluster, leaders: &[LeaderTerm], analysis:
     } else if !analysis.to_settle.is_empty() {
         analysis.to_settle.clone()
     } else if let Some(member) = refused.and_then(|event| event.peer).filter(is_unlogged) {
-        format!(
-            "Add the log of {}. It requests votes but gets none, and its log shows why it starts elections.",
-            cluster.name(member)
-        )
+        format!("Add the log of {}. It may show why that member starts elections.", cluster.name(member))
     } else if let Some(member) = alone {
         format!("Check that {} is a voter and that the leader can reach it.", cluster.name(member))
     } else if let Some(line) = broken.filter(|_| leaders.len() < 2 && analysis.impairments.is_empty()) {
@@ -169,6 +170,8 @@ pub(super) fn next_evidence(cluster: &Cluster, leaders: &[LeaderTerm], analysis:
         system.remedy(line.failure, line.refused, cluster.name(line.me), peer)
     } else if last.is_some_and(|led| led.until.is_none()) {
         String::new()
+    } else if leaders.is_empty() && cluster.warnings.has_uninterpreted(Level::Error) {
+        AFTER_ERRORS.to_owned()
     } else {
         system.query_advice()
     }

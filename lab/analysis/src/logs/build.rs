@@ -96,14 +96,15 @@ pub(super) fn build(cluster: &Cluster, analysis: &mut Analysis) {
     analysis.leaderless = leaderless::explain(cluster, &leaders, !analysis.coverage.is_empty(), &mut quotes);
     impairments::add(cluster, &leaders, &mut quotes, analysis);
     warnings::list(cluster, &mut quotes, analysis);
+    analysis.lines = quotes.lines;
     coverage::missing(cluster, &leaders, analysis);
     analysis.to_settle = next_evidence(cluster, &leaders, analysis);
-    analysis.lines = quotes.lines;
+
     let endings = analysis.leaders.iter_mut().filter_map(|led| led.ending.as_mut()).map(|it| &mut it.explanation);
     let leaderless = analysis
         .leaderless
         .iter_mut()
-        .flat_map(|it| it.facts.iter_mut().map(|fact| &mut fact.text).chain([&mut it.explanation]));
+        .flat_map(|it| it.facts.iter_mut().map(|fact| &mut fact.text).chain([&mut it.explanation, &mut it.next]));
     let marks = analysis.marks.iter_mut().map(|mark| &mut mark.text);
     endings.chain(leaderless).chain(marks).chain(&mut analysis.missing).for_each(capitalize);
 }

@@ -8,6 +8,19 @@ use super::stamp::SECOND;
 use crate::time::{self, count};
 use crate::{Analysis, Axis, Timestamp};
 
+/// The maximum length of an excerpt in lines: a few screens.
+const MAX_EXCERPT: u64 = 100;
+
+impl Analysis {
+    /// Whether the input is a few lines from part of a cluster, with at most one leader change.
+    pub(crate) fn is_excerpt(&self) -> bool {
+        !self.coverage.is_empty()
+            && self.files.len() == 1
+            && self.leaders.len() < 3
+            && self.lines.iter().all(|line| line.number <= MAX_EXCERPT)
+    }
+}
+
 /// Returns the sentence for [`Analysis::coverage`].
 pub(super) fn caveat(cluster: &Cluster, files: usize) -> String {
     if cluster.is_untimed && files > 1 {
@@ -24,9 +37,12 @@ pub(super) fn caveat(cluster: &Cluster, files: usize) -> String {
     if !unlogged.is_empty() && cluster.members.iter().all(|member| !member.anonymous) {
         gaps.push(format!("no log of {unlogged}"));
     } else if logs < 3 && !is_sole_voter {
-        gaps.push(format!("only {} of the cluster", count(logs, "log")));
+        gaps.push("only part of the cluster's logs".to_owned());
     } else if !unlogged.is_empty() {
         gaps.push(format!("no log that is known to be from {unlogged}"));
+    }
+    if gaps.is_empty() && cluster.events.iter().all(|event| event.kind.is_campaign()) {
+        gaps.push("campaigns but no other consensus message, so it may be filtered".to_owned());
     }
     if !quiet.is_empty() {
         gaps.push(format!("no consensus lines at level INFO from {quiet}"));
@@ -44,6 +60,8 @@ pub(super) fn missing(cluster: &Cluster, leaders: &[LeaderTerm], analysis: &mut 
     let has = |kind: EventKind| cluster.events.iter().any(|event| event.kind == kind);
     let unlogged = members(&|who| cluster.members[who].log.is_none());
     let zoneless = members(&|who| cluster.members[who].zoneless);
+    let zone_note = (!zoneless.is_empty())
+        .then(|| format!("The lines of {zoneless} have no time zone; their local time is shown as UTC."));
     let mut sentences = vec![
         (!unlogged.is_empty() && !cluster.is_untimed).then(|| {
             match cluster.members.iter().any(|member| member.anonymous) {
@@ -51,8 +69,6 @@ pub(super) fn missing(cluster: &Cluster, leaders: &[LeaderTerm], analysis: &mut 
                 false => format!("The input has no log of {unlogged}; add it to confirm the causes."),
             }
         }),
-        (!zoneless.is_empty())
-            .then(|| format!("The lines of {zoneless} have no time zone; their local time is shown as UTC.")),
         cluster
             .events
             .iter()
@@ -67,6 +83,11 @@ pub(super) fn missing(cluster: &Cluster, leaders: &[LeaderTerm], analysis: &mut 
         (leaders.is_empty() && analysis.leaderless.is_none())
             .then(|| "No line names a leader. Members log the leader only when it changes.".to_owned()),
     ];
+    // It goes without saying that a few lines lack all of this.
+    if analysis.is_excerpt() {
+        sentences.clear();
+    }
+    sentences.push(zone_note);
     let election =
         leaders.iter().rfind(|led| led.won && !cluster.mixed).map_or(Timestamp::MIN, |led| led.from - 2 * SECOND);
     sentences.extend(cluster.members.iter().enumerate().map(|(who, member)| {
@@ -86,7 +107,7 @@ pub(super) fn missing(cluster: &Cluster, leaders: &[LeaderTerm], analysis: &mut 
     sentences.push(unseen.first().map(|first| {
         let (name, more) = (cluster.name(first.leader), unseen.len() - 1);
         let more = if more > 0 { format!(" or of {}", count(more, "later leader")) } else { String::new() };
-        format!("The logs do not show the election of {name}{more}; such a leadership may have begun earlier.")
+        format!("No recognized line shows the election of {name}{more}; it may have been earlier.")
     }));
     analysis.missing.splice(0..0, sentences.into_iter().flatten());
     if let Some(first) = leaders.iter().find(|led| led.life > 0) {

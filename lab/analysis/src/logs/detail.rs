@@ -38,7 +38,9 @@ impl Detail {
             EventKind::GotVoteRequest if has(&["cast MsgPreVote"]) => Self::Granted,
             EventKind::GotVoteRequest if has(&["have a leader", "lease is not expired"]) => Self::HasLeader,
             EventKind::GotVoteRequest if has(&["is greater"]) || is_behind(message) == Some(true) => Self::LogBehind,
-            EventKind::GotVoteRequest if has(&["not in configuration", "non-voter"]) => Self::NonMember,
+            EventKind::GotVoteRequest if has(&["not in configuration", "non-voter", "not a voter", "not a Voter"]) => {
+                Self::NonMember
+            }
             EventKind::GotVoteRequest if has(&["uplicate", "rejected MsgVote", "rejected vote"]) => Self::VoteGiven,
             _ => Self::Plain,
         }

@@ -17,7 +17,17 @@ const PROBE: i64 = 31 * SECOND;
 pub(super) fn higher_term<'a>(incident: &Incident<'a>) -> Option<Finding<'a>> {
     let end =
         incident.led.own_end.filter(|end| end.kind == EventKind::HigherTerm && end.at <= incident.lost + SECOND)?;
-    let (cluster, other) = (incident.cluster, end.peer?);
+    let cluster = incident.cluster;
+    let Some(other) = end.peer else {
+        let explanation = format!(
+            "{} received a higher term from a follower at {}, which forced it to step down.",
+            incident.name,
+            of_day(end.at)
+        );
+        let is_first = incident.next.is_none_or(|next| next.from > end.at);
+        return (is_first && end.detail == Detail::AsLeader)
+            .then(|| finding(Cause::Disrupted, false, explanation, [Some(end)]));
+    };
     // If the others had already elected a leader, the higher term is a result of the change, not its cause.
     let replaced = incident.next.is_some_and(|next| match end.term.zip(next.term) {
         Some((term, won)) => won <= term && (end.detail != Detail::Plain || cluster.members[other].log.is_some()),

@@ -17,61 +17,83 @@ use super::leaders::LeaderTerm;
 use super::servers::ServerEvent;
 use super::stamp::SECOND;
 use super::system::System;
-use super::warnings::{Group, Template, is_blocking, message};
+use super::warnings::{Group, Template, Weight, condition, is_blocking, message};
 use crate::time::duration;
 use crate::{Analysis, Cause, Ending, Impairment, Leadership, Level};
 
 /// The maximum number of impairments of each kind.
 const MAX_PER_KIND: usize = 12;
 
+/// The events that state a duration, the most telling first.
+const DELAYS: [EventKind; 5] =
+    [EventKind::SlowSync, EventKind::LateHeartbeat, EventKind::Silent, EventKind::Drift, EventKind::SlowRequest];
+
 /// The advice for a fatal line that states no known condition.
-pub(super) const AFTER_FATAL: &str = "Start from that error, and read the lines just before it in the same log.";
+pub(super) const AFTER_FATAL: &str =
+    "A fatal error usually ends the process. Start from it, and read the lines just before it in the same log.";
+
+/// The advice if errors without a known condition are the only lead.
+pub(super) const AFTER_ERRORS: &str =
+    "No rule explains the quoted errors. Start from the earliest, and read the lines around it in the whole log.";
 
 /// A finding whose first line is by the member concerned, and the advice for it.
 type Diagnosis<'a> = (Finding<'a>, String);
 
 /// Adds the impairments. `analysis` must have its leaders and its `leaderless` finding.
+///
+/// If that finding has no advice, it gets that of the first impairment.
 pub(super) fn add(cluster: &Cluster, leaders: &[LeaderTerm], quotes: &mut Quotes, analysis: &mut Analysis) {
-    let is_unexplained = analysis.leaderless.is_none() && leaders.iter().all(|led| led.until.is_none());
-    let mut all = stated(cluster, true, &analysis.files);
-    all.extend(removed(cluster));
+    let is_uneventful = analysis.leaderless.is_none() && leaders.iter().all(|led| led.until.is_none());
+    let has_reason = analysis.leaderless.as_ref().is_some_and(|leaderless| !leaderless.next.is_empty());
+    let has_cause = analysis.leaders.iter().flat_map(|led| &led.ending).any(|ending| ending.cause != Cause::Unknown);
+    // Partial logs rarely show a cause, so the problems that their lines state are the best lead.
+    let needs_lead = !analysis.coverage.is_empty() && leaders.len() < 3 && !has_reason && !has_cause;
+    let mut all = stated(cluster, Weight::Blocking, &analysis.files);
+    if all.iter().all(|(found, _)| found.cause != Cause::ConfigurationChange) {
+        all.extend(removed(cluster));
+    }
     let isolated = isolated(cluster, leaders, analysis);
-    if is_unexplained && isolated.is_empty() {
-        all.extend(lost_unnamed_leader(cluster).filter(|_| leaders.is_empty()));
-        all.extend(leaderless::stuck_members(cluster, leaders.last()));
-        all.extend(disconnected(cluster));
-        all.extend(leaderless::rejected_candidates(cluster, leaders.last()));
-        let kinds = [
-            EventKind::SlowSync,
-            EventKind::LateHeartbeat,
-            EventKind::Silent,
-            EventKind::Drift,
-            EventKind::SlowRequest,
-        ];
+    if !isolated.is_empty() {
+        all.extend(isolated);
+    } else if is_uneventful || needs_lead {
+        if is_uneventful {
+            all.extend(lost_unnamed_leader(cluster).filter(|_| leaders.is_empty()));
+            all.extend(leaderless::stuck_members(cluster, leaders.last()));
+        }
+        all.extend(disconnected(cluster, needs_lead));
+        if needs_lead {
+            all.extend(stated(cluster, Weight::Fault, &analysis.files));
+        }
+        all.extend(leaderless::rejected_candidates(cluster, leaders.last(), needs_lead && all.is_empty()));
         // Complete logs without a leader change show that a delay did no harm.
-        all.extend(
-            kinds.into_iter().filter(|_| !analysis.coverage.is_empty()).filter_map(|kind| measured(cluster, kind)),
-        );
+        all.extend(DELAYS.into_iter().filter(|_| needs_lead).filter_map(|kind| measured(cluster, kind)));
     }
-    all.extend(isolated);
-    let has_reason = analysis.leaderless.as_ref().is_some_and(|it| it.next != System::of(cluster).query_advice());
-    if !analysis.coverage.is_empty() && leaders.len() < 2 && !has_reason && all.is_empty() {
-        all = stated(cluster, false, &analysis.files);
+    if needs_lead && all.is_empty() {
+        all = stated(cluster, Weight::Symptom, &analysis.files);
     }
-    if let Some((leaderless, (_, next))) = analysis.leaderless.as_mut().zip(all.first()).filter(|_| !has_reason) {
-        leaderless.next.clone_from(next);
+    if let Some(leaderless) = analysis.leaderless.as_mut().filter(|_| !has_reason) {
+        leaderless.next = match all.first() {
+            Some((_, next)) => next.clone(),
+            None if cluster.warnings.has_uninterpreted(Level::Error) => AFTER_ERRORS.to_owned(),
+            None => System::of(cluster).quorum_advice(),
+        };
     }
-    for (mut found, next) in all {
+    for (mut found, mut next) in all {
         let Some(&first) = found.lines.first() else { continue };
         let lines = quotes.all(found.lines);
         let explains = |led: &Leadership, ending: &Ending| {
             let is_same = ending.cause == Cause::ConfigurationChange && led.leader == lane(first.me);
             ending.cause == found.cause && (is_same || lines.iter().all(|line| ending.lines.contains(line)))
         };
-        if analysis.leaders.iter().any(|led| led.ending.as_ref().is_some_and(|ending| explains(led, ending))) {
+        let is_repeated =
+            analysis.impairments.iter().any(|earlier| lines.iter().all(|line| earlier.lines.contains(line)));
+        if is_repeated
+            || analysis.leaders.iter().any(|led| led.ending.as_ref().is_some_and(|ending| explains(led, ending)))
+        {
             continue;
         }
         capitalize(&mut found.explanation);
+        capitalize(&mut next);
         analysis.impairments.push(Impairment {
             lane: (first.me < cluster.members.len()).then(|| lane(first.me)),
             at: first.at,
@@ -93,12 +115,11 @@ pub(super) fn stated_cause(template: &Template) -> Cause {
     }
 }
 
-/// Reports each member's fatal lines and blocking conditions if `wants_blocking` is set, or else its other conditions.
-fn stated<'a>(cluster: &'a Cluster, wants_blocking: bool, files: &[String]) -> Vec<Diagnosis<'a>> {
+/// Reports each member's fatal lines, and its conditions of at least this `weight`.
+fn stated<'a>(cluster: &'a Cluster, weight: Weight, files: &[String]) -> Vec<Diagnosis<'a>> {
     let mut kinds = BTreeMap::<_, (&Template, &Group)>::new();
     for (template, group) in cluster.warnings.groups() {
-        let is_blocking = template.condition.is_some_and(|condition| condition.is_blocking);
-        if template.level == Level::Fatal || is_blocking || (!wants_blocking && template.condition.is_some()) {
+        if template.is_blocking() || template.weight() >= Some(weight) {
             let key = (group.first.me, template.condition.map(|condition| condition.description));
             let rank = |(template, group): (&Template, &Group)| {
                 (template.level, progress(&group.first).is_some(), Reverse(group.first.at))
@@ -110,7 +131,9 @@ fn stated<'a>(cluster: &'a Cluster, wants_blocking: bool, files: &[String]) -> V
         }
     }
     let mut kinds: Vec<_> = kinds.into_values().collect();
-    kinds.sort_by_key(|(template, group)| (template.rank(), group.first.at));
+    kinds.sort_by_key(|(template, group)| {
+        (template.weight() != Some(Weight::Blocking), template.rank(), group.first.at)
+    });
     let diagnose = |(template, group): (&Template, &'a Group)| {
         let unknown = || format!("A process in {}", files[group.origin.file]);
         let name = cluster.members.get(group.first.me).map_or_else(unknown, |member| member.lane.name.clone());
@@ -122,12 +145,15 @@ fn stated<'a>(cluster: &'a Cluster, wants_blocking: bool, files: &[String]) -> V
         let when = match (group.count, group.origin.is_timed) {
             (1, true) => format!(" at {}", cluster.time(group.first.at)),
             (1, false) => String::new(),
-            (count, _) => format!(" ({count} similar lines)"),
+            (count, _) => format!(" in {count} similar lines, first"),
         };
         let quoted = format!("{name} logged {what}{when}: “{}”.", message(&group.first).trim_end_matches('.'));
         let explanation = stalled_apply(&name, group).unwrap_or(quoted);
-        let next = template.condition.map_or(AFTER_FATAL, |condition| condition.next);
-        (finding(stated_cause(template), true, explanation, [Some(&group.first), Some(&group.last)]), next.to_owned())
+        let mut next = template.condition.map_or(AFTER_FATAL, |condition| condition.next).to_owned();
+        if template.weight() == Some(Weight::Symptom) && cluster.warnings.has_uninterpreted(Level::Warning) {
+            next.insert_str(0, "This is a symptom, so look for its cause in the other warnings first. ");
+        }
+        (finding(stated_cause(template), true, explanation, [Some(&group.first), Some(&group.last)]), next)
     };
     kinds.into_iter().take(MAX_PER_KIND).map(diagnose).collect()
 }
@@ -260,12 +286,13 @@ fn lost_unnamed_leader(cluster: &Cluster) -> Option<Diagnosis<'_>> {
         explanation +=
             &format!(" That was probably {}, whose election connection broke at the same time.", cluster.names(peers));
     }
-    let next = "Read the old leader's log at that time.".to_owned();
+    let next = "Read the old leader's log at that time for a restart, a stall or a lost quorum.".to_owned();
     Some((finding(Cause::Unknown, false, explanation, [Some(loss), broken.first().copied()]), next))
 }
 
-/// Reports the connections that fail up to the end of a member's log.
-fn disconnected<'a>(cluster: &'a Cluster) -> Vec<Diagnosis<'a>> {
+/// Reports the connections that fail up to the end of a member's log. If `is_thorough` is set, also those that
+/// failed before it won an election.
+fn disconnected<'a>(cluster: &'a Cluster, is_thorough: bool) -> Vec<Diagnosis<'a>> {
     let system = System::of(cluster);
     let failures = |member: MemberIndex| {
         let (_, end) = cluster.members[member].log?;
@@ -274,7 +301,7 @@ fn disconnected<'a>(cluster: &'a Cluster) -> Vec<Diagnosis<'a>> {
         // The member cannot have won an election without reaching anyone.
         let has_won =
             |line: &Event| cluster.since(member, line.last + SECOND).any(|event| event.kind == EventKind::Won);
-        broken.retain(|_, line| !has_won(line) && !is_blocking(&line.text));
+        broken.retain(|_, line| (is_thorough || !has_won(line)) && !is_blocking(&line.text));
         let runs = |peer: MemberIndex, line: &Event| {
             cluster.members[peer].log.is_some_and(|(_, last)| last > line.last + BEFORE / 2)
         };
@@ -308,7 +335,11 @@ fn disconnected<'a>(cluster: &'a Cluster) -> Vec<Diagnosis<'a>> {
         };
         let verb = if worst.failure == Failure::ClusterId { "replicate with" } else { "reach" };
         let explanation = format!("{name} logged {} that it cannot {verb} {peers}: {error}.", times(count));
-        let next = system.remedy(worst.failure, worst.refused, name, &peers);
+        let stated = condition::find(&worst.text).filter(|_| worst.failure == Failure::Other);
+        let next = stated.map_or_else(
+            || system.remedy(worst.failure, worst.refused, name, &peers),
+            |condition| condition.next.to_owned(),
+        );
         Some((finding(Cause::LoggedError, true, explanation, broken.into_values().map(Some)), next))
     };
     (0..cluster.members.len()).filter_map(failures).flatten().filter_map(diagnose).take(MAX_PER_KIND).collect()
@@ -322,35 +353,36 @@ fn measured(cluster: &Cluster, kind: EventKind) -> Option<Diagnosis<'_>> {
         .filter(|event| event.kind == kind)
         .max_by_key(|event| event.duration)
         .filter(|event| event.duration > 0)?;
-    let count = cluster
-        .events
-        .iter()
-        .filter(|event| event.kind == kind && event.me == worst.me)
-        .map(|event| event.count as usize)
-        .sum();
+    let alike = cluster.events.iter().filter(|event| event.kind == kind && event.me == worst.me);
+    let count = alike.clone().map(|event| event.count as usize).sum();
     let name = cluster.name(worst.me);
     let amount = duration(worst.duration);
-    let peer = worst.peer.map_or("a peer", |peer| cluster.name(peer));
+    let peers = cluster.names(alike.filter_map(|event| event.peer));
+    let peers = if peers.is_empty() { "a peer" } else { &peers };
     let disk = System::of(cluster).disk;
-    let overload = format!("Check the disk with {disk}, then CPU load and large requests.");
+    let overload = format!("Check the disk with {disk}, then CPU load, the network and large requests.");
     let (cause, what, next) = match kind {
         EventKind::Drift => (
             Cause::Clock,
-            format!("a clock offset, such as {amount} to {peer}"),
-            "Check time synchronization on both hosts.".to_owned(),
+            format!("a clock offset to {peers}, in one case of {amount}"),
+            "Check time synchronization on all members. A delayed probe also appears as an offset.".to_owned(),
         ),
         EventKind::SlowSync => (
             Cause::SlowDisk,
             format!("a slow disk sync, taking up to {amount}"),
-            format!("Look at {disk} on that host."),
+            format!("Slow syncs delay commits and can cause elections. Look at {disk} on that host."),
         ),
         EventKind::Silent => (
             Cause::LoggedError,
-            format!("that a follower does not respond, such as {peer} for {amount}"),
-            format!("Check that {peer} is running and not overloaded, and that {name} can reach it."),
+            format!("that it had not heard from {peers}, in one case for at least {amount}"),
+            format!("Check for a stall on {name}, an outage or a stall of {peers}, and network faults."),
         ),
         EventKind::LateHeartbeat => (Cause::LoggedError, format!("a late heartbeat, such as by {amount}"), overload),
-        _ => (Cause::LoggedError, format!("a slow request, taking up to {amount}"), overload),
+        _ => (
+            Cause::LoggedError,
+            format!("a slow request, taking up to {amount}"),
+            format!("Check that there was a leader with a quorum. {overload}"),
+        ),
     };
     Some((finding(cause, true, format!("{name} logged {what} ({}).", times(count)), [Some(worst)]), next))
 }

@@ -214,8 +214,8 @@ impl<'a> Incident<'a> {
             (event, lost)
         });
         let Some(next) = self.next else {
-            return missed.map_or("The logs show no later leader.".to_owned(), |(_, lost)| {
-                format!("{lost}, and the logs show no later one.")
+            return missed.map_or("No recognized line names a later leader.".to_owned(), |(_, lost)| {
+                format!("{lost}, and no recognized line names a later one.")
             });
         };
         let winner = self.cluster.name(next.leader);

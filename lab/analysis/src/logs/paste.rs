@@ -249,7 +249,8 @@ pub(super) fn split(line: &str, is_record: impl Fn(&str) -> bool) -> Vec<&str> {
         let first = || if right.starts_with('{') { right.split_inclusive("}{").next() } else { Some(right) };
         // A paste may begin within a record.
         let is_rest = from == 0 && left.ends_with("\"}") && right.starts_with('{');
-        if closed && (is_rest || is_record(left)) && (!plain || first().is_some_and(&is_record)) {
+        let is_quoted = left.rsplit_once(" msg=\"").is_some_and(|(_, message)| !message.contains('"'));
+        if closed && !is_quoted && (is_rest || is_record(left)) && (!plain || first().is_some_and(&is_record)) {
             parts.push(left);
             (from, misses) = (start, 0);
         } else {

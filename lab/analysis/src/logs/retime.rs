@@ -42,6 +42,19 @@ pub(super) fn join_time_lines(lines: &mut [String]) {
     }
 }
 
+/// Moves the heading of each Erlang report, such as `=ERROR REPORT==== TIME ===`, to the start of its first line.
+pub(super) fn join_report_headings(lines: &mut [String]) {
+    for n in 1..lines.len() {
+        if lines[n - 1].contains(" REPORT====")
+            && lines[n - 1].trim_end().ends_with("===")
+            && !lines[n].contains(" REPORT====")
+        {
+            let heading = std::mem::take(&mut lines[n - 1]);
+            lines[n] = format!("{} {}", heading.trim_end(), lines[n].trim_start_matches(['>', ' ']));
+        }
+    }
+}
+
 /// Puts spaces around a timestamp that touches its prefix or its message.
 pub(super) fn separate(line: &str) -> Option<String> {
     let mut starts = line.match_indices("20").map(|(at, _)| at).take_while(|&at| at < MAX_PREFIX);

@@ -10,6 +10,8 @@ use super::incident::MAX_READ;
 pub(super) struct System {
     /// The command that shows the members and their leader.
     status: Option<&'static str>,
+    /// Whether a running member listens to its peers only once it is unsealed, as in Vault.
+    is_sealable: bool,
     /// The metrics and tools that show disk latency.
     pub disk: String,
     /// Typical initiators of a leadership transfer.
@@ -20,7 +22,7 @@ pub(super) struct System {
 
 /// Per product: the reader's format, substrings unique to its lines, its status command, and its metric prefix.
 const PRODUCTS: [(&str, &[&str], &str, &str); 12] = [
-    ("etcd log", &["module=raft"], "docker node ls", ""),
+    ("etcd log", &["module=raft", "dockerd", "INFO[0"], "docker node ls", ""),
     ("etcd log", &[""], "etcdctl endpoint status --cluster -w table", ""),
     ("hashicorp/raft log", &["storage.raft", " core: "], "vault operator raft list-peers", "vault."),
     ("hashicorp/raft log", &["nomad", ":4647"], "nomad operator raft list-peers -stale", "nomad."),
@@ -46,6 +48,7 @@ impl System {
         let metric = cluster.reader.disk_metric;
         Self {
             status,
+            is_sealable: prefix == "vault.",
             disk: if is_swarm || cluster.embeds_etcd_raft() || metric.is_empty() {
                 "iostat".to_owned()
             } else {
@@ -63,36 +66,42 @@ impl System {
     /// Returns advice on how to query the running cluster for its leader.
     pub fn query_advice(&self) -> String {
         match self.status {
-            Some(command) => format!("Run `{command}` to see which members respond and which one is the leader."),
+            Some(command) => format!("Run `{command}` to see whether there is a leader now."),
             None => "Query each member's status to find the current leader.".to_owned(),
         }
     }
 
+    /// Returns advice for a member that has no leader and does not log why.
+    pub fn quorum_advice(&self) -> String {
+        let check = "If this lasts, check that a majority of the voters is running and connected on the peer port.";
+        format!("{check} {}", self.query_advice())
+    }
+
     /// Returns advice on how to repair the connections from `name` to `peers`.
     pub fn remedy(&self, failure: Failure, refused: bool, name: &str, peers: &str) -> String {
-        if peers.contains("127.0.0.1") && !name.contains("127.0.0.1") && refused {
-            return format!(
-                "Start {peers}. Unless all members share one host, 127.0.0.1 is a wrong advertised address."
-            );
-        }
         match failure {
-            Failure::Closed if refused => {
-                format!(
-                    "Start {peers}. If already running, check that the listen address is the one that {name} dials."
-                )
+            Failure::Closed if refused && peers.contains("127.0.0.1") && !name.contains("127.0.0.1") => {
+                format!("Nothing was listening at {peers}. Unless all members share one host, that address is wrong.")
             }
-            Failure::Closed | Failure::Other => format!("Check the logs of {peers} for restarts and TLS errors."),
-            Failure::TimedOut => format!(
-                "Check that the hosts of {peers} are up, and check the routes and firewall rules from {name} to \
-                 the peer port."
+            Failure::Closed if refused => format!(
+                "Nothing was listening where {name} dialed {peers}. Check that each is running{} and has that \
+                 address.",
+                if self.is_sealable { ", is unsealed" } else { "" }
             ),
-            Failure::Name => format!("Check the DNS records of {peers}, and the resolver of {name}."),
+            Failure::Closed | Failure::Other => {
+                format!("Check the logs of {peers} at that time, for example for a restart or a rejected connection.")
+            }
+            Failure::TimedOut => format!(
+                "Check {peers} for an outage, overload or a changed address, and check the routes and firewall rules \
+                 from {name} to the peer port."
+            ),
+            Failure::Name => format!("Check {peers} for an outage or a restart, then DNS and the resolver of {name}."),
             Failure::Certificate => {
                 format!("Check the validity dates, host names and CA of the certificates of {name} and {peers}.")
             }
             Failure::ClusterId => format!(
-                "{name} and {peers} were bootstrapped as different clusters. Decide which side's data to keep, \
-                 and re-add the other with an empty data directory."
+                "{name} and {peers} belong to different clusters. Find the member that was bootstrapped separately or \
+                 has an old data directory, and back up its data before adding it again."
             ),
         }
     }

@@ -252,11 +252,8 @@ pub(super) fn klog(text: &str, near: Option<Timestamp>) -> Option<(Option<Stamp>
 }
 
 pub(super) fn is_level(word: &str) -> bool {
-    const LEVELS: [&str; 14] = [
-        "trace", "debug", "info", "notice", "warn", "warning", "error", "fatal", "dbg", "inf", "wrn", "err", "erro",
-        "debu",
-    ];
-    LEVELS.iter().any(|level| level.eq_ignore_ascii_case(word))
+    // A single letter or a number is a level only in certain positions.
+    word.len() > 2 && super::warnings::line::named(word).is_some()
 }
 
 /// Whether `word` is a log level, a module name, a process id, a source location or a separator.

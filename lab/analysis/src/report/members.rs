@@ -5,18 +5,20 @@ use super::{MAX_DETAILS, omitted, quote};
 use crate::time::count;
 use crate::{Analysis, Cause, Impairment, Level, Warning};
 
-/// The maximum number of impairments and warnings in the summary.
-const MAX_SUMMARIZED: usize = 3;
+/// The maximum number of impairments, and of warnings, in the summary.
+const MAX_SUMMARIZED: usize = 2;
 
-/// Returns the summary's sentences about impairments, and about other warnings if the leader did not change.
+/// Returns the summary's sentences about impairments.
 pub(super) fn summary(analysis: &Analysis) -> Vec<String> {
     let is_severe = |one: &&Impairment| {
         analysis.leaders.len() < 3 || matches!(one.cause, Cause::FatalError | Cause::DiskFull | Cause::QuotaReached)
     };
     let kinds = analysis.impairments.chunk_by(|one, other| one.next == other.next).map(|alike| &alike[0]);
-    let mut sentences: Vec<_> =
-        kinds.filter(is_severe).take(MAX_SUMMARIZED - 1).map(|one| one.explanation.clone()).collect();
+    kinds.filter(is_severe).take(MAX_SUMMARIZED).map(|one| one.explanation.clone()).collect()
+}
 
+/// Returns a sentence that quotes the main warnings that no finding uses, if the leader did not change.
+pub(super) fn notable_lines(analysis: &Analysis) -> Option<String> {
     let facts = analysis.leaderless.iter().filter_map(|leaderless| leaderless.facts.first());
     let quoted = facts.flat_map(|fact| &fact.lines).chain(analysis.impairments.iter().flat_map(|one| &one.lines));
     let is_news = |warning: &&Warning| {
@@ -29,17 +31,14 @@ pub(super) fn summary(analysis: &Analysis) -> Vec<String> {
             && warning.level != Level::Fatal
             && !quoted.clone().any(|line| warning.lines.contains(line))
     };
-    let others = analysis.warnings.iter().filter(is_news).take(MAX_SUMMARIZED - sentences.len().max(1));
+    let others = analysis.warnings.iter().filter(is_news).take(MAX_SUMMARIZED);
     let others: Vec<_> = others
         .map(|one| match one.count {
             0 | 1 => format!("“{}”", one.example),
             n => format!("“{}” and {}", one.example, count(n as usize - 1, "similar line")),
         })
         .collect();
-    if !others.is_empty() {
-        sentences.push(format!("Notable lines: {}.", others.join("; ")));
-    }
-    sentences
+    (!others.is_empty()).then(|| format!("Notable lines: {}.", others.join("; ")))
 }
 
 /// Returns the explanation of an impairment, with its cause if the lines do not state it.

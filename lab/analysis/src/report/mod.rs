@@ -46,6 +46,9 @@ pub fn leader_count(analysis: &Analysis) -> String {
     match analysis.leaders.len() {
         0 => "The input names no leader".to_owned(),
         1 => format!("The input shows {bound}one leader"),
+        2 if !bound.is_empty() && analysis.leaders[0].leader == analysis.leaders[1].leader => {
+            "The input shows at least two leaderships of the same member".to_owned()
+        }
         2 => format!("The leader changed {bound}once"),
         leaders => format!("The leader changed {bound}{} times", leaders - 1),
     }
@@ -60,7 +63,12 @@ pub(crate) fn finding(head: &str, text: &str, lines: &[String]) -> String {
 
 fn blocks(analysis: &Analysis) -> Vec<Block> {
     let mut out = vec![Block::Paragraph(groups::named(analysis, &summary(analysis)))];
-    if !analysis.lanes.is_empty() && !is_summary_only(analysis) {
+    // Tables would only restate the lines of an excerpt.
+    let is_brief = analysis.is_excerpt();
+    let in_full = |blocks| if is_brief { Vec::new() } else { blocks };
+    if is_brief && analysis.axis == Axis::Wall {
+        out.push(Block::Paragraph("Times are shown in UTC.".to_owned()));
+    } else if !analysis.lanes.is_empty() && !is_summary_only(analysis) {
         out.push(Block::Paragraph(scope(analysis)));
     }
     let mut section = |title: &str, body: Vec<Block>| {
@@ -71,26 +79,33 @@ fn blocks(analysis: &Analysis) -> Vec<Block> {
     };
     section("Violations", checks(analysis, true));
     section("Why is there no leader?", leaderless(analysis));
-    section("Stuck or failing members", members::impairments(analysis));
+    section("Findings about members", members::impairments(analysis));
     section("Other groups", list(&groups::other_groups(analysis)));
     section("Causes", causes(analysis));
     let title = if analysis.group.is_empty() { "Leaders".to_owned() } else { format!("Leaders of {}", analysis.group) };
-    section(&title, leaders(analysis));
+    let has_duration = endings(analysis).any(|(led, _)| is_seen_to_begin(analysis, led));
+    section(&title, if has_duration { leaders(analysis) } else { in_full(leaders(analysis)) });
     section("Why each leadership ended", changes(analysis));
-    section("Checks", checks(analysis, false));
-    section("Events", events(analysis));
+    section("Checks", in_full(checks(analysis, false)));
+    if is_brief {
+        section("Other events", unquoted_events(analysis));
+    } else {
+        section("Events", events(analysis));
+    }
     groups::sections(analysis).for_each(|(title, body)| section(&title, body));
     section(
         if is_summary_only(analysis) { "Warnings and errors" } else { "Other warnings and errors" },
         members::warnings(analysis),
     );
-    section("Members", members(analysis));
+    section("Members", in_full(members(analysis)));
     section("Missing information", list(&analysis.missing));
     section("Problems with the input", list(&analysis.problems));
-    section(
-        "How to confirm",
-        Vec::from_iter((!analysis.to_settle.is_empty()).then(|| Block::Paragraph(analysis.to_settle.clone()))),
-    );
+    let is_repeated =
+        analysis.leaderless.as_ref().is_some_and(|leaderless| leaderless.next.ends_with(&analysis.to_settle))
+            || (is_brief && endings(analysis).any(|(_, ending)| ending.next == analysis.to_settle));
+    if !analysis.to_settle.is_empty() && !is_repeated {
+        section("How to confirm", vec![Block::Paragraph(analysis.to_settle.clone())]);
+    }
     out
 }
 
@@ -102,10 +117,13 @@ fn summary(analysis: &Analysis) -> String {
         let last_leader =
             format!("The last {}leader was {leader}.", if analysis.coverage.is_empty() { "" } else { "known " });
         let is_first = sentences.is_empty();
+        let is_unobserved = |ending: &Ending| ending.cause == Cause::Unknown && !analysis.coverage.is_empty();
         if is_first && analysis.leaders.len() > 1 {
             sentences.push(leader_count(analysis) + ".");
         }
         sentences.push(match analysis.leaders.len() - 1 {
+            // A follower that loses its leader does not know whether the leadership has ended.
+            0 if last.ending.as_ref().is_some_and(is_unobserved) => last_leader,
             0 if is_first && last.ending.is_some() => {
                 let until = last.until.map(|at| time::format(analysis.axis, at)).unwrap_or_default();
                 let term = last.term.map(|term| format!(" term {term}")).unwrap_or_default();
@@ -122,15 +140,11 @@ fn summary(analysis: &Analysis) -> String {
         match endings(analysis).collect::<Vec<_>>()[..] {
             [] => {}
             // In an excerpt, what happened says more than the name of a cause.
+            [(_, only)] if is_unobserved(only) => {
+                sentences.extend(analysis.leaderless.is_none().then(|| only.explanation.clone()));
+            }
             [(_, only)] if !analysis.coverage.is_empty() && analysis.leaderless.is_none() => {
-                sentences.push(format!("Cause: {}.", verdict(only)));
-                sentences.extend(
-                    only.explanation
-                        .split_inclusive(". ")
-                        .next()
-                        .filter(|first| !first.starts_with("The log"))
-                        .map(|first| first.trim_end().to_owned()),
-                );
+                sentences.push(format!("Cause: {}. {}", verdict(only), only.explanation));
             }
             [(_, only)] => sentences.push(format!("Cause: {}.", verdict(only))),
             _ => sentences.push(format!("Causes: {}.", listed.join(", "))),
@@ -145,17 +159,26 @@ fn summary(analysis: &Analysis) -> String {
             if empty { "The input contains nothing to analyze." } else { "The input names no leader." }.to_owned(),
         );
     }
-    // A log of an unsupported system says so first.
-    let position = usize::from(
-        !analysis.coverage.contains("is unsupported") && (!sentences.is_empty() || !analysis.impairments.is_empty()),
-    );
+    // In an excerpt, a member's problem is the answer, and the leader is background.
+    let position = if analysis.is_excerpt() && analysis.leaderless.is_none() && endings(analysis).next().is_none() {
+        0
+    } else {
+        sentences.len()
+    };
+    sentences.splice(position..position, members::summary(analysis));
     sentences.extend(troubles(analysis));
-    sentences.extend(members::summary(analysis));
+    sentences.extend(members::notable_lines(analysis));
     if !analysis.coverage.is_empty() {
+        let position = match (is_summary_only(analysis), analysis.is_excerpt()) {
+            (true, _) => usize::from(!analysis.impairments.is_empty()),
+            (false, true) => sentences.len(),
+            (false, false) => 1,
+        };
         sentences.insert(position.min(sentences.len()), analysis.coverage.clone());
     }
     if !analysis.problems.is_empty() {
-        sentences.push(format!("The input has {}, listed at the end.", count(analysis.problems.len(), "problem")));
+        sentences
+            .push(format!("Reading the input gave {}, listed at the end.", count(analysis.problems.len(), "problem")));
     }
     sentences.iter_mut().for_each(crate::logs::capitalize);
     sentences.join(" ")
@@ -198,7 +221,9 @@ fn leaderless(analysis: &Analysis) -> Vec<Block> {
         out.extend(quote(analysis, &fact.lines));
     }
     out.extend(omitted(leaderless.facts.len().saturating_sub(MAX_ROWS), "more fact"));
-    out.push(Block::Paragraph(format!("Next: {}", leaderless.next)));
+    if analysis.impairments.iter().all(|one| one.next != leaderless.next) {
+        out.push(Block::Paragraph(format!("Next: {}", leaderless.next)));
+    }
     out
 }
 
@@ -309,6 +334,26 @@ fn events(analysis: &Analysis) -> Vec<Block> {
         vec![time::format(analysis.axis, mark.at), lane.to_owned(), format!("{}{times}", mark.text)]
     }));
     [Block::Table(rows)].into_iter().chain(omitted(skipped, "earlier event")).collect()
+}
+
+/// Quotes the lines of the events that no finding and no warning quotes, connection failures and delays first.
+fn unquoted_events(analysis: &Analysis) -> Vec<Block> {
+    let facts = analysis.leaderless.iter().flat_map(|leaderless| &leaderless.facts).map(|fact| &fact.lines);
+    let quoted = facts
+        .chain(analysis.impairments.iter().map(|one| &one.lines))
+        .chain(analysis.warnings.iter().map(|one| &one.lines));
+    let mut seen: Vec<LineId> =
+        quoted.flatten().chain(endings(analysis).flat_map(|(_, ending)| &ending.lines)).copied().collect();
+    let start = seen.len();
+    let (troubles, others): (Vec<_>, Vec<_>) =
+        analysis.marks.iter().partition(|mark| matches!(mark.kind, MarkKind::Contact | MarkKind::Slow));
+    for line in troubles.into_iter().chain(others).flat_map(|mark| &mark.lines) {
+        if !seen.contains(line) {
+            seen.push(*line);
+        }
+    }
+    let lines = &seen[start..];
+    quote(analysis, lines).into_iter().chain(omitted(lines.len().saturating_sub(MAX_QUOTED), "more event")).collect()
 }
 
 fn checks(analysis: &Analysis, violated: bool) -> Vec<Block> {

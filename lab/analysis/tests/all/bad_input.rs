@@ -54,12 +54,12 @@ fn log_in_other_format_is_ignored() {
 fn truncated_line_is_ignored_and_reported() {
     let mut files = etcd();
     files[1].1 = files[1].1.replacen("at term 2\"}", "at te", 1);
-    assert_eq!(read(&files).problems, ["etcd-server-e2.log:12 is truncated and was skipped."]);
+    assert_eq!(read(&files).problems, ["etcd-server-e2.log:12 is truncated, so it counts at most as a warning."]);
     // The term was truncated from 23 to 2; accepting it would cause a false election safety violation.
     let mut files = hashicorp();
     files[1].1 += "2026-12-18T23:29:51.000Z [INFO]  raft: election won: term=2";
     let analysis = read(&files);
-    assert_eq!(analysis.problems, ["hashicorp-raft-2.log:217 is truncated and was skipped."]);
+    assert_eq!(analysis.problems, ["hashicorp-raft-2.log:217 is truncated, so it counts at most as a warning."]);
     assert_eq!(analysis.checks[0].holds, Some(true));
 }
 

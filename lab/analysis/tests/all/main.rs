@@ -5,6 +5,7 @@ mod clusters;
 mod collectors;
 mod excerpts;
 mod import;
+mod leads;
 mod omissions;
 mod partial;
 mod pasted;

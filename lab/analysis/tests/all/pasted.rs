@@ -44,7 +44,13 @@ fn leaderless_report_lists_candidate_and_missing_votes() {
         "No leader for at least 7.4 s: a41c07be requested pre-votes 6 times, and both other voters refuse its \
          connections."
     ));
-    tells(&analysis, &["needs 2 votes of 3 but has 1, so it is 1 short.", "Next: Start 5d8e2f90 and e7305b6a."]);
+    tells(
+        &analysis,
+        &[
+            "needs 2 votes of 3 but has 1, so it is 1 short.",
+            "Next: Nothing was listening where a41c07be dialed 5d8e2f90 and e7305b6a.",
+        ],
+    );
     assert!(!told(&analysis).contains("level INFO") && !told(&analysis).contains("may have one"));
     assert!(told(&analysis).ends_with("Add the log of e7305b6a, starting a minute before 09:10:01.204."));
 }
@@ -55,13 +61,13 @@ fn leaderless_report_explains_connection_error() {
         ("i/o timeout", "time out", "firewall"),
         ("lookup etcd-1 on 192.0.2.53:53: i/o timeout", "cannot resolve the name", "DNS"),
         ("x509: certificate has expired or is not yet valid", "certificate error", "validity dates"),
-        ("cluster ID mismatch", "its cluster id differs from that of", "bootstrapped as different clusters"),
+        ("cluster ID mismatch", "its cluster id differs from that of", "belong to different clusters"),
     ];
     for (error, reason, advice) in errors {
         let leaderless =
             open(&sample("no-leader.log").replace("connect: connection refused", error)).leaderless.unwrap();
         assert!(leaderless.explanation.contains(reason) && leaderless.next.contains(advice), "{leaderless:?}");
-        assert!(leaderless.explanation.ends_with("the others may have one."));
+        assert!(leaderless.explanation.ends_with("The others may have a leader."));
     }
 }
 
@@ -94,10 +100,7 @@ fn lost_leader_line_ends_leadership() {
     assert_eq!(rows(&analysis), [row(8, "a41c07be", Some((Cause::Unknown, false)))]);
     tells(
         &analysis,
-        &[
-            "lost its leader a41c07be at 11:30:05.000 and campaigned in terms 9 to 12",
-            "has no leader when its log ends",
-        ],
+        &["lost its leader a41c07be at 11:30:05.000 and campaigned in terms 9 to 12", "The others may have a leader"],
     );
 }
 
@@ -324,7 +327,7 @@ fn summary_without_leader_change_names_main_problem() {
     let line = "Jul 20 17:50:43 u2 etcd[5]: request sent was ignored (cluster ID mismatch: peer[5d8e2f90c1b7a344]=2e, local=7c)\n";
     let analysis = open(&line.repeat(3));
     tells(&analysis, &["u2 logged 3 times that it cannot replicate with 5d8e2f90: the cluster ids differ."]);
-    assert!(analysis.impairments[0].next.contains("bootstrapped as different clusters"));
+    assert!(analysis.impairments[0].next.contains("belong to different clusters"));
     let won = r#"{"ts":"2031-03-04T09:10:09.204Z","msg":"a41c07be93d2f615 became leader at term 13"}"#;
     tells(&open(&(sample("no-leader.log") + won)), &["in term 13.", "The election took 8.0 s."]);
 }
@@ -388,7 +391,7 @@ fn mongodb_legacy_text_format_is_parsed() {
 #[test]
 fn sentence_about_unnamed_author_is_capitalized() {
     let analysis = open(&hclog("raft", &["01.000 failed to contact quorum of nodes, stepping down"]));
-    assert!(told(&analysis).starts_with("The writer led until"));
+    assert!(told(&analysis).contains(". The writer was running"));
     assert!(analysis.leaders[0].ending.as_ref().unwrap().explanation.starts_with("The writer was running"));
 }
 

@@ -96,8 +96,10 @@ fn discovered_leader_is_not_backdated() {
                    is not expired (remaining ticks: 4)";
     let heartbeat = "$A [term: 5] received a MsgHeartbeat message with higher term from $B [term: 8]";
     for found in [heartbeat, "raft.node: $A elected leader $B at term 8"] {
-        let told = told(&written(ZAP, &[rejection, found]));
-        assert!(told.contains("91bc3c39 by 2030-05-06 10:00:01.000") && !told.contains("gets none"), "{told}");
+        let log = written(ZAP, &[rejection, found]);
+        let analysis = open(&log);
+        assert_eq!(analysis.leaders[0].from, analysis.begin + 1_000_000);
+        assert!(!told(&log).contains("starts elections"), "{}", told(&log));
     }
 }
 

@@ -223,11 +223,10 @@ fn zookeeper_elected_without_quorum_is_no_leader() {
 
 #[test]
 fn embedded_raft_library_is_not_called_etcd() {
-    let text = told(&open("2032/02/17 08:00:00 raft.go:9: INFO: 2 no leader at term 6; dropping proposal\n"));
-    assert!(
-        text.contains("(etcd-io/raft log)") && !text.contains("etcdctl") && !text.contains("no consensus lines"),
-        "{text}"
-    );
+    let analysis = open("2032/02/17 08:00:00 raft.go:9: INFO: 2 no leader at term 6; dropping proposal\n");
+    assert_eq!(analysis.formats, ["etcd-io/raft log"]);
+    let text = told(&analysis);
+    assert!(!text.contains("etcdctl") && !text.contains("no consensus lines"), "{text}");
 }
 
 #[test]

@@ -5,7 +5,7 @@ use crate::logs::event::{Event, EventKind, Failure};
 use crate::logs::impairments::{AFTER_FATAL, stated_cause};
 use crate::logs::incident::{BEFORE, Incident, MAX_READ, SLACK};
 use crate::logs::stamp::SECOND;
-use crate::logs::warnings::message;
+use crate::logs::warnings::{Weight, message};
 use crate::time::{duration, of_day};
 use crate::{Cause, Level};
 
@@ -58,9 +58,9 @@ pub(super) fn logged_error<'a>(incident: &Incident<'a>) -> Option<Finding<'a>> {
     };
     let fatal = own().find(|(template, _, line)| template.level == Level::Fatal && is_final(line));
     let blocking = own().find(|(template, _, line)| {
-        let can_depose = template
-            .condition
-            .is_some_and(|it| it.is_blocking && matches!(it.cause, Cause::DiskFull | Cause::LoggedError));
+        let can_depose = template.condition.is_some_and(|it| {
+            it.weight == Weight::Blocking && matches!(it.cause, Cause::DiskFull | Cause::LoggedError)
+        });
         // A leader also logs the errors of its followers.
         can_depose && !line.text.contains("peer") && line.at >= incident.onset - BEFORE
     });

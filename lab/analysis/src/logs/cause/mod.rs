@@ -100,8 +100,8 @@ pub(super) fn explain<'a>(incident: &Incident<'a>, lease: Option<i64>) -> Findin
             Some("Check the member that refused connections first, and then the links to the other followers.");
     }
     if incident.lacks_info() && !is_stated(found.cause) {
-        if found.cause == Cause::Unknown {
-            "The logs do not show why.".clone_into(&mut found.explanation);
+        if found.cause == Cause::Unknown && incident.stepped_down().is_none() {
+            "The recognized lines do not establish why.".clone_into(&mut found.explanation);
             found.next = Some(BETTER_LOGS);
         }
         found.sure = false;
@@ -199,8 +199,8 @@ fn unknown<'a>(incident: &Incident<'a>) -> Finding<'a> {
             "A file mixes logs of several members, so the relevant lines were skipped.".to_owned()
         }
         (false, _) => format!(
-            "The log of {name} is missing for this period. The others cannot distinguish a pause, a slow disk, a \
-             partition and a host failure."
+            "No lines from this period are known to be by {name}. Possible causes include its exit, a stall, a \
+             partition and a stalled follower."
         ),
         (true, None) => format!(
             "The log of {name} ends before the leader change. Its host may have failed, or the process may be hung."
@@ -209,7 +209,7 @@ fn unknown<'a>(incident: &Incident<'a>) -> Finding<'a> {
             format!("The log of {name} begins at the leader change, so the relevant lines are missing.")
         }
         (true, Some(first)) if first.at > incident.lost + 2 * SECOND => format!(
-            "{name} logged no Raft activity until {}. Possible causes are a pause or, if its clock is ahead, a brief \
+            "{name} logged no Raft activity until {}. The cause may be a pause or, if its clock is ahead, a brief \
              stall.",
             crate::time::of_day(first.at)
         ),
@@ -218,7 +218,7 @@ fn unknown<'a>(incident: &Incident<'a>) -> Finding<'a> {
         }
         (true, Some(_)) => {
             format!(
-                "{name} logged no stall, shutdown or loss of quorum. Possible causes are a brief stall or packet loss."
+                "{name} logged no stall, shutdown or loss of quorum. The cause may be a brief stall or packet loss."
             )
         }
     };

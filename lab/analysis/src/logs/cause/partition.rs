@@ -140,7 +140,9 @@ pub(super) fn partitioned<'a>(incident: &Incident<'a>, sides: Option<&Sides>) ->
             Cause::NetworkCut,
             " Nothing shows that it stayed isolated, so the partition was brief or one-way, or the others stalled.",
         ),
-        None => (Cause::Unknown, " Possible causes are a partition, or followers that stalled or exited."),
+        None => {
+            (Cause::Unknown, " The cause may be a partition, its own overload, or followers that stalled or exited.")
+        }
     };
     let silent = incident.own_before().filter(|event| event.kind == EventKind::Silent && event.last > end.at - SECOND);
     let silent = incident.cluster.names(silent.filter_map(|event| event.peer));

@@ -9,6 +9,7 @@ use crate::logs::cluster::Cluster;
 use crate::logs::detail::Detail;
 use crate::logs::event::{Event, EventKind, Failure, MemberIndex};
 use crate::logs::incident::{BEFORE, MAX_READ};
+use crate::logs::stamp::SECOND;
 use crate::logs::system::System;
 use crate::time::{count, duration};
 
@@ -30,6 +31,7 @@ pub(super) fn member_facts<'a>(
     facts.extend(problems(cluster, period.member, since, system));
     facts.extend(votes(cluster, period.member, &own, voters.as_ref(), &broken));
     facts.extend(term_gap(cluster, &own));
+    facts.extend(loopback_voter(cluster, &own));
     facts
 }
 
@@ -69,7 +71,14 @@ fn campaigns<'a>(cluster: &Cluster, stretch: &LeaderlessPeriod<'a>, own: &[&'a E
             n => format!("started an election {}", times(n)),
         });
     }
-    let text = format!("{} {}.", cluster.name(stretch.member), clauses.join(" and "));
+    // Where the losers of an election log no result, a period covers only the campaigns that are close together.
+    let earlier =
+        cluster.before(stretch.member, stretch.first.at - 1).take(MAX_READ).filter(|event| event.kind.sets_role());
+    let earlier: Vec<_> = earlier.take_while(|event| event.kind.is_campaign()).collect();
+    let history = earlier
+        .last()
+        .map(|first| format!(", after {} since {}", count(earlier.len(), "earlier campaign"), cluster.time(first.at)));
+    let text = format!("{} {}{}.", cluster.name(stretch.member), clauses.join(" and "), history.unwrap_or_default());
     MemberFinding {
         member: stretch.member,
         text,
@@ -93,6 +102,22 @@ fn term_gap<'a>(cluster: &Cluster, own: &[&'a Event]) -> Option<MemberFinding<'a
         text: format!("{clause}."),
         lines: vec![line],
         reason: Some((Significance::NoResponse, clause, next)),
+    })
+}
+
+/// Reports a candidate that asks one voter at a loopback address, although another voter is remote.
+fn loopback_voter<'a>(cluster: &Cluster, own: &[&'a Event]) -> Option<MemberFinding<'a>> {
+    let is_loopback = |line: &Event| Some(cluster.members[line.peer?].lane.address.as_ref()?.starts_with("127."));
+    let mut requests = own.iter().copied().filter(|event| event.kind == EventKind::RequestedVote);
+    let line = requests.clone().find(|line| is_loopback(line) == Some(true))?;
+    requests.find(|line| is_loopback(line) == Some(false))?;
+    let clause = format!("{} has a loopback address for one of the other voters", cluster.name(line.me));
+    let next = "Unless that voter runs on the same host, correct the address that it advertises.".to_owned();
+    Some(MemberFinding {
+        member: line.me,
+        text: format!("{clause}."),
+        lines: vec![line],
+        reason: Some((Significance::Misconfigured, clause, next)),
     })
 }
 
@@ -167,6 +192,7 @@ fn connections<'a>(
         };
         let weight = match failure {
             Failure::Name | Failure::Certificate | Failure::ClusterId => Significance::Misconfigured,
+            Failure::Closed if !refused => Significance::Stalled,
             Failure::Closed | Failure::TimedOut => Significance::Unreachable,
             Failure::Other => Significance::Stalled,
         };
@@ -190,19 +216,19 @@ fn problems<'a>(
             (EventKind::Rejected, Failure::ClusterId) => (
                 Significance::Misconfigured,
                 "rejects requests with a different cluster id".to_owned(),
-                system.remedy(Failure::ClusterId, false, name, "the others"),
+                system.remedy(Failure::ClusterId, false, name, "the sender"),
             ),
             (EventKind::Rejected, Failure::Certificate) => (
                 Significance::Rejected,
                 "rejects peer or client connections because of TLS certificate errors".to_owned(),
-                system.remedy(Failure::Certificate, false, name, "the others"),
+                system.remedy(Failure::Certificate, false, name, "the sender"),
             ),
             (EventKind::NoVoter, _) => (
                 Significance::Misconfigured,
                 format!("does not campaign because {}", event.abstention()),
-                format!("Check that {name} has joined the others, and that the cluster was bootstrapped."),
+                format!("Check that the cluster was bootstrapped, and that {name} has joined it as a voter."),
             ),
-            (EventKind::LowerTerm, _) if event.detail == Detail::FromLeader && event.at >= since => {
+            (EventKind::LowerTerm, _) if event.detail == Detail::FromLeader && event.at >= since - SECOND => {
                 let leader = cluster.name(event.peer?);
                 let next = format!(
                     "Find out why messages from {leader} arrived late, or why messages from {name} do not reach it."
@@ -213,6 +239,14 @@ fn problems<'a>(
                     next,
                 )
             }
+            (EventKind::NoLeader, _) if event.text.contains("(probing)") && event.last >= since + SECOND => (
+                Significance::NoResponse,
+                "was probing for the other monitors".to_owned(),
+                format!(
+                    "A monitor probes until it reaches a majority. Check that the others are running at the addresses \
+                     in its monmap, and that {name} can reach them on ports 3300 and 6789."
+                ),
+            ),
             (EventKind::SlowSync, _) => (
                 Significance::Stalled,
                 format!("waited {} for a disk sync", duration(event.duration)),
@@ -308,25 +342,32 @@ pub(super) fn rejections(cluster: &Cluster, since: Timestamp) -> Vec<MemberFindi
     let found = |((voter, member, detail), lines): ((MemberIndex, MemberIndex, Detail), Vec<_>)| {
         let (voter, name) = (cluster.name(voter), cluster.name(member));
         let (why, next) = match detail {
+            _ if voter == name => (
+                ", so its own vote request came back to it".to_owned(),
+                format!("Check the member list for another voter with the address of {name}."),
+            ),
             Detail::HasLeader => (
                 ", because it still had a leader".to_owned(),
                 format!("Find out why {name} does not hear from the leader that {voter} knows."),
             ),
             Detail::LogBehind => (
                 format!(", because the log of {name} is behind"),
-                format!("{name} cannot get that vote. Find out why {voter}, which has the newer log, does not win."),
+                format!("{name} must catch up from a leader. Check that there is one, and that it can reach {name}."),
             ),
             Detail::VoteGiven => (
                 ", because it had already voted".to_owned(),
-                "The vote was split. Compare the election timeout with disk and network latency.".to_owned(),
+                "Two candidates competed. If this repeats, compare the election timeout with disk and network \
+                 latency."
+                    .to_owned(),
             ),
             Detail::NonMember => (
                 format!(", because {name} is not among its voters"),
-                format!("Compare the member lists on {name} and {voter}."),
+                format!("Compare the member lists on {name} and {voter}. A removed member must be added again."),
             ),
-            Detail::Plain | Detail::AsLeader | Detail::FromLeader | Detail::Granted => {
-                (String::new(), format!("Check the log of {voter} for the reason."))
-            }
+            Detail::Plain | Detail::AsLeader | Detail::FromLeader | Detail::Granted => (
+                String::new(),
+                format!("The log of {voter} has the reason. Find out also why {name} starts elections."),
+            ),
         };
         let clause = format!("{voter} rejected {name} {}{why}", times(lines.len()));
         let lines = lines.first().into_iter().chain(lines.last()).copied().collect();

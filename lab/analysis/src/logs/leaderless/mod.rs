@@ -120,6 +120,7 @@ pub(super) fn periods<'a>(cluster: &'a Cluster, last: Option<&LeaderTerm>) -> Ve
     all.filter(|stretch| last.is_none_or(|led| stretch.last.last >= led.until.unwrap_or(led.from + SECOND))).collect()
 }
 
+/// Explains why the logs end without a leader. The advice is empty if no consensus message gives a reason.
 pub(super) fn explain(
     cluster: &Cluster,
     leaders: &[LeaderTerm],
@@ -152,7 +153,9 @@ pub(super) fn explain(
     let told = all.iter().find(|stretch| main.is_some_and(|(member, _)| member == stretch.member)).unwrap_or(&all[0]);
     let length = match until - since {
         _ if cluster.is_untimed => String::new(),
-        length @ SECOND.. => format!(" for {}{}", if is_partial { "at least " } else { "" }, duration(length)),
+        length @ SECOND.. => {
+            format!(" for {}{}", if is_partial || leaders.is_empty() { "at least " } else { "" }, duration(length))
+        }
         _ => format!(" at {}", cluster.time(since)),
     };
     let mut explanation = format!("No leader{length}: {}", facts.iter().find(|fact| fact.member == told.member)?.text);
@@ -173,11 +176,10 @@ pub(super) fn explain(
         .count();
     if all.iter().all(|stretch| stretch.open) {
         explanation += " The recognized lines do not show whether it found a leader.";
-    } else if 2 * others >= cluster.members.len() || cluster.members.len() == 1 {
-        let name = cluster.name(told.member);
-        explanation += &format!(" {name} has no leader when its log ends; the others may have one.");
+    } else if 2 * others >= cluster.members.len() || cluster.members.len() < if is_partial { 3 } else { 2 } {
+        explanation += " The others may have a leader.";
     }
-    let next = main.map_or_else(|| system.query_advice(), |(_, (_, _, next))| next.clone());
+    let next = main.map(|(_, (_, _, next))| next.clone()).unwrap_or_default();
     let mut nearby = cluster.warnings.nearby(since - BEFORE, since + BEFORE);
     nearby.retain(|line| facts.iter().flat_map(|fact| &fact.lines).all(|quoted| quoted.text != line.text));
     if !nearby.is_empty() {
@@ -202,11 +204,17 @@ pub(super) fn stuck_members<'a>(cluster: &'a Cluster, last: Option<&LeaderTerm>)
     periods(cluster, last).iter().filter(|period| !period.open).filter_map(diagnose).collect()
 }
 
-/// Diagnoses each candidate whose log is missing, but whose vote requests were rejected after the last election.
-pub(super) fn rejected_candidates<'a>(cluster: &'a Cluster, last: Option<&LeaderTerm>) -> Vec<(Finding<'a>, String)> {
+/// Diagnoses each candidate whose vote requests were rejected after the last election. Unless `includes_logged` is
+/// set, only those whose log is missing.
+pub(super) fn rejected_candidates<'a>(
+    cluster: &'a Cluster,
+    last: Option<&LeaderTerm>,
+    includes_logged: bool,
+) -> Vec<(Finding<'a>, String)> {
     let since = last.filter(|led| led.won).map_or(Timestamp::MIN, |led| led.from + BEFORE);
     let is_stuck = |fact: &MemberFinding| {
-        cluster.members[fact.member].log.is_none() && last.is_none_or(|led| led.leader != fact.member)
+        (includes_logged || cluster.members[fact.member].log.is_none())
+            && last.is_none_or(|led| led.leader != fact.member)
     };
     let diagnose = |fact: MemberFinding<'a>| {
         let explanation = format!("{} campaigned, and {}", cluster.name(fact.member), fact.text);

@@ -354,6 +354,8 @@ impl LineParser {
         // Some events leave out most of what their lines say.
         let is_understood = matched.as_ref().is_some_and(|matched| match matched.event.kind {
             EventKind::Names | EventKind::Rejected => false,
+            EventKind::Specific(_) if self.file.is_short => false,
+            EventKind::NoLeader if record.layout == Layout::Ceph => false,
             EventKind::Unreachable if matched.event.failure == Failure::Other && warnings::is_blocking(record.text) => {
                 false
             }
@@ -413,9 +415,9 @@ impl LineParser {
             _ if file.records == 0 && frame.binary => {
                 Some(format!("{name} is a binary file and was skipped; provide logs as UTF-8 text."))
             }
-            Some((number, 1)) => Some(format!("{name}:{number} is truncated and was skipped.")),
+            Some((number, 1)) => Some(format!("{name}:{number} is truncated, so it counts at most as a warning.")),
             Some((number, n)) => Some(format!(
-                "{name} has {}, the first at line {number}; they were skipped.",
+                "{name} has {}, the first at line {number}; they count at most as warnings.",
                 count(n, "truncated line")
             )),
             None if file.records == 0 => {

@@ -22,6 +22,7 @@ impl LineParser {
         frame.finish(&mut hold);
         self.file.is_short = true;
         retime::join_time_lines(&mut texts);
+        retime::join_report_headings(&mut texts);
         paste::unwrap(&mut texts);
         for (text, (number, end)) in texts.iter().zip(places) {
             all.extend(self.pieces(&Framed { text, number, end }));

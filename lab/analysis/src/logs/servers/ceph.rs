@@ -59,6 +59,8 @@ const PATTERNS: &[PatternRow] = &[
     (EventKind::Specific(ServerEvent::Term), "init, last seen epoch <_>", &[]),
     (EventKind::Specific(ServerEvent::Term), "init, first boot<_>", &[]),
     (EventKind::Won, "is new leader, mons <voters> in quorum<_>", &[]),
+    (EventKind::Won, "won leader election with quorum <_>", &[]),
+    (EventKind::Candidate, "calling new monitor election", &[]),
     (EventKind::Voters, "monmap e<_> mons at {<voters>}<_>", &[]),
     (EventKind::RemovedSelf, "removed from monmap, suicide.", &[]),
     (EventKind::Specific(ServerEvent::Stalled), "check_health: resetting beacon timeouts <_> of <took> seconds", &[]),

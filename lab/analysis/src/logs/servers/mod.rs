@@ -18,7 +18,7 @@ mod rules;
 mod server_event;
 mod zookeeper;
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 pub(super) use self::ceph::READER as CEPH;
 use self::end::LeadershipEnd;
@@ -96,6 +96,8 @@ const READER: LogFormat = LogFormat {
 /// The parser state that persists across lines.
 #[derive(Default)]
 pub(super) struct ParserState {
+    /// The ports that an ovsdb-server has dialed.
+    peer_ports: BTreeSet<u16>,
     /// A key and a value that one line stores for a later one.
     note: (String, String),
     /// The number of each group, from 1.

@@ -43,7 +43,7 @@ pub(in crate::logs) const READER: LogFormat = LogFormat {
         elects_within_us: 0,
         named_by_files: false,
         has_groups: false,
-        ambiguous_causes: "Possible causes are a 10 s stall or a single broken link.",
+        ambiguous_causes: "The cause may be a 10 s stall or a single broken link.",
         advice,
     }),
     ..super::READER

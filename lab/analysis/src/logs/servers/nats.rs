@@ -28,7 +28,7 @@ pub(in crate::logs) const READER: LogFormat = LogFormat {
         elects_within_us: 0,
         named_by_files: false,
         has_groups: true,
-        ambiguous_causes: "Possible causes are a leadership transfer, a brief pause or partition, or a member rejoining \
+        ambiguous_causes: "The cause may be a leadership transfer, a brief pause or partition, or a member rejoining \
                      with a higher term.",
         advice,
     }),
@@ -180,7 +180,7 @@ fn gave_up<'a>(end: &LeadershipEnd<'_, 'a>) -> Option<Finding<'a>> {
             ),
         ),
         _ if own.kind == EventKind::SteppedDown => {
-            (Cause::Unknown, format!("{name} had no quorum at {at}. The logs do not show why."))
+            (Cause::Unknown, format!("{name} had no quorum at {at}. The recognized lines do not establish why."))
         }
         Some(late) if late > -PROMPT && late <= SLACK => match alone(end, own) {
             Some(alone) => {

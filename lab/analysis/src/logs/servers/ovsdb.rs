@@ -40,7 +40,7 @@ pub(in crate::logs) const READER: LogFormat = LogFormat {
         elects_within_us: 0,
         named_by_files: true,
         has_groups: false,
-        ambiguous_causes: "Possible causes are a brief stall or packet loss.",
+        ambiguous_causes: "The cause may be a brief stall or packet loss.",
         advice,
     }),
     ..super::READER
@@ -50,6 +50,10 @@ pub(in crate::logs) const READER: LogFormat = LogFormat {
 const STARTING: i64 = SECOND / 2;
 /// The time within which a joining server applies old membership changes.
 const REPLAY: i64 = 10 * SECOND;
+
+/// OVN's default ports for the northbound and southbound databases.
+const CLIENT_PORTS: [u16; 2] = [6641, 6642];
+const CLUSTER_PORTS: [u16; 2] = [6643, 6644];
 
 #[rustfmt::skip]
 const PATTERNS: &[PatternRow] = &[
@@ -106,6 +110,10 @@ fn member(text: &str) -> Member<'_> {
     Member { address: address.unwrap_or_default().into(), ..Member::default() }
 }
 
+fn port(connection: &str) -> Option<u16> {
+    connection.trim_end_matches([':', ' ']).rsplit(':').next()?.parse().ok()
+}
+
 fn amend<'a>(memory: &mut ParserState, record: &Record<'a>, matched: &mut Matched<'a>) {
     let (prefix, event) = (prefix(record), &mut matched.event);
     let connection = prefix.rsplit('|').next().unwrap_or_default();
@@ -120,7 +128,14 @@ fn amend<'a>(memory: &mut ParserState, record: &Record<'a>, matched: &mut Matche
         }
         EventKind::Reached | EventKind::Unreachable => {
             matched.peer = member(connection);
-            // Clients connect from other ports.
+            let port = port(connection).filter(|port| !CLIENT_PORTS.contains(port));
+            if event.kind == EventKind::Reached || record.message.starts_with("connection attempt") {
+                memory.peer_ports.extend(port);
+            }
+            // The address of an incoming connection has a source port, which NAT may have taken from any range.
+            if !port.is_some_and(|port| CLUSTER_PORTS.contains(&port) || memory.peer_ports.contains(&port)) {
+                matched.peer = Member::default();
+            }
             if matched.peer.address.is_empty() {
                 event.kind = if event.failure == Failure::ClusterId { EventKind::Rejected } else { EventKind::Names };
             }

@@ -140,7 +140,7 @@ pub(super) fn stalled<'a>(end: &LeadershipEnd<'_, 'a>) -> Option<Finding<'a>> {
         .find(|e| e.kind == EventKind::Specific(ServerEvent::Stalled) && e.at - e.duration <= end.onset - PROMPT)?;
     let (took, until) = (duration(stall.duration), of_day(stall.at));
     let analysis = format!(
-        "{} stalled for up to {took}, until {until}. Possible causes are a pause, high load or a slow disk.",
+        "{} stalled for up to {took}, until {until}. The cause may be a pause, high load or a slow disk.",
         end.name
     );
     let fault = Some(((stall.at - stall.duration).max(end.led.from), stall.at, format!("stalled for up to {took}")));
@@ -285,7 +285,7 @@ pub(super) fn unknown<'a>(end: &LeadershipEnd<'_, 'a>) -> Finding<'a> {
              single broken link can cause this.",
             end.cluster.name(next.leader)
         ),
-        _ => format!("The logs do not show why. {}", end.server.ambiguous_causes),
+        _ => format!("The recognized lines do not establish why. {}", end.server.ambiguous_causes),
     };
     let own = end.led.own_end.filter(|own| own.at < end.over + 2 * FAILOVER && own.kind != EventKind::Won);
     finding(Cause::Unknown, false, analysis, [end.loss, own])

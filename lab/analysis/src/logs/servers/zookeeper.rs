@@ -41,7 +41,7 @@ pub(in crate::logs) const READER: LogFormat = LogFormat {
         elects_within_us: 0,
         named_by_files: true,
         has_groups: false,
-        ambiguous_causes: "Possible causes are a stall of syncLimit ticks or packet loss.",
+        ambiguous_causes: "The cause may be a stall of syncLimit ticks or packet loss.",
         advice,
     }),
     ..super::READER

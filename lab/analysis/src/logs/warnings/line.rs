@@ -53,7 +53,8 @@ pub(in crate::logs) fn level(line: &str) -> Option<(Level, &str)> {
     ceph.map(|(_, rest)| (Level::Error, rest)).or_else(panic)
 }
 
-fn named(word: &str) -> Option<Level> {
+/// Returns the level that `word` spells, in either case.
+pub(in crate::logs) fn named(word: &str) -> Option<Level> {
     LEVELS.iter().find(|(_, names)| names.iter().any(|name| name.eq_ignore_ascii_case(word))).map(|&(level, _)| level)
 }
 
@@ -105,6 +106,9 @@ pub(super) fn message(text: &str) -> [&str; 2] {
 
 /// Skips timestamps, thread names, source locations and separators.
 fn without_decoration(text: &str) -> &str {
+    if let Some((_, rest)) = text.strip_prefix(" REPORT====").and_then(|time| time.split_once("===")) {
+        return rest.trim_start();
+    }
     let mut rest = text.split_once("] - ").filter(|(thread, _)| thread.contains('@')).map_or(text, |(_, rest)| rest);
     if let Some((_, after)) =
         rest.split_once("]: ").filter(|(journal, _)| has_clock(journal) && journal.split_whitespace().count() <= 5)
@@ -138,7 +142,7 @@ pub(super) fn reports_failure(line: &str) -> bool {
         "couldn't",
         "refus",
         "rejected",
-        "rejecti",
+        "rejecting",
         "invalid",
         "mismatch",
         "not ready",
@@ -167,10 +171,11 @@ pub(super) fn has_clock(line: &str) -> bool {
         .any(|bytes| matches!(bytes, [_, b'0'..=b'9', b':', _, _, b':', b'0'..=b'5', b'0'..=b'9']))
 }
 
-/// Whether a line starts with the qualified name of a Java exception.
+/// Whether a line starts with the qualified name of a Java exception, or states why an Erlang process ended.
 pub(super) fn is_exception(line: &str) -> bool {
     let name = line.trim_start_matches("Caused by: ").split(':').next().unwrap_or_default();
-    name.contains('.') && !name.contains(' ') && (name.ends_with("Exception") || name.ends_with("Error"))
+    let is_java = name.contains('.') && !name.contains(' ') && (name.ends_with("Exception") || name.ends_with("Error"));
+    is_java || line.starts_with("** Reason for termination")
 }
 
 #[cfg(test)]

@@ -3,7 +3,7 @@
 //! `line` reads a level and a message, `template` groups the messages, and `condition` recognizes errors that state a
 //! cause. `summary` is the whole analysis if the input has no known consensus message.
 
-mod condition;
+pub(super) mod condition;
 pub(super) mod line;
 pub(super) mod summary;
 mod template;
@@ -11,6 +11,7 @@ mod template;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
+pub(super) use self::condition::Weight;
 pub(super) use self::template::Template;
 use self::template::Templates;
 use super::build::Quotes;
@@ -95,11 +96,20 @@ impl Warnings {
             {
                 (Level::Unstated, text)
             }
+            // A paste may have lost the start of each line.
+            None if is_thorough
+                && (text.starts_with(char::is_lowercase) || text.starts_with("Failed "))
+                && condition::find(text).is_some_and(|condition| condition.weight > Weight::Symptom) =>
+            {
+                (Level::Unstated, text)
+            }
             None => return false,
         };
+        if rest.trim().is_empty() {
+            return false;
+        }
         let template = self.templates.index(level, line::message(rest));
-        let is_severe =
-            level == Level::Fatal || self.templates.all[template].condition.is_some_and(|it| it.is_blocking);
+        let is_severe = self.templates.all[template].is_blocking();
         let key = (origin.file, origin.source, template);
         if self.groups.len() >= MAX_GROUPS * (1 + usize::from(is_severe)) && !self.groups.contains_key(&key) {
             self.dropped += 1;
@@ -109,7 +119,7 @@ impl Warnings {
             me: origin.writer,
             number: origin.number,
             // The cause of an error is often at the end of a long line.
-            text: shorten(text, if is_severe { 2 * MAX_QUOTE } else { MAX_QUOTE }).into(),
+            text: shorten(text, if is_severe || is_thorough { 2 * MAX_QUOTE } else { MAX_QUOTE }).into(),
             ..Event::new(EventKind::Names, origin.at)
         };
         let new = || Group { template, origin, count: 0, first: event.clone(), last: event.clone() };
@@ -128,6 +138,11 @@ impl Warnings {
 
     pub fn groups(&self) -> impl Iterator<Item = (&Template, &Group)> + Clone {
         self.groups.values().map(|group| (&self.templates.all[group.template], group))
+    }
+
+    /// Whether some line of at least this `level` states no known condition.
+    pub fn has_uninterpreted(&self, level: Level) -> bool {
+        self.groups().any(|(template, _)| template.level >= level && template.condition.is_none())
     }
 
     pub fn retain(&mut self, keep: impl Fn(&Template, &Origin) -> bool) {
@@ -166,7 +181,7 @@ impl Warnings {
 
 /// Whether a line states an error that affects a member as a whole.
 pub(super) fn is_blocking(line: &str) -> bool {
-    condition::find(line).is_some_and(|condition| condition.is_blocking)
+    condition::find(line).is_some_and(|condition| condition.weight == Weight::Blocking)
 }
 
 /// Returns the message of a line, for quoting within a sentence.

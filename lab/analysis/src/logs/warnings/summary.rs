@@ -19,10 +19,11 @@ const MAX_MARKS: usize = 1000;
 /// Names of systems, whether each is supported, and parts of their lines. A system precedes those that it mentions.
 const SYSTEMS: &[(&str, bool, &[&str])] = &[
     ("Kafka", false, &["org.apache.kafka.", "(kafka.", "[RaftManager ", "[KafkaServer "]),
-    ("Redpanda", false, &["redpanda/", "[shard "]),
-    ("TiKV", false, &["[region_id=", "raftstore"]),
+    ("Redpanda", false, &["redpanda/", "{kafka/"]),
+    ("Redpanda or ScyllaDB", false, &["[shard "]),
+    ("TiKV", false, &["[region_id=", "raftstore", "[raft.rs:"]),
     ("CockroachDB", false, &["kv/kvserver"]),
-    ("ClickHouse", false, &["RaftInstance:", "DB::Exception", "KeeperDispatcher"]),
+    ("ClickHouse", false, &["RaftInstance:", "DB::Exception", "KeeperDispatcher", "clickhouse-keeper["]),
     ("Elasticsearch or OpenSearch", false, &["[o.e.", "[o.o.", "org.elasticsearch."]),
     ("Apache Ratis", false, &["org.apache.ratis."]),
     ("SOFAJRaft", false, &["sofa.jraft."]),
@@ -33,7 +34,7 @@ const SYSTEMS: &[(&str, bool, &[&str])] = &[
         &[
             "etcdserver/",
             "etcdmain",
-            "| etcdserver:",
+            "etcdserver: ",
             " etcdhttp:",
             "coreos/etcd",
             "rafthttp",
@@ -42,16 +43,16 @@ const SYSTEMS: &[(&str, bool, &[&str])] = &[
             "go.etcd.io",
         ],
     ),
-    ("Nomad", true, &[" nomad:", " nomad."]),
-    ("Vault", true, &["storage.raft", " core: "]),
+    ("Nomad", true, &[" nomad:", " nomad.", "nomad-server"]),
+    ("Vault", true, &["storage.raft", " core: ", "==> Vault "]),
     ("Consul", true, &["agent.server", " consul:", " consul["]),
     ("a server with hashicorp/raft", true, &["hashicorp/raft", "] raft: "]),
     ("ZooKeeper", true, &["QuorumPeer", "[myid:", "zookeeper.server"]),
     ("NATS", true, &["JetStream", "] RAFT ["]),
-    ("MongoDB", true, &["{\"t\":{\"$date\"", " REPL "]),
-    ("RabbitMQ", true, &["rabbit@", "rabbit_"]),
+    ("MongoDB", true, &["{\"t\":{\"$date\"", " REPL ", " [rsBackgroundSync] "]),
+    ("RabbitMQ", true, &["rabbit@", "rabbit_", "rabbitmq"]),
     ("ovsdb-server", true, &["|raft|", "ovsdb"]),
-    ("Ceph", true, &["log_channel(", "ceph-mon", ").paxos"]),
+    ("Ceph", true, &["log_channel(", "ceph-mon", ").paxos", " (mon."]),
     ("k3s or RKE2", true, &["k3s", "rke2"]),
     ("dqlite", false, &["dqlite"]),
     ("Patroni", false, &["patroni"]),
@@ -77,7 +78,8 @@ impl Signature {
 pub(in crate::logs) fn build(gathered: Collector, signature: Option<Signature>, analysis: &mut Analysis) -> bool {
     let subject = match signature.map(|signature| SYSTEMS[signature.0]) {
         Some((name, false, _)) => format!("This seems to be a log of {name}, which is unsupported"),
-        Some((name, true, _)) => format!("This seems to be a log of {name}, but no election message was recognized"),
+        // The same words occur in the logs of a system's clients.
+        Some((name, true, _)) => format!("The lines seem to concern {name}, but no election message was recognized"),
         None => "No election message was recognized, so the system may be unsupported".to_owned(),
     };
     let is_unsupported = signature.and_then(Signature::unsupported).is_some();
@@ -93,7 +95,7 @@ pub(in crate::logs) fn build(gathered: Collector, signature: Option<Signature>, 
     let cluster = assemble(gathered, analysis);
     let mut quotes = Quotes::new(&cluster);
     analysis.formats.push(FORMAT.to_owned());
-    analysis.coverage = format!("{subject}. Only its warnings and failures are summarized.");
+    analysis.coverage = format!("{subject}. Only warnings and failures are summarized.");
     analysis.lanes = cluster.members.iter().map(|member| member.lane.clone()).collect();
     let bursts = cluster.warnings.between(Timestamp::MIN, Timestamp::MAX);
     for (template, _, line) in bursts.skip(cluster.warnings.bursts.len().saturating_sub(MAX_MARKS)) {
@@ -112,7 +114,9 @@ pub(in crate::logs) fn build(gathered: Collector, signature: Option<Signature>, 
     impairments::add(&cluster, &[], &mut quotes, analysis);
     super::list(&cluster, &mut quotes, analysis);
     analysis.lines = quotes.lines;
-    if !is_unsupported && analysis.impairments.is_empty() {
+    if analysis.impairments.is_empty() && cluster.warnings.has_uninterpreted(Level::Error) {
+        impairments::AFTER_ERRORS.clone_into(&mut analysis.to_settle);
+    } else if !is_unsupported && analysis.impairments.is_empty() {
         advice.clone_into(&mut analysis.to_settle);
     }
     cluster.is_untimed

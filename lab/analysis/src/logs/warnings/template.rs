@@ -7,7 +7,7 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use super::condition::{self, Condition};
+use super::condition::{self, Condition, Weight};
 use super::line;
 use crate::Level;
 
@@ -34,11 +34,19 @@ pub(in crate::logs) struct Template {
 }
 
 impl Template {
+    pub fn weight(&self) -> Option<Weight> {
+        self.condition.map(|condition| condition.weight)
+    }
+
+    /// Whether the message is fatal, or states an error that affects the member as a whole.
+    pub fn is_blocking(&self) -> bool {
+        self.level == Level::Fatal || self.weight() == Some(Weight::Blocking)
+    }
+
     /// Returns a key that puts the most telling templates first: fatal ones, then those about consensus, then by level.
     pub fn rank(&self) -> Reverse<(bool, bool, Level)> {
-        let is_blocking = self.condition.is_some_and(|condition| condition.is_blocking);
         let is_relevant = self.level > Level::Info && self.is_about_consensus;
-        Reverse((self.level == Level::Fatal, is_blocking || is_relevant, self.level))
+        Reverse((self.level == Level::Fatal, self.is_blocking() || is_relevant, self.level))
     }
 }
 

@@ -1,0 +1,429 @@
+//! Errors that name a specific fault. It may concern one peer or client, or pass by itself.
+
+use super::{Condition, Weight};
+use crate::Cause;
+
+pub(super) const ALL: &[Condition] = &[
+    Condition {
+        cause: Cause::LoggedError,
+        weight: Weight::Fault,
+        description: "a crash",
+        phrases: &[
+            "got signal: 6",
+            "got signal: 11",
+            "*** caught signal",
+            "sigsegv",
+            "sigbus",
+            "sigabrt",
+            "segmentation fault",
+            "failed ceph_assert",
+            "nil pointer dereference",
+            "reason for termination",
+            "crash report",
+            "crasher:",
+            "=supervisor report",
+        ],
+        next: "Search the issue tracker of that version for the error and the top of its stack trace. If the crash \
+               repeats at every start, keep a copy of the data directory before any repair.",
+    },
+    Condition {
+        cause: Cause::LoggedError,
+        weight: Weight::Fault,
+        description: "a failed snapshot transfer",
+        phrases: &[
+            "failed to install snapshot",
+            "failed to send snapshot",
+            "failed to restore snapshot",
+            "failed to send database snapshot",
+        ],
+        next: "A follower that needs this snapshot cannot catch up. Read the error in the logs of both sender and \
+               receiver.",
+    },
+    Condition {
+        cause: Cause::LoggedError,
+        weight: Weight::Fault,
+        description: "a different cluster id",
+        phrases: &["cluster id mismatch", "inconsistent_cluster_id", "inconsistentclusterid"],
+        next: "The two ends belong to different clusters. Look for a member that was bootstrapped separately or has \
+               an old data directory, and for another cluster that still uses this address.",
+    },
+    Condition {
+        cause: Cause::LoggedError,
+        weight: Weight::Fault,
+        description: "a certificate error",
+        phrases: &[
+            "x509: ",
+            "bad certificate",
+            "certificate verify failed",
+            "sslhandshakeexception",
+            "tls: unknown certificate",
+            "tls: expired certificate",
+            "unknown_ca",
+            "didn't provide a certificate",
+            "does not match any of dnsnames",
+            "private key does not match",
+        ],
+        next: "Check the certificates on both ends: their validity dates, host names, keys and CA.",
+    },
+    Condition {
+        cause: Cause::LoggedError,
+        weight: Weight::Fault,
+        description: "that only one end of a connection uses TLS",
+        phrases: &[
+            "does not look like a tls handshake",
+            "http response to https client",
+            "http request to an https server",
+            "wrong version number",
+            "notsslrecordexception",
+            "tls: oversized record",
+        ],
+        next: "Compare the URL scheme and the TLS settings on both ends. The other end may be a client or a health \
+               check.",
+    },
+    Condition {
+        cause: Cause::LoggedError,
+        weight: Weight::Fault,
+        description: "an authentication failure",
+        phrases: &[
+            "invalid challenge reply",
+            "authentication failed",
+            "authenticationfailed",
+            "authorization violation",
+            "no installed keys could decrypt",
+            "from disallowed node",
+            "handle_auth_bad_method",
+        ],
+        next: "Check that both ends have the same key, cookie or credentials.",
+    },
+    Condition {
+        cause: Cause::LoggedError,
+        weight: Weight::Fault,
+        description: "that the other end aborted a TLS handshake",
+        phrases: &["remote error: tls: internal error"],
+        next: "That end is reachable, and its log has the reason. A Vault node does this while it is sealed or has \
+               not finished joining.",
+    },
+    Condition {
+        cause: Cause::LoggedError,
+        weight: Weight::Fault,
+        description: "a host name that does not resolve",
+        phrases: &[
+            "no such host",
+            "unknownhostexception",
+            "nxdomain",
+            "unresolvedaddress",
+            "name or service not known",
+            "failure in name resolution",
+            "failed to resolve address",
+            "server misbehaving",
+        ],
+        next: "Check that the peer is running, since container platforms drop the name of a stopped one. Then check \
+               its DNS record and the resolver.",
+    },
+    Condition {
+        cause: Cause::LoggedError,
+        weight: Weight::Fault,
+        description: "that it cannot use an address",
+        phrases: &["address already in use", "cannot assign requested address", "couldn't bind to", "bindexception"],
+        next: "Check that the listen address belongs to this host, and that no other process has the port.",
+    },
+    Condition {
+        cause: Cause::LoggedError,
+        weight: Weight::Fault,
+        description: "that a Vault node is sealed",
+        phrases: &["vault is sealed"],
+        next: "A sealed node takes no part in the cluster, and cannot admit new members. Check `vault status` on \
+               each node.",
+    },
+    Condition {
+        cause: Cause::Clock,
+        weight: Weight::Fault,
+        description: "a clock offset",
+        phrases: &["clock skew", "clock drift", "clock difference", "in the future, clocks not synchronized"],
+        next: "Check time synchronization on all members.",
+    },
+    Condition {
+        cause: Cause::LoggedError,
+        weight: Weight::Fault,
+        description: "a permission error",
+        phrases: &["permission denied", "access is denied", "eacces"],
+        next: "Check the permissions of what the line names, the user or token of the process, and whether the \
+               platform allows that operation.",
+    },
+    Condition {
+        cause: Cause::LoggedError,
+        weight: Weight::Fault,
+        description: "a missing file",
+        phrases: &["no such file or directory"],
+        next: "Check that the path exists, that its volume is mounted, and that nothing deletes files there.",
+    },
+    Condition {
+        cause: Cause::LoggedError,
+        weight: Weight::Fault,
+        description: "an error in its Raft log store",
+        phrases: &[
+            "error storing entry to wal",
+            "could not store entry to wal",
+            "resetting wal state",
+            "critical write error",
+            "got an error loading",
+            "failed to append to logs",
+            "failed to commit logs",
+            "wrong index, ae is",
+        ],
+        next: "Read the earlier lines of that group for the reason, and look for a fix in later releases. If the \
+               replica does not catch up, rebuild it from a healthy one.",
+    },
+    Condition {
+        cause: Cause::LoggedError,
+        weight: Weight::Fault,
+        description: "that it could not apply committed entries",
+        phrases: &[
+            "error applying entries",
+            "error applying jetstream cluster entries",
+            "resetting stream cluster state",
+        ],
+        next: "That replica may differ from the others. Compare its state with that of the leader, and check \
+               whether it catches up.",
+    },
+    Condition {
+        cause: Cause::LoggedError,
+        weight: Weight::Fault,
+        description: "that a linearizable read was not confirmed in time",
+        phrases: &["waiting for read index response", "waiting for readindex response"],
+        next: "Such a read needs a leader that hears from a quorum. Check that there is one, then disk latency and \
+               the network between the members.",
+    },
+    Condition {
+        cause: Cause::LoggedError,
+        weight: Weight::Fault,
+        description: "a stall",
+        phrases: &[
+            "readloop processing time",
+            "detected pause in jvm",
+            "long poll interval",
+            "disk stall",
+            "disk slowness detected",
+            "reactor stalled",
+            "took too long",
+        ],
+        next: "A stall that exceeds the election timeout can cause elections. Check disk latency, CPU load and \
+               memory pressure on that host.",
+    },
+    Condition {
+        cause: Cause::LoggedError,
+        weight: Weight::Fault,
+        description: "a length that exceeds a limit",
+        phrases: &["unreasonable length", "larger than max", "request is too large"],
+        next: "The data is either too large or not what the reader expects. If it is valid, raise the limit on all \
+               members; in ZooKeeper that is `jute.maxbuffer`.",
+    },
+    Condition {
+        cause: Cause::LoggedError,
+        weight: Weight::Fault,
+        description: "that Mnesia was partitioned",
+        phrases: &["running_partitioned_network", "starting_partitioned_network", "partial partition detected"],
+        next: "The nodes lost contact, and their data may differ. Check `rabbitmqctl cluster_status` on each side, \
+               and look for a network fault or a paused node.",
+    },
+    Condition {
+        cause: Cause::LoggedError,
+        weight: Weight::Fault,
+        description: "that it timed out waiting for its Mnesia tables",
+        phrases: &["timeout_waiting_for_tables"],
+        next: "A restarted node waits for the peers that stopped after it. Start all nodes, and check that they can \
+               reach each other.",
+    },
+    Condition {
+        cause: Cause::LoggedError,
+        weight: Weight::Fault,
+        description: "that gossip works over TCP but not over UDP",
+        phrases: &["network may be misconfigured"],
+        next: "Check that UDP is allowed on the gossip port in both directions. If this is occasional, look for \
+               packet loss or CPU starvation.",
+    },
+    Condition {
+        cause: Cause::LoggedError,
+        weight: Weight::Fault,
+        description: "that a client has seen a later transaction than this server",
+        phrases: &["has seen zxid"],
+        next: "The server is behind, or the ensemble has lost data. Compare the zxid that `srvr` reports on every \
+               member.",
+    },
+    Condition {
+        cause: Cause::LoggedError,
+        weight: Weight::Fault,
+        description: "that it did not join because it has data of a cluster",
+        phrases: &["raft state already exists"],
+        next: "Check which cluster that data belongs to. To join another, back up and clear the data directory.",
+    },
+    Condition {
+        cause: Cause::LoggedError,
+        weight: Weight::Fault,
+        description: "that the other end of a connection reads too slowly",
+        phrases: &["slow consumer detected"],
+        next: "Check the load on that end and the network to it. On a route (`rid`), this also delays Raft \
+               messages.",
+    },
+    Condition {
+        cause: Cause::LoggedError,
+        weight: Weight::Fault,
+        description: "that JetStream has disabled itself",
+        phrases: &["out of resources, will be disabled"],
+        next: "A storage error does this. Read the lines before it, and check that the store directory is writable \
+               and has space.",
+    },
+    Condition {
+        cause: Cause::LoggedError,
+        weight: Weight::Fault,
+        description: "a memory alarm",
+        phrases: &["memory resource limit alarm set", "vm_memory_high_watermark set"],
+        next: "Publishers are blocked until it clears. Check what uses the memory on that node.",
+    },
+    Condition {
+        cause: Cause::LoggedError,
+        weight: Weight::Fault,
+        description: "that disk space is low",
+        phrases: &[
+            "disk space is insufficient",
+            "disk resource limit alarm set",
+            "low on available space",
+            "levels of available storage",
+        ],
+        next: "Free or add disk space, or lower the server's limit if it is set too high.",
+    },
+    Condition {
+        cause: Cause::LoggedError,
+        weight: Weight::Fault,
+        description: "that a service exited with a failure",
+        phrases: &["/failure", "code=killed", "code=dumped"],
+        next: "Unless it was being stopped, the process crashed or was killed. Read its last lines, and the kernel \
+               log.",
+    },
+    Condition {
+        cause: Cause::LoggedError,
+        weight: Weight::Fault,
+        description: "that no address in the configuration leads to itself",
+        phrases: &["no host described in new configuration", "maps to this node"],
+        next: "A member must reach itself at its configured host and port. Check for a changed host name, then DNS \
+               and `bindIp`.",
+    },
+    Condition {
+        cause: Cause::LoggedError,
+        weight: Weight::Fault,
+        description: "that --initial-cluster does not match the running cluster",
+        phrases: &["member count is unequal", "unmatched member"],
+        next: "Run `etcdctl member add` first, and start the member with the values that it prints.",
+    },
+    Condition {
+        cause: Cause::LoggedError,
+        weight: Weight::Fault,
+        description: "that several servers are in bootstrap mode",
+        phrases: &["both in bootstrap mode", "both running in bootstrap mode"],
+        next: "Each may have formed its own cluster. Compare their leaders, and use `bootstrap_expect` instead.",
+    },
+    Condition {
+        cause: Cause::LoggedError,
+        weight: Weight::Fault,
+        description: "that gossip has no address for a voter",
+        phrases: &["could not find address for server id"],
+        next: "That server may be down or replaced. Compare the Raft peers with the servers that are alive.",
+    },
+    Condition {
+        cause: Cause::LoggedError,
+        weight: Weight::Fault,
+        description: "that a node is missing from a member list, or that member lists differ",
+        phrases: &[
+            "not a member",
+            "does not have local node",
+            "not in configuration",
+            "not in the configuration",
+            "unknown peer",
+            "not in the peer list",
+            "failed to find member",
+            "failed to find remote peer",
+            "invalid server id",
+            "does not include us",
+            "not in monmap",
+            "removed from monmap",
+            "is not part of the cluster",
+            "misrouted message",
+            "as it is not in ",
+        ],
+        next: "Compare the ids and addresses in the member lists of all members.",
+    },
+    Condition {
+        cause: Cause::LoggedError,
+        weight: Weight::Fault,
+        description: "an id or name that is already in use",
+        phrases: &[
+            "conflicting node id",
+            "conflicting address for",
+            "duplicate server name",
+            "name conflict for",
+            "with duplicate id",
+        ],
+        next: "Two nodes share it, or one node has changed its address. Compare the member list with the current \
+               addresses.",
+    },
+    Condition {
+        cause: Cause::LoggedError,
+        weight: Weight::Fault,
+        description: "that a monitor is outside the quorum",
+        phrases: &["(out of quorum)", "mons down"],
+        next: "Check that the missing monitors are running, and that the others can reach them on ports 3300 and \
+               6789.",
+    },
+    Condition {
+        cause: Cause::LoggedError,
+        weight: Weight::Fault,
+        description: "that a database server has lost contact with its cluster",
+        phrases: &["is disconnected from cluster"],
+        next: "That server is reachable, but has no leader or no quorum. Run `ovs-appctl cluster/status` there.",
+    },
+    Condition {
+        cause: Cause::LoggedError,
+        weight: Weight::Fault,
+        description: "that a server is shutting down",
+        phrases: &["shutdowninprogress"],
+        next: "That server cannot vote. Check that a majority of the voters is still running.",
+    },
+    Condition {
+        cause: Cause::LoggedError,
+        weight: Weight::Fault,
+        description: "a refused connection",
+        phrases: &["connection refused", "econnrefused", "actively refused"],
+        next: "Nothing accepted connections at that address. Check that the address is right and that the server \
+               there is running, and read its log.",
+    },
+    Condition {
+        cause: Cause::LoggedError,
+        weight: Weight::Fault,
+        description: "that the other end of a connection is unreachable or does not respond",
+        phrases: &[
+            "no route to host",
+            "is unreachable",
+            "could not be established",
+            "not responding",
+            "i/o timeout",
+            "no acks received",
+            "connection timed out",
+            "nodedown",
+            "recv() timeout",
+            "connect timed out",
+            "noroutetohost",
+            "net_tick_timeout",
+            "no response to inactivity probe",
+        ],
+        next: "Check that the other end is running at that address and that neither end is overloaded, then check \
+               the routes and firewall rules in both directions.",
+    },
+    Condition {
+        cause: Cause::LoggedError,
+        weight: Weight::Fault,
+        description: "a failed snapshot",
+        phrases: &["failed to take snapshot", "failed to save snapshot", "failed to create snapshot"],
+        next: "Without snapshots the log cannot be compacted, and it keeps growing. Start from the reason at the \
+               end of that message.",
+    },
+];

@@ -1,0 +1,39 @@
+//! Errors that state what is wrong, whichever message carries them.
+//!
+//! Many come from the operating system or a storage library, so they are the same in every system and version.
+
+mod blocking;
+mod faults;
+mod symptoms;
+
+use crate::Cause;
+
+/// A class of errors with one remedy.
+pub(in crate::logs) struct Condition {
+    pub cause: Cause,
+    pub weight: Weight,
+    /// The object of the sentence "The member logged …".
+    pub description: &'static str,
+    /// Parts of a message, in lower case.
+    phrases: &'static [&'static str],
+    pub next: &'static str,
+}
+
+/// How much a condition explains, least first.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(in crate::logs) enum Weight {
+    Symptom,
+    Fault,
+    Blocking,
+}
+
+/// Returns the first condition that `message` states. The tables list causes before their effects.
+pub(in crate::logs) fn find(message: &str) -> Option<&'static Condition> {
+    let message = message.to_ascii_lowercase();
+    // Linux reports its limit on file watches as a full disk.
+    if message.contains("inotify") {
+        return None;
+    }
+    let mut all = [blocking::ALL, faults::ALL, symptoms::ALL].into_iter().flatten();
+    all.find(|condition| condition.phrases.iter().any(|phrase| message.contains(phrase)))
+}

@@ -1,0 +1,147 @@
+//! Tests that a few lines without a cause still give a lead, and no more than they show.
+
+use quorumscope_analysis::{Analysis, Cause};
+
+use crate::pasted::{open, tells, told};
+
+/// Analyzes `messages` as lines that are 100 ms apart.
+fn excerpt(messages: &[&str]) -> Analysis {
+    open(
+        &messages
+            .iter()
+            .enumerate()
+            .map(|(n, text)| format!("2032-02-17T08:00:{:02}.{}00Z{text}\n", n / 10, n % 10))
+            .collect::<String>(),
+    )
+}
+
+const SILENT: [&str; 3] = [
+    " [WARN]  raft: failed to contact: server-id=ash time=510ms",
+    " [WARN]  raft: failed to contact: server-id=elm time=520ms",
+    " [WARN]  raft: failed to contact quorum of nodes, stepping down",
+];
+
+#[test]
+fn step_down_is_explained_without_info_lines() {
+    let analysis = excerpt(&SILENT);
+    tells(&analysis, &["lost contact with a quorum", "had not heard from ash and elm"]);
+    assert!(!told(&analysis).contains("led for"), "the report of an excerpt has no tables");
+}
+
+#[test]
+fn long_log_keeps_its_tables() {
+    tells(&open(&format!("{}2032-02-17T08:00:00.000Z{}\n", "\n".repeat(100), SILENT[2])), &["led for"]);
+}
+
+#[test]
+fn candidate_that_is_no_voter_gets_membership_advice() {
+    let analysis = excerpt(&[" [WARN]  raft: rejecting vote request since node is not a voter: from=10.4.0.7:7000"]);
+    tells(&analysis, &["10.4.0.7:7000 is not among its voters", "Compare the member lists"]);
+}
+
+#[test]
+fn own_vote_request_is_no_split_vote() {
+    let analysis = excerpt(&[
+        " INFO: 7 became candidate at term 4",
+        " INFO: 7 [logterm: 2, index: 9, vote: 7] rejected MsgVote from 7 [logterm: 2, index: 9] at term 4",
+    ]);
+    tells(&analysis, &["its own vote request came back", "another voter with the address of 7"]);
+}
+
+#[test]
+fn loopback_voter_is_reported_only_beside_a_remote_one() {
+    for (other, is_reported) in [("10.4.0.7", true), ("127.0.0.2", false)] {
+        let analysis = excerpt(&[
+            " [INFO]  raft: entering candidate state: node=\"Node at 10.4.0.5:7000 [Candidate]\" term=4",
+            " [DEBUG] raft: asking for vote: term=4 from=ash address=127.0.0.1:7000",
+            &format!(" [DEBUG] raft: asking for vote: term=4 from=elm address={other}:7000"),
+        ]);
+        assert_eq!(told(&analysis).contains("loopback address"), is_reported, "{other}");
+    }
+}
+
+#[test]
+fn higher_term_is_found_with_a_redacted_peer() {
+    let analysis = excerpt(&[
+        " [INFO]  raft: election won: term=4 tally=2",
+        " [ERROR] raft: peer x.x.x.x:7000 has newer term, stopping replication",
+    ]);
+    assert_eq!(analysis.leaders[0].ending.as_ref().map(|ending| ending.cause), Some(Cause::Disrupted));
+}
+
+#[test]
+fn fault_outranks_its_symptom() {
+    let symptom = " [ERROR] store: sync failed: context deadline exceeded";
+    for (messages, lead) in [
+        (&[symptom][..], "an operation that timed out"),
+        (&[symptom, " [WARN]  store: lookup ash: no such host"], "a host name that does not resolve"),
+    ] {
+        let found = excerpt(messages).impairments;
+        assert!(matches!(&found[..], [only] if only.explanation.contains(lead)), "{found:?}");
+    }
+}
+
+#[test]
+fn blocking_error_needs_neither_level_nor_time() {
+    tells(&open("write segment 4: no space left on device\n"), &["logged a full disk"]);
+}
+
+#[test]
+fn ovsdb_client_with_a_low_port_is_no_member() {
+    let analysis = excerpt(&[
+        "|00001|reconnect|INFO|tcp:10.4.0.6:7000: connection attempt failed (Connection refused)",
+        "|00002|reconnect|WARN|tcp:10.4.0.7:7000: connection dropped (Broken pipe)",
+        "|00003|reconnect|WARN|tcp:10.4.0.8:2817: connection dropped (Broken pipe)",
+    ]);
+    let addresses: Vec<_> = analysis.lanes.iter().filter_map(|lane| lane.address.as_deref()).collect();
+    assert_eq!(addresses, ["10.4.0.6:7000", "10.4.0.7:7000"]);
+}
+
+#[test]
+fn probing_monitor_gets_advice_only_if_it_keeps_probing() {
+    let probing = " 7f2a5c1d8700  1 mon.c@2(probing) e4 handle_auth_request failed to assign global_id";
+    tells(&excerpt(&[probing; 30]), &["probing for the other monitors"]);
+    assert!(!told(&excerpt(&[probing])).contains("monmap"));
+}
+
+#[test]
+fn error_in_a_line_that_also_states_a_role_is_kept() {
+    let line = " 7f2a5c1d8700 -1 mon.c@2(electing) e4 store write: (28) No space left on device";
+    assert_eq!(excerpt(&[line]).impairments[0].cause, Cause::DiskFull);
+}
+
+#[test]
+fn erlang_report_has_its_message_on_the_next_line() {
+    let analysis = open("=ERROR REPORT==== 17-Feb-2032::08:00:00 ===\nThe table is locked\n");
+    assert_eq!(analysis.warnings[0].example, "The table is locked");
+}
+
+#[test]
+fn uninterpreted_error_outranks_stock_advice() {
+    let error = " [ERROR] agent: the lease table is odd";
+    tells(&excerpt(&[" [INFO]  agent.server: shutting down server", error]), &["No rule explains the quoted errors"]);
+    tells(&excerpt(&[" [WARN]  store: no quorum", error]), &["look for its cause in the other warnings first"]);
+}
+
+#[test]
+fn stated_fault_precedes_a_delay() {
+    let found = excerpt(&[SILENT[0], " [WARN]  store: x509: certificate has expired"]).impairments;
+    assert!(found.len() == 2 && found[0].explanation.contains("a certificate error"), "{found:?}");
+}
+
+#[test]
+fn timestamp_within_a_quoted_message_starts_no_record() {
+    let lines = [
+        r#"{"level":"warn","ts":"2032-02-17T08:00:00.000-0700","msg":"slow fdatasync","took":"2s"}"#,
+        r#"time="2032-02-17T08:00:01-07:00" level=info msg="Web 2032/02/17 08:00:01 http: tls: bad certificate""#,
+    ];
+    let analysis = open(&lines.map(|line| format!("Feb 17 08:00:00 oak k3s[7]: {line}\n")).concat());
+    tells(&analysis, &["a certificate error at 15:00:01.000"]);
+}
+
+#[test]
+fn campaigns_before_a_gap_are_counted() {
+    let call = "7f2a5c1d8700  0 log_channel(cluster) log [INF] : mon.c calling monitor election";
+    let analysis = open(&[10, 30, 50].map(|second| format!("2032-02-17T08:00:{second}.000+0000 {call}\n")).concat());
+    tells(&analysis, &["after 2 earlier campaigns since 08:00:10.000"]);
+}
