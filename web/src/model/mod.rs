@@ -327,15 +327,7 @@ impl Model {
                 self.playing &= !blank;
             }
             Action::Note(note) => self.note = note,
-            Action::ToEnd => {
-                self.following = !self.offers.past;
-                self.playing |= self.following;
-                if self.following {
-                    // The notice may refer to the past moment that the user was viewing.
-                    self.notice = None;
-                }
-                self.cursor.seek(self.cursor.known, self.linger());
-            }
+            Action::ToEnd => self.seek_to_end(),
             Action::Speed(speed) => self.speed = speed,
             Action::Zoom(factor) => {
                 let (from, to) = self.shown();

@@ -123,6 +123,20 @@ impl Model {
         vec![Effect::Send(Request::Until(instant(self.requested_until)))]
     }
 
+    /// Follows a live cluster, or seeks to the end of the requested records, some of which may still be in flight.
+    pub(super) fn seek_to_end(&mut self) {
+        self.following = !self.offers.past;
+        self.playing |= self.following;
+        let time = self.requested_until.floor();
+        if self.following {
+            // The notice may refer to the past moment that the user was viewing.
+            self.notice = None;
+        } else if self.file.is_none() && (self.awaited > 0 || (!self.finished && self.cursor.known < time)) {
+            self.goal = Some(SeekTarget::Place(CursorPosition { time, position: None }));
+        }
+        self.cursor.seek(self.cursor.known, self.linger());
+    }
+
     /// Plays to the next mark and pauses, or jumps there if already doing so. Skips all but the end of a long idle
     /// period. This is the presenter's "next" action.
     pub(super) fn play_to_mark(&mut self) -> Vec<Effect> {

@@ -14,8 +14,8 @@ use quorumscope_lab::view::Liveness;
 use super::playing::BEFORE_MS;
 use super::*;
 use crate::scenarios;
-use crate::source::Response;
 use crate::source::simulation::Engine;
+use crate::source::{Request, Response};
 
 /// A model with an engine that responds synchronously.
 pub(crate) struct Page {
@@ -391,4 +391,22 @@ fn hybrid_board_matches_event_at_marks() {
     page.model.cursor.go_to(switch.position, 0.0);
     let early = told(&page, switch.node.expect("a node has switched"));
     assert!(early.starts_with("switching"), "the note stands before the status in its event: {early}");
+}
+
+#[test]
+fn end_key_waits_for_records_in_flight() {
+    let until = Time(1_500_000);
+    let open = || Action::Open { scenario: scenarios::first().toml.into(), at: None };
+    let mut responses = Vec::new();
+    let request = Request::Open { scenario: scenarios::first().toml.into(), until, choices: String::new() };
+    Engine::default().handle(request, &mut |response| responses.push(response));
+    for delivered in 0..responses.len() {
+        let mut model = Model::new(Capabilities::SIMULATION, Pace::Smooth);
+        let mut actions: Vec<_> = responses.iter().cloned().map(Action::Response).collect();
+        actions.insert(delivered, Action::ToEnd);
+        for action in [open()].into_iter().chain(actions) {
+            model.update(action);
+        }
+        assert_eq!(model.cursor.time, until.0 as f64, "End after {delivered} responses");
+    }
 }

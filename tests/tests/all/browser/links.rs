@@ -174,9 +174,10 @@ fn reload_restores_run_without_stale_state() {
         page.until("another run", |seen| seen.time != left.time && seen.log != left.log).await;
         page.press(fantoccini::key::Key::End.into()).await;
         page.press('1').await;
-        let seen = page.until("its end", |seen| seen.seconds == seen.end).await;
-        let words: Vec<String> = page.read(WORDS).await;
+        // The first 1.5 s of a run arrive in several batches.
+        let seen = page.until("its end", |seen| seen.seconds >= 1.5).await;
         page.until_address("it names this moment", |address| names(address, &seen)).await;
+        let words: Vec<String> = page.read(WORDS).await;
         page.reload().await;
         let again = page.until("the same moment", |again| again.time == seen.time).await;
         assert_eq!((again.moment(), record(&again)), (seen.moment(), record(&seen)));
