@@ -51,7 +51,7 @@ fn leaderless_report_lists_candidate_and_missing_votes() {
             "Next: Nothing was listening where a41c07be dialed 5d8e2f90 and e7305b6a.",
         ],
     );
-    assert!(!told(&analysis).contains("level INFO") && !told(&analysis).contains("may have one"));
+    assert!(!told(&analysis).contains("level INFO") && !told(&analysis).contains("may have a leader"));
     assert!(told(&analysis).ends_with("Add the log of e7305b6a, starting a minute before 09:10:01.204."));
 }
 
