@@ -172,3 +172,10 @@ fn single_log_agrees_with_full_logs() {
         }
     }
 }
+
+#[test]
+fn records_that_share_a_line_keep_their_order() {
+    let sample = samples().into_iter().find(|sample| sample.files[0].0.contains("etcd-3.5-restarted")).unwrap();
+    let damage = HARMLESS.iter().position(|(kind, _)| *kind == "two on a line").unwrap();
+    assert_eq!(sample.check(1, 24, 10, damage), Ok(()));
+}

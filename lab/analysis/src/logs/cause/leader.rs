@@ -93,11 +93,12 @@ pub(super) fn logged_error<'a>(incident: &Incident<'a>) -> Option<Finding<'a>> {
 pub(super) fn left_after_election<'a>(incident: &Incident<'a>) -> Option<Finding<'a>> {
     let next = incident.next.filter(|next| next.won && next.leader != incident.leader)?;
     let closed = incident.failures_to(Failure::Closed).next()?;
-    // Both lines must be in one log, so that their order is certain.
+    // Both records must be in one log, so that their order is certain. They may share a line.
     let mut earlier =
         incident.cluster.before(closed.me, closed.at).take(MAX_READ).take_while(|e| e.at > closed.at - 2 * SECOND);
-    let elected =
-        earlier.find(|e| e.kind == EventKind::Follows && e.leader == Some(next.leader) && e.number < closed.number)?;
+    let elected = earlier.find(|e| {
+        e.kind == EventKind::Follows && e.leader == Some(next.leader) && (e.number, e.at) < (closed.number, closed.at)
+    })?;
     let is_timeout =
         |e: &Event| matches!(e.kind, EventKind::TimedOut | EventKind::PreCandidate | EventKind::GotVoteRequest);
     if !incident.cluster.reader.logs_transfers
