@@ -179,7 +179,9 @@ fn consensus(own: NodeId, now: &Observation) -> Check {
             "only this node has left the view; it still executes commands, and will vote again after the \
                 next view change",
         ),
-        Some(_) if now.threat() >= Level::Medium => Health::Warning.because("a replica misbehaves; see /bft/status"),
+        Some(_) if now.threat() >= Level::Medium => {
+            Health::Warning.because("the threat level is medium or higher; see /bft/status")
+        }
         Some(leader) => Health::Healthy.because(format!("{leader} leads")),
     }
 }
@@ -264,7 +266,7 @@ fn lagging_voters(node: &CheckContext<'_>, reading: &ReplicaReading) -> Check {
         return Health::Healthy.because("no voter is behind");
     }
     Health::Warning.because(format!(
-        "entries that were committed over {} s ago are missing on {}; check /health there",
+        "entries that were committed over {} s ago have not been acknowledged by {}; check /health there",
         STALL_TIMEOUT.as_secs(),
         status::names(&lagging).join(", ")
     ))

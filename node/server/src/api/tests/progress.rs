@@ -42,7 +42,7 @@ impl Nodes {
 
     /// Whether the `replication` check of another node names `node` as lagging.
     async fn is_named(&self, node: usize) -> bool {
-        let name = format!("missing on {}", self.configs[node].node.id);
+        let name = format!("not been acknowledged by {}", self.configs[node].node.id);
         for other in (0..self.configs.len()).filter(|other| *other != node) {
             let health = self.request(other, "GET /health", "").await.json;
             if health["checks"]["replication"]["detail"].as_str().unwrap().contains(&name) {
