@@ -35,7 +35,8 @@ pub(super) struct SearchOptions {
     /// --rule-off, faults that are likely to expose the missing rule]
     #[arg(long, value_name = "FAULTS")]
     faults: Option<String>,
-    /// Number of Byzantine nodes, with --faults byzantine [default: random, at most as many as the protocol tolerates]
+    /// Number of Byzantine nodes, with --faults byzantine or sustained-byzantine [default: random, at most as many as
+    /// the protocol tolerates]
     #[arg(long, value_name = "N", value_parser = integer::<u32>(0..=u64::from(MAX_NODES)))]
     pub(super) liars: Option<u32>,
     /// Network profile for timeouts, windows and faults: lan, wan or throughput
