@@ -8,9 +8,13 @@ use std::{fs, io};
 use siphasher::sip::SipHasher13;
 use walkdir::WalkDir;
 
+const ENGINE_CRATES: [&str; 8] =
+    ["core", "core/base", "core/hotstuff", "core/hybrid", "core/paxos", "core/pbft", "core/raft", "lab"];
+
 fn main() -> io::Result<()> {
     let mut digest = SipHasher13::new();
-    for dir in ["../core/src", "../lab/src"] {
+    for name in ENGINE_CRATES {
+        let dir = format!("../{name}/src");
         println!("cargo::rerun-if-changed={dir}");
         for entry in WalkDir::new(dir).sort_by_file_name() {
             let entry = entry?;

@@ -61,35 +61,16 @@
 #![warn(clippy::unwrap_used)]
 
 pub mod adversary;
-pub mod client;
-pub mod clocks;
-pub mod conviction;
-pub mod crypto;
-pub mod digest;
-pub mod edge;
-pub mod entry;
 pub mod event;
 pub mod executor;
-pub mod log;
-pub mod machine;
-pub mod membership;
-pub mod paged;
-pub mod protocol;
 pub mod protocols;
-pub mod quorum;
-pub mod readable;
 pub mod record;
-pub mod replica;
-pub mod rng;
-pub mod rules;
-pub mod sim;
-pub mod small_sort;
-pub mod snapshot;
-pub mod storage;
-pub mod tree;
-pub mod types;
+#[cfg(test)]
+mod tests;
 pub mod wire;
 
-#[cfg(test)]
-#[path = "../../tests/sweep.rs"]
-mod sweep;
+#[doc(inline)]
+pub use quorumscope_base::{
+    client, clocks, conviction, crypto, digest, edge, entry, log, machine, membership, paged, protocol, quorum,
+    readable, replica, rng, rules, sim, small_sort, snapshot, storage, tree, types,
+};

@@ -18,14 +18,15 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+pub use quorumscope_base::executor::ClientResponse;
 use serde::{Deserialize, Serialize};
 use strum::IntoStaticStr;
 
 use crate::client::request::Bundle;
 use crate::entry::Proposal;
-use crate::protocol::{Outcome, ReadRequest};
+use crate::protocol::ReadRequest;
 use crate::record::{Command, DropReason, Endpoint, Record};
-use crate::types::{ClientId, NodeId, RecordId, RequestNumber, Time};
+use crate::types::{ClientId, NodeId, RecordId, Time};
 
 /// The wire format version, sent as the first byte of every frame. Increment it when a wire type gains a variant or a
 /// field.
@@ -251,21 +252,6 @@ pub struct SignedRequest {
     pub id: RecordId,
     /// One proposal, with the client's signature.
     pub bundle: Arc<Bundle>,
-}
-
-/// A node's response to a client.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ClientResponse {
-    /// The responding node.
-    pub from: NodeId,
-    /// The receiving client.
-    pub client: ClientId,
-    /// The client's request number.
-    pub number: RequestNumber,
-    /// The id of the record that sent the response, which also identifies the response.
-    pub id: RecordId,
-    /// The outcome of the request.
-    pub outcome: Outcome,
 }
 
 /// A batch of records, in causal order. The list must be the last field, so that a relay can concatenate encoded

@@ -76,11 +76,11 @@ const witnessFiles = list("tests/scenarios/witness", ".toml");
 
 /** Returns every rule with its doc comment and its witness file, if it has one. */
 function definedRules() {
-  const code = list("core/src", "rules.rs").map(read).join("\n");
+  const code = list("core/base/src/rules", ".rs").map(read).join("\n");
   const definitions = [...code.matchAll(/((?:^ *\/\/\/.*\n)+) *\d+ \w+ = "(.+)", (\w+);/gm)];
   return reference.rules.map((name) => {
     const [, comment, , kind] = definitions.find((definition) => definition[2] === name) ?? [];
-    if (!comment) throw new Error(`the rule ${name} needs a comment in a rules.rs of the core`);
+    if (!comment) throw new Error(`the rule ${name} needs a comment in core/base/src/rules`);
     const stem = name.replace(/^(raft|session)\./, "").replace(".", "-");
     const witness = witnessFiles.find((path) => basename(path, ".toml") === stem);
     return { name, witness, kind: kind.toLowerCase(), says: uncomment(comment).replaceAll("\n", " ") };

@@ -58,5 +58,4 @@ pub use quorumscope_core::rng::Rng;
 extern crate self as quorumscope_lab;
 
 #[cfg(test)]
-#[path = "../../tests/sweep.rs"]
-mod sweep;
+use quorumscope_base::testing::sweep;

@@ -57,8 +57,7 @@ pub mod runtime;
 
 mod node;
 #[cfg(test)]
-#[path = "../../tests/sweep.rs"]
-mod sweep;
+use quorumscope_base::testing::sweep;
 
 pub use node::error::{Rejection, RequestError, UnknownOutcome};
 pub use node::handle::{Applied, Handle, MAX_COMMAND_BYTES, Status};

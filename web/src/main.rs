@@ -36,5 +36,4 @@ pub fn start(worker: Option<web_sys::Worker>) {
 }
 
 #[cfg(test)]
-#[path = "../../tests/sweep.rs"]
-mod sweep;
+use quorumscope_base::testing::sweep;

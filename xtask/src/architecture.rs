@@ -11,8 +11,24 @@ use std::fs;
 use std::path::Path;
 
 /// The workspace crates that each crate may depend on. Unlisted crates are unrestricted.
-const ALLOWED_DEPENDENCIES: [(&str, &[&str]); 18] = [
-    ("quorumscope-core", &[]),
+const ALLOWED_DEPENDENCIES: [(&str, &[&str]); 24] = [
+    ("quorumscope-base", &[]),
+    ("quorumscope-raft", &["quorumscope-base"]),
+    ("quorumscope-paxos", &["quorumscope-base"]),
+    ("quorumscope-pbft", &["quorumscope-base"]),
+    ("quorumscope-hotstuff", &["quorumscope-base"]),
+    ("quorumscope-hybrid", &["quorumscope-base", "quorumscope-pbft"]),
+    (
+        "quorumscope-core",
+        &[
+            "quorumscope-base",
+            "quorumscope-raft",
+            "quorumscope-paxos",
+            "quorumscope-pbft",
+            "quorumscope-hotstuff",
+            "quorumscope-hybrid",
+        ],
+    ),
     ("quorumscope-lab", &["quorumscope-core"]),
     ("quorumscope-lesson", &[]),
     ("quorumscope-analysis", &["quorumscope-core", "quorumscope-lab"]),

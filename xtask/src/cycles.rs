@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::{fs, io};
 
-/// The modules of `lab` that must not be part of a cycle. In `core`, this applies to all modules.
+/// The modules of `lab` that must not be part of a cycle. In `core` and `core/base`, this applies to all modules.
 const LAB_LAYERS: [&str; 4] = ["check", "scenario", "sim", "trace"];
 
 /// The top-level modules of the node. Each may import only those before it.
@@ -19,11 +19,13 @@ type Imports = BTreeMap<(String, String), String>;
 /// Returns one message for each import that is part of a cycle or violates the layer order of `node`.
 pub fn find(root: &Path) -> io::Result<Vec<String>> {
     let (mut core, mut lab, mut node) = (Imports::new(), Imports::new(), Imports::new());
+    let mut base = Imports::new();
+    read(root, "core/base/src", &mut base)?;
     read(root, "core/src", &mut core)?;
     read(root, "lab/src", &mut lab)?;
     read(root, "node/src", &mut node)?;
     lab.retain(|(from, _), _| LAB_LAYERS.contains(&from.as_str()));
-    Ok([cycles(&core), cycles(&lab), layer_violations(&node, &NODE_LAYERS)].concat())
+    Ok([cycles(&base), cycles(&core), cycles(&lab), layer_violations(&node, &NODE_LAYERS)].concat())
 }
 
 fn read(root: &Path, path: &str, imports: &mut Imports) -> io::Result<()> {
@@ -36,7 +38,8 @@ fn read(root: &Path, path: &str, imports: &mut Imports) -> io::Result<()> {
             }
         }
     } else if let Some(stem) = path.strip_suffix(".rs") {
-        let module: Vec<_> = stem.split('/').skip(2).filter(|name| *name != "mod").collect();
+        let module: Vec<_> =
+            stem.split('/').skip_while(|name| *name != "src").skip(1).filter(|name| *name != "mod").collect();
         for to in imported(&fs::read_to_string(root.join(path))?, module.len()) {
             imports.insert((module[0].to_owned(), to), path.to_owned());
         }

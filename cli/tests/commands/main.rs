@@ -18,8 +18,7 @@ mod install;
 mod json;
 mod maelstrom;
 mod properties;
-#[path = "../../../tests/sweep.rs"]
-mod sweep;
+use quorumscope_base::testing::sweep;
 mod traces;
 mod verdicts;
 

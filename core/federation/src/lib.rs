@@ -64,5 +64,4 @@ pub mod topology;
 pub mod types;
 
 #[cfg(test)]
-#[path = "../../../tests/sweep.rs"]
-mod sweep;
+use quorumscope_base::testing::sweep;

@@ -2,15 +2,16 @@
 
 use std::sync::Arc;
 
-use super::testing::RecordingMachine;
+use quorumscope_base::testing::adapters::{TestProtocol, settings};
+use quorumscope_base::testing::executor::RecordingMachine;
+use quorumscope_base::testing::{CLUSTER, TestKeys, bundle, request};
+
 use super::{Executor, Fatal, MemoryCluster, Output};
 use crate::machine::kv::KeyValue;
 use crate::machine::session::Sessions;
 use crate::protocol::{Input, Outcome, Protocol};
 use crate::protocols::{hotstuff, hybrid, paxos, pbft, raft};
 use crate::replica::epoch::Epochs;
-use crate::replica::testing::adapters::{TestProtocol, settings};
-use crate::replica::testing::{CLUSTER, TestKeys, bundle, request};
 use crate::rules::{AllOn, Switches};
 use crate::types::{NodeId, Now};
 

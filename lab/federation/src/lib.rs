@@ -35,5 +35,4 @@ pub mod sim;
 #[cfg(test)]
 mod golden;
 #[cfg(test)]
-#[path = "../../../tests/sweep.rs"]
-mod sweep;
+use quorumscope_base::testing::sweep;

@@ -12,6 +12,5 @@ mod parity;
 mod readme;
 mod regressions;
 mod snapshot;
-#[path = "../../sweep.rs"]
-mod sweep;
+use quorumscope_base::testing::sweep;
 mod witness;

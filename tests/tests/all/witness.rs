@@ -144,7 +144,7 @@ fn rules_doc_lists_each_rule_and_witness() {
 fn rules_without_witness_have_documented_unit_test() {
     let text = list_of_rules();
     let mut core = Vec::new();
-    sources(&PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../core/src"), &mut core);
+    sources(&PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../core"), &mut core);
     for (rule, test) in IN_CORE_ALONE {
         // The test may be generic over protocols.
         let begins = [format!("fn {test}("), format!("fn {test}<")];
@@ -170,7 +170,7 @@ fn section(text: &str, heading: &str) -> Vec<Vec<String>> {
 fn known_traps_reference_existing_rules_or_tests() {
     let text = include_str!("../../../docs/reference/traps.md");
     let mut code = Vec::new();
-    for dir in ["../core/src", "../node/src", "../node/server/src"] {
+    for dir in ["../core", "../node/src", "../node/server/src"] {
         sources(&PathBuf::from(env!("CARGO_MANIFEST_DIR")).join(dir), &mut code);
     }
     let rows = ["## Raft", "## Byzantine", "## Storage"].map(|heading| section(text, heading)).concat();

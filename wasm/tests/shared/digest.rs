@@ -4,7 +4,7 @@ use quorumscope_core::digest::DigestChain;
 use std::hash::{Hash as _, Hasher as _};
 use wasm_bindgen_test::wasm_bindgen_test;
 
-/// The value that the native unit test in `core/src/digest.rs` expects.
+/// The value that the native unit test in `core/base/src/digest.rs` expects.
 const SEEN_NATIVELY: u64 = 1_064_122_250_598_105_011;
 
 #[wasm_bindgen_test]

@@ -1,6 +1,7 @@
 //! Tests that the recording executor follows the executor contract and that its records are complete.
 
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::Relaxed;
 
 use bytes::Bytes;
 
@@ -163,7 +164,7 @@ fn snapshots_bound_log_and_survive_restart() {
     sync(&mut node, &mut image);
     let mut states = Vec::new();
     node.on_request(request_id(0), open_session());
-    let requests = if crate::sweep::is_whole() { 2_000 } else { 200 };
+    let requests = if quorumscope_base::testing::sweep::is_whole() { 2_000 } else { 200 };
     for number in 2..requests {
         let set = Operation::Set { key: format!("k{}", number % 3), value: format!("{number:4000}") }.encode();
         let (client, acknowledged) = (ClientId(1), RequestNumber(number - 1));

@@ -14,8 +14,7 @@ mod pasted_damage;
 mod reports;
 mod samples;
 mod servers;
-#[path = "../../../../tests/sweep.rs"]
-mod sweep;
+use quorumscope_base::testing::sweep;
 mod systems;
 mod systems_pasted;
 mod unknown_lines;

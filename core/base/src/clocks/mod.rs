@@ -1,0 +1,248 @@
+//! Majority agreement on wall-clock time, so that one faulty clock cannot distort the timestamps of log entries.
+//!
+//! Nodes attach a [`ClockReading`] to their messages. [`Clocks`] keeps the latest reading from each peer and computes
+//! the time that a majority of the voters has reached. The caller passes that time to the protocol as [`Now::wall`], so
+//! every protocol uses it to create and validate timestamps and to schedule ticks.
+//!
+//! - **A single faulty clock is outvoted.** A node uses its own clock only if it is within half the [`TOLERANCE`] of
+//!   the agreed time.
+//! - **A forward jump by a majority looks like downtime.** The agreed time follows immediately.
+//! - **A backward jump by a majority does not stop expiry.** Each node keeps a *floor*: the highest agreed time so far,
+//!   which advances at 90% of real time until the clocks catch up. A node votes with the later of its clock and its
+//!   floor.
+//! - **A silent voter never votes for a jump.** Its vote is the last agreed time, extrapolated with the monotonic
+//!   clock.
+//!
+//! Caveats: the monotonic clock is trusted, as it is for leases. A reading lags by the message delay, so the agreed
+//! time errs towards the past. A node that starts while one voter is down and another's clock is behind takes the
+//! earlier of the two clocks.
+//!
+//! See `survey` for clock skew diagnostics.
+
+mod survey;
+#[cfg(test)]
+mod tests;
+
+use serde::{Deserialize, Serialize};
+pub use survey::ClockSurvey;
+
+use crate::quorum::{half, majority};
+use crate::rules::{Rule, Rules};
+use crate::small_sort;
+use crate::types::{MonoTime, NodeId, Now, TimeDelta, WallTime};
+
+/// One wrong clock among three or more voters shifts an expiry by this much at most.
+pub const TOLERANCE: TimeDelta = TimeDelta::from_secs(1);
+
+/// A node uses its own clock if it is this close to the agreed time. This is half the tolerance, because one clock may
+/// be at one extreme when it timestamps a value and at the other when it expires the value.
+const SLACK: TimeDelta = TimeDelta(TOLERANCE.0 / 2);
+
+/// A peer counts as silent if its latest reading is older than this.
+const MAX_READING_AGE: TimeDelta = TimeDelta::from_secs(3);
+
+/// Peers must contradict a node's clock for this long before its agreed time moves back. This exceeds
+/// `MAX_READING_AGE`, so delayed readings expire first.
+const CONTRADICTION_TIMEOUT: TimeDelta = TimeDelta::from_secs(4);
+
+/// The interval at which the agreed time is recomputed while no clock jumps.
+const REVIEW_INTERVAL: TimeDelta = TimeDelta::from_millis(100);
+
+/// The clock readings that a node sends to its peers.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ClockReading {
+    /// The sender's wall clock.
+    pub wall: WallTime,
+    /// The latest time that the sender knows to be confirmed by a majority.
+    pub floor: WallTime,
+}
+
+/// The agreed time, as computed by `Clocks::review`. The default uses the node's own clock.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct AgreedTime(Option<(MonoTime, WallTime)>);
+
+/// One node's view of the cluster's clocks. It is not persisted across restarts.
+///
+/// Call [`on_reading`](Self::on_reading) for each reading that arrives. Before a step, call [`review`](Self::review) if
+/// [`is_due`](Self::is_due) returns true, and pass the local clock readings to the protocol through
+/// [`AgreedTime::read`].
+#[derive(Clone, Debug)]
+pub struct Clocks {
+    node: NodeId,
+    /// Whether the protocol's replicas reject a timestamp that is far from their own time.
+    stamps_are_checked: bool,
+    rule_enabled: bool,
+    /// The last reading of each peer, and when it arrived.
+    peers: Vec<(NodeId, MonoTime, ClockReading)>,
+    /// The agreed time and when it was computed. `None` until readings from a majority have arrived.
+    confirmed: Option<(MonoTime, WallTime)>,
+    floor: (MonoTime, WallTime),
+    /// The time since which the majority has been behind both the agreed time and this node's clock.
+    contradicted: Option<MonoTime>,
+    reviewed: Now,
+    has_new_readings: bool,
+}
+
+impl ClockReading {
+    /// Extrapolates the reading by `age`.
+    fn after(self, age: TimeDelta) -> Self {
+        Self { wall: self.wall + age, floor: self.floor + slowed(age) }
+    }
+
+    fn vote(self) -> WallTime {
+        self.wall.max(self.floor)
+    }
+}
+
+impl AgreedTime {
+    /// Returns the clock readings for a protocol step: `now`, with the wall clock replaced by the agreed time if the
+    /// two differ by more than half the tolerance.
+    #[inline]
+    #[must_use]
+    pub fn read(self, now: Now) -> Now {
+        match self.0.map(|anchor| extrapolate(anchor, now.mono)) {
+            Some(wall) if abs_diff(wall, now.wall) > SLACK => Now { wall, ..now },
+            Some(_) | None => now,
+        }
+    }
+}
+
+impl Clocks {
+    /// Creates the state of a node that has no peer readings yet. Set `stamps_are_checked` for Byzantine protocols.
+    #[must_use]
+    pub fn new(node: NodeId, stamps_are_checked: bool, rules: &impl Rules, now: Now) -> Self {
+        Self {
+            node,
+            stamps_are_checked,
+            rule_enabled: rules.on(Rule::MajorityConfirmsTime),
+            peers: Vec::new(),
+            confirmed: None,
+            floor: (now.mono, WallTime(0)),
+            contradicted: None,
+            reviewed: now,
+            has_new_readings: true,
+        }
+    }
+
+    /// Raises the floor to the last log time in the node's store. Call this only once, at startup; otherwise a
+    /// Byzantine leader could raise the floor with each entry.
+    pub fn resume(&mut self, now: MonoTime, log_time: WallTime) {
+        self.floor = (now, self.floor_at(now).max(log_time));
+    }
+
+    /// Returns the reading to attach to an outgoing message.
+    #[inline]
+    #[must_use]
+    pub fn reading(&self, now: Now) -> ClockReading {
+        ClockReading { wall: now.wall, floor: self.floor_at(now.mono) }
+    }
+
+    /// Records a peer's reading. The caller must have authenticated the peer, which bounds the number of stored
+    /// readings.
+    #[inline]
+    pub fn on_reading(&mut self, now: MonoTime, from: NodeId, reading: ClockReading) {
+        self.has_new_readings |=
+            self.confirmed.is_none_or(|anchor| abs_diff(extrapolate(anchor, now), reading.vote()) > SLACK);
+        match self.peers.iter_mut().find(|(peer, ..)| *peer == from) {
+            Some(known) => *known = (from, now, reading),
+            None => self.peers.push((from, now, reading)),
+        }
+    }
+
+    /// Whether the agreed time should be recomputed with `review`.
+    #[inline]
+    #[must_use]
+    pub fn is_due(&self, now: Now) -> bool {
+        self.has_new_readings
+            || now.mono - self.reviewed.mono >= REVIEW_INTERVAL
+            || self.jump_us(now).unsigned_abs() > SLACK.0
+    }
+
+    /// How far the node's wall clock has jumped since the last review, in microseconds. Negative for a backward jump.
+    #[inline]
+    #[must_use]
+    pub fn jump_us(&self, now: Now) -> i64 {
+        ahead_us(now.wall, extrapolate((self.reviewed.mono, self.reviewed.wall), now.mono))
+    }
+
+    /// Recomputes the time that a majority of `voters` has reached. If `voters` is empty, uses the node's own clock.
+    pub fn review(&mut self, now: Now, voters: &[NodeId]) {
+        (self.reviewed, self.has_new_readings) = (now, false);
+        let steady = self.confirmed.map(|anchor| extrapolate(anchor, now.mono));
+        let Some(reached) = self.reached(now, voters, steady) else { return };
+        // After a stall, all queued readings are old and look like a backward jump. Distrust them if the node's own
+        // clock has not jumped.
+        let doubted = steady.filter(|steady| *steady - reached > SLACK && *steady - now.wall <= SLACK);
+        self.contradicted = doubted.map(|_| self.contradicted.unwrap_or(now.mono));
+        let waits = self.contradicted.is_some_and(|since| now.mono - since < CONTRADICTION_TIMEOUT);
+        let time = doubted.filter(|_| waits).unwrap_or(reached);
+        self.confirmed = Some((now.mono, time));
+        if time > self.floor_at(now.mono) {
+            self.floor = (now.mono, time);
+        }
+    }
+
+    /// Returns the agreed time as of the last review.
+    ///
+    /// Until readings from a majority have arrived, a leader uses its floor. A replica of a Byzantine protocol uses its
+    /// own clock instead, because a quorum validates each timestamp.
+    #[inline]
+    #[must_use]
+    pub fn agreed(&self) -> AgreedTime {
+        let at = self.reviewed.mono;
+        let unconfirmed = || (!self.stamps_are_checked).then(|| (at, self.floor_at(at)));
+        AgreedTime(self.confirmed.or_else(unconfirmed).filter(|_| self.rule_enabled))
+    }
+
+    /// The latest time that a majority votes for, or that half of the voters know as confirmed. Both include an honest
+    /// voter. The second lets a node with a wrong clock learn the time while another voter is down.
+    fn reached(&self, now: Now, voters: &[NodeId], steady: Option<WallTime>) -> Option<WallTime> {
+        if voters.is_empty() {
+            return Some(self.reading(now).vote());
+        }
+        let oldest = if steady.is_some() { MAX_READING_AGE } else { TimeDelta(u64::MAX) };
+        let readings = || voters.iter().map(|voter| self.reading_of(*voter, now, oldest));
+        let count = voters.len() as u32;
+        let voted = latest(majority(count), readings().filter_map(|it| it.map(ClockReading::vote).or(steady)))?;
+        Some(latest(half(count), readings().flatten().map(|it| it.floor)).map_or(voted, |known| known.max(voted)))
+    }
+
+    /// Returns a node's latest reading, extrapolated to `now`, or `None` if it is older than `oldest`.
+    fn reading_of(&self, node: NodeId, now: Now, oldest: TimeDelta) -> Option<ClockReading> {
+        if node == self.node {
+            return Some(self.reading(now));
+        }
+        let (_, heard, reading) = self.peers.iter().find(|(peer, ..)| *peer == node)?;
+        Some(now.mono - *heard).filter(|age| *age <= oldest).map(|age| reading.after(age))
+    }
+
+    fn floor_at(&self, now: MonoTime) -> WallTime {
+        self.floor.1 + slowed(now - self.floor.0)
+    }
+}
+
+/// Returns the `count`-th latest of `times`, or `None` if there are fewer than `count`.
+fn latest(count: u32, times: impl Iterator<Item = WallTime>) -> Option<WallTime> {
+    let mut times: smallvec::SmallVec<[WallTime; 8]> = times.collect();
+    small_sort::sort(&mut times, |a, b| a > b);
+    times.get((count as usize).checked_sub(1)?).copied()
+}
+
+/// Extrapolates a past wall-clock reading to `now` with the monotonic clock.
+fn extrapolate((at, time): (MonoTime, WallTime), now: MonoTime) -> WallTime {
+    time + (now - at)
+}
+
+/// Scales `span` to the floor's rate of 90%. This is slower than any clock, so the clocks catch up.
+fn slowed(span: TimeDelta) -> TimeDelta {
+    TimeDelta(span.0 - span.0 / 10)
+}
+
+fn abs_diff(one: WallTime, other: WallTime) -> TimeDelta {
+    TimeDelta(one.0.abs_diff(other.0))
+}
+
+fn ahead_us(one: WallTime, other: WallTime) -> i64 {
+    let distance = i64::try_from(abs_diff(one, other).0).unwrap_or(i64::MAX);
+    if one < other { -distance } else { distance }
+}

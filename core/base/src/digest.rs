@@ -1,0 +1,107 @@
+//! Digests for comparing runs.
+//!
+//! A non-cryptographic 64-bit hash that is cheap both natively and in wasm: it needs one multiplication and one
+//! rotation per word, and no 128-bit products. Types feed it through `derive(Hash)`. The standard library hashes
+//! lengths and discriminants at pointer width, so they are widened to 64 bits to make 32-bit and 64-bit targets agree.
+
+use core::hash::Hasher;
+
+/// A running digest.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct DigestChain(u64);
+
+impl DigestChain {
+    /// Creates a digest with no input.
+    #[must_use]
+    pub const fn new() -> Self {
+        Self(0x243F_6A88_85A3_08D3)
+    }
+
+    #[inline]
+    fn mix(&mut self, word: u64) {
+        self.0 = (self.0.rotate_left(23) ^ word).wrapping_mul(0x9E37_79B9_7F4A_7C15);
+    }
+}
+
+impl Default for DigestChain {
+    fn default() -> Self {
+        Self::new()
+    }
+}
+
+impl Hasher for DigestChain {
+    fn finish(&self) -> u64 {
+        let mut word = self.0;
+        word = (word ^ (word >> 32)).wrapping_mul(0xD6E8_FEB8_6659_FD93);
+        word ^ (word >> 32)
+    }
+
+    #[inline]
+    fn write(&mut self, bytes: &[u8]) {
+        let (words, rest) = bytes.as_chunks::<8>();
+        for word in words {
+            self.mix(u64::from_le_bytes(*word));
+        }
+        if !rest.is_empty() {
+            self.mix(rest.iter().rev().fold(0, |word, byte| word << 8 | u64::from(*byte)));
+        }
+    }
+
+    #[inline]
+    fn write_u8(&mut self, value: u8) {
+        self.mix(u64::from(value));
+    }
+
+    #[inline]
+    fn write_u16(&mut self, value: u16) {
+        self.mix(u64::from(value));
+    }
+
+    #[inline]
+    fn write_u32(&mut self, value: u32) {
+        self.mix(u64::from(value));
+    }
+
+    #[inline]
+    fn write_u64(&mut self, value: u64) {
+        self.mix(value);
+    }
+
+    #[inline]
+    fn write_usize(&mut self, value: usize) {
+        self.mix(value as u64);
+    }
+
+    #[inline]
+    fn write_isize(&mut self, value: isize) {
+        self.mix(value as i64 as u64);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::hash::Hash;
+
+    use super::*;
+
+    fn digest(value: &impl Hash) -> u64 {
+        let mut chain = DigestChain::new();
+        value.hash(&mut chain);
+        chain.finish()
+    }
+
+    #[test]
+    fn digest_depends_on_order_and_length() {
+        assert_ne!(digest(&[1u64, 2]), digest(&[2u64, 1]));
+        assert_ne!(digest(&("ab", "c")), digest(&("a", "bc")));
+        assert_ne!(digest(&vec![0u8]), digest(&vec![0u8, 0]));
+    }
+
+    #[test]
+    fn digest_matches_golden_value() {
+        assert_eq!(digest(&(1u64, "raft", Some(3u32), vec![1u8, 2, 3])), KNOWN);
+    }
+
+    /// Recorded on x86-64. The wasm tests compare against the same value.
+    const KNOWN: u64 = 1_064_122_250_598_105_011;
+}

@@ -1,0 +1,97 @@
+//! Holds, which keep a watcher's unread changes in a full history.
+//!
+//! A replica can apply more than a whole history between two reads of a watcher. So the watcher holds the block that
+//! contains its cursor, and the history discards nothing from that block on. Holds are local to a replica, and affect
+//! neither digests nor snapshots.
+
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::Relaxed;
+
+/// How far holds may grow a history beyond its limit, in bytes. A watcher that lags by more loses its position.
+pub const MAX_HELD_BYTES: usize = 64 << 20;
+
+/// Keeps the changes after a cursor in one or more histories until it is dropped. The default holds nothing.
+#[derive(Debug, Default)]
+pub struct HistoryHold(Vec<Arc<AtomicBool>>);
+
+/// Counts the holds on one block. The flag is set once they have been revoked.
+#[derive(Debug, Default)]
+pub(super) struct Holders(Arc<AtomicBool>);
+
+impl FromIterator<Self> for HistoryHold {
+    fn from_iter<I: IntoIterator<Item = Self>>(holds: I) -> Self {
+        Self(holds.into_iter().flat_map(|hold| hold.0).collect())
+    }
+}
+
+impl Holders {
+    pub(super) fn hold(&self) -> HistoryHold {
+        HistoryHold(vec![Arc::clone(&self.0)])
+    }
+
+    pub(super) fn is_held(&self) -> bool {
+        Arc::strong_count(&self.0) > 1 && !self.0.load(Relaxed)
+    }
+
+    pub(super) fn revoke(&self) {
+        self.0.store(true, Relaxed);
+    }
+}
+
+/// A copy of a history has no watchers.
+impl Clone for Holders {
+    fn clone(&self) -> Self {
+        Self::default()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::{History, HistoryEvent, HistoryEventKind};
+    use super::*;
+
+    const VALUE_BYTES: usize = 1 << 20;
+
+    /// Appends events of 1 MiB to a history that has space for two.
+    fn push(history: &mut History, count: usize) {
+        let value = vec![0; VALUE_BYTES];
+        for _ in 0..count {
+            let revision = history.last() + 1;
+            let event = HistoryEvent { revision, kind: HistoryEventKind::Set, key: "k", value: &value };
+            history.push(event, VALUE_BYTES * 5 / 2);
+        }
+    }
+
+    #[test]
+    fn hold_retains_events_until_dropped() {
+        let mut history = History::default();
+        let first = history.hold(0);
+        push(&mut history, 9);
+        assert_eq!(history.since(0).count(), 9);
+        assert_eq!(History::from(history.save(VALUE_BYTES * 3 / 2)).oldest(), 8, "a snapshot ignores holds");
+
+        let second = history.hold(4);
+        drop(first);
+        history.trim();
+        assert_eq!(history.oldest(), 4);
+        drop(second);
+        history.trim();
+        assert_eq!((history.oldest(), history.held_bytes()), (7, 0));
+    }
+
+    #[test]
+    fn hold_ends_at_size_limit_or_revocation() {
+        let mut history = History::default();
+        let _lagging = history.hold(0);
+        push(&mut history, MAX_HELD_BYTES / VALUE_BYTES + 3);
+        assert_eq!(history.oldest(), history.last() - 2);
+
+        let _revoked = history.hold(history.last());
+        push(&mut history, 5);
+        assert!(history.held_bytes() > 3 * VALUE_BYTES);
+        history.revoke_oldest_hold();
+        history.trim();
+        assert_eq!(history.oldest(), history.last() - 2);
+    }
+}

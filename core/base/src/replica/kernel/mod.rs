@@ -1,0 +1,169 @@
+//! Execution of committed batches, shared by all Byzantine fault-tolerant protocols.
+//!
+//! The protocol decides the order of batches, and its [`Kernel`] does the rest. The kernel appends the entries to the
+//! log, applies them once they are durable, signs a reply for each request, and caches the replies for retries (PBFT
+//! §4.1, §4.2).
+//!
+//! All protocols keep, store and transfer their checkpoints in [`Snapshots`]. PBFT and the hybrid's two-round protocol
+//! also share [`Timers`]. HotStuff uses a pacemaker instead, and skips a checkpoint rather than wait for a snapshot.
+
+mod fetch;
+mod leader_monitor;
+mod prober;
+mod retransmit;
+mod snapshots;
+mod store;
+mod timeout;
+mod timers;
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+pub use leader_monitor::LeaderMonitor;
+pub use prober::{NEGLIGIBLE_BYTES, ProbeRound, Prober, negligible};
+pub use retransmit::{Retransmission, Retransmitter};
+pub use snapshots::{CheckpointSettings, Checkpointed, Snapshots};
+pub use timeout::AdaptiveTimeout;
+pub use timers::{RateLimiter, Timers};
+
+use super::epoch::change::{self, InvalidChange};
+use super::persist::Persist;
+use super::pool::Limits;
+use super::{Batch, Pool, Reply};
+use crate::crypto::{Domain, Hash256, Signature, Signer};
+use crate::log::Log;
+use crate::membership::Membership;
+use crate::protocol::{ApplyResult, Effects, Input, Outcome};
+use crate::storage::DiskImage;
+use crate::types::{LogIndex, NodeId, Sequence, Term, TimeDelta, WallTime};
+
+/// A batch whose entries are in the log.
+#[derive(Clone, Copy, Debug)]
+pub struct Execution {
+    pub sequence: Sequence,
+    /// The last index of the log after the batch.
+    pub last: LogIndex,
+    /// The batch hash that is included in replies.
+    pub hash: Hash256,
+}
+
+/// A replica's log, pending writes and client requests. `H` is the protocol's hard state.
+#[derive(Clone, Debug)]
+pub struct Kernel<H> {
+    pub id: NodeId,
+    pub domain: Domain,
+    pub members: Membership,
+    /// `None` if the replica is not a voter, or has no key or no store. Such a replica sends no messages.
+    pub signer: Option<Arc<dyn Signer>>,
+    pub log: Log,
+    /// The log time of the last entry; `None` before the first.
+    pub log_time: Option<WallTime>,
+    pub persist: Persist<H>,
+    /// Pending requests, and the latest replies to each client.
+    pub pool: Pool,
+    pub retransmitter: Retransmitter,
+    /// The last index that the executor was asked to apply.
+    pub apply_requested: LogIndex,
+    pub applied: LogIndex,
+    /// Nothing in the state machine expires before this log time.
+    pub expiry: Option<WallTime>,
+    /// Batches whose replies are still outstanding, in order, each with the log index that precedes its first entry.
+    pub awaiting_reply: VecDeque<(LogIndex, Execution)>,
+}
+
+impl<H: Default> Kernel<H> {
+    /// Recovers from a disk image. The state machine starts from the image's snapshot.
+    pub fn recover(
+        id: NodeId,
+        domain: Domain,
+        members: Membership,
+        signer: Option<Arc<dyn Signer>>,
+        limits: Limits,
+        image: &DiskImage<H>,
+    ) -> Self {
+        let snapshot = image.snapshot.as_ref().map(|snapshot| &snapshot.meta);
+        let applied = snapshot.map_or(LogIndex::ZERO, |meta| meta.index);
+        let log = Log::after(image.base, &image.log);
+        Self {
+            id,
+            domain,
+            members,
+            signer,
+            log_time: log.last().map(|last| last.log_time).or_else(|| Some(snapshot?.log_time)),
+            persist: Persist::new(image.incarnation, log.last_index()),
+            log,
+            pool: Pool::new(limits),
+            retransmitter: Retransmitter::default(),
+            apply_requested: applied,
+            applied,
+            expiry: None,
+            awaiting_reply: VecDeque::new(),
+        }
+    }
+
+    /// Appends a committed batch that was first proposed in `view`. No entry gets a log time below `floor`. Returns the
+    /// number of entries.
+    pub fn append(&mut self, batch: &Batch, view: Term, floor: Option<WallTime>) -> u64 {
+        let before = self.log.last_index();
+        let entries = batch.entries_after(before, view.in_instance(self.domain.instance), floor.unwrap_or_default());
+        self.log.extend(&entries);
+        self.log_time = entries.last().map(|last| last.log_time).or(self.log_time);
+        self.persist.append(entries);
+        for bundle in batch.bundles() {
+            self.pool.executed(&bundle.hash());
+        }
+        self.log.last_index().0 - before.0
+    }
+
+    /// Returns the next epoch's members if the batch contains a valid membership change. `void` is called for each
+    /// change that has no effect.
+    pub fn successors(&self, batch: &Batch, by_anybody: bool, void: impl FnMut(InvalidChange)) -> Option<Membership> {
+        let bundles = batch.bundles().iter().map(|bundle| &**bundle);
+        change::first(bundles, self.domain.configuration, &self.members, by_anybody, void)
+    }
+
+    /// Asks the executor to apply the log up to `through`.
+    pub fn apply_through<M, E>(&mut self, through: LogIndex, out: &mut Effects<M, H, E>) {
+        if through > self.apply_requested {
+            out.apply(self.apply_requested.next(), through);
+            self.apply_requested = through;
+        }
+    }
+
+    /// Signs and sends a reply for each applied request. A client waits for f+1 matching replies.
+    pub fn on_applied<M, E>(
+        &mut self,
+        view: Term,
+        through: LogIndex,
+        results: Vec<ApplyResult>,
+        out: &mut Effects<M, H, E>,
+    ) {
+        self.applied = self.applied.max(through);
+        for ApplyResult { index, client, number, result } in results {
+            while self.awaiting_reply.pop_front_if(|(_, execution)| execution.last < index).is_some() {}
+            let batch = self.awaiting_reply.front().filter(|(after, _)| *after < index);
+            let (Some((_, execution)), Some(signer)) = (batch, &self.signer) else { continue };
+            let signature = Signature([0; 64]);
+            let reply = Reply { by: self.id, view, client, number, index, batch: execution.hash, result, signature };
+            let reply = reply.signed(self.domain.cluster, &**signer);
+            self.pool.cache_reply(reply.clone());
+            out.respond(client, number, Outcome::Replied(Box::new(reply)));
+        }
+        while self.awaiting_reply.pop_front_if(|(_, execution)| execution.last <= through).is_some() {}
+    }
+
+    /// Returns when a leader must next advance log time from `time`: at the next expiry, or after `jump` at the latest.
+    pub fn tick_due(&self, time: WallTime, jump: TimeDelta) -> WallTime {
+        self.expiry.filter(|expiry| *expiry > time).map_or(time + jump, |expiry| expiry.min(time + jump))
+    }
+}
+
+/// Rejects unsigned commands and reads that bypass the log, because no single replica can be trusted with either.
+pub fn reject_unsigned<M, H, E>(input: &Input<M>, out: &mut Effects<M, H, E>) {
+    let mut refuse = |client, number| out.respond(client, number, Outcome::NotLeader { leader: None });
+    if let Input::Propose(proposals) = input {
+        proposals.iter().for_each(|proposal| refuse(proposal.client, proposal.number));
+    } else if let Input::Read(reads) = input {
+        reads.iter().for_each(|read| refuse(read.client, read.number));
+    }
+}

@@ -1,0 +1,108 @@
+//! Protocol rules that the laboratory can switch off.
+//!
+//! Every rule is a named switch that is on by default. The web page and the lessons use the switches to break a
+//! protocol on purpose, and tests use them to show that the checkers detect the result. The native node uses [`AllOn`],
+//! whose checks are constants and cost nothing. Witness scenarios are in `tests/scenarios/witness/<rule>.toml`.
+
+mod clocks;
+mod epoch;
+mod hotstuff;
+mod hybrid;
+mod paxos;
+mod pbft;
+mod raft;
+mod registry;
+mod session;
+
+use core::fmt::Debug;
+
+use serde::{Deserialize, Serialize};
+
+/// The kind of property that a rule protects.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum RuleKind {
+    /// Without the rule, the protocol can produce incorrect results.
+    Safety,
+    /// Without the rule, the protocol can stop making progress.
+    Liveness,
+}
+
+/// A protocol rule that the laboratory can switch off.
+///
+/// The rules of all protocols are constants of this type. [`Rule::ALL`] lists them.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct Rule(u8);
+
+/// A rule with its name, its kind and the identifier of its constant.
+type Definition = (Rule, &'static str, RuleKind, &'static str);
+
+/// Defines rules, each with a number, a constant, a name for scenario files and a kind. A new rule takes the next
+/// number that no protocol uses.
+macro_rules! rules {
+    ($($(#[$doc:meta])* $number:literal $rule:ident = $name:literal, $kind:ident;)*) => {
+        #[allow(non_upper_case_globals, reason = "the constants are the variants of an open enum")]
+        impl $crate::rules::Rule {
+            $($(#[$doc])* pub const $rule: Self = Self($number);)*
+        }
+
+        pub(super) const RULES: &[$crate::rules::Definition] =
+            &[$(($crate::rules::Rule::$rule, $name, $crate::rules::RuleKind::$kind, stringify!($rule))),*];
+    };
+}
+
+use rules;
+
+/// The set of enabled rules.
+pub trait Rules: Clone + Debug {
+    /// Whether `rule` is on.
+    fn on(&self, rule: Rule) -> bool;
+
+    /// Whether all rules are on. Otherwise an honest node may contradict itself.
+    fn all_on(&self) -> bool;
+}
+
+/// A rule set in which every rule is always on. Used by the native node.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct AllOn;
+
+impl Rules for AllOn {
+    #[inline]
+    fn on(&self, _rule: Rule) -> bool {
+        true
+    }
+
+    fn all_on(&self) -> bool {
+        true
+    }
+}
+
+/// Rules that can be switched off, for the laboratory.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct Switches {
+    off: u128,
+}
+
+impl Switches {
+    /// Creates a rule set with all rules on.
+    #[must_use]
+    pub fn all_on() -> Self {
+        Self::default()
+    }
+
+    /// Returns this rule set with `rule` switched off.
+    #[must_use]
+    pub fn without(self, rule: Rule) -> Self {
+        Self { off: self.off | 1 << rule.0 }
+    }
+}
+
+impl Rules for Switches {
+    #[inline]
+    fn on(&self, rule: Rule) -> bool {
+        self.off & (1 << rule.0) == 0
+    }
+
+    fn all_on(&self) -> bool {
+        self.off == 0
+    }
+}

@@ -1,0 +1,202 @@
+//! The receiving side of a pipelined snapshot transfer.
+//!
+//! [`SnapshotReceiver`] puts chunks in order, and passes them to a file if the node has a [`Spool`], or else to memory.
+//! No call blocks: a slow file delays the acknowledgements, and thereby the sender.
+
+use core::fmt::Debug;
+use std::sync::Arc;
+
+use bytes::Bytes;
+
+use super::{Blob, Snapshot, SnapshotAssembler, SnapshotMeta};
+
+/// Storage outside memory for snapshots that are being received.
+pub trait Spool: Debug + Send + Sync {
+    /// Starts a file for a snapshot of `total` bytes, without blocking. Returns `None` if the snapshot should be
+    /// assembled in memory instead.
+    fn create(&self, meta: &SnapshotMeta, total: u64) -> Option<Arc<dyn SpoolFile>>;
+}
+
+/// A file that is written in the background. Dropping an incomplete file deletes it.
+pub trait SpoolFile: Debug + Send + Sync {
+    /// Queues the next bytes of the snapshot, without blocking. Returns `false` if the queue cannot take them now.
+    fn try_append(&self, bytes: Bytes) -> bool;
+
+    /// The progress of the background writes.
+    fn status(&self) -> SpoolStatus;
+}
+
+/// The state of a [`SpoolFile`].
+#[derive(Clone, Debug)]
+pub enum SpoolStatus {
+    /// Some bytes have not been written yet.
+    Writing,
+    /// All bytes have been written, and the blob reads them.
+    Complete(Blob),
+    /// All bytes have arrived, but they do not fit on the disk yet. The receiver reports byte 0 meanwhile, so that the
+    /// sender switches to a newer snapshot, which may be smaller.
+    DiskFull,
+    /// A write failed. The receiver starts again at byte 0, in memory.
+    Failed,
+}
+
+/// A snapshot that is being received. Its chunks may be lost, duplicated or reordered.
+#[derive(Clone, Debug)]
+pub struct SnapshotReceiver {
+    /// Stays empty while there is a `file`.
+    memory: SnapshotAssembler,
+    /// Used once, when the first bytes arrive. A heartbeat alone creates no file.
+    spool: Option<Arc<dyn Spool>>,
+    file: Option<Arc<dyn SpoolFile>>,
+    /// The number of bytes passed to `memory` or `file`.
+    offset: u64,
+    /// Chunks that wait for an earlier chunk or for the file, each with its offset.
+    waiting: Vec<(u64, Bytes)>,
+}
+
+impl SnapshotReceiver {
+    /// Starts to receive a snapshot of `total` bytes. Returns `None` if `total` exceeds `limit`.
+    pub fn new(meta: SnapshotMeta, total: u64, limit: u32, spool: Option<Arc<dyn Spool>>) -> Option<Self> {
+        let memory = SnapshotAssembler::new(meta, total, limit)?;
+        Some(Self { memory, spool, file: None, offset: 0, waiting: Vec::new() })
+    }
+
+    pub fn meta(&self) -> &SnapshotMeta {
+        self.memory.meta()
+    }
+
+    /// Whether a chunk with this metadata and total size belongs to this snapshot.
+    pub fn is_of(&self, meta: &SnapshotMeta, total: u64) -> bool {
+        self.memory.is_of(meta, total)
+    }
+
+    /// The number of contiguous bytes received, which is the offset at which the sender should continue. Zero while
+    /// the file's status is [`SpoolStatus::DiskFull`].
+    pub fn offset(&self) -> u64 {
+        let is_disk_full = self.file.as_ref().is_some_and(|file| matches!(file.status(), SpoolStatus::DiskFull));
+        if is_disk_full { 0 } else { self.offset }
+    }
+
+    /// Adds a chunk. An empty one only retries the waiting chunks. A chunk that leaves a gap waits if it is within the
+    /// sender's window of `window` chunks of `chunk_bytes` each.
+    pub fn add(&mut self, start: u64, chunk: &Bytes, window: u32, chunk_bytes: u32) {
+        if self.file.take_if(|file| matches!(file.status(), SpoolStatus::Failed)).is_some() {
+            self.offset = 0;
+            self.waiting.clear();
+        }
+        let gap = start.saturating_sub(self.offset);
+        let is_valid = start.checked_add(chunk.len() as u64).is_some_and(|end| end <= self.memory.total);
+        let is_new = !chunk.is_empty() && self.waiting.iter().all(|(known, _)| *known != start);
+        // The next chunk has a slot of its own, so that later ones cannot lock it out.
+        let has_slot = self.waiting.len() < window as usize + usize::from(gap == 0);
+        if is_valid && is_new && has_slot && gap < u64::from(window) * u64::from(chunk_bytes) {
+            self.waiting.push((start, chunk.clone()));
+        }
+        while let Some(position) = self.waiting.iter().position(|(start, _)| *start <= self.offset) {
+            let (start, chunk) = self.waiting.swap_remove(position);
+            let known = usize::try_from(self.offset - start).unwrap_or(usize::MAX);
+            if known < chunk.len() && !self.append(chunk.slice(known..)) {
+                return self.waiting.push((start, chunk));
+            }
+        }
+    }
+
+    fn append(&mut self, bytes: Bytes) -> bool {
+        if let Some(spool) = self.spool.take() {
+            self.file = spool.create(self.memory.meta(), self.memory.total);
+        }
+        let length = bytes.len() as u64;
+        match &self.file {
+            Some(file) if !file.try_append(bytes.clone()) => return false,
+            Some(_) => {}
+            None => self.memory.add(self.offset, &bytes),
+        }
+        self.offset += length;
+        true
+    }
+
+    /// Whether all bytes have been received, and written if there is a file.
+    pub fn is_complete(&self) -> bool {
+        match &self.file {
+            Some(file) => matches!(file.status(), SpoolStatus::Complete(_)),
+            None => self.memory.is_complete(),
+        }
+    }
+
+    /// Returns the snapshot, or `None` if it is incomplete.
+    pub fn finish(self) -> Option<Snapshot> {
+        match self.file.map(|file| file.status()) {
+            Some(SpoolStatus::Complete(data)) => Some(Snapshot { meta: self.memory.meta, data }),
+            Some(SpoolStatus::Writing | SpoolStatus::DiskFull | SpoolStatus::Failed) => None,
+            None => self.memory.finish(),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::membership::Membership;
+    use crate::testing::spool::TestSpool;
+    use crate::types::{Digest, LogIndex, Term, WallTime};
+
+    const DATA: &[u8] = b"abcdefghijkl";
+
+    fn receiver(spool: Option<&TestSpool>) -> SnapshotReceiver {
+        let (index, term, membership) = (LogIndex(9), Term(1), Membership::default());
+        let meta =
+            SnapshotMeta { index, term, log_time: WallTime(0), membership, digest: Digest(9), subscription: None };
+        let spool = spool.map(|spool| Arc::new(spool.clone()) as Arc<dyn Spool>);
+        SnapshotReceiver::new(meta, DATA.len() as u64, u32::MAX, spool).unwrap()
+    }
+
+    /// Adds the two-byte chunks at these offsets, with a window of three chunks. Returns the receiver's offset.
+    fn add(receiver: &mut SnapshotReceiver, starts: &[usize]) -> u64 {
+        for start in starts {
+            receiver.add(*start as u64, &Bytes::from_static(&DATA[*start..*start + 2]), 3, 2);
+        }
+        receiver.offset()
+    }
+
+    #[test]
+    fn early_chunks_wait_within_window() {
+        let mut receiver = receiver(None);
+        assert_eq!(add(&mut receiver, &[4, 2, 4, 6, 8]), 0);
+        assert_eq!(add(&mut receiver, &[0]), 6, "the chunks beyond the window were dropped");
+        assert_eq!(add(&mut receiver, &[10, 7, 8, 9, 0, 6]), 12);
+        assert_eq!(receiver.finish().unwrap().data, DATA.to_vec().into());
+    }
+
+    #[test]
+    fn chunk_beyond_total_is_ignored() {
+        let mut receiver = receiver(None);
+        receiver.add(0, &vec![0; 13].into(), 3, 20);
+        receiver.add(u64::MAX, &vec![0; 2].into(), 3, 20);
+        assert_eq!((receiver.offset(), receiver.waiting.len()), (0, 0));
+    }
+
+    #[test]
+    fn busy_file_delays_acks_within_bounded_memory() {
+        let spool = TestSpool::default();
+        let mut receiver = receiver(Some(&spool));
+        add(&mut receiver, &[0]);
+        spool.file().is_busy = true;
+        assert_eq!((add(&mut receiver, &[2, 4, 6, 3, 5, 7, 1]), receiver.waiting.len()), (2, 4));
+        spool.file().is_busy = false;
+        receiver.add(2, &Bytes::new(), 3, 2);
+        assert_eq!((add(&mut receiver, &[8, 10]), receiver.is_complete(), receiver.memory.offset()), (12, false, 0));
+        spool.file().is_synced = true;
+        assert_eq!(receiver.finish().unwrap().data, DATA.to_vec().into());
+    }
+
+    #[test]
+    fn failed_file_restarts_in_memory() {
+        let spool = TestSpool::default();
+        let mut receiver = receiver(Some(&spool));
+        add(&mut receiver, &[0, 2, 4, 6]);
+        spool.file().has_failed = true;
+        assert_eq!(add(&mut receiver, &[8]), 0);
+        add(&mut receiver, &[0, 2, 4, 6, 8, 10]);
+        assert_eq!(receiver.finish().unwrap().data, DATA.to_vec().into());
+    }
+}

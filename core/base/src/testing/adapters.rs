@@ -1,0 +1,69 @@
+//! Adapters that let the test cluster configure each protocol and check its messages for equivocation.
+
+use std::fmt::Debug;
+
+use crate::crypto::Hash256;
+use crate::protocol::Protocol;
+use crate::replica::ReplicaEvent;
+use crate::rules::Switches;
+use crate::types::{NodeId, TimeDelta};
+
+/// A key (such as message kind, view and sequence number) and the hash of a statement. An honest replica makes at most
+/// one statement per key.
+pub type Promise = (Vec<u64>, Hash256);
+
+/// A protocol that the test cluster can run.
+pub trait TestProtocol: Protocol<Event = ReplicaEvent<Self::OwnEvent>> {
+    /// The events of the protocol itself, without those about evidence and epochs.
+    type OwnEvent: Clone + Debug;
+
+    fn config(settings: TestSettings, rules: Switches) -> Self::Config;
+
+    /// The statement to which `message` commits its sender, if any.
+    fn promise(message: &Self::Message) -> Option<Promise>;
+
+    /// Like `promise`, for a message that commits `from` only if it is the leader. Other replicas may relay such a
+    /// message.
+    fn leaders_promise(_message: &Self::Message, _from: NodeId, _voters: &[NodeId]) -> Option<Promise> {
+        None
+    }
+
+    /// The replica's epoch and its voters, if voters can change.
+    fn epoch_and_voters(&self) -> Option<(u64, &[NodeId])> {
+        None
+    }
+}
+
+/// The settings that all protocols take from the test cluster.
+#[derive(Clone, Debug)]
+pub struct TestSettings {
+    pub voters: Vec<NodeId>,
+    pub checkpoint_interval: u32,
+    pub chunk_bytes: u32,
+    pub snapshot_log_bytes: u32,
+    pub retransmit: TimeDelta,
+    /// The initial and the maximum request timeout.
+    pub request_timeout: (TimeDelta, TimeDelta),
+}
+
+/// Returns test settings with frequent checkpoints and short timeouts.
+pub fn settings(nodes: u32) -> TestSettings {
+    TestSettings {
+        voters: (1..=nodes).map(NodeId).collect(),
+        checkpoint_interval: 4,
+        chunk_bytes: 64,
+        snapshot_log_bytes: 0,
+        retransmit: TimeDelta::from_millis(60),
+        request_timeout: (TimeDelta::from_millis(300), TimeDelta::from_millis(2_400)),
+    }
+}
+
+/// Scopes a promise to one phase, era or epoch by appending `scope` to its key.
+pub fn within(scope: u64, (mut topic, statement): Promise) -> Promise {
+    topic.push(scope);
+    (topic, statement)
+}
+
+pub fn hash_of(statement: &impl serde::Serialize) -> Hash256 {
+    Hash256::of(&postcard::to_allocvec(statement).expect("the value can be encoded"))
+}

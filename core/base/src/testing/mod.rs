@@ -1,0 +1,123 @@
+//! Test support for the protocol crates: keys, requests and a simulated cluster. Requires the feature `testing`.
+//!
+//! Most tests use a plain hash as the signature. This is fast but insecure, so it is only suitable for tests.
+
+#![allow(missing_docs, clippy::unwrap_used, reason = "test code")]
+
+pub mod adapters;
+pub mod cluster;
+pub mod entries;
+pub mod epochs;
+pub mod evidence;
+pub mod executor;
+pub mod properties;
+pub mod spool;
+pub mod sweep;
+
+use std::ops::Range;
+use std::sync::Arc;
+
+use crate::crypto::{
+    Ed25519Ring, Ed25519Signer, Hash256, Hasher256, Identity, InvalidSignature, Signature, SignatureCheck, Signer,
+    Statement, Verifier,
+};
+use crate::entry::Proposal;
+use crate::replica::{Bundle, Signers};
+use crate::types::{ClientId, NodeId, RequestNumber};
+
+/// An insecure signer whose signatures are plain hashes.
+#[derive(Debug)]
+pub struct TestSigner(pub Identity);
+
+/// Computes the test signature: a hash of the signer's identity and the statement.
+fn signature(by: Identity, statement: &Statement) -> Signature {
+    let hash = Hasher256::new().update(&by.bytes()).update(statement.bytes()).finish();
+    let mut bytes = [0; 64];
+    bytes[..32].copy_from_slice(&hash.0);
+    Signature(bytes)
+}
+
+/// Signs `statement` as the node `by`.
+pub fn sign(by: NodeId, statement: &Statement) -> Signature {
+    signature(Identity::Node(by), statement)
+}
+
+impl Signer for TestSigner {
+    fn identity(&self) -> Identity {
+        self.0
+    }
+
+    fn sign(&self, statement: &Statement) -> Signature {
+        signature(self.0, statement)
+    }
+}
+
+/// Verifies the signatures of [`TestSigner`]s.
+#[derive(Debug)]
+pub struct TestRing;
+
+impl Verifier for TestRing {
+    fn verify(&self, claims: &[SignatureCheck]) -> Result<(), InvalidSignature> {
+        let forged = claims.iter().find(|claim| claim.signature != signature(claim.by, &claim.statement));
+        forged.map_or(Ok(()), |claim| Err(InvalidSignature { by: claim.by }))
+    }
+}
+
+/// Provides a `TestSigner` for every node.
+#[derive(Debug)]
+pub struct TestKeys;
+
+impl Signers for TestKeys {
+    fn signer(&self, node: NodeId) -> Option<Arc<dyn Signer>> {
+        Some(Arc::new(TestSigner(Identity::Node(node))))
+    }
+}
+
+/// Ed25519 keys, derived from the identities.
+#[derive(Debug)]
+pub struct RealKeys;
+
+impl RealKeys {
+    fn secret(identity: Identity) -> Ed25519Signer {
+        Ed25519Signer::new(identity, Hash256::of(&identity.bytes()).0)
+    }
+
+    /// The public keys of the first seven nodes and clients.
+    fn ring() -> Ed25519Ring {
+        let mut ring = Ed25519Ring::default();
+        for identity in (1..=7).flat_map(|id| [Identity::Node(NodeId(id)), Identity::Client(ClientId(id.into()))]) {
+            ring.register(identity, Self::secret(identity).public_key()).expect("a fresh key");
+        }
+        ring
+    }
+}
+
+impl Signers for RealKeys {
+    fn signer(&self, node: NodeId) -> Option<Arc<dyn Signer>> {
+        Some(Arc::new(Self::secret(Identity::Node(node))))
+    }
+}
+
+/// Builds a request with a payload of `bytes` bytes.
+pub fn request(client: u64, number: u64, bytes: usize) -> Proposal {
+    Proposal::new(ClientId(client), RequestNumber(number), vec![7; bytes])
+}
+
+/// Builds a signed bundle with one request per entry of `numbers`, each with a payload of `bytes` bytes.
+pub fn bundle(client: u64, numbers: &[u64], bytes: usize) -> Arc<Bundle> {
+    let proposals = numbers.iter().map(|number| request(client, *number, bytes)).collect();
+    Arc::new(Bundle::signed(CLUSTER, proposals, &TestSigner(Identity::Client(ClientId(client)))))
+}
+
+/// The cluster ID used in tests.
+pub const CLUSTER: u64 = 1;
+
+/// Yields all cases, or every 19th in the quick test tier. Unlike a prefix, a stride also covers late crash points.
+pub fn sample<T>(cases: impl Iterator<Item = T>) -> impl Iterator<Item = T> {
+    cases.step_by(if sweep::is_whole() { 1 } else { 19 })
+}
+
+/// Yields the seeds for an expensive randomized test. The quick test tier uses a third as many as usual.
+pub fn costly_seeds(all: Range<u64>) -> impl Iterator<Item = u64> {
+    sweep::seeds(all).step_by(if sweep::is_whole() { 1 } else { 3 })
+}

@@ -1,0 +1,59 @@
+//! A snapshot spool in memory.
+
+#![expect(clippy::disallowed_types, reason = "a test controls the file while a protocol holds it")]
+
+use std::sync::{Arc, Mutex, MutexGuard};
+
+use bytes::Bytes;
+
+use crate::snapshot::{SnapshotMeta, Spool, SpoolFile, SpoolStatus};
+
+/// A spool with one file, whose progress the test controls.
+#[derive(Clone, Debug, Default)]
+pub struct TestSpool(Arc<Mutex<TestFile>>);
+
+#[derive(Debug, Default)]
+pub struct TestFile {
+    pub bytes: Vec<u8>,
+    pub is_busy: bool,
+    pub is_synced: bool,
+    pub has_failed: bool,
+    /// Applies to the current file only.
+    pub is_disk_full: bool,
+}
+
+impl TestSpool {
+    pub fn file(&self) -> MutexGuard<'_, TestFile> {
+        self.0.lock().unwrap()
+    }
+}
+
+impl Spool for TestSpool {
+    fn create(&self, _: &SnapshotMeta, _: u64) -> Option<Arc<dyn SpoolFile>> {
+        let mut file = self.file();
+        if std::mem::take(&mut file.is_disk_full) {
+            file.bytes.clear();
+        }
+        Some(Arc::new(self.clone()))
+    }
+}
+
+impl SpoolFile for TestSpool {
+    fn try_append(&self, bytes: Bytes) -> bool {
+        let mut file = self.file();
+        if !file.is_busy {
+            file.bytes.extend_from_slice(&bytes);
+        }
+        !file.is_busy
+    }
+
+    fn status(&self) -> SpoolStatus {
+        let file = self.file();
+        match (file.has_failed, file.is_synced) {
+            (true, _) => SpoolStatus::Failed,
+            (false, true) => SpoolStatus::Complete(file.bytes.clone().into()),
+            (false, false) if file.is_disk_full => SpoolStatus::DiskFull,
+            (false, false) => SpoolStatus::Writing,
+        }
+    }
+}

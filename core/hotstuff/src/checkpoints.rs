@@ -1,0 +1,140 @@
+//! Checkpoints and pruning of blocks.
+//!
+//! After every `checkpoint_interval` non-empty blocks, each replica snapshots its state and broadcasts a signed
+//! checkpoint (PBFT §4.3; the HotStuff paper does not specify checkpoints). A quorum of signatures makes the checkpoint
+//! stable. The replica then drops the blocks up to the checkpoint, and may replace the log with the snapshot.
+//!
+//! Memory bounds: one snapshot in progress, two snapshots that are not yet stable, and peers' votes for the next
+//! [`MAX_CHECKPOINTS_AHEAD`] checkpoints.
+
+use std::sync::Arc;
+
+use quorumscope_base::crypto::Hash256;
+use quorumscope_base::internal::{Checkpointed, Execution};
+use quorumscope_base::replica::{Checkpoint, StableCheckpoint};
+use quorumscope_base::rules::Rules;
+use quorumscope_base::snapshot::{Snapshot, TakenSnapshot};
+use quorumscope_base::types::{NodeId, Sequence};
+
+use super::message::{Message, SignedCheckpoint};
+use super::persist::PersistExt as _;
+use super::{CommitPoint, Effects, Event, HotStuff, Root};
+
+/// A replica keeps votes for this many checkpoints beyond the latest stable one. If it lags further, it catches up from
+/// a checkpoint certificate.
+const MAX_CHECKPOINTS_AHEAD: u64 = 4;
+
+/// The maximum number of snapshots kept while their checkpoints are not yet stable.
+const MAX_PENDING_SNAPSHOTS: usize = 2;
+
+impl<R: Rules> HotStuff<R> {
+    /// The sequence number of the stable checkpoint.
+    fn low(&self) -> Sequence {
+        self.stable.as_ref().map_or(Sequence(0), |stable| stable.checkpoint.sequence)
+    }
+
+    /// After a restart, serves the stable checkpoint if it is the `stored` snapshot. Otherwise takes it again while the
+    /// log is applied.
+    pub(super) fn recover_stable(&mut self, stored: Option<&Arc<Snapshot>>) {
+        let Some(checkpoint) = self.stable.as_ref().map(|stable| stable.checkpoint) else { return };
+        match stored.filter(|snapshot| snapshot.meta.index == checkpoint.index).cloned() {
+            Some(snapshot) => self.snapshots.serve(Checkpointed { checkpoint, chain: Hash256::ZERO, snapshot }),
+            None => {
+                let Checkpoint { sequence, index, .. } = checkpoint;
+                self.due.push_back(Execution { sequence, last: index, hash: Hash256::ZERO });
+            }
+        }
+    }
+
+    /// Requests a snapshot at the checkpoint that the state machine has just reached, before further entries are
+    /// applied. Skips the checkpoint if another snapshot is still in progress.
+    pub(super) fn snapshot_at(&mut self, at: Execution, out: &mut Effects) {
+        if self.snapshots.is_idle() && at.sequence >= self.low() {
+            self.snapshots.take(at, self.is_end(at.sequence), out);
+        }
+    }
+
+    /// Signs and broadcasts the checkpoint of a finished snapshot.
+    pub(super) fn on_snapshot_taken(&mut self, taken: TakenSnapshot, out: &mut Effects) {
+        let (low, end) = (self.low(), self.end.as_ref().map(|end| (end.at.sequence, &end.members)));
+        let Some(taken) = self.snapshots.taken(&self.kernel, low, end, taken) else { return };
+        let checkpoint = taken.checkpoint;
+        if checkpoint.sequence == low {
+            let proven = self.stable.as_ref().map(|stable| stable.checkpoint);
+            return self.snapshots.store_own(&mut self.kernel, taken, proven, out);
+        }
+        if self.is_end(checkpoint.sequence) {
+            self.snapshots.end = Some(taken);
+            return;
+        }
+        if self.snapshots.pending.len() >= MAX_PENDING_SNAPSHOTS {
+            self.snapshots.pending.remove(0);
+        }
+        self.snapshots.pending.push(taken);
+        if let Some(signer) = &self.kernel.signer {
+            let signature = signer.sign(&checkpoint.statement(&self.config.domain()));
+            let message = Message::Checkpoint(Box::new(SignedCheckpoint { checkpoint, signature }));
+            self.broadcast(&message, None, out);
+            self.count_checkpoint(self.kernel.id, &SignedCheckpoint { checkpoint, signature }, out);
+        }
+        self.settle_checkpoint(out);
+    }
+
+    /// Handles a peer's signed checkpoint.
+    pub(super) fn on_checkpoint(&mut self, from: NodeId, signed: &SignedCheckpoint, out: &mut Effects) {
+        let proven = self.proven.as_ref().map_or(Sequence(0), |proven| proven.checkpoint.sequence);
+        let (stable, sequence) = (self.low(), signed.checkpoint.sequence);
+        let interval = u64::from(self.config.settings.checkpoint_interval);
+        if sequence <= stable {
+            // The peer does not know that this checkpoint is stable.
+            if let Some(proof) = self.stable.clone() {
+                out.send(from, Message::Stable(Box::new((*proof).clone())), None);
+            }
+            return;
+        }
+        if self.snapshots.is_checkpoint(sequence) && sequence.0 <= proven.0 + MAX_CHECKPOINTS_AHEAD * interval {
+            self.count_checkpoint(from, signed, out);
+        }
+    }
+
+    fn count_checkpoint(&mut self, from: NodeId, signed: &SignedCheckpoint, out: &mut Effects) {
+        let SignedCheckpoint { checkpoint, signature } = *signed;
+        if let Some(proof) = self.snapshots.votes.add(from, checkpoint, signature, &self.quorum) {
+            self.learn_stable(proof, out);
+        }
+    }
+
+    /// Records a checkpoint certificate. Returns whether it is newer than all known ones.
+    pub(super) fn learn_stable(&mut self, proof: StableCheckpoint, out: &mut Effects) -> bool {
+        let known = self.proven.as_ref().map_or(Sequence(0), |proven| proven.checkpoint.sequence);
+        if proof.checkpoint.sequence <= known {
+            return false;
+        }
+        self.proven = Some(Arc::new(proof));
+        self.settle_checkpoint(out);
+        true
+    }
+
+    /// Prunes the log and the block tree if this replica has the snapshot for the latest checkpoint certificate.
+    fn settle_checkpoint(&mut self, out: &mut Effects) {
+        let Some(proof) = self.proven.clone() else { return };
+        let Checkpoint { sequence, index, term, log_time, .. } = proof.checkpoint;
+        if self.snapshots.pending.iter().all(|taken| taken.checkpoint.sequence != sequence) {
+            return;
+        }
+        let Some(own) = self.snapshots.stabilize(sequence) else { return };
+        if !out.check(own.checkpoint == proof.checkpoint, "a stable checkpoint matches the local state") {
+            return;
+        }
+        out.note(|| Event::CheckpointStable { index, signers: proof.certificate.voters().collect() }.into());
+        let (view, block) = (self.view_of(term), Some(own.chain));
+        self.kernel.persist.invalidate_after(self.kernel.log.last_index());
+        self.snapshots.store_own(&mut self.kernel, own, None, out);
+        self.kernel.persist.stable(&proof);
+        self.stable = Some(proof);
+        if view > self.root.view {
+            self.root = CommitPoint { view, block, sequence, index, log_time: Some(log_time) };
+            self.tree.move_root(Root { view, block });
+        }
+    }
+}

@@ -1,0 +1,167 @@
+//! The start and end of an instance.
+//!
+//! **End.** An instance has a fixed voter set. It executes nothing after the first block that contains a membership
+//! change, and later requests wait for the next instance. Leaders propose empty blocks to complete that block's
+//! three-chain. Replicas always snapshot the final state, with the new members. This snapshot is not a checkpoint of
+//! the instance, because a checkpoint does not indicate that the instance has ended. The final block can be recognized
+//! by its contents, so replicas store no extra marker.
+//!
+//! After the end, a replica ignores consensus messages. It rebroadcasts the final QC with exponential backoff, and
+//! sends it to any peer that still proposes, votes or times out. One such replica is enough for all others to learn
+//! that the instance has ended.
+//!
+//! **Start.** The genesis block has view 0, and its hash covers the state and the instance. Sequence numbers and log
+//! indexes continue from the previous instance, and terms keep increasing ([`Term::in_instance`]). A node that has the
+//! initial state continues immediately. A node without it is *held*: it votes, because votes depend only on blocks, and
+//! it accepts blocks until the tree is full, but it executes nothing. Once it has fetched the state from the state's
+//! signers or from the other voters, it commits the blocks that were certified in the meantime.
+
+use std::sync::Arc;
+
+use quorumscope_base::membership::Membership;
+use quorumscope_base::replica::epoch::change::InvalidChange;
+use quorumscope_base::replica::{StableCheckpoint, epoch};
+use quorumscope_base::rules::{Rule, Rules};
+use quorumscope_base::types::{MonoTime, NodeId, Now, Sequence, Term, TimeDelta};
+
+use super::block::Block;
+use super::message::Message;
+use super::{CommitPoint, Config, Effects, HotStuff, IgnoreReason};
+
+/// The state of an instance that has committed its final block.
+#[derive(Clone, Debug)]
+pub(super) struct InstanceEnd {
+    /// The last block that is executed.
+    pub(super) at: CommitPoint,
+    /// The members of the next instance.
+    pub(super) members: Membership,
+    /// When the final QC is next broadcast. `broadcasts` counts the broadcasts so far, for the backoff.
+    broadcast_at: MonoTime,
+    broadcasts: u32,
+}
+
+impl<R> Config<R> {
+    /// The commit point of the instance's genesis block.
+    pub(super) fn genesis_point(&self) -> CommitPoint {
+        let root = self.root.as_ref();
+        root.map_or_else(CommitPoint::default, |root| CommitPoint::before(&root.stable.checkpoint, &self.domain()))
+    }
+
+    /// Whether this checkpoint is the instance's initial state.
+    pub(super) fn is_root(&self, proof: &StableCheckpoint) -> bool {
+        self.root.as_ref().is_some_and(|root| *root.stable == *proof)
+    }
+}
+
+impl<R: Rules> HotStuff<R> {
+    /// The term of the log entries produced by a block in `view`.
+    pub(super) fn term_of(&self, view: Term) -> Term {
+        view.in_instance(self.config.instance)
+    }
+
+    /// The view of a block whose entries have this term; 0 for an earlier instance.
+    pub(super) fn view_of(&self, term: Term) -> Term {
+        if term < self.term_of(Term(0)) { Term(0) } else { term.within_instance() }
+    }
+
+    /// The membership of the next instance, if `block` contains a valid membership change.
+    pub(super) fn changed_by(&self, block: &Block, void: impl FnMut(InvalidChange)) -> Option<Membership> {
+        self.kernel.successors(block.batch(), !self.on(Rule::EpochChangeByOperatorOnly), void)
+    }
+
+    /// Checks whether an executed block ends the instance, and emits the corresponding events.
+    pub(super) fn execute_changes(&mut self, block: &Block, out: &mut Effects) {
+        let has_ended = self.end.is_some();
+        self.check_end(self.committed, block, |reason| out.note(|| epoch::Event::ChangeVoid { reason }.into()));
+        if let Some(InstanceEnd { at, members, .. }) = self.end.as_ref().filter(|_| !has_ended) {
+            let (epoch, sequence) = (self.config.configuration, at.sequence);
+            out.note(|| epoch::Event::Ended { epoch, sequence, voters: members.voters.clone() }.into());
+        }
+    }
+
+    /// Records the end of the instance if this committed block contains a valid membership change.
+    pub(super) fn check_end(&mut self, at: CommitPoint, block: &Block, void: impl FnMut(InvalidChange)) {
+        if self.end.is_none()
+            && let Some(members) = self.changed_by(block, void)
+        {
+            self.end = Some(InstanceEnd { at, members, broadcast_at: self.started, broadcasts: 0 });
+            self.sync.end();
+        }
+    }
+
+    /// Whether `sequence` is the instance's final block.
+    pub(super) fn is_end(&self, sequence: Sequence) -> bool {
+        self.end.as_ref().is_some_and(|end| end.at.sequence == sequence)
+    }
+
+    /// Whether the instance has ended and executes no further blocks.
+    pub(super) fn is_over(&self) -> bool {
+        self.end.is_some() && self.on(Rule::EpochEndsAtChange)
+    }
+
+    /// When the final QC is next broadcast.
+    pub(super) fn end_deadline(&self) -> Option<MonoTime> {
+        self.end.as_ref().filter(|_| self.is_over()).map(|end| end.broadcast_at)
+    }
+
+    /// Broadcasts the final QC if the backoff has elapsed.
+    pub(super) fn broadcast_end(&mut self, now: Now, out: &mut Effects) {
+        let settings = &self.config.settings;
+        let is_over = self.is_over();
+        let Some(end) = self.end.as_mut().filter(|end| is_over && end.broadcast_at <= now.mono) else { return };
+        let pause = settings.view_timeout.0.saturating_mul(1 << end.broadcasts.min(40));
+        end.broadcast_at = now.mono + TimeDelta(pause.min(settings.max_view_timeout.0));
+        end.broadcasts = end.broadcasts.saturating_add(1);
+        self.broadcast(&Message::Certificate(Arc::clone(&self.high)), None, out);
+    }
+
+    /// Ignores a message that arrives after the instance has ended. Sends the final QC to a peer that still proposes,
+    /// votes or times out.
+    pub(super) fn reply_with_end(&mut self, now: Now, to: NodeId, message: &Message, out: &mut Effects) {
+        let goes_on = matches!(message, Message::Proposal(_) | Message::Vote(_) | Message::Timeout(_));
+        if goes_on && self.may_respond(now, to) {
+            out.send(to, Message::Certificate(Arc::clone(&self.high)), None);
+        }
+        Self::ignore(to, IgnoreReason::Outdated, out);
+    }
+
+    /// Whether the replica lacks the instance's initial state, and can request it.
+    pub(super) fn lacks_root(&self) -> bool {
+        let is_idle =
+            self.snapshots.fetching().is_none() && self.sync.installing.is_none() && !self.sync.root_unavailable;
+        self.held && self.quorum.is_voter(self.kernel.id) && is_idle
+    }
+
+    /// Whether this replica lacks the initial state and `node` has signed it.
+    pub(super) fn can_supply_root(&self, node: NodeId) -> bool {
+        self.held && self.sources().contains(&node)
+    }
+
+    /// The signers of the instance's initial state.
+    fn sources(&self) -> &[NodeId] {
+        self.config.root.as_ref().map_or(&[], |root| &root.sources)
+    }
+
+    /// Requests the instance's initial state if it is missing.
+    pub(super) fn request_root(&mut self, out: &mut Effects) {
+        if !self.lacks_root() {
+            return;
+        }
+        let from = self.sources().iter().copied().find(|source| *source != self.kernel.id);
+        if let Some((root, from)) = self.config.root.clone().zip(from) {
+            self.begin_transfer(from, Arc::clone(&root.stable), out);
+        }
+        self.sync.root_unavailable = self.snapshots.fetching().is_none();
+    }
+
+    /// Commits the blocks that were certified while the replica waited for the state.
+    pub(super) fn commit_certified(&mut self, out: &mut Effects) {
+        let chain: Vec<_> = self.tree.chain(self.high.block).cloned().collect();
+        let before = self.committed.view;
+        for third in &chain {
+            if self.committed.view == before {
+                self.commit_by(third, out);
+            }
+        }
+    }
+}

@@ -1,0 +1,160 @@
+//! Skipping the views of silent and slow leaders (the rule `hotstuff.skip-faulty-leader`, which extends the paper).
+//!
+//! Leaders rotate, so a dead replica costs two timeouts in every rotation: the QC of the view before its turn is sent
+//! to it and lost, and then its own view times out. A replica that expects this broadcasts the QC instead, and sends
+//! its timeout as soon as the view begins. Ending the view still takes a quorum of timeouts.
+//!
+//! The order of the leaders never changes. If replicas chose leaders by what they suspect, they would disagree on who
+//! leads.
+//!
+//! * A leader is *silent* if its last view ended with a TC, and nothing has arrived from it since that view began. Any
+//!   message ends this, and a running replica sends a vote or a timeout to every other in each rotation.
+//! * A leader is *slow* if several rounds of [probes](quorumscope_base::replica::probe) in a row say so. Probing starts only after
+//!   some views have taken much longer than usual, so a healthy cluster keeps linear message complexity.
+//!
+//! Large blocks also delay replies and views. A reply that follows a large block does not count against its sender. If
+//! the timer expires while blocks are large, a padded round tells the pacemaker how long such a block may take.
+
+use quorumscope_base::internal::{NEGLIGIBLE_BYTES, ProbeRound, Prober, negligible};
+use quorumscope_base::replica::Probe;
+use quorumscope_base::rules::{Rule, Rules};
+use quorumscope_base::types::{NodeId, Now, Term, TimeDelta};
+
+use super::{Block, Effects, HotStuff, Message};
+
+/// Probing starts after this many outliers.
+const OUTLIERS_PER_PROBE: u32 = 3;
+
+/// A leader is slow after this many consecutive slow rounds of probes.
+const SLOW_ROUNDS: u32 = 3;
+
+/// A replica's observations of the other leaders. Each list has at most one element per voter.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Leaders {
+    silent: Vec<NodeId>,
+    /// Whether a message has arrived from the leader of the current view since that view began.
+    has_heard_leader: bool,
+    /// The peers that were slow in the last round of probes, each with its number of consecutive slow rounds.
+    slow: Vec<(NodeId, u32)>,
+    /// The moving average of the view durations, in microseconds.
+    usual_us: Option<u64>,
+    outliers: u32,
+    pub(super) prober: Prober,
+    /// The peers that have sent a large block ahead of their reply in this round.
+    busy: Vec<NodeId>,
+    /// The size of the largest current proposal that arrived in this view, in bytes.
+    block_bytes: u64,
+    /// Whether the view timer has expired since the last padded round began.
+    pub(super) has_expired: bool,
+    /// The last padded round.
+    padded: Option<ProbeRound>,
+}
+
+impl Leaders {
+    /// Records a proposal from `leader`, which arrived in `view`.
+    pub(super) fn on_proposal(&mut self, leader: NodeId, block: &Block, view: Term) {
+        let bytes = block.batch().wire_bytes();
+        if bytes <= NEGLIGIBLE_BYTES || block.view() < view {
+            return;
+        }
+        self.block_bytes = self.block_bytes.max(bytes);
+        if self.prober.awaits(leader) && !self.busy.contains(&leader) {
+            self.busy.push(leader);
+        }
+    }
+
+    /// The time that an honest leader may need to deliver this view's proposal. Zero if it is small.
+    pub(super) fn transfer_time(&self) -> TimeDelta {
+        let round = self.padded.as_ref().filter(|_| self.block_bytes > 0);
+        round.and_then(|round| round.transfer_time(self.block_bytes)).unwrap_or_default()
+    }
+
+    /// Counts a view as an outlier if it took over twice as long as usual, and the difference is not negligible. An
+    /// outlier raises the average only a little, so a slow leader stands out, but a slower network becomes usual.
+    fn record_view(&mut self, duration: TimeDelta, negligible: TimeDelta) {
+        let usual = self.usual_us.get_or_insert(duration.max(negligible).0);
+        if duration.0.saturating_sub(*usual) > negligible.0.max(*usual) {
+            self.outliers = self.outliers.saturating_add(1);
+            *usual += usual.div_ceil(16);
+        } else {
+            *usual = *usual - *usual / 8 + duration.0 / 8;
+        }
+    }
+}
+
+impl<R: Rules> HotStuff<R> {
+    fn skips_leaders(&self) -> bool {
+        self.on(Rule::HotStuffSkipFaultyLeader) && self.on(Rule::HotStuffTimeoutCertificates)
+    }
+
+    /// Whether this replica gives up `view` without waiting for a proposal.
+    pub(super) fn skips(&self, view: Term) -> bool {
+        let Some(leader) = self.leader(view).filter(|_| self.skips_leaders()) else { return false };
+        // A commit needs three consecutive views. If other leaders fail too, the slow ones may be needed for that.
+        let can_spare = self.pacemaker.failures < self.quorum.max_faulty();
+        let is_slow = self.leaders.slow.iter().any(|(peer, rounds)| *peer == leader && *rounds >= SLOW_ROUNDS);
+        self.leaders.silent.contains(&leader) || (is_slow && can_spare)
+    }
+
+    /// Records that a message has arrived from `peer`.
+    pub(super) fn heard_from(&mut self, peer: NodeId) {
+        self.leaders.silent.retain(|silent| *silent != peer);
+        self.leaders.has_heard_leader |= self.leader(self.view) == Some(peer);
+    }
+
+    /// Records that a TC has ended the current view.
+    pub(super) fn note_failed_view(&mut self) {
+        let leader = self.leader(self.view).filter(|leader| *leader != self.kernel.id);
+        if let Some(leader) = leader.filter(|leader| !self.leaders.silent.contains(leader))
+            && !self.leaders.has_heard_leader
+        {
+            self.leaders.silent.push(leader);
+        }
+    }
+
+    /// Records the end of the current view, and probes the peers if that is due. `duration` is `None` if the view's
+    /// timer was not running.
+    pub(super) fn monitor_leaders(&mut self, now: Now, duration: Option<TimeDelta>, out: &mut Effects) {
+        self.leaders.has_heard_leader = false;
+        let block_bytes = std::mem::take(&mut self.leaders.block_bytes);
+        if !self.quorum.is_voter(self.kernel.id) {
+            return;
+        }
+        let timeout = self.config.settings.view_timeout;
+        if let Some(duration) = duration {
+            self.leaders.record_view(duration, negligible(timeout));
+        }
+        if let Some(round) = self.leaders.prober.finish(now, self.pacemaker.timeout.after(0), timeout) {
+            let counts = self.peers().map(|peer| (peer, self.slow_rounds(now, peer, &round)));
+            self.leaders.slow = counts.filter(|(_, rounds)| *rounds > 0).collect();
+            self.leaders.busy.clear();
+            if round.is_padded() {
+                self.leaders.padded = Some(round);
+            }
+        }
+        let pads = self.leaders.has_expired && block_bytes > 0 && self.on(Rule::HotStuffKeepTimeout);
+        let suspects = self.leaders.outliers >= OUTLIERS_PER_PROBE || !self.leaders.slow.is_empty();
+        if (pads || suspects && self.skips_leaders()) && self.leaders.prober.is_idle() {
+            self.leaders.outliers = 0;
+            self.leaders.has_expired &= !pads;
+            let probe = self.leaders.prober.start(now, if pads { block_bytes } else { 0 });
+            self.broadcast(&Message::Probe(probe), None, out);
+        }
+    }
+
+    /// The number of consecutive rounds in which `peer` was slow, up to `round`.
+    fn slow_rounds(&self, now: Now, peer: NodeId, round: &ProbeRound) -> u32 {
+        let timeout = self.config.settings.view_timeout;
+        if !round.is_slow(round.round_trip(peer, now), 0, timeout) {
+            return 0;
+        }
+        let earlier = self.leaders.slow.iter().find(|(slow, _)| *slow == peer).map_or(0, |(_, rounds)| *rounds);
+        let counts = !self.leaders.busy.contains(&peer) || round.has_slow_disk(peer, timeout);
+        (earlier + u32::from(counts)).min(SLOW_ROUNDS)
+    }
+
+    pub(super) fn on_probe(&mut self, now: Now, from: NodeId, probe: Probe, out: &mut Effects) {
+        let replica = (&mut self.kernel, &self.quorum, self.config.settings.view_timeout);
+        self.leaders.prober.on_probe(now, (from, probe), replica, out);
+    }
+}

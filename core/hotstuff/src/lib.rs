@@ -1,0 +1,378 @@
+//! HotStuff: Byzantine fault-tolerant consensus with linear message complexity.
+//!
+//! Chained HotStuff (Yin, Malkhi, Reiter, Golan Gueta and Abraham, "HotStuff: BFT
+//! Consensus with Linearity and Responsiveness", PODC '19, §4–§6), with the
+//! timeout certificates of DiemBFT v4 as its pacemaker.
+//!
+//! Time is divided into *views*, and the *leader* rotates with each view. The leader proposes a *block* that extends
+//! the highest certified block. Replicas send their votes to the leader. A quorum of votes forms a *quorum certificate*
+//! (QC), which the next leader includes in its own block. The QC for a block thus also completes the second phase of
+//! its parent and the third phase of its grandparent. A block is *committed* once it, its child and its grandchild are
+//! certified in three consecutive views. If a view makes no progress, *timeouts* from a quorum form a *timeout
+//! certificate* (TC), which ends the view.
+//!
+//! Without faults, a decision takes 2(n−1)+1 messages: the proposal, the votes to the leader of the same view, and the
+//! QC to the next leader. A timeout carries its sender's highest QC and last vote, so that the next live leader can
+//! rebuild a QC that a failed leader did not forward.
+//!
+//! Choices that the papers leave open:
+//! * A block's QC defines its parent. There are no dummy blocks, and *consecutive* refers to views.
+//! * Every message that refers to a later view carries a QC or TC that proves the view. An unproven view number never
+//!   advances a replica, and one message is enough to catch up.
+//! * Empty blocks produce no log entry. Leaders propose them only while a block with requests is not known to be
+//!   committed, so an idle cluster sends no messages.
+//! * A replica persists its voting state (`VotingState`) before it sends a vote, proposal or timeout.
+//!
+//! Two rules extend the papers: a replica keeps a timeout that worked (`pacemaker`), and does not wait for a leader that
+//! is silent or slow (`leaders`).
+//!
+//! The voter set changes only between instances ([`epoch`](quorumscope_base::replica::epoch)). Read `message` and `block` next,
+//! then `safety`, `proposals`, `votes`, `pacemaker` and `commit`; then `sync`, `instance` and `accuse`.
+
+#![warn(clippy::unwrap_used)]
+
+mod accuse;
+mod block;
+mod block_tree;
+mod checkpoints;
+mod commit;
+mod config;
+mod epochs;
+mod event;
+mod hard;
+mod install;
+mod instance;
+mod leaders;
+mod message;
+mod pacemaker;
+mod persist;
+mod proposals;
+mod safety;
+mod status;
+mod sync;
+#[cfg(any(test, feature = "testing"))]
+mod testing;
+#[cfg(test)]
+mod tests;
+mod verify;
+mod votes;
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+pub use block::Block;
+use block_tree::{BlockTree, Root};
+pub use config::{Config, ConfigError, Settings};
+pub use event::{Event, IgnoreReason, ViewReason, VoteRejection};
+pub use hard::{CommitPoint, HardState};
+use instance::InstanceEnd;
+use litemap::LiteMap;
+pub use message::{
+    Fetch, Message, Proposal, QuorumCertificate, SignedCheckpoint, Timeout, TimeoutCertificate, Vote,
+    proposal_statement, timeout_statement, vote_statement,
+};
+use pacemaker::Pacemaker;
+use quorumscope_base::crypto::{Hash256, SignatureCheck};
+use quorumscope_base::internal::{Accuser, Execution, Kernel, Snapshots, reject_unsigned};
+use quorumscope_base::log::Log;
+use quorumscope_base::membership::Membership;
+use quorumscope_base::protocol::{self, Input, Outcome, Protocol, ReadConsistency};
+use quorumscope_base::quorum::ByzantineQuorum;
+pub use quorumscope_base::replica::signed::hotstuff::{BlockId, Header};
+use quorumscope_base::replica::{Bundle, ReplicaEvent, StableCheckpoint};
+use quorumscope_base::rules::{AllOn, Rule, Rules};
+use quorumscope_base::small_sort;
+use quorumscope_base::snapshot::LogBase;
+use quorumscope_base::storage::DiskImage;
+use quorumscope_base::types::{MonoTime, NodeId, Now, Term, WriteId};
+pub use safety::VotingState;
+pub use status::{BlockStatus, ReplicaStatus};
+use sync::SyncState;
+
+type Effects = protocol::Effects<Message, HardState, ReplicaEvent<Event>>;
+
+/// One HotStuff replica.
+#[derive(Clone, Debug)]
+pub struct HotStuff<R: Rules = AllOn> {
+    kernel: Kernel<HardState>,
+    config: Arc<Config<R>>,
+    quorum: ByzantineQuorum,
+    /// The hash of the genesis block.
+    genesis_hash: Hash256,
+    /// The current view: one above the view of the highest known QC or TC.
+    view: Term,
+    voting: VotingState,
+    committed: CommitPoint,
+    /// The committed block at the root of the block tree.
+    root: CommitPoint,
+    /// The highest QC whose block is in the tree.
+    high: Arc<QuorumCertificate>,
+    /// The highest known QC, even if its block is missing.
+    newest: Arc<QuorumCertificate>,
+    entered_by: Option<Arc<TimeoutCertificate>>,
+    tree: BlockTree,
+    /// The latest vote from each voter.
+    votes: LiteMap<NodeId, Vote>,
+    pacemaker: Pacemaker,
+    leaders: leaders::Leaders,
+    sync: SyncState,
+    /// Whether the instance's initial state is still missing. Execution is suspended until the state has been fetched.
+    held: bool,
+    end: Option<InstanceEnd>,
+    snapshots: Snapshots,
+    /// Committed blocks that need a snapshot once they are applied.
+    due: VecDeque<Execution>,
+    /// The certificate of the latest stable checkpoint whose state this replica has.
+    stable: Option<Arc<StableCheckpoint>>,
+    /// The latest known checkpoint certificate.
+    proven: Option<Arc<StableCheckpoint>>,
+    /// The views of the QC and the TC that were last written to storage.
+    written: (Term, Term),
+    /// This replica's own votes and timeouts. Each is counted once its write is durable.
+    own: VecDeque<(WriteId, OwnMessage)>,
+    store_lost: bool,
+    started: MonoTime,
+    accuser: Accuser,
+}
+
+/// An outgoing vote or timeout that the sender also counts towards its own quorum.
+#[derive(Clone, Debug)]
+enum OwnMessage {
+    Vote(Vote),
+    Timeout(Box<Timeout>),
+}
+
+impl<R: Rules> Protocol for HotStuff<R> {
+    type Message = Message;
+    type Hard = HardState;
+    type Event = ReplicaEvent<Event>;
+    type Detail = ReplicaStatus;
+    type Config = Config<R>;
+
+    fn recover(config: &Config<R>, node: NodeId, image: &DiskImage<HardState>, _seed: u64, now: Now) -> Self {
+        let HardState { mut promises, mut committed, mut root, high, entered_by, .. } = image.hard.clone();
+        let snapshot = image.snapshot.as_ref().map(|snapshot| &snapshot.meta);
+        let restored = snapshot.map_or(LogBase::NONE, |meta| meta.base());
+        let members = match (&config.root, snapshot, image.initial_members()) {
+            (Some(_), ..) | (None, None, None) => Membership::of(config.voters.clone()),
+            (None, Some(meta), _) => meta.membership.clone(),
+            (None, None, Some(members)) => members.clone(),
+        };
+        let beginning = config.genesis_point();
+        let held = config.root.is_some() && restored.index < beginning.index;
+        if committed == CommitPoint::default() {
+            (committed, root) = (beginning, beginning);
+        }
+        let first = beginning.block.unwrap_or_default();
+        if promises.lock == BlockId::default() {
+            promises.lock.block = first;
+        }
+        let quorum = ByzantineQuorum::of(&members.voters, !config.rules.on(Rule::HotStuffQuorum));
+        let signer = config.signers.signer(node).filter(|_| quorum.is_voter(node));
+        let mut tree = BlockTree::new(Root { view: root.view, block: root.block });
+        let mut blocks: Vec<_> = image.hard.blocks.iter().collect();
+        small_sort::sort(&mut blocks, |a, b| a.view() < b.view());
+        for block in blocks {
+            tree.insert(block);
+        }
+        let high = high.unwrap_or_else(|| Arc::new(QuorumCertificate::before(first)));
+        let stable = image.hard.stable.clone().or_else(|| Some(Arc::clone(&config.root.as_ref()?.stable)));
+        let view = high.view.max(entered_by.as_ref().map_or(Term(0), |proof| proof.view)).next();
+        let mut replica = Self {
+            kernel: Kernel::recover(node, config.domain(), members, signer, config.settings.pool, image),
+            quorum,
+            genesis_hash: first,
+            view,
+            voting: promises,
+            committed,
+            root,
+            newest: Arc::clone(&high),
+            high,
+            entered_by,
+            tree,
+            votes: LiteMap::new(),
+            pacemaker: Pacemaker::new(&config.settings),
+            leaders: leaders::Leaders::default(),
+            sync: SyncState::default(),
+            held,
+            end: None,
+            snapshots: Snapshots::new(config.settings.for_checkpoints(), image.snapshot.as_deref()),
+            due: VecDeque::new(),
+            stable: stable.clone().filter(|_| !held),
+            proven: stable,
+            written: (Term(0), Term(0)),
+            own: VecDeque::new(),
+            store_lost: image.format.is_none() || (image.base.index > restored.index && !held),
+            started: now.mono,
+            accuser: accuse::accuser(config, node),
+            config: Arc::new(config.clone()),
+        };
+        // A snapshot does not include the root block's hash, but a stored child block may supply it.
+        replica.set_root_hash();
+        replica.recover_stable(image.snapshot.as_ref());
+        replica.recover_executing();
+        replica.recover_announced();
+        replica
+    }
+
+    fn step(&mut self, now: Now, input: Input<Message>, out: &mut Effects) {
+        if self.store_lost {
+            return;
+        }
+        match input {
+            Input::Receive { from, message } => self.receive(now, from, message, out),
+            Input::DeadlineReached => self.on_deadline(now, out),
+            // Non-voters do not order requests.
+            Input::Requests(_) if !self.quorum.is_voter(self.kernel.id) => {}
+            Input::Requests(bundles) => self.kernel.pool.admit_requests(now.mono, bundles, out),
+            Input::Written(write_id) => self.kernel.persist.complete(write_id),
+            Input::Applied { through, results } => self.kernel.on_applied(self.view, through, results, out),
+            Input::SnapshotTaken(taken) => self.on_snapshot_taken(*taken, out),
+            Input::TakeSnapshot => self.snapshots.request_store(),
+            Input::Staged { index, fits } => self.snapshots.on_staged(&mut self.kernel, index, fits),
+            // There are no edges.
+            Input::Projected { .. } => {}
+            Input::ExpiryAt(at) => self.kernel.expiry = at,
+            Input::Convicted(convictions) => drop(self.accuser.on_convicted(&convictions, out)),
+            Input::Forged { from } => out.note(|| Event::Forged { from }.into()),
+            // Only signed requests are ordered.
+            Input::Propose(_) => reject_unsigned(&input, out),
+            // A single replica cannot prove that its state is current, so linearizable reads go through the log.
+            Input::Read(requests) => {
+                for request in requests {
+                    if request.how == ReadConsistency::Stale {
+                        out.read(request, self.kernel.applied, ReadConsistency::Stale);
+                    } else {
+                        out.respond(request.client, request.number, Outcome::NotLeader { leader: None });
+                    }
+                }
+            }
+            // Neither applies: leaders rotate, and membership is fixed within an instance.
+            Input::TransferLeadership { .. } | Input::Reconfigure(_) => {}
+        }
+        self.follow_up(now, out);
+    }
+
+    fn next_deadline(&self) -> Option<MonoTime> {
+        if self.store_lost {
+            return None;
+        }
+        let in_log = self.kernel.persist.durable().min(self.kernel.log.last_index());
+        let owes = self.kernel.apply_requested < in_log && self.sync.installing.is_none() && !self.held;
+        let start = (owes || self.lacks_root()).then_some(self.started);
+        let own = [start, self.pacemaker.deadline(), self.sync.deadline(), self.end_deadline()];
+        own.into_iter().chain([self.accuser.deadline(), self.snapshots.deadline()]).flatten().min()
+    }
+
+    fn status(&self) -> protocol::Status<ReplicaStatus> {
+        self.node_status(ReplicaStatus { blocks: self.block_statuses(), ..self.summary() })
+    }
+
+    fn status_summary(&self) -> protocol::Status<ReplicaStatus> {
+        self.node_status(self.summary())
+    }
+
+    fn claims(&self, from: NodeId, message: &Message, claims: &mut Vec<SignatureCheck>) {
+        self.list_claims(from, message, claims);
+    }
+
+    fn request_claims(&self, bundle: &Bundle, claims: &mut Vec<SignatureCheck>) {
+        bundle.claims(self.config.cluster, claims);
+    }
+}
+
+impl<R: Rules> HotStuff<R> {
+    /// Returns this replica's node ID.
+    #[must_use]
+    pub fn id(&self) -> NodeId {
+        self.kernel.id
+    }
+
+    /// Returns the current view.
+    #[must_use]
+    pub fn view(&self) -> Term {
+        self.view
+    }
+
+    /// Returns the latest block that this replica knows to be committed.
+    #[must_use]
+    pub fn committed(&self) -> &CommitPoint {
+        &self.committed
+    }
+
+    /// Returns the log, which contains only committed entries.
+    #[must_use]
+    pub fn log(&self) -> &Log {
+        &self.kernel.log
+    }
+
+    /// Returns the blocks in the block tree, in no particular order.
+    #[must_use]
+    pub fn blocks(&self) -> Vec<Arc<Block>> {
+        self.tree.iter().cloned().collect()
+    }
+
+    fn on(&self, rule: Rule) -> bool {
+        self.config.rules.on(rule)
+    }
+
+    fn leader(&self, view: Term) -> Option<NodeId> {
+        self.quorum.primary_of(view)
+    }
+
+    fn leads(&self, view: Term) -> bool {
+        self.leader(view) == Some(self.kernel.id)
+    }
+
+    /// All voters except this replica.
+    fn peers(&self) -> impl Iterator<Item = NodeId> {
+        self.quorum.voters().iter().copied().filter(|voter| *voter != self.kernel.id)
+    }
+
+    fn broadcast(&self, message: &Message, after: Option<WriteId>, out: &mut Effects) {
+        for peer in self.peers() {
+            out.send(peer, message.clone(), after);
+        }
+    }
+
+    fn ignore(from: NodeId, reason: IgnoreReason, out: &mut Effects) {
+        out.note(|| Event::Ignored { from, reason }.into());
+    }
+
+    /// Runs at the end of every step: counts this replica's durable votes, proposes, updates the timer and issues the
+    /// step's write. If the executor completes writes synchronously, repeats until nothing is left to write.
+    fn follow_up(&mut self, now: Now, out: &mut Effects) {
+        self.leaders.prober.time_write(now, &self.kernel);
+        self.accuse(now, out);
+        loop {
+            self.broadcast_end(now, out);
+            self.continue_transfer(now, out);
+            self.restore_if_durable(now, out);
+            self.snapshots.stage_if_due(&self.kernel, out);
+            self.count_own(now, out);
+            self.propose_if_due(now, out);
+            self.update_timer(now);
+            self.skip_if_due(now, out);
+            let written = self.flush(out);
+            if !out.is_immediate() {
+                return self.apply_ready(out);
+            }
+            if let Some(write_id) = written {
+                self.kernel.persist.complete(write_id);
+            }
+            self.apply_ready(out);
+            if self.sync.installing.is_none() {
+                self.kernel.applied = self.kernel.applied.max(self.kernel.apply_requested);
+            }
+            if written.is_none() {
+                return;
+            }
+        }
+    }
+}
+
+impl From<Event> for ReplicaEvent<Event> {
+    fn from(event: Event) -> Self {
+        Self::Own(event)
+    }
+}

@@ -1,0 +1,320 @@
+//! The pacemaker: timeouts and view changes.
+//!
+//! The pacemaker follows DiemBFT v4. When its timer expires, a replica broadcasts a timeout and stops voting in that
+//! view. It does the same after receiving f+1 timeouts. Timeouts from a quorum form a timeout certificate (TC), which
+//! starts the next view. A replica retransmits its timeout until the view ends.
+//!
+//! Each timeout carries its sender's highest QC and last vote. The next leader extends the highest QC that a quorum
+//! reports. If a leader fails after collecting a quorum of votes, the next leader rebuilds the lost QC. Without this,
+//! one silent leader in a cluster of four can prevent all commits.
+//!
+//! The timeout doubles with each failed view, and a commit resets it to the timeout that the views needed. A cap bounds
+//! the delay that an attacker can cause. The timer runs only while work is pending, and only a quorum can restart it.
+//!
+//! A leader with a stalled disk is replaced like a crashed one, because it sends a proposal only after persisting it.
+//!
+//! Memory bound: only the latest timeout from each voter is kept.
+
+use std::sync::Arc;
+
+use litemap::LiteMap;
+use quorumscope_base::crypto::Signature;
+use quorumscope_base::internal::AdaptiveTimeout;
+use quorumscope_base::protocol::{Timer, TimerKind};
+use quorumscope_base::replica::Certificate;
+use quorumscope_base::rules::{Rule, Rules};
+use quorumscope_base::types::{MonoTime, NodeId, Now, Term, TimeDelta};
+
+use super::message::{self, Message, QuorumCertificate, Timeout, TimeoutCertificate, Vote};
+use super::persist::PersistExt as _;
+use super::{Effects, Event, HotStuff, IgnoreReason, OwnMessage, Settings, ViewReason};
+
+/// A replica's view timer and the timeouts that it has received.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Pacemaker {
+    /// The view timer. Runs only while work is pending.
+    pub(super) timer: Option<Timer>,
+    /// The timeout of a view that follows a commit.
+    pub(super) timeout: AdaptiveTimeout,
+    /// When the timer was first started in this view.
+    started: Option<MonoTime>,
+    /// The shortest duration of the views that a QC has ended since the last commit. The longer ones may have waited
+    /// for a faulty leader.
+    shortest: Option<TimeDelta>,
+    /// The longest time since the last commit that a view took because of a large block.
+    longest_transfer: TimeDelta,
+    /// Whether the timer has expired since the last commit. A view can still end with a QC after that.
+    has_expired: bool,
+    /// The number of failed views since the last commit.
+    pub(super) failures: u32,
+    /// The number of times that the timeout was retransmitted in this view. Each retransmission doubles the timer.
+    repeats: u32,
+    /// The latest timeout from each voter.
+    timeouts: LiteMap<NodeId, Timeout>,
+    /// When this replica last responded to each voter's retransmitted timeout.
+    responded_at: LiteMap<NodeId, MonoTime>,
+    /// This replica's last signed timeout: its view, the view of the highest QC, and the signature.
+    signed: Option<(Term, Term, Signature)>,
+    pub(super) last_vote: Option<Vote>,
+    /// The time of the next expiry in the state machine, on the node's monotonic clock.
+    expiry: Option<MonoTime>,
+}
+
+impl Pacemaker {
+    pub(super) fn new(settings: &Settings) -> Self {
+        Self { timeout: AdaptiveTimeout::new((settings.view_timeout, settings.max_view_timeout)), ..Self::default() }
+    }
+
+    pub(super) fn deadline(&self) -> Option<MonoTime> {
+        [self.timer.map(|timer| timer.deadline), self.expiry].into_iter().flatten().min()
+    }
+
+    fn has_timed_out(&self, view: Term) -> bool {
+        self.signed.is_some_and(|(given_up, ..)| given_up == view)
+    }
+
+    /// The voters that have timed out in this view.
+    fn voters(&self, view: Term) -> impl Iterator<Item = NodeId> {
+        self.timeouts.iter().filter(move |(_, timeout)| timeout.view == view).map(|(voter, _)| *voter)
+    }
+
+    /// The number of stored timeouts.
+    #[cfg(test)]
+    pub(super) fn len(&self) -> usize {
+        self.timeouts.len()
+    }
+}
+
+impl<R: Rules> HotStuff<R> {
+    /// The timeout for the current view, including backoff.
+    pub(super) fn view_timeout(&self) -> TimeDelta {
+        let doublings = self.pacemaker.failures.saturating_add(self.pacemaker.repeats).min(40);
+        if self.on(Rule::HotStuffTimerIsCapped) {
+            self.pacemaker.timeout.after(doublings)
+        } else {
+            TimeDelta(self.config.settings.view_timeout.0.saturating_mul(1 << doublings))
+        }
+    }
+
+    /// Starts the view timer if work is pending, and stops it otherwise.
+    pub(super) fn update_timer(&mut self, now: Now) {
+        self.pacemaker.expiry = self.next_expiry(now);
+        let wanted = self.wants_progress(now) && self.quorum.is_voter(self.kernel.id);
+        if !wanted {
+            self.pacemaker.timer = None;
+            self.pacemaker.started = None;
+        } else if self.pacemaker.timer.is_none() {
+            self.pacemaker.started.get_or_insert(now.mono);
+            let deadline = now.mono + self.view_timeout();
+            self.pacemaker.timer = Some(Timer { kind: TimerKind::Pacemaker, armed: now.mono, deadline });
+        }
+    }
+
+    /// Resets the backoff after a commit.
+    pub(super) fn progress_made(&mut self) {
+        if !self.on(Rule::HotStuffTimerIsCapped) {
+            return;
+        }
+        let keeps = self.on(Rule::HotStuffKeepTimeout);
+        let pacemaker = &mut self.pacemaker;
+        let failures = std::mem::take(&mut pacemaker.failures);
+        let has_expired = std::mem::take(&mut pacemaker.has_expired);
+        let transfer = std::mem::take(&mut pacemaker.longest_transfer);
+        if let Some(shortest) = pacemaker.shortest.take().filter(|_| keeps) {
+            // The longest time needs only half the margin of the shortest.
+            let needed = shortest.max(TimeDelta(transfer.0 / 2));
+            pacemaker.timeout.record(failures.max(u32::from(has_expired)), needed);
+        }
+    }
+
+    /// Gives up the current view at once if work is pending and its leader is silent or slow. See `leaders`.
+    pub(super) fn skip_if_due(&mut self, now: Now, out: &mut Effects) {
+        let view = self.view;
+        let is_open = self.pacemaker.timer.is_some() && self.voting.voted < view;
+        if is_open && self.skips(view) {
+            self.broadcast_timeout(now, out);
+        }
+    }
+
+    pub(super) fn on_deadline(&mut self, now: Now, out: &mut Effects) {
+        self.retry_fetch(now, out);
+        self.request_root(out);
+        if self.pacemaker.timer.is_some_and(|timer| now.mono >= timer.deadline) {
+            self.pacemaker.timer = None;
+            if self.wants_progress(now) {
+                self.pacemaker.has_expired = true;
+                self.leaders.has_expired = true;
+                self.broadcast_timeout(now, out);
+            }
+        }
+    }
+
+    /// Broadcasts or retransmits a timeout for the current view. The message is sent only after the promise not to vote
+    /// in this view is durable.
+    fn broadcast_timeout(&mut self, now: Now, out: &mut Effects) {
+        let view = self.view;
+        if view >= Term::MAX {
+            return;
+        }
+        let first = !self.pacemaker.has_timed_out(view);
+        if first {
+            let waited = self.view_timeout();
+            let others = self.quorum.distinct(self.pacemaker.voters(view));
+            out.note(|| match self.leader(view).filter(|_| self.skips(view)) {
+                Some(leader) => Event::LeaderSkipped { view, leader }.into(),
+                None => Event::TimedOut { view, waited, others }.into(),
+            });
+        } else {
+            self.pacemaker.repeats = self.pacemaker.repeats.saturating_add(1);
+        }
+        if self.voting.voted < view {
+            self.voting.voted = view;
+            self.kernel.persist.changed();
+        }
+        let Some(timeout) = self.timeout() else { return };
+        let after = self.kernel.persist.barrier();
+        self.broadcast(&Message::Timeout(Box::new(timeout.clone())), after, out);
+        if !self.on(Rule::HotStuffTimeoutCertificates) {
+            self.pacemaker.failures = self.pacemaker.failures.saturating_add(1);
+            self.enter_view(now, view.next(), ViewReason::Alone, out);
+        } else if let Some(write_id) = after {
+            self.own.push_back((write_id, OwnMessage::Timeout(Box::new(timeout))));
+        } else {
+            self.count_timeout(now, self.kernel.id, timeout, out);
+        }
+    }
+
+    /// Builds this replica's timeout for the current view. Reuses the signature until the highest QC changes.
+    fn timeout(&mut self) -> Option<Timeout> {
+        let (view, high) = (self.view, Arc::clone(&self.newest));
+        let signature = match self.pacemaker.signed {
+            Some((given_up, of, signature)) if (given_up, of) == (view, high.view) => signature,
+            Some(_) | None => {
+                let statement = message::timeout_statement(&self.config.domain(), view, high.view);
+                self.kernel.signer.as_ref()?.sign(&statement)
+            }
+        };
+        self.pacemaker.signed = Some((view, high.view, signature));
+        let vote = if self.on(Rule::HotStuffVotesInTimeouts) { self.signed_vote() } else { None };
+        let vote = vote.filter(|vote| vote.view > high.view);
+        let entered_by = self.entered_by.clone().filter(|_| high.view.next() != view);
+        Some(Timeout { view, high, entered_by, vote, signature })
+    }
+
+    pub(super) fn on_timeout(&mut self, now: Now, from: NodeId, timeout: Timeout, out: &mut Effects) {
+        self.learn_certificate(now, &timeout.high, Some(from), out);
+        if let Some(proof) = &timeout.entered_by {
+            self.learn_timeout_certificate(now, proof, out);
+        }
+        if let Some(vote) = timeout.vote.filter(|_| self.on(Rule::HotStuffVotesInTimeouts)) {
+            self.count_vote(now, from, vote, true, out);
+        }
+        let again = self.pacemaker.timeouts.get(&from).is_some_and(|known| known.view >= timeout.view);
+        if timeout.view < self.view {
+            // A timeout that was in flight when its view ended needs no response: the certificate is in flight too.
+            if again || timeout.view.next() < self.view {
+                self.send_certificates(from, &timeout.high, out);
+            }
+            if !again {
+                self.pacemaker.timeouts.insert(from, timeout);
+            }
+            return Self::ignore(from, IgnoreReason::Outdated, out);
+        }
+        if again && self.pacemaker.has_timed_out(self.view) && self.may_respond(now, from) {
+            // The sender may have missed this replica's timeout.
+            let after = self.kernel.persist.barrier();
+            if let Some(own) = self.timeout() {
+                out.send(from, Message::Timeout(Box::new(own)), after);
+            }
+        }
+        self.count_timeout(now, from, timeout, out);
+    }
+
+    /// Rate-limits responses to retransmitted timeouts. The receiver treats such a response as a retransmission and
+    /// responds in turn, so a Byzantine node or duplicated messages could otherwise cause a message storm.
+    pub(super) fn may_respond(&mut self, now: Now, voter: NodeId) -> bool {
+        let pause = self.config.settings.view_timeout;
+        let may = self.pacemaker.responded_at.get(&voter).is_none_or(|last| now.mono >= *last + pause);
+        if may {
+            self.pacemaker.responded_at.insert(voter, now.mono);
+        }
+        may
+    }
+
+    /// Sends a lagging replica the QC and TC that it needs to enter the current view.
+    fn send_certificates(&self, lagging: NodeId, high: &QuorumCertificate, out: &mut Effects) {
+        if high.view < self.newest.view {
+            out.send(lagging, Message::Certificate(Arc::clone(&self.newest)), None);
+        }
+        if let Some(proof) = &self.entered_by
+            && proof.view.next() == self.view
+        {
+            out.send(lagging, Message::TimeoutCertificate(Arc::clone(proof)), None);
+        }
+    }
+
+    /// Counts a verified timeout for the current view. With f+1 timeouts this replica also times out; with a quorum it
+    /// forms a TC.
+    pub(super) fn count_timeout(&mut self, now: Now, voter: NodeId, timeout: Timeout, out: &mut Effects) {
+        let view = timeout.view;
+        self.pacemaker.timeouts.insert(voter, timeout);
+        if view != self.view || !self.on(Rule::HotStuffTimeoutCertificates) {
+            return;
+        }
+        let have = self.quorum.distinct(self.pacemaker.voters(view));
+        let needed = self.quorum.needed();
+        out.note(|| Event::TimeoutCounted { view, voter, have, needed }.into());
+        if have >= needed {
+            let proof = Arc::new(self.form_timeout_certificate(view, needed));
+            let highest = proof.highest();
+            out.note(|| Event::TimeoutCertificateFormed { view, highest }.into());
+            self.learn_timeout_certificate(now, &proof, out);
+        } else if have >= self.quorum.one_honest() && !self.pacemaker.has_timed_out(view) {
+            self.broadcast_timeout(now, out);
+        }
+    }
+
+    fn form_timeout_certificate(&self, view: Term, needed: u32) -> TimeoutCertificate {
+        let of_view = || self.pacemaker.timeouts.iter().filter(|(_, timeout)| timeout.view == view);
+        let signatures = of_view().map(|(voter, timeout)| (*voter, timeout.signature));
+        let certificate = Certificate::of(signatures, needed);
+        // Both lists are sorted by voter.
+        let highs = of_view().map(|(_, timeout)| timeout.high.view).take(needed as usize).collect();
+        TimeoutCertificate { view, highs, certificate }
+    }
+
+    /// Handles a verified TC by entering the following view, unless the TC is stale.
+    pub(super) fn learn_timeout_certificate(&mut self, now: Now, proof: &Arc<TimeoutCertificate>, out: &mut Effects) {
+        if proof.view < self.view || !self.on(Rule::HotStuffTimeoutCertificates) {
+            return;
+        }
+        if proof.view == self.view {
+            self.note_failed_view();
+        }
+        self.entered_by = Some(Arc::clone(proof));
+        self.kernel.persist.changed();
+        self.pacemaker.failures = self.pacemaker.failures.saturating_add(1);
+        self.enter_view(now, proof.view.next(), ViewReason::TimeoutCertificate, out);
+    }
+
+    /// Enters a later view.
+    pub(super) fn enter_view(&mut self, now: Now, view: Term, reason: ViewReason, out: &mut Effects) {
+        if view <= self.view {
+            return;
+        }
+        let duration = self.pacemaker.started.take().map(|started| now.mono - started);
+        if reason == ViewReason::Certificate {
+            self.pacemaker.shortest = self.pacemaker.shortest.into_iter().chain(duration).min();
+        }
+        let transfer = duration.unwrap_or_default().min(self.leaders.transfer_time());
+        self.pacemaker.longest_transfer = self.pacemaker.longest_transfer.max(transfer);
+        self.monitor_leaders(now, duration, out);
+        self.view = view;
+        self.pacemaker.repeats = 0;
+        self.pacemaker.timer = None;
+        self.update_timer(now);
+        if let Some(leader) = self.leader(view) {
+            out.note(|| Event::ViewEntered { view, leader, reason }.into());
+        }
+    }
+}

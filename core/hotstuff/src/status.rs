@@ -1,0 +1,117 @@
+//! A replica's observable status.
+
+use quorumscope_base::crypto::Hash256;
+use quorumscope_base::protocol::{Role, Status, TransferProgress};
+use quorumscope_base::replica::evidence::Conviction;
+use quorumscope_base::rules::Rules;
+use quorumscope_base::small_sort;
+use quorumscope_base::types::Term;
+use serde::{Deserialize, Serialize};
+
+use super::{Block, BlockId, HotStuff};
+
+/// The number of recent views whose blocks the status lists.
+const RECENT_VIEWS: u64 = 16;
+
+/// The HotStuff-specific part of a replica's status.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct ReplicaStatus {
+    /// The current view.
+    pub view: Term,
+    /// The locked block.
+    pub lock: BlockId,
+    /// The block certified by the highest QC.
+    pub high: BlockId,
+    /// The highest view in which the replica has voted or timed out.
+    pub voted: Term,
+    /// The blocks from recent views, sorted by view.
+    pub blocks: Vec<BlockStatus>,
+    /// The state transfer in progress. Its offset counts the bytes that were fetched or found to be unchanged.
+    pub transfer: Option<TransferProgress>,
+    /// The convictions that the replica has applied.
+    pub convictions: Vec<Conviction>,
+}
+
+/// The status of one block in the block tree.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct BlockStatus {
+    /// The block's hash.
+    pub hash: Hash256,
+    /// The parent block's hash.
+    pub parent: Hash256,
+    /// The view in which the block was proposed.
+    pub view: Term,
+    /// Whether the replica knows a QC for the block.
+    pub certified: bool,
+    /// Whether the block is committed.
+    pub committed: bool,
+    /// The number of requests in the block.
+    pub requests: u64,
+}
+
+impl<R: Rules> HotStuff<R> {
+    /// Returns the replica's role in the current view.
+    #[must_use]
+    pub fn role(&self) -> Role {
+        match (self.store_lost || !self.quorum.is_voter(self.kernel.id), self.leads(self.view)) {
+            (true, _) => Role::Learner,
+            (false, true) => Role::Leader,
+            (false, false) => Role::Follower,
+        }
+    }
+
+    /// Returns the current view as a term, which increases monotonically across instances.
+    #[must_use]
+    pub fn term(&self) -> Term {
+        self.term_of(self.view)
+    }
+
+    pub(super) fn node_status(&self, detail: ReplicaStatus) -> Status<ReplicaStatus> {
+        Status {
+            role: self.role(),
+            term: self.term(),
+            voted_for: None,
+            leader: self.leader(self.view),
+            commit: if self.held { self.kernel.applied } else { self.committed.index },
+            applied: self.kernel.applied,
+            durable: self.kernel.persist.durable(),
+            timer: self.pacemaker.timer,
+            votes: self.voters_in(self.view).map(|voter| (voter, true)).collect(),
+            progress: Vec::new(),
+            detail: Some(Box::new(detail)),
+        }
+    }
+
+    pub(super) fn block_statuses(&self) -> Vec<BlockStatus> {
+        let recent = self.tree.iter().filter(|block| block.view().0 + RECENT_VIEWS > self.view.0);
+        let mut recent: Vec<&Block> = recent.map(|block| &**block).collect();
+        small_sort::sort(&mut recent, |a, b| (a.view(), a.hash()) < (b.view(), b.hash()));
+        let certified = |block: &Block| {
+            self.high.block == block.hash() || recent.iter().any(|child| child.parent() == block.hash())
+        };
+        let decided = self.committed.block.into_iter().flat_map(|last| self.tree.chain(last));
+        let decided: Vec<_> = decided.map(|block| block.hash()).take(recent.len()).collect();
+        let status = |block: &Block| BlockStatus {
+            hash: block.hash(),
+            parent: block.parent(),
+            view: block.view(),
+            certified: certified(block),
+            committed: decided.contains(&block.hash()),
+            requests: block.requests(),
+        };
+        recent.iter().map(|block| status(block)).collect()
+    }
+
+    /// The HotStuff-specific status without `blocks`.
+    pub(super) fn summary(&self) -> ReplicaStatus {
+        ReplicaStatus {
+            view: self.view,
+            lock: self.voting.lock,
+            high: BlockId { view: self.high.view, block: self.high.block },
+            voted: self.voting.voted,
+            blocks: Vec::new(),
+            transfer: self.snapshots.progress(),
+            convictions: self.accuser.convictions().to_vec(),
+        }
+    }
+}

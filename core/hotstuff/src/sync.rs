@@ -1,0 +1,323 @@
+//! Fetching missing blocks.
+//!
+//! A replica requests a missing certified block by hash, together with its ancestors down to the last committed block.
+//! The response is authenticated by the hashes, so it needs no signature. After a timeout the replica tries the next
+//! peer. If no peer has the block, it waits for the next QC. A late response still counts, because on a narrow link all
+//! responses are late.
+//!
+//! Unbounded fetching is a known pitfall. A replica fetches one chain at a time, of at most `max_blocks` blocks, and
+//! buffers at most one proposal whose parent is missing. Meanwhile it keeps as many blocks from proposals and late
+//! responses, and looks there before it sends a request.
+
+use std::sync::Arc;
+
+use quorumscope_base::crypto::Hash256;
+use quorumscope_base::internal::Retransmission;
+use quorumscope_base::replica::probe::Stream;
+use quorumscope_base::rules::Rules;
+use quorumscope_base::types::{LogIndex, MonoTime, NodeId, Now, WriteId};
+
+use super::message::{Fetch, Message, Proposal, QuorumCertificate};
+use super::{Block, Effects, Event, HotStuff, IgnoreReason};
+
+/// Bounds the size of a response with many small requests, whose signatures outweigh their payloads.
+const MAX_REQUESTS_PER_ANSWER: u64 = 32_768;
+
+/// The state of fetches in progress.
+#[derive(Clone, Debug, Default)]
+pub(super) struct SyncState {
+    fetching: Option<ChainFetch>,
+    /// The missing blocks of the fetches that timed out and gave way to a later QC: at most `max_blocks`, oldest first.
+    overdue: Vec<Hash256>,
+    /// Whether a request has timed out since blocks last arrived from a peer.
+    is_retrying: bool,
+    /// A later QC whose block is also missing and will be fetched next.
+    next: Option<(Arc<QuorumCertificate>, NodeId)>,
+    /// A proposal whose parent is missing.
+    waiting: Option<(NodeId, Arc<Proposal>)>,
+    /// The blocks that arrived during the catch-up, outside the current chain: sorted, one per view, at most
+    /// `max_blocks`.
+    pub(super) kept: Vec<Arc<Block>>,
+    /// The write ticket and last log index of a fetched snapshot that is not durable yet.
+    pub(super) installing: Option<(WriteId, LogIndex)>,
+    /// Whether the instance's initial state cannot be fetched, because it exceeds the size limit.
+    pub(super) root_unavailable: bool,
+}
+
+/// A chain of blocks that is being fetched.
+#[derive(Clone, Debug)]
+struct ChainFetch {
+    /// The QC for the newest block of the chain.
+    target: Arc<QuorumCertificate>,
+    /// The blocks fetched so far, newest first. Each block is followed by its parent.
+    chain: Vec<Arc<Block>>,
+    /// The hash of the next missing block.
+    missing: Hash256,
+    /// The peer to which the last request was sent.
+    peer: NodeId,
+    deadline: MonoTime,
+}
+
+impl SyncState {
+    pub(super) fn deadline(&self) -> Option<MonoTime> {
+        self.fetching.as_ref().map(|fetching| fetching.deadline)
+    }
+
+    pub(super) fn is_fetching(&self) -> bool {
+        self.fetching.is_some()
+    }
+
+    /// Keeps a block that a fetch may need later. Beyond `limit` blocks, drops the oldest.
+    pub(super) fn keep(&mut self, block: &Arc<Block>, limit: u32) {
+        if let Err(position) = self.kept.binary_search_by_key(&block.view(), |known| known.view()) {
+            self.kept.insert(position, Arc::clone(block));
+        }
+        if self.kept.len() > limit as usize {
+            self.kept.remove(0);
+        }
+    }
+
+    /// Ends the current fetch. Keeps its blocks, and remembers its request in case the response is only late.
+    fn abandon(&mut self, limit: u32) {
+        let Some(fetch) = self.fetching.take() else { return };
+        for block in &fetch.chain {
+            self.keep(block, limit);
+        }
+        self.overdue.push(fetch.missing);
+        if self.overdue.len() > limit as usize {
+            self.overdue.remove(0);
+        }
+    }
+
+    /// Keeps the chain of blocks that responds to an overdue request.
+    fn keep_if_overdue(&mut self, blocks: &[Arc<Block>], limit: u32) {
+        let first = blocks.first().map(|first| first.hash());
+        let Some(mut expected) = first.filter(|hash| self.overdue.contains(hash)) else { return };
+        self.overdue.retain(|hash| *hash != expected);
+        for block in blocks {
+            if block.hash() != expected {
+                return;
+            }
+            expected = block.parent();
+            self.keep(block, limit);
+        }
+    }
+
+    /// Whether a block request to `node` is outstanding.
+    pub(super) fn has_requested(&self, node: NodeId) -> bool {
+        self.fetching.as_ref().is_some_and(|fetching| fetching.peer == node)
+    }
+
+    /// Whether this is the next missing block.
+    pub(super) fn is_next_missing(&self, block: &Block) -> bool {
+        self.fetching.as_ref().is_some_and(|fetching| fetching.missing == block.hash())
+    }
+
+    /// Buffers a proposal until its parent arrives. Keeps only the proposal with the highest view.
+    pub(super) fn buffer_proposal(&mut self, from: NodeId, proposal: &Arc<Proposal>) {
+        let later = |(_, known): &(NodeId, Arc<Proposal>)| known.block.view() < proposal.block.view();
+        if self.waiting.as_ref().is_none_or(later) {
+            self.waiting = Some((from, Arc::clone(proposal)));
+        }
+    }
+
+    /// Cancels all block fetches.
+    pub(super) fn end(&mut self) {
+        (self.fetching, self.next, self.waiting) = (None, None, None);
+    }
+
+    /// The number of fetched blocks that are buffered.
+    #[cfg(test)]
+    pub(super) fn len(&self) -> usize {
+        self.fetching.as_ref().map_or(0, |fetching| fetching.chain.len())
+    }
+}
+
+impl<R: Rules> HotStuff<R> {
+    /// Requests the missing block that `certificate` certifies.
+    pub(super) fn fetch_block(
+        &mut self,
+        now: Now,
+        certificate: &Arc<QuorumCertificate>,
+        from: Option<NodeId>,
+        out: &mut Effects,
+    ) {
+        if self.is_full() {
+            return;
+        }
+        let peer = from.filter(|from| *from != self.kernel.id).or_else(|| self.peers().next());
+        let Some(peer) = peer else { return };
+        if let Some(fetching) = &self.sync.fetching {
+            let latest = self.sync.next.as_ref().map_or(fetching.target.view, |(next, _)| next.view);
+            if certificate.view > latest {
+                self.sync.next = Some((Arc::clone(certificate), peer));
+            }
+            return;
+        }
+        let (block, view) = (certificate.block, certificate.view);
+        out.note(|| Event::FetchBegan { block, view, from: peer }.into());
+        self.sync.fetching = Some(ChainFetch {
+            target: Arc::clone(certificate),
+            chain: Vec::new(),
+            missing: block,
+            peer,
+            deadline: now.mono,
+        });
+        self.request_blocks(now, out);
+    }
+
+    fn request_blocks(&mut self, now: Now, out: &mut Effects) {
+        let (above, retry) = (self.committed.view, self.config.settings.fetch_retry);
+        let Some(fetching) = &mut self.sync.fetching else { return };
+        fetching.deadline = now.mono + retry;
+        let (peer, mut missing) = (fetching.peer, fetching.missing);
+        let is_missing = |block: &&Arc<Block>| {
+            let is_missing = block.hash() == missing;
+            if is_missing {
+                missing = block.parent();
+            }
+            is_missing
+        };
+        let known: Vec<_> = self.sync.kept.iter().rev().filter(is_missing).cloned().collect();
+        if !known.is_empty() {
+            return self.on_blocks(now, peer, &known, out);
+        }
+        out.send(peer, Message::Fetch(Fetch { block: missing, above, is_retry: self.sync.is_retrying }), None);
+    }
+
+    /// Retries the block request with the next peer if it has timed out.
+    pub(super) fn retry_fetch(&mut self, now: Now, out: &mut Effects) {
+        let late = |fetching: &&ChainFetch| now.mono >= fetching.deadline;
+        let Some(fetching) = self.sync.fetching.as_ref().filter(late) else { return };
+        let peer = self.next_peer(fetching.peer);
+        self.sync.is_retrying = true;
+        // Prefer a later target: all peers may have dropped a block of an abandoned branch.
+        if self.sync.next.is_some() || fetching.target.view <= self.high.view {
+            self.sync.abandon(self.config.settings.max_blocks);
+            return self.fetch_next(now, peer, out);
+        }
+        if let Some(fetching) = &mut self.sync.fetching {
+            fetching.peer = peer.unwrap_or(fetching.peer);
+        }
+        self.request_blocks(now, out);
+    }
+
+    /// The peer after `node` in round-robin order.
+    pub(super) fn next_peer(&self, node: NodeId) -> Option<NodeId> {
+        self.peers().find(|peer| *peer > node).or_else(|| self.peers().next())
+    }
+
+    /// Responds with the requested block and its ancestors in the tree, up to the size limit.
+    pub(super) fn on_fetch(&mut self, from: NodeId, fetch: &Fetch, out: &mut Effects) {
+        let settings = &self.config.settings;
+        let (mut bytes, mut requests) = (0, 0);
+        let fits = |block: &&Arc<Block>| {
+            let is_first = bytes == 0 && requests == 0;
+            bytes += block.batch().bytes();
+            requests += block.requests();
+            is_first || bytes <= u64::from(settings.max_batch_bytes) && requests <= MAX_REQUESTS_PER_ANSWER
+        };
+        let wanted = self.tree.chain(fetch.block).take_while(|block| block.view() > fetch.above);
+        let most = settings.max_blocks_per_answer as usize;
+        let blocks: Vec<_> = wanted.take(most).take_while(fits).cloned().collect();
+        if !blocks.is_empty() {
+            if !fetch.is_retry {
+                self.kernel.retransmitter.on_drained(from, Stream::Bodies);
+            }
+            let bytes = blocks.iter().map(|block| block.batch().wire_bytes()).sum();
+            let response = Retransmission::of(Stream::Bodies, 0, bytes, Message::Blocks(blocks));
+            self.kernel.retransmitter.send(from, response, None, out);
+        } else if let Some(stable) = &self.stable
+            && self.view_of(stable.checkpoint.term) > fetch.above
+        {
+            out.send(from, Message::Stable(Box::new((**stable).clone())), None);
+        }
+    }
+
+    /// Handles a response to the current request or to an overdue one.
+    pub(super) fn on_fetched(&mut self, now: Now, from: NodeId, blocks: &[Arc<Block>], out: &mut Effects) {
+        if self.sync.is_fetching() {
+            self.sync.keep_if_overdue(blocks, self.config.settings.max_blocks);
+        }
+        let skipped = blocks.iter().take_while(|block| !self.sync.is_next_missing(block)).count();
+        self.sync.is_retrying &= skipped == blocks.len();
+        self.on_blocks(now, from, blocks.get(skipped..).unwrap_or_default(), out);
+    }
+
+    /// Accepts fetched blocks while their hashes continue the missing chain.
+    pub(super) fn on_blocks(&mut self, now: Now, from: NodeId, blocks: &[Arc<Block>], out: &mut Effects) {
+        let Some(fetching) = &mut self.sync.fetching else { return Self::ignore(from, IgnoreReason::NotAsked, out) };
+        let before = fetching.chain.len();
+        let mut connects = false;
+        for block in blocks {
+            if connects || block.hash() != fetching.missing {
+                break;
+            }
+            connects = self.tree.connects(block);
+            fetching.missing = block.parent();
+            fetching.chain.push(Arc::clone(block));
+        }
+        let news = fetching.chain.len() > before;
+        let lost = fetching.chain.last().is_some_and(|last| last.justify().view < self.committed.view);
+        if connects {
+            return self.connect(now, out);
+        }
+        if lost || fetching.chain.len() > self.config.settings.max_blocks as usize {
+            // The chain is too long, or does not extend the last committed block. Wait for the next QC.
+            self.sync.fetching = None;
+            return Self::ignore(from, IgnoreReason::Malformed, out);
+        }
+        if news {
+            fetching.peer = from;
+            self.request_blocks(now, out);
+        } else {
+            Self::ignore(from, IgnoreReason::NotAsked, out);
+        }
+    }
+
+    /// Resumes the fetch after a snapshot was installed, because the fetched blocks may now connect to the tree. Drops
+    /// blocks older than the snapshot: they can never connect, and no peer has their ancestors (a case found by
+    /// simulation with Byzantine nodes).
+    pub(super) fn resume_fetch(&mut self, now: Now, out: &mut Effects) {
+        let (committed, root) = (self.committed.view, self.root.view);
+        let Some(fetching) = &mut self.sync.fetching else { return };
+        fetching.chain.retain(|block| block.view() > root);
+        fetching.missing = fetching.chain.last().map_or(fetching.target.block, |last| last.parent());
+        let last = fetching.chain.last();
+        if last.is_some_and(|last| self.tree.connects(last)) {
+            self.connect(now, out);
+        } else if fetching.target.view <= committed || last.is_some_and(|last| last.justify().view < root) {
+            self.sync.fetching = None;
+            self.fetch_next(now, None, out);
+        } else {
+            self.request_blocks(now, out);
+        }
+    }
+
+    /// Starts fetching the block of the queued QC, if that QC is still above the highest QC.
+    fn fetch_next(&mut self, now: Now, peer: Option<NodeId>, out: &mut Effects) {
+        if let Some((next, from)) = self.sync.next.take().filter(|(next, _)| next.view > self.high.view) {
+            self.fetch_block(now, &next, peer.or(Some(from)), out);
+        }
+    }
+
+    /// Processes the complete fetched chain, oldest block first, then the queued QC and the buffered proposal.
+    fn connect(&mut self, now: Now, out: &mut Effects) {
+        let Some(ChainFetch { target, chain, peer, .. }) = self.sync.fetching.take() else { return };
+        let (blocks, view) = (chain.len() as u64, target.view);
+        out.note(|| Event::Fetched { blocks, view }.into());
+        // Each kept block is used once. Otherwise a chain that the tree does not accept would be tried without end.
+        self.sync.kept.retain(|block| block.view() > view);
+        for block in chain.iter().rev() {
+            self.learn_certificate(now, block.justify(), None, out);
+            self.store_block(block);
+        }
+        self.on_certificate(now, &target, peer, out);
+        if let Some((next, from)) = self.sync.next.take() {
+            self.learn_certificate(now, &next, Some(from), out);
+        }
+        if let Some((from, proposal)) = self.sync.waiting.take() {
+            self.on_proposal(now, from, &proposal, out);
+        }
+    }
+}

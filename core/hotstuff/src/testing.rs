@@ -1,0 +1,36 @@
+//! The adapter for the test cluster. Requires the feature `testing`.
+
+use std::sync::Arc;
+
+use quorumscope_base::rules::Switches;
+use quorumscope_base::testing::adapters::{Promise, TestProtocol, TestSettings};
+use quorumscope_base::testing::epochs::EpochProtocol;
+use quorumscope_base::testing::{CLUSTER, TestKeys};
+
+use super::{Config, Event, HotStuff, Message};
+
+impl TestProtocol for HotStuff<Switches> {
+    type OwnEvent = Event;
+
+    fn config(settings: TestSettings, rules: Switches) -> Self::Config {
+        let mut config = Config::new(CLUSTER, settings.voters, Arc::new(TestKeys), rules);
+        config.settings.checkpoint_interval = settings.checkpoint_interval;
+        config.settings.chunk_bytes = settings.chunk_bytes;
+        config.settings.snapshot_log_bytes = settings.snapshot_log_bytes;
+        config.settings.fetch_retry = settings.retransmit;
+        // Small blocks keep more of them in flight.
+        config.settings.max_batch_requests = 1;
+        (config.settings.view_timeout, config.settings.max_view_timeout) = settings.request_timeout;
+        config
+    }
+
+    fn promise(message: &Message) -> Option<Promise> {
+        match message {
+            Message::Vote(vote) => Some((vec![1, vote.view.0], vote.block)),
+            Message::Proposal(proposal) => Some((vec![2, proposal.block.view().0], proposal.block.hash())),
+            _ => None,
+        }
+    }
+}
+
+impl EpochProtocol for HotStuff<Switches> {}

@@ -1,0 +1,210 @@
+//! Tests with up to f Byzantine replicas that sign with their own keys. The honest replicas stay safe and live.
+//!
+//! A Byzantine replica is simulated by tampering with the outgoing messages of an honest one. It sends different
+//! proposals, votes and states to different peers. The simulator in `lab` has more kinds of adversaries.
+
+use std::cell::Cell;
+use std::rc::Rc;
+use std::sync::Arc;
+
+use quorumscope_base::crypto::{Domain, Hash256};
+use quorumscope_base::membership::Membership;
+use quorumscope_base::protocol::Protocol as _;
+use quorumscope_base::replica::epoch::{self, EpochProof, proof};
+use quorumscope_base::replica::{Batch, Certificate, Checkpoint, Chunk};
+use quorumscope_base::rng::Rng;
+use quorumscope_base::rules::Rule;
+use quorumscope_base::testing::cluster::{Network, pick_byzantine};
+use quorumscope_base::testing::{bundle, costly_seeds, sign, sweep};
+use quorumscope_base::types::{Digest, NodeId, Term, WallTime};
+
+use super::super::message::{SignedCheckpoint, proposal_statement, timeout_statement, vote_statement};
+use super::super::{Block, Message, Proposal, Timeout, Vote};
+use super::cluster::{CALM, Cluster, ClusterExt as _, n, small, start_with, switched, unwrapped};
+use super::craft;
+
+/// State shared by all Byzantine replicas.
+struct Adversary {
+    domain: Domain,
+    /// The conflicting blocks that Byzantine leaders have proposed, with their views.
+    others: Vec<(Term, Hash256)>,
+    /// The latest timestamp in any proposal. Conflicting blocks reuse it, so that voters accept them.
+    stamp: WallTime,
+}
+
+#[easy_ext::ext(ByzantineCluster)]
+pub(super) impl Cluster {
+    /// Makes the given replicas drop or falsify 80 % of their messages. Returns a counter of the affected messages.
+    ///
+    /// Their logs and their messages before tampering remain honest, so the cluster still checks them.
+    fn make_byzantine(&mut self, names: Vec<NodeId>) -> Rc<Cell<u64>> {
+        let mut byzantine_nodes =
+            Adversary { domain: self.config.domain(), others: Vec::new(), stamp: self.clock(0).wall };
+        let (mut rng, count) = (Rng::new(self.seed, 99), Rc::new(Cell::new(0)));
+        let lies = Rc::clone(&count);
+        self.tamper = Some(Box::new(move |from, to, message| {
+            if let Message::Proposal(proposal) = unwrapped(&message).1 {
+                byzantine_nodes.stamp =
+                    byzantine_nodes.stamp.max(proposal.block.batch().log_time().unwrap_or_default());
+            }
+            if !names.contains(&from) || rng.chance_ppm(200_000) {
+                return vec![message];
+            }
+            lies.update(|count| count + 1);
+            if rng.chance_ppm(100_000) { Vec::new() } else { byzantine_nodes.lie_in(0, from, to, message) }
+        }));
+        count
+    }
+}
+
+impl Adversary {
+    fn lie_in(&mut self, epoch: u64, from: NodeId, to: NodeId, message: Message) -> Vec<Message> {
+        let domain = Domain { configuration: epoch, instance: epoch, ..self.domain };
+        match message {
+            Message::Later { epoch, message } => {
+                let told = self.lie_in(epoch, from, to, *message).into_iter();
+                told.map(|message| Message::Later { epoch, message: Box::new(message) }).collect()
+            }
+            Message::Epoch(message) => self.lie_about_epochs(from, to, *message),
+            Message::Proposal(proposal) if to.0.is_multiple_of(2) => {
+                let Proposal { block, entered_by, .. } = (*proposal).clone();
+                let batch =
+                    if block.batch().is_null() { Batch::new(Some(self.stamp), Vec::new()) } else { Batch::null() };
+                let block = Arc::new(Block::new(block.view(), Arc::clone(block.justify()), batch));
+                self.others.push((block.view(), block.hash()));
+                let signature = sign(from, &proposal_statement(&domain, block.view(), &block.hash()));
+                vec![Message::Proposal(Arc::new(Proposal { block, entered_by, signature }))]
+            }
+            Message::Probe(_) => Vec::new(),
+            Message::Vote(vote) => {
+                let others = self.others.iter().filter(|(view, _)| *view == vote.view);
+                let twice = others.map(|(view, block)| {
+                    let signature = sign(from, &vote_statement(&domain, *view, block, true));
+                    Message::Vote(Vote { view: *view, block: *block, signature })
+                });
+                twice.chain([Message::Vote(vote)]).collect()
+            }
+            Message::Timeout(timeout) => {
+                // The Byzantine replica omits its vote and, if possible, its highest QC.
+                let Timeout { view, entered_by, .. } = *timeout;
+                let low = entered_by.as_ref().filter(|proof| proof.highest() == Term(0));
+                let high = if low.is_some() { Arc::default() } else { timeout.high };
+                let signature = sign(from, &timeout_statement(&domain, view, high.view));
+                vec![Message::Timeout(Box::new(Timeout { view, high, entered_by, vote: None, signature }))]
+            }
+            Message::Checkpoint(signed) => {
+                let mut checkpoint = signed.checkpoint;
+                checkpoint.digest = Digest(checkpoint.digest.0 ^ u64::from(to.0));
+                let signature = sign(from, &checkpoint.statement(&domain));
+                vec![Message::Checkpoint(Box::new(SignedCheckpoint { checkpoint, signature }))]
+            }
+            Message::Chunk(Chunk { snapshot, request, .. }) => {
+                vec![Message::Chunk(Chunk { snapshot, request, data: vec![0; 8].into() })]
+            }
+            Message::Certificate(_) | Message::TimeoutCertificate(_) | Message::Fetch(_) | Message::FetchChunk(_) => {
+                Vec::new()
+            }
+            Message::Blocks(mut blocks) => {
+                blocks.reverse();
+                vec![Message::Blocks(blocks)]
+            }
+            honest @ (Message::Proposal(_) | Message::Stable(_) | Message::Evidence(_)) => vec![honest],
+        }
+    }
+
+    /// Sends each peer a different final state, and forged proofs of an epoch in which only the sender votes.
+    fn lie_about_epochs(&self, from: NodeId, to: NodeId, message: epoch::Message) -> Vec<Message> {
+        let domain = |epoch| Domain { configuration: epoch, instance: epoch, ..self.domain };
+        let sign = |checkpoint: &Checkpoint, epoch| sign(from, &proof::statement(checkpoint, &domain(epoch)));
+        let lie = match message {
+            epoch::Message::EndVote(mut vote) => {
+                vote.checkpoint.digest.0 ^= u64::from(to.0);
+                vote.signature = sign(&vote.checkpoint, vote.epoch);
+                epoch::Message::EndVote(vote)
+            }
+            epoch::Message::Proofs(proofs) => {
+                let forge = |proof: &Arc<EpochProof>| {
+                    let members = Membership::of(vec![from]);
+                    let membership = Checkpoint::membership_hash(&members);
+                    let checkpoint = Checkpoint { membership, ..proof.checkpoint };
+                    let signed = [(from, sign(&checkpoint, proof.epoch))];
+                    let certificate = Certificate::of(signed.into_iter(), 1);
+                    Arc::new(EpochProof { epoch: proof.epoch, checkpoint, members, certificate })
+                };
+                epoch::Message::Proofs(proofs.iter().map(forge).collect())
+            }
+            here @ epoch::Message::Here { .. } => here,
+        };
+        vec![Message::Epoch(Box::new(lie))]
+    }
+}
+
+/// A random run with f Byzantine replicas, followed by a period without network faults. Returns the cluster and the
+/// number of tampered messages.
+fn run_and_count(nodes: u32, seed: u64) -> (Cluster, u64) {
+    let mut cluster = start_with(nodes, seed, small);
+    let lies = cluster.make_byzantine(pick_byzantine(nodes, seed));
+    cluster.network = Network { delay: (100, 2_000 + cluster.rng.below(80_000)), loss_ppm: 20_000, ..CALM };
+    for number in 1..=30 {
+        cluster.submit_to_all(1 + number % 3, number);
+        match cluster.rng.below(4) {
+            0 => cluster.cut_any(),
+            1 => cluster.cut.clear(),
+            _ => {}
+        }
+        if cluster.rng.below(12) == 0 {
+            let node = cluster.any_node();
+            cluster.restart(node.0);
+        }
+        cluster.pause(150);
+    }
+    cluster.heal_and_finish(12_000);
+    (cluster, lies.get())
+}
+
+pub(super) fn run(nodes: u32, seed: u64) -> Cluster {
+    run_and_count(nodes, seed).0
+}
+
+#[test]
+fn f_byzantine_replicas_break_neither_safety_nor_liveness() {
+    let lies: u64 = costly_seeds(0..200).map(|seed| run_and_count(if seed % 3 == 2 { 7 } else { 4 }, seed).1).sum();
+    assert!(lies > 7_000 || !sweep::is_whole(), "{lies}");
+}
+
+/// Any two quorums share an honest voter. With quorums that are one vote smaller, they may share none.
+#[test]
+fn undersized_quorum_allows_split_brain() {
+    for off in [false, true] {
+        let mut cluster = start_with(6, 1, |config| config.rules = switched(Rule::HotStuffQuorum, !off));
+        cluster.cut_off(&[1, 2, 3]);
+        for (client, half) in [(1, 1..=3), (2, 4..=6)] {
+            half.for_each(|node| cluster.request(n(node), &bundle(client, &[1], 8)));
+        }
+        cluster.run(30_000);
+        assert_eq!((cluster.agrees(), cluster.applied.is_empty()), (!off, !off));
+    }
+}
+
+/// The last f replicas send a timeout for every view. No honest replica joins them, so no TC can form.
+#[test]
+fn false_timeouts_cannot_end_healthy_view() {
+    for (nodes, honest) in [(4, 3), (7, 5)] {
+        let mut cluster = start_with(nodes, 1, |_| {});
+        cluster.byzantine.extend((honest + 1..=nodes).map(n));
+        cluster.submit_to_all(1, 1);
+        for _ in 0..60 {
+            for to in 1..=honest {
+                let view = cluster.instance(to).status().term;
+                for by in honest + 1..=nodes {
+                    let timeout = craft::timeout(&cluster, by, view.0, &craft::genesis(), None, None);
+                    cluster.deliver(n(by), n(to), timeout);
+                }
+            }
+            cluster.run(1);
+        }
+        assert!(cluster.all_done());
+        assert_eq!(cluster.forged, 0);
+        assert!(!cluster.messages().any(|message| matches!(message, Message::Timeout(_))), "{nodes} replicas");
+    }
+}

@@ -1,0 +1,138 @@
+//! Builders for test messages, signed with the keys of the simulated senders.
+
+use std::sync::Arc;
+
+use quorumscope_base::crypto::{Domain, Hash256, Signature};
+use quorumscope_base::replica::{Batch, Certificate};
+use quorumscope_base::rules::Switches;
+use quorumscope_base::testing::{bundle, sign};
+use quorumscope_base::types::{NodeId, Term, WallTime};
+
+use super::super::message::{proposal_statement, timeout_statement, vote_statement};
+use super::super::{Block, Config, Message, Proposal, QuorumCertificate, Timeout, TimeoutCertificate, Vote};
+use super::cluster::{Cluster, ClusterExt as _, n, start_with};
+
+/// The replica under test, which leads views 4, 8, and so on. Node 2 leads view 1.
+pub(super) const ALONE: u32 = 1;
+
+/// A cluster of four in which only node 1 is up.
+pub(super) fn alone(change: impl FnOnce(&mut Config<Switches>)) -> Cluster {
+    let mut cluster = start_with(4, 1, change);
+    for other in 2..=4 {
+        cluster.crash(other);
+    }
+    cluster
+}
+
+/// The view of the replica's last committed block.
+pub(super) fn committed(cluster: &Cluster) -> u64 {
+    cluster.instance(ALONE).committed().view.0
+}
+
+fn domain(cluster: &Cluster) -> Domain {
+    cluster.config.domain()
+}
+
+/// A batch with one request numbered `number`, or the null batch if `number` is 0.
+pub(super) fn batch(cluster: &Cluster, number: u64) -> Batch {
+    if number == 0 {
+        return Batch::null();
+    }
+    Batch::new(Some(cluster.clock(0).wall), vec![bundle(1, &[number], 8)])
+}
+
+pub(super) fn stamped(stamp: WallTime, number: u64) -> Batch {
+    Batch::new(Some(stamp), vec![bundle(1, &[number], 8)])
+}
+
+pub(super) fn genesis() -> Arc<QuorumCertificate> {
+    Arc::new(QuorumCertificate::genesis())
+}
+
+pub(super) fn block(view: u64, justify: &Arc<QuorumCertificate>, batch: Batch) -> Arc<Block> {
+    Arc::new(Block::new(Term(view), Arc::clone(justify), batch))
+}
+
+pub(super) fn vote(cluster: &Cluster, by: u32, view: u64, block: Hash256) -> Vote {
+    let statement = vote_statement(&domain(cluster), Term(view), &block, true);
+    Vote { view: Term(view), block, signature: sign(n(by), &statement) }
+}
+
+/// A QC for `block` in `view`, signed by `voters`.
+pub(super) fn certified_as(cluster: &Cluster, view: u64, block: Hash256, voters: &[u32]) -> Arc<QuorumCertificate> {
+    let statement = vote_statement(&domain(cluster), Term(view), &block, true);
+    let signatures = voters.iter().map(|voter| (n(*voter), sign(n(*voter), &statement)));
+    Arc::new(QuorumCertificate { view: Term(view), block, certificate: Certificate::of(signatures, 99) })
+}
+
+pub(super) fn certified(cluster: &Cluster, block: &Block) -> Arc<QuorumCertificate> {
+    certified_as(cluster, block.view().0, block.hash(), &[2, 3, 4])
+}
+
+/// A certificate with exactly these signatures, including any duplicate signers.
+pub(super) fn certificate_of(list: &[(NodeId, Signature)]) -> Certificate {
+    let bytes = postcard::to_allocvec(list).expect("a list");
+    postcard::from_bytes(&bytes).expect("the same encoding")
+}
+
+/// A TC for `view` from three replicas whose highest QCs are from view `high`.
+pub(super) fn given_up(cluster: &Cluster, view: u64, high: u64) -> Arc<TimeoutCertificate> {
+    let statement = timeout_statement(&domain(cluster), Term(view), Term(high));
+    let signatures = [2, 3, 4].map(|voter| (n(voter), sign(n(voter), &statement)));
+    let certificate = Certificate::of(signatures.into_iter(), 3);
+    Arc::new(TimeoutCertificate { view: Term(view), highs: vec![Term(high); 3], certificate })
+}
+
+/// A proposal by the leader of the block's view. `entered_by` proves that the previous view timed out.
+pub(super) fn proposal(cluster: &Cluster, block: &Arc<Block>, entered_by: Option<Arc<TimeoutCertificate>>) -> Message {
+    let statement = proposal_statement(&domain(cluster), block.view(), &block.hash());
+    let signature = sign(n(leader(block.view().0)), &statement);
+    Message::Proposal(Arc::new(Proposal { block: Arc::clone(block), entered_by, signature }))
+}
+
+pub(super) fn leader(view: u64) -> u32 {
+    [1, 2, 3, 4][(view % 4) as usize]
+}
+
+pub(super) fn timeout(
+    cluster: &Cluster,
+    by: u32,
+    view: u64,
+    high: &Arc<QuorumCertificate>,
+    entered_by: Option<Arc<TimeoutCertificate>>,
+    vote: Option<Vote>,
+) -> Message {
+    let signature = sign(n(by), &timeout_statement(&domain(cluster), Term(view), high.view));
+    Message::Timeout(Box::new(Timeout { view: Term(view), high: Arc::clone(high), entered_by, vote, signature }))
+}
+
+/// Delivers a proposal to the replica, and waits for its write to complete.
+pub(super) fn propose(cluster: &mut Cluster, block: &Arc<Block>, entered_by: Option<Arc<TimeoutCertificate>>) {
+    let message = proposal(cluster, block, entered_by);
+    cluster.deliver(n(leader(block.view().0)), n(ALONE), message);
+    cluster.run(1);
+}
+
+/// The view and block hash of each vote that the replica has sent.
+pub(super) fn votes(cluster: &Cluster) -> Vec<(u64, Hash256)> {
+    let of = |message: &Message| match message {
+        Message::Vote(vote) => Some((vote.view.0, vote.block)),
+        _ => None,
+    };
+    cluster.messages().filter_map(of).collect()
+}
+
+/// Proposes a chain of certified blocks in the given views to the replica. Each block contains one request.
+pub(super) fn chain(cluster: &mut Cluster, views: &[u64]) -> Vec<Arc<Block>> {
+    let mut justify = genesis();
+    let mut blocks: Vec<Arc<Block>> = Vec::new();
+    for view in views {
+        let next = block(*view, &justify, batch(cluster, *view));
+        let before = justify.view.0;
+        let entered_by = (before + 1 < *view).then(|| given_up(cluster, view - 1, before));
+        propose(cluster, &next, entered_by);
+        justify = certified(cluster, &next);
+        blocks.push(next);
+    }
+    blocks
+}

@@ -1,0 +1,326 @@
+//! HotStuff membership changes under message loss, delay, Byzantine behaviour and crashes.
+//!
+//! `replica::epoch` has the tests that all protocols share.
+
+use std::collections::BTreeMap;
+
+use quorumscope_base::replica::epoch::{self, InvalidChange};
+use quorumscope_base::replica::request::OPERATOR;
+use quorumscope_base::rules::Rule;
+use quorumscope_base::testing::epochs::{change_by, ids, swap};
+use quorumscope_base::testing::{costly_seeds, sample, sweep};
+use quorumscope_base::types::{ClientId, LogIndex, Term};
+
+use super::super::{Event, Message};
+use super::byzantine::ByzantineCluster as _;
+use super::cluster::{Cluster, ClusterExt as _, n, small, start_with, switched, unwrapped};
+use super::random::RandomFaults as _;
+
+#[easy_ext::ext]
+impl Cluster {
+    /// Submits a membership change that ends `epoch`, as the operator's request `number`.
+    fn change(&mut self, number: u64, epoch: u64, promote: &[u32], remove: &[u32]) {
+        self.submit(change_by(OPERATOR, epoch, number, swap(promote, remove)));
+    }
+
+    /// Asserts that `nodes` are the voters of `epoch`, have started that epoch, and have the same state.
+    #[track_caller]
+    fn assert_are_in(&self, epoch: u64, nodes: &[u32]) {
+        assert_eq!((self.voters(), self.is_in(epoch), self.has_converged()), (ids(nodes), true, true));
+    }
+
+    fn began_without_state(&self, node: u32) -> usize {
+        self.epoch_events(node, |event| matches!(event, epoch::Event::Begun { with_state: false, .. }))
+    }
+
+    /// The last log index of each epoch.
+    fn ends(&self) -> BTreeMap<u64, LogIndex> {
+        let epoch = |term: Term| (0..).find(|epoch| term < Term(0).in_instance(epoch + 1)).expect("some");
+        self.applied.values().map(|entry| (epoch(entry.term), entry.index)).collect()
+    }
+
+    /// Calls [`Self::check`], and asserts that the applied entries have no gaps and that their terms never decrease.
+    #[track_caller]
+    fn check_order(&self) {
+        self.check();
+        self.assert_terms_rise();
+        assert!(self.applied.keys().is_sorted_by(|a, b| a.next() == **b), "seed {}", self.seed);
+    }
+}
+
+/// A cluster of four voters that have executed twenty requests, plus `spares` non-member nodes.
+fn four_and(spares: u32, seed: u64) -> Cluster {
+    let mut cluster = start_with(4, seed, |config| config.settings.checkpoint_interval = 8).with_new_nodes(spares);
+    cluster.request_from_each(1..=20, 20);
+    cluster
+}
+
+#[test]
+fn replaced_voter_set_tolerates_one_silent_replica() {
+    for silent in sample(2..=5_u32) {
+        let mut cluster = four_and(1, u64::from(silent));
+        cluster.change(1, 0, &[5], &[1]);
+        cluster.run(300);
+        cluster.assert_are_in(1, &[2, 3, 4, 5]);
+        assert_eq!((cluster.incomplete(), cluster.epoch(1)), (0, 1), "the removed replica knows the new epoch");
+        let end = cluster.node(1).applied();
+        cluster.crash(silent);
+        cluster.request_from_each(21..=40, 20);
+        cluster.run(3_000);
+        for number in sweep::seeds(41..201) {
+            cluster.submit_to_all(1, number);
+            cluster.run(2_000);
+            assert_eq!(cluster.incomplete(), 0, "n{silent} is silent: request {number}");
+        }
+        cluster.check_order();
+        assert_eq!(cluster.ends()[&0], end);
+        assert_eq!(cluster.node(1).applied(), end, "the removed replica applies nothing more");
+        assert_eq!(cluster.applied.len(), 41 + sweep::seeds(41..201).count(), "each request is applied once");
+    }
+}
+
+#[test]
+fn cluster_grows_and_shrinks() {
+    let mut cluster = four_and(3, 3);
+    cluster.change(1, 0, &[5, 6, 7], &[]);
+    cluster.run(400);
+    cluster.request_from_each(21..=30, 20);
+    cluster.run(400);
+    cluster.assert_are_in(1, &[1, 2, 3, 4, 5, 6, 7]);
+    cluster.crash(1);
+    cluster.crash(7);
+    cluster.request_from_each(31..=40, 20);
+    cluster.run(4_000);
+    assert_eq!(cluster.incomplete(), 0, "two of seven may be silent");
+    cluster.change(2, 1, &[], &[1, 6, 7]);
+    cluster.run(4_000);
+    cluster.request_from_each(41..=50, 20);
+    cluster.run(400);
+    assert_eq!(cluster.incomplete(), 0);
+    cluster.assert_are_in(2, &[2, 3, 4, 5]);
+    cluster.restart(1);
+    cluster.restart(7);
+    cluster.run(4_000);
+    assert_eq!((cluster.epoch(1), cluster.epoch(7)), (2, 2), "lagging replicas learn of the new epoch");
+    cluster.check_order();
+}
+
+#[test]
+fn all_voters_are_replaced_at_once() {
+    let mut cluster = four_and(4, 4);
+    cluster.change(1, 0, &[5, 6, 7, 8], &[1, 2, 3, 4]);
+    cluster.run(500);
+    assert_eq!(cluster.incomplete(), 0);
+    cluster.assert_are_in(1, &[5, 6, 7, 8]);
+    for node in 5..=8 {
+        assert_eq!(cluster.began_without_state(node), 1);
+        assert_eq!(cluster.count(node, |event| matches!(event, Event::StateInstalled { .. })), 1, "n{node}");
+    }
+    (1..=4).for_each(|node| cluster.crash(node));
+    cluster.crash(6);
+    cluster.request_from_each(21..=60, 20);
+    cluster.run(4_000);
+    assert_eq!(cluster.incomplete(), 0);
+    cluster.check_order();
+}
+
+/// Of two concurrent membership changes, the one ordered first wins. The other refers to an epoch that has ended.
+#[test]
+fn one_of_two_concurrent_changes_wins() {
+    for seed in sweep::seeds(0..40) {
+        let mut cluster = four_and(2, seed);
+        cluster.change(1, 0, &[5], &[1]);
+        cluster.change(2, 0, &[6], &[2]);
+        cluster.run(500);
+        assert_eq!(cluster.epoch(3), 1, "seed {seed}");
+        let voters = cluster.replica(3).members().voters.clone();
+        let (first, second) = (vec![n(2), n(3), n(4), n(5)], vec![n(1), n(3), n(4), n(6)]);
+        assert!(voters == first || voters == second, "seed {seed}: {voters:?}");
+        cluster.request_from_each(21..=25, 20);
+        cluster.run(3_000);
+        assert_eq!((cluster.incomplete(), cluster.epoch(3)), (0, 1), "seed {seed}: a late duplicate changes nothing");
+        cluster.check_order();
+    }
+}
+
+#[test]
+fn invalid_membership_change_is_void() {
+    let mut cluster = four_and(0, 5);
+    cluster.change(1, 0, &[], &[9]);
+    cluster.change(2, 7, &[5], &[1]);
+    cluster.request_from_each(21..=30, 20);
+    cluster.run(300);
+    assert_eq!((cluster.incomplete(), cluster.epoch(1)), (0, 0));
+    let void = |reason| cluster.epoch_events(1, |event| *event == epoch::Event::ChangeVoid { reason });
+    assert_eq!(void(InvalidChange::IsNoVoter(n(9))), 1);
+    assert_eq!(void(InvalidChange::OtherEpoch { meant: 7, now: 0 }), 1);
+    cluster.check_order();
+}
+
+#[test]
+fn only_operator_can_change_membership() {
+    for on in [true, false] {
+        let rules = switched(Rule::EpochChangeByOperatorOnly, on);
+        let mut cluster = start_with(4, 6, |config| config.rules = rules).with_new_nodes(1);
+        cluster.submit(change_by(ClientId(9), 0, 1, swap(&[5], &[1])));
+        cluster.request_from_each(1..=10, 20);
+        cluster.run(500);
+        assert_eq!(cluster.epoch(2), u64::from(!on));
+        assert_eq!(cluster.incomplete(), usize::from(on));
+    }
+}
+
+/// Blocks after a membership change are not executed, however many are in flight. The next epoch executes their
+/// requests exactly once.
+#[test]
+fn requests_after_epoch_end_execute_once_in_next() {
+    let run = |seed: u64, on: bool| {
+        let mut cluster = start_with(4, seed, |config| {
+            config.settings.max_batch_requests = 2;
+            config.rules = switched(Rule::EpochEndsAtChange, on);
+        })
+        .with_new_nodes(1);
+        for number in 1..=20 {
+            cluster.submit_to_all(1 + number % 4, number);
+            if number == 10 {
+                cluster.change(1, 0, &[5], &[1]);
+                cluster.lose(|_, _, message| matches!(message, Message::Epoch(_)));
+            }
+            cluster.pause(4);
+        }
+        // The epoch proof is delayed, so an instance that fails to stop has time to execute more blocks.
+        cluster.run(200);
+        cluster.tamper = None;
+        cluster.run(2_000);
+        cluster.request_from_each(21..=30, 20);
+        cluster.run(5_000);
+        cluster
+    };
+    let mut behind = 0;
+    for seed in sweep::seeds(0..60) {
+        let cluster = run(seed, true);
+        cluster.check_order();
+        assert_eq!((cluster.incomplete(), cluster.applied.len()), (0, 31), "seed {seed}: each request is applied once");
+        cluster.assert_are_in(1, &[2, 3, 4, 5]);
+        let end = cluster.ends()[&0];
+        let change = cluster.applied.values().find(|entry| entry.client == OPERATOR).expect("the change was executed");
+        let last = cluster.applied[&end].term;
+        assert_eq!(change.term, last, "seed {seed}: no later block is applied");
+        behind += cluster.applied.len() as u64 - end.0;
+    }
+    assert!(behind > 660 || !sweep::is_whole(), "only {behind} requests in the next epoch");
+    assert!((0..60).any(|seed| !run(seed, false).agrees()), "without the rule replicas execute different entries");
+}
+
+/// A Byzantine node sends each peer a different final state, and forged proofs of an epoch in which only it votes.
+///
+/// The new voter follows the first proof that it accepts. `is_forger_first` holds back the honest proofs, so that the
+/// attack does not depend on which replica ends the epoch first.
+#[test]
+fn epoch_link_requires_quorum_signatures() {
+    let run = |seed: u64, on: bool, is_forger_first: bool| {
+        let mut cluster = start_with(4, seed, |config| {
+            config.settings.checkpoint_interval = 8;
+            config.rules = switched(Rule::EpochLinkOfQuorum, on);
+        })
+        .with_new_nodes(1);
+        cluster.make_byzantine(vec![n(2)]);
+        cluster.request_from_each(1..=10, 20);
+        if is_forger_first {
+            cluster.cut = [1, 3, 4].map(|node| (n(node), n(5))).into();
+        }
+        cluster.change(1, 0, &[5], &[1]);
+        cluster.request_from_each(11..=20, 20);
+        cluster.run(1_000);
+        cluster.cut.clear();
+        cluster.run(7_000);
+        cluster
+    };
+    let led = |cluster: &Cluster| [1, 3, 4, 5].iter().any(|node| cluster.replica(*node).members().voters == [n(2)]);
+    for (seed, is_forger_first) in sweep::seeds(0..30).flat_map(|seed| [(seed, false), (seed, true)]) {
+        let cluster = run(seed, true, is_forger_first);
+        cluster.check_order();
+        assert_eq!(cluster.incomplete(), 0, "seed {seed}");
+        assert!([1, 3, 4, 5].iter().all(|node| cluster.epoch(*node) == 1) && !led(&cluster), "seed {seed}");
+    }
+    assert!((0..30).any(|seed| led(&run(seed, false, true))), "without the rule, a replica follows");
+}
+
+#[test]
+fn crash_during_membership_change_is_safe_and_live() {
+    let points = [1, 2, 5].into_iter().flat_map(|node| (1..160).step_by(2).map(move |steps| (node, steps)));
+    for (node, steps) in sample(points) {
+        let mut cluster =
+            start_with(4, u64::from(steps), |config| config.settings.checkpoint_interval = 4).with_new_nodes(1);
+        cluster.network.sync = (100, 4_000);
+        cluster.request_from_each(1..=3, 20);
+        cluster.crash_after = Some((n(node), steps));
+        cluster.crash(4);
+        cluster.change(1, 0, &[5], &[1]);
+        cluster.request_from_each(4..=8, 40);
+        cluster.run(4_000);
+        cluster.check_order();
+        assert_eq!(cluster.incomplete(), 0, "n{node} after {steps} steps");
+        assert!([1, 2, 3, 5].iter().all(|other| cluster.epoch(*other) == 1), "n{node} after {steps} steps");
+    }
+}
+
+/// A new voter has no state. It votes at once, and executes only after it has fetched the state.
+#[test]
+fn new_voter_votes_but_waits_for_state_to_execute() {
+    let mut cluster = four_and(1, 7);
+    cluster.crash(4);
+    // Drop all messages to the new voter from the replicas that have the state.
+    cluster.cut = [1, 2, 3].map(|node| (n(node), n(5))).into();
+    cluster.change(1, 0, &[5], &[1]);
+    cluster.run(500);
+    assert_eq!((cluster.epoch(2), cluster.epoch(5)), (1, 0), "two of four new voters are not a quorum");
+    cluster.submit_to_all(1, 21);
+    cluster.run(2_000);
+    assert_eq!(cluster.incomplete(), 1);
+    cluster.lose(|_, _, message| matches!(unwrapped(message).1, Message::Chunk(_)));
+    cluster.cut.clear();
+    cluster.run(4_000);
+    assert_eq!((cluster.epoch(5), cluster.incomplete()), (1, 0), "three of four have voted");
+    assert_eq!(cluster.node(5).applied(), LogIndex::ZERO);
+    cluster.request_from_each(22..=120, 20);
+    cluster.run(1_000);
+    assert_eq!(cluster.incomplete(), 0);
+    assert_eq!(cluster.node(5).applied(), LogIndex::ZERO);
+    cluster.tamper = None;
+    cluster.run(4_000);
+    cluster.request_from_each(121..=125, 20);
+    cluster.run(400);
+    assert_eq!(cluster.node(5).machine().digest(), cluster.node(2).machine().digest());
+    cluster.check_order();
+}
+
+/// Submits a random membership change that replaces, adds or removes voters. At least four voters remain.
+fn change_any(cluster: &mut Cluster, number: u64) {
+    let voters = cluster.voters();
+    let drawn = cluster.nodes.keys().filter(|_| cluster.rng.below(3) == 0);
+    let (mut remove, mut promote): (Vec<_>, Vec<_>) = drawn.map(|node| node.0).partition(|id| voters.contains(&n(*id)));
+    promote.truncate(7_usize.saturating_sub(voters.len()).max(1));
+    remove.truncate((voters.len() + promote.len()).saturating_sub(4));
+    cluster.change(number, cluster.newest_epoch(), &promote, &remove);
+}
+
+#[test]
+fn membership_changes_are_safe_and_live_under_faults() {
+    let (mut epochs, mut fetched) = (0, 0);
+    for seed in costly_seeds(0..300) {
+        let (mut cluster, mut changes) = (start_with(4, seed, small).with_new_nodes(4), 0);
+        cluster.storm(None, |cluster| {
+            if cluster.rng.below(6) == 0 {
+                changes += 1;
+                change_any(cluster, changes);
+            }
+        });
+        cluster.heal_and_finish(12_000);
+        cluster.check_order();
+        assert!(cluster.is_in(cluster.newest_epoch()), "seed {seed}");
+        epochs += cluster.newest_epoch();
+        fetched += (1..=8).map(|node| cluster.began_without_state(node)).sum::<usize>();
+    }
+    assert!((epochs > 300 && fetched > 100) || !sweep::is_whole(), "{epochs} epochs, {fetched} without the state");
+}

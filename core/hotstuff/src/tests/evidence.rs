@@ -1,0 +1,60 @@
+//! Byzantine nodes are convicted. Honest replicas never are, even after crashes and restarts.
+
+use proptest::prelude::*;
+use quorumscope_base::replica::evidence::Offence;
+use quorumscope_base::testing::cluster::pick_byzantine;
+use quorumscope_base::testing::evidence::{Gathered, Tally};
+use quorumscope_base::testing::{costly_seeds, sweep};
+
+use super::super::Message;
+use super::cluster::{Cluster, ClusterExt as _};
+use super::{byzantine, random};
+use crate::accuse::attestations_in_hotstuff;
+
+/// The attestations in all messages of a run.
+fn gather(cluster: &Cluster) -> Gathered {
+    let (domain, mut gathered) = (cluster.config.domain(), Gathered::default());
+    for (from, _, message) in &cluster.sent {
+        if let Message::Proposal(proposal) = message {
+            gathered.show(proposal.block.header());
+        }
+        attestations_in_hotstuff(message, *from, &mut |by, signed| gathered.take(&domain, by, signed));
+    }
+    gathered
+}
+
+/// The runs contain 133 Byzantine nodes in total.
+#[test]
+fn only_byzantine_replicas_are_convicted() {
+    let (mut tally, mut decided) = (Tally::default(), 0);
+    for seed in sweep::seeds(0..100) {
+        let nodes = if seed % 3 == 2 { 7 } else { 4 };
+        let (cluster, byzantine_nodes) = (byzantine::run(nodes, seed), pick_byzantine(nodes, seed));
+        gather(&cluster).judge(&cluster.config.domain(), &byzantine_nodes, seed, &mut tally);
+        for node in cluster.voters().into_iter().filter(|node| !byzantine_nodes.contains(node)) {
+            let recorded = cluster.node(node.0).machine().convicted();
+            assert_eq!(cluster.instance(node.0).accuser.convictions(), recorded, "seed {seed}");
+            assert!(
+                recorded.iter().all(|conviction| byzantine_nodes.contains(&conviction.culprit)),
+                "seed {seed}: {recorded:?}"
+            );
+            decided += recorded.len();
+        }
+    }
+    if sweep::is_whole() {
+        assert!(tally.offences.contains(&Offence::TwoBlocks), "{tally:?}");
+        assert!(decided > 100, "the cluster has decided it {decided} times");
+        tally.assert_above(20_000, 100);
+    }
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(costly_seeds(0..256).count() as u32))]
+    #[test]
+    fn honest_statements_never_form_evidence(seed in any::<u64>(), seven in 0..4u32, lying in any::<bool>()) {
+        let nodes = if seven == 0 { 7 } else { 4 };
+        let cluster = if lying { byzantine::run(nodes, seed) } else { random::run(nodes, seed) };
+        let byzantine_nodes = if lying { pick_byzantine(nodes, seed) } else { Vec::new() };
+        gather(&cluster).judge(&cluster.config.domain(), &byzantine_nodes, seed, &mut Tally::default());
+    }
+}

@@ -1,0 +1,127 @@
+//! Tests for QCs on abandoned branches: one replica has such a QC, while the others have extended another branch.
+
+use std::sync::Arc;
+
+use quorumscope_base::replica::Batch;
+use quorumscope_base::replica::epoch::Instance as _;
+use quorumscope_base::replica::request::OPERATOR;
+use quorumscope_base::testing::epochs::{change_by, swap};
+
+use super::super::{Block, Message};
+use super::cluster::{Cluster, ClusterExt as _, n};
+use super::craft::{ALONE, alone, batch, block, certified, committed, genesis, given_up, propose};
+
+/// Builds a chain in views 1, 2 and 3, and a fork in view 5 that extends the second block. The first block contains a
+/// request.
+fn fork(cluster: &Cluster) -> [Arc<Block>; 4] {
+    fork_with(cluster, batch(cluster, 1))
+}
+
+fn fork_with(cluster: &Cluster, batch: Batch) -> [Arc<Block>; 4] {
+    let first = block(1, &genesis(), batch);
+    let second = block(2, &certified(cluster, &first), Batch::null());
+    let third = block(3, &certified(cluster, &second), Batch::null());
+    let other = block(5, &certified(cluster, &second), Batch::null());
+    [first, second, third, other]
+}
+
+/// Proposes the fork block in view 5.
+fn extend(cluster: &mut Cluster, other: &Arc<Block>) {
+    let entered_by = given_up(cluster, 4, 2);
+    propose(cluster, other, Some(entered_by));
+}
+
+/// Proposes the fork block in view 5, then a child that carries its QC.
+fn extend_fork(cluster: &mut Cluster, other: &Arc<Block>) {
+    extend(cluster, other);
+    let next = block(6, &certified(cluster, other), Batch::null());
+    propose(cluster, &next, None);
+    assert_eq!(committed(cluster), 0);
+}
+
+/// §5: three certified blocks in consecutive views commit the first, regardless of other QCs. Otherwise two of four
+/// replicas could end their instance based on a QC that the others ignore.
+#[test]
+fn qc_on_side_branch_commits() {
+    let mut cluster = alone(|_| {});
+    let [first, second, third, other] = fork(&cluster);
+    for block in [&first, &second, &third] {
+        propose(&mut cluster, block, None);
+    }
+    extend_fork(&mut cluster, &other);
+    let beside = certified(&cluster, &third);
+    cluster.deliver(n(2), n(ALONE), Message::Certificate(beside));
+    assert_eq!(committed(&cluster), 1);
+}
+
+/// The replica fetches the missing block of a QC below its highest one.
+#[test]
+fn block_of_side_branch_qc_is_fetched() {
+    let mut cluster = alone(|_| {});
+    let [first, second, third, other] = fork(&cluster);
+    for block in [&first, &second] {
+        propose(&mut cluster, block, None);
+    }
+    extend_fork(&mut cluster, &other);
+    let beside = certified(&cluster, &third);
+    cluster.deliver(n(2), n(ALONE), Message::Certificate(beside));
+    let wanted = |message: &Message| matches!(message, Message::Fetch(fetch) if fetch.block == third.hash());
+    assert!(cluster.messages().any(wanted));
+    cluster.deliver(n(2), n(ALONE), Message::Blocks(vec![third]));
+    assert_eq!(committed(&cluster), 1);
+}
+
+/// After its instance has ended, a replica sends the QC that committed the final block, even if it has a higher QC.
+#[test]
+fn epoch_end_on_side_branch_resends_committing_qc() {
+    let mut cluster = alone(|_| {});
+    let request = change_by(OPERATOR, 0, 1, swap(&[5], &[4]));
+    let [first, second, third, other] = fork_with(&cluster, Batch::new(Some(cluster.clock(0).wall), vec![request]));
+    for block in [&first, &second, &third] {
+        propose(&mut cluster, block, None);
+    }
+    extend_fork(&mut cluster, &other);
+    cluster.sent.clear();
+    let beside = certified(&cluster, &third);
+    cluster.deliver(n(2), n(ALONE), Message::Certificate(Arc::clone(&beside)));
+    assert!(cluster.instance(ALONE).ended().is_some());
+    let certificates = |cluster: &Cluster| {
+        let of = |message: &Message| match message {
+            Message::Certificate(certificate) => Some(Arc::clone(certificate)),
+            _ => None,
+        };
+        cluster.messages().filter_map(of).collect::<Vec<_>>()
+    };
+    cluster.run(10);
+    assert_eq!(certificates(&cluster), vec![Arc::clone(&beside); 3]);
+    // The replica sends the same QC after a restart.
+    cluster.sent.clear();
+    cluster.restart(ALONE);
+    cluster.run(10);
+    assert_eq!(certificates(&cluster), vec![beside; 3]);
+}
+
+/// A replica commits using a QC that no other replica has. Blocks on another branch do not prove this commit to the
+/// others. The replica must therefore stay active until a proposed chain contains the proof; otherwise the views that
+/// it leads would stall.
+#[test]
+fn unannounced_side_branch_commit_keeps_timer_running() {
+    for told in [false, true] {
+        let mut cluster = alone(|_| {});
+        let [first, second, third, other] = fork(&cluster);
+        for block in [&first, &second, &third] {
+            propose(&mut cluster, block, None);
+        }
+        extend(&mut cluster, &other);
+        let by = certified(&cluster, &third);
+        cluster.deliver(n(2), n(ALONE), Message::Certificate(Arc::clone(&by)));
+        assert_eq!(committed(&cluster), 1);
+        if told {
+            let entered_by = given_up(&cluster, 5, 3);
+            propose(&mut cluster, &block(6, &by, Batch::null()), Some(entered_by));
+        }
+        cluster.run(5_000);
+        let gives_up = |message: &Message| matches!(message, Message::Timeout(_));
+        assert_eq!(cluster.messages().any(gives_up), !told);
+    }
+}

@@ -1,0 +1,177 @@
+//! Liveness tests: the cluster commits with silent leaders at any position and after periods of heavy faults, and sends
+//! no messages when idle.
+
+use std::collections::BTreeSet;
+
+use quorumscope_base::entry::EntryKind;
+use quorumscope_base::executor::{self, Output};
+use quorumscope_base::protocol::{Input, Outcome};
+use quorumscope_base::testing::executor::RecordingMachine;
+use quorumscope_base::testing::{bundle, sample, sweep};
+use quorumscope_base::types::WallTime;
+
+use super::super::{Event, HotStuff, Message};
+use super::cluster::{Cluster, ClusterExt as _, STORM, n, start, start_with};
+
+/// One of four or two of seven replicas are silent, in every combination.
+#[test]
+fn commits_with_any_f_silent_leaders() {
+    let pairs = (1..=7).flat_map(|a| (a + 1..=7).map(move |b| vec![a, b]));
+    let cases = (1..=4).map(|a| (4, vec![a])).chain(pairs.map(|pair| (7, pair)));
+    for (nodes, silent) in sample(cases) {
+        let mut cluster = start(nodes, 1);
+        for silent in &silent {
+            cluster.crash(*silent);
+        }
+        for number in sweep::seeds(1..101) {
+            cluster.submit_to_all(1, number);
+            cluster.run(2_000);
+            assert_eq!(cluster.incomplete(), 0, "{silent:?} of {nodes} silent: request {number}");
+        }
+        cluster.check();
+        assert_eq!(cluster.applied.len(), sweep::seeds(1..101).count(), "{silent:?} of {nodes}: applied once");
+    }
+}
+
+#[test]
+fn fault_free_latency_is_bounded() {
+    let mut cluster = start(4, 1);
+    for number in 1..=50 {
+        cluster.submit_to_all(1, number);
+        cluster.wait_for(49, Cluster::all_done);
+        cluster.run(170);
+    }
+    cluster.check();
+}
+
+#[test]
+fn idle_cluster_sends_no_messages() {
+    let mut cluster = start(4, 1);
+    cluster.submit_to_all(1, 1);
+    cluster.run(1_000);
+    assert_eq!(cluster.incomplete(), 0);
+    cluster.sent.clear();
+    cluster.run(60_000);
+    assert_eq!(cluster.sent.len(), 0);
+    assert!((1..=4).all(|node| cluster.instance(node).log().last_index().0 == 1), "all replicas executed the request");
+}
+
+/// A replica responds to a retransmitted timeout with its own. Without rate limiting, two replicas would respond to
+/// each other forever, and each duplicated message would increase the rate.
+#[test]
+fn timeout_messages_are_bounded_without_quorum() {
+    let mut cluster = start(4, 1);
+    for down in [3, 4] {
+        cluster.crash(down);
+    }
+    cluster.submit_to_all(1, 1);
+    cluster.run(60_000);
+    let timeouts = cluster.messages().filter(|message| matches!(message, Message::Timeout(_))).count();
+    assert!((10..1_000).contains(&timeouts), "{timeouts}");
+}
+
+#[test]
+fn requests_complete_after_network_heals() {
+    for seed in sweep::seeds(0..60) {
+        let nodes = if seed % 3 == 0 { 7 } else { 4 };
+        let mut cluster = start(nodes, seed);
+        cluster.network = STORM;
+        for number in 1..=20 {
+            cluster.submit_to_all(1 + number % 3, number);
+            cluster.run(300);
+        }
+        cluster.heal_and_finish(10_000);
+    }
+}
+
+/// Covers two known pitfalls: a restart between installing the snapshot and truncating the log, and unbounded block
+/// fetching.
+#[test]
+fn lagging_replica_fetches_blocks_or_snapshot() {
+    for (missed, by_state) in [(5, false), (100, true)] {
+        for seed in sweep::seeds(0..8) {
+            let mut cluster = start_with(4, seed, |config| {
+                config.settings.checkpoint_interval = 8;
+                config.settings.max_blocks = 40;
+            });
+            cluster.submit_to_all(1, 1);
+            cluster.run(500);
+            cluster.crash(4);
+            cluster.request_from_each(2..2 + missed, 150);
+            cluster.restart(4);
+            cluster.run(100);
+            if seed % 2 == 1 {
+                cluster.restart(4);
+            }
+            cluster.submit_to_all(1, 1_000);
+            cluster.finish(5_000);
+            let (own, others) = (cluster.instance(4), cluster.instance(1));
+            assert_eq!(own.log().last_index(), others.log().last_index(), "seed {seed}");
+            assert_eq!(cluster.node(4).machine().digest(), cluster.node(1).machine().digest(), "seed {seed}");
+            let installed = cluster.count(4, |event| matches!(event, Event::StateInstalled { .. }));
+            assert!(!by_state || seed % 2 == 1 || installed > 0, "seed {seed}");
+            assert!(by_state || installed == 0, "seed {seed}: a few blocks are fetched");
+        }
+    }
+}
+
+#[test]
+fn log_and_block_tree_stay_bounded() {
+    let mut cluster = start_with(4, 1, |config| {
+        config.settings.checkpoint_interval = 8;
+        config.settings.max_blocks = 40;
+    });
+    for number in 1..=200 {
+        cluster.submit_to_all(1, number);
+        cluster.run(50);
+        for node in cluster.nodes.values() {
+            assert!(node.protocol().instance().log().iter().count() <= 24);
+            assert!(node.disk().log.len() <= 24 && node.disk().hard.blocks.len() <= 60);
+        }
+    }
+    cluster.check();
+}
+
+#[test]
+fn clusters_of_any_size_make_progress() {
+    for nodes in (1..=10).filter(|nodes| *nodes <= 5 || sweep::is_whole()) {
+        let mut cluster = start(nodes, 1);
+        cluster.request_from_each(1..=10, 200);
+        cluster.check();
+        assert_eq!(cluster.incomplete(), 0, "{nodes}");
+    }
+}
+
+/// A leader appends a tick entry when an expiry is due.
+#[test]
+fn idle_cluster_commits_tick_on_expiry() {
+    for silent in [None, Some(2), Some(3)] {
+        let mut cluster = start(4, 1);
+        silent.into_iter().for_each(|silent| cluster.crash(silent));
+        let due = WallTime(cluster.now + 5_000_000);
+        for node in 1..=4 {
+            cluster.step(n(node), Input::ExpiryAt(Some(due)));
+        }
+        cluster.run(4_900);
+        assert!(cluster.applied.is_empty());
+        cluster.run(1_500);
+        cluster.check();
+        let kinds: Vec<_> = cluster.applied.values().map(|entry| (entry.kind, entry.log_time >= due)).collect();
+        assert_eq!(kinds, [(EntryKind::Tick, true)]);
+    }
+}
+
+/// HotStuff also works with a synchronous executor, which outputs only the responses.
+#[test]
+fn immediate_executor_replies_to_all_requests() {
+    let config = start(4, 1).config;
+    let mut cluster =
+        executor::MemoryCluster::<HotStuff<_>, _>::new(&config, &config.voters, &RecordingMachine::default());
+    let ask = |node: &_| cluster.step(*node, Input::Requests(vec![bundle(1, &[1, 2], 8)])).unwrap();
+    let response = |output| match output {
+        Output::Response(_, number, Outcome::Replied(reply)) => (reply.by, number),
+        other => panic!("{other:?}"),
+    };
+    let responses: BTreeSet<_> = config.voters.iter().flat_map(ask).map(response).collect();
+    assert_eq!(responses.len(), 8, "two replies from each of four replicas");
+}

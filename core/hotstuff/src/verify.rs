@@ -1,0 +1,220 @@
+//! Validation of messages and signatures.
+//!
+//! [`HotStuff::list_claims`] lists every signature in a message, including those in nested certificates. The
+//! replica checks the message's structure on receipt. Votes for views that already have a QC are not verified, because
+//! they are never used.
+
+use std::sync::Arc;
+
+use quorumscope_base::crypto::{Domain, Identity, SignatureCheck};
+use quorumscope_base::rules::{Rule, Rules};
+use quorumscope_base::types::{NodeId, Now, Term};
+
+use super::message::{
+    self, Message, Proposal, QuorumCertificate, Timeout, TimeoutCertificate, Vote, is_well_formed_qc,
+};
+use super::{Block, Effects, HotStuff, IgnoreReason};
+
+impl<R: Rules> HotStuff<R> {
+    /// Lists the signatures to verify. Lists none for a message that will be ignored, so that a Byzantine node cannot
+    /// waste verification time with it.
+    pub(super) fn list_claims(&self, from: NodeId, message: &Message, claims: &mut Vec<SignatureCheck>) {
+        if self.ignore_reason(from, message).is_some() || (self.is_over() && message.is_consensus()) {
+            return;
+        }
+        let domain = self.config.domain();
+        let by = Identity::Node(from);
+        match message {
+            Message::Proposal(proposal) => {
+                let Proposal { block, entered_by, signature } = &**proposal;
+                let statement = message::proposal_statement(&domain, block.view(), &block.hash());
+                claims.push(SignatureCheck { by, statement, signature: *signature });
+                self.claim_certificate(&domain, block.justify(), claims);
+                self.claim_timeout_certificate(&domain, entered_by.as_ref(), claims);
+                block.batch().claims(self.config.cluster, claims);
+            }
+            Message::Vote(vote) => self.claim_vote(&domain, from, vote, claims),
+            // A stale certificate can no longer have any effect, so skip its verification.
+            Message::Certificate(certificate) if self.is_obsolete(certificate) => {}
+            Message::TimeoutCertificate(proof) if proof.view < self.view => {}
+            Message::Certificate(certificate) => self.claim_certificate(&domain, certificate, claims),
+            Message::Timeout(timeout) => {
+                let Timeout { view, high, entered_by, vote, signature } = &**timeout;
+                let statement = message::timeout_statement(&domain, *view, high.view);
+                claims.push(SignatureCheck { by, statement, signature: *signature });
+                self.claim_certificate(&domain, high, claims);
+                self.claim_timeout_certificate(&domain, entered_by.as_ref(), claims);
+                if let Some(vote) = vote {
+                    self.claim_vote(&domain, from, vote, claims);
+                }
+            }
+            Message::TimeoutCertificate(proof) => self.claim_timeout_certificate(&domain, Some(proof), claims),
+            Message::Checkpoint(signed) => claims.push(signed.checkpoint.claim(&domain, from, signed.signature)),
+            // The proof of the initial state has already been verified.
+            Message::Stable(proof) if self.config.is_root(proof) => {}
+            Message::Stable(proof) => proof.claims(&domain, claims),
+            Message::Evidence(evidence) if self.accuser.is_obsolete(evidence) => {}
+            Message::Evidence(evidence) => claims.extend(evidence.claims(self.config.cluster)),
+            // These messages are either authenticated by hash or plain requests.
+            Message::Fetch(_) | Message::Blocks(_) | Message::FetchChunk(_) | Message::Chunk(_) => {}
+            Message::Probe(_) | Message::Later { .. } | Message::Epoch(_) => {}
+        }
+    }
+
+    fn claim_vote(&self, domain: &Domain, by: NodeId, vote: &Vote, claims: &mut Vec<SignatureCheck>) {
+        if self.wants_vote(vote) {
+            let names_view = self.on(Rule::HotStuffCertificateNamesView);
+            let statement = message::vote_statement(domain, vote.view, &vote.block, names_view);
+            claims.push(SignatureCheck { by: Identity::Node(by), statement, signature: vote.signature });
+        }
+    }
+
+    fn claim_certificate(&self, domain: &Domain, proof: &Arc<QuorumCertificate>, claims: &mut Vec<SignatureCheck>) {
+        if self.on(Rule::HotStuffVerifyCertificates) {
+            let names_view = self.on(Rule::HotStuffCertificateNamesView);
+            let statement = message::vote_statement(domain, proof.view, &proof.block, names_view);
+            proof.certificate.claims(|_| statement.clone(), claims);
+        }
+    }
+
+    fn claim_timeout_certificate(
+        &self,
+        domain: &Domain,
+        proof: Option<&Arc<TimeoutCertificate>>,
+        claims: &mut Vec<SignatureCheck>,
+    ) {
+        if let Some(proof) = proof.filter(|_| self.on(Rule::HotStuffVerifyCertificates)) {
+            let statement = |voter| message::timeout_statement(domain, proof.view, proof.high_of(voter));
+            proof.certificate.claims(statement, claims);
+        }
+    }
+
+    /// Whether a standalone QC is too old to have any effect, now or later.
+    fn is_obsolete(&self, certificate: &QuorumCertificate) -> bool {
+        certificate.view <= self.committed.view.min(self.high.view)
+    }
+
+    /// Whether this vote is still useful, i.e. its view is above that of the highest QC.
+    pub(super) fn wants_vote(&self, vote: &Vote) -> bool {
+        vote.view > self.high.view
+    }
+
+    /// Handles a peer's verified message, unless `ignore_reason` rejects it.
+    pub(super) fn receive(&mut self, now: Now, from: NodeId, message: Message, out: &mut Effects) {
+        if let Some(reason) = self.ignore_reason(from, &message) {
+            return Self::ignore(from, reason, out);
+        }
+        if self.is_over() && message.is_consensus() {
+            return self.reply_with_end(now, from, &message, out);
+        }
+        self.scan_for_evidence(from, &message);
+        self.heard_from(from);
+        match message {
+            Message::Proposal(proposal) => self.on_proposal(now, from, &proposal, out),
+            Message::Vote(vote) => self.on_vote(now, from, vote, out),
+            // The signatures of a stale QC were not verified, so it must not be used.
+            Message::Certificate(certificate) if self.is_obsolete(&certificate) => {}
+            Message::Certificate(certificate) => self.on_certificate(now, &certificate, from, out),
+            Message::Timeout(timeout) => self.on_timeout(now, from, *timeout, out),
+            Message::TimeoutCertificate(proof) => self.learn_timeout_certificate(now, &proof, out),
+            Message::Fetch(fetch) => self.on_fetch(from, &fetch, out),
+            Message::Blocks(blocks) => self.on_fetched(now, from, &blocks, out),
+            Message::Checkpoint(signed) => self.on_checkpoint(from, &signed, out),
+            Message::Stable(proof) => self.on_stable(from, *proof, out),
+            Message::FetchChunk(fetch) => self.on_fetch_chunk(from, &fetch, out),
+            Message::Chunk(chunk) => self.on_chunk(now, from, &chunk, out),
+            Message::Evidence(evidence) => drop(self.accuser.on_evidence(from, evidence, out)),
+            Message::Probe(probe) => self.on_probe(now, from, probe, out),
+            // Already rejected by `is_well_formed`.
+            Message::Later { .. } | Message::Epoch(_) => {}
+        }
+    }
+
+    /// The reason to ignore this message regardless of its signatures, if any. A rejection is permanent.
+    fn ignore_reason(&self, from: NodeId, message: &Message) -> Option<IgnoreReason> {
+        let gives_state = matches!(message, Message::Chunk(_)) && self.can_supply_root(from);
+        if from == self.kernel.id || !(self.quorum.is_voter(from) || gives_state) {
+            return Some(IgnoreReason::NotAVoter);
+        }
+        match message {
+            Message::Proposal(proposal) if self.leader(proposal.block.view()) != Some(from) => {
+                Some(IgnoreReason::NotTheLeader)
+            }
+            message => (!self.is_well_formed(message)).then_some(IgnoreReason::Malformed),
+        }
+    }
+
+    /// Whether the message is well formed, i.e. an honest replica could have sent it.
+    fn is_well_formed(&self, message: &Message) -> bool {
+        match message {
+            Message::Proposal(proposal) => {
+                let block = &proposal.block;
+                self.is_block(block)
+                    && self.is_batch(block)
+                    && self.proves(block.view(), block.justify(), proposal.entered_by.as_ref())
+                    && self.may_extend(block.justify(), proposal.entered_by.as_ref())
+            }
+            Message::Vote(vote) => message::is_possible(vote.view),
+            Message::Certificate(certificate) => self.is_certificate(certificate),
+            Message::Timeout(timeout) => {
+                let Timeout { view, high, entered_by, vote, .. } = &**timeout;
+                let possible = |vote: &Vote| message::is_possible(vote.view) && vote.view <= *view;
+                message::is_possible(*view)
+                    && self.is_certificate(high)
+                    && high.view < *view
+                    && vote.as_ref().is_none_or(possible)
+                    && self.proves(*view, high, entered_by.as_ref())
+            }
+            Message::TimeoutCertificate(proof) => self.is_timeout_certificate(proof),
+            Message::Blocks(blocks) => {
+                blocks.len() <= self.config.settings.max_blocks_per_answer as usize
+                    && blocks.iter().all(|block| self.is_block(block))
+            }
+            Message::Checkpoint(_)
+            | Message::Stable(_)
+            | Message::Fetch(_)
+            | Message::FetchChunk(_)
+            | Message::Chunk(_)
+            | Message::Probe(_)
+            | Message::Evidence(_) => true,
+            Message::Later { .. } | Message::Epoch(_) => false,
+        }
+    }
+
+    fn is_certificate(&self, certificate: &QuorumCertificate) -> bool {
+        is_well_formed_qc(certificate, self.genesis_hash, &self.quorum, self.on(Rule::HotStuffDistinctSigners))
+    }
+
+    fn is_timeout_certificate(&self, proof: &TimeoutCertificate) -> bool {
+        proof.is_well_formed(&self.quorum, self.on(Rule::HotStuffDistinctSigners))
+    }
+
+    fn is_block(&self, block: &Block) -> bool {
+        let justify = block.justify();
+        message::is_possible(block.view()) && justify.view < block.view() && self.is_certificate(justify)
+    }
+
+    /// Whether the batch is well formed and within the size limits.
+    fn is_batch(&self, block: &Block) -> bool {
+        let (batch, settings) = (block.batch(), &self.config.settings);
+        let alone = batch.bundles().len() <= 1;
+        let small = block.requests() <= u64::from(settings.max_batch_requests)
+            && batch.bytes() <= u64::from(settings.max_batch_bytes);
+        batch.is_well_formed() && (alone || small)
+    }
+
+    /// Whether the certificates prove that the view before `view` has ended.
+    fn proves(&self, view: Term, high: &QuorumCertificate, entered_by: Option<&Arc<TimeoutCertificate>>) -> bool {
+        match entered_by {
+            _ if !self.on(Rule::HotStuffTimeoutCertificates) => true,
+            None => high.view.next() == view,
+            Some(proof) => self.is_timeout_certificate(proof) && proof.view.next() == view,
+        }
+    }
+
+    /// Whether `justify` is at least as high as every QC reported in the TC (DiemBFT v4, "safe to extend").
+    fn may_extend(&self, justify: &QuorumCertificate, entered_by: Option<&Arc<TimeoutCertificate>>) -> bool {
+        let told = entered_by.map_or(Term(0), |proof| proof.highest());
+        justify.view >= told || !self.on(Rule::HotStuffTimeoutCertificates)
+    }
+}

@@ -1,0 +1,192 @@
+//! Votes and quorum certificates.
+//!
+//! A replica sends its vote to the leader of the vote's own view; votes sent to the next leader would be lost if that
+//! leader failed. A quorum of votes for one block forms a QC, which the leader sends to the next leader. A replica
+//! keeps only the latest vote from each voter. This bounds memory use, and older votes are not needed.
+
+use std::sync::Arc;
+
+use quorumscope_base::crypto::Hash256;
+use quorumscope_base::replica::Certificate;
+use quorumscope_base::rules::{Rule, Rules};
+use quorumscope_base::types::{NodeId, Now, Term};
+
+use super::message::{self, Message, QuorumCertificate, Vote};
+use super::persist::PersistExt as _;
+use super::{Block, BlockId, Effects, Event, HotStuff, IgnoreReason, OwnMessage, ViewReason};
+
+impl<R: Rules> HotStuff<R> {
+    /// Votes for a block of the current view that is in the tree (§5, Algorithm 3). The vote is sent only after it is
+    /// durable; otherwise the replica could vote again in the same view after a crash.
+    pub(super) fn vote(&mut self, block: &Block, out: &mut Effects) {
+        let (view, hash) = (block.view(), block.hash());
+        self.voting.voted = self.voting.voted.max(view);
+        self.voting.vote = Some(BlockId { view, block: hash });
+        let write_id = self.kernel.persist.changed();
+        out.note(|| {
+            let (justify, lock) = (block.justify().view, self.voting.lock.view);
+            Event::Voted { view, block: hash, justify, lock }.into()
+        });
+        let Some(vote) = self.signed_vote() else { return };
+        let Some(leader) = self.leader(view) else { return };
+        // Count the vote locally too, because the other votes may arrive in timeout messages.
+        self.own.push_back((write_id, OwnMessage::Vote(vote)));
+        if leader != self.kernel.id {
+            let after = self.on(Rule::HotStuffPersistBeforeVote).then_some(write_id);
+            out.send(leader, Message::Vote(vote), after);
+        }
+    }
+
+    /// The last vote, signed. Signing is deterministic, so the same vote always has the same signature.
+    pub(super) fn signed_vote(&mut self) -> Option<Vote> {
+        let BlockId { view, block } = self.voting.vote?;
+        if let Some(vote) = self.pacemaker.last_vote.filter(|vote| (vote.view, vote.block) == (view, block)) {
+            return Some(vote);
+        }
+        let names_view = self.on(Rule::HotStuffCertificateNamesView);
+        let statement = message::vote_statement(&self.config.domain(), view, &block, names_view);
+        let vote = Vote { view, block, signature: self.kernel.signer.as_ref()?.sign(&statement) };
+        self.pacemaker.last_vote = Some(vote);
+        Some(vote)
+    }
+
+    pub(super) fn on_vote(&mut self, now: Now, from: NodeId, vote: Vote, out: &mut Effects) {
+        if self.wants_vote(&vote) {
+            self.count_vote(now, from, vote, false, out);
+        } else {
+            Self::ignore(from, IgnoreReason::Outdated, out);
+        }
+    }
+
+    /// Counts a verified vote, even one addressed to another replica.
+    pub(super) fn count_vote(&mut self, now: Now, voter: NodeId, vote: Vote, in_timeout: bool, out: &mut Effects) {
+        let newer = self.votes.get(&voter).is_none_or(|known| known.view < vote.view);
+        if !newer || !self.wants_vote(&vote) {
+            return;
+        }
+        self.votes.insert(voter, vote);
+        let (view, block) = (vote.view, vote.block);
+        let have = self.quorum.distinct(self.voters_for(view, block));
+        let needed = self.quorum.needed();
+        out.note(|| Event::VoteCounted { view, block, voter, have, needed, in_timeout }.into());
+        if have < needed {
+            return;
+        }
+        let same = self.votes.iter().filter(|(_, vote)| (vote.view, vote.block) == (view, block));
+        let certificate = Certificate::of(same.map(|(voter, vote)| (*voter, vote.signature)), needed);
+        let formed = Arc::new(QuorumCertificate { view, block, certificate });
+        out.note(|| {
+            let voters = formed.certificate.voters().collect();
+            Event::CertificateFormed { view, block, voters }.into()
+        });
+        self.learn_certificate(now, &formed, Some(voter), out);
+        if self.leads(view) && self.skips(view.next()) {
+            // The next leader would not pass the QC on in time.
+            self.broadcast(&Message::Certificate(formed), None, out);
+        } else if self.leads(view)
+            && let Some(next) = self.leader(view.next())
+            && next != self.kernel.id
+        {
+            out.send(next, Message::Certificate(formed), None);
+        }
+    }
+
+    /// The voters from which a vote for `view` has been received.
+    pub(super) fn voters_in(&self, view: Term) -> impl Iterator<Item = NodeId> {
+        self.votes.iter().filter(move |(_, vote)| vote.view == view).map(|(voter, _)| *voter)
+    }
+
+    fn voters_for(&self, view: Term, block: Hash256) -> impl Iterator<Item = NodeId> {
+        let same = move |vote: &Vote| (vote.view, vote.block) == (view, block);
+        self.votes.iter().filter(move |(_, vote)| same(vote)).map(|(voter, _)| *voter)
+    }
+
+    /// Handles a verified QC (§5, Algorithm 3). The QC may become the highest QC, lock its block's parent, commit the
+    /// grandparent, and end its view. Returns whether the certified block is in the tree; requests the block if not.
+    pub(super) fn learn_certificate(
+        &mut self,
+        now: Now,
+        certificate: &Arc<QuorumCertificate>,
+        from: Option<NodeId>,
+        out: &mut Effects,
+    ) -> bool {
+        let QuorumCertificate { view, block: hash, .. } = **certificate;
+        if view <= self.high.view {
+            return self.tree.contains(&hash);
+        }
+        let is_of_view = |block: &Arc<Block>| block.view() == view;
+        if !self.tree.get(&hash).is_none_or(is_of_view) && self.on(Rule::HotStuffCertificateNamesView) {
+            Self::ignore(from.unwrap_or(self.kernel.id), IgnoreReason::CertificateOfAnotherView, out);
+            return false;
+        }
+        if view > self.newest.view {
+            self.newest = Arc::clone(certificate);
+        }
+        let Some(block) = self.tree.get(&hash).cloned() else {
+            if view <= self.root.view {
+                return self.learn_root(now, certificate, out);
+            }
+            self.fetch_block(now, certificate, from, out);
+            self.enter_view(now, view.next(), ViewReason::Certificate, out);
+            return false;
+        };
+        self.high = Arc::clone(certificate);
+        self.kernel.persist.changed();
+        out.note(|| Event::HighCertificate { view, block: hash }.into());
+        if self.voting.lock_parent_of(&block) {
+            let BlockId { view, block } = self.voting.lock;
+            out.note(|| Event::Locked { view, block }.into());
+        }
+        self.commit_by(&block, out);
+        self.enter_view(now, view.next(), ViewReason::Certificate, out);
+        true
+    }
+
+    /// Handles a standalone QC, or a QC whose block has just been fetched. A QC below the highest one can still commit
+    /// a block if it is on another branch. This matters at the end of an instance: replicas that have committed the
+    /// final block stop, while others may have extended a competing branch (a case found by simulation with Byzantine
+    /// nodes).
+    pub(super) fn on_certificate(
+        &mut self,
+        now: Now,
+        certificate: &Arc<QuorumCertificate>,
+        from: NodeId,
+        out: &mut Effects,
+    ) {
+        let QuorumCertificate { view, block: hash, .. } = **certificate;
+        // If signatures do not cover the view, the replica cannot tell which QC is lower.
+        if view > self.high.view || !self.on(Rule::HotStuffCertificateNamesView) {
+            self.learn_certificate(now, certificate, Some(from), out);
+        } else if let Some(block) = self.tree.get(&hash).cloned() {
+            if block.view() == view {
+                self.commit_on_fork(&block, certificate, out);
+            }
+        } else if self.committed.view < view && view < self.high.view {
+            self.fetch_block(now, certificate, Some(from), out);
+        }
+    }
+
+    /// Handles a QC for the tree's root block, whose hash is not included in a snapshot.
+    fn learn_root(&mut self, now: Now, certificate: &Arc<QuorumCertificate>, out: &mut Effects) -> bool {
+        let QuorumCertificate { view, block, .. } = **certificate;
+        if view < self.root.view || !self.tree.set_root_hash(block) {
+            return false;
+        }
+        self.set_root_hash();
+        self.high = Arc::clone(certificate);
+        self.kernel.persist.changed();
+        out.note(|| Event::HighCertificate { view, block }.into());
+        self.enter_view(now, view.next(), ViewReason::Certificate, out);
+        true
+    }
+
+    /// Copies the root block's hash from the tree, if it was unknown.
+    pub(super) fn set_root_hash(&mut self) {
+        if self.root.block.is_none() {
+            self.root.block = self.tree.root().block;
+            if self.committed.view == self.root.view {
+                self.committed.block = self.root.block;
+            }
+        }
+    }
+}

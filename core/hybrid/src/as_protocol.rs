@@ -1,0 +1,48 @@
+//! The `Protocol` implementation for `Hybrid`.
+//!
+//! Each method delegates to an inherent method of `Hybrid`. The hybrid protocol uses no randomness.
+
+use quorumscope_base::crypto::SignatureCheck;
+use quorumscope_base::protocol::{self, Input, Protocol};
+use quorumscope_base::replica::{Bundle, ReplicaEvent};
+use quorumscope_base::rules::Rules;
+use quorumscope_base::storage::DiskImage;
+use quorumscope_base::types::{MonoTime, NodeId, Now};
+
+use super::{Config, Effects, HardState, Hybrid, Message, PartEvent, ReplicaStatus};
+
+impl<R: Rules> Protocol for Hybrid<R> {
+    type Message = Message;
+    type Hard = HardState;
+    type Event = ReplicaEvent<PartEvent>;
+    type Detail = ReplicaStatus;
+    type Config = Config<R>;
+
+    fn recover(config: &Config<R>, node: NodeId, image: &DiskImage<HardState>, _seed: u64, now: Now) -> Self {
+        Self::recover(config, node, image, now)
+    }
+
+    fn step(&mut self, now: Now, input: Input<Message>, out: &mut Effects) {
+        self.step(now, input, out);
+    }
+
+    fn next_deadline(&self) -> Option<MonoTime> {
+        self.next_deadline()
+    }
+
+    fn status(&self) -> protocol::Status<ReplicaStatus> {
+        self.node_status(self.replica())
+    }
+
+    fn status_summary(&self) -> protocol::Status<ReplicaStatus> {
+        self.node_status(self.summary())
+    }
+
+    fn claims(&self, from: NodeId, message: &Message, claims: &mut Vec<SignatureCheck>) {
+        self.claims(from, message, claims);
+    }
+
+    fn request_claims(&self, bundle: &Bundle, claims: &mut Vec<SignatureCheck>) {
+        self.request_claims(bundle, claims);
+    }
+}

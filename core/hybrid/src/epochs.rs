@@ -1,0 +1,196 @@
+//! The hybrid protocol's interface to [`Epochs`](quorumscope_base::replica::epoch::Epochs).
+//!
+//! Membership changes take effect only in the two-round protocol. An epoch ends at the first executed change
+//! (`rounds/change`). This also applies while a stopped replica executes the start history; in that case PBFT does not
+//! start. Convictions and evidence carry over to the next epoch. Counts of invalid messages do not.
+//!
+//! **Membership changes are deferred under threat.** A leader at threat level *medium* or above proposes none. During
+//! PBFT, replicas defer changes until the two-round protocol resumes. A change that a Byzantine node gets ordered in
+//! PBFT has no effect.
+
+use std::sync::Arc;
+
+use quorumscope_base::crypto::{Domain, Family, Hash256};
+use quorumscope_base::membership::Membership;
+use quorumscope_base::protocol::Input;
+use quorumscope_base::replica::epoch::{EpochSettings, Instance, Root, change};
+use quorumscope_base::replica::{Bundle, Checkpoint, Chunk, FetchChunk};
+use quorumscope_base::rules::{Rule, Rules};
+use quorumscope_base::snapshot::Snapshot;
+use quorumscope_base::storage::DiskImage;
+use quorumscope_base::types::{LogIndex, NodeId, Now, Sequence, WriteId};
+use quorumscope_pbft as pbft;
+
+use super::config::era_of;
+use super::rounds::{self, Rounds, Stable};
+use super::threat::Level;
+use super::{Config, Effects, HardState, Hybrid, Message, Settings};
+
+/// The maximum number of deferred membership changes. Only one takes effect; the others then refer to an ended epoch.
+const MAX_DEFERRED_CHANGES: usize = 8;
+
+impl<R: Rules> Instance for Hybrid<R> {
+    fn epoch_settings(config: &Config<R>) -> EpochSettings {
+        let bft = &config.settings.bft;
+        pbft::internal::epoch_settings(bft, Domain { family: Family::Hybrid, ..bft.domain() }, &config.signers)
+    }
+
+    fn on(config: &Config<R>, rule: Rule) -> bool {
+        config.rules.on(rule)
+    }
+
+    fn initial_voters(config: &Config<R>) -> &[NodeId] {
+        &config.settings.bft.voters
+    }
+
+    fn in_epoch(config: &Config<R>, epoch: u64, voters: &[NodeId], root: Option<Arc<Root>>) -> Config<R> {
+        let bft = pbft::Settings { configuration: epoch, voters: voters.to_vec(), ..config.settings.bft.clone() };
+        let settings = Settings { bft, threat: config.settings.threat };
+        Config { settings, epoch: Some(pbft::Epoch { root }), ..config.clone() }
+    }
+
+    fn begin(config: &Config<R>, root: &Root, state: Option<&Arc<Snapshot>>, before: &Self) -> DiskImage<HardState> {
+        let era = config.first_era();
+        let stable = Stable::of_epoch(root, &Rounds::domain(&config.rounds(era)));
+        let (committed, committed_hash) = match state {
+            Some(_) => (stable.proof.checkpoint.sequence, stable.chain),
+            None => (Sequence(0), Hash256::ZERO),
+        };
+        let rounds = rounds::HardState {
+            stable: Some(Arc::new(stable)),
+            committed,
+            committed_hash,
+            ..rounds::HardState::default()
+        };
+        let convicted = before.convicted.clone();
+        let hard = HardState { era, rounds: Some(Box::new(rounds)), convicted, ..HardState::default() };
+        let (log, base, snapshot) = match state {
+            Some(state) => (Vec::new(), state.meta.base(), Some(state)),
+            None => (before.log().shared(), before.log().base(), before.newest_snapshot()),
+        };
+        DiskImage { hard, log, base, snapshot: snapshot.cloned(), ..DiskImage::empty() }
+    }
+
+    fn succeed(&mut self, before: &Self) {
+        self.writes = before.writes.clone();
+        self.writes.forget();
+        self.rounds.resume();
+        self.rounds.inherit_timeout(before.timeout());
+        self.expiry = before.expiry;
+        self.rounds.set_expiry(before.expiry);
+        self.accuser.succeed(&before.accuser);
+    }
+
+    fn issue(&mut self, is_done: bool) -> WriteId {
+        let write_id = self.writes.issue();
+        if is_done {
+            self.writes.complete(write_id);
+        }
+        write_id
+    }
+
+    fn ended(&self) -> Option<(Sequence, &Membership)> {
+        self.rounds.ended()
+    }
+
+    fn final_state(&self) -> Option<(Checkpoint, Arc<Snapshot>)> {
+        self.rounds.final_state()
+    }
+
+    fn waiting(&self) -> Vec<Arc<Bundle>> {
+        super::era::client_requests(match &self.bft {
+            Some(bft) => bft.waiting().cloned().collect(),
+            None => self.rounds.waiting().cloned().collect(),
+        })
+    }
+
+    fn last_index(&self) -> LogIndex {
+        self.log().last_index()
+    }
+
+    fn newest_state(&self) -> Option<&Arc<Snapshot>> {
+        self.rounds.newest_state()
+    }
+
+    fn as_fetch(message: &Message) -> Option<&FetchChunk> {
+        match message {
+            Message::Rounds(rounds::Message::FetchChunk(fetch)) => Some(fetch),
+            Message::Later { message, .. } => Self::as_fetch(message),
+            Message::Rounds(_)
+            | Message::Opening(_)
+            | Message::Bft(_)
+            | Message::Alarms(_)
+            | Message::Stop(_)
+            | Message::Opened(_)
+            | Message::InPhase(_)
+            | Message::Calm(_)
+            | Message::Root(_)
+            | Message::Evidence(_)
+            | Message::InEpoch { .. }
+            | Message::Epoch(_) => None,
+        }
+    }
+
+    fn chunk(&self, chunk: Chunk) -> Message {
+        self.in_era(Message::Rounds(rounds::Message::Chunk(Box::new(chunk))))
+    }
+}
+
+impl<R: Rules> Hybrid<R> {
+    /// The latest snapshot, whether durable or still being written.
+    fn newest_snapshot(&self) -> Option<&Arc<Snapshot>> {
+        self.bft.as_ref().and_then(|bft| bft.snapshot()).or_else(|| self.rounds.newest_snapshot())
+    }
+
+    /// Whether the message is a snapshot chunk from a signer of the epoch's initial state, which may no longer be a
+    /// voter.
+    pub(super) fn is_part_of_root(&self, from: NodeId, message: &Message) -> bool {
+        let message = if let Message::Later { message, .. } = message { message } else { message };
+        matches!(message, Message::Rounds(rounds::Message::Chunk(_))) && self.rounds.is_source(from)
+    }
+
+    /// Tells the two-round protocol whether to defer membership changes, based on the threat level.
+    pub(super) fn defer_changes(&mut self, now: Now) {
+        self.rounds.defer_changes(self.monitor.level(now.mono) >= Level::Medium);
+    }
+
+    /// Defers the membership changes in `bundles` while PBFT is running. Returns the remaining bundles.
+    pub(super) fn without_changes(&mut self, bundles: Vec<Arc<Bundle>>) -> Vec<Arc<Bundle>> {
+        let (changes, others): (Vec<_>, Vec<_>) = bundles.into_iter().partition(|bundle| change::has_change(bundle));
+        for change in changes {
+            if self.changes.iter().all(|known| known.hash() != change.hash())
+                && self.changes.len() < MAX_DEFERRED_CHANGES
+            {
+                self.changes.push(change);
+            }
+        }
+        others
+    }
+
+    /// Handles an input on a non-voter. The node sends nothing, but tracks completed work, because it may become a
+    /// voter later.
+    pub(super) fn step_silently(&mut self, input: Input<Message>, out: &mut Effects) {
+        match input {
+            Input::Written(write_id) => drop(self.writes.complete(write_id)),
+            Input::ExpiryAt(at) => self.expiry = at,
+            Input::Convicted(convictions) => {
+                for conviction in self.accuser.on_convicted(&convictions, out) {
+                    self.convicted.push((era_of(conviction.instance), conviction.culprit));
+                }
+            }
+            Input::Receive { .. }
+            | Input::DeadlineReached
+            | Input::Applied { .. }
+            | Input::Propose(_)
+            | Input::Requests(_)
+            | Input::Forged { .. }
+            | Input::Reconfigure(_)
+            | Input::SnapshotTaken(_)
+            | Input::Projected { .. }
+            | Input::TakeSnapshot
+            | Input::Staged { .. }
+            | Input::Read(_)
+            | Input::TransferLeadership { .. } => {}
+        }
+    }
+}

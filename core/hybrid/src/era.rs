@@ -1,0 +1,201 @@
+//! Starting an era, and catching up across eras.
+//!
+//! An era consists of three instances: the two-round protocol, the opening and PBFT. The era number increases with each
+//! return to the two-round protocol. Every era after the first starts from a checkpoint that a quorum signed when PBFT
+//! ended (`leave`). A replica that has this state continues immediately. A lagging replica accepts that checkpoint or
+//! any later one from the era, abandons its old instance and fetches the state. It sends no acknowledgements until it
+//! has the state.
+//!
+//! **A replica discards older eras** in the same write that starts the new one. This is safe, because a quorum has left
+//! the old era and executes nothing after its end. A replica responds to a message from an older era with the proof of
+//! the current one. The upper 32 bits of an entry's term hold the instance number, so terms keep increasing.
+//!
+//! The threat monitor is reset in each era, so suspicious messages from before the return cannot trigger another
+//! switch. Convictions are kept.
+
+use std::sync::Arc;
+
+use quorumscope_base::crypto::{Family, Hash256};
+use quorumscope_base::protocol::Input;
+use quorumscope_base::replica::Bundle;
+use quorumscope_base::rules::Rules;
+use quorumscope_base::snapshot::Snapshot;
+use quorumscope_base::storage::{DiskImage, Write};
+use quorumscope_base::types::{LogIndex, NodeId, Now, Sequence, TimeDelta};
+use quorumscope_pbft as pbft;
+
+use super::message::Message;
+use super::rounds::{self, Rounds, Stable};
+use super::threat::ThreatMonitor;
+use super::{Effects, Hybrid, leave};
+
+/// Proof that an era has started: a stable checkpoint of its two-round instance.
+#[derive(Clone, Debug)]
+pub(super) struct EraProof {
+    pub(super) era: u64,
+    /// A peer that may have the state.
+    pub(super) from: NodeId,
+    pub(super) stable: Arc<Stable>,
+}
+
+impl EraProof {
+    fn rank(&self) -> (u64, Sequence) {
+        (self.era, self.stable.proof.checkpoint.sequence)
+    }
+}
+
+impl<R: Rules> Hybrid<R> {
+    /// Handles a message from an era that this replica has not reached.
+    pub(super) fn on_later_era(&mut self, now: Now, from: NodeId, era: u64, message: Message, out: &mut Effects) {
+        match message {
+            // A quorum proof is required. Only an epoch's first era starts from a state that its voters have not
+            // signed, and it cannot be a later era.
+            Message::Rounds(rounds::Message::Stable(stable)) if stable.proof.is_proven(&self.quorum) => {
+                self.record_era_proof(now, EraProof { era, from, stable: Arc::new(*stable) });
+            }
+            Message::Bft(pbft::Message::Stable(stable)) if stable.proof.is_proven(&self.quorum) => {
+                self.enter(now, era, None, None, out);
+                self.held = true;
+                self.begin_bft(now, out);
+                self.step_bft(now, Input::Receive { from, message: pbft::Message::Stable(stable) }, out);
+            }
+            Message::Rounds(_)
+            | Message::Opening(_)
+            | Message::Bft(_)
+            | Message::Alarms(_)
+            | Message::Stop(_)
+            | Message::Opened(_)
+            | Message::InPhase(_)
+            | Message::Calm(_)
+            | Message::Root(_)
+            | Message::Evidence(_)
+            | Message::Later { .. }
+            | Message::InEpoch { .. }
+            | Message::Epoch(_) => {
+                let soon = self.polled_at + self.config.settings.bft.retransmit;
+                self.poll_at = self.poll_at.min(soon.max(now.mono));
+            }
+        }
+    }
+
+    /// Records the proof of a later era. The replica waits briefly, in case it reaches that era by itself.
+    pub(super) fn record_era_proof(&mut self, now: Now, ahead: EraProof) {
+        if self.next.as_ref().is_none_or(|known| known.rank() < ahead.rank()) {
+            self.poll_at = self.poll_at.min(now.mono + self.config.settings.bft.retransmit);
+            self.next = Some(ahead);
+        }
+    }
+
+    /// Skips ahead to a later era for which this replica has a proof but not the state.
+    pub(super) fn skip_to_era(&mut self, now: Now, out: &mut Effects) {
+        let Some(EraProof { era, from, stable }) = self.next.take().filter(|next| next.era > self.era) else { return };
+        self.enter(now, era, Some(&stable), None, out);
+        let message = rounds::Message::Stable(Box::new((*stable).clone()));
+        self.step_rounds(now, Input::Receive { from, message }, out);
+    }
+
+    /// Enters `era` at the two-round checkpoint `stable`. `state` is the checkpoint's snapshot, if available. If
+    /// `stable` is `None`, the replica does not take part in the era's two-round protocol.
+    pub(super) fn enter(
+        &mut self,
+        now: Now,
+        era: u64,
+        stable: Option<&Arc<Stable>>,
+        state: Option<Arc<Snapshot>>,
+        out: &mut Effects,
+    ) {
+        let mut waiting: Vec<Arc<Bundle>> = match &self.bft {
+            Some(bft) => bft.waiting().cloned().collect(),
+            None => self.rounds.retire(),
+        };
+        waiting.append(&mut self.changes);
+        let (sequence, chain) = match (stable, &state) {
+            (Some(stable), Some(_)) => (stable.proof.checkpoint.sequence, stable.chain),
+            (Some(_) | None, _) => (Sequence(0), Hash256::ZERO),
+        };
+        let hard = rounds::HardState {
+            stable: stable.cloned(),
+            stopped: stable.is_none(),
+            committed: sequence,
+            committed_hash: chain,
+            ..rounds::HardState::default()
+        };
+        let log = self.log();
+        let end = log.last_index();
+        let image = match &state {
+            Some(state) => DiskImage {
+                hard: hard.clone(),
+                base: state.meta.base(),
+                snapshot: Some(Arc::clone(state)),
+                ..self.empty_image()
+            },
+            None => DiskImage { hard: hard.clone(), base: log.base(), log: log.shared(), ..self.empty_image() },
+        };
+        self.era = era;
+        let timeout = self.timeout();
+        self.rounds = Rounds::recover(&self.config.rounds(era), self.id, &image, now);
+        self.rounds.inherit_timeout(timeout);
+        self.rounds.resume();
+        self.rounds.exclude(&self.excluded());
+        self.reset_era(now);
+        self.write_era(hard, state, end, out);
+        self.step_rounds(now, Input::ExpiryAt(self.expiry), out);
+        let waiting = client_requests(waiting);
+        if !waiting.is_empty() {
+            self.step_rounds(now, Input::Requests(waiting), out);
+        }
+    }
+
+    /// Discards the state of the previous era.
+    fn reset_era(&mut self, now: Now) {
+        let voters = self.quorum.voters().len();
+        self.rounds_domain = self.config.domain(self.era, 0, Family::Hybrid);
+        (self.opening, self.opened, self.bft) = (None, None, None);
+        (self.held, self.fallback, self.next) = (false, None, None);
+        self.monitor = ThreatMonitor::new(self.config.settings.threat);
+        (self.alarms, self.stops) = (vec![None; voters], vec![None; voters]);
+        (self.calm, self.roots) = (vec![None; voters], vec![None; voters]);
+        (self.has_proposed_stops, self.has_requested_leave) = (false, false);
+        (self.calm_since, self.poll_at) = (now.mono, now.mono);
+        self.writes.forget();
+        self.accuser.watch_domains(&self.domains());
+    }
+
+    /// Starts the new era atomically: one write stores the checkpoint and the snapshot that replaces the log. The last
+    /// log index `end` is beyond the snapshot only if `Rule::HybridLeaveEndsInstance` is disabled.
+    fn write_era(&mut self, hard: rounds::HardState, state: Option<Arc<Snapshot>>, end: LogIndex, out: &mut Effects) {
+        let write_id = self.issue(out);
+        let hard = Some(super::HardState { rounds: Some(Box::new(hard)), ..self.numbers() });
+        let compact = state.as_ref().map(|state| state.meta.base());
+        let truncate = compact.filter(|base| base.index < end).map(|base| base.index.next());
+        let append = Default::default();
+        out.write(|| Write { ticket: write_id, hard, truncate, append, snapshot: state, compact });
+    }
+
+    /// The nodes excluded from leading: those convicted before the current era, so that the leader rotation is fixed
+    /// within an era.
+    pub(super) fn excluded(&self) -> Vec<NodeId> {
+        self.convicted.iter().filter(|(era, _)| *era < self.era).map(|(_, node)| *node).collect()
+    }
+
+    /// Sends the proof of the current era to a peer that is in an older one.
+    pub(super) fn send_era_proof(&mut self, now: Now, to: NodeId, out: &mut Effects) {
+        let pause = TimeDelta(self.config.settings.bft.retransmit.0 / 2);
+        let (index, voters) = (self.index_of(to), self.quorum.voters().len());
+        if !index.is_some_and(|index| self.catch_up_limiter.allow(index, voters, now, pause)) {
+            return;
+        }
+        if let Some(proof) = self.bft.as_ref().and_then(|bft| bft.stable_checkpoint()) {
+            let stable = pbft::Stable { proof: Arc::clone(proof), gone: true };
+            self.send(to, Message::Bft(pbft::Message::Stable(Box::new(stable))), None, out);
+        } else if let Some(stable) = self.rounds.stable() {
+            let stable = Box::new((**stable).clone());
+            self.send(to, Message::Rounds(rounds::Message::Stable(stable)), None, out);
+        }
+    }
+}
+
+/// Keeps only client requests. A request made by a replica is valid only in the instance in which it was made.
+pub(super) fn client_requests(waiting: Vec<Arc<Bundle>>) -> Vec<Arc<Bundle>> {
+    waiting.into_iter().filter(|bundle| !leave::is_from_replica(bundle)).collect()
+}

@@ -1,0 +1,85 @@
+//! Durable state.
+//!
+//! A replica persists its current phase and the hard state of each inner protocol. A write from a later era discards
+//! the state of the earlier era. That era's final state is either in the write's snapshot or fetched from a peer.
+
+use std::sync::Arc;
+
+use quorumscope_base::replica::epoch;
+use quorumscope_base::storage::Hard;
+use quorumscope_base::types::{NodeId, Sequence};
+use quorumscope_pbft as pbft;
+use serde::{Deserialize, Serialize};
+
+use super::rounds;
+
+/// A replica's durable state, excluding the log. A write contains only the changes.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct HardState {
+    /// The era number, which increases with each return to the two-round protocol.
+    pub era: u64,
+    /// The hard state of the two-round protocol.
+    pub rounds: Option<Box<rounds::HardState>>,
+    /// The hard state of the opening, the instance that decides PBFT's start history.
+    pub opening: Option<Box<pbft::HardState>>,
+    /// The opening's decision, with its commit certificate.
+    pub opened: Option<Arc<pbft::Committed>>,
+    /// Whether this replica has started PBFT in this era.
+    pub begun: bool,
+    /// Whether PBFT started without its full start history and waits for a state transfer.
+    pub held: bool,
+    /// The hard state of PBFT.
+    pub bft: Option<Box<pbft::HardState>>,
+    /// The sequence number at which PBFT ended. Persisted in the same write as that batch's entries.
+    pub ended: Option<Sequence>,
+    /// The convicted nodes, each with the era of its conviction.
+    pub convicted: Vec<(u64, NodeId)>,
+    /// The current epoch. All other fields belong to it, except the era number, which continues across epochs.
+    pub epoch: epoch::HardState,
+}
+
+fn merge<H: Hard>(known: &mut Option<Box<H>>, later: Option<Box<H>>) {
+    if let Some(later) = later {
+        known.get_or_insert_default().merge(*later);
+    }
+}
+
+impl Hard for HardState {
+    fn merge(&mut self, later: Self) {
+        if later.era > self.era || self.epoch.ends_with(&later.epoch) {
+            *self = Self { epoch: std::mem::take(&mut self.epoch), ..Self::default() };
+        }
+        let Self { era, rounds, opening, opened, begun, held, bft, ended, convicted, epoch } = later;
+        self.epoch.merge(epoch);
+        (self.era, self.ended, self.convicted) = (era, ended, convicted);
+        merge(&mut self.rounds, rounds);
+        merge(&mut self.opening, opening);
+        merge(&mut self.bft, bft);
+        self.opened = opened.or(self.opened.take());
+        (self.begun, self.held) = (begun, held);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn write_of_later_era_replaces_previous_state() {
+        let old = HardState { begun: true, held: true, bft: Some(Box::default()), ..HardState::default() };
+        let new = HardState { era: 1, rounds: Some(Box::default()), ..HardState::default() };
+        let mut hard = old.clone();
+        hard.merge(new.clone());
+        assert_eq!(hard, new);
+        let epoch = epoch::HardState { number: 1, ..epoch::HardState::default() };
+        let begun = HardState { epoch, ..new };
+        hard.merge(HardState { opening: Some(Box::default()), ..HardState { era: 1, ..HardState::default() } });
+        hard.merge(begun.clone());
+        assert_eq!(hard, begun, "a later epoch changes nothing either");
+        hard.merge(HardState { era: 2, ..HardState::default() });
+        assert_eq!(hard, HardState { era: 2, epoch: begun.epoch, ..HardState::default() }, "eras do not end an epoch");
+        let mut same = old;
+        same.merge(HardState { ended: Some(Sequence(3)), begun: true, ..HardState::default() });
+        assert_eq!((same.bft, same.ended, same.held), (Some(Box::default()), Some(Sequence(3)), false));
+    }
+}

@@ -1,0 +1,157 @@
+//! The end and the start of an epoch in the two-round protocol.
+//!
+//! **End.** Execution stops after the first link with a valid membership change, whether that link is committed
+//! normally or executed as part of the start history. Later links stay in the history, so their certificates remain
+//! valid, but they produce no entries. Their requests wait for the next epoch. The replica always snapshots the final
+//! state, with the new members. That snapshot is not a checkpoint of this instance. The end can be recovered from the
+//! links, so the replica stores no marker. It keeps voting and acknowledging to help the others, but neither proposes
+//! nor times out.
+//!
+//! **Under threat**, a membership change stays in the request pool and does not start the request timer. If a leader
+//! with a raised threat level defers a change for too long, the other replicas replace it. That alone does not raise
+//! the threat level.
+//!
+//! **Start.** The epoch's initial state is its first stable checkpoint. A node without that state sends no
+//! acknowledgements. It fetches the state from the state's signers, even if they are no longer voters.
+
+use std::sync::Arc;
+
+use quorumscope_base::internal::Target;
+use quorumscope_base::membership::Membership;
+use quorumscope_base::replica::epoch::change::{self, InvalidChange};
+use quorumscope_base::replica::epoch::{self};
+use quorumscope_base::replica::{Bundle, Checkpoint};
+use quorumscope_base::rules::{Rule, Rules};
+use quorumscope_base::snapshot::Snapshot;
+use quorumscope_base::types::{NodeId, Sequence, WallTime};
+
+use super::link::ChainLink;
+use super::message::Stable;
+use super::{Effects, Event, Rounds};
+use crate::config::{MAX_ERA, era_of};
+
+impl<R: Rules> Rounds<R> {
+    /// The last sequence number and the next members, if the epoch has ended.
+    #[must_use]
+    pub fn ended(&self) -> Option<(Sequence, &Membership)> {
+        self.ended.as_ref().map(|(sequence, members)| (*sequence, members))
+    }
+
+    /// The epoch's final state, once the snapshot is taken.
+    #[must_use]
+    pub fn final_state(&self) -> Option<(Checkpoint, Arc<Snapshot>)> {
+        let made = self.snapshots.end.as_ref()?;
+        Some((made.checkpoint, Arc::clone(&made.snapshot)))
+    }
+
+    /// Whether the epoch has ended and no further links are executed.
+    pub(super) fn is_over(&self) -> bool {
+        self.ended.is_some() && self.on(Rule::EpochEndsAtChange)
+    }
+
+    /// Whether the epoch ends at `sequence`.
+    pub(super) fn is_end(&self, sequence: Sequence) -> bool {
+        self.ended.as_ref().is_some_and(|(end, _)| *end == sequence)
+    }
+
+    /// Records the end of the epoch if this executed link contains a valid membership change. Also called during
+    /// recovery.
+    pub(super) fn check_for_change(&mut self, link: &ChainLink, void: impl FnMut(InvalidChange)) {
+        let looks = self.config.epoch.is_some() && era_of(self.kernel.domain.instance) < MAX_ERA;
+        if self.ended.is_none() && looks {
+            let next = self.kernel.successors(link.batch(), !self.on(Rule::EpochChangeByOperatorOnly), void);
+            self.ended = next.map(|members| (link.sequence(), members));
+        }
+    }
+
+    /// Like `check_for_change`, but also emits events for the result.
+    pub(super) fn execute_change(&mut self, link: &ChainLink, out: &mut Effects) {
+        let was_over = self.ended.is_some();
+        self.check_for_change(link, |reason| out.note(|| epoch::Event::ChangeVoid { reason }.into()));
+        if let Some((sequence, members)) = self.ended.as_ref().filter(|_| !was_over) {
+            let (epoch, sequence) = (self.kernel.domain.configuration, *sequence);
+            out.note(|| epoch::Event::Ended { epoch, sequence, voters: members.voters.clone() }.into());
+        }
+    }
+
+    /// Sets whether membership changes are deferred.
+    pub fn defer_changes(&mut self, holds: bool) {
+        self.defers_changes = holds;
+    }
+
+    /// Whether `bundle` is a membership change that is deferred because of the threat level.
+    pub(super) fn is_deferred(&self, bundle: &Bundle) -> bool {
+        self.defers_changes && change::has_change(bundle)
+    }
+
+    /// Whether this replica is the leader and is deferring a membership change because of the threat level.
+    #[must_use]
+    pub fn is_deferring_change(&self) -> bool {
+        self.defers_changes
+            && self.leads()
+            && self.kernel.pool.has_unproposed_except(|bundle| !change::has_change(bundle))
+    }
+
+    /// The pending requests that this replica does not know to be executed.
+    pub fn waiting(&self) -> impl Iterator<Item = &Arc<Bundle>> {
+        self.kernel.pool.waiting()
+    }
+
+    /// Sets the log time of the earliest expiry in the state machine.
+    pub fn set_expiry(&mut self, expiry: Option<WallTime>) {
+        self.kernel.expiry = expiry;
+    }
+
+    /// The epoch's initial checkpoint, if this is the epoch's first instance.
+    #[must_use]
+    pub fn epoch_root(&self) -> Option<&Stable> {
+        self.root.as_deref()
+    }
+
+    /// Whether the replica lacks its epoch's initial state.
+    pub(super) fn lacks_root(&self) -> bool {
+        self.root.as_ref().is_some_and(|root| self.committed < root.proof.checkpoint.sequence)
+    }
+
+    /// Whether `node` may have this epoch's initial state, even if it is no longer a voter.
+    #[must_use]
+    pub fn is_source(&self, node: NodeId) -> bool {
+        self.config.root().is_some_and(|root| root.sources.contains(&node))
+    }
+
+    /// Fetches the epoch's initial state from a signer of the epoch proof, if this replica does not have it.
+    pub(super) fn fetch_root(&mut self, out: &mut Effects) {
+        let Some(root) = self.root.clone().filter(|_| self.lacks_root()) else { return };
+        let known = self.stable.as_ref() == Some(&root);
+        let of_root = self.config.root().filter(|_| known);
+        let source = of_root.and_then(|root| self.snapshots.root_source(root, self.kernel.id));
+        if let Some(source) = source {
+            self.begin_transfer(source, &root, out);
+        }
+    }
+
+    /// Starts a state transfer, or tells the current one about a newer checkpoint.
+    pub(super) fn begin_transfer(&mut self, from: NodeId, stable: &Stable, out: &mut Effects) {
+        let Checkpoint { sequence, bytes, .. } = stable.proof.checkpoint;
+        let proof = Arc::new(stable.proof.clone());
+        let target = Target::new(proof, self.config.root(), self.quorum.voters(), self.kernel.id);
+        if self.snapshots.fetch(Target { chain: stable.chain, ..target }, &self.kernel.members) {
+            out.note(|| Event::TransferBegan { sequence, from, bytes }.into());
+        }
+    }
+
+    /// After a restart, looks for the epoch's end among the committed links after the stable checkpoint.
+    pub(super) fn recover_end(&mut self) {
+        let committed = self.committed;
+        let links: Vec<Arc<ChainLink>> = self.chain.following(self.low()).cloned().collect();
+        for link in links.iter().take_while(|link| link.sequence() <= committed) {
+            self.check_for_change(link, |_| ());
+        }
+    }
+
+    /// Returns this replica's latest stable snapshot.
+    #[must_use]
+    pub fn newest_state(&self) -> Option<&Arc<Snapshot>> {
+        self.snapshots.newest()
+    }
+}

@@ -1,0 +1,208 @@
+//! Checkpoints and state transfer.
+//!
+//! Every `checkpoint_interval` links, a replica signs the hash of its state *together with the chain hash*, so that a
+//! node that installs the state can continue the history. A quorum of matching votes makes the checkpoint stable, and
+//! the replica discards the links and the log before it. A lagging node fetches the parts of the state that
+//! differ (`replica::transfer`).
+
+use std::sync::Arc;
+
+use quorumscope_base::crypto::{Hash256, Signature};
+use quorumscope_base::internal::{Checkpointed, ChunkOutcome};
+use quorumscope_base::replica::{Checkpoint, Chunk, FetchChunk};
+use quorumscope_base::rules::Rules;
+use quorumscope_base::snapshot::TakenSnapshot;
+use quorumscope_base::types::{NodeId, Now, Sequence};
+
+use super::event::{Event, IgnoreReason};
+use super::message::{ChainCheckpoint, Message, Stable};
+use super::{Effects, Rounds};
+
+impl<R: Rules> Rounds<R> {
+    /// Returns the latest stable checkpoint, with its certificate.
+    #[must_use]
+    pub fn stable(&self) -> Option<&Arc<Stable>> {
+        self.stable.as_ref()
+    }
+
+    pub(super) fn on_snapshot_taken(&mut self, now: Now, taken: TakenSnapshot, out: &mut Effects) {
+        let (low, end) = (self.low(), self.ended.as_ref().map(|(end, next)| (*end, next)));
+        let Some(made) = self.snapshots.taken(&self.kernel, low, end, taken) else { return };
+        let (sealed, Checkpoint { sequence, index, .. }) = (seal(&made), made.checkpoint);
+        out.note(|| Event::CheckpointTaken { sequence, index, snapshot: sealed.checkpoint.snapshot }.into());
+        if sequence == self.low() {
+            let proven = self.stable.as_ref().map(|stable| stable.proof.checkpoint);
+            return self.snapshots.store_own(&mut self.kernel, made, proven, out);
+        }
+        if self.is_end(sequence) {
+            // The final state is not a checkpoint: a node that installed it would not know that the epoch has ended.
+            self.snapshots.end = Some(made);
+            return;
+        }
+        let Some(signer) = &self.kernel.signer else { return };
+        let signature = signer.sign(&sealed.statement(&self.kernel.domain));
+        self.snapshots.pending.push(made);
+        self.broadcast(&Message::Checkpoint(Box::new((sealed, signature))), None, out);
+        self.count_checkpoint(now, self.kernel.id, sealed, signature, out);
+        let (due, early) = std::mem::take(&mut self.early_checkpoints)
+            .into_iter()
+            .partition(|(_, sealed, _)| sealed.checkpoint.sequence <= sequence);
+        self.early_checkpoints = early;
+        for (by, sealed, signature) in Vec::<_>::into_iter(due) {
+            self.count_checkpoint(now, by, sealed, signature, out);
+        }
+    }
+
+    /// Retransmits this replica's vote for its latest pending checkpoint.
+    pub(super) fn resend_checkpoint(&self, out: &mut Effects) {
+        if let Some(made) = self.snapshots.pending.last()
+            && let Some((_, signature)) = self.snapshots.votes.vote_of(self.kernel.id, made.checkpoint.sequence)
+        {
+            self.broadcast(&Message::Checkpoint(Box::new((seal(made), signature))), None, out);
+        }
+    }
+
+    pub(super) fn on_checkpoint(
+        &mut self,
+        now: Now,
+        from: NodeId,
+        sealed: ChainCheckpoint,
+        signature: Signature,
+        out: &mut Effects,
+    ) {
+        let sequence = sealed.checkpoint.sequence;
+        if sequence <= self.low() || !self.snapshots.is_checkpoint(sequence) {
+            return self.ignore(from, IgnoreReason::NotNeeded, out);
+        }
+        if sequence > self.committed {
+            self.timers.poll_soon(now);
+        }
+        if self.snapshots.get(sequence).is_some() {
+            return self.count_checkpoint(now, from, sealed, signature, out);
+        }
+        self.early_checkpoints.retain(|(by, ..)| *by != from);
+        self.early_checkpoints.push((from, sealed, signature));
+    }
+
+    /// Counts a vote that matches one of this replica's pending checkpoints, including the chain hash.
+    fn count_checkpoint(
+        &mut self,
+        now: Now,
+        by: NodeId,
+        sealed: ChainCheckpoint,
+        signature: Signature,
+        out: &mut Effects,
+    ) {
+        if !self.snapshots.pending.iter().any(|made| seal(made) == sealed) {
+            return self.ignore(by, IgnoreReason::NotNeeded, out);
+        }
+        if let Some(proof) = self.snapshots.votes.add(by, sealed.checkpoint, signature, &self.quorum) {
+            self.adopt_stable(now, &Arc::new(Stable { proof, chain: sealed.chain }), out);
+        }
+    }
+
+    fn adopt_stable(&mut self, now: Now, stable: &Arc<Stable>, out: &mut Effects) {
+        let sequence = stable.proof.checkpoint.sequence;
+        if sequence <= self.low() {
+            return;
+        }
+        self.stable = Some(Arc::clone(stable));
+        self.kernel.persist.hard().stable = Some(Arc::clone(stable));
+        let made = self.snapshots.stabilize(sequence);
+        self.early_checkpoints.retain(|(_, sealed, _)| sealed.checkpoint.sequence > sequence);
+        let by = || stable.proof.certificate.voters().collect();
+        out.note(|| Event::CheckpointStable { sequence, by: by(), held: made.is_some() }.into());
+        if let Some(made) = made {
+            self.snapshots.store_own(&mut self.kernel, made, Some(stable.proof.checkpoint), out);
+        }
+        self.prune_links();
+        if self.committed < sequence {
+            self.timers.poll_soon(now);
+        }
+    }
+
+    /// Discards old links, but keeps one checkpoint interval before the stable checkpoint for slightly lagging
+    /// replicas.
+    fn prune_links(&mut self) {
+        let through = self.snapshots.retained_after(self.committed.min(self.low()));
+        if let Some(hash) = self.chain.hash_at(through) {
+            self.chain.drop_through(through, hash);
+        }
+        self.commits.retain(|committed| committed.mark.sequence > through);
+    }
+
+    pub(super) fn on_stable(&mut self, now: Now, from: NodeId, stable: &Stable, out: &mut Effects) {
+        if !stable.is_proven_after(self.epoch_root(), &self.quorum) {
+            return self.ignore(from, IgnoreReason::Malformed, out);
+        }
+        self.adopt_stable(now, &Arc::new(stable.clone()), out);
+        let sequence = stable.proof.checkpoint.sequence;
+        if sequence > self.committed && sequence >= self.low() {
+            self.begin_transfer(from, stable, out);
+        }
+    }
+
+    /// Stages the stable checkpoint if it is due. A stopped replica tries to store it: once PBFT has taken over the log,
+    /// this instance could not compute the checkpoint again after a restart, and lagging peers still need it.
+    ///
+    /// If the snapshot does not fit, a stopped replica does not retry: PBFT waits for the staging to end, and only PBFT
+    /// can order the deletes that free space. After a restart, such a replica serves only PBFT's checkpoints.
+    pub(super) fn stage_if_due(&mut self, out: &mut Effects) {
+        if self.stopped {
+            if self.snapshots.is_newest_too_large() {
+                return;
+            }
+            self.snapshots.request_store();
+        }
+        self.snapshots.stage_if_due(&self.kernel, out);
+    }
+
+    /// Sends the transfer's next requests, or installs its result.
+    pub(super) fn continue_transfer(&mut self, now: Now, out: &mut Effects) {
+        self.snapshots.cancel_transfer_through(self.committed);
+        self.snapshots.poll_transfer(now, &self.kernel, Message::FetchChunk, out);
+        self.install_ready(now, out);
+    }
+
+    pub(super) fn on_fetch_chunk(&mut self, from: NodeId, fetch: &FetchChunk, out: &mut Effects) {
+        out.send(from, Message::Chunk(Box::new(self.snapshots.chunk(from, fetch))), None);
+    }
+
+    pub(super) fn on_chunk(&mut self, now: Now, from: NodeId, chunk: &Chunk, out: &mut Effects) {
+        match self.snapshots.on_chunk(now, from, chunk) {
+            ChunkOutcome::Ignored => self.ignore(from, IgnoreReason::NotNeeded, out),
+            ChunkOutcome::Accepted => {}
+            ChunkOutcome::Forged => {
+                let sequence = self.snapshots.fetching().unwrap_or_default();
+                out.note(|| Event::TransferSpoilt { sequence, by: from }.into());
+            }
+        }
+    }
+
+    /// Continues from a fetched snapshot, once the kernel has installed it.
+    fn install_ready(&mut self, now: Now, out: &mut Effects) {
+        let installed = self.snapshots.install_ready(&mut self.kernel, self.committed);
+        let Some((Checkpoint { sequence, index, .. }, chain)) = installed else { return };
+        out.note(|| Event::Transferred { sequence, index }.into());
+        self.reset_chain(sequence, chain);
+        self.committed = sequence;
+        self.root(now, out);
+    }
+
+    /// Resets the chain to start at an installed checkpoint. If the local history did not contain the checkpoint, the
+    /// replica acknowledges nothing more in this term.
+    fn reset_chain(&mut self, sequence: Sequence, chain: Hash256) {
+        if self.chain.hash_at(sequence) != Some(chain) {
+            if let Some(accepted) = self.accepted.as_mut().filter(|accepted| accepted.term == self.term) {
+                (accepted.sequence, accepted.hash) = (Sequence::MAX, Hash256::ZERO);
+            }
+            self.truncate(self.committed.0);
+        }
+        self.chain.drop_through(sequence, chain);
+        self.commits.retain(|committed| committed.mark.sequence > sequence);
+    }
+}
+
+fn seal(state: &Checkpointed) -> ChainCheckpoint {
+    ChainCheckpoint { checkpoint: state.checkpoint, chain: state.chain }
+}

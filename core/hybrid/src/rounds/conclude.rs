@@ -1,0 +1,66 @@
+//! Execution of the final history of a stopped instance.
+//!
+//! The opening instance decides the final history. The replica executes this history without a commit certificate, and
+//! fetches missing links by hash. Then PBFT takes over, and this instance only serves its history to lagging peers.
+
+use std::sync::Arc;
+
+use quorumscope_base::replica::Bundle;
+use quorumscope_base::rules::Rules;
+use quorumscope_base::snapshot::Snapshot;
+use quorumscope_base::types::{LogIndex, Now, Sequence};
+
+use super::link::Mark;
+use super::{Effects, Rounds};
+
+impl<R: Rules> Rounds<R> {
+    /// On a stopped replica, executes the available history up to `end` and requests the rest.
+    pub fn conclude(&mut self, now: Now, end: Option<Mark>, out: &mut Effects) {
+        let Some(end) = end.filter(|end| end.sequence > self.committed && self.stopped) else { return };
+        if !self.chain.contains(&end)
+            && let Some(path) = self.chain.path(end.hash, self.committed).filter(|path| self.continues(path))
+        {
+            self.replace_uncommitted(&path);
+        }
+        if self.chain.contains(&end) {
+            self.fetching = None;
+            self.truncate(end.sequence.0);
+            self.execute_through(end.sequence, out);
+        } else if self.fetching != Some(end.hash) {
+            self.fetching = Some(end.hash);
+            self.fetch_links(out);
+        } else {
+            return;
+        }
+        self.follow_up(now, out);
+    }
+
+    /// Whether the replica has its stable checkpoint's state and has executed the history up to `end`.
+    #[must_use]
+    pub fn has_concluded(&self, end: Option<Mark>) -> bool {
+        self.committed >= self.low() && end.is_none_or(|end| self.committed >= end.sequence)
+    }
+
+    /// Whether all executed entries are durable and applied, and nothing is in flight.
+    #[must_use]
+    pub fn is_idle(&self) -> bool {
+        let applied = self.kernel.applied == self.kernel.log.last_index() && self.kernel.persist.barrier().is_none();
+        applied && self.snapshots.is_idle() && !self.snapshots.is_staging()
+    }
+
+    /// Returns the snapshot of the latest stable checkpoint. It may not be stored.
+    #[must_use]
+    pub fn newest_snapshot(&self) -> Option<&Arc<Snapshot>> {
+        self.snapshots.newest()
+    }
+
+    /// Stops applying entries and responding to clients, so that another protocol can take over. Returns the pending
+    /// requests.
+    pub fn retire(&mut self) -> Vec<Arc<Bundle>> {
+        let waiting = self.kernel.pool.waiting().cloned().collect();
+        self.kernel.pool.clear();
+        self.snapshots.cancel_transfer_through(Sequence::MAX);
+        (self.retired, self.kernel.apply_requested) = (true, LogIndex::MAX);
+        waiting
+    }
+}

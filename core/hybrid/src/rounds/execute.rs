@@ -1,0 +1,47 @@
+//! Execution of committed batches.
+//!
+//! Committed batches are appended to the log in order. The entries are applied once they are durable, up to the next
+//! checkpoint. The replica signs each reply, which includes the chain hash of the request's link. A client waits for
+//! f+1 matching replies; an honest replica replies only after applying a committed batch.
+
+use quorumscope_base::internal::Execution;
+use quorumscope_base::protocol::ApplyResult;
+use quorumscope_base::rules::Rules;
+use quorumscope_base::types::{LogIndex, Sequence};
+
+use super::event::Event;
+use super::persist::PersistExt as _;
+use super::{Effects, Rounds};
+
+impl<R: Rules> Rounds<R> {
+    /// Appends the entries of the links up to `through` to the log. The links must be committed and in this replica's
+    /// history.
+    pub(super) fn execute_through(&mut self, through: Sequence, out: &mut Effects) {
+        while self.committed < through
+            && let Some(link) = self.chain.get(self.committed.next()).cloned()
+        {
+            if self.is_over() {
+                // This link comes after the end of the epoch, so it produces no entries.
+                self.kernel.persist.number();
+                self.committed = link.sequence();
+                continue;
+            }
+            let (sequence, before) = (link.sequence(), self.kernel.log.last_index());
+            let count = self.kernel.append(link.batch(), link.origin(), self.kernel.log_time);
+            if !out.check(count == link.entries(), "an executed batch appends the expected number of entries") {
+                return;
+            }
+            self.committed = sequence;
+            self.execute_change(&link, out);
+            let last = self.kernel.log.last_index();
+            self.snapshots.executed(&mut self.kernel, Execution { sequence, last, hash: link.hash() }, Some(before));
+            out.note(|| Event::Executed { sequence, entries: count, last }.into());
+        }
+        self.chain.settle(self.committed);
+    }
+
+    pub(super) fn on_applied(&mut self, through: LogIndex, results: Vec<ApplyResult>, out: &mut Effects) {
+        self.snapshots.restored(through);
+        self.kernel.on_applied(self.term, through, results, out);
+    }
+}

@@ -1,0 +1,381 @@
+//! Two-round replication with Byzantine quorums.
+//!
+//! The protocol is structured like Raft, but uses certificates. A leader replicates a *history*: a hash chain of
+//! batches, each of which is a *link*. Followers sign acknowledgements, and wishes and votes change the term
+//! (docs/reference/hybrid.md, sections 1 and 2). `replicate` explains the two rounds and why one is not enough. `terms`
+//! explains leader changes.
+//!
+//! This module does not reuse `raft`, because Raft signs nothing, has no hash chain, commits in one round and trusts
+//! its leader. Little code could be shared. The module does share batches, the request pool, log time, replies,
+//! checkpoints and state transfer with `pbft` and `hotstuff`.
+//!
+//! Design choices:
+//! * Each position in the history is a batch, so an acknowledgement costs one signature per batch. Only committed
+//!   batches become log entries, so the stored log is never truncated.
+//! * Each certificate covers exactly one `Mark` (term, sequence number and chain hash). Its acknowledgements are for
+//!   the same link, or confirm the same prepare certificate in that certificate's term. A certificate over different
+//!   marks would need the links between them as proof.
+//! * Leaders rotate by term (`terms`).
+//! * A replica persists each statement before sending it.
+//!
+//! Not supported: reads that bypass the log, leases, relaxed commands. Membership changes between epochs (`change`).
+
+mod catch_up;
+mod chain;
+mod change;
+mod checkpoint;
+mod conclude;
+pub mod event;
+mod execute;
+mod hard;
+mod link;
+mod message;
+mod persist;
+mod recovery;
+mod replicate;
+mod status;
+mod stop;
+mod terms;
+#[cfg(test)]
+mod tests;
+mod timers;
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use chain::Chain;
+pub use event::Event;
+use event::IgnoreReason;
+pub use hard::HardState;
+pub use link::{ChainLink, Mark};
+pub use message::{
+    Ack, Append, ChainCheckpoint, Committed, Decided, Message, Prepared, Stable, StatusReport, TermProof, Vote, Wish,
+    vote_statement,
+};
+use quorumscope_base::crypto::{Domain, Family, Hash256, Signature, SignatureCheck};
+use quorumscope_base::internal::{Kernel, LeaderMonitor, RateLimiter, Snapshots, Timers, reject_unsigned};
+use quorumscope_base::log::Log;
+use quorumscope_base::membership::Membership;
+use quorumscope_base::protocol::{self, Input};
+use quorumscope_base::quorum::ByzantineQuorum;
+use quorumscope_base::replica::epoch::change::has_change;
+use quorumscope_base::replica::{Bundle, ReplicaEvent, batch};
+use quorumscope_base::rules::{AllOn, Rule, Rules};
+use quorumscope_base::types::{LogIndex, MonoTime, NodeId, Now, Sequence, Term, WriteId};
+use quorumscope_pbft::Config;
+use replicate::Tally;
+pub use status::{LinkStatus, ReplicaStatus};
+use terms::Ballots;
+#[cfg(test)]
+pub(crate) use tests::lie;
+
+use crate::history::Stop;
+
+pub(super) type Effects = protocol::Effects<Message, HardState, ReplicaEvent<Event>>;
+
+/// The maximum number of links in one response.
+const MAX_LINKS_PER_RESPONSE: usize = 64;
+
+/// A replica of the two-round protocol.
+#[derive(Clone, Debug)]
+pub struct Rounds<R: Rules = AllOn> {
+    kernel: Kernel<HardState>,
+    config: Arc<Config<R>>,
+    quorum: ByzantineQuorum,
+
+    term: Term,
+    /// Whether the replica has the quorum of votes (`TermProof`) that started the current term. The first term needs
+    /// none.
+    active: bool,
+    /// Whether the replica has the history from which the current term continues.
+    rooted: bool,
+    lead: Option<Arc<TermProof>>,
+    /// The highest term for which this replica has sent a wish.
+    wished: Term,
+    ballots: Ballots,
+    /// The hash of the history from which the term continues, while its links are being fetched.
+    fetching: Option<Hash256>,
+    /// Whether the replica has permanently stopped acknowledging, voting and leading.
+    stopped: bool,
+    /// The replica's stop statement, once it has stopped.
+    statement: Option<Arc<Stop>>,
+    /// Whether another protocol has taken over.
+    retired: bool,
+    /// The convicted replicas, which never lead.
+    convicted: Vec<NodeId>,
+    /// The epoch's initial checkpoint, in the epoch's first era.
+    root: Option<Arc<Stable>>,
+    /// The last sequence number and the next members, if the epoch has ended.
+    ended: Option<(Sequence, Membership)>,
+    /// Whether membership changes are deferred because of the threat level.
+    defers_changes: bool,
+
+    chain: Chain,
+    accepted: Option<Mark>,
+    prepared: Option<Arc<Prepared>>,
+    tally: Tally,
+    /// The leader's own acknowledgements that are not durable yet.
+    own_acks: VecDeque<(WriteId, Ack)>,
+    /// The links that the leader has not broadcast yet. `has_news` is set if an `Append` is due.
+    unsent: Vec<Arc<ChainLink>>,
+    has_news: bool,
+    /// The marks of the last prepare and commit certificates that the leader has broadcast.
+    announced: (Option<Mark>, Option<Mark>),
+    /// The leader's messages that overtook an earlier link, oldest first.
+    early_appends: VecDeque<Append>,
+
+    committed: Sequence,
+    commit: Option<Arc<Committed>>,
+    /// The commit certificates of the links in memory.
+    commits: VecDeque<Arc<Committed>>,
+
+    stable: Option<Arc<Stable>>,
+    snapshots: Snapshots,
+    /// Each peer's latest vote for a checkpoint that this replica has not reached.
+    early_checkpoints: Vec<(NodeId, ChainCheckpoint, Signature)>,
+
+    timers: Timers,
+    progress: timers::Progress,
+    late_terms: timers::LateTerms,
+    monitor: LeaderMonitor,
+    /// Per-peer rate limits for responses to status reports (`response_limiter`) and to link requests (`bodies`).
+    response_limiter: RateLimiter,
+    bodies: RateLimiter,
+    has_started: bool,
+}
+
+impl<R: Rules> Rounds<R> {
+    /// Returns the signature domain of this instance.
+    #[must_use]
+    pub fn domain(config: &Config<R>) -> Domain {
+        Domain { family: Family::Hybrid, ..config.settings.domain() }
+    }
+
+    /// Handles one input and records its effects. See [`Protocol::step`](protocol::Protocol::step).
+    pub fn step(&mut self, now: Now, input: Input<Message>, out: &mut Effects) {
+        if self.kernel.signer.is_none() {
+            return;
+        }
+        if !std::mem::replace(&mut self.has_started, true) {
+            let (term, committed) = (self.term, self.committed);
+            out.note(|| Event::Recovered { term, committed }.into());
+            self.root(now, out);
+        }
+        match input {
+            Input::Receive { from, message } => self.receive(now, from, message, out),
+            Input::DeadlineReached => self.on_deadline(now, out),
+            Input::Requests(bundles) => self.on_requests(now, bundles, out),
+            Input::Written(write_id) => self.kernel.persist.complete(write_id),
+            Input::Applied { through, results } => self.on_applied(through, results, out),
+            Input::SnapshotTaken(taken) => self.on_snapshot_taken(now, *taken, out),
+            Input::ExpiryAt(at) => self.kernel.expiry = at,
+            Input::Forged { from } => out.note(|| Event::Forged { from }.into()),
+            Input::Propose(_) | Input::Read(_) => reject_unsigned(&input, out),
+            Input::TakeSnapshot => self.snapshots.request_store(),
+            Input::Staged { index, fits } => self.snapshots.on_staged(&mut self.kernel, index, fits),
+            // Convictions are handled by `Hybrid`.
+            Input::Convicted(_)
+            | Input::Reconfigure(_)
+            | Input::Projected { .. }
+            | Input::TransferLeadership { .. } => {}
+        }
+        self.follow_up(now, out);
+    }
+
+    /// Returns the earliest timer deadline. See [`Protocol::next_deadline`](protocol::Protocol::next_deadline).
+    #[must_use]
+    pub fn next_deadline(&self) -> Option<MonoTime> {
+        self.kernel
+            .signer
+            .is_some()
+            .then(|| self.snapshots.deadline().into_iter().fold(self.timers.next(), MonoTime::min))
+    }
+
+    /// Lists the signatures to verify in a message. See [`Protocol::claims`](protocol::Protocol::claims).
+    pub fn claims(&self, from: NodeId, message: &Message, claims: &mut Vec<SignatureCheck>) {
+        message.claims(&self.kernel.domain, from, claims);
+    }
+
+    /// Lists the signatures to verify in a bundle of requests.
+    pub fn request_claims(&self, bundle: &Bundle, claims: &mut Vec<SignatureCheck>) {
+        bundle.claims(self.kernel.domain.cluster, claims);
+    }
+
+    /// Returns the current term.
+    #[must_use]
+    pub fn term(&self) -> Term {
+        self.term
+    }
+
+    /// Returns the last committed sequence number whose entries are in the log.
+    #[must_use]
+    pub fn committed(&self) -> Sequence {
+        self.committed
+    }
+
+    /// Returns the latest commit certificate of this instance, if any.
+    #[must_use]
+    pub fn proof(&self) -> Option<&Arc<Committed>> {
+        self.commit.as_ref()
+    }
+
+    /// Returns the in-memory log.
+    #[must_use]
+    pub fn log(&self) -> &Log {
+        &self.kernel.log
+    }
+
+    /// Returns the leader of the current term.
+    #[must_use]
+    pub fn leader(&self) -> Option<NodeId> {
+        self.leader_of(self.term)
+    }
+
+    fn leads(&self) -> bool {
+        self.active && !self.is_silent() && self.leader() == Some(self.kernel.id)
+    }
+
+    /// Whether the replica has stopped acknowledging, voting and leading.
+    fn is_silent(&self) -> bool {
+        self.stopped && self.on(Rule::HybridStopEndsAcks)
+    }
+
+    fn on(&self, rule: Rule) -> bool {
+        self.config.rules.on(rule)
+    }
+
+    fn low(&self) -> Sequence {
+        self.stable.as_ref().map_or(Sequence(0), |stable| stable.proof.checkpoint.sequence)
+    }
+
+    fn window(&self) -> u64 {
+        u64::from(self.config.settings.window)
+    }
+
+    fn is_in_window(&self, sequence: Sequence) -> bool {
+        let low = self.low();
+        low < sequence && sequence.0 - low.0 <= self.window() && sequence < Sequence::MAX
+    }
+
+    fn index_of(&self, voter: NodeId) -> Option<usize> {
+        self.quorum.voters().binary_search(&voter).ok()
+    }
+
+    /// The write that must be durable before a message is sent. `None` if there is none, or if `rule` is disabled.
+    fn barrier_for(&self, rule: Rule) -> Option<WriteId> {
+        if self.on(rule) { self.kernel.persist.barrier() } else { None }
+    }
+
+    fn broadcast(&self, message: &Message, after: Option<WriteId>, out: &mut Effects) {
+        for to in self.quorum.voters().iter().filter(|voter| **voter != self.kernel.id) {
+            out.send(*to, message.clone(), after);
+        }
+    }
+
+    fn ignore(&self, from: NodeId, reason: IgnoreReason, out: &mut Effects) {
+        out.note(|| Event::Ignored { from, reason }.into());
+    }
+
+    /// Handles client requests. A follower forwards them to the leader, because the client has had no response from the
+    /// leader.
+    fn on_requests(&mut self, now: Now, bundles: Vec<Arc<Bundle>>, out: &mut Effects) {
+        let is_new = |bundle: &&Arc<Bundle>| self.kernel.pool.get(&bundle.hash()).is_none();
+        let mut new: Vec<Arc<Bundle>> = bundles.iter().filter(is_new).cloned().collect();
+        self.kernel.pool.admit_requests(now.mono, bundles, out);
+        new.retain(|bundle| self.kernel.pool.get(&bundle.hash()).is_some());
+        new.retain(|bundle| !self.is_ordered_after(self.committed, bundle));
+        // A leader may defer a membership change.
+        if self.active && self.chain.last() <= self.committed && new.iter().any(|bundle| !has_change(bundle)) {
+            self.monitor.on_forwarded(now);
+        }
+        self.relay(new, out);
+    }
+
+    /// Whether a link after `sequence` in the current term's history has this bundle.
+    fn is_ordered_after(&self, sequence: Sequence, bundle: &Bundle) -> bool {
+        let links = self.chain.following(sequence.min(self.committed));
+        self.rooted && batch::is_among(bundle, links.map(|link| link.batch()))
+    }
+
+    fn receive(&mut self, now: Now, from: NodeId, message: Message, out: &mut Effects) {
+        let serves = matches!(message, Message::Chunk(_)) && self.is_source(from);
+        if (self.index_of(from).is_none() && !serves) || from == self.kernel.id {
+            return self.ignore(from, IgnoreReason::NotAVoter, out);
+        }
+        match message {
+            // A Byzantine peer must not start a follower's request timer for a bundle that the leader does not have.
+            Message::Requests(..) if self.leader() != Some(self.kernel.id) => {
+                self.ignore(from, IgnoreReason::NotNeeded, out)
+            }
+            Message::Requests(bundles, committed) => {
+                for bundle in bundles {
+                    if !self.is_ordered_after(committed, &bundle) {
+                        self.kernel.pool.admit_again(now.mono, bundle);
+                    }
+                }
+            }
+            Message::Append(append) => self.on_append(now, from, *append, out),
+            Message::Probe(probe) => {
+                let replica = (&mut self.kernel, &self.quorum, self.config.settings.request_timeout.0);
+                self.monitor.prober.on_probe(now, (from, probe), replica, out);
+            }
+            Message::Ack(ack) => self.on_ack(from, *ack, out),
+            Message::Wishes(wishes) => self.on_wishes(now, from, &wishes, out),
+            Message::Vote(vote) => self.on_vote(now, from, &vote, out),
+            Message::Lead(lead) => self.on_lead(now, from, &lead, out),
+            Message::Checkpoint(signed) => self.on_checkpoint(now, from, signed.0, signed.1, out),
+            Message::StatusReport(report) => self.on_status_report(now, from, &report, out),
+            Message::Decided(decided) => self.on_decided(now, from, *decided, out),
+            Message::Stable(stable) => self.on_stable(now, from, &stable, out),
+            Message::FetchLinks { hash, after } => self.on_fetch_links(now, from, hash, after, out),
+            Message::Links(links) => self.on_links(now, from, &links, out),
+            Message::FetchChunk(fetch) => self.on_fetch_chunk(from, &fetch, out),
+            Message::Chunk(chunk) => self.on_chunk(now, from, &chunk, out),
+        }
+    }
+
+    /// Runs at the end of every step. If the executor completes work synchronously, repeats until no work is left.
+    fn follow_up(&mut self, now: Now, out: &mut Effects) {
+        self.accept_early(now, out);
+        self.monitor_leader(now, out);
+        loop {
+            self.snapshots.restore_ready(&mut self.kernel, out);
+            self.count_own_acks(out);
+            self.propose_ready(now, out);
+            if !self.retired {
+                self.continue_transfer(now, out);
+                self.stage_if_due(out);
+                let (low, end) = (self.low(), self.ended().map(|(end, _)| end));
+                self.snapshots.apply_ready(&mut self.kernel, low, end, out);
+            }
+            let written = self.flush(out);
+            if !out.is_immediate() || !self.snapshots.mark_complete(&mut self.kernel, written) {
+                break;
+            }
+        }
+        self.update_timers(now);
+    }
+
+    fn flush(&mut self, out: &mut Effects) -> Option<WriteId> {
+        let (term, rooted, stopped) = (self.term, self.rooted, self.stopped);
+        let (accepted, committed) = (self.accepted, self.committed);
+        let committed_hash = self.chain.hash_at(committed).unwrap_or(Hash256::ZERO);
+        let numbers = |hard: &mut HardState| {
+            (hard.term, hard.rooted, hard.stopped) = (term, rooted, stopped);
+            (hard.accepted, hard.committed, hard.committed_hash) = (accepted, committed, committed_hash);
+        };
+        self.kernel.persist.flush(numbers, self.kernel.log.last_index(), out)
+    }
+
+    /// Returns the last log index known to be applied.
+    #[must_use]
+    pub fn applied(&self) -> LogIndex {
+        self.kernel.applied
+    }
+}
+
+impl From<Event> for ReplicaEvent<Event> {
+    fn from(event: Event) -> Self {
+        Self::Own(event)
+    }
+}

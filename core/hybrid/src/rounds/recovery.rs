@@ -1,0 +1,136 @@
+//! Recovery after a restart.
+//!
+//! Every promise that the replica has made is in its stored state. Wishes are not promises, so they are lost on
+//! restart. Peers resend their acknowledgements after the next `Append`.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use quorumscope_base::internal::{Checkpointed, Execution, Kernel, RateLimiter, Snapshots, Timers};
+use quorumscope_base::membership::Membership;
+use quorumscope_base::quorum::ByzantineQuorum;
+use quorumscope_base::rules::{Rule, Rules};
+use quorumscope_base::storage::DiskImage;
+use quorumscope_base::types::{LogIndex, NodeId, Now, Term};
+use quorumscope_pbft::Config;
+use quorumscope_pbft::internal::checkpoint_settings;
+
+use super::Rounds;
+use super::chain::Chain;
+use super::hard::HardState;
+use super::message::Stable;
+use super::replicate::Tally;
+use super::terms::Ballots;
+
+impl<R: Rules> Rounds<R> {
+    /// Recovers `node` from its stored state, like [`Protocol::recover`](quorumscope_base::protocol::Protocol::recover) but
+    /// without a random seed.
+    #[must_use]
+    pub fn recover(config: &Config<R>, node: NodeId, image: &DiskImage<HardState>, now: Now) -> Self {
+        let settings = &config.settings;
+        let members = image.initial_members().cloned().unwrap_or_else(|| Membership::of(settings.voters.clone()));
+        let quorum = ByzantineQuorum::of(&members.voters, !config.rules.on(Rule::HybridQuorum));
+        let speaks = image.format.is_some() && quorum.is_voter(node);
+        let signer = if speaks { config.signers.signer(node) } else { None };
+        let polling = (settings.retransmit, settings.idle_status);
+        let hard = &image.hard;
+        let active = hard.term == Term(0) || hard.lead.as_ref().is_some_and(|lead| lead.term == hard.term);
+        let mut replica = Self {
+            kernel: Kernel::recover(node, Self::domain(config), members, signer, settings.limits, image),
+            term: hard.term,
+            active,
+            rooted: active && (hard.rooted || hard.term == Term(0)),
+            lead: hard.lead.clone(),
+            wished: Term(0),
+            ballots: Ballots::default(),
+            fetching: None,
+            stopped: hard.stopped,
+            statement: hard.statement.clone(),
+            retired: false,
+            convicted: Vec::new(),
+            root: config.root().map(|root| Arc::new(Stable::of_epoch(root, &Self::domain(config)))),
+            ended: None,
+            defers_changes: false,
+            chain: chain(hard),
+            accepted: hard.accepted,
+            prepared: hard.prepared.clone(),
+            tally: Tally::default(),
+            own_acks: VecDeque::new(),
+            unsent: Vec::new(),
+            has_news: false,
+            announced: (None, None),
+            committed: hard.committed,
+            commit: hard.commit.clone(),
+            commits: VecDeque::new(),
+            stable: hard.stable.clone(),
+            snapshots: Snapshots::new(checkpoint_settings(settings, true), image.snapshot.as_deref()),
+            early_checkpoints: Vec::new(),
+            timers: Timers::new(now, settings.request_timeout, polling, *hard == HardState::default()),
+            progress: Default::default(),
+            late_terms: Default::default(),
+            early_appends: Default::default(),
+            monitor: Default::default(),
+            response_limiter: RateLimiter::default(),
+            bodies: RateLimiter::default(),
+            has_started: false,
+            config: Arc::new(config.clone()),
+            quorum,
+        };
+        replica.restore_hard_state(image);
+        replica
+    }
+
+    /// Treats the whole log as applied: another protocol has applied it, or a snapshot will replace it.
+    pub fn resume(&mut self) {
+        let last = self.kernel.log.last_index();
+        (self.kernel.apply_requested, self.kernel.applied) = (last, last);
+    }
+
+    /// Restores the links, the certificates and the checkpoint from the disk image.
+    fn restore_hard_state(&mut self, image: &DiskImage<HardState>) {
+        let low = self.low();
+        if let Some(commit) = self.commit.clone().filter(|commit| self.chain.contains(&commit.mark)) {
+            self.commits.push_back(commit);
+        }
+        let mut last = LogIndex::ZERO;
+        if let Some(stable) = self.stable.clone().filter(|_| low <= self.committed) {
+            let (checkpoint, chain) = (stable.proof.checkpoint, stable.chain);
+            last = checkpoint.index;
+            match image.snapshot.as_ref().filter(|snapshot| snapshot.meta.index == last) {
+                Some(snapshot) => {
+                    self.snapshots.serve(Checkpointed { checkpoint, chain, snapshot: Arc::clone(snapshot) })
+                }
+                // The replica takes the snapshot again once it has applied the log up to the checkpoint.
+                None => self.snapshots.executed(&mut self.kernel, Execution { sequence: low, last, hash: chain }, None),
+            }
+        }
+        if low > self.committed {
+            return;
+        }
+        self.recover_end();
+        let end = self.ended.as_ref().filter(|_| self.is_over()).map(|(end, _)| *end);
+        let committed = end.unwrap_or(self.committed);
+        for link in self.chain.following(low).take_while(|link| link.sequence() <= committed) {
+            let before = last;
+            last = LogIndex(before.0 + link.entries());
+            let execution = Execution { sequence: link.sequence(), last, hash: link.hash() };
+            self.snapshots.executed(&mut self.kernel, execution, Some(before));
+        }
+    }
+}
+
+/// The stored history. It starts after the stable checkpoint, or after the commit point if that is lower.
+fn chain(hard: &HardState) -> Chain {
+    let stable = hard.stable.as_ref().filter(|stable| stable.proof.checkpoint.sequence <= hard.committed);
+    let (base, hash) = match stable {
+        Some(stable) => (stable.proof.checkpoint.sequence, stable.chain),
+        None if hard.low() > hard.committed => (hard.committed, hard.committed_hash),
+        None => Default::default(),
+    };
+    let mut chain = Chain::after(base, hash);
+    for link in hard.links.iter().filter(|link| link.sequence() > base) {
+        chain.push(Arc::clone(link));
+    }
+    hard.kept.iter().for_each(|link| chain.restore_retained(Arc::clone(link)));
+    chain
+}

@@ -1,0 +1,158 @@
+//! A replica's observable status in the two-round protocol.
+//!
+//! The status shows the progress of each sequence number: first round, second round, or executed.
+
+use std::sync::Arc;
+
+use quorumscope_base::crypto::Hash256;
+use quorumscope_base::protocol::{Role, Timer, TransferProgress};
+use quorumscope_base::rules::Rules;
+use quorumscope_base::small_sort;
+use quorumscope_base::types::{LogIndex, NodeId, Sequence, Term};
+use serde::{Deserialize, Serialize};
+
+use super::Rounds;
+use super::link::{ChainLink, Mark};
+
+/// The status shows at most this many of the newest sequence numbers.
+const MAX_SHOWN_LINKS: usize = 16;
+
+/// The status of one link in a replica's history.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct LinkStatus {
+    /// The link's sequence number.
+    pub sequence: Sequence,
+    /// The hash of the history up to and including this link, as signed in acknowledgements.
+    pub hash: Option<Hash256>,
+    /// The number of requests in the link.
+    pub requests: u64,
+    /// The replicas known to have acknowledged this link or a later one. The leader receives the acknowledgements
+    /// directly; followers learn them from certificates.
+    pub acknowledged: Vec<NodeId>,
+    /// The replicas known to have confirmed a prepare certificate that covers this link.
+    pub named: Vec<NodeId>,
+    /// Whether this replica holds a prepare certificate that covers the link.
+    pub prepared: bool,
+    /// Whether the link is committed.
+    pub committed: bool,
+}
+
+/// The status of a replica in the two-round protocol.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct ReplicaStatus {
+    /// The current term within the instance.
+    pub term: Term,
+    /// Whether the replica has the quorum of votes that started the term.
+    pub active: bool,
+    /// The later term that the replica has requested, if any.
+    pub wishes: Option<Term>,
+    /// The sequence number of the stable checkpoint.
+    pub stable: Sequence,
+    /// The last committed sequence number.
+    pub committed: Sequence,
+    /// The term and sequence number of the highest prepare certificate. The first round is complete up to there.
+    pub prepared: Option<(Term, Sequence)>,
+    /// The last sequence number in the replica's history.
+    pub last: Sequence,
+    /// The number of pending requests.
+    pub waiting: u64,
+    /// Whether the replica has permanently stopped in this instance.
+    pub stopped: bool,
+    /// The state transfer in progress. Its offset counts the bytes that were fetched or found to be unchanged.
+    pub transfer: Option<TransferProgress>,
+    /// The newest links after the stable checkpoint.
+    pub links: Vec<LinkStatus>,
+}
+
+impl<R: Rules> Rounds<R> {
+    /// Returns the instance number, which is unique within the cluster.
+    #[must_use]
+    pub fn instance(&self) -> u64 {
+        self.kernel.domain.instance
+    }
+
+    /// The replica's role.
+    #[must_use]
+    pub fn role(&self) -> Role {
+        match self.kernel.signer {
+            None => Role::Learner,
+            Some(_) if self.leads() => Role::Leader,
+            Some(_) => Role::Follower,
+        }
+    }
+
+    /// The current leader. `None` before the term has started and after the replica has stopped.
+    #[must_use]
+    pub fn led_by(&self) -> Option<NodeId> {
+        self.leader().filter(|_| self.active && !self.is_silent())
+    }
+
+    /// Returns the last durable log index.
+    #[must_use]
+    pub fn durable(&self) -> LogIndex {
+        self.kernel.persist.durable()
+    }
+
+    /// Returns the timer for the oldest pending request.
+    #[must_use]
+    pub fn timer(&self) -> Option<Timer> {
+        self.timers.request
+    }
+
+    /// The replica's observable status.
+    #[must_use]
+    pub fn replica(&self) -> ReplicaStatus {
+        ReplicaStatus { links: self.link_statuses(), ..self.summary() }
+    }
+
+    /// The replica's observable status without `links`.
+    pub(crate) fn summary(&self) -> ReplicaStatus {
+        ReplicaStatus {
+            term: self.term,
+            active: self.active,
+            wishes: Some(self.wished).filter(|wished| *wished > self.term),
+            stable: self.low(),
+            committed: self.committed,
+            prepared: self.prepared.as_ref().map(|prepared| prepared.mark.rank()),
+            last: self.chain.last(),
+            waiting: self.kernel.pool.requests(),
+            stopped: self.stopped,
+            links: Vec::new(),
+            transfer: self.snapshots.progress(),
+        }
+    }
+
+    fn link_statuses(&self) -> Vec<LinkStatus> {
+        let first = self.low().0.max(self.chain.last().0.saturating_sub(MAX_SHOWN_LINKS as u64));
+        let (mut acknowledged, mut named) = (Vec::new(), Vec::new());
+        let certificates =
+            [self.prepared.as_ref().map(|prepared| &prepared.acks), self.commit.as_ref().map(|commit| &commit.acks)];
+        for (by, ack) in certificates.into_iter().flatten().flatten().chain(self.tally.all()) {
+            acknowledged.push((*by, ack.mark));
+            named.extend(ack.named.map(|named| (*by, named)));
+        }
+        acknowledged.extend(self.accepted.map(|accepted| (self.kernel.id, accepted)));
+        named.extend(
+            self.prepared.as_ref().filter(|_| self.accepted.is_some()).map(|prepared| (self.kernel.id, prepared.mark)),
+        );
+        acknowledged.retain(|(_, mark)| self.chain.contains(mark));
+        named.retain(|(_, mark)| self.chain.contains(mark));
+        let covers = |acks: &[(NodeId, Mark)], sequence: Sequence| {
+            small_sort::distinct(acks.iter().filter(|(_, mark)| mark.sequence >= sequence).map(|(by, _)| *by))
+        };
+        let prepared = self.prepared.as_ref().map(|prepared| prepared.mark).filter(|mark| self.chain.contains(mark));
+        let status = |link: &Arc<ChainLink>| {
+            let sequence = link.sequence();
+            LinkStatus {
+                sequence,
+                hash: Some(link.hash()),
+                requests: link.batch().len() as u64,
+                acknowledged: covers(&acknowledged, sequence),
+                named: covers(&named, sequence),
+                prepared: prepared.is_some_and(|mark| mark.sequence >= sequence),
+                committed: sequence <= self.committed,
+            }
+        };
+        self.chain.following(Sequence(first)).map(status).collect()
+    }
+}

@@ -1,0 +1,80 @@
+//! Replicas agree despite network, disk and process faults, and make progress once the faults end.
+
+use quorumscope_base::testing::cluster::n;
+use quorumscope_base::testing::properties;
+
+use super::{Cluster, Rounds};
+
+#[test]
+fn fault_free_requests_commit_in_first_term() {
+    let mut cluster = Cluster::new(4, 1);
+    for number in 1..=10 {
+        cluster.submit_one(1, &[number]);
+    }
+    cluster.wait_for(100, Cluster::all_done);
+    cluster.settle(50);
+    assert!(cluster.nodes.values().all(|node| node.protocol().term().0 == 0));
+}
+
+/// docs/reference/hybrid.md, section 2: the replicas replace a silent leader, and its successor continues.
+#[test]
+fn silent_leader_is_replaced() {
+    let mut cluster = Cluster::new(4, 1);
+    cluster.submit_one(1, &[1]);
+    cluster.wait_for(100, Cluster::all_done);
+    cluster.crash(1);
+    cluster.submit_at(&[n(2), n(3)], 1, &[2]);
+    cluster.wait_for(2_000, Cluster::all_done);
+    assert!((2..=4).all(|node| cluster.replica(node).term().0 == 1));
+    cluster.restart(1);
+    cluster.settle(1_500);
+}
+
+/// The runs must produce each of these event kinds, none of which needs a Byzantine node.
+#[test]
+fn four_replicas_are_safe_and_live_under_faults() {
+    let kinds = [
+        "Recovered",
+        "RequestsRelayed",
+        "Prepared",
+        "Committed",
+        "CaughtUp",
+        "Wished",
+        "TermAdopted",
+        "TermEntered",
+        "CheckpointStable",
+        "TransferBegan",
+        "Transferred",
+    ];
+    properties::rough_runs(300, 30, |seed| Cluster::new(4, seed), &kinds);
+}
+
+#[test]
+fn seven_replicas_are_safe_and_live_under_faults() {
+    properties::rough_runs(80, 30, |seed| Cluster::new(7, seed), &[]);
+}
+
+#[test]
+fn follower_crash_at_any_step_is_safe() {
+    properties::a_crash_at_any_point_loses_nothing::<Rounds<_>>(3, 300);
+}
+
+#[test]
+fn leader_crash_at_any_step_is_safe() {
+    properties::a_crash_at_any_point_loses_nothing::<Rounds<_>>(1, 300);
+}
+
+#[test]
+fn new_leader_crash_at_any_step_is_safe() {
+    properties::a_crash_of_the_next_leader_loses_nothing::<Rounds<_>>(500);
+}
+
+#[test]
+fn a_replica_without_its_store_is_silent() {
+    properties::a_replica_without_its_store_is_silent::<Rounds<_>>();
+}
+
+#[test]
+fn restart_behind_checkpoint_replies_with_original_batch() {
+    properties::a_restart_behind_a_stable_checkpoint_keeps_the_batches::<Rounds<_>>();
+}

@@ -1,0 +1,372 @@
+//! One scenario for each rule of the two-round protocol. Each passes with the rule enabled, and violates safety or
+//! liveness with it disabled.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use quorumscope_base::crypto::{Domain, Hash256, Signature};
+use quorumscope_base::replica::Batch;
+use quorumscope_base::rules::{Rule, Switches};
+use quorumscope_base::testing::adapters::{TestProtocol as _, settings};
+use quorumscope_base::testing::cluster::{Tamper, n};
+use quorumscope_base::testing::properties::{breaks_without, stops_without};
+use quorumscope_base::testing::sign;
+use quorumscope_base::types::{ClientId, NodeId, Sequence, Term, WallTime};
+
+use super::{Cluster, Message, Rounds};
+use crate::rounds::{Ack, Append, ChainLink, Committed, Decided, Mark, Prepared, TermProof, Vote, Wish};
+
+pub(super) fn domain() -> Domain {
+    Rounds::domain(&Rounds::config(settings(4), Switches::all_on()))
+}
+
+fn ack(by: u32, mark: Mark, named: Option<Mark>) -> Ack {
+    Ack { mark, named, signature: sign(n(by), &mark.acknowledge(&domain(), named)) }
+}
+
+fn vote(by: u32, term: u64, prepared: Option<Arc<Prepared>>) -> Arc<Vote> {
+    let mut vote = Vote { term: Term(term), by: n(by), prepared, signature: Signature([0; 64]) };
+    vote.signature = sign(n(by), &vote.statement(&domain()));
+    Arc::new(vote)
+}
+
+fn append(by: u32, mark: Mark, links: &[&Arc<ChainLink>]) -> Append {
+    let links = links.iter().map(|link| Arc::clone(link)).collect();
+    Append { ack: ack(by, mark, None), links, prepared: None, committed: None }
+}
+
+/// A link for a Byzantine leader to propose, with a timestamp but no requests.
+fn link(cluster: &Cluster, origin: u64, after: Option<&Arc<ChainLink>>, time: u64) -> Arc<ChainLink> {
+    let batch = Batch::new(Some(WallTime(cluster.now + time)), Vec::new());
+    let (sequence, previous) = after.map_or((1, Hash256::ZERO), |after| (after.sequence().0 + 1, after.hash()));
+    Arc::new(ChainLink::new(Term(origin), Sequence(sequence), previous, batch))
+}
+
+fn mark(term: u64, link: &ChainLink) -> Mark {
+    Mark { term: Term(term), sequence: link.sequence(), hash: link.hash() }
+}
+
+#[easy_ext::ext]
+impl Cluster {
+    /// Lets the test impersonate the replica `byzantine`: the test reads its incoming messages and sends messages in
+    /// its name.
+    fn play(&mut self, byzantine: u32) {
+        self.crash(byzantine);
+        self.byzantine.insert(n(byzantine));
+    }
+
+    /// The messages sent to the impersonated replica.
+    fn received(&self) -> impl Iterator<Item = (NodeId, &Message)> {
+        self.sent.iter().filter(|(_, to, _)| self.byzantine.contains(to)).map(|(from, _, message)| (*from, message))
+    }
+
+    fn received_appends(&self) -> impl Iterator<Item = (NodeId, &Append)> {
+        self.received().filter_map(|(from, message)| match message {
+            Message::Append(append) => Some((from, &**append)),
+            _ => None,
+        })
+    }
+
+    /// The Byzantine node's own acknowledgement, plus the first matching one from each other replica.
+    fn acks(&self, byzantine: u32, own: Ack, matches: impl Fn(&Ack) -> bool) -> Vec<(NodeId, Ack)> {
+        let mut acks = BTreeMap::from([(n(byzantine), own)]);
+        for (from, message) in self.received() {
+            if let Message::Ack(ack) = message
+                && matches(ack)
+            {
+                acks.entry(from).or_insert(**ack);
+            }
+        }
+        acks.into_iter().collect()
+    }
+
+    /// The prepare certificate that the Byzantine leader can form for `mark`.
+    fn prepared(&self, byzantine: u32, mark: Mark) -> Arc<Prepared> {
+        Arc::new(Prepared { mark, acks: self.acks(byzantine, ack(byzantine, mark, None), |ack| ack.mark == mark) })
+    }
+
+    /// The commit certificate that the Byzantine leader can form for `mark`. Its own acknowledgement is for `top`.
+    fn committed(&self, byzantine: u32, top: Mark, mark: Mark) -> Arc<Committed> {
+        let acks = self.acks(byzantine, ack(byzantine, top, Some(mark)), |ack| ack.named == Some(mark));
+        Arc::new(Committed { mark, acks })
+    }
+
+    /// Sends a message from `byzantine` to the replicas in `to`, and waits for their responses.
+    fn inject(&mut self, byzantine: u32, to: &[u32], message: Message) {
+        to.iter().for_each(|to| self.post(n(byzantine), n(*to), message.clone()));
+        self.run(10);
+    }
+
+    fn send_append(&mut self, byzantine: u32, to: &[u32], append: Append) {
+        self.inject(byzantine, to, Message::Append(Box::new(append)));
+    }
+}
+
+/// Any two quorums share an honest replica; two halves do not.
+#[test]
+fn partitioned_halves_cannot_form_quorums() {
+    breaks_without(Rule::HybridQuorum, |cluster: &mut Cluster| {
+        cluster.cut_off(&[1, 2]);
+        cluster.submit_at(&[1, 2, 3, 4].map(n), 1, &[1]);
+        cluster.run(5_000);
+    });
+}
+
+/// docs/reference/hybrid.md: one round of 2f+1 acknowledgements is not enough. A Byzantine leader sends the prepare
+/// certificate to only one replica, so the votes of the other three do not contain it.
+#[test]
+fn commit_requires_two_ack_rounds() {
+    breaks_without(Rule::HybridTwoRounds, |cluster: &mut Cluster| {
+        cluster.play(1);
+        let first = link(cluster, 0, None, 1);
+        let top = mark(0, &first);
+        cluster.send_append(1, &[2, 3], append(1, top, &[&first]));
+        let prepared = cluster.prepared(1, top);
+        assert_eq!(prepared.acks.len(), 3);
+        cluster.send_append(1, &[2], Append { prepared: Some(prepared), ..append(1, top, &[]) });
+        cluster.cut_off(&[2]);
+        cluster.submit_at(&[3, 4].map(n), 1, &[1]);
+        cluster.run_until(4_000, |cluster| cluster.replica(3).term() == Term(2));
+        cluster.post(n(1), n(3), Message::Vote(vote(1, 2, None)));
+        cluster.run(20);
+        let second = cluster.received_appends().find(|(from, append)| *from == n(3) && !append.links.is_empty());
+        let second = second.expect("replica 3 leads, and knows nothing of the first link").1.ack.mark;
+        cluster.post(n(1), n(3), Message::Ack(Box::new(ack(1, second, None))));
+        cluster.run(50);
+    });
+}
+
+/// A Byzantine leader sends one follower two conflicting histories, one after the other.
+#[test]
+fn follower_accepts_one_history_per_term() {
+    breaks_without(Rule::HybridOneHashPerIndex, |cluster: &mut Cluster| {
+        cluster.play(1);
+        let first = link(cluster, 0, None, 1);
+        let others = [link(cluster, 0, None, 2)];
+        let second = link(cluster, 0, Some(&others[0]), 3);
+        for (links, to, told) in [(vec![&first], [2, 3], 2), (vec![&others[0], &second], [3, 4], 4)] {
+            let top = mark(0, links.last().expect("a link"));
+            cluster.send_append(1, &to, append(1, top, &links));
+            cluster.send_append(1, &to, Append { prepared: Some(cluster.prepared(1, top)), ..append(1, top, &[]) });
+            let committed = Some(cluster.committed(1, top, top));
+            cluster.send_append(1, &[told], Append { committed, ..append(1, top, &[]) });
+        }
+    });
+}
+
+/// Raft paper, Figure 8, with certificates. A Byzantine node omits a prepare certificate from term 0 in its vote for
+/// term 1, and reveals it afterwards, so that the followers confirm it. The same followers then prepare and confirm a
+/// conflicting history.
+#[test]
+fn older_term_certificate_does_not_commit_directly() {
+    breaks_without(Rule::HybridCommitOwnTerm, |cluster: &mut Cluster| {
+        cluster.play(2);
+        cluster.tamper = Some(Box::new(|from, to, message| match message {
+            Message::Append(mut append) if from == n(1) && to == n(3) => {
+                append.prepared = None;
+                vec![Message::Append(append)]
+            }
+            Message::Append(_) if from == n(1) && to == n(4) => vec![],
+            message => vec![message],
+        }));
+        cluster.submit_one(1, &[1]);
+        cluster.run(10);
+        let first = cluster.received_appends().find_map(|(_, append)| append.links.first().cloned());
+        let first = first.expect("the leader's link");
+        cluster.inject(2, &[1], Message::Ack(Box::new(ack(2, mark(0, &first), None))));
+        let hidden = cluster.received_appends().find_map(|(_, append)| append.prepared.clone());
+        let hidden = hidden.expect("the certificate of term 0");
+        cluster.cut_off(&[1]);
+        cluster.submit_at(&[3, 4].map(n), 2, &[1]);
+        let is_vote = |message: &Message| matches!(message, Message::Vote(vote) if vote.term == Term(1));
+        cluster.run_until(2_000, |cluster| cluster.received().filter(|(_, message)| is_vote(message)).count() >= 2);
+        let second = link(cluster, 1, None, 5_000);
+        let (top, votes) = (mark(1, &second), [2, 3, 4].map(|by| vote(by, 1, None)).into());
+        cluster.inject(2, &[3, 4], Message::Lead(Arc::new(TermProof { term: Term(1), votes })));
+        cluster.send_append(2, &[3, 4], Append { prepared: Some(Arc::clone(&hidden)), ..append(2, top, &[&second]) });
+        let old = cluster.committed(2, top, hidden.mark);
+        cluster.cut.clear();
+        cluster.inject(2, &[1], Message::Decided(Box::new(Decided { links: vec![first], committed: old })));
+        cluster.cut_off(&[1]);
+        cluster.send_append(2, &[3, 4], Append { prepared: Some(cluster.prepared(2, top)), ..append(2, top, &[]) });
+        let committed = Some(cluster.committed(2, top, top));
+        cluster.send_append(2, &[3, 4], Append { committed, ..append(2, top, &[]) });
+    });
+}
+
+/// The leader withholds its commit certificates, and sends no `Append` at all to the replicas in `hides_from`.
+fn hides_commits(hides_from: &'static [u32]) -> Tamper<Message> {
+    Box::new(move |from, to, message| match message {
+        Message::Append(mut append) if from == n(1) => {
+            append.committed = None;
+            if hides_from.contains(&to.0) { vec![] } else { vec![Message::Append(append)] }
+        }
+        Message::Decided(_) if from == n(1) => vec![],
+        message => vec![message],
+    })
+}
+
+/// Only the leader has executed a committed link, and it is then partitioned away. Its successor learns of the link
+/// from the votes.
+fn the_leader_alone_knows(cluster: &mut Cluster) {
+    cluster.tamper = Some(hides_commits(&[]));
+    cluster.submit_one(1, &[1]);
+    cluster.run(60);
+    cluster.cut_off(&[1]);
+    cluster.run(3_000);
+}
+
+#[test]
+fn votes_must_carry_certificates() {
+    breaks_without(Rule::HybridVoteShowsCertificate, the_leader_alone_knows);
+}
+
+#[test]
+fn new_term_must_extend_highest_certificate() {
+    breaks_without(Rule::HybridGoesOnFromHighest, the_leader_alone_knows);
+}
+
+/// Two followers acknowledge a link, crash, and lose it.
+#[test]
+fn ack_is_sent_after_link_is_durable() {
+    breaks_without(Rule::HybridPersistBeforeAck, |cluster: &mut Cluster| {
+        cluster.tamper = Some(hides_commits(&[4]));
+        cluster.slow = [2, 3].map(n).into();
+        cluster.submit_one(1, &[1]);
+        cluster.run(40);
+        cluster.slow.clear();
+        for node in [2, 3] {
+            cluster.crash_and_lose(node);
+            cluster.restart(node);
+        }
+        cluster.cut_off(&[1]);
+        cluster.run(3_000);
+    });
+}
+
+/// A single-node cluster commits a link only once the link is durable.
+#[test]
+fn leader_counts_own_ack_only_when_durable() {
+    let committed_before_the_disk = |mut cluster: Cluster| {
+        cluster.slow = [n(1)].into();
+        cluster.submit_one(1, &[1]);
+        cluster.run(40);
+        let committed = cluster.replica(1).committed();
+        cluster.slow.clear();
+        cluster.run(20_000);
+        assert!(cluster.all_done(), "the disk has it in the end");
+        committed
+    };
+    assert_eq!(committed_before_the_disk(Cluster::new(1, 1)), Sequence(0));
+    let rule = Rule::HybridPersistBeforeAck;
+    assert_eq!(committed_before_the_disk(Cluster::without(1, 1, rule)), Sequence(1));
+}
+
+/// Two replicas vote, crash, forget the vote, and acknowledge in the term that they had left.
+#[test]
+fn vote_is_sent_after_state_is_durable() {
+    breaks_without(Rule::HybridPersistBeforeVote, |cluster: &mut Cluster| {
+        cluster.tamper = Some(hides_commits(&[]));
+        cluster.cut_off(&[1]);
+        cluster.cut.extend([(n(2), n(3)), (n(2), n(4))]);
+        cluster.slow = [3, 4].map(n).into();
+        cluster.submit_at(&[3, 4].map(n), 1, &[1]);
+        cluster.run_until(600, |cluster| cluster.replica(2).term() == Term(1));
+        cluster.run(20);
+        cluster.slow.clear();
+        for node in [3, 4] {
+            cluster.crash_and_lose(node);
+            cluster.restart(node);
+        }
+        cluster.cut.clear();
+        cluster.cut_off(&[2]);
+        cluster.run(260);
+        cluster.cut.clear();
+        cluster.cut_off(&[1]);
+        cluster.run(4_000);
+    });
+}
+
+/// A withheld prepare certificate appears after all its signers have truncated the link. They must still have the
+/// link's contents.
+#[test]
+fn truncated_acked_links_are_kept_for_later_certificate() {
+    stops_without(Rule::HybridKeepTruncated, |cluster: &mut Cluster| {
+        cluster.byzantine.insert(n(1));
+        cluster.tamper = Some(Box::new(|from, to, message| match message {
+            Message::Vote(vote) if from == n(4) && vote.term == Term(2) => vec![],
+            Message::Append(append) if from == n(2) && append.ack.mark.term == Term(1) => vec![],
+            message if from != n(1) => vec![message],
+            Message::Append(mut append) if to != n(4) => {
+                append.prepared = None;
+                append.ack = ack(1, append.ack.mark, None);
+                vec![Message::Append(append)]
+            }
+            Message::Vote(vote) if vote.term != Term(1) => vec![Message::Vote(vote)],
+            Message::Wishes(wishes) => vec![Message::Wishes(wishes)],
+            _ => vec![],
+        }));
+        cluster.deaf = Some((n(4), ClientId(9)));
+        cluster.submit_one(1, &[1]);
+        cluster.run_until(12_000, Cluster::all_done);
+    });
+}
+
+/// A single Byzantine node sends wishes for ever higher terms.
+#[test]
+fn wishes_of_one_byzantine_replica_are_ignored() {
+    stops_without(Rule::HybridWishesOfSeveral, |cluster: &mut Cluster| {
+        cluster.play(4);
+        cluster.submit_at(&[1, 2, 3].map(n), 1, &[1]);
+        for term in 1..1_000 {
+            let wish = Wish { term: Term(term), signature: sign(n(4), &Wish::statement(&domain(), Term(term))) };
+            [1, 2, 3].iter().for_each(|to| cluster.post(n(4), n(*to), Message::Wishes(vec![(n(4), wish)])));
+            cluster.run(1);
+        }
+    });
+}
+
+/// The replicas replace a leader that serves one client but starves another.
+#[test]
+fn only_executing_oldest_request_resets_timer() {
+    stops_without(Rule::HybridTimerOfOneRequest, |cluster: &mut Cluster| {
+        cluster.byzantine.insert(n(1));
+        cluster.deaf = Some((n(1), ClientId(1)));
+        cluster.tamper = Some(Box::new(|_, to, message| match message {
+            Message::Requests(mut bundles, committed) if to == n(1) => {
+                bundles.retain(|bundle| bundle.client() != ClientId(1));
+                vec![Message::Requests(bundles, committed)]
+            }
+            message => vec![message],
+        }));
+        cluster.submit_at(&[2, 3, 4].map(n), 1, &[1]);
+        for number in 1..=60 {
+            cluster.submit_at(&[1, 2, 3, 4].map(n), 2, &[number]);
+            cluster.run(50);
+        }
+    });
+}
+
+/// A flood of acknowledgements, wishes and votes uses only bounded memory (traps 31 and 35).
+#[test]
+fn message_flood_uses_bounded_memory() {
+    let mut cluster = Cluster::new(4, 1);
+    cluster.play(4);
+    for at in 1..3_000u64 {
+        let told = Mark { term: Term(0), sequence: Sequence(0), hash: Hash256::ZERO };
+        let named = Mark { term: Term(0), sequence: Sequence(at), hash: Hash256([7; 32]) };
+        let wish = Wish { term: Term(at), signature: sign(n(4), &Wish::statement(&domain(), Term(at))) };
+        for message in [
+            Message::Ack(Box::new(ack(4, told, Some(named)))),
+            Message::Wishes(vec![(n(4), wish)]),
+            Message::Vote(vote(4, at, None)),
+        ] {
+            cluster.post(n(4), n(1), message);
+        }
+        cluster.run(1);
+    }
+    let replica = cluster.replica(1);
+    assert!(replica.tally.len() <= 4 * 12 && replica.ballots.len() <= 8 && replica.chain.held() == 0);
+    cluster.submit_one(1, &[1]);
+    cluster.wait_for(100, Cluster::all_done);
+}

@@ -1,0 +1,159 @@
+//! Timers.
+//!
+//! The request timer runs for the oldest pending request, and only the execution of *that* request resets it.
+//! Heartbeats do not, and neither does progress for other clients. The timeout doubles with each consecutive term that
+//! fails to execute the request, up to a cap. A leader with a stalled disk is replaced like a crashed one, because all
+//! its messages wait for the disk. A second timer polls the peers for missing data.
+//!
+//! The next request starts from the timeout that worked. Terms that time out raise the threat level, but slow links and
+//! overloaded machines are not an attack. So a term does not count if its leader's messages arrive after it has ended,
+//! as long as the timeout can still grow.
+
+use std::sync::Arc;
+
+use quorumscope_base::crypto::Hash256;
+use quorumscope_base::internal::AdaptiveTimeout;
+use quorumscope_base::replica::Bundle;
+use quorumscope_base::replica::epoch::change;
+use quorumscope_base::rules::{Rule, Rules};
+use quorumscope_base::types::{NodeId, Now, Sequence, Term, WallTime};
+
+use super::event::WishReason;
+use super::{Effects, Rounds};
+
+/// A replica has made progress when one of these values changes.
+pub(super) type Progress = (Term, bool, bool, Sequence, Sequence, u64);
+
+/// The terms that ended although their leaders were running.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct LateTerms {
+    /// How many of the consecutive failed terms were late.
+    count: u32,
+    last: Option<Term>,
+}
+
+impl<R: Rules> Rounds<R> {
+    /// The request timeout, which the next instance inherits.
+    pub(crate) fn timeout(&self) -> AdaptiveTimeout {
+        self.timers.timeout
+    }
+
+    /// Continues with the request timeout of the previous instance.
+    pub(crate) fn inherit_timeout(&mut self, timeout: AdaptiveTimeout) {
+        self.timers.timeout = timeout;
+    }
+
+    pub(super) fn on_deadline(&mut self, now: Now, out: &mut Effects) {
+        if let Some(running) = self.timers.request.take_if(|running| running.deadline <= now.mono) {
+            let waited = running.deadline - running.armed;
+            let reason = if self.active { WishReason::RequestWaited(waited) } else { WishReason::LeadMissing(waited) };
+            self.wish(now, reason, out);
+        }
+        if self.timers.poll_at <= now.mono {
+            self.poll_peers(now, out);
+            self.timers.polled(now, self.is_waiting());
+        }
+    }
+
+    /// Updates the timers at the end of a step.
+    pub(super) fn update_timers(&mut self, now: Now) {
+        if self.on(Rule::HybridKeepTimeout) {
+            self.timers.adapt(now, &self.kernel.pool, self.committed, self.chain.last());
+        }
+        self.update_request_timer(now);
+        self.late_terms.count = self.late_terms.count.min(self.timers.attempts);
+        let received = self.snapshots.received();
+        let progress = (self.term, self.active, self.rooted, self.committed, self.chain.last(), received);
+        if let Some(at) = self.timers.reset_polling(now, progress != self.progress, self.is_waiting()) {
+            self.timers.poll_at = self.timers.poll_at.min(at);
+        }
+        self.progress = progress;
+        self.timers.schedule_tick(now, self.tick_due_at().filter(|_| self.leads()));
+    }
+
+    fn update_request_timer(&mut self, now: Now) {
+        let is_done = |awaited: &mut Hash256| self.kernel.pool.get(awaited).is_none();
+        if self.timers.awaited.take_if(is_done).is_some() {
+            (self.timers.attempts, self.timers.request) = (0, None);
+        } else if self.committed > self.progress.3 && !self.on(Rule::HybridTimerOfOneRequest) {
+            // If any execution reset the timer, a leader could starve one client forever.
+            self.timers.request = None;
+        }
+        let oldest = self.kernel.pool.waiting().find(|bundle| !self.is_deferred(bundle)).map(|bundle| bundle.hash());
+        if self.is_over() || self.awaited().is_some_and(|bundle| self.is_deferred(bundle)) {
+            (self.timers.request, self.timers.awaited) = (None, None);
+        }
+        if self.is_over() || (oldest.is_none() && !self.kernel.pool.is_empty()) {
+            // The pending requests are deferred until the next epoch, or until the threat level drops.
+            self.timers.attempts = 0;
+        }
+        if self.is_over() {
+            return;
+        }
+        // Behind a stable checkpoint, a pending request may be executed already.
+        let is_timed = oldest.is_some() && self.committed >= self.low();
+        if self.wished > self.term || self.is_silent() || (self.active && !is_timed) {
+            // No timer is needed: the replica has already sent a wish, has stopped, or has no request to time.
+            self.timers.request = None;
+            return;
+        }
+        self.timers.awaited = self.timers.awaited.or(oldest);
+        if self.timers.request.is_none() {
+            self.timers.arm(now, true);
+        }
+    }
+
+    /// The bundle for which the request timer is running.
+    fn awaited(&self) -> Option<&Arc<Bundle>> {
+        self.kernel.pool.get(&self.timers.awaited?)
+    }
+
+    /// Records a message that `from` sent as the leader of `term`, if that term has ended.
+    pub(super) fn note_if_late(&mut self, from: NodeId, term: Term) {
+        let is_late = term < self.term && self.late_terms.last < Some(term) && self.leader_of(term) == Some(from);
+        let can_grow = self.timers.request_timeout(true) < self.config.settings.request_timeout.1;
+        if is_late && can_grow && self.on(Rule::HybridKeepTimeout) {
+            self.late_terms = LateTerms { count: self.late_terms.count + 1, last: Some(term) };
+        }
+    }
+
+    /// On a follower, probes the leader, and wishes for the next term if the leader is persistently slow.
+    pub(super) fn monitor_leader(&mut self, now: Now, out: &mut Effects) {
+        self.monitor.prober.time_write(now, &self.kernel);
+        let Some(leader) = self.led_by().filter(|leader| *leader != self.kernel.id) else { return };
+        if self.is_over() || !self.on(Rule::HybridReplaceSlowLeader) {
+            return;
+        }
+        if self.kernel.pool.is_empty() {
+            self.monitor.on_idle();
+        }
+        let (timeout, period) = (self.config.settings.request_timeout.0, self.timers.timeout.after(0));
+        if let Some(delay) = self.monitor.evaluate(now, leader, &self.quorum, timeout, period) {
+            self.wish(now, WishReason::LeaderSlow(delay), out);
+        }
+        self.monitor.probe_if_due(now, self.kernel.id, leader, &self.quorum, out);
+    }
+
+    /// Returns the number of consecutive terms that have failed to execute the oldest pending request, except for late
+    /// ones. Zero if that request is a membership change, which a leader may legitimately defer under threat.
+    #[must_use]
+    pub fn stalled_terms(&self) -> u32 {
+        let attempts = self.timers.attempts.saturating_sub(self.late_terms.count);
+        let is_of_change = attempts > 0 && self.awaited().is_some_and(|bundle| change::has_change(bundle));
+        if is_of_change { 0 } else { attempts }
+    }
+
+    /// On an idle leader, proposes a tick if an expiry is due, or if the clock is at least `tolerance.jump` ahead of
+    /// log time.
+    pub(super) fn tick_if_due(&mut self, now: Now, out: &mut Effects) {
+        let has_none = self.kernel.pool.waiting().all(|bundle| self.is_deferred(bundle));
+        let idle = self.chain.last() == self.committed && has_none && self.may_propose();
+        if idle && self.tick_due_at().is_some_and(|due| due <= now.wall) {
+            self.propose(now, Vec::new(), out);
+        }
+    }
+
+    fn tick_due_at(&self) -> Option<WallTime> {
+        Some(self.kernel.tick_due(self.tip_time()?, self.config.settings.tolerance.jump))
+    }
+}

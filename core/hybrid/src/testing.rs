@@ -1,0 +1,68 @@
+//! The adapter for the test cluster. Requires the feature `testing`.
+
+use std::sync::Arc;
+
+use quorumscope_base::crypto::Hash256;
+use quorumscope_base::rules::Switches;
+use quorumscope_base::testing::TestKeys;
+use quorumscope_base::testing::adapters::{Promise, TestProtocol, TestSettings, hash_of, within};
+use quorumscope_base::testing::epochs::EpochProtocol;
+use quorumscope_base::types::TimeDelta;
+use quorumscope_pbft::Pbft;
+use quorumscope_pbft::testing::pbft_settings;
+
+use super::{Config, Hybrid, Message, PartEvent, Settings, rounds, threat};
+
+/// Threat settings with which the hybrid protocol switches back to two rounds within about two seconds.
+pub const FORGETFUL: threat::Settings = threat::Settings {
+    window: TimeDelta::from_millis(500),
+    dwell: TimeDelta::from_millis(700),
+    longest_dwell: TimeDelta::from_millis(2_800),
+};
+
+/// Returns a configuration with test keys and the given threat settings.
+pub fn hybrid_config(bft: TestSettings, threat: threat::Settings, rules: Switches) -> Config<Switches> {
+    Config::new(Settings { bft: pbft_settings(bft), threat }, rules, Arc::new(TestKeys)).expect("valid settings")
+}
+
+impl TestProtocol for Hybrid<Switches> {
+    type OwnEvent = PartEvent;
+
+    fn config(settings: TestSettings, rules: Switches) -> Self::Config {
+        hybrid_config(settings, threat::Settings::default(), rules)
+    }
+
+    fn promise(message: &Message) -> Option<Promise> {
+        match message {
+            Message::Rounds(message) => rounds_promise(message),
+            Message::Opening(message) => Some(within(1, Pbft::promise(message)?)),
+            Message::Bft(message) => Some(within(2, Pbft::promise(message)?)),
+            Message::Root(said) => Some((vec![6], said.0.chain)),
+            Message::Stop(stop) => Some((vec![7, u64::from(stop.replica.0)], hash_of(&**stop))),
+            Message::Later { era, message } => Some(within(1_000 + era, Self::promise(message)?)),
+            _ => None,
+        }
+    }
+}
+
+impl EpochProtocol for Hybrid<Switches> {
+    /// A follower that starts an epoch later than its leader may forward requests that the leader has already ordered.
+    const ORDERED_AT_MOST: usize = 2;
+
+    fn config_in_epochs(settings: TestSettings, rules: Switches) -> Self::Config {
+        hybrid_config(settings, FORGETFUL, rules)
+    }
+}
+
+/// [`TestProtocol::promise`] for a message of the two-round protocol.
+pub(crate) fn rounds_promise(message: &rounds::Message) -> Option<Promise> {
+    let acknowledged = |mark: rounds::Mark| (vec![1, mark.term.0, mark.sequence.0], mark.hash);
+    match message {
+        rounds::Message::Append(append) => Some(acknowledged(append.ack.mark)),
+        rounds::Message::Ack(ack) => Some(acknowledged(ack.mark)),
+        rounds::Message::Vote(vote) => {
+            Some((vec![2, vote.term.0], vote.prepared.as_ref().map_or(Hash256::ZERO, |shown| shown.mark.hash)))
+        }
+        _ => None,
+    }
+}

@@ -1,0 +1,110 @@
+//! Tests with Byzantine replicas before, during and after a switch. The honest replicas agree, lose no committed entry,
+//! and stay live.
+
+use std::sync::Arc;
+
+use quorumscope_base::crypto::{Domain, Family, Hash256};
+use quorumscope_base::replica::{Batch, Checkpoint};
+use quorumscope_base::rng::Rng;
+use quorumscope_base::rules::Switches;
+use quorumscope_base::testing::cluster::{Falsifiable, n, settings};
+use quorumscope_base::testing::{costly_seeds, sign};
+use quorumscope_base::types::{NodeId, WallTime};
+use quorumscope_pbft::testing::pbft_settings;
+use quorumscope_pbft::{self as pbft, PrePrepare, Value, Vote, VoteTarget};
+
+use super::switching::run_with_switch;
+use super::{Cluster, Hybrid, Message};
+use crate::history::Stop;
+use crate::{leave, rounds};
+
+fn pbft_domain(instance: u64) -> Domain {
+    Domain { instance, ..pbft_settings(settings(4)).domain() }
+}
+
+/// A PRE-PREPARE for the opening instance whose batch contains no stop statements.
+pub(super) fn something_else(said: &PrePrepare) -> pbft::Message {
+    let time = said.value.batch().log_time();
+    let value = Arc::new(Value::new(said.value.origin(), Batch::new(time, Vec::new())));
+    let subject = VoteTarget { hash: value.hash(), ..said.target() };
+    let signature = sign(n(1), &subject.pre_prepare(&pbft_domain(1)));
+    pbft::Message::PrePrepare(PrePrepare { value, signature, ..said.clone() })
+}
+
+fn lies_in_pbft(rng: &mut Rng, by: NodeId, instance: u64, message: pbft::Message) -> Vec<pbft::Message> {
+    let domain = pbft_domain(instance);
+    let changed = |subject: VoteTarget| VoteTarget { hash: Hash256([7; 32]), ..subject };
+    match message {
+        pbft::Message::PrePrepare(said) => {
+            let time = said.value.batch().log_time().map(|time| WallTime(time.0 + 1));
+            let batch = Batch::new(time, said.value.batch().bundles().to_vec());
+            let value = Arc::new(Value::new(said.value.origin(), batch));
+            let subject = VoteTarget { hash: value.hash(), ..said.target() };
+            let signature = sign(by, &subject.pre_prepare(&domain));
+            let lie = pbft::Message::PrePrepare(PrePrepare { value, signature, ..said.clone() });
+            if rng.below(2) == 0 { vec![lie] } else { vec![pbft::Message::PrePrepare(said), lie] }
+        }
+        pbft::Message::Prepare(vote) => {
+            let subject = changed(vote.subject);
+            vec![pbft::Message::Prepare(Vote { subject, signature: sign(by, &subject.prepare(&domain)) })]
+        }
+        pbft::Message::Commit(vote) => {
+            let subject = changed(vote.subject);
+            vec![pbft::Message::Commit(Vote { subject, signature: sign(by, &subject.commit(&domain)) })]
+        }
+        message => vec![message],
+    }
+}
+
+fn lie(rng: &mut Rng, by: NodeId, era: u64, message: Message) -> Vec<Message> {
+    let rounds_domain = Domain { instance: 3 * era, family: Family::Hybrid, ..pbft_settings(settings(4)).domain() };
+    match message {
+        Message::Rounds(message) => {
+            rounds::lie(rng, &rounds_domain, by, message).into_iter().map(Message::Rounds).collect()
+        }
+        Message::Stop(stop) => {
+            let mut lie: Stop = (*stop).clone();
+            (lie.prepared, lie.stable) = (None, None);
+            lie.signature = sign(by, &lie.statement(&rounds_domain));
+            vec![Message::Stop(Arc::new(lie))]
+        }
+        Message::Opening(message) => {
+            lies_in_pbft(rng, by, 3 * era + 1, message).into_iter().map(Message::Opening).collect()
+        }
+        Message::Bft(message) => lies_in_pbft(rng, by, 3 * era + 2, message).into_iter().map(Message::Bft).collect(),
+        Message::Root(said) => vec![root_of_nothing(by, era, said.0.checkpoint)],
+        Message::Later { era, message } => {
+            let later = |message| Message::Later { era, message: Box::new(message) };
+            lie(rng, by, era, *message).into_iter().map(later).collect()
+        }
+        message => vec![message],
+    }
+}
+
+/// A signed but false final state for the PBFT instance of `era`.
+pub(super) fn root_of_nothing(by: NodeId, era: u64, checkpoint: Checkpoint) -> Message {
+    let next = Domain { instance: 3 * (era + 1), family: Family::Hybrid, ..pbft_settings(settings(4)).domain() };
+    let sealed = leave::root(Checkpoint { snapshot: Hash256([7; 32]), ..checkpoint }, &next);
+    Message::Root(Box::new((sealed, sign(by, &sealed.statement(&next)))))
+}
+
+impl Falsifiable for Hybrid<Switches> {
+    fn falsify(rng: &mut Rng, by: NodeId, message: Message) -> Vec<Message> {
+        lie(rng, by, 0, message)
+    }
+}
+
+/// A switch loses no committed entry, whatever one Byzantine replica of four sends.
+#[test]
+fn switch_tolerates_one_byzantine_replica_of_four() {
+    for seed in costly_seeds(0..150) {
+        run_with_switch(&mut Cluster::new(4, seed).with_f_byzantine());
+    }
+}
+
+#[test]
+fn switch_tolerates_two_byzantine_replicas_of_seven() {
+    for seed in costly_seeds(0..40) {
+        run_with_switch(&mut Cluster::new(7, seed).with_f_byzantine());
+    }
+}

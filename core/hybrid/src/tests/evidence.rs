@@ -1,0 +1,139 @@
+//! The cluster detects a Byzantine node, convicts it, and never lets it lead again. No honest replica is convicted.
+
+use std::sync::Arc;
+
+use quorumscope_base::crypto::{Domain, Family, Hash256};
+use quorumscope_base::protocol::{Input, Protocol as _};
+use quorumscope_base::replica::evidence::{Attestation, Evidence, Offence, SignedAttestation};
+use quorumscope_base::testing::cluster::{n, settings};
+use quorumscope_base::testing::evidence::{Gathered, Tally};
+use quorumscope_base::testing::{costly_seeds, sign, sweep};
+use quorumscope_base::types::{NodeId, Sequence, Term};
+use quorumscope_pbft::testing::pbft_settings;
+
+use super::returning::{all_in, calm};
+use super::switching::run_with_switch;
+use super::{Cluster, Message};
+use crate::Phase;
+use crate::accuse::{attestations_in_rounds, attestations_in_stop};
+use crate::rounds::Mark;
+
+fn domain(instance: u64) -> Domain {
+    Domain { instance, family: Family::Hybrid, ..pbft_settings(settings(4)).domain() }
+}
+
+/// Evidence that `culprit` acknowledged two histories at the same sequence number in an instance's first term. The
+/// statements are signed by `signer`.
+fn two_histories(culprit: NodeId, signer: NodeId, instance: u64) -> Arc<Evidence> {
+    let domain = domain(instance);
+    let said = |byte: u8| {
+        let attestation = Attestation::Acknowledged {
+            mark: Mark { term: Term(0), sequence: Sequence(1), hash: Hash256([byte; 32]) },
+            named: None,
+        };
+        let signature = sign(signer, &attestation.statement(&domain));
+        SignedAttestation { attestation, signature }
+    };
+    Arc::new(Evidence::of(culprit, &domain, said(1), Some(said(2))).expect("a contradiction"))
+}
+
+/// Collects the attestations in the first era's two-round messages and stop statements.
+fn gather(cluster: &Cluster) -> Gathered {
+    let (domain, mut gathered) = (domain(0), Gathered::default());
+    let mut take = |by, signed| gathered.take(&domain, by, signed);
+    for (from, _, message) in &cluster.sent {
+        match message {
+            Message::Rounds(message) => attestations_in_rounds(message, *from, &mut take),
+            Message::Stop(stop) => attestations_in_stop(stop, &mut take),
+            _ => {}
+        }
+    }
+    gathered
+}
+
+#[test]
+fn only_byzantine_replicas_are_convicted() {
+    let mut tally = Tally::default();
+    for seed in costly_seeds(0..120) {
+        let nodes = if seed % 5 == 4 { 7 } else { 4 };
+        let byzantine_nodes = if seed % 3 == 2 { vec![] } else { vec![n(1 + (seed % 4) as u32)] };
+        let mut cluster = Cluster::new(nodes, seed).with_byzantine(byzantine_nodes.clone());
+        run_with_switch(&mut cluster);
+        gather(&cluster).judge(&domain(0), &byzantine_nodes, seed, &mut tally);
+    }
+    if sweep::is_whole() {
+        assert_eq!(tally.offences, [Offence::TwoHistories, Offence::HidHistory, Offence::TwoStops].into());
+        tally.assert_above(4_000, 40);
+    }
+}
+
+fn convicted(cluster: &Cluster, node: u32) -> Vec<NodeId> {
+    cluster.node(node).machine().convicted().iter().map(|conviction| conviction.culprit).collect()
+}
+
+fn in_calm(seed: u64) -> Cluster {
+    let mut cluster = calm(4, seed);
+    for number in 1..=5 {
+        cluster.submit_one(1, &[number]);
+    }
+    cluster.run(100);
+    cluster
+}
+
+/// docs/reference/hybrid.md, sections 4 and 5: one piece of evidence stops the two-round protocol on every replica that
+/// receives it. PBFT commits the conviction, and the next era has a different leader.
+#[test]
+fn evidence_triggers_switch_conviction_and_return() {
+    let mut cluster = in_calm(3);
+    let evidence = two_histories(n(1), n(1), 0);
+    cluster.step(n(2), Input::Receive { from: n(3), message: Message::Evidence(Arc::clone(&evidence)) });
+    let all = |cluster: &Cluster| (1..=4).all(|node| convicted(cluster, node) == [n(1)]);
+    assert!(cluster.run_until(20_000, all), "{:?}", (1..=4).map(|node| convicted(&cluster, node)).collect::<Vec<_>>());
+    assert!((1..=4).all(|node| cluster.replica(node).phase() == Phase::Bft));
+    cluster.wait_for(60_000, |cluster| all_in(cluster, 3));
+    cluster.submit_one(1, &[100]);
+    cluster.wait_for(20_000, Cluster::all_done);
+    assert!((1..=4).all(|node| cluster.replica(node).status().leader != Some(n(1))), "n1 never leads");
+    // More evidence against the same replica changes nothing, whatever its era.
+    for instance in [0, 3] {
+        let evidence = two_histories(n(1), n(1), instance);
+        let message = Message::Later { era: 1, message: Box::new(Message::Evidence(evidence)) };
+        cluster.step(n(3), Input::Receive { from: n(1), message });
+    }
+    cluster.run(3_000);
+    assert!(all_in(&cluster, 3), "a decided conviction causes no switch");
+    cluster.assert_agreement();
+    // A restarted replica recovers the conviction from storage.
+    cluster.restart(4);
+    assert!(cluster.run_until(20_000, |cluster| {
+        let told = cluster.replica(4).replica().convictions;
+        told.iter().map(|conviction| conviction.culprit).eq([n(1)])
+    }));
+    assert_eq!(convicted(&cluster, 4), [n(1)]);
+}
+
+/// Evidence from an older era does not stop the two-round protocol, which commits the conviction itself.
+#[test]
+fn older_era_evidence_convicts_without_switch() {
+    let mut cluster = in_calm(4);
+    cluster.step(n(2), Input::Receive { from: n(3), message: Message::Evidence(two_histories(n(1), n(1), 0)) });
+    cluster.wait_for(60_000, |cluster| all_in(cluster, 3));
+    let late = Message::Evidence(two_histories(n(4), n(4), 2));
+    cluster.step(n(2), Input::Receive { from: n(4), message: Message::Later { era: 1, message: Box::new(late) } });
+    let both = |cluster: &Cluster| (1..=4).all(|node| convicted(cluster, node) == [n(1), n(4)]);
+    assert!(cluster.run_until(20_000, both), "{:?}", convicted(&cluster, 2));
+    assert!(all_in(&cluster, 3), "no switch occurs");
+    cluster.assert_agreement();
+}
+
+/// A Byzantine node forges statements to frame another replica. Signature verification fails, and nothing changes.
+#[test]
+fn forged_evidence_convicts_nobody() {
+    let mut cluster = in_calm(5);
+    for node in 1..=3 {
+        cluster.post(n(4), n(node), Message::Evidence(two_histories(n(2), n(4), 0)));
+    }
+    cluster.run(5_000);
+    assert!((1..=4).all(|node| convicted(&cluster, node).is_empty()));
+    assert!((1..=4).all(|node| cluster.replica(node).phase() == Phase::Rounds));
+}

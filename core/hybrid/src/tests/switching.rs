@@ -1,0 +1,237 @@
+//! Tests of the switch from the two-round protocol to PBFT.
+
+use quorumscope_base::protocol::Input;
+use quorumscope_base::rules::Rule;
+use quorumscope_base::testing::cluster::{FAULT_FREE, FAULTY, n};
+use quorumscope_base::testing::{costly_seeds, sample};
+use quorumscope_base::types::NodeId;
+
+use super::{Cluster, Message};
+use crate::Phase;
+
+fn phases(cluster: &Cluster) -> Vec<Phase> {
+    cluster.nodes.values().map(|node| node.protocol().phase()).collect()
+}
+
+pub(super) fn all_in_bft(cluster: &Cluster) -> bool {
+    cluster.honest().all(|node| node.protocol().phase() == Phase::Bft)
+}
+
+fn all_done_in_bft(cluster: &Cluster) -> bool {
+    all_in_bft(cluster) && cluster.all_done()
+}
+
+/// Makes `node` convict the replica with the highest ID.
+pub(super) fn convict(cluster: &mut Cluster, node: u32) {
+    let last = n(cluster.nodes.len() as u32);
+    convict_one(cluster, node, last);
+}
+
+/// Makes `node` convict the replica `byzantine`.
+pub(super) fn convict_one(cluster: &mut Cluster, node: u32, byzantine: NodeId) {
+    cluster.act(n(node), |replica, now, out| replica.convict(now, byzantine, out));
+}
+
+#[test]
+fn fault_free_cluster_stays_in_rounds() {
+    let mut cluster = Cluster::new(4, 1);
+    for number in 1..=20 {
+        cluster.submit_one(1, &[number]);
+        cluster.run(20);
+    }
+    assert!(cluster.all_done());
+    cluster.assert_agreement();
+    assert_eq!(phases(&cluster), vec![Phase::Rounds; 4]);
+}
+
+/// docs/reference/hybrid.md, section 4: a switch needs f+1 alarms, so that at least one comes from an honest replica.
+#[test]
+fn switch_requires_f_plus_one_alarms() {
+    let mut cluster = Cluster::new(4, 1);
+    for number in 1..=10 {
+        cluster.submit_one(1, &[number]);
+    }
+    cluster.wait_for(200, Cluster::all_done);
+    let before = cluster.accepted_replies();
+    assert_eq!(before.len(), 10);
+    convict(&mut cluster, 2);
+    cluster.run(2_000);
+    assert_eq!(phases(&cluster), vec![Phase::Rounds; 4], "one false alarm causes no switch");
+    convict(&mut cluster, 3);
+    cluster.wait_for(1_000, all_in_bft);
+    for number in 11..=20 {
+        cluster.submit_one(1, &[number]);
+    }
+    cluster.wait_for(1_000, Cluster::all_done);
+    cluster.settle(500);
+    cluster.assert_acks_retained(&before);
+    assert_eq!(cluster.accepted_replies().len(), 20);
+}
+
+/// Six forged messages from one authenticated peer make a replica raise an alarm.
+#[test]
+fn six_forged_signatures_raise_alarm() {
+    let mut cluster = Cluster::new(4, 1);
+    for _ in 0..6 {
+        [2, 3].iter().for_each(|node| cluster.step(n(*node), Input::Forged { from: n(4) }));
+    }
+    cluster.wait_for(1_000, all_in_bft);
+}
+
+/// docs/reference/hybrid.md, section 2: two consecutive terms without progress cause a switch.
+#[test]
+fn two_consecutive_silent_leaders_trigger_switch() {
+    let mut cluster = Cluster::new(7, 1);
+    [1, 2].iter().for_each(|node| cluster.crash(*node));
+    cluster.submit_at(&[3, 4, 5, 6, 7].map(n), 1, &[1]);
+    cluster.wait_for(6_000, all_done_in_bft);
+    [1, 2].iter().for_each(|node| cluster.restart(*node));
+    assert!(cluster.run_until(3_000, all_in_bft), "a returning replica joins PBFT: {:?}", phases(&cluster));
+    cluster.settle(2_000);
+}
+
+/// Pending requests carry over to PBFT.
+#[test]
+fn pending_requests_are_ordered_by_pbft() {
+    let mut cluster = Cluster::new(4, 1);
+    cluster.crash(1);
+    cluster.submit_at(&[2, 3, 4].map(n), 1, &[1]);
+    cluster.run(50);
+    [2, 3].iter().for_each(|node| convict(&mut cluster, *node));
+    cluster.wait_for(1_500, all_done_in_bft);
+}
+
+/// A replica misses the switch. The others advance until none of them holds the state that PBFT began with.
+#[test]
+fn replica_missing_switch_catches_up() {
+    let mut cluster = Cluster::new(4, 1);
+    cluster.submit_one(1, &[1]);
+    cluster.run(50);
+    cluster.crash(4);
+    for number in 2..=30 {
+        cluster.submit_one(1, &[number]);
+        cluster.run(20);
+    }
+    [2, 3].iter().for_each(|node| convict(&mut cluster, *node));
+    cluster.wait_for(2_000, all_in_bft);
+    for number in 31..=90 {
+        cluster.submit_one(1, &[number]);
+        cluster.run(20);
+    }
+    [1, 2, 3].iter().for_each(|node| cluster.restart(*node));
+    cluster.run(500);
+    cluster.restart(4);
+    cluster.wait_for(5_000, all_done_in_bft);
+    cluster.settle(2_000);
+}
+
+/// Crashes one replica, at a different step of the switch in each run.
+#[test]
+fn switch_survives_one_crash_at_any_step() {
+    for events in sample((0..700).step_by(5)) {
+        let mut cluster = Cluster::new(4, 5);
+        for number in 1..=6 {
+            cluster.submit_one(1, &[number]);
+        }
+        cluster.run(8);
+        [2, 3].iter().for_each(|node| convict(&mut cluster, *node));
+        cluster.tick(events);
+        let before = cluster.accepted_replies();
+        cluster.restart(1 + (events / 5 % 4) as u32);
+        let done = cluster.run_until(20_000, all_done_in_bft);
+        assert!(done, "after {events}: {:?}", phases(&cluster));
+        cluster.settle(2_000);
+        cluster.assert_acks_retained(&before);
+    }
+}
+
+/// A random run with a switch at a random moment.
+pub(super) fn run_with_switch(cluster: &mut Cluster) {
+    cluster.network = FAULTY;
+    let nodes = cluster.nodes.len() as u32;
+    let (switch_at, mut before) = (2 + cluster.rng.below(12), Vec::new());
+    for number in 1..=18 {
+        cluster.submit_any(number);
+        if number == switch_at {
+            before = cluster.accepted_replies();
+            (1..=nodes).for_each(|node| convict(cluster, node));
+        }
+        match cluster.rng.below(8) {
+            0 => cluster.crash_any(1_000),
+            1 => cluster.cut_any(),
+            2 => cluster.cut.clear(),
+            _ => {}
+        }
+        cluster.pause(200);
+    }
+    cluster.network = FAULT_FREE;
+    // Alarms are lost on restart, so repeat the conviction on each replica.
+    (1..=nodes).for_each(|node| convict(cluster, node));
+    cluster.heal_and_check();
+    cluster.wait_for(10_000, all_done_in_bft);
+    cluster.settle(1_500);
+    cluster.assert_acks_retained(&before);
+}
+
+#[test]
+fn four_replicas_switch_safely_under_faults() {
+    for seed in costly_seeds(0..150) {
+        run_with_switch(&mut Cluster::new(4, seed));
+    }
+}
+
+#[test]
+fn seven_replicas_switch_safely_under_faults() {
+    for seed in costly_seeds(0..40) {
+        run_with_switch(&mut Cluster::new(7, seed));
+    }
+}
+
+/// With the rule disabled, a single Byzantine node could stop the two-round protocol.
+#[test]
+fn one_alarm_switches_if_rule_is_off() {
+    let mut cluster = Cluster::without(4, 1, Rule::HybridAlarmsOfSeveral);
+    convict(&mut cluster, 2);
+    cluster.wait_for(2_000, all_in_bft);
+}
+
+/// docs/reference/hybrid.md, section 4: a stop statement is durable before it is sent.
+#[test]
+fn stop_is_sent_after_it_is_durable() {
+    let says_too_early = |mut cluster: Cluster| {
+        cluster.slow = [2, 3].map(n).into();
+        [2, 3].iter().for_each(|node| convict(&mut cluster, *node));
+        cluster.run(500);
+        [2, 3].iter().any(|node| cluster.promised.contains_key(&(n(*node), vec![7, u64::from(*node)])))
+    };
+    assert!(!says_too_early(Cluster::new(4, 1)));
+    assert!(says_too_early(Cluster::without(4, 1, Rule::HybridPersistBeforeStop)));
+}
+
+/// Runs a switch in which a Byzantine primary proposes a value other than a quorum of stop statements to the opening
+/// instance.
+fn a_primary_wants_something_else(mut cluster: Cluster) -> Cluster {
+    cluster.byzantine.insert(n(1));
+    cluster.tamper = Some(Box::new(|from, _, message| match message {
+        Message::Opening(quorumscope_pbft::Message::PrePrepare(said)) if from == n(1) => {
+            vec![Message::Opening(super::byzantine::something_else(&said))]
+        }
+        message => vec![message],
+    }));
+    cluster.submit_one(1, &[1]);
+    cluster.run(50);
+    let before = cluster.accepted_replies();
+    (2..=4).for_each(|node| convict(&mut cluster, node));
+    cluster.run_until(5_000, all_in_bft);
+    cluster.assert_agreement();
+    cluster.assert_acks_retained(&before);
+    cluster
+}
+
+#[test]
+fn primary_proposing_wrong_opening_is_replaced() {
+    let with = a_primary_wants_something_else(Cluster::new(4, 1));
+    assert!(all_in_bft(&with), "{:?}", phases(&with));
+    let without = a_primary_wants_something_else(Cluster::without(4, 1, Rule::HybridOpeningHoldsStatements));
+    assert!(!all_in_bft(&without), "PBFT has no initial state");
+}

@@ -1,0 +1,86 @@
+//! The signatures that the executor must verify.
+//!
+//! Each message is verified in the domain of the instance that it belongs to, even if that instance is in another era.
+//! For a request made by a replica, the signed statements in the payload are verified too. Replicas inspect a batch
+//! only after verifying its signatures, so all replicas that accept the batch interpret it the same way.
+
+use std::sync::Arc;
+
+use quorumscope_base::crypto::{Family, Identity, SignatureCheck};
+use quorumscope_base::replica::Bundle;
+use quorumscope_base::rules::Rules;
+use quorumscope_base::types::NodeId;
+use quorumscope_pbft as pbft;
+
+use super::message::{self, Message};
+use super::{Hybrid, leave, switch};
+
+impl<R: Rules> Hybrid<R> {
+    /// Lists the signatures to verify in a message. See [`Protocol::claims`](quorumscope_base::protocol::Protocol::claims).
+    pub fn claims(&self, from: NodeId, message: &Message, claims: &mut Vec<SignatureCheck>) {
+        match message {
+            Message::Later { era, message } => self.claims_in(*era, from, message, claims),
+            message => self.claims_in(0, from, message, claims),
+        }
+    }
+
+    fn claims_in(&self, era: u64, from: NodeId, message: &Message, claims: &mut Vec<SignatureCheck>) {
+        let rounds = self.config.domain(era, 0, Family::Hybrid);
+        match message {
+            Message::Rounds(message) => message.claims(&rounds, from, claims),
+            Message::Opening(message) => self.opening_claims(era, from, message, claims),
+            Message::Bft(message) => {
+                message.claims(&self.config.domain(era, 2, Family::Pbft), &self.quorum, from, claims);
+                bundles(message).iter().for_each(|bundle| self.calm_claims(era, bundle, claims));
+            }
+            Message::Alarms(alarms) => claims.extend(alarms.iter().map(|(by, signature)| SignatureCheck {
+                by: Identity::Node(*by),
+                statement: message::alarm(&rounds),
+                signature: *signature,
+            })),
+            Message::Stop(stop) => stop.claims(&rounds, claims),
+            Message::Opened(decided) => {
+                self.opening_claims(era, from, &pbft::Message::Committed(decided.clone()), claims);
+            }
+            Message::Calm(words) => leave::claims(words, &self.config.domain(era, 2, Family::Hybrid), claims),
+            Message::Root(said) => {
+                let statement = said.0.statement(&self.config.domain(era.saturating_add(1), 0, Family::Hybrid));
+                claims.push(SignatureCheck { by: Identity::Node(from), statement, signature: said.1 });
+            }
+            Message::Evidence(evidence) if self.accuser.is_obsolete(evidence) => {}
+            Message::Evidence(evidence) => claims.extend(evidence.claims(rounds.cluster)),
+            // A nested wrapper never reaches an inner protocol; it is counted as a suspicious message.
+            Message::InPhase(_) | Message::Later { .. } | Message::InEpoch { .. } | Message::Epoch(_) => {}
+        }
+    }
+
+    /// Lists the signatures in a message of the opening, including those of the stop statements in its requests.
+    fn opening_claims(&self, era: u64, from: NodeId, message: &pbft::Message, claims: &mut Vec<SignatureCheck>) {
+        message.claims(&self.config.domain(era, 1, Family::Pbft), &self.quorum, from, claims);
+        let rounds = self.config.domain(era, 0, Family::Hybrid);
+        for stop in bundles(message).iter().filter_map(|bundle| switch::decode(bundle)).flatten() {
+            stop.claims(&rounds, claims);
+        }
+    }
+
+    /// Lists the signatures of the `Calm` statements in a request to end PBFT.
+    fn calm_claims(&self, era: u64, bundle: &Bundle, claims: &mut Vec<SignatureCheck>) {
+        if let Some(words) = leave::decode(bundle) {
+            leave::claims(&words, &self.config.domain(era, 2, Family::Hybrid), claims);
+        }
+    }
+
+    /// Lists the signatures to verify in a bundle of requests.
+    pub fn request_claims(&self, bundle: &Bundle, claims: &mut Vec<SignatureCheck>) {
+        bundle.claims(self.config.settings.bft.cluster, claims);
+        self.calm_claims(self.era, bundle, claims);
+    }
+}
+
+/// The requests in a message.
+fn bundles(message: &pbft::Message) -> &[Arc<Bundle>] {
+    if let pbft::Message::Requests(relayed) = message {
+        return &relayed.bundles;
+    }
+    message.value().map_or(&[], |(_, value)| value.batch().bundles())
+}

@@ -1,0 +1,109 @@
+//! The acceptor role: promising ballots and accepting values.
+//!
+//! Implements phases 1b and 2b (§2.2). A node responds even if it does not consider itself a voter, because the
+//! proposer knows the membership of each instance and counts only members.
+
+use quorumscope_base::rules::{Rule, Rules};
+use quorumscope_base::types::{LogIndex, NodeId};
+
+use super::{Ballot, Body, Effects, Event, Paxos, Vote};
+
+impl<R: Rules> Paxos<R> {
+    /// Phase 1b. The promise is persisted before the response is sent. An acceptor that forgot its promise could help a
+    /// lower ballot choose a value that this proposer never learns of.
+    pub(super) fn on_prepare(&mut self, from: NodeId, ballot: Ballot, chosen: LogIndex, out: &mut Effects) {
+        // A node that missed its own removal must not depose the leader. The rejection prompts it to catch up.
+        if chosen < self.chosen() && !self.membership().is_voter(from) {
+            out.note(|| Event::RejectedNonVoter(ballot));
+            return self.send(from, self.hard.promised, Body::Rejected, None, out);
+        }
+        if !self.admit(from, ballot, out) {
+            return;
+        }
+        self.promise(ballot);
+        let votes: Vec<Vote> = self.hard.accepted.iter().filter(|vote| vote.value.index > chosen).cloned().collect();
+        out.note(|| Event::Promised(ballot, votes.len() as u64));
+        self.send(from, ballot, Body::Promise(votes), self.write_barrier(Rule::PaxosPersistPromise), out);
+    }
+
+    /// Phase 2b. The vote is persisted before the response is sent, because later proposers must find a chosen value in
+    /// every quorum.
+    pub(super) fn on_accept(&mut self, from: NodeId, vote: Vote, chosen: LogIndex, out: &mut Effects) {
+        let (ballot, instance) = (vote.ballot, vote.value.index);
+        // An acceptor that is far behind must catch up first. This bounds the number of stored votes, and therefore the
+        // size of a Promise.
+        if !self.follow(from, ballot, chosen, out) || instance.0 > self.chosen().0 + 2 * self.window() {
+            return;
+        }
+        if self.hard.vote(instance) != Some(&vote) {
+            self.persist.hard().accepted.push(vote.clone());
+            self.hard.accept(vote);
+            out.note(|| Event::Accepted(ballot, instance));
+        }
+        self.send(from, ballot, Body::Accepted(instance), self.write_barrier(Rule::PaxosPersistAccepted), out);
+    }
+
+    /// Confirms that this acceptor has not promised a higher ballot. A crash cannot invalidate that, so the response
+    /// does not wait for the disk.
+    pub(super) fn on_heartbeat(
+        &mut self,
+        from: NodeId,
+        ballot: Ballot,
+        chosen: LogIndex,
+        beat: u64,
+        out: &mut Effects,
+    ) {
+        if self.follow(from, ballot, chosen, out) {
+            self.send(from, ballot, Body::HeartbeatReply { beat, durable: self.persist.durable() }, None, out);
+        }
+    }
+
+    /// Runs the ballot check shared by all messages from a leader. Returns whether the ballot is admitted.
+    ///
+    /// The acceptor may have missed the Prepare, so it promises the ballot here. Otherwise a delayed Accept with a
+    /// lower ballot could overwrite its vote.
+    pub(super) fn follow(&mut self, from: NodeId, ballot: Ballot, chosen: LogIndex, out: &mut Effects) -> bool {
+        if !self.admit(from, ballot, out) {
+            return false;
+        }
+        if self.rules.on(Rule::PaxosAcceptPromises) {
+            self.promise(ballot);
+        }
+        if from != self.id {
+            if self.leader.replace(from) != Some(from) {
+                out.note(|| Event::Followed(ballot));
+            }
+            self.learn_from_votes(ballot, chosen, out);
+        }
+        true
+    }
+
+    /// Rejects a ballot below the promised one (P1a). Otherwise resets the election timer to give the proposer time to
+    /// finish.
+    fn admit(&mut self, from: NodeId, ballot: Ballot, out: &mut Effects) -> bool {
+        if ballot.node != from {
+            return false;
+        }
+        self.yield_to(ballot, out);
+        let promised = self.hard.promised;
+        if ballot < promised {
+            out.note(|| Event::Rejected(ballot, promised));
+            // Wait until the promise is durable: a node with a stalled disk cannot use its own ballot, and must not
+            // depose a leader with it.
+            self.send(from, promised, Body::Rejected, self.persist.barrier(), out);
+            return false;
+        }
+        if !self.leads() {
+            self.back_off();
+        }
+        true
+    }
+
+    pub(super) fn promise(&mut self, ballot: Ballot) {
+        if ballot > self.hard.promised {
+            self.hard.promised = ballot;
+            self.persist.hard().promised = ballot;
+            self.leader = None;
+        }
+    }
+}

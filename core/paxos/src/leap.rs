@@ -1,0 +1,41 @@
+//! Log time for chosen values.
+//!
+//! A proposer does not know which entry will precede its value, so every replica adjusts the value's log time
+//! deterministically. An ordinary value advances log time by at most [`TICK_INTERVAL`]. After a longer downtime, the
+//! leader first proposes a *leap*: a specially marked tick that is exempt from the limit.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use quorumscope_base::clocks::TOLERANCE;
+use quorumscope_base::entry::{Entry, EntryKind, TICK_INTERVAL};
+use quorumscope_base::rules::Rules;
+use quorumscope_base::types::{LogIndex, WallTime};
+
+use super::Paxos;
+
+/// The payload of a leap. Other ticks have none.
+const LEAP: &[u8] = &[1];
+
+/// Returns the log time of a chosen value, given the log time of the preceding entry, if any.
+#[must_use]
+pub fn log_time_after(previous: Option<WallTime>, value: &Entry) -> WallTime {
+    let Some(previous) = previous else { return value.log_time };
+    let time = value.log_time.max(previous);
+    if is_leap(value) { time } else { time.min(previous + TICK_INTERVAL) }
+}
+
+fn is_leap(value: &Entry) -> bool {
+    value.kind == EntryKind::Tick && value.payload == LEAP
+}
+
+impl<R: Rules> Paxos<R> {
+    /// Returns a leap for `instance` if an ordinary value would get a log time far in the past. Without the leap, a
+    /// session opened by that value would expire at the next entry.
+    pub(super) fn leap_if_due(&self, instance: LogIndex) -> Option<Arc<Entry>> {
+        let is_far = |time: WallTime| self.now.wall - (time + TICK_INTERVAL) > TOLERANCE;
+        let mut proposed = self.proposer.as_ref()?.slots.iter().map(|slot| &slot.value);
+        let is_due = is_far(self.log_time()?) && proposed.all(|value| !is_leap(value) || is_far(value.log_time));
+        is_due.then(|| self.own_value(instance, EntryKind::Tick, Bytes::from_static(LEAP)))
+    }
+}

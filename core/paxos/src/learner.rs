@@ -1,0 +1,129 @@
+//! The learner role: detecting and executing chosen values.
+//!
+//! The leader is the distinguished learner (§2.3): it counts votes and notifies the other nodes. Each replica appends
+//! chosen values to its log in order, and executes them once they are durable.
+
+use std::sync::Arc;
+
+use quorumscope_base::entry::Entry;
+use quorumscope_base::protocol::{ApplyResult, ChangeOutcome, OperatorResponse, Outcome};
+use quorumscope_base::rules::{Rule, Rules};
+use quorumscope_base::small_sort;
+use quorumscope_base::types::{LogIndex, NodeId, WallTime};
+
+use super::members::is_quorum;
+use super::{Ballot, Body, ChangeStage, Effects, Event, Paxos, StepDownReason, log_time_after};
+
+impl<R: Rules> Paxos<R> {
+    /// Counts a vote. A quorum of votes in one ballot chooses the value (§2.2).
+    pub(super) fn on_accepted(&mut self, from: NodeId, ballot: Ballot, instance: LogIndex, out: &mut Effects) {
+        let Some(proposer) = self.proposer.as_mut().filter(|proposer| proposer.ballot == ballot) else { return };
+        let Some(slot) = proposer.slots.iter_mut().find(|slot| slot.value.index == instance) else { return };
+        if slot.chosen {
+            return;
+        }
+        slot.accepted_by = small_sort::distinct(slot.accepted_by.iter().copied().chain([from]));
+        slot.chosen = is_quorum(self.members.at(instance), &|node| slot.accepted_by.contains(&node));
+        if slot.chosen {
+            out.note(|| Event::Chosen(ballot, instance, slot.accepted_by.clone()));
+            self.learn_from_slots(out);
+        }
+    }
+
+    /// Appends the leader's chosen proposals up to the first gap and notifies all members, including those being
+    /// removed.
+    pub(super) fn learn_from_slots(&mut self, out: &mut Effects) {
+        let before = self.chosen();
+        while let Some(proposer) = &self.proposer
+            && let Some(slot) = proposer.slots.iter().find(|slot| slot.chosen && slot.value.index > self.chosen())
+            && (slot.value.index == self.chosen().next() || !self.rules.on(Rule::PaxosExecuteInOrder))
+        {
+            self.learn(&Arc::clone(&slot.value), out);
+        }
+        if self.chosen() > before && self.leads() {
+            for to in self.members.nodes_from(before.next()) {
+                self.send(to, self.hard.promised, Body::Chosen, None, out);
+            }
+        }
+    }
+
+    /// Learns values from local votes within the leader's chosen prefix. Only votes in the leader's ballot qualify,
+    /// because a vote in another ballot may be for a value that was not chosen.
+    pub(super) fn learn_from_votes(&mut self, ballot: Ballot, chosen: LogIndex, out: &mut Effects) {
+        let before = self.chosen();
+        while self.chosen() < chosen
+            && let Some(vote) = self.hard.vote(self.chosen().next())
+            && (vote.ballot == ballot || !self.rules.on(Rule::PaxosChosenNamesBallot))
+        {
+            self.learn(&Arc::clone(&vote.value), out);
+        }
+        if self.chosen() > before {
+            out.note(|| Event::Learned(self.chosen(), ballot.node));
+        }
+    }
+
+    /// Appends the value of the next instance.
+    pub(super) fn learn(&mut self, value: &Arc<Entry>, out: &mut Effects) {
+        let entry = self.next_entry(value);
+        // Step down if another value was chosen. Otherwise followers would take this leader's chosen prefix as
+        // confirmation of their votes for its losing value.
+        let own = self.proposer.as_ref().and_then(|proposer| proposer.slot(entry.index));
+        if own.is_some_and(|slot| self.next_entry(&slot.value) != entry) {
+            self.become_follower(StepDownReason::Overtaken, out);
+        }
+        if let Some((from, members)) = self.members.learn(entry.borrowed(), self.settings.window) {
+            out.note(|| Event::Change(ChangeStage::Learned(*from, Box::new(members.clone()))));
+        }
+        self.hard.trim(entry.index);
+        self.log.append(Arc::clone(&entry));
+        self.persist.append(entry.into());
+    }
+
+    /// Converts a chosen value into the next log entry. The proposer did not know the preceding entry, so every replica
+    /// adjusts the log time here, deterministically.
+    fn next_entry(&self, value: &Arc<Entry>) -> Arc<Entry> {
+        let (index, log_time) = (self.chosen().next(), log_time_after(self.log_time(), value));
+        if (index, log_time) == (value.index, value.log_time) {
+            return Arc::clone(value);
+        }
+        Arc::new(Entry { index, log_time, ..Entry::clone(value) })
+    }
+
+    pub(super) fn log_time(&self) -> Option<WallTime> {
+        let of_snapshot = self.catch_up.snapshot.as_ref().map(|snapshot| snapshot.meta.log_time);
+        self.log.last().map(|entry| entry.log_time).or(of_snapshot)
+    }
+
+    /// Applies the durable part of the log to the state machine, first restoring a fetched snapshot if there is one.
+    pub(super) fn execute(&mut self, out: &mut Effects) {
+        let (durable, snapshot) = (self.persist.durable(), self.catch_up.snapshot_index());
+        if durable < snapshot {
+            return;
+        }
+        if self.apply_requested < snapshot {
+            out.restore(snapshot);
+            self.apply_requested = snapshot;
+        }
+        if self.apply_requested < durable {
+            out.apply(self.apply_requested.next(), durable);
+            self.apply_requested = durable;
+        }
+    }
+
+    /// Advances the applied index and, on the leader, responds to the clients whose commands it proposed.
+    pub(super) fn on_applied(&mut self, through: LogIndex, results: Vec<ApplyResult>, out: &mut Effects) {
+        self.applied = self.applied.max(through);
+        let Some(proposer) = &mut self.proposer else { return };
+        for ApplyResult { index, client, number, result } in results {
+            // An immediate executor reports results after their slots are gone.
+            if proposer.slot(index).is_some() || out.is_immediate() {
+                out.respond(client, number, Outcome::Applied { index, result });
+            }
+        }
+        proposer.slots.retain(|slot| slot.value.index > through);
+        if let Some(index) = proposer.change.take_if(|index| *index <= through) {
+            out.note(|| Event::Change(ChangeStage::Executed));
+            out.respond_to_operator(OperatorResponse::ChangeOver { index, fate: ChangeOutcome::Committed });
+        }
+    }
+}

@@ -1,0 +1,321 @@
+//! Multi-Paxos: consensus on a log, one instance for each index.
+//!
+//! The implementation follows Lamport's "Paxos Made Simple" (cited by section) and van Renesse and Altinbuken's "Paxos
+//! Made Moderately Complex". Each voter is a proposer, an acceptor and a learner.
+//!
+//! Each index of the log is one *instance* of single-decree Paxos. A proposer picks a *ballot* and collects *promises*
+//! from a quorum (phase 1). Then it asks the acceptors to *accept* a value (phase 2): the value of the highest ballot
+//! that the promises report, or its own if they report none. A value is *chosen* once a quorum has accepted it in one
+//! ballot. One phase 1 covers all later instances, so a stable leader needs only phase 2 (§3).
+//!
+//! This implementation makes the following choices:
+//! * The log holds only chosen values, without gaps. Accepted values are hard state.
+//! * Acceptors respond only to the leader, which notifies replicas and clients.
+//! * Every message carries its sender's chosen prefix. A node that is behind fetches the missing values.
+//! * A node sends messages to itself as it does to any peer, so its own votes also count only once they are durable.
+//! * A node that has lost its store sends no messages, because it no longer knows its promises.
+//!
+//! Not implemented: leases, Pre-Vote, leadership transfer, early acknowledgements, and partial state for edges.
+//!
+//! Read `acceptor` next, then `proposer`, `learner`, `leader`, `members`, `catch_up` and `serve`.
+
+#![warn(clippy::unwrap_used)]
+
+mod acceptor;
+mod catch_up;
+mod config;
+mod event;
+mod leader;
+mod leap;
+mod learner;
+mod members;
+mod message;
+mod proposer;
+mod serve;
+#[cfg(test)]
+mod tests;
+
+use catch_up::CatchUp;
+pub use config::{Config, ConfigError, Settings};
+pub use event::{ChangeStage, Event, ReplicaStatus, StepDownReason, ValueOrigin};
+pub use leap::log_time_after;
+use members::Members;
+pub use message::{Ballot, Body, HardState, Message, Vote};
+use proposer::Proposer;
+use quorumscope_base::internal::Persist;
+use quorumscope_base::log::Log;
+use quorumscope_base::membership::Membership;
+use quorumscope_base::protocol::{self, Input, Protocol, Role, Status, Timer, TimerKind};
+use quorumscope_base::rng::Rng;
+use quorumscope_base::rules::{AllOn, Rule, Rules};
+use quorumscope_base::storage::DiskImage;
+use quorumscope_base::types::{LogIndex, MonoTime, NodeId, Now, Term, TimeDelta, WallTime, WriteId};
+use serve::Fetcher;
+
+type Effects = protocol::Effects<Message, HardState, Event>;
+
+/// Maximum number of messages to handle while no write completes. Further messages are dropped, because each could
+/// queue another write.
+const MAX_BACKLOG: u32 = 16_384;
+
+/// One Multi-Paxos node.
+#[derive(Clone, Debug)]
+pub struct Paxos<R: Rules = AllOn> {
+    id: NodeId,
+    settings: Settings,
+    rules: R,
+    /// The time of the current step.
+    now: Now,
+    hard: HardState,
+    log: Log,
+    members: Members,
+    /// Proposer state, present while this node is running its own ballot.
+    proposer: Option<Box<Proposer>>,
+    leader: Option<NodeId>,
+    /// The highest round seen in any message.
+    highest_round: Term,
+    /// The highest index passed to the executor to apply.
+    apply_requested: LogIndex,
+    applied: LogIndex,
+    catch_up: CatchUp,
+    /// The peers that are fetching from this node, ordered by their last Fetch.
+    fetchers: Vec<Fetcher>,
+    persist: Persist<HardState>,
+    backlog: u32,
+    /// Messages to this node itself, each with the write that must complete before delivery.
+    loopback: Vec<(Option<WriteId>, Message)>,
+    store_lost: bool,
+    /// The state machine's next expiry.
+    expiry: Option<WallTime>,
+    timer: Timer,
+    rng: Rng,
+}
+
+impl<R: Rules> Protocol for Paxos<R> {
+    type Message = Message;
+    type Hard = HardState;
+    type Event = Event;
+    type Detail = ReplicaStatus;
+    type Config = Config<R>;
+
+    fn recover(config: &Config<R>, node: NodeId, image: &DiskImage<HardState>, seed: u64, now: Now) -> Self {
+        let (applied, first) = match &image.snapshot {
+            Some(snapshot) => (snapshot.meta.index, Some(&snapshot.meta.membership)),
+            None => (LogIndex::ZERO, image.initial_members()),
+        };
+        let first = first.cloned().unwrap_or_else(|| Membership::of(config.voters.clone()));
+        let mut members = Members::new(applied, first);
+        for entry in image.entries(applied.next(), image.last_index()) {
+            members.learn(entry.borrowed(), config.settings.window);
+        }
+        let mut paxos = Self {
+            id: node,
+            settings: config.settings,
+            rules: config.rules.clone(),
+            now,
+            hard: image.hard.clone(),
+            log: Log::after(image.base, &image.log),
+            members,
+            proposer: None,
+            leader: None,
+            highest_round: image.hard.promised.round,
+            apply_requested: applied,
+            applied,
+            catch_up: CatchUp::new(image.snapshot.clone()),
+            fetchers: Vec::new(),
+            persist: Persist::new(image.incarnation, image.last_index()),
+            backlog: 0,
+            loopback: Vec::new(),
+            store_lost: image.format.is_none(),
+            expiry: None,
+            timer: Timer { kind: TimerKind::Election, armed: now.mono, deadline: now.mono },
+            rng: Rng::new(seed, u64::from(node.0)),
+        };
+        paxos.back_off();
+        paxos
+    }
+
+    fn step(&mut self, now: Now, input: Input<Message>, out: &mut Effects) {
+        if self.store_lost {
+            return;
+        }
+        self.now = now;
+        match input {
+            Input::Receive { from, message } => self.receive(from, message, out),
+            Input::DeadlineReached if now.mono < self.timer.deadline => {}
+            Input::DeadlineReached if self.leads() => self.on_heartbeat_timer(out),
+            Input::DeadlineReached => self.on_election_timer(out),
+            Input::Propose(proposals) => proposals.into_iter().for_each(|proposal| self.on_propose(proposal, out)),
+            Input::Read(requests) => requests.into_iter().for_each(|request| self.on_read(request, out)),
+            Input::Written(write_id) => self.on_written(write_id),
+            Input::Applied { through, results } => self.on_applied(through, results, out),
+            Input::Reconfigure(change) => self.on_reconfigure(&change, out),
+            Input::TakeSnapshot => self.catch_up.snapshot_wanted = true,
+            Input::SnapshotTaken(taken) => self.on_snapshot_taken(*taken, out),
+            Input::ExpiryAt(at) => self.expiry = at,
+            Input::Requests(_)
+            | Input::Forged { .. }
+            | Input::Convicted(_)
+            | Input::Projected { .. }
+            | Input::Staged { .. }
+            | Input::TransferLeadership { .. } => {}
+        }
+        self.settle(out);
+        while out.is_immediate() && (self.persist.barrier().is_some() || self.applied < self.apply_requested) {
+            if let Some(write_id) = self.persist.barrier() {
+                self.on_written(write_id);
+            }
+            self.on_applied(self.apply_requested, Vec::new(), out);
+            self.settle(out);
+        }
+    }
+
+    fn next_deadline(&self) -> Option<MonoTime> {
+        let takes_part = self.proposer.is_some() || self.leader.is_some() || self.is_member();
+        (takes_part && !self.store_lost).then_some(self.timer.deadline)
+    }
+
+    fn status(&self) -> Status<ReplicaStatus> {
+        let proposer = self.proposer.as_deref();
+        let ahead = proposer.map(|proposer| proposer.chosen_after(self.chosen())).unwrap_or_default();
+        let promisers = proposer.filter(|_| !self.leads()).map(Proposer::promisers).unwrap_or_default();
+        Status {
+            role: self.role(),
+            term: self.hard.promised.round,
+            voted_for: None,
+            leader: self.leader,
+            commit: self.chosen(),
+            applied: self.applied,
+            durable: self.persist.durable(),
+            timer: self.next_deadline().map(|_| self.timer),
+            votes: promisers.into_iter().map(|node| (node, true)).collect(),
+            progress: Vec::new(),
+            detail: Some(Box::new(ReplicaStatus { members: self.membership().clone(), ahead })),
+        }
+    }
+}
+
+impl<R: Rules> Paxos<R> {
+    /// Checks the settings, then starts `node` by [`Protocol::recover`].
+    ///
+    /// # Errors
+    /// Returns the first invalid setting in `config`.
+    pub fn recover(
+        config: &Config<R>,
+        node: NodeId,
+        image: &DiskImage<HardState>,
+        seed: u64,
+        now: Now,
+    ) -> Result<Self, ConfigError> {
+        config.settings.validate()?;
+        Ok(Protocol::recover(config, node, image, seed, now))
+    }
+
+    /// Returns this node's role. A proposer in phase 1 is reported as a candidate.
+    #[must_use]
+    pub fn role(&self) -> Role {
+        match &self.proposer {
+            Some(_) if self.leads() => Role::Leader,
+            Some(_) => Role::Candidate,
+            None if self.membership().is_voter(self.id) && !self.store_lost => Role::Follower,
+            None if self.membership().is_observer(self.id) => Role::Observer,
+            None => Role::Learner,
+        }
+    }
+
+    /// Returns the highest ballot that this node has promised.
+    #[must_use]
+    pub fn promised(&self) -> Ballot {
+        self.hard.promised
+    }
+
+    /// Returns the log of chosen values known to this node.
+    #[must_use]
+    pub fn log(&self) -> &Log {
+        &self.log
+    }
+
+    fn chosen(&self) -> LogIndex {
+        self.log.last_index()
+    }
+
+    fn leads(&self) -> bool {
+        self.leader == Some(self.id)
+    }
+
+    fn receive(&mut self, from: NodeId, message: Message, out: &mut Effects) {
+        let Message { ballot, chosen, body } = message;
+        if ballot.round >= Term::MAX || self.backlog >= MAX_BACKLOG {
+            return;
+        }
+        self.backlog += u32::from(self.persist.barrier().is_some());
+        self.highest_round = self.highest_round.max(ballot.round);
+        self.update_fetchers(from, chosen);
+        let progress = self.catch_up_progress();
+        let is_response = matches!(body, Body::Values(_) | Body::Chunk { .. });
+        match body {
+            Body::Prepare => self.on_prepare(from, ballot, chosen, out),
+            Body::Promise(votes) => self.on_promise(from, ballot, chosen, votes),
+            Body::Accept(value) => self.on_accept(from, Vote { ballot, value }, chosen, out),
+            Body::Accepted(instance) => self.on_accepted(from, ballot, instance, out),
+            Body::Rejected => self.yield_to(ballot, out),
+            Body::Chosen => _ = self.follow(from, ballot, chosen, out),
+            Body::Heartbeat(beat) => self.on_heartbeat(from, ballot, chosen, beat, out),
+            Body::HeartbeatReply { beat, durable } => self.on_heartbeat_reply(from, ballot, beat, durable),
+            Body::Fetch { snapshot, offset } => self.on_fetch(from, chosen, snapshot, offset, out),
+            Body::Values(values) => self.on_values(from, values, out),
+            Body::Chunk { meta, total, offset, data } => self.on_chunk(from, *meta, total, offset, &data, out),
+        }
+        if is_response && self.catch_up_progress() != progress {
+            self.on_fetch_progress(from, chosen);
+        }
+        if chosen > self.chosen() {
+            self.fetch(from, out);
+        }
+    }
+
+    fn on_written(&mut self, write_id: WriteId) {
+        self.persist.complete(write_id);
+        self.backlog = 0;
+    }
+
+    /// Runs the work that the input has triggered, then issues this step's write.
+    fn settle(&mut self, out: &mut Effects) {
+        loop {
+            self.lead(out);
+            let is_due = |after: Option<WriteId>| after.is_none_or(|write_id| self.persist.is_complete(write_id));
+            let Some(due) = self.loopback.iter().position(|(after, _)| is_due(*after)) else { break };
+            let (_, message) = self.loopback.remove(due);
+            self.receive(self.id, message, out);
+        }
+        self.snapshot_if_due(out);
+        self.execute(out);
+        let (promised, chosen) = (self.hard.promised, self.chosen());
+        self.persist.flush(|hard| (hard.promised, hard.chosen) = (promised, chosen), chosen, out);
+    }
+
+    fn send(&mut self, to: NodeId, ballot: Ballot, body: Body, after: Option<WriteId>, out: &mut Effects) {
+        let message = Message { ballot, chosen: self.chosen(), body };
+        if to == self.id {
+            self.loopback.push((after, message));
+        } else {
+            out.send(to, message, after);
+        }
+    }
+
+    /// Returns the write that must complete before a message is sent, or `None` if none is pending or `rule` is
+    /// disabled.
+    fn write_barrier(&self, rule: Rule) -> Option<WriteId> {
+        self.persist.barrier().filter(|_| self.rules.on(rule))
+    }
+
+    fn arm(&mut self, kind: TimerKind, after: TimeDelta) {
+        self.timer = Timer { kind, armed: self.now.mono, deadline: self.now.mono + after };
+    }
+
+    /// Resets the election timer with a random timeout, giving other proposers time to finish (§2.4).
+    fn back_off(&mut self) {
+        let timeout = self.rng.duration(self.settings.election_timeout);
+        self.arm(TimerKind::Election, timeout);
+    }
+}

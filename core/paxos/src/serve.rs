@@ -1,0 +1,168 @@
+//! Serving values and snapshots to peers that are catching up.
+//!
+//! Each Fetch acknowledges what the peer has, and the responses are pipelined within a window. A transfer at byte 0
+//! takes the newest snapshot, and keeps it while it makes progress. The node retains the log after that snapshot
+//! until the peer has caught up (`paxos.catch-up-retains-log`). `Log::compaction_point` states the bound.
+//!
+//! `catch_up` has the fetching side.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use quorumscope_base::internal::{SendWindow, catch_up_deadline};
+use quorumscope_base::rules::{Rule, Rules};
+use quorumscope_base::snapshot::Snapshot;
+use quorumscope_base::types::{LogIndex, MonoTime, NodeId};
+
+use super::{Body, Effects, Paxos};
+
+/// Maximum number of values in one message, regardless of their size.
+const MAX_VALUES: u32 = 1_024;
+
+/// Maximum number of peers to track. The peer whose last Fetch is the oldest loses its window and its retained log.
+const MAX_FETCHERS: usize = 256;
+
+/// For this many election timeouts, a transfer keeps its snapshot even at byte 0. The first chunk may be in flight that
+/// long, and a distant peer could otherwise never acknowledge the current snapshot.
+const FIRST_CHUNK_TIMEOUTS: u64 = 4;
+
+/// A peer that is fetching from this node.
+#[derive(Clone, Debug)]
+pub(super) struct Fetcher {
+    node: NodeId,
+    /// The time at which the peer is forgotten, unless it fetches again.
+    until: MonoTime,
+    /// The end of the peer's chosen prefix.
+    chosen: LogIndex,
+    /// The snapshot that the peer is fetching, or `None` if it is fetching values.
+    snapshot: Option<Arc<Snapshot>>,
+    /// The time at which `snapshot` was selected.
+    started: MonoTime,
+    /// Positions are byte offsets in `snapshot`, or else instances. Stamps are monotonic times.
+    window: SendWindow,
+    /// Whether the peer has needed a snapshot. Only then is the log retained for it.
+    retains_log: bool,
+}
+
+impl<R: Rules> Paxos<R> {
+    /// Responds to a peer that has the values up to `chosen`, and `offset` bytes of the snapshot at `index`.
+    pub(super) fn on_fetch(&mut self, from: NodeId, chosen: LogIndex, index: LogIndex, offset: u64, out: &mut Effects) {
+        if chosen >= self.chosen() {
+            return;
+        }
+        let until = catch_up_deadline(self.now.mono, self.settings.election_timeout.1);
+        let mut fetcher = match self.fetchers.iter().position(|fetcher| fetcher.node == from) {
+            Some(position) => Fetcher { until, chosen, ..self.fetchers.remove(position) },
+            None => {
+                let window = SendWindow::at(chosen.0);
+                Fetcher {
+                    node: from,
+                    until,
+                    chosen,
+                    snapshot: None,
+                    started: self.now.mono,
+                    window,
+                    retains_log: false,
+                }
+            }
+        };
+        match self.catch_up.snapshot.clone().filter(|_| chosen < self.log.base().index) {
+            Some(newest) => self.send_chunks(&mut fetcher, newest, index, offset, out),
+            None => self.send_values(&mut fetcher, out),
+        }
+        if self.fetchers.len() == MAX_FETCHERS {
+            self.fetchers.remove(0);
+        }
+        self.fetchers.push(fetcher);
+    }
+
+    /// Advances or rewinds a window, and returns whether it was rewound. A peer repeats its Fetch if it makes no
+    /// progress for a heartbeat interval. A single message is then resent at once, and several only after a timeout.
+    fn acknowledge(&self, window: &mut SendWindow, position: u64) -> bool {
+        let now = self.now.mono.0;
+        let horizon = if position > window.acknowledged() {
+            0
+        } else if position == window.acknowledged() && window.in_flight() == 1 {
+            u64::MAX
+        } else {
+            now.saturating_sub(self.settings.election_timeout.0.0)
+        };
+        window.on_ack(position, now, horizon)
+    }
+
+    fn send_values(&mut self, fetcher: &mut Fetcher, out: &mut Effects) {
+        if fetcher.snapshot.take().is_some() {
+            fetcher.window = SendWindow::at(fetcher.chosen.0);
+        }
+        self.acknowledge(&mut fetcher.window, fetcher.chosen.0);
+        while let Some(sent) = fetcher.window.next(self.settings.chunks_in_flight) {
+            let limit = u64::from(self.settings.chunk_bytes);
+            let (values, _) = self.log.slice(LogIndex(sent).next(), MAX_VALUES, u64::MAX, limit);
+            if values.is_empty() {
+                return;
+            }
+            fetcher.window.on_sent(sent + values.len() as u64, self.now.mono.0);
+            self.send(fetcher.node, self.hard.promised, Body::Values(values), None, out);
+        }
+    }
+
+    fn send_chunks(
+        &mut self,
+        fetcher: &mut Fetcher,
+        newest: Arc<Snapshot>,
+        index: LogIndex,
+        offset: u64,
+        out: &mut Effects,
+    ) {
+        let offset_in =
+            |snapshot: &Snapshot| if snapshot.meta.index == index { offset.min(snapshot.data.len() as u64) } else { 0 };
+        let current = fetcher.snapshot.take().filter(|current| current.meta.index > fetcher.chosen);
+        let current = current.filter(|current| {
+            let position = offset_in(current);
+            let is_rewound = self.acknowledge(&mut fetcher.window, position);
+            let timeout = self.settings.election_timeout.1.0.saturating_mul(FIRST_CHUNK_TIMEOUTS);
+            position > 0 || !is_rewound || (self.now.mono - fetcher.started).0 < timeout
+        });
+        let snapshot = current.unwrap_or_else(|| {
+            (fetcher.window, fetcher.started) = (SendWindow::at(offset_in(&newest)), self.now.mono);
+            newest
+        });
+        let total = snapshot.data.len() as u64;
+        let chunk = |offset, data| Body::Chunk { meta: Box::new(snapshot.meta.clone()), total, offset, data };
+        // A snapshot that a crash loses may be taken again with other bytes, which the peer would append to these.
+        let after = self.catch_up.snapshot_write.filter(|write_id| !self.persist.is_complete(*write_id));
+        // If a chunk is not available yet, the next Fetch triggers a retry.
+        while let Some(offset) = fetcher.window.next(self.settings.chunks_in_flight)
+            && let Some(data) = snapshot.data.part(offset, self.settings.chunk_bytes)
+            && !data.is_empty()
+        {
+            fetcher.window.on_sent(offset + data.len() as u64, self.now.mono.0);
+            self.send(fetcher.node, self.hard.promised, chunk(offset, data), after, out);
+        }
+        if fetcher.window.acknowledged() == total {
+            // The peer is still writing its file. An empty chunk makes it check again.
+            self.send(fetcher.node, self.hard.promised, chunk(total, Bytes::new()), None, out);
+        }
+        (fetcher.snapshot, fetcher.retains_log) = (Some(snapshot), true);
+    }
+
+    /// Records a peer's chosen prefix, and forgets the peer if it has caught up. Also forgets all silent peers.
+    pub(super) fn update_fetchers(&mut self, from: NodeId, chosen: LogIndex) {
+        let (own, now) = (self.chosen(), self.now.mono);
+        self.fetchers.retain_mut(|fetcher| {
+            if fetcher.node == from {
+                fetcher.chosen = fetcher.chosen.max(chosen);
+            }
+            fetcher.chosen < own && now < fetcher.until
+        });
+    }
+
+    /// Returns, for each peer that is catching up from a snapshot, the instance after which it needs the log.
+    pub(super) fn catch_up_positions(&self) -> Vec<LogIndex> {
+        let position = |fetcher: &Fetcher| {
+            fetcher.snapshot.as_ref().map_or(fetcher.chosen, |snapshot| snapshot.meta.index.max(fetcher.chosen))
+        };
+        let retains = self.rules.on(Rule::PaxosCatchUpRetainsLog);
+        self.fetchers.iter().filter(|fetcher| retains && fetcher.retains_log).map(position).collect()
+    }
+}

@@ -1,0 +1,230 @@
+//! Catch-up over a slow link, while clients keep writing.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use quorumscope_base::protocol::Input;
+use quorumscope_base::rng::Rng;
+use quorumscope_base::testing::spool::TestSpool;
+use quorumscope_base::types::{LogIndex, NodeId};
+
+use super::{ALL, Cluster};
+use crate::{Body, Message, Settings};
+
+/// A snapshot has ten bytes, and therefore ten chunks. Each message with values holds one value.
+const CHUNKS: usize = 10;
+
+/// A cluster led by n1, in which n3 is far away and has missed 25 commands.
+struct Distant {
+    cluster: Cluster,
+    beat: u32,
+    /// The one-way delay of n3's link, in heartbeats.
+    delay: u32,
+    /// The messages from and to n3, each with the heartbeat at which it arrives.
+    link: VecDeque<(u32, NodeId, NodeId, Message)>,
+    is_connected: bool,
+}
+
+impl Distant {
+    fn new(delay: u32, change: impl FnOnce(&mut Settings)) -> Self {
+        let mut cluster = Cluster::led(3);
+        (cluster.config.settings.snapshot_threshold, cluster.config.settings.chunk_bytes) = (10, 1);
+        change(&mut cluster.config.settings);
+        cluster.restart(1).restart(2).restart(3).timeout(1).run(ALL);
+        let mut distant = Self { cluster, beat: 0, delay, link: VecDeque::new(), is_connected: false };
+        distant.run(25, "x");
+        distant.is_connected = true;
+        distant
+    }
+
+    /// Runs `beats` heartbeats, with one command for each of `letters` in each.
+    fn run(&mut self, beats: u32, letters: &str) {
+        for _ in 0..beats {
+            self.beat += 1;
+            self.cluster.timeout(1).propose(1, letters);
+            while let Some((_, from, to, message)) = self.link.pop_front_if(|(due, ..)| *due <= self.beat) {
+                self.cluster.step(to.0, Input::Receive { from, message });
+            }
+            while let Some((from, to, message)) = self.cluster.mail.pop_front() {
+                if from.0 != 3 && to.0 != 3 {
+                    self.cluster.step(to.0, Input::Receive { from, message });
+                } else if self.is_connected {
+                    self.link.push_back((self.beat + self.delay, from, to, message));
+                }
+            }
+        }
+    }
+
+    fn disconnect(&mut self) {
+        self.is_connected = false;
+        self.link.clear();
+    }
+
+    fn restored(&self) -> &[LogIndex] {
+        &self.cluster.nodes[2].hook.restored
+    }
+
+    fn lag(&self) -> u64 {
+        self.cluster.node(1).chosen().0 - self.cluster.node(3).chosen().0
+    }
+
+    /// The number of entries that n1 holds before its snapshot.
+    fn retained(&self) -> u64 {
+        self.cluster.node(1).catch_up.snapshot_index().0 - self.cluster.node(1).log().base().index.0
+    }
+
+    fn sent(&self, is: fn(&Body) -> bool) -> usize {
+        self.cluster.sent().filter(|(body, _)| is(body)).count()
+    }
+}
+
+/// The transfer outlasts a snapshot, and a single value per round trip would be slower than the clients.
+#[test]
+fn distant_node_catches_up_under_load() {
+    for (delay, threshold) in [(1, 10), (1, 1), (2, 3)] {
+        let mut distant = Distant::new(delay, |settings| settings.snapshot_threshold = threshold);
+        distant.run(200, "x");
+        assert_eq!((distant.restored().len(), distant.lag() < 10), (1, true), "delay {delay}, threshold {threshold}");
+    }
+}
+
+/// A round trip takes two heartbeats, so the first and the last chunk are repeated: each is in flight alone.
+#[test]
+fn chunks_are_pipelined_and_sent_once() {
+    let mut distant = Distant::new(1, |_| {});
+    distant.run(8, "");
+    assert_eq!(distant.restored().len(), 1);
+    assert_eq!(distant.sent(|body| matches!(body, Body::Chunk { offset: 1..9, .. })), CHUNKS - 2);
+}
+
+#[test]
+fn reordered_values_are_not_resent() {
+    let mut distant = Distant::new(1, |settings| settings.snapshot_threshold = 0);
+    while distant.lag() > 0 && distant.beat < 40 {
+        distant.run(1, "");
+        distant.link.make_contiguous().reverse();
+    }
+    let is_inner = |body: &Body| match body {
+        Body::Values(values) => values.iter().all(|value| (2..25).contains(&value.index.0)),
+        _ => false,
+    };
+    assert_eq!((distant.lag(), distant.sent(is_inner)), (0, 23));
+}
+
+#[test]
+fn catch_up_survives_lost_messages() {
+    for seed in 0..6 {
+        let (mut distant, mut rng) = (Distant::new(1, |_| {}), Rng::new(seed, 0));
+        for _ in 0..300 {
+            distant.run(1, "");
+            distant.link.retain(|_| rng.below(4) > 0);
+        }
+        assert_eq!(distant.lag(), 0, "seed {seed}");
+    }
+}
+
+#[test]
+fn transfer_at_byte_zero_takes_newest_snapshot() {
+    for beats in [3, 6] {
+        let mut distant = Distant::new(1, |settings| settings.chunks_in_flight = 1);
+        distant.run(beats, "");
+        assert!(distant.sent(|body| matches!(body, Body::Chunk { .. })) > 0);
+        distant.disconnect();
+        distant.run(30, "x");
+        distant.cluster.restart(3);
+        distant.is_connected = true;
+        distant.run(40, "");
+        assert_eq!(distant.restored(), [distant.cluster.node(1).catch_up.snapshot_index()]);
+    }
+}
+
+#[test]
+fn retained_log_stays_within_bound() {
+    let mut distant = Distant::new(2, |settings| (settings.chunks_in_flight, settings.catch_up_bytes) = (1, 2_000));
+    let mut most = 0;
+    for _ in 0..100 {
+        distant.run(1, "x");
+        most = most.max(distant.retained());
+    }
+    assert_eq!(most, 30, "each entry counts 65 bytes");
+}
+
+#[test]
+fn retention_ends_if_peer_is_silent() {
+    let mut distant = Distant::new(1, |_| {});
+    distant.run(4, "");
+    distant.disconnect();
+    distant.run(30, "x");
+    assert!(distant.retained() >= 30);
+    distant.run(600, "");
+    distant.run(10, "x");
+    assert_eq!((distant.retained(), distant.cluster.node(1).fetchers.len()), (0, 0));
+}
+
+#[test]
+fn other_peer_does_not_replace_progressing_transfer() {
+    let mut distant = Distant::new(1, |_| {});
+    distant.run(4, "");
+    let (mut meta, before) =
+        (distant.cluster.nodes[1].snapshot().unwrap().meta.clone(), distant.cluster.node(3).clone());
+    meta.index = meta.index.next();
+    let body = Body::Chunk { meta: Box::new(meta), total: 10, offset: 0, data: "x".into() };
+    let message = Message { ballot: before.promised(), chosen: LogIndex(25), body };
+    distant.cluster.step(3, Input::Receive { from: NodeId(2), message });
+    assert_eq!(distant.cluster.node(3).catch_up_progress(), before.catch_up_progress());
+}
+
+#[test]
+fn spooled_snapshot_is_installed_once_written() {
+    let (mut distant, spool) = (Distant::new(1, |_| {}), TestSpool::default());
+    distant.cluster.nodes[2].act(|paxos, _| paxos.set_spool(Arc::new(spool.clone())));
+    distant.run(30, "");
+    assert_eq!((spool.file().bytes.len(), distant.restored().len()), (CHUNKS, 0));
+    spool.file().is_synced = true;
+    distant.run(20, "");
+    assert_eq!((distant.restored().len(), distant.lag()), (1, 0));
+}
+
+/// Two nodes may encode one state differently, so equal metadata does not make their chunks interchangeable.
+#[test]
+fn chunks_of_two_peers_are_not_spliced() {
+    let mut distant = Distant::new(1, |_| {});
+    distant.run(4, "");
+    let before = distant.cluster.node(3).clone();
+    let (_, (_, offset)) = before.catch_up_progress();
+    assert!(offset > 0);
+    let meta = Box::new(distant.cluster.nodes[0].snapshot().unwrap().meta.clone());
+    let body = Body::Chunk { meta, total: CHUNKS as u64, offset, data: "x".into() };
+    let message = Message { ballot: before.promised(), chosen: LogIndex(25), body };
+    distant.cluster.step(3, Input::Receive { from: NodeId(2), message });
+    assert_eq!(distant.cluster.node(3).catch_up_progress(), before.catch_up_progress());
+}
+
+#[test]
+fn transfer_restarts_from_new_peer() {
+    let mut distant = Distant::new(1, |_| {});
+    distant.run(4, "");
+    for _ in 0..30 {
+        distant.cluster.timeout(2).run(&[2, 3]);
+    }
+    let mut sent = distant.cluster.nodes[1].hook.sent.iter().map(|(message, _)| &message.body);
+    assert!(matches!(sent.find(|body| matches!(body, Body::Chunk { .. })), Some(Body::Chunk { offset: 0, .. })));
+    assert_eq!(distant.restored().len(), 1);
+}
+
+#[test]
+fn newer_snapshot_replaces_one_too_large_for_disk() {
+    let mut distant = Distant::new(1, |_| {});
+    let spool = TestSpool::default();
+    distant.cluster.nodes[2].act(|node, _| node.set_spool(Arc::new(spool.clone())));
+    distant.run(150, "");
+    spool.file().is_disk_full = true;
+    distant.run(50, "");
+    assert!(spool.file().is_disk_full, "the same snapshot is not received again");
+    distant.run(30, "x");
+    distant.run(150, "");
+    assert!(!spool.file().is_disk_full, "a newer snapshot has replaced the file");
+    spool.file().is_synced = true;
+    distant.run(50, "");
+    assert_eq!((distant.restored().len(), distant.lag()), (1, 0));
+}

@@ -1,0 +1,349 @@
+//! Retransmission of messages to lagging replicas.
+//!
+//! A replica that is waiting for messages periodically broadcasts a [`StatusReport`]. Its peers respond with the
+//! messages that it is missing: the new-view message, view changes, pre-prepares, their own prepares and commits,
+//! committed batches with their certificates, or a checkpoint certificate. If the batches have been discarded, the
+//! replica falls back to state transfer. The original PBFT library works the same way (Castro's thesis §5.2). Responses
+//! are self-certifying, so any peer may send them.
+//!
+//! A replica responds to each peer at most twice per retransmission interval, with a bounded number of messages. Idle
+//! replicas send status reports at a lower rate. Messages that can be large pass through `kernel::retransmit`.
+
+use std::sync::Arc;
+
+use quorumscope_base::crypto::Hash256;
+use quorumscope_base::internal::Retransmission;
+use quorumscope_base::replica::Bundle;
+use quorumscope_base::replica::batch::{SIGNED_BYTES, wire_bytes};
+use quorumscope_base::replica::probe::Stream;
+use quorumscope_base::rules::Rules;
+use quorumscope_base::types::{NodeId, Now, Sequence, Term, TimeDelta};
+
+use super::event::{Event, IgnoreReason};
+use super::message::{Committed, Message, PrePrepare, Relayed, Stable, Stage, StatusReport, Vote};
+use super::persist::PersistExt as _;
+use super::{Effects, Pbft, Prepared, ViewChange};
+
+/// Maximum number of sequence numbers covered by one status report. A response covers as many, apart from committed
+/// batches: a replica that is behind must be able to execute those faster than the cluster commits more.
+const MAX_SLOTS_PER_RESPONSE: usize = 32;
+
+/// After this many polls without progress, a replica asks the primary to order its pending requests again.
+const STALLED_POLLS: u64 = 3;
+
+/// In clusters up to this size, every peer responds to a status report. In larger clusters, peers take turns.
+const ALL_RESPOND_MAX: usize = 7;
+
+impl<R: Rules> Pbft<R> {
+    /// Whether this replica needs messages from its peers to make progress.
+    pub(super) fn is_waiting(&self) -> bool {
+        let behind = self.executed < self.low() || self.snapshots.fetching().is_some();
+        let unfinished = || self.slots.following(self.executed).any(|(_, slot)| !slot.is_blank());
+        self.changing || behind || !self.kernel.pool.is_empty() || unfinished()
+    }
+
+    /// Broadcasts a status report and requests missing data.
+    pub(super) fn poll_peers(&mut self, out: &mut Effects) {
+        if self.is_waiting() {
+            out.note(|| Event::AskedForMissing { executed: self.executed }.into());
+        }
+        let stage = |(_, slot): (Sequence, &super::slots::Slot)| Stage {
+            accepted: slot.accepted_in(self.view).is_some_and(|subject| slot.hard.value(subject.hash).is_some()),
+            prepared: slot.is_prepared_in(self.view),
+            decided: slot.hard.decided.is_some(),
+        };
+        let report = StatusReport {
+            view: self.view,
+            changing: self.changing,
+            stable: self.low(),
+            executed: self.executed,
+            round: self.timers.rounds,
+            view_change: Term(0),
+            stages: self.slots.following(self.executed).take(MAX_SLOTS_PER_RESPONSE).map(stage).collect(),
+        };
+        let peers: Vec<_> = self.quorum.voters().iter().copied().filter(|voter| *voter != self.kernel.id).collect();
+        for peer in &peers {
+            let change = self.view_changes.iter().find(|change| change.replica == *peer);
+            let view_change = change.map_or(Term(0), |change| change.view);
+            out.send(*peer, Message::StatusReport(Box::new(StatusReport { view_change, ..report.clone() })), None);
+        }
+        if self.changing {
+            for peer in peers {
+                self.resend_view_change(peer, out);
+            }
+        } else {
+            self.request_bodies(out);
+        }
+        self.resend_complaint(out);
+        self.relay_again(out);
+        self.fetch_root(out);
+    }
+
+    fn retransmit(&mut self, to: NodeId, messages: Retransmission<Message>, out: &mut Effects) {
+        self.kernel.retransmitter.send(to, messages, self.kernel.persist.barrier(), out);
+    }
+
+    fn resend_view_change(&mut self, to: NodeId, out: &mut Effects) {
+        let is_missing = self.delivered_changes.get(&to) != Some(&self.view);
+        let own = self.view_changes.by(self.kernel.id, self.view).filter(|_| is_missing);
+        let Some(change) = own.cloned() else { return };
+        let bytes = self.wire_bytes(&change);
+        let message = Message::ViewChange(change);
+        self.retransmit(to, Retransmission::of(Stream::ViewChanges, self.view.0, bytes, message), out);
+    }
+
+    fn resend_new_view(&mut self, to: NodeId, out: &mut Effects) {
+        let Some(new_view) = self.new_view.clone().filter(|began| began.view == self.view) else { return };
+        let bytes = new_view.view_changes.iter().map(|change| self.wire_bytes(change)).sum();
+        self.retransmit(to, Retransmission::of(Stream::NewViews, self.view.0, bytes, Message::NewView(new_view)), out);
+    }
+
+    /// An estimate of the bytes that a view change takes on a link.
+    fn wire_bytes(&self, change: &ViewChange) -> u64 {
+        (change.prepared.len() as u64 + 1) * u64::from(self.quorum.needed()) * SIGNED_BYTES
+    }
+
+    /// Requests the missing bodies of the new view's pre-prepares from all peers.
+    fn request_bodies(&self, out: &mut Effects) {
+        let lacks = |slot: &super::slots::Slot| {
+            let hash = slot.accepted_in(self.view)?.hash;
+            slot.hard.value(hash).is_none().then_some(hash)
+        };
+        let missing = self.slots.following(self.low()).filter_map(|(at, slot)| Some((at, lacks(slot)?))).collect();
+        self.request_values(missing, None, out);
+    }
+
+    /// Forwards the oldest pending requests to the primary again (§4.1). After `STALLED_POLLS` polls without progress,
+    /// also asks the primary to order them again: they may have been executed earlier than this replica's reply cache
+    /// goes back.
+    fn relay_again(&mut self, out: &mut Effects) {
+        let reorder = self.timers.rounds >= STALLED_POLLS;
+        let bundles = self.kernel.pool.to_forward(reorder);
+        let Some(primary) = self.relay_target().filter(|_| !bundles.is_empty()) else { return };
+        let event = Event::RequestsRelayed { primary, bundles: bundles.len() as u64 };
+        let bytes = bundles.iter().map(|bundle| wire_bytes(bundle)).sum();
+        let message = Message::Requests(Relayed { bundles, reorder, executed: self.executed });
+        if self.kernel.retransmitter.send(primary, Retransmission::of(Stream::Requests, 0, bytes, message), None, out) {
+            out.note(|| event.into());
+        }
+    }
+
+    /// Forwards new requests to the primary (§4.1).
+    pub(super) fn relay(&self, bundles: Vec<Arc<Bundle>>, out: &mut Effects) {
+        if let Some(primary) = self.relay_target().filter(|_| !bundles.is_empty()) {
+            out.note(|| Event::RequestsRelayed { primary, bundles: bundles.len() as u64 }.into());
+            out.send(primary, Message::Requests(Relayed { bundles, reorder: false, executed: self.executed }), None);
+        }
+    }
+
+    /// The primary, unless this replica is the primary or is changing views.
+    fn relay_target(&self) -> Option<NodeId> {
+        self.primary().filter(|primary| *primary != self.kernel.id && !self.changing)
+    }
+
+    /// Requests missing bodies from f+1 signers of `prepared`, so that at least one is honest and has them. If
+    /// `prepared` is `None`, sends the request to all peers.
+    pub(super) fn request_values(
+        &self,
+        mut missing: Vec<(Sequence, Hash256)>,
+        prepared: Option<Arc<Prepared>>,
+        out: &mut Effects,
+    ) {
+        if missing.is_empty() {
+            return;
+        }
+        missing.truncate(MAX_SLOTS_PER_RESPONSE);
+        let others = |voter: &NodeId| *voter != self.kernel.id;
+        let whom: Vec<NodeId> = match prepared {
+            Some(prepared) => {
+                prepared.certificate.voters().filter(others).take(self.quorum.one_honest() as usize).collect()
+            }
+            None => self.quorum.voters().iter().copied().filter(others).collect(),
+        };
+        for to in whom {
+            out.send(to, Message::FetchValues(missing.clone()), None);
+        }
+    }
+
+    /// Whether this replica should respond to `from` now, given the rotation of responders and the rate limit.
+    fn should_respond(&mut self, now: Now, from: NodeId, round: u64) -> bool {
+        let (Some(own), Some(index)) = (self.index_of(self.kernel.id), self.index_of(from)) else { return false };
+        let voters = self.quorum.voters().len();
+        let turn = ((own + voters - index) as u64 + round % voters.max(1) as u64) % voters.max(1) as u64;
+        let mine = voters <= ALL_RESPOND_MAX || turn < u64::from(self.quorum.one_honest()) + 1;
+        mine && self.response_limiter.allow(index, voters, now, self.pause())
+    }
+
+    fn pause(&self) -> TimeDelta {
+        TimeDelta(self.config.settings.retransmit.0 / 2)
+    }
+
+    pub(super) fn on_status_report(&mut self, now: Now, from: NodeId, report: &StatusReport, out: &mut Effects) {
+        let StatusReport { view, changing, stable, executed, .. } = *report;
+        if executed >= Sequence::MAX {
+            return self.ignore(from, IgnoreReason::Malformed, out);
+        }
+        self.delivered_changes.insert(from, report.view_change);
+        if executed > self.executed || view > self.view || stable > self.low() {
+            self.timers.poll_soon(now);
+        }
+        if !self.should_respond(now, from, report.round) {
+            return self.ignore(from, IgnoreReason::NotNeeded, out);
+        }
+        if view < self.view || (view == self.view && changing) {
+            if self.changing {
+                self.resend_view_change(from, out);
+            } else {
+                self.resend_new_view(from, out);
+            }
+        }
+        let next = executed.next();
+        let has_next = self.slots.get(next).is_some_and(|slot| slot.decided().is_some());
+        let gone = executed < self.low() && !has_next;
+        if let Some(proof) = self.stable.clone().filter(|_| gone || stable < self.low()) {
+            out.send(from, Message::Stable(Box::new(Stable { proof, gone })), None);
+        }
+        if gone {
+            return self.send_batches_once(from, stable, out);
+        }
+        let active = view == self.view && !changing && !self.changing;
+        self.send_missing(from, report, active, out);
+    }
+
+    /// Sends a peer that needs the state the committed batches that it may execute afterwards.
+    ///
+    /// Its reports cannot acknowledge batches this far ahead. Repeating them would take the link from the transfer, so
+    /// a batch is sent again only if it was beyond the window that starts at the peer's `stable` checkpoint.
+    fn send_batches_once(&mut self, to: NodeId, stable: Sequence, out: &mut Effects) {
+        let window = self.window();
+        let high = Sequence(stable.0.saturating_add(window));
+        let sent = self.sent_ahead.entry(to).or_insert(Sequence(0));
+        let mut bytes = 0;
+        for (sequence, slot) in self.slots.following(*sent).take(MAX_SLOTS_PER_RESPONSE.max(window as usize)) {
+            let (Some(value), Some(decided)) = (slot.decided(), &slot.hard.decided) else { return };
+            let committed = Committed { value: Arc::clone(value), decided: Arc::clone(decided) };
+            out.send(to, Message::Committed(Box::new(committed)), None);
+            if sequence <= high {
+                *sent = sequence;
+            }
+            bytes += value.batch().bytes();
+            if bytes > u64::from(self.config.settings.max_batch_bytes) {
+                return;
+            }
+        }
+    }
+
+    /// Sends the messages that a peer lacks after its last executed sequence number.
+    fn send_missing(&mut self, to: NodeId, report: &StatusReport, active: bool, out: &mut Effects) {
+        let Some(index) = self.index_of(self.kernel.id) else { return };
+        let after = self.kernel.persist.barrier();
+        let mut bytes = 0;
+        let first = report.executed;
+        let mut commits = Retransmission::new(Stream::Commits, self.executed.0);
+        let mut proposals = Retransmission::new(Stream::Proposals, self.order.through.0);
+        let row = self.slots.following(first).take(MAX_SLOTS_PER_RESPONSE.max(self.window() as usize));
+        for (sequence, slot) in row {
+            let at = usize::try_from(sequence.0 - first.0 - 1).unwrap_or(usize::MAX);
+            let stage = report.stages.get(at).copied().unwrap_or_default();
+            if bytes > u64::from(self.config.settings.max_batch_bytes) {
+                break;
+            }
+            if let (Some(value), Some(decided)) = (slot.decided(), &slot.hard.decided) {
+                if !stage.decided {
+                    bytes += value.batch().bytes();
+                    let committed = Committed { value: Arc::clone(value), decided: Arc::clone(decided) };
+                    // If the first batch was lost, the peer is behind and needs the latest ones too.
+                    let position = if stage.accepted { sequence } else { first.next() };
+                    commits.push(position.0, value.batch().wire_bytes(), Message::Committed(Box::new(committed)));
+                }
+                continue;
+            }
+            if at >= MAX_SLOTS_PER_RESPONSE {
+                break;
+            }
+            let accepted = slot.hard.accepted.filter(|(subject, _)| active && subject.view == self.view);
+            let Some((subject, signature)) = accepted else { continue };
+            if let Some(value) = slot.hard.value(subject.hash).filter(|_| !stage.accepted) {
+                bytes += value.batch().bytes();
+                let pre_prepare = PrePrepare { view: self.view, sequence, value: Arc::clone(value), signature };
+                proposals.push(sequence.0, value.batch().wire_bytes(), Message::PrePrepare(pre_prepare));
+            }
+            let own = |votes: &super::slots::Votes| {
+                let signed =
+                    votes.of(index).filter(|signed| signed.view == subject.view && signed.hash == subject.hash)?;
+                Some(Vote { subject, signature: signed.signature })
+            };
+            if let Some(vote) = own(&slot.prepares).filter(|_| !stage.prepared) {
+                out.send(to, Message::Prepare(vote), after);
+            }
+            if let Some(vote) = own(&slot.commits).filter(|_| !stage.decided) {
+                out.send(to, Message::Commit(vote), after);
+            }
+        }
+        self.kernel.retransmitter.send(to, commits, None, out);
+        self.retransmit(to, proposals, out);
+    }
+
+    /// Handles a batch with a commit certificate. The batch is final, whatever its view.
+    pub(super) fn on_committed(&mut self, from: NodeId, committed: &Committed, out: &mut Effects) {
+        let Committed { value, decided } = committed;
+        let (sequence, high) = (decided.subject.sequence, self.low().0.saturating_add(self.window()));
+        if sequence <= self.executed || sequence.0 > high {
+            return self.ignore(from, IgnoreReason::NotNeeded, out);
+        }
+        if !decided.certificate.is_quorum(&self.quorum) || decided.subject.hash != value.hash() {
+            return self.ignore(from, IgnoreReason::Malformed, out);
+        }
+        let Some(slot) = self.slots.at(sequence) else { return };
+        if slot.decided().is_some() {
+            return self.ignore(from, IgnoreReason::NotNeeded, out);
+        }
+        self.decide(value, decided);
+        out.note(|| Event::CaughtUp { sequence, from }.into());
+    }
+
+    /// Marks `value` as committed by the valid certificate `decided`.
+    pub(super) fn decide(&mut self, value: &Arc<super::Value>, decided: &Arc<super::CommitCertificate>) {
+        let sequence = decided.subject.sequence;
+        let Some(slot) = self.slots.at(sequence) else { return };
+        let awaited = slot.hard.accepted.is_some_and(|(subject, _)| subject.hash == value.hash())
+            && slot.hard.value(value.hash()).is_none();
+        slot.hard.add_body(Arc::clone(value));
+        slot.hard.decided = Some(Arc::clone(decided));
+        slot.hard.drop_unused();
+        if awaited && sequence > self.low() {
+            self.kernel.persist.slot(sequence).add_body(Arc::clone(value));
+        }
+    }
+
+    pub(super) fn on_fetch_values(
+        &mut self,
+        now: Now,
+        from: NodeId,
+        wanted: &[(Sequence, Hash256)],
+        out: &mut Effects,
+    ) {
+        let (index, voters, pause) = (self.index_of(from), self.quorum.voters().len(), self.pause());
+        if !index.is_some_and(|index| self.bodies.allow(index, voters, now, pause)) {
+            return self.ignore(from, IgnoreReason::NotNeeded, out);
+        }
+        let mut bodies = Retransmission::new(Stream::Bodies, 0);
+        for (sequence, hash) in wanted.iter().take(MAX_SLOTS_PER_RESPONSE) {
+            if let Some(value) = self.slots.get(*sequence).and_then(|slot| slot.hard.value(*hash)) {
+                bodies.push(0, value.batch().wire_bytes(), Message::Body(*sequence, Arc::clone(value)));
+            }
+        }
+        self.kernel.retransmitter.send(from, bodies, None, out);
+    }
+
+    pub(super) fn on_body(&mut self, from: NodeId, sequence: Sequence, value: &Arc<super::Value>, out: &mut Effects) {
+        let wanted = self.slots.get(sequence).and_then(|slot| {
+            let subject = slot.accepted_in(self.view)?;
+            (subject.hash == value.hash() && slot.hard.value(subject.hash).is_none()).then_some(subject)
+        });
+        match wanted {
+            Some(subject) if !self.changing => self.accept_body(subject, Arc::clone(value), out),
+            Some(_) | None => self.ignore(from, IgnoreReason::NotNeeded, out),
+        }
+    }
+}

@@ -1,0 +1,111 @@
+//! Checkpoints and garbage collection (PBFT §4.3).
+//!
+//! Every `checkpoint_interval` sequence numbers, a replica hashes its state and signs the hash. A quorum of matching
+//! signatures makes the checkpoint *stable*. The replica then advances the window (h, h+L] of usable sequence numbers,
+//! and may replace the log up to the checkpoint with the snapshot. The snapshot includes the client sessions and their
+//! cached results.
+//!
+//! Implementation choices that the paper leaves open: the checkpoint state is the executor's snapshot, and only one
+//! snapshot is taken at a time. Committed batches from the last interval before the stable checkpoint stay in memory,
+//! so that slightly lagging replicas can catch up without a state transfer.
+
+use std::sync::Arc;
+
+use quorumscope_base::crypto::Signature;
+use quorumscope_base::replica::{Checkpoint, StableCheckpoint};
+use quorumscope_base::rules::Rules;
+use quorumscope_base::snapshot::{Snapshot, TakenSnapshot};
+use quorumscope_base::types::{NodeId, Now};
+
+use super::event::{Event, IgnoreReason};
+use super::message::Message;
+use super::persist::PersistExt as _;
+use super::{Effects, Pbft};
+
+impl<R: Rules> Pbft<R> {
+    /// Returns the snapshot of the latest stable checkpoint that this replica holds. It may not be durable yet.
+    #[must_use]
+    pub fn snapshot(&self) -> Option<&Arc<Snapshot>> {
+        self.snapshots.newest()
+    }
+
+    pub(super) fn on_snapshot_taken(&mut self, now: Now, taken: TakenSnapshot, out: &mut Effects) {
+        let (low, end) = (self.low(), self.ended.zip(self.successors.as_ref()));
+        let Some(made) = self.snapshots.taken(&self.kernel, low, end, taken) else { return };
+        let checkpoint @ Checkpoint { sequence, index, .. } = made.checkpoint;
+        out.note(|| Event::CheckpointTaken { sequence, index, snapshot: checkpoint.snapshot }.into());
+        if sequence == self.low() {
+            let proven = self.stable.as_ref().map(|stable| stable.checkpoint);
+            return self.snapshots.store_own(&mut self.kernel, made, proven, out);
+        }
+        self.snapshots.pending.push(made);
+        // Do not sign a checkpoint at the last sequence number of the instance. A node that fetched this state without
+        // the final value would not know that the instance has ended, and would execute batches ordered after the end.
+        let is_last = self.ended == Some(sequence) && (self.is_over() || self.successors.is_some());
+        let Some(signer) = self.kernel.signer.as_ref().filter(|_| self.snapshots.is_checkpoint(sequence) && !is_last)
+        else {
+            return;
+        };
+        let signature = signer.sign(&checkpoint.statement(&self.kernel.domain));
+        self.broadcast(&Message::Checkpoint(Box::new((checkpoint, signature))), None, out);
+        self.count_checkpoint(now, self.kernel.id, checkpoint, signature, out);
+    }
+
+    pub(super) fn on_checkpoint(
+        &mut self,
+        now: Now,
+        from: NodeId,
+        checkpoint: Checkpoint,
+        signature: Signature,
+        out: &mut Effects,
+    ) {
+        let sequence = checkpoint.sequence;
+        if sequence <= self.low() {
+            return self.ignore(from, IgnoreReason::NotNeeded, out);
+        }
+        if !self.is_in_window(sequence) {
+            // The sender is either far ahead or Byzantine. Poll the peers to find out.
+            self.timers.poll_soon(now);
+            return self.ignore(from, IgnoreReason::OutsideWindow, out);
+        }
+        if !self.snapshots.is_checkpoint(sequence) {
+            return self.ignore(from, IgnoreReason::Malformed, out);
+        }
+        self.count_checkpoint(now, from, checkpoint, signature, out);
+    }
+
+    fn count_checkpoint(
+        &mut self,
+        now: Now,
+        by: NodeId,
+        checkpoint: Checkpoint,
+        signature: Signature,
+        out: &mut Effects,
+    ) {
+        if let Some(proof) = self.snapshots.votes.add(by, checkpoint, signature, &self.quorum) {
+            self.adopt_stable(now, &Arc::new(proof), out);
+        }
+    }
+
+    /// Adopts a newer stable checkpoint: moves the window and discards what the checkpoint covers (§4.3).
+    pub(super) fn adopt_stable(&mut self, now: Now, proof: &Arc<StableCheckpoint>, out: &mut Effects) {
+        let sequence = proof.checkpoint.sequence;
+        if sequence <= self.low() {
+            return;
+        }
+        self.stable = Some(Arc::clone(proof));
+        self.kernel.persist.stable(Arc::clone(proof));
+        let made = self.snapshots.stabilize(sequence);
+        let by = || proof.certificate.voters().collect();
+        out.note(|| Event::CheckpointStable { sequence, by: by(), held: made.is_some() }.into());
+        if let Some(made) = made {
+            self.snapshots.store_own(&mut self.kernel, made, Some(proof.checkpoint), out);
+        }
+        // A replica that is further behind than any peer retains batches needs a later state, and not these slots.
+        let unneeded = self.snapshots.oldest_retained(self.snapshots.oldest_retained(sequence));
+        self.slots.drop_through(self.snapshots.retained_after(self.executed.min(sequence)).max(unneeded));
+        if self.executed < sequence {
+            self.timers.poll_soon(now);
+        }
+    }
+}

@@ -1,0 +1,84 @@
+//! State transfer.
+//!
+//! A replica needs a snapshot when its peers have discarded the batches that it lacks (PBFT §5.3.2). It fetches the
+//! parts in which a stable checkpoint differs from its own state, stores the result, and replaces its log and state.
+//! [`transfer`](quorumscope_base::replica::transfer) makes the requests and verifies the responses.
+
+use std::sync::Arc;
+
+use quorumscope_base::internal::{ChunkOutcome, Target};
+use quorumscope_base::replica::{Checkpoint, Chunk, FetchChunk, StableCheckpoint};
+use quorumscope_base::rules::Rules;
+use quorumscope_base::types::{NodeId, Now};
+
+use super::event::{Event, IgnoreReason};
+use super::message::{Message, Stable};
+use super::{Effects, Pbft};
+
+impl<R: Rules> Pbft<R> {
+    pub(super) fn on_stable(&mut self, now: Now, from: NodeId, stable: &Stable, out: &mut Effects) {
+        let root = self.config.root().map(|root| &**root);
+        if !stable.proof.is_proven_after(root, &self.quorum) {
+            return self.ignore(from, IgnoreReason::Malformed, out);
+        }
+        self.adopt_stable(now, &stable.proof, out);
+        let proof = &stable.proof;
+        if stable.gone && proof.checkpoint.sequence > self.executed {
+            self.begin_transfer(from, proof, out);
+        }
+    }
+
+    /// Sends the transfer's next requests, or installs its result.
+    pub(super) fn continue_transfer(&mut self, now: Now, out: &mut Effects) {
+        self.snapshots.cancel_transfer_through(self.executed);
+        self.snapshots.poll_transfer(now, &self.kernel, Message::FetchChunk, out);
+        self.install_ready(out);
+    }
+
+    /// Fetches the epoch's root from a signer of the epoch proof, if this replica lacks that state.
+    pub(super) fn fetch_root(&mut self, out: &mut Effects) {
+        let Some(root) = self.config.root().cloned() else { return };
+        let lacks = self.suspended && self.stable.as_ref() == Some(&root.stable);
+        if let Some(source) = self.snapshots.root_source(&root, self.kernel.id).filter(|_| lacks) {
+            self.begin_transfer(source, &root.stable, out);
+        }
+    }
+
+    /// Whether `node` signed the epoch's root. It may serve that state even if it no longer votes.
+    pub(super) fn is_source(&self, node: NodeId) -> bool {
+        self.config.root().is_some_and(|root| root.sources.contains(&node))
+    }
+
+    /// Starts a transfer, or tells the current one about a newer checkpoint.
+    fn begin_transfer(&mut self, from: NodeId, proof: &Arc<StableCheckpoint>, out: &mut Effects) {
+        let Checkpoint { sequence, bytes, .. } = proof.checkpoint;
+        let target = Target::new(Arc::clone(proof), self.config.root(), self.quorum.voters(), self.kernel.id);
+        if self.snapshots.fetch(target, &self.kernel.members) {
+            out.note(|| Event::TransferBegan { sequence, from, bytes }.into());
+        }
+    }
+
+    pub(super) fn on_fetch_chunk(&mut self, from: NodeId, fetch: &FetchChunk, out: &mut Effects) {
+        out.send(from, Message::Chunk(Box::new(self.snapshots.chunk(from, fetch))), None);
+    }
+
+    pub(super) fn on_chunk(&mut self, now: Now, from: NodeId, chunk: &Chunk, out: &mut Effects) {
+        match self.snapshots.on_chunk(now, from, chunk) {
+            ChunkOutcome::Ignored => self.ignore(from, IgnoreReason::NotNeeded, out),
+            ChunkOutcome::Accepted => {}
+            ChunkOutcome::Forged => {
+                let sequence = self.snapshots.fetching().unwrap_or_default();
+                out.note(|| Event::TransferSpoilt { sequence, by: from }.into());
+            }
+        }
+    }
+
+    /// Continues from a fetched snapshot, once the kernel has installed it.
+    fn install_ready(&mut self, out: &mut Effects) {
+        let installed = self.snapshots.install_ready(&mut self.kernel, self.executed);
+        let Some((Checkpoint { sequence, index, .. }, _)) = installed else { return };
+        out.note(|| Event::Transferred { sequence, index }.into());
+        (self.executed, self.suspended) = (sequence, false);
+        self.slots.drop_through(self.snapshots.retained_after(sequence));
+    }
+}

@@ -1,0 +1,153 @@
+//! The externally visible status of a replica.
+//!
+//! [`ReplicaStatus`] extends [`Status`](quorumscope_base::protocol::Status) with PBFT details for the UI, such as which replicas
+//! have voted at each sequence number.
+
+use quorumscope_base::crypto::Hash256;
+use quorumscope_base::protocol::{Role, Status, TransferProgress};
+use quorumscope_base::replica::evidence::Conviction;
+use quorumscope_base::rules::Rules;
+use quorumscope_base::types::{NodeId, Sequence, Term};
+use serde::{Deserialize, Serialize};
+
+use super::Pbft;
+
+/// A replica's current activity.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub enum Phase {
+    /// The replica is in normal-case operation.
+    #[default]
+    Normal,
+    /// The replica is waiting for a new view to start.
+    ViewChange,
+    /// The replica is fetching or installing a snapshot.
+    StateTransfer,
+}
+
+/// The status of one sequence number.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct SlotStatus {
+    /// The sequence number.
+    pub sequence: Sequence,
+    /// The hash of the value that is accepted in this view, or committed.
+    pub hash: Option<Hash256>,
+    /// The number of requests, if the replica has the body.
+    pub requests: Option<u64>,
+    /// The replicas that have sent a prepare, plus the primary if its pre-prepare was accepted.
+    pub prepares: Vec<NodeId>,
+    /// The replicas that have sent a commit.
+    pub commits: Vec<NodeId>,
+    /// Whether the value is prepared at this replica in the current view.
+    pub prepared: bool,
+    /// Whether the value is committed.
+    pub decided: bool,
+    /// Whether the value has been executed.
+    pub executed: bool,
+}
+
+/// The PBFT-specific status of a replica.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct ReplicaStatus {
+    /// The current view.
+    pub view: Term,
+    /// The replica's current activity.
+    pub phase: Phase,
+    /// The primary of `view`.
+    pub primary: Option<NodeId>,
+    /// The sequence number of the stable checkpoint.
+    pub stable: Sequence,
+    /// The last executed sequence number.
+    pub executed: Sequence,
+    /// The number of pending requests.
+    pub waiting: u64,
+    /// The replicas that have sent a view-change message for `view`. Empty unless a view change is in progress.
+    pub view_changes: Vec<NodeId>,
+    /// The slots after the stable checkpoint.
+    pub slots: Vec<SlotStatus>,
+    /// The state transfer in progress. Its offset counts the bytes that were fetched or found to be unchanged.
+    pub transfer: Option<TransferProgress>,
+    /// The convictions that the replica has applied.
+    pub convictions: Vec<Conviction>,
+}
+
+impl<R: Rules> Pbft<R> {
+    pub(super) fn phase(&self) -> Phase {
+        if self.snapshots.fetching().is_some() || self.snapshots.installing.is_some() {
+            Phase::StateTransfer
+        } else if self.changing {
+            Phase::ViewChange
+        } else {
+            Phase::Normal
+        }
+    }
+
+    /// Returns the replica's role. The primary is the leader unless a view change is in progress.
+    #[must_use]
+    pub fn role(&self) -> Role {
+        match self.kernel.signer {
+            None => Role::Learner,
+            Some(_) if self.leads() => Role::Leader,
+            Some(_) => Role::Follower,
+        }
+    }
+
+    pub(crate) fn node_status<D>(&self, detail: D) -> Status<D> {
+        Status {
+            role: self.role(),
+            term: self.term(),
+            leader: self.primary().filter(|_| !self.changing),
+            commit: self.kernel.log.last_index(),
+            applied: self.kernel.applied,
+            durable: self.kernel.persist.durable(),
+            timer: self.timers.request,
+            detail: Some(Box::new(detail)),
+            ..Status::default()
+        }
+    }
+
+    /// Returns the PBFT-specific status, as shown in the UI.
+    #[must_use]
+    pub fn replica(&self) -> ReplicaStatus {
+        let slots = self.slots.following(self.low()).map(|(at, slot)| self.slot_status(at, slot)).collect();
+        ReplicaStatus { slots, ..self.summary() }
+    }
+
+    /// The PBFT-specific status without `slots`.
+    pub fn summary(&self) -> ReplicaStatus {
+        let changes = self.view_changes.of(self.view).map(|change| change.replica);
+        ReplicaStatus {
+            view: self.view,
+            phase: self.phase(),
+            primary: self.primary(),
+            stable: self.low(),
+            executed: self.executed,
+            waiting: self.kernel.pool.requests(),
+            view_changes: if self.changing { changes.collect() } else { Vec::new() },
+            transfer: self.snapshots.progress(),
+            convictions: self.accuser.convictions().to_vec(),
+            slots: Vec::new(),
+        }
+    }
+
+    fn slot_status(&self, sequence: Sequence, slot: &super::slots::Slot) -> SlotStatus {
+        let accepted = slot.accepted_in(self.view).map(|subject| subject.hash);
+        let hash = accepted.or_else(|| slot.hard.decided.as_ref().map(|decided| decided.subject.hash));
+        let voters = self.quorum.voters();
+        let voters_of = |votes: &super::slots::Votes| {
+            let same = votes.in_view(self.view).filter(|(_, voters_of)| hash.is_none_or(|hash| voters_of.hash == hash));
+            same.filter_map(|(index, _)| voters.get(index).copied()).collect::<Vec<NodeId>>()
+        };
+        let ordered = self.primary().filter(|_| accepted.is_some());
+        let prepares = voters_of(&slot.prepares).into_iter().chain(ordered);
+        SlotStatus {
+            sequence,
+            hash,
+            requests: hash.and_then(|hash| slot.hard.value(hash)).map(|value| value.batch().len() as u64),
+            prepares: quorumscope_base::small_sort::distinct(prepares),
+            commits: voters_of(&slot.commits),
+            prepared: slot.is_prepared_in(self.view),
+            decided: slot.hard.decided.is_some(),
+            executed: sequence <= self.executed,
+        }
+    }
+}

@@ -1,0 +1,98 @@
+//! Tests that Byzantine replicas are convicted and honest ones are not, even after crashes, restarts and view changes.
+
+use proptest::prelude::*;
+use quorumscope_base::quorum::ByzantineQuorum;
+use quorumscope_base::replica::evidence::Offence;
+use quorumscope_base::rules::Rule;
+use quorumscope_base::testing::cluster::{FAULTY, Network, pick_byzantine};
+use quorumscope_base::testing::evidence::{Gathered, Tally};
+use quorumscope_base::testing::{costly_seeds, sweep};
+use quorumscope_base::types::NodeId;
+
+use super::cluster::{Cluster, n, settings};
+use crate::accuse::attestations_in_pbft;
+use crate::testing::pbft_settings;
+
+/// The attestations in all messages of a run.
+fn gather(cluster: &Cluster) -> Gathered {
+    let (domain, quorum) = (pbft_settings(settings(4)).domain(), ByzantineQuorum::of(&cluster.voters(), false));
+    let mut gathered = Gathered::default();
+    for (from, _, message) in &cluster.sent {
+        attestations_in_pbft(message, *from, &quorum, &mut |by, signed| gathered.take(&domain, by, signed));
+    }
+    gathered
+}
+
+/// Runs a cluster under random faults and asserts that only nodes in `byzantine_nodes` are convicted.
+fn judge_run(nodes: u32, seed: u64, rounds: u64, byzantine_nodes: &[NodeId], tally: &mut Tally) {
+    let mut cluster = Cluster::new(nodes, seed).with_byzantine(byzantine_nodes.to_vec());
+    cluster.rough_run(rounds);
+    gather(&cluster).judge(&pbft_settings(settings(nodes)).domain(), byzantine_nodes, seed, tally);
+}
+
+/// The runs contain 125 Byzantine replicas in total.
+#[test]
+fn only_byzantine_replicas_are_convicted() {
+    let mut tally = Tally::default();
+    for seed in costly_seeds(0..100) {
+        let nodes = if seed % 4 == 3 { 7 } else { 4 };
+        judge_run(nodes, seed, 25, &pick_byzantine(nodes, seed), &mut tally);
+    }
+    if sweep::is_whole() {
+        let all = [Offence::TwoValues, Offence::HidPrepared, Offence::UnfoundedNewView, Offence::TwoNewViews];
+        assert_eq!(tally.offences, all.into());
+        tally.assert_above(20_000, 100);
+    }
+}
+
+#[test]
+fn known_convictions_are_prefix_of_committed_ones() {
+    let mut decided = 0;
+    for seed in sweep::seeds(0..20) {
+        let mut cluster = Cluster::new(4, seed).with_f_byzantine();
+        cluster.rough_run(25);
+        cluster.run(3_000);
+        for node in cluster.honest() {
+            let (recorded, known) = (node.machine().convicted(), node.protocol().accuser.convictions());
+            assert!(recorded.starts_with(known), "seed {seed}: a replica knows {known:?} of {recorded:?}");
+            decided += known.len();
+        }
+    }
+    assert!(decided > 20 || !sweep::is_whole(), "{decided} times");
+}
+
+/// If votes are sent before they are durable, crashes alone make replicas equivocate.
+#[test]
+fn replica_losing_unpersisted_votes_is_convicted() {
+    for (rule, of) in
+        [(Rule::PbftPersistBeforePrepare, Offence::TwoValues), (Rule::PbftPersistBeforeCommit, Offence::HidPrepared)]
+    {
+        let forgets = |seed| {
+            let mut cluster = Cluster::without(4, seed, rule);
+            cluster.network = Network { sync: (20_000, 400_000), ..FAULTY };
+            for number in 1..=40 {
+                cluster.submit_at(&[1, 2, 3, 4].map(n), 1, &[number]);
+                cluster.pause(60);
+                if number % 4 == 0 {
+                    let node = cluster.any_node();
+                    cluster.restart(node.0);
+                }
+            }
+            gather(&cluster)
+                .convicted(&pbft_settings(settings(4)).domain())
+                .values()
+                .any(|offences| offences.contains(&of))
+        };
+        assert!((0..200).any(forgets), "without {rule:?}, no run is {of:?}");
+    }
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(costly_seeds(0..256).count() as u32))]
+    #[test]
+    fn honest_statements_never_form_evidence(seed in any::<u64>(), seven in 0..4u32, lying in any::<bool>()) {
+        let nodes = if seven == 0 { 7 } else { 4 };
+        let byzantine_nodes = if lying { pick_byzantine(nodes, seed) } else { Vec::new() };
+        judge_run(nodes, seed, 20, &byzantine_nodes, &mut Tally::default());
+    }
+}

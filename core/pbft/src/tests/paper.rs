@@ -1,0 +1,172 @@
+//! Tests of properties stated in the PBFT paper.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use quorumscope_base::crypto::{Identity, Signature, Signer, Statement};
+use quorumscope_base::executor::{Executor, Output};
+use quorumscope_base::protocol::{Input, Outcome, Protocol as _};
+use quorumscope_base::replica::Signers;
+use quorumscope_base::testing::executor::RecordingMachine;
+use quorumscope_base::testing::{TestSigner, bundle};
+use quorumscope_base::types::{LogIndex, NodeId};
+
+use super::cluster::{Cluster, ClusterExt as _, n};
+use crate::{Event, Pbft, Phase};
+
+/// §4.2: "a request is executed by a replica once it is committed-local and all requests with lower numbers are
+/// executed", and §4.1: the client waits for f+1 replies.
+#[test]
+fn fault_free_requests_execute_in_same_order() {
+    let mut cluster = Cluster::new(4, 1);
+    for number in 1..=20 {
+        cluster.submit_one(1, &[number]);
+        cluster.run(3);
+    }
+    assert!(cluster.run_until(1_000, Cluster::all_done), "executed: {}", cluster.executed(1));
+    cluster.settle(100);
+    assert_eq!((1..=4).map(|node| cluster.view(node)).collect::<Vec<_>>(), [0; 4]);
+}
+
+/// §4.4: a crashed primary is replaced by a view change, and no request is lost.
+#[test]
+fn silent_primary_is_replaced() {
+    let mut cluster = Cluster::new(4, 1);
+    cluster.crash(1);
+    cluster.submit_one(1, &[1]);
+    assert!(cluster.run_until(3_000, Cluster::all_done), "views: {:?}", [2, 3, 4].map(|node| cluster.view(node)));
+    assert!(cluster.noted(2, |event| matches!(event, Event::NewViewMade { .. })));
+    cluster.submit_at(&[n(2)], 1, &[2]);
+    assert!(cluster.run_until(100, Cluster::all_done), "the new primary orders at once");
+    cluster.assert_agreement();
+}
+
+/// §4.2: n−1 pre-prepares, (n−1)² prepares and n(n−1) commits order a batch: 2n(n−1) messages.
+#[test]
+fn batch_takes_2n_times_n_minus_1_messages() {
+    for (nodes, expected) in [(1, 0), (2, 4), (4, 24), (7, 84), (10, 180)] {
+        let mut cluster = Cluster::new(nodes, 1);
+        cluster.submit_one(1, &[1, 2, 3]);
+        cluster.run(60);
+        assert_eq!(cluster.sent.len(), expected, "{nodes} replicas");
+        assert!((1..=nodes).all(|node| cluster.executed(node) == 1));
+    }
+}
+
+/// A signer that counts its signatures.
+#[derive(Debug)]
+struct Counted(TestSigner, Arc<AtomicU64>);
+
+impl Signer for Counted {
+    fn identity(&self) -> Identity {
+        self.0.identity()
+    }
+
+    fn sign(&self, statement: &Statement) -> Signature {
+        self.1.fetch_add(1, Ordering::Relaxed);
+        self.0.sign(statement)
+    }
+}
+
+/// Counts the signatures of all replicas.
+#[derive(Debug)]
+struct CountedKeys(Arc<AtomicU64>);
+
+impl Signers for CountedKeys {
+    fn signer(&self, node: NodeId) -> Option<Arc<dyn Signer>> {
+        Some(Arc::new(Counted(TestSigner(Identity::Node(node)), Arc::clone(&self.0))))
+    }
+}
+
+/// A replica signs exactly one pre-prepare or prepare and one commit per batch, and one reply per request.
+#[test]
+fn replica_signs_twice_per_batch_and_once_per_reply() {
+    for (nodes, requests) in [(4, 1), (4, 5), (7, 3)] {
+        let count = Arc::new(AtomicU64::new(0));
+        let mut cluster = Cluster::new(nodes, 1);
+        cluster.config.signers = Arc::new(CountedKeys(Arc::clone(&count)));
+        (1..=nodes).for_each(|node| cluster.restart(node));
+        cluster.submit_one(1, &(1..=requests).collect::<Vec<_>>());
+        cluster.run(60);
+        assert_eq!(count.load(Ordering::Relaxed), u64::from(nodes) * (2 + requests));
+    }
+}
+
+/// An idle replica sends only occasional status reports.
+#[test]
+fn idle_cluster_sends_few_messages() {
+    let mut cluster = Cluster::new(4, 1);
+    for number in 1..=9 {
+        cluster.submit_one(1, &[number]);
+        cluster.run(20);
+    }
+    cluster.run(1_000);
+    cluster.sent.clear();
+    cluster.run(10_000);
+    assert!(cluster.sent.len() <= 12 * 21, "{} messages in ten seconds", cluster.sent.len());
+    assert_eq!(cluster.view(1), 0);
+}
+
+/// §4.3: a stable checkpoint discards the entries that it covers, in memory and on disk.
+#[test]
+fn checkpoints_bound_log_and_store() {
+    let mut cluster = Cluster::new(4, 1);
+    for number in 1..=60 {
+        cluster.submit_one(1, &[number]);
+        cluster.run(8);
+    }
+    cluster.wait_for(1_000, Cluster::all_done);
+    cluster.run(100);
+    for node in 1..=4 {
+        let (replica, image) = (cluster.replica(node), cluster.node(node).disk());
+        assert!(replica.log().iter().count() < 16, "the log of {node}");
+        assert!(image.hard.slots.len() < 16 && image.log.len() < 16, "the store of {node}");
+        assert_eq!(image.snapshot.as_ref().map(|snapshot| snapshot.meta.index), Some(image.base.index));
+    }
+    cluster.assert_agreement();
+}
+
+/// A replica fetches a certified snapshot in chunks if its peers have discarded the entries that it needs.
+#[test]
+fn lagging_replica_fetches_stable_checkpoint() {
+    let mut cluster = Cluster::new(4, 1);
+    cluster.crash(4);
+    for number in 1..=60 {
+        cluster.submit_one(1, &[number]);
+        cluster.run(8);
+    }
+    cluster.wait_for(1_000, Cluster::all_done);
+    cluster.restart(4);
+    cluster.settle(2_000);
+    assert!(cluster.noted(4, |event| matches!(event, Event::Transferred { .. })));
+    assert_eq!(cluster.executed(4), cluster.executed(1));
+    assert_eq!(cluster.replica(4).replica().phase, Phase::Normal);
+}
+
+/// An immediate executor reports only results and snapshots. The replica can restart from its writes.
+#[test]
+fn immediate_executor_needs_no_reports() {
+    let cluster = Cluster::new(1, 1);
+    let (disk, now) = (cluster.node(1).disk().clone(), cluster.clock(0));
+    let mut node = Executor::<Pbft<_>, _>::recover(&cluster.config, n(1), disk, RecordingMachine::default(), 0, now);
+    for number in 1..=9 {
+        let mut outputs = Vec::new();
+        node.step(now, Input::Requests(vec![bundle(1, &[number], 3)]), |output| outputs.push(output)).unwrap();
+        assert!(matches!(&outputs[..], [Output::Response(.., Outcome::Replied(reply))] if reply.index.0 == number));
+        assert_eq!(node.protocol().log().base().index, LogIndex(number / 4 * 4), "a snapshot after four batches");
+    }
+    let again = Pbft::recover(&cluster.config, n(1), &node.image(), 0, now);
+    assert_eq!((again.executed(), again.log()), (node.protocol().executed(), node.protocol().log()));
+}
+
+/// The summary is the status without the table of slots.
+#[test]
+fn status_summary_omits_only_slots() {
+    let mut cluster = Cluster::new(4, 1);
+    cluster.submit_one(1, &[1]);
+    cluster.run(20);
+    let mut status = cluster.replica(2).status();
+    let slots = std::mem::take(&mut status.detail.as_mut().expect("PBFT has a detail").slots);
+    assert_eq!(slots.len(), 1);
+    assert_eq!(cluster.replica(2).status_summary(), status);
+}

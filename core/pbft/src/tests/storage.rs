@@ -1,0 +1,28 @@
+//! Tests of what a replica writes during a view change.
+
+use std::collections::BTreeSet;
+
+use super::cluster::{Cluster, ClusterExt as _, n};
+
+/// The new view proposes the three executed batches again. Their bodies are not written a second time, and are still
+/// on disk.
+#[test]
+fn view_change_writes_no_stored_body() {
+    let mut cluster = Cluster::new(4, 1);
+    for number in 1..=3 {
+        cluster.submit_one(1, &[number]);
+        cluster.run(20);
+    }
+    cluster.crash(1);
+    cluster.submit_at(&[2, 3, 4].map(n), 1, &[4]);
+    let mut with_body = BTreeSet::new();
+    for _ in 0..1_000 {
+        cluster.tick(1);
+        let writes = (2..=4).flat_map(|node| &cluster.node(node).outbox.writes);
+        let slots = writes.filter_map(|write| write.hard.as_ref()).flat_map(|hard| &hard.slots);
+        with_body.extend(slots.filter(|(_, slot)| !slot.values.is_empty()).map(|(sequence, _)| sequence.0));
+        assert!(cluster.node(2).disk().hard.slots.iter().all(|(_, slot)| slot.values.len() == 1));
+    }
+    assert!(cluster.all_done() && cluster.view(2) == 1);
+    assert_eq!(with_body, BTreeSet::from([4]));
+}

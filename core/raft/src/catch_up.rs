@@ -1,0 +1,209 @@
+//! Catch-up by snapshot: the leader's side.
+//!
+//! If a follower needs entries that have been compacted, the leader sends its snapshot in chunks (Raft paper §7). This
+//! implementation adds the following, so that a follower catches up while clients keep writing:
+//! * Chunks are pipelined within a window. The receiver reports how many bytes it has, so an interrupted transfer can
+//!   resume. A new leader starts at byte 0.
+//! * During a transfer, heartbeats are empty chunks that poll the receiver's offset. A chunk counts as lost only if the
+//!   reply to a later heartbeat round lacks it, so a slow link causes no retransmissions.
+//! * A transfer that starts again at byte 0 takes the newest snapshot. A transfer that makes progress keeps its
+//!   snapshot, because it might otherwise never finish.
+//! * The leader retains the log after that snapshot until the follower has caught up (`raft.catch-up-retains-log`).
+//!   `Log::compaction_point` states the bound.
+//!
+//! `snapshot` has the follower's side.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use quorumscope_base::internal::{SendWindow, catch_up_deadline};
+use quorumscope_base::quorum::QuorumSystem;
+use quorumscope_base::rules::{Rule, Rules};
+use quorumscope_base::snapshot::Snapshot;
+use quorumscope_base::types::{LogIndex, NodeId, Now, Term};
+
+use super::message::{InstallOutcome, InstallSnapshot, InstallSnapshotReply, Message};
+use super::progress::{Mode, OutgoingSnapshot, Progress, Retention};
+use super::role::Role;
+use super::{Effects, Event, IgnoreReason, Raft};
+
+impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
+    /// Starts a snapshot transfer to a follower whose next entry has been compacted.
+    #[inline(never)]
+    pub(super) fn start_transfer(&mut self, position: usize, out: &mut Effects) {
+        if self.edge_at(position).is_some() {
+            return self.project_for(position, out);
+        }
+        let Some(snapshot) = self.snapshots.latest.clone() else {
+            out.check(false, "compacted entries are covered by a snapshot");
+            return;
+        };
+        self.transfer(position, snapshot, out);
+    }
+
+    /// Replaces the follower's transfer with one of the newest snapshot.
+    fn restart_transfer(&mut self, position: usize, out: &mut Effects) {
+        let Some(progress) = self.progress_at(position) else { return };
+        progress.mode = Mode::Probe { sent: false };
+        self.start_transfer(position, out);
+    }
+
+    /// Switches the follower to `Mode::Snapshot` and sends the first chunk.
+    pub(super) fn transfer(&mut self, position: usize, snapshot: Arc<Snapshot>, out: &mut Effects) {
+        let base = self.log.base().index;
+        let Some(progress) = self.progress_at(position) else { return };
+        let (follower, next) = (progress.node, progress.next);
+        let (index, bytes) = (snapshot.meta.index, snapshot.data.len() as u64);
+        progress.mode = Mode::Snapshot(Box::new(OutgoingSnapshot { snapshot, window: SendWindow::at(0) }));
+        out.note(|| match &progress.edge {
+            None => Event::SnapshotTransferStarted { follower, next, base, index, bytes },
+            Some(edge) => Event::ProjectionSent { edge: edge.node, index, bytes },
+        });
+        self.send_chunks(position, out);
+    }
+
+    /// Fills the follower's window with chunks. If the data is not available yet, the next reply triggers a retry.
+    fn send_chunks(&mut self, position: usize, out: &mut Effects) {
+        let (term, round, settings) = (self.hard.current_term, self.round(), self.config.snapshots);
+        let Some(Progress { node, mode: Mode::Snapshot(sending), .. }) = self.progress_at(position) else { return };
+        while let Some(offset) = sending.window.next(settings.chunks_in_flight)
+            && let Some(data) = sending.snapshot.data.part(offset, settings.chunk_bytes)
+            && !data.is_empty()
+        {
+            sending.window.on_sent(offset + data.len() as u64, round);
+            out.send(*node, chunk(&sending.snapshot, term, round, offset, data), None);
+        }
+    }
+
+    /// Sends an empty chunk as a heartbeat during a transfer. The reply reports the follower's offset, which reveals
+    /// lost chunks. Without this, message loss could leave the follower stuck in `Mode::Snapshot`.
+    pub(super) fn poll_offset(&mut self, position: usize, out: &mut Effects) {
+        let (term, round, retries) = (self.hard.current_term, self.round(), self.on(Rule::SnapshotRetry));
+        let Some(Progress { node, mode: Mode::Snapshot(sending), .. }) = self.progress_at(position) else { return };
+        let heartbeat = if retries {
+            chunk(&sending.snapshot, term, round, sending.window.acknowledged(), Bytes::new())
+        } else {
+            Message::AppendEntries(super::AppendEntries {
+                term,
+                prev_log_index: LogIndex::ZERO,
+                prev_log_term: Term(0),
+                entries: quorumscope_base::entry::Entries::new(),
+                leader_commit: LogIndex::ZERO,
+                round: 0,
+            })
+        };
+        out.send(*node, heartbeat, None);
+    }
+
+    pub(super) fn on_install_snapshot_reply(
+        &mut self,
+        now: Now,
+        follower: NodeId,
+        reply: &InstallSnapshotReply,
+        out: &mut Effects,
+    ) {
+        if reply.term < self.hard.current_term {
+            out.note(|| Event::MessageIgnored { from: follower, reason: IgnoreReason::StaleTerm });
+            return;
+        }
+        let position = self.on_contact(now, follower, reply.round);
+        let until = catch_up_deadline(now.mono, self.config.election_timeout.1);
+        let mut was_silent = false;
+        if let Some((_, progress)) = self.progress_of(follower)
+            && let Mode::Snapshot(sending) = &progress.mode
+        {
+            was_silent = progress.retention.replace(Retention { until, matched: progress.matched }).is_none();
+            if reply.outcome == InstallOutcome::Installed && sending.snapshot.meta.index == reply.index {
+                // If the log has been compacted further in the meantime, another transfer starts immediately.
+                progress.mode = Mode::Probe { sent: false };
+                out.note(|| Event::SnapshotTransferEnded { follower, index: reply.index });
+            }
+        }
+        match reply.outcome {
+            InstallOutcome::Received { offset } => self.on_received(follower, reply, offset, was_silent, out),
+            InstallOutcome::Installed => self.on_matched(follower, position, reply.index, out),
+            // This reply carries the follower's newer term, which `receive` has already adopted.
+            InstallOutcome::StaleTerm => {}
+        }
+    }
+
+    /// Advances or rewinds the follower's window, and fills it. `was_silent` is whether the log was not retained for
+    /// the follower until this reply.
+    fn on_received(
+        &mut self,
+        follower: NodeId,
+        reply: &InstallSnapshotReply,
+        offset: u64,
+        was_silent: bool,
+        out: &mut Effects,
+    ) {
+        let (round, base, newest) = (self.round(), self.log.base().index, self.snapshots.index());
+        let horizon = if self.on(Rule::SnapshotRetry) { reply.round } else { 0 };
+        let Some((position, progress)) = self.progress_of(follower) else {
+            out.note(|| Event::MessageIgnored { from: follower, reason: IgnoreReason::WrongRole });
+            return;
+        };
+        let Mode::Snapshot(sending) = &mut progress.mode else {
+            out.note(|| Event::MessageIgnored { from: follower, reason: IgnoreReason::Outdated });
+            return;
+        };
+        let index = sending.snapshot.meta.index;
+        if was_silent && index < base {
+            // The follower would need another snapshot after this one.
+            return self.restart_transfer(position, out);
+        }
+        if reply.index != index || offset > sending.snapshot.data.len() as u64 {
+            out.note(|| Event::MessageIgnored { from: follower, reason: IgnoreReason::Outdated });
+            return;
+        }
+        if sending.window.on_ack(offset, round, horizon) {
+            if offset == 0 && index < newest {
+                return self.restart_transfer(position, out);
+            }
+            out.note(|| Event::SnapshotTransferResumed { follower, index, offset });
+        }
+        self.send_chunks(position, out);
+    }
+
+    /// Ends log retention for followers that have caught up or are silent, and releases the outdated snapshots of
+    /// silent followers. Called on every heartbeat, which keeps this work off the replication path.
+    pub(super) fn update_retention(&mut self, now: Now, out: &mut Effects) {
+        let (commit, base, retries) = (self.commit_index, self.log.base().index, self.on(Rule::SnapshotRetry));
+        let until = catch_up_deadline(now.mono, self.config.election_timeout.1);
+        for position in 0.. {
+            let Some(progress) = self.progress_at(position) else { return };
+            let matched = progress.matched;
+            progress.retention = match progress.retention {
+                Some(_) if matched >= commit => None,
+                Some(retention) if matched > retention.matched => Some(Retention { until, matched }),
+                retention => retention.filter(|retention| now.mono < retention.until),
+            };
+            let is_outdated = matches!(&progress.mode, Mode::Snapshot(sending) if sending.snapshot.meta.index < base);
+            // A projection is expensive, so an edge gets a new one only once it responds.
+            if is_outdated && progress.retention.is_none() && progress.edge.is_none() && retries {
+                self.restart_transfer(position, out);
+            }
+        }
+    }
+
+    /// Returns, for each follower that is catching up, the index after which it needs the log.
+    pub(super) fn catch_up_positions(&self) -> Vec<LogIndex> {
+        let Role::Leader(leader) = &self.role else { return Vec::new() };
+        let position = |progress: &Progress| match &progress.mode {
+            Mode::Snapshot(sending) => sending.snapshot.meta.index,
+            Mode::Probe { .. } | Mode::Replicate => progress.matched,
+        };
+        let retains = self.on(Rule::CatchUpRetainsLog);
+        leader.progress.iter().filter(|progress| retains && progress.retention.is_some()).map(position).collect()
+    }
+
+    fn progress_at(&mut self, position: usize) -> Option<&mut Progress> {
+        let Role::Leader(leader) = &mut self.role else { return None };
+        leader.progress.get_mut(position)
+    }
+}
+
+fn chunk(snapshot: &Snapshot, term: Term, round: u64, offset: u64, data: Bytes) -> Message {
+    let (meta, total) = (snapshot.meta.clone(), snapshot.data.len() as u64);
+    Message::InstallSnapshot(Box::new(InstallSnapshot { term, meta, total, offset, data, round }))
+}

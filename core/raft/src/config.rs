@@ -1,0 +1,367 @@
+//! Raft configuration and its validation.
+//!
+//! Defaults are the Raft paper's (§5.2, §5.6): election timeouts of 150–300 ms,
+//! a heartbeat every 50 ms.
+
+use quorumscope_base::rules::{AllOn, Rule, Rules};
+use quorumscope_base::types::{NodeId, TimeDelta};
+use serde::{Deserialize, Serialize};
+
+/// Settings of a Raft cluster, the same on all its nodes.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Config<R = AllOn> {
+    /// The initial voters, sorted and without duplicates. Only used on first start; after that, the node reads the
+    /// membership from its store.
+    pub voters: Vec<NodeId>,
+    /// The inclusive range from which election timeouts are chosen at random.
+    pub election_timeout: (TimeDelta, TimeDelta),
+    /// The interval between heartbeats. Must be non-zero and shorter than the minimum election timeout.
+    pub heartbeat: TimeDelta,
+    /// Enables Pre-Vote: a node checks that it could win before starting an election (thesis §9.6).
+    pub pre_vote: bool,
+    /// Maximum number of entries in one AppendEntries request.
+    pub max_entries_per_append: u32,
+    /// Maximum number of unacknowledged entries in flight to each follower.
+    pub max_entries_in_flight: u32,
+    /// Maximum number of uncommitted entries. Further proposals are rejected as overloaded.
+    pub max_uncommitted: u32,
+    /// Maximum payload bytes in one AppendEntries request. A single larger entry is still sent.
+    pub max_bytes_per_append: u32,
+    /// Maximum unacknowledged payload bytes in flight to each follower. A single larger entry is still sent if nothing
+    /// else is in flight.
+    pub max_bytes_in_flight: u32,
+    /// Maximum uncommitted payload bytes. Further proposals are rejected as overloaded.
+    pub max_uncommitted_bytes: u32,
+    /// Maximum payload size of one entry, in bytes. The leader rejects larger proposals. Must not exceed
+    /// `max_uncommitted_bytes`, so that an idle leader accepts every valid proposal.
+    pub max_entry_bytes: u32,
+    /// The safety and liveness rules that are enabled.
+    pub rules: R,
+    /// Snapshot triggers and transfer limits.
+    pub snapshots: SnapshotConfig,
+    /// A leader that hears from no quorum for an election timeout steps down (thesis §6.2), and a node that hears from
+    /// a leader grants no votes (§4.2.3). Leases depend on both.
+    pub check_quorum: bool,
+    /// Maximum clock drift relative to real time, in parts per million. The leader's lease is shortened to allow for
+    /// it. Must be below 1,000,000.
+    pub drift_bound_ppm: u32,
+    /// Zones in order of preference for leadership. Nodes in no zone come last. Empty means no preference.
+    pub leader_zones: Vec<Vec<NodeId>>,
+    /// The zone of each node, sorted by node ID. A learner, observer or edge outside the leader's zone receives entries
+    /// from a voter in its own zone, if there is one. If empty, the leader replicates to all nodes directly.
+    #[serde(default)]
+    pub zones: Vec<(NodeId, u32)>,
+}
+
+/// Snapshot triggers and transfer limits (Raft paper §7; thesis §5.1). Zero disables a trigger. If all triggers are
+/// disabled, a node takes snapshots only on request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct SnapshotConfig {
+    /// Take a snapshot once this many entries have been applied since the last one.
+    pub threshold: u32,
+    /// Take a snapshot once the log has grown by this many payload bytes since the last compaction.
+    pub threshold_bytes: u32,
+    /// Take a snapshot after this interval, if any entry has been applied since the last one. This does not set a
+    /// timer: it is checked when the node handles other input.
+    pub interval: TimeDelta,
+    /// Number of entries to keep before the snapshot's index, so that slightly lagging followers can catch up from the
+    /// log.
+    pub retained_entries: u32,
+    /// Maximum size of a snapshot chunk, in bytes.
+    pub chunk_bytes: u32,
+    /// Maximum number of unacknowledged chunks in flight to each follower.
+    pub chunks_in_flight: u32,
+    /// For followers that catch up from a snapshot, a leader retains up to this many bytes of log plus the size of its
+    /// newest snapshot. Each entry counts as its payload plus 64 bytes.
+    pub catch_up_bytes: u32,
+    /// Maximum size of an incoming snapshot, in bytes. Limits the memory or disk space that a peer can occupy.
+    pub max_bytes: u32,
+}
+
+impl Default for SnapshotConfig {
+    fn default() -> Self {
+        Self {
+            threshold: 0,
+            threshold_bytes: 0,
+            interval: TimeDelta(0),
+            retained_entries: 64,
+            chunk_bytes: 64 << 10,
+            chunks_in_flight: 8,
+            catch_up_bytes: 1 << 20,
+            max_bytes: 64 << 20,
+        }
+    }
+}
+
+impl<R: Rules> Config<R> {
+    /// Creates a configuration for `voters` with the paper's default timeouts.
+    #[must_use]
+    pub fn new(voters: Vec<NodeId>, rules: R) -> Self {
+        Self {
+            voters: quorumscope_base::small_sort::distinct(voters),
+            election_timeout: (TimeDelta::from_millis(150), TimeDelta::from_millis(300)),
+            heartbeat: TimeDelta::from_millis(50),
+            pre_vote: true,
+            max_entries_per_append: 64,
+            max_entries_in_flight: 4_096,
+            max_uncommitted: 16_384,
+            max_bytes_per_append: 1 << 20,
+            max_bytes_in_flight: 8 << 20,
+            max_uncommitted_bytes: 32 << 20,
+            max_entry_bytes: 1 << 20,
+            rules,
+            snapshots: SnapshotConfig::default(),
+            check_quorum: true,
+            drift_bound_ppm: 20_000,
+            leader_zones: Vec::new(),
+            zones: Vec::new(),
+        }
+    }
+
+    /// Returns the zone of `node`, if one is configured.
+    #[must_use]
+    pub fn zone_of(&self, node: NodeId) -> Option<u32> {
+        let at = self.zones.binary_search_by(|(zoned, _)| zoned.cmp(&node)).ok()?;
+        self.zones.get(at).map(|(_, zone)| *zone)
+    }
+
+    /// Returns the lease duration on the leader's clock: T(1−ρ)/(1+ρ), where T is the minimum election timeout and ρ is
+    /// the drift bound. This covers the worst case, in which the leader's clock runs slow and a voter's clock runs
+    /// fast.
+    #[must_use]
+    pub fn lease(&self) -> TimeDelta {
+        let shortest = self.election_timeout.0.0;
+        if !self.rules.on(Rule::LeaseDriftBound) {
+            return TimeDelta(shortest);
+        }
+        let drift = u64::from(self.drift_bound_ppm);
+        TimeDelta(shortest.saturating_mul(1_000_000_u64.saturating_sub(drift)) / (1_000_000 + drift))
+    }
+
+    /// Validates the configuration.
+    ///
+    /// # Errors
+    /// Returns the first invalid setting.
+    pub fn validate(&self) -> Result<(), ConfigError> {
+        let (low, high) = self.election_timeout;
+        if self.voters.is_empty() {
+            return Err(ConfigError::NoVoters);
+        }
+        if !self.voters.is_sorted_by(|a, b| a < b) {
+            return Err(ConfigError::VotersUnsorted);
+        }
+        if !self.zones.is_sorted_by(|(a, _), (b, _)| a < b) {
+            return Err(ConfigError::ZonesUnsorted);
+        }
+        if low > high || low == TimeDelta(0) {
+            return Err(ConfigError::ElectionTimeout { low, high });
+        }
+        if self.heartbeat == TimeDelta(0) || self.heartbeat >= low {
+            return Err(ConfigError::Heartbeat { heartbeat: self.heartbeat, low });
+        }
+        if self.drift_bound_ppm >= 1_000_000 {
+            return Err(ConfigError::Drift { ppm: self.drift_bound_ppm });
+        }
+        for (name, value) in [
+            ("max_entries_per_append", self.max_entries_per_append),
+            ("max_entries_in_flight", self.max_entries_in_flight),
+            ("max_uncommitted", self.max_uncommitted),
+            ("max_bytes_per_append", self.max_bytes_per_append),
+            ("max_entry_bytes", self.max_entry_bytes),
+            ("snapshot_chunk_bytes", self.snapshots.chunk_bytes),
+            ("snapshot_chunks_in_flight", self.snapshots.chunks_in_flight),
+            ("max_snapshot_bytes", self.snapshots.max_bytes),
+        ] {
+            if value == 0 {
+                return Err(ConfigError::Zero { name });
+            }
+        }
+        let mut placed: Vec<NodeId> = self.leader_zones.iter().flatten().copied().collect();
+        quorumscope_base::small_sort::sort(&mut placed, |a, b| a < b);
+        if let Some(pair) = placed.windows(2).find(|pair| pair[0] == pair[1]) {
+            return Err(ConfigError::ZoneTwice { node: pair[0] });
+        }
+        if self.leader_zones.iter().any(Vec::is_empty) {
+            return Err(ConfigError::ZoneEmpty);
+        }
+        let (window, append) = (self.max_bytes_in_flight, self.max_bytes_per_append);
+        if window < append {
+            return Err(ConfigError::Window { window, append });
+        }
+        let (uncommitted, entry) = (self.max_uncommitted_bytes, self.max_entry_bytes);
+        if uncommitted < entry {
+            return Err(ConfigError::Uncommitted { uncommitted, entry });
+        }
+        Ok(())
+    }
+}
+
+/// Formats a duration in milliseconds, such as `150 ms` or `0.25 ms`.
+fn ms(span: TimeDelta) -> String {
+    let decimals = format!("{:03}", span.0 % 1_000);
+    match decimals.trim_end_matches('0') {
+        "" => format!("{} ms", span.0 / 1_000),
+        decimals => format!("{}.{decimals} ms", span.0 / 1_000),
+    }
+}
+
+/// An invalid Raft configuration.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum ConfigError {
+    /// The list of voters is empty.
+    #[error("a cluster needs at least one voter")]
+    NoVoters,
+    /// `voters` is not sorted or contains a duplicate.
+    #[error("voters must be sorted and unique")]
+    VotersUnsorted,
+    /// `zones` is not sorted or lists a node twice.
+    #[error("zones must be sorted by node, with each node in only one zone")]
+    ZonesUnsorted,
+    /// The `election_timeout` range is empty or starts at zero.
+    #[error("election_timeout must be a positive range with the minimum first, got {} to {}", ms(*low), ms(*high))]
+    ElectionTimeout {
+        /// The minimum election timeout.
+        low: TimeDelta,
+        /// The maximum election timeout.
+        high: TimeDelta,
+    },
+    /// `heartbeat` is zero, or so long that followers would time out between heartbeats.
+    #[error("heartbeat ({}) must be positive and below the minimum election timeout ({})", ms(*heartbeat), ms(*low))]
+    Heartbeat {
+        /// The heartbeat interval.
+        heartbeat: TimeDelta,
+        /// The minimum election timeout.
+        low: TimeDelta,
+    },
+    /// `drift_bound_ppm` is 1,000,000 or more, which would allow a clock to stop entirely.
+    #[error("drift_bound_ppm must be less than 1000000 (a stopped clock), got {ppm}")]
+    Drift {
+        /// The configured drift bound, in parts per million.
+        ppm: u32,
+    },
+    /// The replication window is smaller than one full AppendEntries request.
+    #[error("max_bytes_in_flight ({window}) must be at least max_bytes_per_append ({append})")]
+    Window {
+        /// The value of `max_bytes_in_flight`.
+        window: u32,
+        /// The value of `max_bytes_per_append`.
+        append: u32,
+    },
+    /// The limit on uncommitted bytes is so low that an entry of the maximum size could never be accepted.
+    #[error("max_uncommitted_bytes ({uncommitted}) must be at least max_entry_bytes ({entry})")]
+    Uncommitted {
+        /// The value of `max_uncommitted_bytes`.
+        uncommitted: u32,
+        /// The value of `max_entry_bytes`.
+        entry: u32,
+    },
+    /// `leader_zones` lists a node twice, so its priority is ambiguous.
+    #[error("leader_zones lists {node} twice: a node can be in only one zone")]
+    ZoneTwice {
+        /// The duplicated node.
+        node: NodeId,
+    },
+    /// A leader zone has no nodes.
+    #[error("leader_zones contains an empty zone: remove it")]
+    ZoneEmpty,
+    /// A limit is zero, which would prevent progress.
+    #[error("{name} must be at least 1")]
+    Zero {
+        /// The name of the setting.
+        name: &'static str,
+    },
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn config() -> Config {
+        Config::new(vec![NodeId(2), NodeId(1), NodeId(2)], AllOn)
+    }
+
+    #[test]
+    fn defaults_are_valid() {
+        assert_eq!(config().validate(), Ok(()));
+        assert_eq!(config().voters, [NodeId(1), NodeId(2)]);
+    }
+
+    #[test]
+    fn validate_rejects_heartbeat_equal_to_election_timeout() {
+        let config = Config { heartbeat: TimeDelta::from_millis(150), ..config() };
+        assert!(matches!(config.validate(), Err(ConfigError::Heartbeat { .. })));
+        let said = config.validate().expect_err("the interval equals the timeout").to_string();
+        assert_eq!(said, "heartbeat (150 ms) must be positive and below the minimum election timeout (150 ms)");
+        assert_eq!([TimeDelta(250), TimeDelta(1_500), TimeDelta(0)].map(ms), ["0.25 ms", "1.5 ms", "0 ms"]);
+    }
+
+    #[test]
+    fn validate_rejects_empty_timeout_range() {
+        let config = Config { election_timeout: (TimeDelta(300), TimeDelta(150)), ..config() };
+        assert!(matches!(config.validate(), Err(ConfigError::ElectionTimeout { .. })));
+    }
+
+    #[test]
+    fn validate_rejects_node_in_two_zones() {
+        let config = |zones: &[(u32, u32)]| Config {
+            zones: zones.iter().map(|(node, zone)| (NodeId(*node), *zone)).collect(),
+            ..config()
+        };
+        assert_eq!(config(&[(1, 0), (2, 1)]).validate(), Ok(()));
+        assert_eq!(config(&[(1, 0), (1, 1)]).validate(), Err(ConfigError::ZonesUnsorted));
+        assert_eq!([1, 2, 3].map(|node| config(&[(1, 0), (2, 1)]).zone_of(NodeId(node))), [Some(0), Some(1), None]);
+    }
+
+    #[test]
+    fn validate_rejects_drift_bound_of_100_percent() {
+        let config = Config { drift_bound_ppm: 1_000_000, ..config() };
+        assert_eq!(config.validate(), Err(ConfigError::Drift { ppm: 1_000_000 }));
+    }
+
+    /// In real time, the lease of a leader with a slow clock expires before the vote lease of a voter with a fast one.
+    #[test]
+    fn lease_expires_before_any_voter_may_vote() {
+        for drift_bound_ppm in [0, 1, 100, 20_000, 333_333, 999_999] {
+            let config = Config { drift_bound_ppm, ..config() };
+            let (slow, fast) = (1_000_000 - u128::from(drift_bound_ppm), 1_000_000 + u128::from(drift_bound_ppm));
+            // lease / slow <= shortest / fast
+            assert!(u128::from(config.lease().0) * fast <= u128::from(config.election_timeout.0.0) * slow);
+        }
+        assert_eq!(config().lease(), TimeDelta(144_117));
+    }
+
+    #[test]
+    fn validate_rejects_zero_limits() {
+        let config = Config { max_entries_per_append: 0, ..config() };
+        assert_eq!(config.validate(), Err(ConfigError::Zero { name: "max_entries_per_append" }));
+        let config = Config { max_bytes_per_append: 0, ..self::config() };
+        assert_eq!(config.validate(), Err(ConfigError::Zero { name: "max_bytes_per_append" }));
+        let config = Config { max_entry_bytes: 0, ..self::config() };
+        assert_eq!(config.validate(), Err(ConfigError::Zero { name: "max_entry_bytes" }));
+    }
+
+    #[test]
+    fn validate_rejects_overlapping_or_empty_leader_zones() {
+        let zones = |zones: &[&[u32]]| {
+            let leader_zones = zones.iter().map(|zone| zone.iter().copied().map(NodeId).collect()).collect();
+            Config { leader_zones, ..config() }.validate()
+        };
+        assert_eq!(zones(&[&[1], &[2, 1]]), Err(ConfigError::ZoneTwice { node: NodeId(1) }));
+        assert_eq!(zones(&[&[1], &[]]), Err(ConfigError::ZoneEmpty));
+        assert_eq!(zones(&[&[2], &[1]]), Ok(()));
+    }
+
+    #[test]
+    fn validate_rejects_window_smaller_than_append() {
+        let config = Config { max_bytes_in_flight: 99, max_bytes_per_append: 100, ..config() };
+        let error = config.validate().expect_err("99 is below 100");
+        assert_eq!(error.to_string(), "max_bytes_in_flight (99) must be at least max_bytes_per_append (100)");
+    }
+
+    #[test]
+    fn validate_rejects_entry_limit_above_uncommitted_limit() {
+        let config = Config { max_uncommitted_bytes: 99, max_entry_bytes: 100, ..config() };
+        let error = config.validate().expect_err("99 is below 100");
+        assert_eq!(error.to_string(), "max_uncommitted_bytes (99) must be at least max_entry_bytes (100)");
+    }
+}

@@ -1,0 +1,87 @@
+//! Preferred leaders.
+//!
+//! `leader_zones` lists zones in order of preference for leadership, for example near clients or on stronger machines.
+//! A leader in a later zone, or in none, transfers leadership to a voter in an earlier zone (thesis §3.10). Elections
+//! ignore zones: any eligible node may win, and the transfer follows afterwards.
+//!
+//! A transfer briefly blocks proposals, and a failed one costs the leader its lease. The leader therefore waits for a
+//! stable period of four maximum election timeouts. At every heartbeat in that period, a voter in an earlier zone must
+//! be responsive and nearly caught up, with no transfer or joint configuration in progress. Each attempt and each new
+//! leader restarts the period, which limits how often a flapping node can cause a leader change.
+//!
+//! The leader checks this at each heartbeat, and only if zones are set. Read `transfer` first.
+
+use std::sync::Arc;
+
+use quorumscope_base::quorum::QuorumSystem;
+use quorumscope_base::rules::{Rule, Rules};
+use quorumscope_base::types::{NodeId, Now, TimeDelta};
+
+use super::role::Role;
+use super::{Effects, Event, Raft};
+
+/// Length of the stable period required before a transfer, in maximum election timeouts.
+const STABLE_TIMEOUTS: u64 = 4;
+
+impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
+    /// Replaces this node's `leader_zones` at runtime, for example to keep leadership away from certain nodes
+    /// temporarily.
+    pub fn prefer_leaders(&mut self, zones: Vec<Vec<NodeId>>) {
+        if self.config.leader_zones != zones {
+            Arc::make_mut(&mut self.config).leader_zones = zones;
+        }
+    }
+
+    /// Transfers leadership to a node in a more preferred zone once the stable period has elapsed.
+    ///
+    /// Without the wait, the leader would repeatedly try to transfer to a node that is down, rejecting proposals
+    /// throughout.
+    pub(super) fn transfer_to_preferred(&mut self, now: Now, out: &mut Effects) {
+        if self.config.leader_zones.is_empty() {
+            return;
+        }
+        let better = self.preferred_voter(now);
+        let waits = self.on(Rule::HandOverInCalm);
+        let required = TimeDelta(self.config.election_timeout.1.0.saturating_mul(STABLE_TIMEOUTS));
+        let Role::Leader(leader) = &mut self.role else { return };
+        let Some((zone, to)) = better.filter(|_| leader.transfer.is_none()) else {
+            leader.stable_since = now.mono;
+            return;
+        };
+        let stable_for = now.mono - leader.stable_since;
+        if stable_for < required && waits {
+            return;
+        }
+        leader.stable_since = now.mono;
+        let own = self.zone_of(self.id);
+        out.note(|| Event::LeadershipPreferred { to, zone, own, calm: stable_for });
+        // No caller waits for the result. A rejection is reported as an event.
+        let _ = self.begin_transfer(now, to, out);
+    }
+
+    /// Returns the index of `node`'s zone in `leader_zones`, or `None` if it is not listed.
+    pub(super) fn zone_of(&self, node: NodeId) -> Option<u32> {
+        (0..).zip(&self.config.leader_zones).find(|(_, zone)| zone.contains(&node)).map(|(index, _)| index)
+    }
+
+    /// Returns the zone and ID of the most preferred voter that is ready to take over, if its zone ranks above this
+    /// node's.
+    fn preferred_voter(&self, now: Now) -> Option<(u32, NodeId)> {
+        let Role::Leader(leader) = &self.role else { return None };
+        let members = self.membership();
+        let looks = self.on(Rule::HandOverInCalm);
+        // Do not transfer during joint consensus or before the first commit of this term.
+        let settled = !members.is_joint() && self.log.term_at(self.commit_index) == Some(self.hard.current_term);
+        if looks && !settled {
+            return None;
+        }
+        let own = self.zone_of(self.id).unwrap_or(u32::MAX);
+        let followers = leader.progress.iter().take(leader.followers());
+        let ready = followers.filter(|progress| {
+            let heard = now.mono - leader.rounds.last_contact(progress.node) < self.config.election_timeout.0;
+            members.is_voter(progress.node) && (!looks || heard && self.is_nearly_caught_up(progress))
+        });
+        let ranked = ready.filter_map(|progress| Some((self.zone_of(progress.node)?, progress.node)));
+        ranked.filter(|(zone, _)| *zone < own).min()
+    }
+}

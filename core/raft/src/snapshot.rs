@@ -1,0 +1,370 @@
+//! Log compaction and snapshot transfer.
+//!
+//! Implements Raft paper §7 and thesis chapter 5. Each node takes snapshots independently. It requests one from the
+//! executor (`Effect::Snapshot`) without blocking, persists the result, and discards the log except for a retained
+//! tail. If a follower needs entries that have been compacted, the leader sends its snapshot in chunks. The follower
+//! persists the snapshot before restoring its state machine from it (`Effect::Restore`).
+//!
+//! This implementation refines the paper's Figure 13:
+//! * The receiver reports how many bytes it has, and buffers chunks that arrive early. `catch_up` has the
+//!   leader's side.
+//! * A snapshot and its log compaction are a single write, so a restart never finds one without the other.
+//! * A node whose log contains the snapshot's last entry skips the snapshot. It commits up to that entry and keeps the
+//!   later entries (Figure 13, step 6).
+//!
+//! Memory is bounded: a node holds one stored snapshot, one being created, one being received (at most `max_bytes`),
+//! and any older ones that it is still sending as leader. Incremental snapshots are not implemented, and copy-on-write
+//! (thesis §5.2) is left to the executor.
+
+use std::sync::Arc;
+
+use quorumscope_base::internal::SnapshotReceiver;
+use quorumscope_base::quorum::QuorumSystem;
+use quorumscope_base::rules::{Rule, Rules};
+use quorumscope_base::snapshot::{Blob, LogBase, Snapshot, SnapshotMeta, Spool};
+use quorumscope_base::types::{Digest, LogIndex, MonoTime, NodeId, Now, Term, WriteId};
+
+use super::edges::PendingProjection;
+use super::members::ConfigHistory;
+use super::message::{InstallOutcome, InstallSnapshot, InstallSnapshotReply, Message};
+use super::{CommitReason, Effects, Event, IgnoreReason, Raft, SnapshotReason, config};
+
+/// A node's latest snapshot, and the snapshots being created or received.
+#[derive(Clone, Debug)]
+pub(super) struct SnapshotState {
+    /// The latest snapshot, which may not be durable yet.
+    pub(super) latest: Option<Arc<Snapshot>>,
+    /// The applied index at which a pending snapshot was requested. The result may be at a later index.
+    in_progress: Option<LogIndex>,
+    /// The time at which the latest snapshot was created or installed.
+    since: MonoTime,
+    /// Payload bytes that remained in the log after the latest snapshot.
+    retained_bytes: u64,
+    /// Precomputed thresholds for the next snapshot, so that the check on every step is cheap.
+    due: Thresholds,
+    /// The projection that the executor is creating for an edge.
+    pub(super) projecting: Option<PendingProjection>,
+    /// A partially received snapshot.
+    incoming: Option<IncomingSnapshot>,
+    /// Where received snapshots are assembled, or `None` for memory.
+    spool: Option<Arc<dyn Spool>>,
+    /// The write ticket and index of a received snapshot that is not yet durable.
+    installing: Option<(WriteId, LogIndex)>,
+}
+
+/// Thresholds for the next snapshot. Reaching any one of them may trigger it.
+#[derive(Clone, Copy, Debug)]
+struct Thresholds {
+    applied: LogIndex,
+    bytes: u64,
+    time: MonoTime,
+}
+
+/// A partially received snapshot, and the term of the leader that is sending it.
+#[derive(Clone, Debug)]
+struct IncomingSnapshot {
+    term: Term,
+    assembly: SnapshotReceiver,
+}
+
+impl SnapshotState {
+    pub(super) fn new(latest: Option<Arc<Snapshot>>, since: MonoTime, kept_bytes: u64) -> Self {
+        let due = Thresholds { applied: LogIndex::ZERO, bytes: 0, time: since };
+        Self {
+            latest,
+            in_progress: None,
+            since,
+            retained_bytes: kept_bytes,
+            due,
+            projecting: None,
+            incoming: None,
+            spool: None,
+            installing: None,
+        }
+    }
+
+    /// Recomputes the thresholds for the next snapshot, relative to the latest one.
+    pub(super) fn reset_thresholds(&mut self, settings: &config::SnapshotConfig) {
+        let entries = if settings.threshold == 0 { u64::MAX } else { u64::from(settings.threshold) };
+        let bytes = if settings.threshold_bytes == 0 { u64::MAX } else { u64::from(settings.threshold_bytes) };
+        self.due = Thresholds {
+            applied: LogIndex(self.index().0.saturating_add(entries)),
+            bytes: self.retained_bytes.saturating_add(bytes),
+            time: if settings.interval.0 == 0 { MonoTime(u64::MAX) } else { self.since + settings.interval },
+        };
+    }
+
+    /// Returns the lowest index whose membership a snapshot may still need: the minimum of `applied` and the indexes of
+    /// any pending snapshot or projection.
+    pub(super) fn needs_members_from(&self, applied: LogIndex) -> LogIndex {
+        let projecting = self.projecting.as_ref().map(PendingProjection::index);
+        [self.in_progress, projecting].into_iter().flatten().fold(applied, LogIndex::min)
+    }
+
+    /// Index of the latest snapshot, or 0 if there is none.
+    pub(super) fn index(&self) -> LogIndex {
+        self.latest.as_ref().map_or(LogIndex::ZERO, |snapshot| snapshot.meta.index)
+    }
+
+    /// Whether a received snapshot is waiting to become durable. No entries are applied until it has been restored.
+    pub(super) fn is_installing(&self) -> bool {
+        self.installing.is_some()
+    }
+}
+
+impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
+    /// Returns this node's latest snapshot, which may not be durable yet.
+    #[must_use]
+    pub fn snapshot(&self) -> Option<&Arc<Snapshot>> {
+        self.snapshots.latest.as_ref()
+    }
+
+    /// Assembles received snapshots in `spool` instead of in memory.
+    pub fn set_spool(&mut self, spool: Arc<dyn Spool>) {
+        self.snapshots.spool = Some(spool);
+    }
+
+    /// Requests a snapshot if a configured threshold has been reached (thesis §5.1.3).
+    #[inline]
+    pub(super) fn snapshot_ready(&mut self, now: Now, out: &mut Effects) {
+        let due = &self.snapshots.due;
+        if self.last_applied >= due.applied || self.log.bytes() >= due.bytes || now.mono >= due.time {
+            self.snapshot_if_due(now, out);
+        }
+    }
+
+    #[inline(never)]
+    fn snapshot_if_due(&mut self, now: Now, out: &mut Effects) {
+        let settings = &self.config.snapshots;
+        let applied = self.last_applied.0.saturating_sub(self.snapshots.index().0);
+        if applied == 0 {
+            return;
+        }
+        let grown = self.log.bytes().saturating_sub(self.snapshots.retained_bytes);
+        let age = now.mono - self.snapshots.since;
+        let reason = if settings.threshold > 0 && applied >= u64::from(settings.threshold) {
+            SnapshotReason::Entries(applied)
+        } else if settings.threshold_bytes > 0 && grown >= u64::from(settings.threshold_bytes) {
+            SnapshotReason::Bytes(grown)
+        } else if settings.interval.0 > 0 && age >= settings.interval {
+            SnapshotReason::Interval(age)
+        } else {
+            return;
+        };
+        self.request_snapshot(reason, out);
+    }
+
+    /// Requests a snapshot from the executor, unless one is in progress or nothing has been applied since the last one.
+    pub(super) fn request_snapshot(&mut self, reason: SnapshotReason, out: &mut Effects) {
+        let (index, previous) = (self.last_applied, self.snapshots.index());
+        if self.snapshots.in_progress.is_some() || self.snapshots.is_installing() || index <= previous {
+            return;
+        }
+        self.snapshots.in_progress = Some(index);
+        out.note(|| Event::SnapshotStarted { index, previous, reason });
+        out.snapshot(index);
+    }
+
+    /// Persists a finished snapshot and compacts the log in the same write. A tail of entries is retained, because
+    /// otherwise even a slightly lagging follower would need a snapshot (thesis §5.1.3).
+    pub(super) fn on_snapshot_taken(
+        &mut self,
+        now: Now,
+        index: LogIndex,
+        digest: Digest,
+        data: Blob,
+        out: &mut Effects,
+    ) {
+        if self.snapshots.in_progress.take().is_none() {
+            return;
+        }
+        if index <= self.snapshots.index() {
+            return; // A newer one was installed meanwhile.
+        }
+        let Some(meta) = self.meta_at(index, digest, self.subscription) else {
+            out.check(false, "a snapshot's last entry is applied and in the log");
+            return;
+        };
+        // The snapshot proves that `index` has been applied, even if the executor has not reported that yet.
+        self.last_applied = self.last_applied.max(index);
+        let bytes = data.len() as u64;
+        let settings = &self.config.snapshots;
+        let limit = bytes + u64::from(settings.catch_up_bytes);
+        let base = self.log.compaction_point(index, settings.retained_entries, &self.catch_up_positions(), limit);
+        // The log may have overtaken a transfer that an earlier leader left unfinished.
+        self.snapshots.incoming.take_if(|incoming| incoming.assembly.meta().index <= index);
+        let known = self.log.last_index();
+        let dropped = self.log.compact(base);
+        self.store_snapshot(now, Arc::new(Snapshot { meta, data }), base, known);
+        out.note(|| Event::LogCompacted { snapshot: index, bytes, base: base.index, dropped });
+    }
+
+    /// Builds snapshot metadata for `index`, which may be ahead of the last reported applied index. Returns `None` if
+    /// the executor was never asked to apply `index`, or the entry is no longer in the log.
+    pub(super) fn meta_at(
+        &self,
+        index: LogIndex,
+        digest: Digest,
+        subscription: Option<Digest>,
+    ) -> Option<SnapshotMeta> {
+        let entry = self.log.get(index).filter(|_| index <= self.apply_requested)?;
+        let membership = self.members.at(index).clone();
+        Some(SnapshotMeta { index, term: entry.term, log_time: entry.log_time, membership, digest, subscription })
+    }
+
+    /// Makes `snapshot` the latest one and adds it to this step's write.
+    fn store_snapshot(&mut self, now: Now, snapshot: Arc<Snapshot>, base: LogBase, known: LogIndex) -> WriteId {
+        self.snapshots.since = now.mono;
+        self.snapshots.retained_bytes = self.log.bytes();
+        self.snapshots.latest = Some(Arc::clone(&snapshot));
+        self.snapshots.reset_thresholds(&self.config.snapshots);
+        self.subscription = snapshot.meta.subscription;
+        self.persist.compacted(snapshot, base, known)
+    }
+
+    /// Handles an InstallSnapshot RPC (Figure 13). The log and state machine are only replaced once all chunks have
+    /// arrived.
+    pub(super) fn on_install_snapshot(
+        &mut self,
+        now: Now,
+        leader: NodeId,
+        install: &InstallSnapshot,
+        out: &mut Effects,
+    ) {
+        let (index, term) = (install.meta.index, install.meta.term);
+        if install.term < self.hard.current_term {
+            out.note(|| Event::MessageIgnored { from: leader, reason: IgnoreReason::StaleTerm });
+            return self.reply_to_chunk(leader, (index, install.round), InstallOutcome::StaleTerm, LogIndex::ZERO, out);
+        }
+        let well_formed = install.meta.membership.is_well_formed();
+        if index == LogIndex::ZERO || term > install.term || index >= LogIndex::MAX || !well_formed {
+            out.note(|| Event::MessageIgnored { from: leader, reason: IgnoreReason::Malformed });
+            return;
+        }
+        if !self.follow(now, leader, out) {
+            return;
+        }
+        let same = install.meta.subscription == self.subscription;
+        if !same && !self.may_reset_store(&install.meta) {
+            out.note(|| Event::MessageIgnored { from: leader, reason: IgnoreReason::PartialStore });
+            return;
+        }
+        let stale = index <= self.commit_index && self.on(Rule::StaleSnapshotIgnored);
+        let held = self.log.term_at(index) == Some(term) && self.on(Rule::SnapshotKeepsNewerLog);
+        if same && (stale || held) {
+            self.drop_chunks(leader, None, out);
+            out.note(|| Event::SnapshotNotNeeded { leader, index, commit: self.commit_index });
+            self.commit_to(index, CommitReason::LeaderSaid(leader), out);
+            return self.reply_to_chunk(leader, (index, install.round), InstallOutcome::Installed, index, out);
+        }
+        let Some(offset) = self.accept_chunk(leader, install, out) else { return };
+        let complete = self.snapshots.incoming.take_if(|incoming| incoming.assembly.is_complete());
+        match complete.and_then(|incoming| incoming.assembly.finish()) {
+            Some(snapshot) => self.install(now, leader, install.round, snapshot, out),
+            None => self.reply_to_chunk(
+                leader,
+                (index, install.round),
+                InstallOutcome::Received { offset },
+                LogIndex::ZERO,
+                out,
+            ),
+        }
+    }
+
+    /// Adds a chunk to the incoming snapshot and returns the number of bytes received. A different snapshot replaces
+    /// the incoming one if it has a higher index or comes from a newer leader.
+    ///
+    /// A transfer never continues in another term. Two nodes may encode one state differently, for example a hash map,
+    /// so equal metadata does not imply equal bytes.
+    fn accept_chunk(&mut self, leader: NodeId, install: &InstallSnapshot, out: &mut Effects) -> Option<u64> {
+        let (known, settings) = (self.snapshots.incoming.as_ref(), self.config.snapshots);
+        let same = known.is_some_and(|incoming| {
+            incoming.term == install.term && incoming.assembly.is_of(&install.meta, install.total)
+        });
+        let older = known.is_some_and(|incoming| {
+            install.term <= incoming.term && install.meta.index <= incoming.assembly.meta().index
+        });
+        if !same && older {
+            out.note(|| Event::MessageIgnored { from: leader, reason: IgnoreReason::Outdated });
+            return None;
+        }
+        if !same {
+            let spool = self.snapshots.spool.clone();
+            let assembly = SnapshotReceiver::new(install.meta.clone(), install.total, settings.max_bytes, spool);
+            let Some(assembly) = assembly else {
+                out.note(|| Event::MessageIgnored { from: leader, reason: IgnoreReason::TooLarge });
+                return None;
+            };
+            self.drop_chunks(leader, Some(install.meta.index), out);
+            self.snapshots.incoming = Some(IncomingSnapshot { term: install.term, assembly });
+        }
+        let incoming = self.snapshots.incoming.as_mut()?;
+        incoming.assembly.add(install.offset, &install.data, settings.chunks_in_flight, settings.chunk_bytes);
+        Some(incoming.assembly.offset())
+    }
+
+    /// Discards the partially received snapshot, if any.
+    fn drop_chunks(&mut self, leader: NodeId, by: Option<LogIndex>, out: &mut Effects) {
+        if let Some(IncomingSnapshot { assembly, .. }) = self.snapshots.incoming.take() {
+            let (index, received) = (assembly.meta().index, assembly.offset());
+            out.note(|| Event::SnapshotPartsDropped { leader, index, received, by });
+        }
+    }
+
+    /// Replaces the log with a complete snapshot (Figure 13, steps 5 to 8). The state machine is restored only once the
+    /// snapshot is durable, so that a restart finds either the old log and state or the new ones.
+    fn install(&mut self, now: Now, leader: NodeId, round: u64, snapshot: Snapshot, out: &mut Effects) {
+        let (base, bytes) = (snapshot.meta.base(), snapshot.data.len() as u64);
+        let (committed, superseded) = (self.commit_index, self.log.last_index());
+        if !self.on(Rule::SnapshotKeepsNewerLog) && self.log.last_index() > base.index {
+            self.remove_from(leader, base.index.next().max(self.log.base().index.next()), out);
+        }
+        self.log.compact(base);
+        self.members = ConfigHistory::starting_with(base.index, snapshot.meta.membership.clone(), &self.log);
+        let write_id = self.store_snapshot(now, Arc::new(snapshot), base, committed);
+        self.snapshots.installing = Some((write_id, base.index));
+        out.note(|| Event::SnapshotAccepted { leader, last: (base.index, base.term), bytes, superseded });
+        self.on_members_changed(out);
+        self.commit_index = self.commit_index.min(self.log.last_index());
+        self.commit_to(base.index, CommitReason::LeaderSaid(leader), out);
+        let promised = if self.on(Rule::SnapshotDurableBeforeReply) { base.index } else { LogIndex::ZERO };
+        self.reply_to_chunk(leader, (base.index, round), InstallOutcome::Installed, promised, out);
+    }
+
+    /// Replies once the log is durable up to `promised`. The leader never resends a snapshot that was acknowledged as
+    /// installed, so a follower that lost it would be stuck.
+    fn reply_to_chunk(
+        &self,
+        leader: NodeId,
+        (index, round): (LogIndex, u64),
+        outcome: InstallOutcome,
+        promised: LogIndex,
+        out: &mut Effects,
+    ) {
+        let after = if promised == LogIndex::ZERO && outcome == InstallOutcome::Installed {
+            None
+        } else {
+            self.persist.barrier(promised)
+        };
+        let reply = InstallSnapshotReply { term: self.hard.current_term, index, outcome, round };
+        out.send(leader, Message::InstallSnapshotReply(reply), after);
+    }
+
+    /// Restores the state machine from a received snapshot once that is durable.
+    #[inline]
+    pub(super) fn restore_ready(&mut self, out: &mut Effects) {
+        if let Some((write_id, index)) = self.snapshots.installing {
+            self.restore_after(write_id, index, out);
+        }
+    }
+
+    #[inline(never)]
+    fn restore_after(&mut self, write_id: WriteId, index: LogIndex, out: &mut Effects) {
+        if self.persist.is_complete(write_id) {
+            self.snapshots.installing = None;
+            self.apply_requested = index;
+            out.note(|| Event::SnapshotRestored { index });
+            out.restore(index);
+        }
+    }
+}

@@ -1,0 +1,356 @@
+//! A manually driven test cluster. Messages and writes stay pending until the test releases them.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use bytes::Bytes;
+use quorumscope_base::edge::Edge;
+use quorumscope_base::entry::{DurabilityClass, Proposal};
+use quorumscope_base::machine::session::Payload;
+use quorumscope_base::membership::{Membership, MembershipChange};
+use quorumscope_base::protocol::{Input, Outcome, Protocol, ReadConsistency, ReadRequest, Role};
+use quorumscope_base::storage::DiskImage;
+use quorumscope_base::testing::executor::{RecordingMachine, TestNode};
+use quorumscope_base::types::{ClientId, LogIndex, MonoTime, NodeId, Now, RequestNumber, Term, TimeDelta, WallTime};
+
+use crate::{Config, Event, HardState, Message, Raft, Rule, Switches};
+
+pub(super) type Node = TestNode<Raft<Switches>, RecordingMachine>;
+
+#[derive(Clone, Debug)]
+pub(super) struct Envelope {
+    pub(super) from: NodeId,
+    pub(super) to: NodeId,
+    pub(super) message: Message,
+}
+
+/// A test cluster. Writes complete immediately unless the node is listed in `slow_disks`.
+pub(super) struct Cluster {
+    pub(super) nodes: BTreeMap<NodeId, Node>,
+    pub(super) network: VecDeque<Envelope>,
+    pub(super) slow_disks: Vec<NodeId>,
+    /// Size in bytes of the snapshots that nodes create.
+    pub(super) snapshot_bytes: usize,
+    /// If set, a snapshot stays pending until `finish_snapshot` is called.
+    pub(super) snapshots_wait: bool,
+    unfinished: Option<(NodeId, Input<Message>)>,
+    config: Config<Switches>,
+    now: Now,
+    number: u64,
+}
+
+pub(super) fn n(number: u32) -> NodeId {
+    NodeId(number)
+}
+
+impl Cluster {
+    pub(super) fn new(nodes: u32) -> Self {
+        Self::with(nodes, |_| {})
+    }
+
+    pub(super) fn without(nodes: u32, rule: Rule) -> Self {
+        Self::with(nodes, |config| config.rules = config.rules.without(rule))
+    }
+
+    pub(super) fn with(nodes: u32, change: impl FnOnce(&mut Config<Switches>)) -> Self {
+        Self::with_spares(nodes, nodes, change)
+    }
+
+    /// Creates `nodes` nodes, of which the first `voters` are voters and the rest are not yet members.
+    pub(super) fn with_spares(voters: u32, nodes: u32, change: impl FnOnce(&mut Config<Switches>)) -> Self {
+        let mut config = Config::new((1..=voters).map(NodeId).collect(), Switches::all_on());
+        change(&mut config);
+        let first = Membership::of(config.voters.clone());
+        let images = (1..=nodes).map(|node| (n(node), DiskImage::formatted(1, n(node), first.clone()))).collect();
+        Self::from_images(config, images)
+    }
+
+    /// Creates a cluster in `term` with the given logs, each written as the terms of its entries.
+    pub(super) fn with_logs(term: u64, logs: &[&[u64]], change: impl FnOnce(&mut Config<Switches>)) -> Self {
+        let mut config = Config::new((1..).map(NodeId).take(logs.len()).collect(), Switches::all_on());
+        change(&mut config);
+        let first = Membership::of(config.voters.clone());
+        let image = |(node, terms): (&NodeId, &&[u64])| {
+            let mut image = DiskImage::<HardState>::formatted(1, *node, first.clone());
+            image.hard.current_term = Term(term);
+            image.log = quorumscope_base::testing::entries::log_of_terms(terms).shared();
+            (*node, image)
+        };
+        let images = config.voters.iter().zip(logs).map(image).collect();
+        let mut cluster = Self::from_images(config, images);
+        // Let the post-restart vote lease expire.
+        let silence = cluster.config.election_timeout.0;
+        cluster.advance(silence);
+        cluster
+    }
+
+    fn from_images(config: Config<Switches>, images: BTreeMap<NodeId, DiskImage<HardState>>) -> Self {
+        let now = Now { mono: MonoTime(0), wall: WallTime(0) };
+        let (nodes, network, slow_disks) = (BTreeMap::new(), VecDeque::new(), Vec::new());
+        let (snapshots_wait, unfinished) = (false, None);
+        let mut cluster =
+            Self { nodes, network, slow_disks, snapshot_bytes: 10, snapshots_wait, unfinished, config, now, number: 0 };
+        for (node, image) in images {
+            cluster.start(node, image);
+        }
+        cluster
+    }
+
+    fn start(&mut self, node: NodeId, image: DiskImage<HardState>) {
+        self.config.validate().expect("the settings are valid");
+        let seed = u64::from(image.incarnation.0 + 1);
+        self.nodes.insert(node, Node::start(&self.config, node, image, RecordingMachine::default(), seed, self.now));
+    }
+
+    /// Crashes and immediately restarts a node, losing its unsynced writes.
+    pub(super) fn restart(&mut self, node: NodeId) {
+        let image = self.nodes.remove(&node).expect("a member").disk().clone();
+        self.start(node, image);
+    }
+
+    /// Crashes and restarts a node with a different `voters` setting.
+    pub(super) fn restart_with_voters(&mut self, node: NodeId, voters: &[u32]) {
+        let named = voters.iter().copied().map(NodeId).collect();
+        let before = std::mem::replace(&mut self.config.voters, named);
+        self.restart(node);
+        self.config.voters = before;
+    }
+
+    /// Crashes and restarts a node with an empty store.
+    pub(super) fn restart_without_store(&mut self, node: NodeId) {
+        self.nodes.remove(&node);
+        self.start(node, DiskImage::empty());
+    }
+
+    pub(super) fn node(&self, node: u32) -> &Node {
+        &self.nodes[&NodeId(node)]
+    }
+
+    pub(super) fn role(&self, node: u32) -> Role {
+        self.node(node).protocol().role()
+    }
+
+    pub(super) fn term(&self, node: u32) -> u64 {
+        self.node(node).protocol().current_term().0
+    }
+
+    pub(super) fn commit(&self, node: u32) -> u64 {
+        self.node(node).protocol().commit_index().0
+    }
+
+    /// The terms of a node's log.
+    pub(super) fn terms(&self, node: u32) -> Vec<u64> {
+        self.node(node).protocol().log().iter().map(|entry| entry.term.0).collect()
+    }
+
+    pub(super) fn advance(&mut self, span: TimeDelta) {
+        self.now.mono = self.now.mono + span;
+        self.now.wall = self.now.wall + span;
+    }
+
+    pub(super) fn step(&mut self, node: NodeId, input: Input<Message>) {
+        let member = self.nodes.get_mut(&node).expect("a member");
+        member.step(self.now, input);
+        let sent = member.outbox.messages.drain(..);
+        self.network.extend(sent.map(|sent| Envelope { from: node, to: sent.to, message: sent.message }));
+        for frozen in std::mem::take(&mut member.outbox.snapshots) {
+            let taken = frozen.make(RecordingMachine::with_snapshot_bytes(self.snapshot_bytes)).expect("a state");
+            self.unfinished = Some((node, Input::SnapshotTaken(Box::new(taken))));
+            if !self.snapshots_wait {
+                self.finish_snapshot();
+            }
+        }
+        if !self.slow_disks.contains(&node) {
+            self.sync(node);
+        }
+    }
+
+    /// Completes the pending snapshot, if any.
+    pub(super) fn finish_snapshot(&mut self) {
+        let Some((node, report)) = self.unfinished.take() else { return };
+        self.step(node, report);
+    }
+
+    /// Returns a node's responses to clients, excluding read results.
+    pub(super) fn responses(&self, node: u32) -> Vec<(RequestNumber, Outcome)> {
+        let all = self.node(node).outbox.responses.iter().map(|response| (response.number, response.outcome.clone()));
+        all.filter(|(_, outcome)| !matches!(outcome, Outcome::Read { .. })).collect()
+    }
+
+    /// Makes all writes of a node durable.
+    pub(super) fn sync(&mut self, node: NodeId) {
+        while self.sync_one(node) {}
+    }
+
+    /// Makes the oldest pending write of a node durable.
+    pub(super) fn sync_one(&mut self, node: NodeId) -> bool {
+        let Some(write_id) = self.nodes.get_mut(&node).expect("a member").sync() else { return false };
+        self.step(node, Input::Written(write_id));
+        true
+    }
+
+    /// Fires a node's timer.
+    pub(super) fn time_out(&mut self, node: u32) {
+        let deadline = self.node(node).protocol().next_deadline().expect("a timer runs");
+        self.now.mono = self.now.mono.max(deadline);
+        self.step(n(node), Input::DeadlineReached);
+    }
+
+    /// Fires a node's timer early, reporting the remaining time to the node as a clock jump.
+    pub(super) fn fire(&mut self, node: u32) {
+        let member = self.nodes.get_mut(&n(node)).expect("a member");
+        let left = member.next_deadline().expect("a timer runs") - self.now.mono;
+        member.act(|raft, _| raft.clock_skipped(left));
+        self.time_out(node);
+    }
+
+    /// Delivers messages until none is left.
+    pub(super) fn deliver(&mut self) {
+        self.deliver_where(|_| true);
+    }
+
+    /// Delivers the messages that match `wanted` and drops the rest, until the network is empty.
+    pub(super) fn deliver_where(&mut self, wanted: impl Fn(&Envelope) -> bool) {
+        while let Some(envelope) = self.network.pop_front() {
+            if wanted(&envelope) {
+                self.step(envelope.to, Input::Receive { from: envelope.from, message: envelope.message });
+            }
+        }
+    }
+
+    /// Delivers messages within `group` and drops the rest.
+    pub(super) fn deliver_among(&mut self, group: &[u32]) {
+        let inside = |node: NodeId| group.contains(&node.0);
+        self.deliver_where(|envelope| inside(envelope.from) && inside(envelope.to));
+    }
+
+    /// Delivers a message directly, bypassing the network queue.
+    pub(super) fn hand(&mut self, from: u32, to: u32, message: Message) {
+        self.step(n(to), Input::Receive { from: n(from), message });
+    }
+
+    /// Makes `node` the leader with all messages delivered.
+    pub(super) fn elect(&mut self, node: u32) {
+        self.advance(TimeDelta::from_millis(400));
+        self.time_out(node);
+        self.deliver();
+        assert_eq!(self.role(node), Role::Leader);
+    }
+
+    pub(super) fn propose(&mut self, node: u32) -> RequestNumber {
+        self.propose_as(node, DurabilityClass::Critical)
+    }
+
+    /// Proposes a command of the given class.
+    pub(super) fn propose_as(&mut self, node: u32, class: DurabilityClass) -> RequestNumber {
+        self.propose_mixed(node, &[class])
+    }
+
+    /// Proposes commands of these lengths in one batch. Returns the number of the last one.
+    pub(super) fn propose_batch(&mut self, node: u32, lengths: &[usize]) -> RequestNumber {
+        let batch = lengths.iter().map(|length| self.proposal(vec![0; *length])).collect();
+        self.step(n(node), Input::Propose(batch));
+        RequestNumber(self.number)
+    }
+
+    /// Proposes one command of each class in one batch. Returns the number of the last one.
+    pub(super) fn propose_mixed(&mut self, node: u32, classes: &[DurabilityClass]) -> RequestNumber {
+        let batch = classes.iter().map(|class| Proposal { class: *class, ..self.proposal("x") }).collect();
+        self.step(n(node), Input::Propose(batch));
+        RequestNumber(self.number)
+    }
+
+    /// The client's next command.
+    fn proposal(&mut self, payload: impl Into<Bytes>) -> Proposal {
+        self.number += 1;
+        Proposal::new(ClientId(1), RequestNumber(self.number), payload)
+    }
+
+    /// Requests a membership change at `node`, without delivering any messages.
+    pub(super) fn reconfigure(&mut self, node: u32, add: &[u32], promote: &[u32], remove: &[u32]) {
+        let list = |nodes: &[u32]| nodes.iter().copied().map(NodeId).collect();
+        let change =
+            MembershipChange { add: list(add), promote: list(promote), remove: list(remove), ..Default::default() };
+        self.step(n(node), Input::Reconfigure(Box::new(change)));
+    }
+
+    /// Asks `node` to add observers, without delivering any messages.
+    pub(super) fn observe(&mut self, node: u32, observe: &[u32]) {
+        let observe = observe.iter().copied().map(NodeId).collect();
+        self.step(n(node), Input::Reconfigure(Box::new(MembershipChange { observe, ..MembershipChange::default() })));
+    }
+
+    /// Asks `node` to add an edge that subscribes to `range`, without delivering any messages.
+    pub(super) fn subscribe(&mut self, node: u32, edge: u32, range: u64) {
+        let edge = vec![Edge::new(n(edge), [range])];
+        self.step(n(node), Input::Reconfigure(Box::new(MembershipChange { edge, ..MembershipChange::default() })));
+    }
+
+    /// Proposes a command that touches this range.
+    pub(super) fn propose_in(&mut self, node: u32, range: u64) {
+        let command = Bytes::from_static(b"x");
+        let payload = Payload::Command { session: LogIndex(2), acknowledged: RequestNumber(0), command }.encode();
+        let proposal = Proposal { tags: [range].into_iter().collect(), ..self.proposal(payload) };
+        self.step(n(node), Input::Propose(vec![proposal]));
+    }
+
+    /// Returns the observers in a node's current configuration.
+    pub(super) fn observers(&self, node: u32) -> Vec<u32> {
+        self.node(node).protocol().membership().observers.iter().map(|node| node.0).collect()
+    }
+
+    /// Returns the voters, outgoing voters and learners in a node's current configuration.
+    pub(super) fn members(&self, node: u32) -> [Vec<u32>; 3] {
+        let Membership { voters, outgoing, learners, .. } = self.node(node).protocol().membership();
+        [voters, outgoing, learners].map(|list| list.iter().map(|node| node.0).collect())
+    }
+
+    /// Triggers a snapshot on `node`.
+    pub(super) fn snapshot(&mut self, node: u32) {
+        self.step(n(node), Input::TakeSnapshot);
+    }
+
+    /// The index of the newest durable snapshot of a node, or 0 if it has none.
+    pub(super) fn stored_snapshot(&self, node: u32) -> u64 {
+        self.node(node).disk().snapshot.as_ref().map_or(0, |snapshot| snapshot.meta.index.0)
+    }
+
+    /// Returns the last compacted index and the last index of a node's log.
+    pub(super) fn extent(&self, node: u32) -> (u64, u64) {
+        let log = self.node(node).protocol().log();
+        (log.base().index.0, log.last_index().0)
+    }
+
+    /// Drops a leader's heartbeats until it steps down or the check-quorum timeout has passed.
+    pub(super) fn isolate(&mut self, node: u32) {
+        for _ in 0..9 {
+            if self.role(node) == Role::Leader {
+                self.time_out(node);
+                self.network.clear();
+            }
+        }
+    }
+
+    /// Submits a client read to `node`.
+    pub(super) fn read(&mut self, node: u32, consistency: ReadConsistency) -> RequestNumber {
+        self.number += 1;
+        let number = RequestNumber(self.number);
+        let request = ReadRequest { client: ClientId(1), number, how: consistency, query: Bytes::from_static(b"x") };
+        self.step(n(node), Input::Read(vec![request]));
+        number
+    }
+
+    /// Asks `node` to transfer leadership to `to`.
+    pub(super) fn transfer(&mut self, node: u32, to: u32) {
+        self.step(n(node), Input::TransferLeadership { to: n(to) });
+    }
+
+    /// Returns the index at which a read was served, or `None` if it has not been served.
+    pub(super) fn read_at(&self, node: u32, number: RequestNumber) -> Option<u64> {
+        self.node(node).hook.reads.iter().find(|(asked, ..)| *asked == number).map(|(_, index, _)| index.0)
+    }
+
+    /// Whether `node` has emitted an event that matches `wanted`.
+    pub(super) fn noted(&self, node: u32, wanted: impl Fn(&Event) -> bool) -> bool {
+        self.node(node).hook.events.iter().any(wanted)
+    }
+}

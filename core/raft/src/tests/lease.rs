@@ -1,0 +1,211 @@
+//! Check-quorum and leases: thesis §4.2.3, §6.2, §6.4.1.
+
+use quorumscope_base::protocol::{Outcome, ReadConsistency, Role};
+use quorumscope_base::types::{LogIndex, Term, TimeDelta};
+
+use super::cluster::{Cluster, n};
+use crate::{Event, FollowerReason, Message, RequestVote, RequestVoteReply, Rule, VoteRejection};
+
+fn request(term: u64, transfer: bool) -> Message {
+    let (last_log_index, last_log_term) = (LogIndex(9), Term(9));
+    Message::RequestVote(RequestVote { term: Term(term), last_log_index, last_log_term, transfer })
+}
+
+fn millis(cluster: &mut Cluster, millis: u64) {
+    cluster.advance(TimeDelta::from_millis(millis));
+}
+
+/// Creates three nodes led by n1, with an entry committed in its term and no messages in flight.
+fn led(change: impl FnOnce(&mut crate::Config<crate::Switches>)) -> Cluster {
+    let mut cluster = Cluster::with(3, change);
+    cluster.elect(1);
+    cluster
+}
+
+/// §6.2: a leader steps down if an election timeout elapses without a round of heartbeats to a majority.
+#[test]
+fn leader_steps_down_without_quorum() {
+    for rule_on in [true, false] {
+        let mut cluster = led(|config| {
+            if !rule_on {
+                config.rules = config.rules.without(Rule::CheckQuorum);
+            }
+        });
+        cluster.isolate(1);
+        assert_eq!(cluster.role(1) == Role::Follower, rule_on, "only the rule ends it");
+        let lost = |event: &Event| matches!(event, Event::BecameFollower { reason: FollowerReason::QuorumLost, .. });
+        assert_eq!(cluster.noted(1, lost), rule_on);
+        assert_eq!(cluster.term(1), 1, "the node keeps its term and vote");
+        assert_eq!(cluster.node(1).disk().hard.voted_for, Some(n(1)));
+    }
+}
+
+#[test]
+fn leader_stays_with_one_of_two_followers() {
+    let mut cluster = led(|_| {});
+    for _ in 0..20 {
+        cluster.time_out(1);
+        cluster.deliver_among(&[1, 2]);
+    }
+    assert_eq!((cluster.role(1), cluster.term(1)), (Role::Leader, 1));
+}
+
+/// §6.2: when the leader steps down, clients are told that the outcome of their proposals is unknown.
+#[test]
+fn pending_proposal_is_unknown_after_step_down() {
+    let mut cluster = led(|_| {});
+    let number = cluster.propose(1);
+    cluster.network.clear();
+    cluster.isolate(1);
+    assert!(cluster.responses(1).contains(&(number, Outcome::Unknown)));
+}
+
+/// §4.2.3: a RequestVote that arrives within the minimum election timeout of hearing from a leader changes neither the
+/// term nor the vote.
+#[test]
+fn follower_with_live_leader_ignores_request_vote() {
+    for rule_on in [true, false] {
+        let mut cluster = led(|config| {
+            if !rule_on {
+                config.rules = config.rules.without(Rule::VoteLease);
+            }
+        });
+        cluster.hand(3, 2, request(7, false));
+        assert_eq!(cluster.term(2) == 1, rule_on, "only the rule preserves the term");
+        let rejected = |event: &Event| matches!(event, Event::VoteDecided { pre_vote: false, refusal: Some(VoteRejection::LeaderAlive(leader)), .. } if *leader == n(1));
+        assert_eq!(cluster.noted(2, rejected), rule_on);
+    }
+}
+
+#[test]
+fn leader_with_quorum_ignores_request_vote() {
+    let mut cluster = led(|_| {});
+    cluster.hand(3, 1, request(7, false));
+    assert_eq!((cluster.role(1), cluster.term(1)), (Role::Leader, 1));
+}
+
+#[test]
+fn vote_is_granted_after_minimum_election_timeout() {
+    let mut cluster = led(|_| {});
+    millis(&mut cluster, 150);
+    cluster.hand(3, 2, request(7, false));
+    assert!(cluster.noted(2, |e| matches!(e, Event::VoteDecided { pre_vote: false, refusal: None, .. })));
+}
+
+/// The vote lease holds even if the node learns of a higher term from another message.
+#[test]
+fn higher_term_does_not_end_vote_lease() {
+    let mut cluster = led(|_| {});
+    cluster.hand(3, 2, Message::RequestVoteReply(RequestVoteReply { term: Term(7), vote_granted: false }));
+    assert_eq!(cluster.term(2), 7);
+    cluster.hand(3, 2, request(7, false));
+    let granted = |e: &Event| matches!(e, Event::VoteDecided { pre_vote: false, term: Term(7), refusal: None, .. });
+    assert!(!cluster.noted(2, granted));
+    assert_eq!(cluster.node(2).disk().hard.voted_for, None);
+}
+
+/// §6.4.1: a restarted node does not know when it last heard from a leader, so it withholds votes for a full vote
+/// lease.
+#[test]
+fn restarted_node_withholds_votes_for_minimum_timeout() {
+    let mut cluster = led(|_| {});
+    cluster.restart(n(2));
+    cluster.hand(3, 2, request(7, false));
+    let pre_vote = RequestVote { term: Term(7), last_log_index: LogIndex(9), last_log_term: Term(9), transfer: false };
+    cluster.hand(3, 2, Message::PreVote(pre_vote));
+    let silent =
+        |event: &Event| matches!(event, Event::VoteDecided { refusal: Some(VoteRejection::JustRestarted), .. });
+    assert_eq!(cluster.node(2).hook.events.iter().filter(|event| silent(event)).count(), 2);
+    assert_eq!(cluster.term(2), 1);
+    millis(&mut cluster, 150);
+    cluster.hand(3, 2, request(7, false));
+    assert!(cluster.noted(2, |e| matches!(e, Event::VoteDecided { pre_vote: false, refusal: None, .. })));
+}
+
+#[test]
+fn restarted_node_votes_immediately_without_check_quorum() {
+    let mut cluster = led(|config| config.check_quorum = false);
+    cluster.restart(n(2));
+    cluster.hand(3, 2, request(7, false));
+    assert!(cluster.noted(2, |e| matches!(e, Event::VoteDecided { pre_vote: false, refusal: None, .. })));
+}
+
+/// Known pitfall: check-quorum and Pre-Vote together must not deadlock. A leader without a quorum steps down, and a
+/// node with a higher term eventually rejoins.
+#[test]
+fn check_quorum_and_pre_vote_do_not_deadlock() {
+    let mut cluster = led(|_| {});
+    // n3 moves to term 7, so it rejects n1, the leader of term 1.
+    cluster.hand(2, 3, Message::RequestVoteReply(RequestVoteReply { term: Term(7), vote_granted: false }));
+    for _ in 0..40 {
+        let earliest = (1..=3)
+            .min_by_key(|node| quorumscope_base::protocol::Protocol::next_deadline(cluster.node(*node).protocol()));
+        cluster.time_out(earliest.expect("three nodes"));
+        cluster.deliver();
+    }
+    let leaders: Vec<u32> = (1..=3).filter(|node| cluster.role(*node) == Role::Leader).collect();
+    assert_eq!(leaders.len(), 1);
+    assert!((1..=3).all(|node| cluster.term(node) == cluster.term(leaders[0])));
+}
+
+/// §6.4.1: a leader with a valid lease serves reads without sending any messages.
+#[test]
+fn lease_read_is_local_until_lease_expires() {
+    let mut cluster = led(|_| {});
+    cluster.time_out(1);
+    cluster.deliver();
+    let by_lease = cluster.read(1, ReadConsistency::Lease);
+    assert!(cluster.network.is_empty());
+    assert_eq!(cluster.read_at(1, by_lease), Some(1));
+    millis(&mut cluster, 145);
+    let by_round = cluster.read(1, ReadConsistency::Lease);
+    assert_eq!((cluster.read_at(1, by_round), cluster.network.len()), (None, 2), "the read falls back to ReadIndex");
+    cluster.deliver();
+    assert_eq!(cluster.read_at(1, by_round), Some(1));
+}
+
+/// Known pitfall: the lease must start when the round is sent, not when the replies arrive.
+#[test]
+fn delayed_acks_shorten_lease() {
+    for rule_on in [true, false] {
+        let mut cluster = led(|config| {
+            if !rule_on {
+                config.rules = config.rules.without(Rule::LeaseFromSend);
+            }
+        });
+        millis(&mut cluster, 150);
+        cluster.time_out(1);
+        millis(&mut cluster, 120);
+        cluster.deliver();
+        millis(&mut cluster, 30);
+        let number = cluster.read(1, ReadConsistency::Lease);
+        assert_eq!(cluster.read_at(1, number).is_none(), rule_on, "the lease ends 150 ms after the send");
+    }
+}
+
+/// §6.4.1: the lease is shorter than the election timeout, to allow for clock drift.
+#[test]
+fn drift_bound_shortens_lease() {
+    for rule_on in [true, false] {
+        let mut cluster = led(|config| {
+            config.drift_bound_ppm = 300_000;
+            if !rule_on {
+                config.rules = config.rules.without(Rule::LeaseDriftBound);
+            }
+        });
+        cluster.time_out(1);
+        cluster.deliver();
+        millis(&mut cluster, 100); // 150 ms · 0.7 / 1.3 is 80 ms.
+        let number = cluster.read(1, ReadConsistency::Lease);
+        assert_eq!(cluster.read_at(1, number).is_none(), rule_on, "only the rule ends the lease early");
+    }
+}
+
+#[test]
+fn lease_requires_check_quorum() {
+    let mut cluster = led(|config| config.check_quorum = false);
+    let number = cluster.read(1, ReadConsistency::Lease);
+    assert_eq!(cluster.read_at(1, number), None);
+    cluster.deliver();
+    assert_eq!(cluster.read_at(1, number), Some(1));
+}

@@ -1,0 +1,275 @@
+//! Property tests for the log, progress tracking, quorums and membership, using simple reference models.
+
+use std::sync::Arc;
+
+use proptest::prelude::*;
+use quorumscope_base::entry::{Entries, Entry, EntryKind};
+use quorumscope_base::membership::{Membership, MembershipChange};
+use quorumscope_base::quorum::{Majority, QuorumSystem as _};
+use quorumscope_base::snapshot::LogBase;
+use quorumscope_base::testing::entries::entry;
+use quorumscope_base::testing::sweep;
+use quorumscope_base::types::{LogIndex, NodeId, Term};
+
+use super::super::progress::{Mode, Progress};
+use crate::Log;
+
+/// An operation on a log. The test clamps its numbers to valid ones.
+#[derive(Clone, Debug)]
+enum LogOp {
+    /// Appends a batch whose term is this much higher than the last one, with payloads of these lengths.
+    Append(u64, Vec<usize>),
+    /// Truncates the log at this offset from the base.
+    Truncate(u64),
+    /// Compacts through the first value, an offset from the base. The second value is added to the term at that index.
+    Compact(u64, u64),
+}
+
+fn change() -> impl Strategy<Value = LogOp> {
+    prop_oneof![
+        3 => (0..3_u64, prop::collection::vec(0..9_usize, 1..5)).prop_map(|(term, bytes)| LogOp::Append(term, bytes)),
+        1 => (0..12_u64).prop_map(LogOp::Truncate),
+        1 => (0..12_u64, prop_oneof![4 => Just(0_u64), 1 => Just(1)]).prop_map(|(index, term)| LogOp::Compact(index, term)),
+    ]
+}
+
+/// A reference log: a plain list with no index arithmetic.
+#[derive(Debug, Default)]
+struct PlainLog {
+    base: LogBase,
+    entries: Vec<Arc<Entry>>,
+}
+
+impl PlainLog {
+    fn last(&self) -> LogBase {
+        let of = |entry: &Arc<Entry>| LogBase { index: entry.index, term: entry.term };
+        self.entries.last().map_or(self.base, of)
+    }
+
+    /// Returns the index and term of the base and of every entry.
+    fn indexes(&self) -> Vec<LogBase> {
+        let of = |entry: &Arc<Entry>| LogBase { index: entry.index, term: entry.term };
+        core::iter::once(self.base).chain(self.entries.iter().map(of)).collect()
+    }
+
+    fn slice(&self, from: LogIndex, limit: u32, first_bytes: u64, bytes: u64) -> (Entries, u64) {
+        let (mut entries, mut sum) = (Entries::new(), 0);
+        for entry in self.entries.iter().skip_while(|entry| entry.index != from).take(limit as usize) {
+            let with = sum + entry.payload.len() as u64;
+            if with > if entries.is_empty() { first_bytes } else { bytes } {
+                break;
+            }
+            entries.push(Arc::clone(entry));
+            sum = with;
+        }
+        (entries, sum)
+    }
+
+    fn term_at(&self, index: LogIndex) -> Option<Term> {
+        self.indexes().into_iter().find(|place| place.index == index).map(|place| place.term)
+    }
+}
+
+fn apply(log: &mut Log, plain: &mut PlainLog, change: &LogOp) {
+    let last = plain.last();
+    match change {
+        LogOp::Append(higher, bytes) => {
+            let term = last.term.0 + higher;
+            let command = |(bytes, index): (&usize, u64)| {
+                let payload = vec![index.to_le_bytes()[0]; *bytes].into();
+                Entry { kind: EntryKind::Command, payload, ..entry(index, term) }
+            };
+            let batch = bytes.iter().zip(last.index.0 + 1..).map(command);
+            assert!(log.extend(&batch.clone().collect()));
+            plain.entries.extend(batch.map(Arc::new));
+        }
+        LogOp::Truncate(behind) => {
+            let from = LogIndex(plain.base.index.0 + behind);
+            log.truncate(from);
+            plain.entries.retain(|entry| entry.index < from);
+        }
+        LogOp::Compact(behind, higher) => {
+            let index = LogIndex(plain.base.index.0 + behind);
+            let term = Term(plain.term_at(index).unwrap_or(last.term).0 + higher);
+            let through = LogBase { index, term };
+            let before = plain.entries.len();
+            if plain.term_at(index) == Some(term) {
+                plain.entries.retain(|entry| entry.index > index);
+            } else {
+                plain.entries.clear();
+            }
+            plain.base = through;
+            assert_eq!(log.compact(through), (before - plain.entries.len()) as u64);
+        }
+    }
+}
+
+fn same(log: &Log, plain: &PlainLog) -> Result<(), TestCaseError> {
+    prop_assert_eq!(log.base(), plain.base);
+    prop_assert_eq!((log.last_index(), log.last_term()), (plain.last().index, plain.last().term));
+    prop_assert_eq!(log.bytes(), plain.entries.iter().map(|entry| entry.payload.len() as u64).sum::<u64>());
+    prop_assert!(log.shared() == plain.entries);
+    for index in (0..plain.last().index.0 + 3).map(LogIndex) {
+        prop_assert_eq!(log.term_at(index), plain.term_at(index), "index {}", index);
+        prop_assert_eq!(
+            log.get(index),
+            plain.entries.iter().find(|entry| entry.index == index).map(|entry| entry.borrowed())
+        );
+        let after = plain.entries.iter().filter(|entry| entry.index > index);
+        prop_assert_eq!(log.bytes_after(index), after.map(|entry| entry.payload.len() as u64).sum::<u64>());
+        for (limit, first_bytes, bytes) in
+            [(0, 9, 999), (1, 9, 999), (3, 9, 999), (100, 9, 999), (100, 6, 3), (100, 4, 14)]
+        {
+            prop_assert_eq!(log.slice(index, limit, first_bytes, bytes), plain.slice(index, limit, first_bytes, bytes));
+        }
+        if let Some(held) = log.get(index) {
+            let first = plain.entries.iter().find(|entry| entry.term == held.term).map(|entry| entry.index);
+            prop_assert_eq!(Some(log.first_of_term_at(index)), first);
+        }
+        for term in (0..plain.last().term.0 + 2).map(Term) {
+            let places = plain.indexes();
+            let wanted = |place: &&LogBase| place.term == term && place.index <= index && place.index > LogIndex::ZERO;
+            let last = places.iter().rev().find(wanted).map(|place| place.index);
+            prop_assert_eq!(log.last_of_term(term, index), last, "{} up to {}", term, index);
+        }
+    }
+    Ok(())
+}
+
+/// An update of a follower's progress.
+#[derive(Clone, Debug)]
+enum ProgressUpdate {
+    Sent(u64),
+    Matched(u64),
+    Refused(u64, u64),
+}
+
+fn news() -> impl Strategy<Value = ProgressUpdate> {
+    prop_oneof![
+        (0..5_u64).prop_map(ProgressUpdate::Sent),
+        (0..30_u64).prop_map(ProgressUpdate::Matched),
+        (0..30_u64, 0..30_u64).prop_map(|(rejected, next)| ProgressUpdate::Refused(rejected, next)),
+    ]
+}
+
+fn nodes() -> impl Strategy<Value = Vec<NodeId>> {
+    prop::collection::btree_set(1..10_u32, 0..8).prop_map(|nodes| nodes.into_iter().map(NodeId).collect())
+}
+
+fn more_than_half(of: &[NodeId], has: impl Fn(NodeId) -> bool) -> bool {
+    of.iter().filter(|node| has(**node)).count() * 2 > of.len()
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::with_cases(sweep::cases(400)) })]
+
+    #[test]
+    fn log_matches_reference_model(changes in prop::collection::vec(change(), 0..40)) {
+        let (mut log, mut plain) = (Log::default(), PlainLog::default());
+        for change in &changes {
+            apply(&mut log, &mut plain, change);
+            same(&log, &plain)?;
+        }
+        prop_assert_eq!(Log::after(plain.base, &plain.entries), log);
+    }
+
+    /// For any sequence of replies, `matched` never decreases, `next` stays above it, and the window is respected.
+    #[test]
+    fn progress_never_regresses_below_match_index(list in prop::collection::vec(news(), 0..60), window in 1..20_u32) {
+        const EACH: u64 = 7;
+        let mut progress = Progress::new(NodeId(2), LogIndex(9));
+        for news in list {
+            let matched = progress.matched;
+            match news {
+                ProgressUpdate::Sent(entries) => {
+                    let entries = entries.min(u64::from(progress.available_window(window)));
+                    progress.sent(entries, entries * EACH);
+                }
+                ProgressUpdate::Matched(index) => {
+                    prop_assert_eq!(progress.match_to(LogIndex(index), LogIndex::ZERO), LogIndex(index) > matched);
+                }
+                ProgressUpdate::Refused(rejected, next) => {
+                    let before = progress.next;
+                    if progress.back_up(LogIndex(rejected), LogIndex(next)) {
+                        prop_assert!(progress.next <= before);
+                    } else {
+                        prop_assert_eq!(progress.next, before);
+                    }
+                }
+            }
+            prop_assert!(progress.matched >= matched && progress.next > progress.matched);
+            let on_the_way = progress.next.0 - progress.matched.0 - 1;
+            let sends = progress.mode == Mode::Replicate;
+            prop_assert!(!sends || u64::from(progress.available_window(window)) == u64::from(window).saturating_sub(on_the_way));
+            // Bytes are released per request, so the count may overestimate the bytes in flight but never
+            // underestimates them.
+            let (first, _) = progress.available_bytes(u32::MAX, u32::MAX);
+            let most = u64::from(u32::MAX).saturating_sub(on_the_way * EACH);
+            let careful = if on_the_way == 0 { first == u64::MAX } else { first <= most };
+            prop_assert!(!sends || careful);
+        }
+    }
+
+    /// Compares the quorum rules of Raft paper §5.2 and §6 with a naive count.
+    #[test]
+    fn quorum_is_majority_of_each_config(
+        voters in nodes(), outgoing in nodes(), holds in prop::collection::vec(0..6_u64, 10), least in 0..7_u64,
+    ) {
+        prop_assume!(!voters.is_empty());
+        let members = Membership { voters: voters.clone(), outgoing: outgoing.clone(), ..Membership::default() };
+        let system = Majority::of(&members, false);
+        let enough = |least: u64| {
+            let has = |node: NodeId| holds[node.0 as usize] >= least;
+            more_than_half(&voters, has) && (outgoing.is_empty() || more_than_half(&outgoing, has))
+        };
+        prop_assert_eq!(system.is_quorum(|node| holds[node.0 as usize] >= least), enough(least));
+        let held = (0..6).rev().find(|index| enough(*index)).expect("every node has index 0");
+        prop_assert_eq!(system.quorum_index(|node| LogIndex(holds[node.0 as usize])), LogIndex(held));
+    }
+
+    /// A valid change produces the requested membership, and every joint quorum intersects every old, joint and new
+    /// quorum.
+    #[test]
+    fn membership_change_is_atomic_and_quorums_intersect(
+        voters in nodes(), learners in nodes(), observers in nodes(),
+        add in nodes(), promote in nodes(), remove in nodes(), observe in nodes(),
+    ) {
+        let learners: Vec<NodeId> = learners.into_iter().filter(|node| !voters.contains(node)).collect();
+        let other = |node: &NodeId| !voters.contains(node) && !learners.contains(node);
+        let observers: Vec<NodeId> = observers.into_iter().filter(other).collect();
+        let before = Membership { voters, outgoing: Vec::new(), learners, observers, edges: Vec::new() };
+        let change = MembershipChange { add, promote, remove, observe, ..MembershipChange::default() };
+        let Ok(after) = before.after(&change) else { return Ok(()) };
+        prop_assert!(after.is_well_formed() && !after.is_joint());
+        for node in (1..10).map(NodeId) {
+            let leaves = change.remove.contains(&node);
+            let votes = !leaves && (before.voters.contains(&node) || change.promote.contains(&node));
+            let learns = !leaves && !votes && (before.learners.contains(&node) || change.add.contains(&node));
+            let observes = !leaves && (before.observers.contains(&node) || change.observe.contains(&node));
+            let found = (after.voters.contains(&node), after.learners.contains(&node), after.is_observer(node));
+            prop_assert_eq!(found, (votes, learns, observes), "{}", node);
+        }
+        let joint = Membership { outgoing: before.voters.clone(), ..after.clone() };
+        prop_assert_eq!(joint.leave_joint(), after.clone());
+        for members in [&before, &after, &joint] {
+            if members.is_well_formed() {
+                prop_assert_eq!(Membership::decode(&members.encode()), Some(members.clone()));
+            }
+        }
+        let systems = [&before, &joint, &after].map(|members| Majority::of(members, false));
+        for set in 0..1_u32 << 9 {
+            let (has, lacks) = (|node: NodeId| set >> (node.0 - 1) & 1 != 0, |node: NodeId| set >> (node.0 - 1) & 1 == 0);
+            for other in [&systems[0], &systems[1], &systems[2]] {
+                prop_assert!(!(systems[1].is_quorum(has) && other.is_quorum(lacks)), "two quorums are disjoint");
+            }
+        }
+    }
+
+    #[test]
+    fn decoded_membership_is_always_well_formed(bytes in prop::collection::vec(any::<u8>(), 0..40)) {
+        if let Some(members) = Membership::decode(&bytes) {
+            prop_assert!(members.is_well_formed());
+            prop_assert_eq!(Membership::decode(&members.encode()), Some(members));
+        }
+    }
+}

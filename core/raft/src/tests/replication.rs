@@ -1,0 +1,278 @@
+//! Replication and commitment: Raft paper §5.3, §5.4.2, §8.
+
+use std::cell::RefCell;
+use std::sync::Arc;
+
+use quorumscope_base::protocol::{Outcome, Role};
+use quorumscope_base::testing::entries::entry;
+use quorumscope_base::types::{LogIndex, RequestNumber, Term};
+
+use super::cluster::{Cluster, n};
+use crate::{AppendEntries, AppendEntriesReply, AppendOutcome, Event, Message, Rule};
+
+fn append(term: u64, prev: (u64, u64), entries: &[(u64, u64)], commit: u64) -> Message {
+    Message::AppendEntries(AppendEntries {
+        term: Term(term),
+        prev_log_index: LogIndex(prev.0),
+        prev_log_term: Term(prev.1),
+        entries: entries.iter().map(|(index, term)| Arc::new(entry(*index, *term))).collect(),
+        leader_commit: LogIndex(commit),
+        round: 0,
+    })
+}
+
+/// §8: a new leader commits a no-op at the start of its term.
+#[test]
+fn new_leader_commits_no_op() {
+    let mut cluster = Cluster::new(3);
+    cluster.elect(1);
+    assert_eq!((cluster.commit(1), cluster.terms(1)), (1, vec![1]));
+}
+
+/// §5.3: the client gets a response once its command is replicated on a majority and applied.
+#[test]
+fn command_completes_after_majority_replication() {
+    let mut cluster = Cluster::new(5);
+    cluster.elect(1);
+    let number = cluster.propose(1);
+    cluster.deliver_among(&[1, 2]);
+    assert!(cluster.responses(1).is_empty());
+    cluster.time_out(1);
+    cluster.deliver_among(&[1, 2, 3]);
+    assert!(matches!(&cluster.responses(1)[..], [(answered, Outcome::Applied { .. })] if *answered == number));
+}
+
+/// §5.3: followers learn of a commit with the next append and apply in log order.
+#[test]
+fn followers_apply_committed_entries_in_order() {
+    let mut cluster = Cluster::new(3);
+    cluster.elect(1);
+    cluster.propose(1);
+    cluster.propose(1);
+    cluster.deliver();
+    cluster.time_out(1);
+    cluster.deliver();
+    let expected = [(1, 1), (2, 1), (3, 1)].map(|(index, term)| (LogIndex(index), Term(term)));
+    assert!((1..=3).all(|node| cluster.node(node).machine().applied == expected));
+}
+
+/// Figure 2, "Followers": only the leader accepts commands, and other nodes redirect to it.
+#[test]
+fn follower_redirects_proposal_to_leader() {
+    let mut cluster = Cluster::new(3);
+    cluster.elect(1);
+    let number = cluster.propose(2);
+    assert_eq!(cluster.responses(2), [(number, Outcome::NotLeader { leader: Some(n(1)) })]);
+}
+
+/// A deposed leader reports the outcome of its pending proposals as unknown.
+#[test]
+fn deposed_leader_reports_pending_proposal_unknown() {
+    let mut cluster = Cluster::new(3);
+    cluster.elect(1);
+    let number = cluster.propose(1);
+    cluster.network.clear();
+    cluster.elect(2);
+    assert_eq!(cluster.responses(1), [(number, Outcome::Unknown)]);
+}
+
+#[test]
+fn uncommitted_entry_limit_rejects_proposals() {
+    let mut cluster = Cluster::with(3, |config| config.max_uncommitted = 2);
+    cluster.elect(1);
+    for _ in 0..3 {
+        cluster.propose(1);
+    }
+    assert_eq!(cluster.responses(1), [(RequestNumber(3), Outcome::Overloaded)]);
+}
+
+/// §5.3, the consistency check: the entry before the new ones must match.
+#[test]
+fn append_rejects_missing_prev_entry() {
+    let mut cluster = Cluster::with_logs(1, &[&[], &[1]], |_| {});
+    cluster.hand(1, 2, append(1, (3, 1), &[(4, 1)], 0));
+    let reply = cluster.network.pop_back().expect("an answer").message;
+    let conflict = AppendOutcome::Conflict { refused: LogIndex(3), term: None, first: LogIndex(2) };
+    assert_eq!(reply, Message::AppendEntriesReply(AppendEntriesReply { term: Term(1), outcome: conflict, round: 0 }));
+}
+
+#[test]
+fn append_rejects_prev_term_mismatch() {
+    for rule_on in [true, false] {
+        let mut cluster = Cluster::with_logs(3, &[&[], &[1, 2, 2]], |config| {
+            if !rule_on {
+                config.rules = config.rules.without(Rule::ConsistencyCheck);
+            }
+        });
+        cluster.hand(1, 2, append(3, (3, 3), &[(4, 3)], 0));
+        assert_eq!(cluster.terms(2) == [1, 2, 2], rule_on, "only the rule rejects it");
+    }
+}
+
+/// §5.3: the leader forces followers' logs to duplicate its own, and "one AppendEntries RPC will be required for each
+/// term with conflicting entries, rather than one RPC per entry". Uses the logs of Figure 7. A log that is too short
+/// costs one extra rejection.
+#[test]
+fn figure_7_repair_takes_one_rejection_per_term() {
+    let leader = [1, 1, 1, 4, 4, 5, 5, 6, 6, 6];
+    // A rejection contains the requested index, the follower's term at that index, and the first index of that term.
+    type Rejected = (u64, Option<u64>, u64);
+    let followers: [(&[u64], &[Rejected]); 6] = [
+        (&[1, 1, 1, 4, 4, 5, 5, 6, 6], &[(10, None, 10)]),
+        (&[1, 1, 1, 4], &[(10, None, 5)]),
+        (&[1, 1, 1, 4, 4, 5, 5, 6, 6, 6, 6], &[]),
+        (&[1, 1, 1, 4, 4, 5, 5, 6, 6, 6, 7, 7], &[]),
+        (&[1, 1, 1, 4, 4, 4, 4], &[(10, None, 8), (7, Some(4), 4)]),
+        (&[1, 1, 1, 2, 2, 2, 3, 3, 3, 3, 3], &[(10, Some(3), 7), (6, Some(2), 4)]),
+    ];
+    let logs: Vec<&[u64]> = [&leader[..]].into_iter().chain(followers.map(|(log, _)| log)).collect();
+    let mut cluster = Cluster::with_logs(7, &logs, |_| {});
+    cluster.time_out(1);
+    let rejected = RefCell::new(vec![Vec::new(); 8]);
+    cluster.deliver_where(|envelope| {
+        if let Message::AppendEntriesReply(reply) = &envelope.message
+            && let AppendOutcome::Conflict { refused: at, term, first } = reply.outcome
+        {
+            rejected.borrow_mut()[envelope.from.0 as usize].push((at.0, term.map(|term| term.0), first.0));
+        }
+        // Drop heartbeats, which would only produce duplicate rejections.
+        !matches!(&envelope.message, Message::AppendEntries(append) if append.entries.is_empty())
+    });
+    assert_eq!((cluster.role(1), cluster.term(1)), (Role::Leader, 8));
+    let repaired: Vec<u64> = leader.iter().copied().chain([8]).collect();
+    assert!((1..=7).all(|node| cluster.terms(node) == repaired));
+    for (node, (_, expected)) in (2..).zip(followers) {
+        assert_eq!(rejected.borrow()[node], expected, "n{node}");
+    }
+}
+
+/// §5.3: if the leader never lowers `nextIndex`, the same request is rejected forever.
+#[test]
+fn log_repair_requires_next_index_backoff() {
+    let logs: [&[u64]; 3] = [&[1, 2, 2], &[1, 2, 2], &[1]];
+    let mut cluster =
+        Cluster::with_logs(2, &logs, |config| config.rules = config.rules.without(Rule::BackUpOnConflict));
+    cluster.elect(1);
+    for _ in 0..5 {
+        cluster.time_out(1);
+        cluster.deliver();
+    }
+    assert_eq!(cluster.terms(3), [1]);
+}
+
+/// Figure 2, step 3: a delayed, shorter AppendEntries request does not remove matching entries.
+#[test]
+fn delayed_shorter_append_does_not_truncate() {
+    for rule_on in [true, false] {
+        let mut cluster = Cluster::with_logs(1, &[&[], &[1, 1, 1]], |config| {
+            if !rule_on {
+                config.rules = config.rules.without(Rule::KeepMatchingSuffix);
+            }
+        });
+        cluster.hand(1, 2, append(1, (0, 0), &[(1, 1)], 0));
+        assert_eq!(cluster.terms(2).len() == 3, rule_on, "only the rule keeps the suffix");
+    }
+}
+
+/// §5.4.2 and Figure 8: an entry of an older term is not committed by counting its copies.
+#[test]
+fn older_term_entry_is_not_committed_by_counting() {
+    for rule_on in [true, false] {
+        let mut cluster = Cluster::with_logs(3, &[&[1, 2], &[1, 2], &[1, 2], &[1], &[1]], |config| {
+            config.max_entries_per_append = 1;
+            if !rule_on {
+                config.rules = config.rules.without(Rule::CommitOwnTermOnly);
+            }
+        });
+        cluster.time_out(1);
+        // Drop the no-op of term 4, then acknowledge only index 2.
+        cluster.deliver_where(|envelope| match &envelope.message {
+            Message::AppendEntries(append) => append.entries.is_empty(),
+            _ => true,
+        });
+        assert_eq!((cluster.role(1), cluster.term(1)), (Role::Leader, 4));
+        let matched = AppendEntriesReply { term: Term(4), outcome: AppendOutcome::Matched(LogIndex(2)), round: 0 };
+        cluster.hand(2, 1, Message::AppendEntriesReply(matched.clone()));
+        cluster.hand(3, 1, Message::AppendEntriesReply(matched));
+        assert_eq!(cluster.commit(1) == 0, rule_on, "only the rule delays the commit");
+        assert_eq!(cluster.noted(1, |event| matches!(event, Event::CommitHeld { .. })), rule_on);
+    }
+}
+
+/// Thesis §10.2.1: the leader replicates an entry before it is durable locally, but counts its own copy only
+/// afterwards.
+#[test]
+fn leader_counts_own_copy_only_when_durable() {
+    for rule_on in [true, false] {
+        let mut cluster = if rule_on { Cluster::new(3) } else { Cluster::without(3, Rule::LeaderCopyIsDurable) };
+        cluster.elect(1);
+        cluster.slow_disks = vec![n(1)];
+        cluster.propose(1);
+        assert!(!cluster.network.is_empty(), "sending does not wait for the disk");
+        cluster.deliver_among(&[1, 2]);
+        assert_eq!(cluster.commit(1) == 1, rule_on, "only the rule ignores the copy");
+        cluster.sync(n(1));
+        assert_eq!(cluster.commit(1), 2);
+    }
+}
+
+/// Known pitfall: a single node commits an entry before syncing it (etcd#14370).
+#[test]
+fn single_leader_commits_only_durable_entries() {
+    for rule_on in [true, false] {
+        let mut cluster = if rule_on { Cluster::new(1) } else { Cluster::without(1, Rule::LeaderCopyIsDurable) };
+        cluster.elect(1);
+        cluster.slow_disks = vec![n(1)];
+        let (first, second) = (cluster.propose(1), cluster.propose(1));
+        cluster.time_out(1);
+        assert_eq!((cluster.commit(1), cluster.responses(1).len()), (1, 0));
+        cluster.sync_one(n(1));
+        assert_eq!(cluster.commit(1) == 2, rule_on, "only the rule ignores the second copy");
+        let answered = |cluster: &Cluster| cluster.responses(1).iter().map(|(number, _)| *number).collect::<Vec<_>>();
+        assert_eq!(answered(&cluster), [first]);
+        cluster.sync(n(1));
+        assert_eq!((cluster.commit(1), answered(&cluster)), (3, vec![first, second]));
+    }
+}
+
+/// Figure 2: entries are persisted before the server replies.
+#[test]
+fn append_is_acked_after_it_is_durable() {
+    for rule_on in [true, false] {
+        let mut cluster = if rule_on { Cluster::new(3) } else { Cluster::without(3, Rule::PersistAppendBeforeReply) };
+        cluster.elect(1);
+        cluster.slow_disks = vec![n(2), n(3)];
+        cluster.propose(1);
+        cluster.deliver();
+        assert_eq!(cluster.commit(1) == 1, rule_on, "only the rule delays the responses");
+        cluster.sync(n(2));
+        cluster.deliver();
+        assert_eq!(cluster.commit(1), 2);
+    }
+}
+
+/// A follower applies only entries that are durable locally.
+#[test]
+fn follower_applies_only_durable_entries() {
+    let mut cluster = Cluster::new(3);
+    cluster.elect(1);
+    cluster.slow_disks = vec![n(3)];
+    cluster.propose(1);
+    cluster.deliver();
+    cluster.time_out(1);
+    cluster.deliver();
+    assert_eq!((cluster.commit(3), cluster.node(3).machine().applied.len()), (2, 1));
+    cluster.sync(n(3));
+    assert_eq!(cluster.node(3).machine().applied.len(), 2);
+}
+
+/// Requests with non-consecutive indexes, or with an entry term above the leader's, are ignored.
+#[test]
+fn malformed_appends_are_ignored() {
+    let mut cluster = Cluster::with_logs(2, &[&[], &[1]], |_| {});
+    for entries in [&[(2u64, 1u64), (4, 1)][..], &[(2, 9)], &[(1, 1)]] {
+        cluster.hand(1, 2, append(2, (1, 1), entries, 0));
+        assert_eq!(cluster.terms(2), [1]);
+    }
+    assert!(cluster.network.is_empty() && cluster.node(2).fatal_error().is_none());
+}

@@ -1,0 +1,238 @@
+//! Tests of checkpoints and state transfer, each run under all three protocols.
+
+use std::ops::Range;
+use std::sync::Arc;
+
+use quorumscope_base::testing::adapters::{TestProtocol, TestSettings};
+use quorumscope_base::testing::cluster::{Cluster, n, settings};
+use quorumscope_base::testing::{CLUSTER, TestSigner, costly_seeds};
+
+use crate::crypto::Identity;
+use crate::entry::Proposal;
+use crate::machine::kv::Operation;
+use crate::protocol::Input;
+use crate::protocols::hotstuff::{self, HotStuff};
+use crate::protocols::hybrid::{self, Hybrid, rounds};
+use crate::protocols::pbft::{self, Pbft};
+use crate::replica::{Bundle, Chunk};
+use crate::rules::Switches;
+use crate::types::{ClientId, LogIndex, RequestNumber};
+
+/// The size of the state that `filled` creates.
+const KEYS: u64 = 400;
+const VALUE_BYTES: usize = 200;
+
+trait Transfers: TestProtocol<Message: 'static> {
+    fn chunk(message: &mut Self::Message) -> Option<&mut Chunk>;
+}
+
+impl Transfers for Pbft<Switches> {
+    fn chunk(message: &mut pbft::Message) -> Option<&mut Chunk> {
+        if let pbft::Message::Chunk(chunk) = message { Some(chunk) } else { None }
+    }
+}
+
+impl Transfers for HotStuff<Switches> {
+    fn chunk(message: &mut hotstuff::Message) -> Option<&mut Chunk> {
+        if let hotstuff::Message::Chunk(chunk) = message { Some(chunk) } else { None }
+    }
+}
+
+impl Transfers for Hybrid<Switches> {
+    fn chunk(message: &mut hybrid::Message) -> Option<&mut Chunk> {
+        match message {
+            hybrid::Message::Rounds(rounds::Message::Chunk(chunk)) => Some(chunk),
+            hybrid::Message::Bft(message) => Pbft::chunk(message),
+            _ => None,
+        }
+    }
+}
+
+/// Declares a module that runs the generic test of the same name under each protocol.
+macro_rules! under_each_protocol {
+    ($test:ident) => {
+        mod $test {
+            use super::{HotStuff, Hybrid, Pbft, Switches};
+
+            #[test]
+            fn pbft() {
+                super::$test::<Pbft<Switches>>();
+            }
+
+            #[test]
+            fn hotstuff() {
+                super::$test::<HotStuff<Switches>>();
+            }
+
+            #[test]
+            fn hybrid() {
+                super::$test::<Hybrid<Switches>>();
+            }
+        }
+    };
+}
+
+/// Submits one bundle that sets a key for each request number.
+fn submit<S: TestProtocol>(cluster: &mut Cluster<S>, numbers: Range<u64>) {
+    let (client, acknowledged) = (ClientId(1), RequestNumber(numbers.start.saturating_sub(4)));
+    let set = |number| {
+        let set = Operation::Set { key: format!("k{}", number % KEYS), value: format!("{number:VALUE_BYTES$}") };
+        Proposal::operation(client, RequestNumber(number), LogIndex(0), acknowledged, set.encode())
+    };
+    let signer = TestSigner(Identity::Client(client));
+    cluster.submit(Arc::new(Bundle::signed(CLUSTER, numbers.map(set).collect(), &signer)));
+}
+
+/// Sets a key for each request number, one batch at a time.
+fn write<S: TestProtocol>(cluster: &mut Cluster<S>, numbers: Range<u64>) {
+    for number in numbers {
+        submit(cluster, number..number + 1);
+        cluster.complete_all();
+    }
+}
+
+/// Sets all keys, and passes some checkpoints. The next request number is 1,000.
+fn filled<S: TestProtocol>(mut cluster: Cluster<S>) -> Cluster<S> {
+    cluster.submit_to_all(1, 1);
+    cluster.complete_all();
+    for first in (2..KEYS + 2).step_by(50) {
+        submit(&mut cluster, first..first + 50);
+        cluster.complete_all();
+    }
+    write(&mut cluster, 990..1_000);
+    cluster
+}
+
+/// The bytes of state that `node` has sent.
+fn served_by<S: Transfers>(cluster: &mut Cluster<S>, node: u32) -> usize {
+    let sent = cluster.sent.iter_mut().filter(|(from, ..)| *from == n(node));
+    sent.filter_map(|(.., message)| S::chunk(message)).map(|chunk| chunk.data.len()).sum()
+}
+
+fn served<S: Transfers>(cluster: &mut Cluster<S>) -> usize {
+    (1..=3).map(|node| served_by(cluster, node)).sum()
+}
+
+under_each_protocol!(returning_replica_fetches_only_changes);
+fn returning_replica_fetches_only_changes<S: Transfers>() {
+    let mut cluster = filled(Cluster::<S>::new(4, 1));
+    cluster.crash(4);
+    write(&mut cluster, 1_000..1_014);
+    cluster.restart(4);
+    write(&mut cluster, 1_014..1_015);
+    cluster.wait_for(60_000, Cluster::has_converged);
+    let bytes = served(&mut cluster);
+    assert!(0 < bytes && bytes < KEYS as usize * VALUE_BYTES / 3, "{bytes} bytes");
+}
+
+under_each_protocol!(transfer_outlasts_checkpoints_under_load);
+fn transfer_outlasts_checkpoints_under_load<S: Transfers>() {
+    let mut cluster = Cluster::<S>::new(4, 1);
+    cluster.crash(4);
+    let mut cluster = filled(cluster);
+    cluster.network.delay = (20_000, 25_000);
+    cluster.restart(4);
+    write(&mut cluster, 1_000..1_060);
+    let (behind, ahead) = (cluster.node(4).applied(), cluster.node(1).applied());
+    assert!(behind.0 + 4 >= ahead.0, "n4 has applied {behind} of {ahead}");
+    let bytes = served(&mut cluster);
+    assert!(bytes < 2 * KEYS as usize * VALUE_BYTES, "{bytes} bytes: verified items were fetched again");
+}
+
+under_each_protocol!(transfer_completes_despite_forging_peer);
+fn transfer_completes_despite_forging_peer<S: Transfers>() {
+    let mut cluster = Cluster::<S>::new(4, 1);
+    cluster.crash(4);
+    let mut cluster = filled(cluster);
+    cluster.tamper = Some(Box::new(|from, _, mut message| {
+        if let Some(chunk) = S::chunk(&mut message).filter(|_| from == n(1)) {
+            chunk.data = chunk.data.iter().map(|byte| byte ^ 1).collect();
+        }
+        vec![message]
+    }));
+    cluster.restart(4);
+    write(&mut cluster, 1_000..1_001);
+    cluster.wait_for(10_000, Cluster::has_converged);
+    assert!(0 < served_by(&mut cluster, 1) && served_by(&mut cluster, 1) < served(&mut cluster) / 10);
+}
+
+/// A cluster that stores a stable checkpoint only if the log takes `snapshot_log_bytes` and has outgrown the state.
+fn deferring<S: TestProtocol>(seed: u64, snapshot_log_bytes: u32) -> Cluster<S> {
+    Cluster::of(4, seed, S::config(TestSettings { snapshot_log_bytes, ..settings(4) }, Switches::all_on()))
+}
+
+fn stored_index<S: TestProtocol>(cluster: &Cluster<S>) -> LogIndex {
+    cluster.node(1).disk().snapshot.as_ref().map_or(LogIndex::ZERO, |snapshot| snapshot.meta.index)
+}
+
+under_each_protocol!(snapshot_waits_until_log_outgrows_state);
+fn snapshot_waits_until_log_outgrows_state<S: Transfers>() {
+    let mut cluster = filled(deferring::<S>(1, 1));
+    let mut stored = Vec::new();
+    for number in 1_000..1_060 {
+        write(&mut cluster, number..number + 1);
+        stored.push(stored_index(&cluster));
+    }
+    // There are 15 checkpoints. About 20 batches take as much space as the state.
+    stored.dedup();
+    assert!((3..=5).contains(&stored.len()), "{stored:?}");
+}
+
+under_each_protocol!(restarted_replicas_serve_checkpoint_that_was_not_stored);
+fn restarted_replicas_serve_checkpoint_that_was_not_stored<S: Transfers>() {
+    let mut cluster = deferring::<S>(1, u32::MAX);
+    cluster.crash(4);
+    let mut cluster = filled(cluster);
+    cluster.run(100);
+    assert_eq!(stored_index(&cluster), LogIndex::ZERO);
+    for node in 1..=4 {
+        cluster.restart(node);
+    }
+    write(&mut cluster, 1_000..1_001);
+    cluster.wait_for(10_000, Cluster::has_converged);
+    assert!(served(&mut cluster) > KEYS as usize * VALUE_BYTES);
+}
+
+under_each_protocol!(snapshot_that_does_not_fit_blocks_no_checkpoint);
+fn snapshot_that_does_not_fit_blocks_no_checkpoint<S: Transfers>() {
+    let mut cluster = filled(deferring::<S>(1, u32::MAX));
+    let when_full = cluster.node(1).applied();
+    cluster.are_disks_full = true;
+    for node in 1..=4 {
+        cluster.step(n(node), Input::TakeSnapshot);
+    }
+    // This is more than the window.
+    write(&mut cluster, 1_000..1_020);
+    assert_eq!(stored_index(&cluster), LogIndex::ZERO);
+    cluster.are_disks_full = false;
+    cluster.run(10);
+    assert!(stored_index(&cluster) > when_full, "a later checkpoint is stored");
+}
+
+under_each_protocol!(deferred_snapshots_survive_random_faults);
+fn deferred_snapshots_survive_random_faults<S: Transfers>() {
+    for seed in costly_seeds(0..120) {
+        deferring::<S>(seed, 30_000).rough_run(50);
+    }
+}
+
+/// PBFT begins although the last checkpoint of the two-round protocol is not stored, and recovers from the log.
+#[test]
+fn snapshot_that_does_not_fit_blocks_no_switch() {
+    let mut cluster = deferring::<Hybrid<Switches>>(1, u32::MAX);
+    cluster.submit_to_all(1, 1);
+    cluster.complete_all();
+    write(&mut cluster, 2..11);
+    cluster.are_disks_full = true;
+    for node in [2, 3].repeat(6) {
+        cluster.step(n(node), Input::Forged { from: n(4) });
+    }
+    cluster.wait_for(1_000, |cluster| cluster.honest().all(|node| node.protocol().phase() == hybrid::Phase::Bft));
+    write(&mut cluster, 11..12);
+    assert_eq!(stored_index(&cluster), LogIndex::ZERO);
+    for node in 1..=2 {
+        cluster.restart(node);
+    }
+    write(&mut cluster, 12..24);
+    cluster.wait_for(10_000, Cluster::has_converged);
+}

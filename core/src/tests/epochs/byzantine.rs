@@ -1,0 +1,138 @@
+//! Tests with forged or invalid epoch proofs and votes.
+
+use super::*;
+use crate::quorum::ByzantineQuorum;
+use crate::replica::epoch::{ClassifiedRef, EndVote, EpochProof, MAX_EPOCH, Message, proof};
+use crate::replica::{Certificate, Checkpoint};
+use crate::types::{LogIndex, Sequence, Term, WallTime};
+
+pub(super) fn checkpoint(members: &Membership) -> Checkpoint {
+    Checkpoint {
+        sequence: Sequence(3),
+        index: LogIndex(3),
+        term: Term(0),
+        log_time: WallTime(7),
+        membership: Checkpoint::membership_hash(members),
+        digest: Digest(7),
+        bytes: 7,
+        snapshot: Hash256::of(b"a state"),
+    }
+}
+
+/// Builds a proof for `epoch` with the signers `by`. The signatures of the nodes in `forged` are invalid.
+pub(super) fn proof<P: EpochProtocol>(epoch: u64, members: &Membership, by: &[u32], forged: &[u32]) -> Arc<EpochProof> {
+    let domain = domain::<P>(epoch);
+    let checkpoint = checkpoint(members);
+    let signed = |id: &u32| {
+        let own = if forged.contains(id) { 99 } else { *id };
+        (n(*id), sign(n(own), &proof::statement(&checkpoint, &domain)))
+    };
+    let certificate = Certificate::of(by.iter().map(signed), 4);
+    Arc::new(EpochProof { epoch, checkpoint, members: members.clone(), certificate })
+}
+
+fn send<P: EpochProtocol>(cluster: &mut Cluster<P>, from: u32, to: u32, message: Message) {
+    cluster.post(n(from), n(to), P::about_epochs(message));
+}
+
+fn invalid_epoch_proofs_are_rejected<P: EpochProtocol>() {
+    let mut cluster = cluster::<P>(1, 1);
+    cluster.serves(1, 1);
+    let (old, new) = (Membership::of(ids(&[1, 2, 3, 4])), Membership::of(ids(&[5])));
+    let sound = proof::<P>(1, &new, &[1, 2, 3], &[]);
+    let other_members = EpochProof { members: Membership::of(ids(&[4])), ..(*sound).clone() };
+    let learners = Membership { learners: ids(&[6]), ..new.clone() };
+    let twice = {
+        let domain = domain::<P>(1);
+        let signature = sign(n(4), &proof::statement(&checkpoint(&new), &domain));
+        let doubled = postcard::to_allocvec(&vec![(n(4), signature), (n(4), signature), (n(4), signature)]);
+        let certificate = postcard::from_bytes(&doubled.expect("a list")).expect("a certificate");
+        EpochProof { certificate, ..(*sound).clone() }
+    };
+    for false_proof in [
+        proof::<P>(1, &new, &[4], &[]),
+        proof::<P>(1, &new, &[3, 4], &[]),
+        proof::<P>(1, &new, &[1, 2, 4], &[1, 2]),
+        proof::<P>(1, &new, &[4, 5, 6], &[]),
+        proof::<P>(1, &learners, &[1, 2, 3], &[]),
+        Arc::new(other_members),
+        Arc::new(twice),
+        Arc::new(EpochProof { epoch: 2, ..(*sound).clone() }),
+        proof::<P>(MAX_EPOCH + 1, &new, &[1, 2, 3], &[]),
+    ] {
+        for to in [1, 2, 3, 5] {
+            send(&mut cluster, 4, to, Message::Proofs(vec![Arc::clone(&false_proof)]));
+        }
+        cluster.run(200);
+        assert!((1..=5).all(|node| cluster.epoch(node) == 0), "{false_proof:?}");
+    }
+    assert!(cluster.epoch_events(1, |event| matches!(event, Event::ProofRefused { .. })) > 0);
+    let quorum = ByzantineQuorum::of(&old.voters, false);
+    assert!(sound.follows(0, &quorum, true) && !sound.follows(1, &quorum, true), "the genuine proof is valid");
+    cluster.serves(1, 2);
+}
+
+/// Only the voters of the previous epoch can sign a proof.
+fn proof_chain_is_followed_until_invalid_proof<P: EpochProtocol>() {
+    let mut cluster = cluster::<P>(4, 2);
+    let (new, newer) = (Membership::of(ids(&[5, 6, 7, 8])), Membership::of(ids(&[4])));
+    let chain = vec![
+        proof::<P>(1, &new, &[1, 2, 3], &[]),
+        // A quorum of the first voters signs this one, but they do not vote in the second epoch.
+        proof::<P>(2, &newer, &[1, 2, 3], &[]),
+    ];
+    send(&mut cluster, 4, 5, Message::Proofs(chain));
+    cluster.run(50);
+    assert_eq!((cluster.epoch(5), cluster.replica(5).members()), (1, &new));
+}
+
+/// A vote for the wrong final state is not counted, and the remaining voters still form a quorum.
+fn false_end_vote_does_not_block_change<P: EpochProtocol>() {
+    for seed in sweep::seeds(0..10) {
+        let mut cluster = cluster::<P>(1, seed);
+        cluster.byzantine.insert(n(1));
+        cluster.tamper = Some(Box::new(|from, _, message| match P::see(&message) {
+            ClassifiedRef::Epoch(Message::EndVote(vote)) if from == n(1) => {
+                let domain = domain::<P>(vote.epoch);
+                let checkpoint = Checkpoint { digest: Digest(9), ..vote.checkpoint };
+                let signature = sign(n(1), &proof::statement(&checkpoint, &domain));
+                vec![P::about_epochs(Message::EndVote(Box::new(EndVote { checkpoint, signature, ..**vote })))]
+            }
+            _ => vec![message],
+        }));
+        cluster.serves(1, 1);
+        cluster.change_to(0, swap(&[5], &[1]));
+        cluster.serves(1, 2);
+        cluster.assert_one_state();
+    }
+}
+
+/// Votes from non-voters and messages for far-future epochs have no effect.
+fn end_votes_of_non_members_and_far_epochs_are_ignored<P: EpochProtocol>() {
+    let mut cluster = cluster::<P>(1, 3);
+    cluster.serves(1, 1);
+    let new = Membership::of(ids(&[5]));
+    for (by, epoch) in [(5, 1), (4, 1), (4, 2), (4, MAX_EPOCH), (4, u64::MAX)] {
+        let checkpoint = checkpoint(&new);
+        let domain = domain::<P>(epoch);
+        let signature = sign(n(by), &proof::statement(&checkpoint, &domain));
+        for to in 1..=3 {
+            send(&mut cluster, by, to, Message::EndVote(Box::new(EndVote { epoch, checkpoint, signature })));
+            send(&mut cluster, by, to, Message::Here { epoch });
+            let nested = P::later(epoch, P::later(epoch, P::about_epochs(Message::Here { epoch })));
+            cluster.post(n(by), n(to), nested);
+        }
+    }
+    cluster.run(1_000);
+    assert!((1..=5).all(|node| cluster.epoch(node) == 0));
+    cluster.serves(1, 2);
+    cluster.change_to(0, swap(&[5], &[4]));
+    cluster.serves(1, 3);
+}
+
+claims!(
+    invalid_epoch_proofs_are_rejected,
+    proof_chain_is_followed_until_invalid_proof,
+    false_end_vote_does_not_block_change,
+    end_votes_of_non_members_and_far_epochs_are_ignored,
+);

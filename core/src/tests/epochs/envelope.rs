@@ -1,0 +1,27 @@
+//! Tests of the encoding of epoch envelopes.
+
+use std::fmt::Debug;
+
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use crate::protocols::{hotstuff, pbft};
+use crate::replica::epoch::Envelope;
+
+/// Checks that envelopes round-trip and that nested ones fail to decode, which bounds the decoder's recursion
+/// depth.
+fn travels_and_is_not_nested<M: Envelope + Clone + Debug + PartialEq + Serialize + DeserializeOwned>(own: M) {
+    let bytes = |message: &M| postcard::to_allocvec(message).expect("bytes");
+    let later = M::later(2, own.clone());
+    for message in [&own, &later] {
+        assert_eq!(postcard::from_bytes::<M>(&bytes(message)).as_ref(), Ok(message));
+    }
+    let nested = M::later(3, later);
+    assert!(postcard::from_bytes::<M>(&bytes(&nested)).is_err());
+}
+
+#[test]
+fn epoch_envelope_round_trips_and_rejects_nesting() {
+    travels_and_is_not_nested(pbft::Message::FetchValues(Vec::new()));
+    travels_and_is_not_nested(hotstuff::Message::Blocks(Vec::new()));
+}

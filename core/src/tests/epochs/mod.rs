@@ -1,0 +1,110 @@
+//! Tests that a membership change never causes an ordered request to be lost, executed twice, or executed differently.
+//!
+//! Each test is a generic function. The `claims` macro instantiates it for PBFT, the hybrid protocol and HotStuff.
+
+mod byzantine;
+mod catch_up;
+mod changes;
+mod envelope;
+mod restarts;
+mod rules;
+mod runs;
+mod under_threat;
+
+use std::sync::Arc;
+
+use quorumscope_base::testing::cluster::{self, n, settings};
+use quorumscope_base::testing::epochs::{EpochProtocol, change_by, ids, swap};
+use quorumscope_base::testing::{CLUSTER, TestSigner, costly_seeds, sample, sign, sweep};
+
+use crate::crypto::{Domain, Hash256, Identity};
+use crate::membership::{Membership, MembershipChange};
+use crate::replica::Bundle;
+use crate::replica::epoch::{ChangeRequest, Epochs, Event};
+use crate::replica::request::OPERATOR;
+use crate::rules::Switches;
+use crate::types::{ClientId, Digest, NodeId, RequestNumber};
+
+type Cluster<P> = cluster::Cluster<Epochs<P>>;
+
+/// Creates a cluster of four voters and `spares` non-voting nodes.
+fn cluster<P: EpochProtocol>(spares: u32, seed: u64) -> Cluster<P> {
+    Cluster::new(4, seed).with_new_nodes(spares)
+}
+
+fn domain<P: EpochProtocol>(epoch: u64) -> Domain {
+    P::epoch_settings(&P::config(settings(4), Switches::all_on())).domain_of(epoch)
+}
+
+/// Builds the operator's signed request for a membership change in `epoch`.
+fn change(epoch: u64, change: MembershipChange) -> Arc<Bundle> {
+    change_by(OPERATOR, epoch, epoch + 1, change)
+}
+
+fn has_replaced_4_by_5<P: EpochProtocol>(cluster: &Cluster<P>) -> bool {
+    cluster.is_in(1) && cluster.voters() == ids(&[1, 2, 3, 5])
+}
+
+#[easy_ext::ext(EpochCluster)]
+impl<P: EpochProtocol> Cluster<P> {
+    /// Delivers the operator's membership change to all voters.
+    fn reconfigure(&mut self, epoch: u64, next: MembershipChange) {
+        self.deliver_to_all(&change(epoch, next));
+    }
+
+    fn deliver_to_all(&mut self, bundle: &Arc<Bundle>) {
+        self.voters().into_iter().for_each(|to| self.request(to, bundle));
+    }
+
+    /// Requests a membership change, and waits until all running new voters have started the next epoch.
+    #[track_caller]
+    fn change_to(&mut self, epoch: u64, next: MembershipChange) {
+        let expected =
+            crate::replica::epoch::change::after(&Membership::of(self.voters()), &next).expect("a valid change");
+        self.reconfigure(epoch, next);
+        self.wait_for(20_000, |cluster| cluster.is_in(epoch + 1));
+        assert_eq!(self.voters(), expected.voters);
+    }
+
+    /// Sends a random voter a membership change that replaces one of `leaving` with a random spare node.
+    fn replace_any(&mut self, leaving: &[NodeId]) {
+        let voters = self.voters();
+        let spares: Vec<_> = self.nodes.keys().copied().filter(|node| !voters.contains(node)).collect();
+        let (to, promote, remove) = (self.any_of(&voters), self.any_of(&spares), self.any_of(leaving));
+        self.request(to, &change(self.newest_epoch(), swap(&[promote.0], &[remove.0])));
+    }
+
+    /// Sends a client request to all voters, and asserts that all requests so far complete.
+    #[track_caller]
+    fn serves(&mut self, client: u64, number: u64) {
+        self.submit_at(&self.voters(), client, &[number]);
+        self.complete_all();
+    }
+
+    #[track_caller]
+    fn assert_one_state(&mut self) {
+        self.wait_for(8_000, Self::has_one_state);
+    }
+
+    /// Waits until all voters are in the newest epoch.
+    #[track_caller]
+    fn await_newest_epoch(&mut self, millis: u64) {
+        self.wait_for(millis, |cluster| cluster.is_in(cluster.newest_epoch()));
+    }
+}
+
+/// Declares a test for each given function and each protocol.
+macro_rules! claims {
+    ($($claim:ident),* $(,)?) => {
+        mod pbft {
+            $(#[test] fn $claim() { super::$claim::<crate::protocols::pbft::Pbft<crate::rules::Switches>>(); })*
+        }
+        mod hybrid {
+            $(#[test] fn $claim() { super::$claim::<crate::protocols::hybrid::Hybrid<crate::rules::Switches>>(); })*
+        }
+        mod hotstuff {
+            $(#[test] fn $claim() { super::$claim::<crate::protocols::hotstuff::HotStuff<crate::rules::Switches>>(); })*
+        }
+    };
+}
+use claims;

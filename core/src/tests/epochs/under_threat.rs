@@ -1,0 +1,314 @@
+//! Tests of membership changes in the hybrid protocol, at raised threat levels and during a protocol switch.
+
+use quorumscope_hybrid::testing::hybrid_config;
+
+use super::*;
+use crate::event::Event as Noted;
+use crate::protocol::Input;
+use crate::protocols::hybrid::{self, Hybrid, Phase, WaitCondition, threat};
+use crate::protocols::pbft;
+use crate::replica::epoch::Instance as _;
+use crate::types::{Term, TimeDelta};
+
+type Replica = Hybrid<Switches>;
+
+/// Creates a cluster of four voters and one spare node, with a threat window of ten seconds.
+fn mindful(seed: u64) -> Cluster<Replica> {
+    let window = TimeDelta::from_secs(10);
+    let threat = threat::Settings { window, dwell: window, longest_dwell: window };
+    Cluster::of(4, seed, hybrid_config(settings(4), threat, Switches::all_on())).with_new_nodes(1)
+}
+
+/// Delivers `count` forged messages from another voter to `node`.
+fn signs(cluster: &mut Cluster<Replica>, node: u32, count: u32) {
+    let voters = cluster.voters();
+    let from = voters.iter().rev().find(|voter| **voter != n(node)).expect("another voter");
+    (0..count).for_each(|_| cluster.step(n(node), Input::Forged { from: *from }));
+}
+
+fn phases(cluster: &Cluster<Replica>) -> Vec<Phase> {
+    cluster.honest().map(|node| node.protocol().instance().phase()).collect()
+}
+
+fn all_in(cluster: &Cluster<Replica>, phase: Phase) -> bool {
+    phases(cluster).into_iter().all(|own| own == phase)
+}
+
+/// Raises the threat level at two voters, and waits until all voters have switched to PBFT.
+fn switch(cluster: &mut Cluster<Replica>) {
+    for voter in cluster.voters().iter().skip(1).take(2) {
+        signs(cluster, voter.0, 6);
+    }
+    cluster.wait_for(5_000, |cluster| all_in(cluster, Phase::Bft));
+}
+
+fn events(cluster: &Cluster<Replica>, node: u32) -> Vec<Noted> {
+    cluster.events(node).iter().cloned().map(Noted::from).collect()
+}
+
+fn has_switched(cluster: &Cluster<Replica>, node: u32) -> bool {
+    let is = |event: &Noted| matches!(event, Noted::Hybrid(hybrid::Event::Switched { .. }));
+    events(cluster, node).iter().any(is)
+}
+
+/// Returns the node's events about deferred membership changes, and about changes that end a stopped history.
+fn told(cluster: &Cluster<Replica>, node: u32) -> Vec<hybrid::Event> {
+    use hybrid::Event::{ChangeFree, ChangeWaits, EndedByConclusion};
+    let of_change = |event: &Noted| match event {
+        Noted::Hybrid(event @ (ChangeWaits { .. } | ChangeFree | EndedByConclusion { .. })) => Some(event.clone()),
+        _ => None,
+    };
+    events(cluster, node).iter().filter_map(of_change).collect()
+}
+
+/// At threat level *medium* or higher, a membership change is deferred without causing a leader change
+/// (docs/reference/hybrid.md, section 6).
+#[test]
+fn change_is_deferred_at_medium_threat() {
+    let mut cluster = mindful(1);
+    cluster.serves(1, 1);
+    (1..=4).for_each(|node| signs(&mut cluster, node, 5));
+    cluster.reconfigure(0, swap(&[5], &[4]));
+    cluster.run(2_500);
+    cluster.serves(1, 2);
+    assert!((1..=4).all(|node| cluster.epoch(node) == 0), "the waiting period is not over");
+    let led = cluster.replica(2).instance().term();
+    assert_eq!((led, phases(&cluster)), (Term(0), vec![Phase::Rounds; 4]));
+    let waits = hybrid::Event::ChangeWaits { until: WaitCondition::Calm };
+    let by_all = |cluster: &Cluster<Replica>| (1..=4).flat_map(|node| told(cluster, node)).collect::<Vec<_>>();
+    assert_eq!(by_all(&cluster), std::slice::from_ref(&waits), "the leader reports it once");
+    cluster.wait_for(3_000, has_replaced_4_by_5);
+    assert_eq!(by_all(&cluster), [waits, hybrid::Event::ChangeFree]);
+    cluster.serves(1, 3);
+    cluster.assert_one_state();
+}
+
+/// At threat level *low*, a membership change is not deferred.
+#[test]
+fn change_is_immediate_below_medium_threat() {
+    let mut cluster = mindful(1);
+    cluster.serves(1, 1);
+    (1..=4).for_each(|node| signs(&mut cluster, node, 2));
+    cluster.reconfigure(0, swap(&[5], &[4]));
+    cluster.wait_for(400, has_replaced_4_by_5);
+    assert!((1..=4).all(|node| told(&cluster, node).is_empty()));
+}
+
+/// A Byzantine node cannot block a membership change by raising the threat level at the leaders alone. Leadership moves
+/// to another node, which does not itself count as a threat.
+#[test]
+fn change_succeeds_if_only_leaders_see_threat() {
+    let mut cluster = mindful(2);
+    cluster.serves(1, 1);
+    [1, 2].iter().for_each(|node| signs(&mut cluster, *node, 5));
+    cluster.change_to(0, swap(&[5], &[4]));
+    assert!((1..=4).all(|node| !has_switched(&cluster, node)));
+    assert!(all_in(&cluster, Phase::Rounds));
+    cluster.serves(1, 2);
+    cluster.assert_one_state();
+}
+
+/// Whether it is requested before or after the switch, a membership change is deferred while PBFT runs, and takes
+/// effect after the return to the two-round protocol.
+#[test]
+fn deferred_change_completes_after_return_to_rounds() {
+    for (seed, before) in (0..10).map(|seed| (seed, seed % 2 == 0)) {
+        let mut cluster = cluster::<Replica>(1, seed);
+        cluster.serves(1, 1);
+        if before {
+            (1..=4).for_each(|node| signs(&mut cluster, node, 5));
+            cluster.reconfigure(0, swap(&[5], &[4]));
+        }
+        switch(&mut cluster);
+        if !before {
+            cluster.reconfigure(0, swap(&[5], &[4]));
+        }
+        cluster.serves(1, 2);
+        assert!((1..=4).all(|node| cluster.epoch(node) == 0), "seed {seed}");
+        assert!(all_in(&cluster, Phase::Bft));
+        cluster.wait_for(10_000, has_replaced_4_by_5);
+        let in_turn = [hybrid::Event::ChangeWaits { until: WaitCondition::Rounds }, hybrid::Event::ChangeFree];
+        assert!((1..=4).any(|node| told(&cluster, node).ends_with(&in_turn)), "seed {seed}: a replica reports it");
+        cluster.serves(1, 3);
+        cluster.assert_one_state();
+        cluster.assert_terms_rise();
+    }
+}
+
+/// A Byzantine node forwards a membership change to PBFT, which orders it. The change has no effect.
+#[test]
+fn change_ordered_by_pbft_is_void() {
+    let mut cluster = cluster::<Replica>(1, 3);
+    cluster.serves(1, 1);
+    switch(&mut cluster);
+    cluster.byzantine.insert(n(4));
+    let bundles = vec![change(0, swap(&[5], &[1]))];
+    let relayed = pbft::Message::Requests(pbft::Relayed { bundles, reorder: true, executed: Default::default() });
+    (1..=3).for_each(|to| cluster.post(n(4), n(to), hybrid::Message::Bft(relayed.clone())));
+    cluster.run(300);
+    cluster.serves(1, 2);
+    let ordered = cluster.applied.values().filter(|entry| entry.client == OPERATOR).count();
+    assert_eq!((ordered, all_in(&cluster, Phase::Bft)), (1, true), "the change was ordered");
+    cluster.wait_for(8_000, |cluster| all_in(cluster, Phase::Rounds));
+    cluster.serves(1, 3);
+    assert!((1..=4).all(|node| cluster.epoch(node) == 0));
+    cluster.assert_one_state();
+}
+
+/// Two voters detect a threat at each possible point of a membership change. If the surviving history contains the
+/// change, the epoch ends there and PBFT does not start. Otherwise the change is deferred until the two-round protocol
+/// resumes.
+#[test]
+fn change_in_stopped_history_ends_epoch_on_conclusion() {
+    let (mut concluded, mut waited) = (0, 0);
+    for happenings in sample((0..160).step_by(2)) {
+        let mut cluster = cluster::<Replica>(1, 7);
+        cluster.serves(1, 1);
+        let voters = cluster.voters();
+        cluster.submit_at(&voters, 2, &[1, 2]);
+        cluster.reconfigure(0, swap(&[5], &[4]));
+        cluster.submit_at(&voters, 3, &[1, 2]);
+        cluster.tick(happenings);
+        let before = cluster.accepted_replies();
+        [2, 3].iter().for_each(|node| signs(&mut cluster, *node, 6));
+        let there = cluster.run_until(20_000, has_replaced_4_by_5);
+        assert!(there, "after {happenings}: {:?}", phases(&cluster));
+        cluster.complete_all();
+        cluster.serves(1, 2);
+        cluster.assert_one_state();
+        cluster.assert_acks_retained(&before);
+        cluster.assert_terms_rise();
+        let events = events(&cluster, 2);
+        let index = |wanted: fn(&Noted) -> bool| events.iter().position(wanted);
+        let ended = index(|event| matches!(event, Noted::Epoch(Event::Ended { .. })));
+        let stopped = index(|event| matches!(event, Noted::Hybrid(hybrid::Event::Stopped { .. })));
+        let switched = index(|event| matches!(event, Noted::Hybrid(hybrid::Event::Switched { .. })));
+        let in_order = |first: Option<usize>, second: Option<usize>| first.zip(second).is_some_and(|(a, b)| a < b);
+        let by_conclusion = in_order(stopped, ended) && switched.is_none();
+        let is_told = told(&cluster, 2).iter().any(|event| matches!(event, hybrid::Event::EndedByConclusion { .. }));
+        assert_eq!(is_told, by_conclusion, "after {happenings}");
+        concluded += u64::from(by_conclusion);
+        waited += u64::from(in_order(switched, ended));
+    }
+    assert!((concluded > 3 && waited > 3) || !sweep::is_whole(), "{concluded} concluded, {waited} waited");
+}
+
+/// A node becomes a voter while it is down. The others then switch to PBFT in the new epoch, and optionally switch
+/// back.
+#[test]
+fn new_voter_catches_up_in_any_phase() {
+    for back in [false, true] {
+        let mut cluster = cluster::<Replica>(1, 4);
+        (1..=6).for_each(|number| cluster.serves(1, number));
+        cluster.crash(5);
+        cluster.reconfigure(0, swap(&[5], &[4]));
+        cluster.wait_for(10_000, |cluster| (1..=4).all(|node| cluster.epoch(node) == 1));
+        cluster.serves(1, 7);
+        switch(&mut cluster);
+        (8..=20).for_each(|number| cluster.serves(1, number));
+        if back {
+            cluster.wait_for(8_000, |cluster| all_in(cluster, Phase::Rounds));
+            cluster.serves(1, 21);
+        }
+        cluster.restart(5);
+        cluster.assert_one_state();
+        assert_eq!(cluster.epoch(5), 1);
+        cluster.run(4_000);
+        cluster.crash(1);
+        cluster.serves(1, 22);
+        cluster.assert_terms_rise();
+    }
+}
+
+/// Each membership change starts a new era. The dwell time must be computed from the first era of the current epoch.
+#[test]
+fn membership_changes_do_not_extend_dwell_time() {
+    let mut cluster = cluster::<Replica>(1, 5);
+    cluster.serves(1, 1);
+    for epoch in 0..8 {
+        cluster.change_to(epoch, if epoch % 2 == 0 { swap(&[5], &[4]) } else { swap(&[4], &[5]) });
+    }
+    cluster.serves(1, 2);
+    switch(&mut cluster);
+    let back = cluster.run_until(2_500, |cluster| all_in(cluster, Phase::Rounds));
+    assert!(back, "after the first dwell time: {:?}", phases(&cluster));
+    cluster.serves(1, 3);
+    cluster.assert_terms_rise();
+}
+
+/// Forged messages from a non-voter do not raise the threat level.
+#[test]
+fn forgeries_from_non_voter_raise_no_threat() {
+    let mut cluster = cluster::<Replica>(1, 6);
+    cluster.serves(1, 1);
+    cluster.change_to(0, swap(&[5], &[4]));
+    for node in [1, 2, 3, 5] {
+        (0..9).for_each(|_| cluster.step(n(node), Input::Forged { from: n(4) }));
+    }
+    cluster.run(1_000);
+    assert!(all_in(&cluster, Phase::Rounds));
+    switch(&mut cluster);
+}
+
+/// Randomly interleaves membership changes, protocol switches, crashes, link failures and message loss. Half of the
+/// runs have a Byzantine node. Every entry acknowledged to a client must stay at its log index.
+#[test]
+fn commits_survive_epochs_switches_and_returns() {
+    let (mut changes, mut switches) = (0, 0);
+    for seed in costly_seeds(0..150) {
+        let mut cluster = cluster::<Replica>(2, seed);
+        if seed % 2 == 1 {
+            cluster.byzantine.insert(n(1));
+            let mut rng = crate::rng::Rng::new(seed, 11);
+            cluster.tamper = Some(Box::new(move |from, _, message| match from == n(1) {
+                true => noise(&mut rng, message),
+                false => vec![message],
+            }));
+        }
+        let mut kept = Vec::new();
+        for number in 1..=24 {
+            let voters = cluster.voters();
+            cluster.submit_any(number);
+            cluster.network = if cluster.rng.below(3) == 0 { cluster::FAULTY } else { cluster::FAULT_FREE };
+            match cluster.rng.below(10) {
+                0 => voters.iter().for_each(|node| signs(&mut cluster, node.0, 6)),
+                1 | 2 => cluster.crash_any(2_500),
+                3 => {
+                    let link = (cluster.any_of(&voters), cluster.any_of(&voters));
+                    cluster.cut.insert(link);
+                }
+                4 => cluster.cut.clear(),
+                // Never remove replica 1, so that the Byzantine node, if any, stays a voter throughout the run.
+                5..=7 => cluster.replace_any(&voters[1..]),
+                _ => {}
+            }
+            if number % 8 == 0 {
+                kept.extend(cluster.accepted_replies());
+            }
+            cluster.pause(700);
+        }
+        kept.extend(cluster.accepted_replies());
+        cluster.heal();
+        cluster.await_newest_epoch(40_000);
+        cluster.wait_for(40_000, Cluster::all_done);
+        cluster.wait_for(20_000, |cluster| cluster.is_in(cluster.newest_epoch()) && cluster.has_converged());
+        cluster.assert_acks_retained(&kept);
+        cluster.assert_terms_rise();
+        changes += cluster.newest_epoch();
+        switches += u64::from((1..=6).any(|node| has_switched(&cluster, node)));
+    }
+    assert!((changes > 100 && switches > 60) || !sweep::is_whole(), "{changes} changes, {switches} runs with a switch");
+}
+
+/// Randomly drops a message, duplicates it, replays it in another epoch, or leaves it unchanged.
+fn noise(rng: &mut crate::rng::Rng, message: hybrid::Message) -> Vec<hybrid::Message> {
+    match rng.below(8) {
+        0 => Vec::new(),
+        1 => vec![message.clone(), message],
+        2 => {
+            let far = Replica::later(1 + rng.below(3), message.clone());
+            vec![far, message]
+        }
+        _ => vec![message],
+    }
+}

@@ -1,0 +1,32 @@
+//! Tests that need several protocols, or a protocol and the wire format.
+
+mod checkpoints;
+mod epochs;
+mod timing;
+
+use crate::protocols::raft::{AllOn, Config, Profile};
+use crate::rules::{Rule, RuleKind};
+use crate::types::NodeId;
+use crate::wire::MAX_FRAME_BYTES;
+
+#[test]
+fn profiles_are_valid_and_appends_fit_frame() {
+    for profile in Profile::ALL {
+        let config = Config::of(profile, vec![NodeId(1)], AllOn);
+        assert_eq!(config.validate(), Ok(()), "{}", profile.name());
+        let largest = config.max_bytes_per_append.max(config.max_entry_bytes);
+        let frames = config.max_entries_per_append * 100 + largest;
+        assert!(frames as usize <= MAX_FRAME_BYTES, "{}", profile.name());
+    }
+}
+
+#[test]
+fn every_hotstuff_rule_has_a_test() {
+    let ours = Rule::ALL.into_iter().filter(|rule| rule.name().starts_with("hotstuff."));
+    let (live, safe): (Vec<_>, Vec<_>) = ours.partition(|rule| rule.kind() == RuleKind::Liveness);
+    assert_eq!((safe.len(), live.len()), (9, 5));
+    let tests = [include_str!("../../hotstuff/src/tests/paper.rs"), include_str!("timing.rs")].concat();
+    for rule in safe.iter().chain(&live) {
+        assert!(tests.contains(&format!("Rule::{rule:?}")), "{rule:?}");
+    }
+}
