@@ -1,106 +1,165 @@
 //! The two tiers of tests.
 //!
-//! `./test` runs the steps in [`QUICK`]. `./test all` runs all steps but `quick`, whose tests `tests` runs with every
-//! seed. A failing step names the command that repeats it, and the others still run. The optimised wasm builds use one
-//! core each, so they run beside the native builds. The tests run last, with the machine to themselves.
-//! Left out: a check against the database of advisories, which a build without network cannot reach.
+//! `./test` runs the steps in [`QUICK`]. `./test all` runs all steps but `quick`, whose tests other steps run with
+//! every seed. Each step is a process, so that it has its own log and CPU time. If a step fails, the others still run.
 
+mod native;
 mod quick;
+mod report;
 
-use crate::{architecture, element, licences, package, page, paths, site, size, tools};
-use anyhow::{Result, bail};
+use crate::{architecture, element, features, licences, package, page, paths, site, size, tools};
+use anyhow::{Context as _, Result, bail};
+use native::{Group, Tier};
+use report::StepResult;
+use rustix::process;
+use std::path::Path;
 use std::process::{Command, ExitCode};
 use std::time::{Duration, Instant};
+use std::{env, fs, thread};
+
+/// A sequence of steps. `Native` and `Wasm` run in parallel, and then `RealTime` and `Background`.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Lane {
+    /// Short checks and native builds.
+    Native,
+    /// The wasm builds, which often use only one core.
+    Wasm,
+    /// Tests with real timeouts. They spend much of their time waiting.
+    RealTime,
+    /// Steps without timeouts. They run at the lowest priority, on the cores that `RealTime` leaves idle.
+    Background,
+}
 
 /// One thing that is checked: its name, what it shows, and how.
 struct Step {
     name: &'static str,
+    lane: Lane,
     shows: &'static str,
     check: fn() -> Result<()>,
 }
 
-const STEPS: [Step; 19] = [
-    Step { name: "architecture", shows: "the dependency rules are met", check: architecture::check },
-    Step { name: "licences", shows: "every dependency's licence is allowed", check: licences::check },
-    Step { name: "format", shows: "the code is formatted", check: format },
-    Step { name: "js", shows: "the JavaScript passes Biome and tsc", check: javascript },
-    Step { name: "quick", shows: "native tests pass with short sweeps", check: quick::workspace },
-    Step { name: "clippy", shows: "clippy passes for the native target", check: clippy },
-    Step { name: "clippy-wasm", shows: "clippy passes for wasm", check: clippy_wasm },
-    Step { name: "docs", shows: "the documentation builds without warnings", check: docs },
-    Step { name: "page", shows: "the page builds within its size budget", check: page_in_budget },
-    Step { name: "package", shows: "the npm package builds and works in Node", check: package::test },
-    Step { name: "build", shows: "the native tests build", check: build_tests },
-    Step { name: "wasm-node", shows: "the wasm tests pass in Node", check: wasm_in_node },
-    Step { name: "wasm-browser", shows: "the wasm tests pass in headless Chromium", check: wasm_in_browser },
-    Step { name: "tests", shows: "native, cross-crate and page tests pass", check: tests },
-    Step { name: "element", shows: "figures, log analysis and the map work in Chromium", check: element::test },
-    Step {
-        name: "visualizer",
-        shows: "the first screen, challenges and editor work in Chromium",
-        check: visualizer_works,
-    },
-    Step { name: "tabs", shows: "browser tabs work as nodes in Chromium and Firefox", check: tabs_work },
-    Step { name: "site", shows: "the documentation site and its examples work", check: site_works },
-    Step { name: "run", shows: "./run switches servers, resumes and reports failures", check: run_works },
+const fn step(name: &'static str, lane: Lane, shows: &'static str, check: fn() -> Result<()>) -> Step {
+    Step { name, lane, shows, check }
+}
+
+const STEPS: &[Step] = &[
+    step("architecture", Lane::Native, "the dependency rules are met", architecture::check),
+    step("features", Lane::Native, "native builds share one feature set", features::check),
+    step("licences", Lane::Native, "every dependency's licence is allowed", licences::check),
+    step("format", Lane::Wasm, "the code is formatted", format),
+    step("js", Lane::Native, "the JavaScript passes Biome and tsc", javascript),
+    step("quick", Lane::Native, "native tests pass with short sweeps", native::quick_tier),
+    step("build", Lane::Native, "the native tests build", native::build_full_tier),
+    step("doctests", Lane::Native, "the examples in the API documentation work", native::doctests),
+    step("page", Lane::Wasm, "the page builds within its size budget", page_in_budget),
+    step("package", Lane::Wasm, "the npm package builds and works in Node", package::test),
+    step("wasm-node", Lane::Wasm, "the wasm tests pass in Node", wasm_in_node),
+    step("wasm-browser", Lane::Wasm, "the wasm tests pass in headless Chromium", wasm_in_browser),
+    step("simulation", Lane::Background, "the native tests in virtual time pass with all seeds", || {
+        native::group(Group::Simulated)
+    }),
+    step("clippy", Lane::Background, "clippy passes for the native target", clippy),
+    step("clippy-wasm", Lane::Background, "clippy passes for wasm", clippy_wasm),
+    step("docs", Lane::Background, "the documentation builds without warnings", docs),
+    step("nodes", Lane::RealTime, "nodes, relays and the command line work", || native::group(Group::RealTime)),
+    step("browser", Lane::RealTime, "the laboratory works in Chromium", || native::group(Group::Browser)),
+    step("element", Lane::RealTime, "figures, log analysis and the map work in Chromium", element::test),
+    step("visualizer", Lane::RealTime, "the first screen, challenges and editor work in Chromium", visualizer_works),
+    step("tabs", Lane::RealTime, "browser tabs work as nodes in Chromium and Firefox", tabs_work),
+    step("site", Lane::RealTime, "the documentation site and its examples work", site_works),
+    step("run", Lane::RealTime, "./run switches servers, resumes and reports failures", run_works),
 ];
 
 /// The steps of the quick tier.
 const QUICK: [&str; 3] = ["architecture", "format", "quick"];
 
-/// Runs the quick tier, `all`, or the named steps, and prints a table of what passed.
+/// Runs the quick tier, `all`, or the named steps, and prints the failures and the time of each step.
 ///
-/// `-p CRATE [FILTER]` runs the quick tier of one crate instead.
-pub fn run(names: &[String]) -> Result<ExitCode> {
-    if let [flag, arguments @ ..] = names
-        && flag == "-p"
-    {
-        return quick::one_crate(arguments).map(|()| ExitCode::SUCCESS);
+/// `[all] -p CRATE [FILTER]` tests one crate instead.
+pub fn run(arguments: &[String]) -> Result<ExitCode> {
+    match arguments {
+        [flag, rest @ ..] if flag == "-p" => native::one_crate(Tier::Quick, rest)?,
+        [all, flag, rest @ ..] if all == "all" && flag == "-p" => native::one_crate(Tier::Full, rest)?,
+        names => return run_steps(names),
     }
-    let known = STEPS.map(|step| step.name);
-    if let Some(unknown) = names.iter().find(|name| *name != "all" && !known.contains(&name.as_str())) {
-        bail!("unknown step `{unknown}`; use `-p CRATE`, `all`, or any of {}", known.join(", "));
+    Ok(ExitCode::SUCCESS)
+}
+
+fn run_steps(names: &[String]) -> Result<ExitCode> {
+    for name in names.iter().filter(|name| *name != "all") {
+        find(name)?;
     }
-    let chosen = |step: &&Step| match names {
+    let is_chosen = |step: &Step| match names {
         [] => QUICK.contains(&step.name),
         _ => names.iter().any(|name| name == step.name || (name == "all" && step.name != "quick")),
     };
-    let start = Instant::now();
-    let (last, builds): (Vec<_>, Vec<_>) = STEPS
-        .iter()
-        .filter(chosen)
-        .partition(|step| matches!(step.name, "tests" | "element" | "visualizer" | "tabs" | "site" | "run"));
-    let (shipped, others) = builds.into_iter().partition(|step| matches!(step.name, "page" | "package" | "format"));
-    let lane = |steps: Vec<_>| steps.into_iter().map(perform).collect::<Vec<_>>();
-    let (others, shipped) = paths::join(|| lane(others), || lane(shipped));
-    let outcomes = [others, shipped, lane(last)].concat();
+    let program = env::current_exe()?;
+    let logs = paths::target().join("test-logs");
+    fs::create_dir_all(&logs)?;
+    let run_lane = |lane| -> Result<Vec<StepResult>> {
+        let mut results = Vec::new();
+        for step in STEPS.iter().filter(|step| step.lane == lane && is_chosen(step)) {
+            println!("\n== {}: {}", step.name, step.shows);
+            results.push(report::record(step.name, Command::new(&program).args(["step", step.name]), &logs)?);
+        }
+        Ok(results)
+    };
 
-    println!("\n{:<14} {:>8}  {:<7} shows that", "step", "seconds", "");
-    for (step, seconds, passed) in &outcomes {
-        let word = if *passed { "passed" } else { "FAILED" };
-        println!("{:<14} {:>8.1}  {word:<7} {}", step.name, seconds.as_secs_f64(), step.shows);
+    let start = Instant::now();
+    let mut results = Vec::new();
+    for (first, second) in [(Lane::Native, Lane::Wasm), (Lane::RealTime, Lane::Background)] {
+        let (first, second) = paths::join(|| run_lane(first), || run_lane(second));
+        results.extend(first?);
+        results.extend(second?);
     }
-    println!("{:<14} {:>8.1}", "all", start.elapsed().as_secs_f64());
-    let failed = outcomes.iter().filter(|(_, _, passed)| !passed).count();
-    println!("{} passed, {failed} failed", outcomes.len() - failed);
+    println!("{}", report::summary(&results, start.elapsed()));
     if names.is_empty() {
-        let others: Vec<_> = known.into_iter().filter(|name| !QUICK.contains(name)).collect();
+        let others: Vec<_> = STEPS.iter().filter(|step| !is_chosen(step)).map(|step| step.name).collect();
         println!("\nThis was the quick tier. Skipped steps: {}.", others.join(", "));
         println!("`./test all` runs them, and `./test STEP` runs one.");
     }
-    Ok(if failed == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+    Ok(if results.iter().all(|result| result.has_passed) { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
-fn perform(step: &'static Step) -> (&'static Step, Duration, bool) {
-    println!("\n== {}: {}", step.name, step.shows);
-    let start = Instant::now();
-    let outcome = (step.check)();
-    let time = start.elapsed();
-    if let Err(error) = &outcome {
-        println!("{error:#}\nto rerun only this step: ./test {}", step.name);
+/// Runs one step in this process.
+pub fn run_step(name: &str) -> Result<()> {
+    let step = find(name)?;
+    if step.lane == Lane::Background {
+        lower_priority()?;
     }
-    println!("== {}: {} in {:.1} s", step.name, outcome.as_ref().map_or("FAILED", |()| "passed"), time.as_secs_f64());
-    (step, time, outcome.is_ok())
+    let result = (step.check)();
+    report::print_cpu_time()?;
+    result
+}
+
+/// Gives this process and its future children the lowest scheduling priority.
+fn lower_priority() -> Result<()> {
+    const NICE: i32 = 19;
+    const AUTOGROUP: &str = "/proc/self/autogroup";
+    process::setpriority_process(None, NICE)?;
+
+    // With autogroups, Linux compares nice values only within a session, and Playwright gives each browser its own.
+    let parent = process::getppid();
+    if Path::new(AUTOGROUP).exists() && process::setsid().is_ok() {
+        if let Err(error) = fs::write(AUTOGROUP, NICE.to_string()) {
+            eprintln!("note: this step competes with the browser tests; cannot write {AUTOGROUP}: {error}");
+        }
+        // Ctrl-C does not reach the new session, so the step ends with its parent.
+        thread::spawn(move || {
+            while process::getppid() == parent {
+                thread::sleep(Duration::from_millis(200));
+            }
+            process::kill_current_process_group(process::Signal::TERM)
+        });
+    }
+    Ok(())
+}
+
+fn find(name: &str) -> Result<&'static Step> {
+    STEPS.iter().find(|step| step.name == name).with_context(|| {
+        let known: Vec<_> = STEPS.iter().map(|step| step.name).collect();
+        format!("unknown step `{name}`; use `-p CRATE`, `all`, or any of {}", known.join(", "))
+    })
 }
 
 fn format() -> Result<()> {
@@ -119,13 +178,17 @@ fn javascript() -> Result<()> {
     lint.and(types)
 }
 
+/// The packages that clippy and rustdoc check. The wasm tools would add about 200 crates for one short file.
+const LINTED: [&str; 3] = ["--workspace", "--exclude=wasm-tools", "--features=xtask/run"];
+
 fn clippy() -> Result<()> {
-    let mut command = paths::cargo(&["clippy", "--locked", "--workspace", "--all-targets", "--features", "xtask/run"]);
-    paths::run(command.args(["--", "-D", "warnings"]))
+    let mut command = paths::cargo(&["clippy", "--locked", "--all-targets"]);
+    paths::run(command.args(LINTED).args(["--", "-D", "warnings"]))
 }
 
 fn clippy_wasm() -> Result<()> {
     let crates = [
+        features::PACKAGE,
         "quorumscope-core",
         "quorumscope-lab",
         "quorumscope-figure",
@@ -141,10 +204,7 @@ fn clippy_wasm() -> Result<()> {
 }
 
 fn docs() -> Result<()> {
-    paths::run(
-        paths::cargo(&["doc", "--locked", "--no-deps", "--workspace", "--features", "xtask/run"])
-            .env("RUSTDOCFLAGS", "-D warnings"),
-    )
+    paths::run(paths::cargo(&["doc", "--locked", "--no-deps"]).args(LINTED).env("RUSTDOCFLAGS", "-D warnings"))
 }
 
 fn page_in_budget() -> Result<()> {
@@ -152,57 +212,47 @@ fn page_in_budget() -> Result<()> {
     size::test()
 }
 
-fn build_tests() -> Result<()> {
-    paths::run(&mut paths::cargo(&["test", "--locked", "--no-run"]))
-}
-
-/// The tests that start processes and browsers find what they start in the
-/// environment: `QUORUMSCOPE_BIN`, `QUORUMSCOPE_PAGE`, and `chromedriver` in PATH.
-/// Cargo builds the program before it runs the first test, for the program's own tests:
-/// a build of the program alone would compile core and laboratory once more.
-fn tests() -> Result<()> {
-    build_missing()?;
-    let mut command = paths::cargo(&["test", "--locked", "--no-fail-fast"]);
-    command.env_remove("QUORUMSCOPE_QUICK");
-    paths::run(command.env("QUORUMSCOPE_BIN", paths::binary()).env("QUORUMSCOPE_PAGE", paths::dist()))?;
-    // With this program's own features, so that its dependencies are built already.
-    let features = if cfg!(feature = "wasm-pack") { "run wasm-pack" } else { "run" };
-    paths::run(&mut paths::cargo(&["test", "--locked", "-p", "xtask", "--features", features]))
-}
-
 /// `tests/page` drives the main page with Playwright.
 fn visualizer_works() -> Result<()> {
     build_missing()?;
-    tools::npm()?;
     let tests = paths::root().join("tests/page");
     let files = paths::files_in(&tests)?.into_iter().filter(|file| file.to_string_lossy().ends_with(".test.mjs"));
     let mut command = Command::new("node");
     command.args(["--test", "--test-reporter=spec", "--test-concurrency=2"]).args(files.map(|file| tests.join(file)));
-    paths::run(command.env("QUORUMSCOPE_BIN", paths::binary()))
+    paths::run(command.env("QUORUMSCOPE_BIN", Tier::Full.binary()))
 }
 
 /// `tests/tabs` drives real browsers against the program and the page.
 fn tabs_work() -> Result<()> {
     build_missing()?;
-    build_tests()?;
-    tools::npm()?;
     tools::npm_in("tests/tabs")?;
     let mut command = Command::new("node");
     command.args(["--test", "--test-reporter=spec"]).arg(paths::root().join("tests/tabs/all.mjs"));
-    paths::run(command.env("QUORUMSCOPE_BIN", paths::binary()))
+    paths::run(command.env("QUORUMSCOPE_BIN", Tier::Full.binary()))
 }
 
 fn site_works() -> Result<()> {
     build_missing()?;
-    build_tests()?;
-    site::test()
+    site::test(&Tier::Full.binary())
 }
 
-/// Builds the page and the package for a step that runs alone.
+/// Builds the executables, the page and the package for a step that runs alone.
 fn build_missing() -> Result<()> {
+    Tier::Full.build_binaries()?;
+    build_missing_page()?;
+    build_missing_package()
+}
+
+fn build_missing_page() -> Result<()> {
+    let _lock = paths::lock("web-assets")?;
     if !paths::dist().join("analysis.html").exists() {
         page::build(page::Build::Release)?;
     }
+    tools::npm()
+}
+
+fn build_missing_package() -> Result<()> {
+    let _lock = paths::lock("web-assets")?;
     if !package::output_dir().join("package.json").exists() {
         package::build()?;
     }
@@ -212,11 +262,9 @@ fn build_missing() -> Result<()> {
 /// Tests `./run` with the modules and the executable that the other steps have built. It rewrites `dist/`.
 fn run_works() -> Result<()> {
     build_missing()?;
-    build_tests()?;
-    tools::npm()?;
     let mut command = Command::new("node");
     command.args(["--test", "--test-reporter=spec"]).arg(paths::root().join("tests/run/run.test.mjs"));
-    command.env("XTASK", std::env::current_exe()?).env("QUORUMSCOPE_BIN", paths::binary());
+    command.env("XTASK", env::current_exe()?).env("QUORUMSCOPE_BIN", Tier::Full.binary());
     paths::run(command.env("QUORUMSCOPE_MODULES", paths::target().join("wasm32-unknown-unknown/wasm-page")))
 }
 
@@ -233,7 +281,7 @@ fn wasm_pack(needed: &str, command_line: &str) -> Result<()> {
     if !tools::has(needed) {
         bail!("`{needed}` is not in PATH; see ./test for how to install it");
     }
-    let mut command: Command = tools::command("wasm-pack")?;
+    let mut command = tools::wasm_pack()?;
     // The runner allows 20 s for all tests, and other builds run beside them.
     command.env("WASM_BINDGEN_TEST_TIMEOUT", "300");
     paths::run(command.args(["test", "--mode", "no-install"]).args(command_line.split(' ').skip(2)).arg("--locked"))

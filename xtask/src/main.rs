@@ -1,8 +1,6 @@
 //! Tasks that build, test, serve and install the project.
 //!
-//! `cargo xtask page` builds the page, `./run` serves it with live nodes, and `./test` runs the tests. This is a
-//! multi-call binary that also acts as `wasm-pack`, `wasm-bindgen` and `wasm-bindgen-test-runner`. They are linked as
-//! libraries, so `Cargo.lock` pins them to the workspace's `wasm-bindgen` and nothing has to be installed. Read next:
+//! `cargo xtask page` builds the page, `./run` serves it with live nodes, and `./test` runs the tests. Read next:
 //! `gate.rs` for the test steps, `page.rs` for the web assets.
 
 mod architecture;
@@ -10,6 +8,7 @@ mod cycles;
 mod dist;
 mod element;
 mod events;
+mod features;
 mod gate;
 mod install;
 mod licences;
@@ -148,13 +147,12 @@ enum Task {
         /// `all`, or the steps to run (default: the quick tier)
         steps: Vec<String>,
     },
+    /// Run one step of `test` in this process
+    #[command(hide = true)]
+    Step { name: String },
 }
 
 fn main() -> ExitCode {
-    #[cfg(feature = "wasm-pack")]
-    if let Some(code) = tools::answer_to_another_name() {
-        return code;
-    }
     match start(Cli::parse().task) {
         Ok(code) => code,
         Err(error) => {
@@ -188,12 +186,13 @@ fn start(task: Task) -> Result<ExitCode> {
         Task::BenchPeersWasm { rounds } => peers::wasm(rounds)?,
         Task::BenchNode { arguments } => native::bench("bench-node", &arguments)?,
         Task::BenchFederation { arguments } => native::bench("bench-federation", &arguments)?,
-        Task::BenchLogs { arguments } => native::on_logs("speed.mjs", &arguments)?,
-        Task::EtcdCauses { arguments } => native::on_logs("causes.mjs", &arguments)?,
+        Task::BenchLogs { arguments } => native::on_logs("speed.mjs", &arguments, native::release_binary)?,
+        Task::EtcdCauses { arguments } => native::on_logs("causes.mjs", &arguments, native::sweep_binary)?,
         Task::Chaos { arguments } => native::chaos(&arguments)?,
         Task::Faults(faults) => faults.run()?,
         #[cfg(feature = "run")]
         Task::Run { serve } => return run::serve(&serve),
+        Task::Step { name } => gate::run_step(&name)?,
         Task::Test { steps } => return gate::run(&steps),
     }
     Ok(ExitCode::SUCCESS)

@@ -1,12 +1,13 @@
 //! Long-running tasks for the native binary: `bench-node`, `bench-federation`, `chaos`, `faults`, `bench-logs` and
 //! `etcd-causes`.
 //!
-//! Each task builds `quorumscope` in release mode, unless `--binary` is given. The programs that they run are in
-//! `tests/`.
+//! Each task builds `quorumscope`, unless `--binary` is given: with the `release` profile for a benchmark, and otherwise
+//! with `sweep`. The programs that they run are in `tests/`.
 
-use crate::paths;
+use crate::{features, paths};
 use anyhow::Result;
 use std::ffi::OsString;
+use std::path::PathBuf;
 use std::process::Command;
 
 /// Selects the cells of the fault matrix to run.
@@ -23,18 +24,18 @@ pub struct Faults {
     sizes: Option<String>,
     /// The binary to test (default: a new optimised build)
     #[arg(long)]
-    binary: Option<std::path::PathBuf>,
+    binary: Option<PathBuf>,
 }
 
 impl Faults {
     /// Runs the selected cells of the fault matrix and updates `docs/reference/faults.md`.
     pub fn run(self) -> Result<()> {
-        if self.binary.is_none() {
-            paths::run(&mut paths::cargo(&["build", "--locked", "--release", "-p", "quorumscope"]))?;
-        }
-        let binary = std::path::absolute(self.binary.unwrap_or_else(|| paths::target().join("release/quorumscope")))?;
+        let binary = match self.binary {
+            Some(binary) => std::path::absolute(binary)?,
+            None => sweep_binary()?,
+        };
         let mut test =
-            paths::cargo(&["test", "--locked", "--profile", "dev", "-p", "quorumscope-tests", "--test", "all"]);
+            paths::cargo(&["test", "--locked", "-p", "quorumscope-tests", "-p", features::PACKAGE, "--test", "all"]);
         test.args(["--", "--ignored", "--nocapture", "faults::clusters_survive_fault_matrix"]);
         let chosen = [("FAULTS_ROWS", self.rows), ("FAULTS_COLUMNS", self.columns), ("FAULTS_SIZES", self.sizes)];
         test.envs(chosen.map(|(variable, words)| (variable, words.unwrap_or_default())));
@@ -47,27 +48,38 @@ pub fn bench(program: &str, arguments: &[OsString]) -> Result<()> {
     let mut command = paths::cargo(&["run", "--locked", "--release", "-p", "quorumscope-bench", "--bin", program]);
     command.args((program == "bench-node").then_some("--features=client"));
     command.args(["--no-default-features", "--"]).env("CARGO_TARGET_DIR", paths::target());
-    run(command, arguments)
+    run(command, arguments, release_binary)
 }
 
 /// Runs the chaos test. Its load is light, so the clients are built without optimisation.
 pub fn chaos(arguments: &[OsString]) -> Result<()> {
-    run(paths::cargo(&["run", "--locked", "-p", "quorumscope-tests", "--example", "chaos", "--"]), arguments)
+    run(paths::cargo(&["run", "--locked", "--example", "chaos", "--"]), arguments, sweep_binary)
 }
 
 /// Runs a script of `tests/bench/logs/`.
-pub fn on_logs(script: &str, arguments: &[OsString]) -> Result<()> {
+pub fn on_logs(script: &str, arguments: &[OsString], build: fn() -> Result<PathBuf>) -> Result<()> {
     let mut node = Command::new("node");
     node.arg(paths::root().join("tests/bench/logs").join(script));
-    run(node, arguments)
+    run(node, arguments, build)
 }
 
-fn run(mut program: Command, arguments: &[OsString]) -> Result<()> {
+fn run(mut program: Command, arguments: &[OsString], build: fn() -> Result<PathBuf>) -> Result<()> {
     program.args(arguments);
     let given = |option| arguments.iter().any(|argument| argument.to_string_lossy().starts_with(option));
     if !given("--binary") && !given("--help") {
-        paths::run(&mut paths::cargo(&["build", "--locked", "--release", "-p", "quorumscope"]))?;
-        program.arg("--binary").arg(paths::target().join("release/quorumscope"));
+        program.arg("--binary").arg(build()?);
     }
     paths::run(&mut program)
+}
+
+/// Builds the executable as it is shipped, and returns its path.
+pub fn release_binary() -> Result<PathBuf> {
+    paths::run(&mut paths::cargo(&["build", "--locked", "--release", "-p", "quorumscope"]))?;
+    Ok(paths::target().join("release/quorumscope"))
+}
+
+/// Builds the executable with the `sweep` profile, and returns its path.
+pub fn sweep_binary() -> Result<PathBuf> {
+    paths::run(&mut paths::cargo_build(&["--profile", "sweep", "--bin", "quorumscope"]))?;
+    Ok(paths::target().join("sweep/quorumscope"))
 }

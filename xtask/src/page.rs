@@ -7,7 +7,7 @@
 //!
 //! The output mirrors `web/static`. Each wasm module and its bindings go into the directory of its page's scripts.
 
-use crate::{element, paths, size, tools};
+use crate::{element, features, paths, size, tools};
 use anyhow::{Context as _, Result};
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -55,7 +55,7 @@ fn compile_only(build: Build, targets: &[&str]) -> Result<PathBuf> {
         Build::Release => ("wasm-page", "wasm-page"),
     };
     let wasm = "wasm32-unknown-unknown";
-    let mut command = paths::cargo_build(&["--target", wasm, "--profile", profile]);
+    let mut command = paths::cargo_build(&["--target", wasm, "--profile", profile, "-p", features::PACKAGE]);
     for package in ["web", "analysis-page", "figure", "federation-lab", "tab"] {
         command.args(["-p", &format!("quorumscope-{package}")]);
     }
@@ -177,7 +177,7 @@ fn replace(out: &Path, staging: &Path) -> Result<()> {
 
 /// Runs `page` in parallel with a build of the `quorumscope` binary, since an optimised wasm build uses only one core.
 pub fn with_server(page: impl FnOnce() -> Result<()> + Send) -> Result<()> {
-    let server = || paths::run(&mut paths::cargo(&["build", "--locked", "--quiet", "-p", "quorumscope"]));
+    let server = || paths::run(&mut paths::cargo(&["build", "--locked", "--quiet", "--bin", "quorumscope"]));
     let (page, server) = paths::join(page, server);
     page.and(server)
 }

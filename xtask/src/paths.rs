@@ -19,7 +19,7 @@ pub fn target() -> PathBuf {
     env::var_os("CARGO_TARGET_DIR").map_or_else(|| root().join("target"), |dir| root().join(dir))
 }
 
-/// The path of the `quorumscope` binary for the `dev` and `test` profiles.
+/// The path of the `quorumscope` binary for the `dev` profile.
 pub fn binary() -> PathBuf {
     target().join("debug/quorumscope").with_extension(env::consts::EXE_EXTENSION)
 }
@@ -90,6 +90,14 @@ pub fn cargo(arguments: &[&str]) -> Command {
         }
     }
     command
+}
+
+/// Waits until no other thread or process holds the lock `name`. Dropping the file releases the lock.
+pub fn lock(name: &str) -> Result<fs::File> {
+    fs::create_dir_all(target())?;
+    let file = fs::File::create(target().join(name).with_extension("lock"))?;
+    file.lock()?;
+    Ok(file)
 }
 
 /// Runs two closures in parallel and returns both results.

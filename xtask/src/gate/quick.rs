@@ -1,17 +1,7 @@
-//! The quick tier: native tests, unoptimised, with the short variant of each sweep.
+//! Lists the native tests that the quick tier skips.
 //!
-//! A test selects its short variant through `tests/sweep.rs`. Tests without one are listed in [`SKIPPED`]. Every run
-//! ends with a report of what it left out.
-
-use crate::paths;
-use anyhow::{Context as _, Result, bail, ensure};
-use serde_json::Value;
-use std::cmp::Reverse;
-use std::io::{self, Write as _};
-use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
-use std::sync::atomic::{AtomicUsize, Ordering};
-use std::thread;
+//! A sweep selects its short variant through `quorumscope_base::testing::sweep`. Slow tests without one are listed in
+//! [`SKIPPED`]. Every quick run ends with a report of what it left out.
 
 /// Tests that only `./test all` runs.
 struct Skipped {
@@ -71,12 +61,14 @@ const SKIPPED: [Skipped; 7] = [
             "node::tests::counts_exactly::pbft",
             "node::tests::replaces_voter::hybrid",
             "parity::heavy",
-            "protocols::hybrid::rounds::tests::byzantine::tolerates_two",
-            "protocols::hybrid::rounds::tests::runs::seven_replicas",
-            "protocols::hybrid::tests::byzantine::switch_tolerates_two",
-            "protocols::hybrid::tests::rules::requests_ordered_after_pbft_ends",
-            "protocols::hybrid::tests::switching::seven_replicas",
-            "protocols::hybrid::tests::random::",
+            "rounds::tests::byzantine::tolerates_two",
+            "rounds::tests::runs::seven_replicas",
+            "tests::byzantine::switch_tolerates_two",
+            "tests::rules::requests_ordered_after_pbft_ends",
+            "tests::switching::seven_replicas",
+            "tests::random::four_replicas_switch",
+            "tests::random::seven_replicas_switch",
+            "tests::random::switch_and_return",
             "scenario::generate::tests::generated_steps_resolve",
             "scenario::tests::operator_mistakes",
             "scenario::vocabulary::tests::every_message_matches",
@@ -107,146 +99,14 @@ const SKIPPED: [Skipped; 7] = [
 /// The one cluster of real processes that the quick tier starts, although [`SKIPPED`] matches its name.
 const ONE_CLUSTER: &str = "native::operations::raft_survives_node_and_cluster_sigkill";
 
-/// How many test executables run at once. Some of them mostly wait for timers, so one at a time leaves cores idle.
-const JOBS: usize = 3;
-
-/// Tests the default members of the workspace, and xtask.
-pub fn workspace() -> Result<()> {
-    let mut suites = build(&["--tests"])?;
-    suites.extend(build(&["-p", "xtask"])?);
-    let names = names(&suites);
-    let stale = stale_patterns(&names);
-    ensure!(stale.is_empty(), "no test matches `{}`; update {}", stale.join("`, `"), file!());
-
-    let passed = run_all(suites)?;
-    println!("{}", report(&names));
-    ensure!(passed, "some tests failed; `./test -p CRATE NAME` repeats one");
-    Ok(())
-}
-
-/// Tests one crate. `arguments` are `CRATE [FILTER]`.
-pub fn one_crate(arguments: &[String]) -> Result<()> {
-    let (name, filter) = match arguments {
-        [name] => (name, ""),
-        [name, filter] => (name, filter.as_str()),
-        _ => bail!("usage: ./test -p CRATE [FILTER]"),
-    };
-    let members = members()?;
-    let mut suites = build(&find(&members, name)?.selection())?;
-    for suite in &mut suites {
-        suite.tests.retain(|name| name.contains(filter));
-    }
-    let names = names(&suites);
-    ensure!(!names.is_empty(), "found no native test in `{name}` whose name contains `{filter}`");
-    ensure!(
-        names.iter().any(|name| skipped_as(name).is_none()),
-        "the quick tier leaves out all these tests; `./test tests` runs them"
-    );
-    let passed = run_all(suites)?;
-    println!("{}", report(&names));
-    ensure!(passed, "some tests failed");
-    Ok(())
-}
-
-/// A compiled test executable.
-struct Suite {
-    executable: PathBuf,
-    /// The crate's directory. Like cargo, the quick tier runs the tests there.
-    dir: PathBuf,
-    /// The root source file of the target.
-    source: PathBuf,
-    tests: Vec<String>,
-}
-
-impl Suite {
-    /// Parses a JSON message of cargo. Returns `None` unless it announces a test executable.
-    fn from_message(message: &Value) -> Option<Self> {
-        if message["profile"]["test"] != true {
-            return None;
-        }
-        Some(Self {
-            executable: message["executable"].as_str()?.into(),
-            dir: Path::new(message["manifest_path"].as_str()?).parent()?.to_owned(),
-            source: message["target"]["src_path"].as_str()?.into(),
-            tests: Vec::new(),
-        })
-    }
-
-    fn command(&self) -> Command {
-        let mut command = Command::new(&self.executable);
-        command.current_dir(&self.dir).env("QUORUMSCOPE_QUICK", "1").env("QUORUMSCOPE_BIN", paths::binary());
-        command
-    }
-
-    /// Runs the tests that are not skipped, then prints their output in one piece. Returns whether all passed.
-    fn run(&self) -> Result<bool> {
-        let selected: Vec<_> = self.tests.iter().filter(|name| skipped_as(name).is_none()).collect();
-        if selected.is_empty() {
-            return Ok(true);
-        }
-        // Many tests of the node wait for timers.
-        let threads = 3 * thread::available_parallelism()?.get();
-        let mut command = self.command();
-        command.args(["--quiet", "--exact", "--test-threads", &threads.to_string()]).args(selected);
-        let output = command.output().with_context(|| format!("cannot start {}", self.executable.display()))?;
-
-        let source = self.source.strip_prefix(paths::root()).unwrap_or(&self.source);
-        let mut stdout = io::stdout().lock();
-        write!(stdout, "-- {} ({})", source.display(), output.status)?;
-        stdout.write_all(&output.stdout)?;
-        stdout.write_all(&output.stderr)?;
-        Ok(output.status.success())
-    }
-}
-
-/// Compiles the test targets that the cargo options in `selection` select, and lists their tests.
-fn build(selection: &[&str]) -> Result<Vec<Suite>> {
-    let mut command = paths::cargo(&["test", "--locked", "--profile", "dev", "--no-run"]);
-    command.arg("--message-format=json-render-diagnostics").args(selection).stderr(Stdio::inherit());
-    let mut suites = Vec::new();
-    for message in serde_json::Deserializer::from_slice(&paths::output(&mut command)?).into_iter() {
-        if let Some(mut suite) = Suite::from_message(&message?) {
-            let listed = String::from_utf8(paths::output(suite.command().arg("--list"))?)?;
-            suite.tests = listed.lines().filter_map(|line| line.strip_suffix(": test")).map(String::from).collect();
-            suites.push(suite);
-        }
-    }
-    Ok(suites)
-}
-
-fn names(suites: &[Suite]) -> Vec<String> {
-    suites.iter().flat_map(|suite| suite.tests.clone()).collect()
-}
-
-/// Runs [`JOBS`] suites at a time, those with the most tests first. Returns whether all passed.
-fn run_all(mut suites: Vec<Suite>) -> Result<bool> {
-    suites.sort_by_key(|suite| Reverse(suite.tests.len()));
-    let next = AtomicUsize::new(0);
-    let work = || -> Result<bool> {
-        let mut passed = true;
-        while let Some(suite) = suites.get(next.fetch_add(1, Ordering::Relaxed)) {
-            passed &= suite.run()?;
-        }
-        Ok(passed)
-    };
-    thread::scope(|scope| {
-        let workers: Vec<_> = (0..JOBS).map(|_| scope.spawn(work)).collect();
-        let mut passed = true;
-        for worker in workers {
-            passed &= worker.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))?;
-        }
-        Ok(passed)
-    })
-}
-
 /// The description under which the quick tier skips a test, or `None` if the test runs.
-fn skipped_as(name: &str) -> Option<&'static str> {
+pub fn skipped_as(name: &str) -> Option<&'static str> {
     let matches = |group: &&Skipped| group.prefixes.iter().any(|prefix| name.starts_with(prefix));
     SKIPPED.iter().find(matches).filter(|_| name != ONE_CLUSTER).map(|group| group.description)
 }
 
 /// The entries of [`SKIPPED`] and [`ONE_CLUSTER`] that match none of `names`.
-fn stale_patterns(names: &[String]) -> Vec<&'static str> {
+pub fn stale_patterns(names: &[String]) -> Vec<&'static str> {
     let prefixes = SKIPPED.iter().flat_map(|group| group.prefixes).copied();
     let mut stale: Vec<_> = prefixes.filter(|prefix| !names.iter().any(|name| name.starts_with(prefix))).collect();
     if !names.iter().any(|name| name == ONE_CLUSTER) {
@@ -256,7 +116,7 @@ fn stale_patterns(names: &[String]) -> Vec<&'static str> {
 }
 
 /// Says what a run of the tests in `names` left out.
-fn report(names: &[String]) -> String {
+pub fn report(names: &[String]) -> String {
     let mut lines = vec![
         "skipped: most seeds and cases of each sweep, and their coverage checks".to_owned(),
         "skipped: most golden runs, witnesses and scenario files".to_owned(),
@@ -269,71 +129,6 @@ fn report(names: &[String]) -> String {
         }
     }
     lines.join("\n")
-}
-
-/// A crate of the workspace.
-#[derive(Debug)]
-struct Member {
-    package: String,
-    /// Relative to the root of the repository.
-    dir: String,
-    /// Whether `cargo test` without `-p` includes the crate.
-    is_default: bool,
-    has_library: bool,
-    /// Cargo's options for the tested targets besides the library, such as `--test=commands`.
-    other_targets: Vec<String>,
-}
-
-impl Member {
-    /// Cargo's options that select the tests of this crate.
-    fn selection(&self) -> Vec<&str> {
-        if self.is_default && !self.has_library {
-            self.other_targets.iter().map(String::as_str).collect()
-        } else {
-            vec!["-p", &self.package, "--tests"]
-        }
-    }
-}
-
-fn members() -> Result<Vec<Member>> {
-    let metadata = paths::output(&mut paths::cargo(&["metadata", "--locked", "--no-deps", "--format-version", "1"]))?;
-    parse_members(&serde_json::from_slice(&metadata)?).context("unexpected output of `cargo metadata`")
-}
-
-fn parse_members(metadata: &Value) -> Option<Vec<Member>> {
-    let root = metadata["workspace_root"].as_str()?;
-    let defaults = metadata["workspace_default_members"].as_array()?;
-    let mut members = Vec::new();
-    for package in metadata["packages"].as_array()? {
-        let dir = Path::new(package["manifest_path"].as_str()?).parent()?.strip_prefix(root).ok()?;
-        let mut member = Member {
-            package: package["name"].as_str()?.to_owned(),
-            dir: dir.to_str()?.to_owned(),
-            is_default: defaults.contains(&package["id"]),
-            has_library: false,
-            other_targets: Vec::new(),
-        };
-        for target in package["targets"].as_array()?.iter().filter(|target| target["test"] == true) {
-            match target["kind"][0].as_str()? {
-                kind @ ("bin" | "test" | "example" | "bench") => {
-                    member.other_targets.push(format!("--{kind}={}", target["name"].as_str()?));
-                }
-                _ => member.has_library = true,
-            }
-        }
-        members.push(member);
-    }
-    Some(members)
-}
-
-/// Finds a crate by its directory or its package name.
-fn find<'a>(members: &'a [Member], name: &str) -> Result<&'a Member> {
-    let found = members.iter().find(|member| member.dir == name.trim_end_matches('/') || member.package == name);
-    found.with_context(|| {
-        let mut dirs: Vec<_> = members.iter().map(|member| member.dir.as_str()).collect();
-        dirs.sort_unstable();
-        format!("unknown crate `{name}`; use a package name or one of {}", dirs.join(", "))
-    })
 }
 
 #[cfg(test)]
@@ -360,20 +155,5 @@ mod tests {
         let report = report(&names);
         assert!(report.ends_with("skipped: 2 tests of real processes"), "{report}");
         assert!(!report.contains("Chromium"), "{report}");
-    }
-
-    #[test]
-    fn crate_is_found_by_directory_or_package() {
-        let members = members().unwrap();
-        for name in ["lab/analysis", "lab/analysis/", "quorumscope-analysis"] {
-            assert_eq!(find(&members, name).unwrap().package, "quorumscope-analysis");
-        }
-        assert_eq!(find(&members, "cli").unwrap().selection(), ["--bin=quorumscope", "--test=commands"]);
-    }
-
-    #[test]
-    fn unknown_crate_error_lists_the_crates() {
-        let error = find(&members().unwrap(), "kore").unwrap_err().to_string();
-        assert!(error.contains("`kore`") && error.contains("cli, cli/serve, core, core/federation"), "{error}");
     }
 }

@@ -212,7 +212,9 @@ impl Run {
             command
         };
         match stage {
-            Stage::Server => self.execute(stage, paths::cargo_build(&["-p", "quorumscope-serve"])).await,
+            Stage::Server => {
+                self.execute(stage, paths::cargo_build(&["--bin", "quorumscope-serve", "--no-default-features"])).await
+            }
             Stage::Docs => {
                 let mut command = xtask("docs-into");
                 command.arg(&staging);

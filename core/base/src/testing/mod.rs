@@ -14,6 +14,7 @@ pub mod properties;
 pub mod spool;
 pub mod sweep;
 
+use std::io::Write as _;
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -120,4 +121,15 @@ pub fn sample<T>(cases: impl Iterator<Item = T>) -> impl Iterator<Item = T> {
 /// Yields the seeds for an expensive randomized test. The quick test tier uses a third as many as usual.
 pub fn costly_seeds(all: Range<u64>) -> impl Iterator<Item = u64> {
     sweep::seeds(all).step_by(if sweep::is_whole() { 1 } else { 3 })
+}
+
+/// Reports that this machine cannot run the calling test.
+///
+/// # Panics
+/// Panics if the environment variable `CI` is set, because CI must run every test.
+#[track_caller]
+#[expect(clippy::disallowed_methods, reason = "unlike `eprintln!`, this is not captured by the test harness")]
+pub fn skip(reason: &str) {
+    assert!(std::env::var_os("CI").is_none_or(|ci| ci.is_empty()), "CI may not skip this test: {reason}");
+    writeln!(std::io::stderr(), "skipped: {reason}").expect("standard error is open");
 }

@@ -104,7 +104,7 @@ fn raft_survives_full_filesystem() {
     if full_disk::can_mount() {
         full_disk::survive("raft", 24);
     } else {
-        eprintln!("skipped: `unshare -rm` cannot mount a tmpfs on this machine");
+        quorumscope_base::testing::skip("`unshare -rm` cannot mount a tmpfs on this machine");
     }
 }
 

@@ -1,0 +1,386 @@
+//! Builds and runs the native tests.
+//!
+//! Cargo compiles the test executables. This module selects tests by name, runs several executables at a time, and
+//! prints the failures and the slowest tests. `quick.rs` lists the tests that the quick tier skips.
+
+use super::quick;
+use crate::{features, paths};
+use anyhow::{Context as _, Result, bail, ensure};
+use serde_json::Value;
+use std::cmp::Reverse;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::thread;
+
+/// The number of slowest tests that a run lists.
+const SLOWEST: usize = 10;
+
+/// How tests are built and run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Tier {
+    /// Unoptimised, with the short variant of each sweep.
+    Quick,
+    /// Optimised, with all seeds.
+    Full,
+}
+
+impl Tier {
+    fn profile(self) -> &'static str {
+        match self {
+            Self::Quick => "dev",
+            Self::Full => "sweep",
+        }
+    }
+
+    /// The path of the `quorumscope` executable that tests start.
+    pub fn binary(self) -> PathBuf {
+        match self {
+            Self::Quick => paths::binary(),
+            Self::Full => paths::target().join("sweep/quorumscope"),
+        }
+    }
+
+    /// Builds the executables that tests start.
+    pub fn build_binaries(self) -> Result<()> {
+        let arguments = ["--profile", self.profile(), "--bin", "quorumscope", "--bin", "quorumscope-serve"];
+        paths::run(&mut paths::cargo_build(&arguments))
+    }
+}
+
+/// The step of `./test all` that runs a test. Each test belongs to exactly one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Group {
+    /// Tests in virtual time, whose results do not depend on the machine's load.
+    Simulated,
+    /// Tests that may use real timers, sockets and processes.
+    RealTime,
+    /// Tests of the page in Chromium.
+    Browser,
+}
+
+impl Group {
+    /// Classifies a test. `dir` is the directory of its crate, relative to the repository.
+    fn of(dir: &Path, test: &str) -> Self {
+        if dir == Path::new("tests") {
+            return match test.split("::").next() {
+                Some("browser") => Self::Browser,
+                Some("classes" | "features" | "fold" | "fuzz" | "parity" | "regressions" | "witness") => {
+                    Self::Simulated
+                }
+                _ => Self::RealTime,
+            };
+        }
+        if ["core", "lab", "wasm", "web"].iter().any(|top| dir.starts_with(top)) {
+            Self::Simulated
+        } else {
+            Self::RealTime
+        }
+    }
+}
+
+/// Runs the quick tier of the workspace's default members.
+pub fn quick_tier() -> Result<()> {
+    run_quick(build_workspace(Tier::Quick)?)
+}
+
+/// Compiles the full tier.
+pub fn build_full_tier() -> Result<()> {
+    build_workspace(Tier::Full)?;
+    Tier::Full.build_binaries()
+}
+
+fn build_workspace(tier: Tier) -> Result<Vec<Suite>> {
+    let suites = build(tier, if tier == Tier::Full { &["--features=xtask/run"] } else { &[] })?;
+    let stale = quick::stale_patterns(&names(&suites));
+    ensure!(stale.is_empty(), "no test matches `{}`; update xtask/src/gate/quick.rs", stale.join("`, `"));
+    Ok(suites)
+}
+
+/// Runs one group of the full tier.
+pub fn group(group: Group) -> Result<()> {
+    let mut suites = build_workspace(Tier::Full)?;
+    for suite in &mut suites {
+        suite.tests.retain(|test| Group::of(&suite.dir, test) == group);
+    }
+    build_prerequisites(Tier::Full, &suites)?;
+    // A second executable uses the cores that the last test of the first one leaves idle.
+    let jobs = if group == Group::Simulated { 2 } else { 1 };
+    run_all(suites, jobs)
+}
+
+/// Runs the doctests, and the example that has no test harness.
+pub fn doctests() -> Result<()> {
+    let test =
+        |target| paths::run(&mut paths::cargo(&["test", "--locked", "--profile=sweep", "--no-fail-fast", target]));
+    let doctests = test("--doc");
+    let example = test("--example=three_nodes");
+    doctests.and(example)
+}
+
+/// Tests one crate. `arguments` are `CRATE [FILTER]`.
+///
+/// If the filter matches only tests that `tier` skips or that are `#[ignore]`d, these run in the full tier.
+pub fn one_crate(tier: Tier, arguments: &[String]) -> Result<()> {
+    let (name, filter) = match arguments {
+        [name] => (name, ""),
+        [name, filter] => (name, filter.as_str()),
+        _ => bail!("usage: ./test [all] -p CRATE [FILTER]"),
+    };
+    let members = members()?;
+    let mut selection = vec!["-p", &find(&members, name)?.package, "-p", features::PACKAGE];
+    if selection.contains(&"xtask") {
+        selection.push("--features=xtask/run");
+    }
+    let mut suites = build(tier, &selection)?;
+    for suite in &mut suites {
+        suite.tests.retain(|test| test.contains(filter));
+    }
+    if names(&suites).is_empty() {
+        for suite in &mut suites {
+            suite.tests = suite.ignored.iter().filter(|test| test.contains(filter)).cloned().collect();
+        }
+        ensure!(!names(&suites).is_empty(), "found no native test in `{name}` whose name contains `{filter}`");
+    } else if tier == Tier::Quick && names(&suites).iter().any(|test| quick::skipped_as(test).is_none()) {
+        return run_quick(suites);
+    }
+    if tier == Tier::Quick {
+        eprintln!("the quick tier skips these tests, so they run optimised, as in `./test all -p {name} {filter}`");
+        return one_crate(Tier::Full, arguments);
+    }
+    build_prerequisites(tier, &suites)?;
+    run_all(suites, 1)
+}
+
+fn run_quick(mut suites: Vec<Suite>) -> Result<()> {
+    /// Some executables mostly wait for timers, so one at a time leaves cores idle.
+    const JOBS: usize = 3;
+
+    let skipped = quick::report(&names(&suites));
+    for suite in &mut suites {
+        suite.tests.retain(|test| quick::skipped_as(test).is_none());
+    }
+    build_prerequisites(Tier::Quick, &suites)?;
+    let result = run_all(suites, JOBS);
+    println!("{skipped}");
+    result
+}
+
+/// Builds the executables, the page and the npm package, if the selected tests use them.
+fn build_prerequisites(tier: Tier, suites: &[Suite]) -> Result<()> {
+    let names = names(suites);
+    let selects = |prefix| names.iter().any(|test| test.starts_with(prefix));
+    if selects("native::") || selects("live::") || selects("browser::") {
+        tier.build_binaries()?;
+    }
+    if selects("browser::") {
+        super::build_missing_page()?;
+    }
+    if selects("parity::npm_package") {
+        super::build_missing_package()?;
+    }
+    Ok(())
+}
+
+/// A compiled test executable.
+struct Suite {
+    tier: Tier,
+    executable: PathBuf,
+    /// The crate's directory, relative to the repository. As under cargo, the tests run there.
+    dir: PathBuf,
+    /// The tests to run.
+    tests: Vec<String>,
+    /// The tests with `#[ignore]`.
+    ignored: Vec<String>,
+}
+
+/// The result of one test executable.
+struct SuiteResult {
+    has_passed: bool,
+    /// The wall time of each passed test in seconds, with its crate and name.
+    times: Vec<(f64, String)>,
+}
+
+impl Suite {
+    /// Parses a JSON message of cargo. Returns `None` unless it announces an executable with a test harness.
+    fn from_message(tier: Tier, message: &Value) -> Option<Self> {
+        if message["profile"]["test"] != true || message["target"]["kind"][0] == "example" {
+            return None;
+        }
+        let dir = Path::new(message["manifest_path"].as_str()?).parent()?;
+        Some(Self {
+            tier,
+            executable: message["executable"].as_str()?.into(),
+            dir: dir.strip_prefix(paths::root()).unwrap_or(dir).to_owned(),
+            tests: Vec::new(),
+            ignored: Vec::new(),
+        })
+    }
+
+    fn command(&self) -> Command {
+        let mut command = Command::new(&self.executable);
+        command.current_dir(paths::root().join(&self.dir));
+        command.env("QUORUMSCOPE_BIN", self.tier.binary()).env("QUORUMSCOPE_PAGE", paths::dist());
+        match self.tier {
+            Tier::Quick => command.env("QUORUMSCOPE_QUICK", "1"),
+            Tier::Full => command.env_remove("QUORUMSCOPE_QUICK"),
+        };
+        command
+    }
+
+    fn list(&self, options: &[&str]) -> Result<Vec<String>> {
+        let listed = String::from_utf8(paths::output(self.command().arg("--list").args(options))?)?;
+        Ok(listed.lines().filter_map(|line| line.strip_suffix(": test")).map(String::from).collect())
+    }
+
+    /// Runs the tests, then prints their output in one piece, without the lines of passed tests.
+    fn run(&self) -> Result<SuiteResult> {
+        let mut command = self.command();
+        // libtest reports times only through an unstable option. rust-toolchain.toml pins its behaviour.
+        command.env("RUSTC_BOOTSTRAP", "1").args(["-Zunstable-options", "--report-time"]);
+        if self.tier == Tier::Quick {
+            // Many tests of the node wait for timers.
+            command.arg(format!("--test-threads={}", 3 * thread::available_parallelism()?.get()));
+        }
+        command.args(["--include-ignored", "--exact"]).args(&self.tests);
+        let dir = self.dir.display();
+        println!("-- {dir}: starting {} tests", self.tests.len());
+        let output = command.output().with_context(|| format!("cannot start {}", self.executable.display()))?;
+
+        let mut text = format!("-- {dir}: {}\n", output.status);
+        let mut times = Vec::new();
+        for line in String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).lines() {
+            if let Some((test, seconds)) = parse_passed(line) {
+                times.push((seconds, format!("{dir} {test}")));
+            } else if !line.is_empty() {
+                text.extend([line, "\n"]);
+            }
+        }
+        print!("{text}");
+        Ok(SuiteResult { has_passed: output.status.success(), times })
+    }
+}
+
+/// Parses libtest's line for a passed test into its name and its wall time in seconds.
+fn parse_passed(line: &str) -> Option<(&str, f64)> {
+    let (name, time) = line.strip_prefix("test ")?.split_once(" ... ok <")?;
+    Some((name, time.strip_suffix("s>")?.parse().ok()?))
+}
+
+/// Compiles the test targets that the cargo options in `selection` select, and lists their tests.
+fn build(tier: Tier, selection: &[&str]) -> Result<Vec<Suite>> {
+    let mut command = paths::cargo_build(&["--profile", tier.profile(), "--tests"]);
+    command.arg("--message-format=json-render-diagnostics").args(selection).stderr(Stdio::inherit());
+    let mut suites = Vec::new();
+    for message in serde_json::Deserializer::from_slice(&paths::output(&mut command)?).into_iter() {
+        if let Some(mut suite) = Suite::from_message(tier, &message?) {
+            suite.ignored = suite.list(&["--ignored"])?;
+            suite.tests = suite.list(&[])?;
+            suite.tests.retain(|test| !suite.ignored.contains(test));
+            suites.push(suite);
+        }
+    }
+    Ok(suites)
+}
+
+fn names(suites: &[Suite]) -> Vec<String> {
+    suites.iter().flat_map(|suite| suite.tests.clone()).collect()
+}
+
+/// Runs `jobs` suites at a time, those with the most tests first, and lists the slowest tests.
+fn run_all(mut suites: Vec<Suite>, jobs: usize) -> Result<()> {
+    // Without names, an executable would run all its tests.
+    suites.retain(|suite| !suite.tests.is_empty());
+    ensure!(!suites.is_empty(), "no test is selected");
+    suites.sort_by_key(|suite| Reverse(suite.tests.len()));
+    let next = AtomicUsize::new(0);
+    let work = || {
+        let mut results = Vec::new();
+        while let Some(suite) = suites.get(next.fetch_add(1, Ordering::Relaxed)) {
+            results.push(suite.run());
+        }
+        results
+    };
+    let results: Vec<SuiteResult> = thread::scope(|scope| {
+        let workers: Vec<_> = (0..jobs).map(|_| scope.spawn(work)).collect();
+        let finished = workers.into_iter().map(|worker| worker.join().expect("a worker does not panic"));
+        finished.flatten().collect::<Result<_>>()
+    })?;
+
+    let mut times: Vec<_> = results.iter().flat_map(|result| &result.times).collect();
+    times.sort_by(|a, b| b.0.total_cmp(&a.0));
+    for (seconds, test) in times.iter().take(SLOWEST).filter(|(seconds, _)| *seconds >= 1.0) {
+        println!("slowest: {seconds:>6.1} s  {test}");
+    }
+    let tier = if suites[0].tier == Tier::Full { " all" } else { "" };
+    let have_passed = results.iter().all(|result| result.has_passed);
+    ensure!(have_passed, "some tests failed; `./test{tier} -p CRATE NAME` repeats one");
+    Ok(())
+}
+
+/// A crate of the workspace.
+#[derive(Debug)]
+struct Member {
+    package: String,
+    /// Relative to the root of the repository.
+    dir: String,
+}
+
+fn members() -> Result<Vec<Member>> {
+    let metadata = paths::output(&mut paths::cargo(&["metadata", "--locked", "--no-deps", "--format-version", "1"]))?;
+    parse_members(&serde_json::from_slice(&metadata)?).context("unexpected output of `cargo metadata`")
+}
+
+fn parse_members(metadata: &Value) -> Option<Vec<Member>> {
+    let root = metadata["workspace_root"].as_str()?;
+    let mut members = Vec::new();
+    for package in metadata["packages"].as_array()? {
+        let dir = Path::new(package["manifest_path"].as_str()?).parent()?.strip_prefix(root).ok()?;
+        members.push(Member { package: package["name"].as_str()?.to_owned(), dir: dir.to_str()?.to_owned() });
+    }
+    Some(members)
+}
+
+/// Finds a crate by its directory or its package name.
+fn find<'a>(members: &'a [Member], name: &str) -> Result<&'a Member> {
+    let found = members.iter().find(|member| member.dir == name.trim_end_matches('/') || member.package == name);
+    found.with_context(|| {
+        let mut dirs: Vec<_> = members.iter().map(|member| member.dir.as_str()).collect();
+        dirs.sort_unstable();
+        format!("unknown crate `{name}`; use a package name or one of {}", dirs.join(", "))
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_passed_tests_are_hidden() {
+        assert_eq!(parse_passed("test log::appends ... ok <1.250s>"), Some(("log::appends", 1.25)));
+        assert_eq!(parse_passed("test log::appends ... FAILED <1.250s>"), None);
+    }
+
+    /// Simulated tests run at low priority, which could starve a test with a real timeout.
+    #[test]
+    fn unknown_tests_run_in_real_time() {
+        assert_eq!(Group::of(Path::new("core/raft"), "tests::paper::a"), Group::Simulated);
+        assert_eq!(Group::of(Path::new("tests"), "browser::a"), Group::Browser);
+        assert_eq!(Group::of(Path::new("tests"), "new::a"), Group::RealTime);
+        assert_eq!(Group::of(Path::new("webhooks"), "a"), Group::RealTime);
+    }
+
+    #[test]
+    fn crate_is_found_by_directory_or_package() {
+        let members = members().unwrap();
+        for name in ["lab/analysis", "lab/analysis/", "quorumscope-analysis"] {
+            assert_eq!(find(&members, name).unwrap().package, "quorumscope-analysis");
+        }
+    }
+
+    #[test]
+    fn unknown_crate_error_lists_the_crates() {
+        let error = find(&members().unwrap(), "kore").unwrap_err().to_string();
+        assert!(error.contains("`kore`") && error.contains("cli, cli/serve, core, core/base"), "{error}");
+    }
+}
