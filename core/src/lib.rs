@@ -45,7 +45,8 @@
 //!
 //! # Layers
 //!
-//! Each layer imports only the layers before it.
+//! Each layer imports only the layers before it. Layers 1 to 4 are re-exported from `quorumscope-base`, and each protocol
+//! from its own crate.
 //!
 //! 1. Data: [`types`], [`entry`], [`log`], [`membership`], [`storage`], [`crypto`], [`tree`], [`client`], [`rules`].
 //!    [`clocks`] computes the time that a majority confirms. [`sim`] has simulated clocks, disks and an event

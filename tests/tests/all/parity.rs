@@ -1,7 +1,7 @@
 //! Checks that a run is the same natively, under Node and in Chromium.
 //!
 //! `golden/digests-<protocol>.txt` holds the digests of heavy seeds. A change of behaviour changes them. Review the
-//! change, then regenerate them with `BLESS=1 cargo test -p quorumscope-tests parity`.
+//! change, then regenerate them with `BLESS=1 ./test all -p tests parity`.
 
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
@@ -45,7 +45,7 @@ fn heavy_runs_match_digests_with_and_without_recording() {
         let changed: Vec<_> = unrecorded.lines().filter(|line| kept.lines().all(|kept| kept != *line)).collect();
         assert!(
             changed.is_empty() && (!sweep::is_whole() || kept == unrecorded),
-            "{} digests changed, first {:?}; if that is meant: BLESS=1 cargo test -p quorumscope-tests parity",
+            "{} digests changed, first {:?}; if that is meant: BLESS=1 ./test all -p tests parity",
             changed.len(),
             changed.first(),
         );
