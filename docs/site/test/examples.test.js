@@ -54,7 +54,7 @@ function programExists(line) {
 
 function shell({ code }) {
   for (const line of code.replace(/(^| +)#.*/gm, "").split("\n").filter(Boolean)) {
-    const own = line.match(/^(?:quorumscope|cargo run .*-p quorumscope --) (.*)/);
+    const own = line.match(/^(?:quorumscope|cargo sweep-cli|cargo run .*-p quorumscope --) (.*)/);
     if (own) quorumscope(own[1]);
     else assert.ok(programExists(line), `no program is known for: ${line}`);
   }

@@ -65,6 +65,7 @@ impl Group {
         if dir == Path::new("tests") {
             return match test.split("::").next() {
                 Some("browser") => Self::Browser,
+                Some("parity") if test.ends_with("in_chromium") => Self::Browser,
                 Some("classes" | "features" | "fold" | "fuzz" | "parity" | "regressions" | "witness") => {
                     Self::Simulated
                 }
