@@ -17,6 +17,7 @@ use quorumscope_lab::maelstrom::{CrashMode, PowerLoss};
 use rustix::fs::{SeekFrom, seek};
 use rustix::io::Errno;
 use walkdir::WalkDir;
+use walkdir::os::unix::MetadataExt as _;
 
 /// The unit that a disk writes atomically.
 const SECTOR_BYTES: usize = 512;
