@@ -10,12 +10,9 @@
 //! verification accept the same signatures. If they differed, two honest nodes could disagree about a certificate. Key
 //! registration is stricter than verification: see [`Ed25519Ring::register`].
 //!
-//! **Choice of crates.** `ed25519-dalek` 2 signs (RFC 8032), and `ed25519/predicate.rs` verifies with
-//! `curve25519-dalek` 4. Both are maintained (BSD-3-Clause), need no entropy, and use `sha2` 0.10 like the rest of the
-//! project; their next major versions use 0.11. The verifier in `ed25519-dalek` is cofactorless, so batch and single
-//! verification can disagree. `ed25519-zebra` 4 implements ZIP 215, and the tests use it as a reference. However, it
-//! decodes every key for every batch, assigns coefficients in hash map order, and always includes precomputed tables
-//! that the web build omits. `ed25519-consensus` 2 depends on a fork of the curve library and on `sha2` 0.9.
+//! **Choice of crates.** `ed25519-dalek` signs (RFC 8032), and `ed25519-zebra` verifies. The verifier in
+//! `ed25519-dalek` is cofactorless, so its batch and single verification can disagree. Signing with `ed25519-zebra`
+//! would add a 30 KB table to the web build. `docs/explanation/decisions/dependencies.md` has the measurements.
 //!
 //! Out of scope: key storage, key generation, aggregate signatures (certificates are lists of signatures) and nonces
 //! (which the transport handles). See `statement` for the signed encoding.

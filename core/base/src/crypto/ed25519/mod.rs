@@ -1,21 +1,22 @@
 //! The Ed25519 signer and key ring.
 //!
-//! `predicate` implements single and batch verification. This module registers keys and chooses between the two.
+//! This module registers keys and chooses between single and batch verification. Read next: `batch`.
 
-mod predicate;
+mod batch;
 #[cfg(test)]
 mod tests;
 
 use core::fmt;
 
-use ed25519_dalek::{Signer as _, SigningKey};
+use ed25519_dalek::{Signer as _, SigningKey, VerifyingKey};
+use ed25519_zebra::VerificationKey;
 use litemap::LiteMap;
-use predicate::{Key, SignedMessage};
 
 use super::{Identity, InvalidSignature, PublicKey, Signature, SignatureCheck, Signer, Statement, Verifier};
+use batch::{SignedMessage, verify_batch};
 
-/// The minimum number of claims for batch verification. Compared with individual verification, a batch of 2 takes 80 %
-/// of the time and a batch of 64 takes 50 % (see the `crypto` benchmark).
+/// The minimum number of claims for batch verification. Compared with individual verification, a batch from 2 signers
+/// takes the same time, and a batch from 64 signers takes half (see the `crypto` benchmark).
 pub const MIN_BATCH_SIZE: usize = 2;
 
 /// Signs for one identity (RFC 8032). Signing needs no entropy, so a statement has one signature.
@@ -62,7 +63,7 @@ impl Signer for Ed25519Signer {
 /// The public keys of a cluster and its clients.
 #[derive(Clone, Debug, Default)]
 pub struct Ed25519Ring {
-    keys: LiteMap<Identity, Key>,
+    keys: LiteMap<Identity, VerificationKey>,
 }
 
 /// Why a public key is rejected.
@@ -89,19 +90,21 @@ impl Ed25519Ring {
     /// The key is malformed or of small order, the identity already has a different key, or another identity has this
     /// key (one signature would count as two votes).
     pub fn register(&mut self, identity: Identity, key: PublicKey) -> Result<(), KeyError> {
-        let decoded = Key::new(key).ok_or(KeyError::Malformed(identity))?;
-        if !decoded.is_canonical() {
+        // ZIP 215 accepts non-canonical and small-order keys, so `ed25519-zebra` has no checks for them.
+        let point = VerifyingKey::from_bytes(&key.0).map_err(|_| KeyError::Malformed(identity))?.to_edwards();
+        if point.compress().0 != key.0 {
             return Err(KeyError::Malformed(identity));
         }
-        if decoded.is_small_order() {
+        if point.is_small_order() {
             return Err(KeyError::SmallOrder(identity));
         }
-        if let Some((other, _)) = self.keys.iter().find(|(_, known)| known.bytes() == key) {
+        if let Some((other, _)) = self.keys.iter().find(|(_, known)| known.as_ref() == key.0) {
             return if *other == identity { Ok(()) } else { Err(KeyError::Shared(identity, *other)) };
         }
         if self.keys.contains_key(&identity) {
             return Err(KeyError::Changed(identity));
         }
+        let decoded = VerificationKey::try_from(key.0).map_err(|_| KeyError::Malformed(identity))?;
         self.keys.insert(identity, decoded);
         Ok(())
     }
@@ -116,7 +119,7 @@ impl Verifier for Ed25519Ring {
     fn verify(&self, claims: &[SignatureCheck]) -> Result<(), InvalidSignature> {
         if claims.len() >= MIN_BATCH_SIZE {
             let batch: Option<Vec<_>> = claims.iter().map(|claim| self.signed(claim)).collect();
-            if batch.is_some_and(|batch| predicate::verify_batch(&batch)) {
+            if batch.is_some_and(|batch| verify_batch(&batch)) {
                 return Ok(());
             }
         }

@@ -59,9 +59,9 @@ fn signatures_match_rfc_8032_vectors() {
         assert_eq!(signer.public_key(), PublicKey(bytes(public)));
         let signed = signer.sign_bytes(message);
         assert_eq!(signed, Signature(bytes(signature)));
-        let key = Key::new(signer.public_key()).unwrap();
+        let key = VerificationKey::try_from(signer.public_key().0).unwrap();
         let signed = SignedMessage { key: &key, message, signature: &signed };
-        assert!(signed.verify() && predicate::verify_batch(&[signed, signed]));
+        assert!(signed.verify() && verify_batch(&[signed, signed]));
     }
 }
 
@@ -100,7 +100,7 @@ fn register_rejects_small_order_keys() {
 
 #[test]
 fn register_rejects_malformed_keys() {
-    let no_point = (0..=255).map(|low| [low; 32]).find(|bytes| Key::new(PublicKey(*bytes)).is_none());
+    let no_point = (0..=255).map(|low| [low; 32]).find(|bytes| VerificationKey::try_from(*bytes).is_err());
     let mut another_zero = [0xff; 32];
     (another_zero[0], another_zero[31]) = (0xed, 0x7f); // y = p
     for key in [no_point.expect("half of all encodings are not curve points"), another_zero] {

@@ -1,8 +1,11 @@
-//! Tests that single verification, batch verification and `ed25519-zebra` accept the same signatures.
+//! Tests that single and batch verification accept the same signatures.
 
 use curve25519_dalek::constants::EIGHT_TORSION;
-use ed25519_zebra::{Signature as TheirSignature, VerificationKey as TheirKey};
+use curve25519_dalek::{EdwardsPoint, Scalar};
+use ed25519_zebra::VerificationKeyBytes;
 use proptest::prelude::*;
+use rand_core_06::RngCore as _;
+use sha2::{Digest as _, Sha512};
 
 use super::*;
 
@@ -71,13 +74,13 @@ struct Recipe {
 
 #[derive(Debug)]
 struct Crafted {
-    key: PublicKey,
+    key: VerificationKeyBytes,
     message: Vec<u8>,
     signature: Signature,
 }
 
 impl Crafted {
-    fn signed<'a>(&'a self, key: &'a Key) -> SignedMessage<'a> {
+    fn signed<'a>(&'a self, key: &'a VerificationKey) -> SignedMessage<'a> {
         SignedMessage { key, message: &self.message, signature: &self.signature }
     }
 }
@@ -110,7 +113,7 @@ impl Recipe {
             Mutation::Flip(bit) => bytes[usize::from(bit / 8)] ^= 1 << (bit % 8),
             Mutation::OtherMessage => message.push(0),
         }
-        Crafted { key: PublicKey(key), message, signature: Signature(bytes) }
+        Crafted { key: key.into(), message, signature: Signature(bytes) }
     }
 }
 
@@ -123,20 +126,18 @@ fn add_order(signature: &mut [u8; 64]) {
     }
 }
 
-fn ours_alone(made: &Crafted) -> bool {
-    let Some(key) = Key::new(made.key) else { return false };
+fn valid_alone(made: &Crafted) -> bool {
+    let Ok(key) = VerificationKey::try_from(made.key) else { return false };
     made.signed(&key).verify()
 }
 
-fn ours_together(made: &[Crafted]) -> bool {
-    let Some(keys) = made.iter().map(|made| Key::new(made.key)).collect::<Option<Vec<_>>>() else { return false };
+fn valid_in_batch(made: &[Crafted]) -> bool {
+    let Some(keys) = made.iter().map(|made| VerificationKey::try_from(made.key).ok()).collect::<Option<Vec<_>>>()
+    else {
+        return false;
+    };
     let batch: Vec<_> = made.iter().zip(&keys).map(|(made, key)| made.signed(key)).collect();
     verify_batch(&batch)
-}
-
-fn theirs(made: &Crafted) -> bool {
-    TheirKey::try_from(made.key.0)
-        .is_ok_and(|key| key.verify(&TheirSignature::from(made.signature.0), &made.message).is_ok())
 }
 
 fn encoding() -> impl Strategy<Value = Encoding> {
@@ -176,15 +177,14 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(crate::testing::sweep::cases(400)))]
 
     #[test]
-    fn batch_single_and_reference_verification_agree(
+    fn batch_and_single_verification_agree(
         recipes in proptest::collection::vec(recipe(), 1..12),
     ) {
         let made: Vec<_> = recipes.iter().map(|recipe| recipe.make()).collect();
         for made in &made {
-            prop_assert_eq!(ours_alone(made), theirs(made));
-            prop_assert_eq!(ours_together(core::slice::from_ref(made)), ours_alone(made));
+            prop_assert_eq!(valid_in_batch(core::slice::from_ref(made)), valid_alone(made));
         }
-        prop_assert_eq!(ours_together(&made), made.iter().all(ours_alone));
+        prop_assert_eq!(valid_in_batch(&made), made.iter().all(valid_alone));
     }
 }
 
@@ -199,7 +199,7 @@ fn cofactored_signatures_verify_alone_and_in_batch() {
                 Recipe { secret: 0, key_encoding: encoding, ..Recipe::HONEST }.make(),
                 Recipe { secret: 0, key_torsion: torsion, nonce: 0, r_torsion: torsion, ..Recipe::HONEST }.make(),
             ];
-            assert!(made.iter().all(ours_alone) && made.iter().all(theirs) && ours_together(&made), "{made:?}");
+            assert!(made.iter().all(valid_alone) && valid_in_batch(&made), "{made:?}");
         }
     }
 }
@@ -207,37 +207,37 @@ fn cofactored_signatures_verify_alone_and_in_batch() {
 #[test]
 fn non_canonical_scalar_is_rejected() {
     let twin = Recipe { change: Mutation::AddOrder, ..Recipe::HONEST }.make();
-    assert!(!ours_alone(&twin) && !ours_together(&[Recipe::HONEST.make(), twin]));
+    assert!(!valid_alone(&twin) && !valid_in_batch(&[Recipe::HONEST.make(), twin]));
 }
 
 #[test]
 fn batch_rejects_cancelling_forgeries() {
     let mut made = [Recipe::HONEST.make(), Recipe { nonce: 12, ..Recipe::HONEST }.make()];
-    assert!(ours_together(&made));
+    assert!(valid_in_batch(&made));
     for (made, shift) in made.iter_mut().zip([Scalar::ONE, -Scalar::ONE]) {
         let s: [u8; 32] = made.signature.0[32..].try_into().unwrap();
         made.signature.0[32..].copy_from_slice((Scalar::from_bytes_mod_order(s) + shift).as_bytes());
     }
-    assert!(!made.iter().any(ours_alone) && !ours_together(&made));
+    assert!(!made.iter().any(valid_alone) && !valid_in_batch(&made));
 }
 
 #[test]
 fn batch_coefficients_depend_on_exactly_the_batch() {
-    let key = Key::new(Recipe::HONEST.make().key).unwrap();
-    let seed_of = |made: &[Crafted]| {
+    let key = VerificationKey::try_from(Recipe::HONEST.make().key).unwrap();
+    let coefficient = |made: &[Crafted]| {
         let batch: Vec<_> = made.iter().map(|made| made.signed(&key)).collect();
-        let parts: Vec<_> = batch.iter().filter_map(SignedMessage::equation).collect();
-        seed(&batch, &parts)
+        CoefficientRng::new(&batch).next_u64()
     };
     let honest = || [Recipe::HONEST.make(), Recipe { nonce: 12, ..Recipe::HONEST }.make()];
-    assert_eq!(seed_of(&honest()), seed_of(&honest()));
+    assert_eq!(coefficient(&honest()), coefficient(&honest()));
     let [first, second] = honest();
-    assert_ne!(seed_of(&[second, first]), seed_of(&honest()));
+    assert_ne!(coefficient(&[second, first]), coefficient(&honest()));
     let mut said = honest();
     said[1].message.push(1);
-    assert_ne!(seed_of(&said), seed_of(&honest()));
+    assert_ne!(coefficient(&said), coefficient(&honest()));
     let mut signed = honest();
     signed[0].signature.0[32] ^= 1;
-    assert_ne!(seed_of(&signed), seed_of(&honest()));
-    assert_ne!(coefficient(&Hash256::ZERO, 0), coefficient(&Hash256::ZERO, 1));
+    assert_ne!(coefficient(&signed), coefficient(&honest()));
+    let mut rng = CoefficientRng::new(&[]);
+    assert_ne!(rng.next_u64(), rng.next_u64());
 }
