@@ -9,12 +9,13 @@ use std::rc::Rc;
 use wasm_bindgen::JsCast;
 use wasm_bindgen::prelude::*;
 use web_sys::{
-    Element, Event, HtmlElement, HtmlInputElement, HtmlSelectElement, KeyboardEvent, MouseEvent, PointerEvent,
-    ScrollIntoViewOptions, ScrollLogicalPosition, SvgElement, Window,
+    Element, Event, HtmlElement, KeyboardEvent, MouseEvent, PointerEvent, ScrollIntoViewOptions, ScrollLogicalPosition,
+    SvgElement, Window,
 };
 use yew::Callback;
 
 pub mod dialog;
+pub mod field;
 pub mod files;
 pub mod focus;
 pub mod shell;
@@ -192,45 +193,6 @@ pub fn scroll_list_to(selector: &str) -> bool {
         }
     }
     true
-}
-
-/// The value of the event's target field.
-#[must_use]
-pub fn field_text(event: &Event) -> String {
-    let target = event.target();
-    target
-        .clone()
-        .and_then(|target| target.dyn_into::<HtmlInputElement>().ok())
-        .map(|field| field.value())
-        .or_else(|| target.and_then(|target| target.dyn_into::<HtmlSelectElement>().ok()).map(|field| field.value()))
-        .unwrap_or_default()
-}
-
-/// Returns the value of the `<select>` with test ID `name` in the event's form, then sets it to `after` if given.
-pub fn take_choice(event: &Event, name: &str, after: Option<&str>) -> String {
-    let form = event.target().and_then(|target| target.dyn_into::<Element>().ok());
-    let list = form.and_then(|form| form.query_selector(&format!("[data-testid=\"{name}\"]")).ok().flatten());
-    let Some(list) = list.and_then(|list| list.dyn_into::<HtmlSelectElement>().ok()) else { return String::new() };
-    let chosen = list.value();
-    after.into_iter().for_each(|after| list.set_value(after));
-    chosen
-}
-
-/// Returns the values of the checked inputs inside the element that matches `selector`.
-pub fn ticked(selector: &str) -> Vec<String> {
-    let found = window()
-        .and_then(|window| window.document())
-        .and_then(|document| document.query_selector_all(&format!("{selector} input:checked")).ok());
-    let Some(boxes) = found else { return Vec::new() };
-    let ticked = (0..boxes.length()).filter_map(|place| boxes.item(place)?.dyn_into::<HtmlInputElement>().ok());
-    ticked.map(|ticked| ticked.value()).collect()
-}
-
-/// The value of the text input in the event's form.
-pub fn line(event: &Event) -> String {
-    let form = event.target().and_then(|target| target.dyn_into::<Element>().ok());
-    let line = form.and_then(|form| form.query_selector("input").ok().flatten());
-    line.and_then(|line| line.dyn_into::<HtmlInputElement>().ok()).map(|line| line.value()).unwrap_or_default()
 }
 
 /// Focuses the first element that matches `selector`.

@@ -101,16 +101,20 @@ pub(super) fn seed_field(
         let (reseed, on) = (reseed.clone(), on.clone());
         Callback::from(move |event: Event| {
             // An invalid seed leaves the run as it is.
-            match js::field_text(&event).trim().parse().ok().filter(|seed| *seed < 1 << 53) {
-                Some(seed) => reseed.emit(Some(seed)),
-                None => on.emit(Action::Notice(Some(Notice { text: texts::NO_SEED.into(), bad: true, undo: false }))),
+            let seed = js::field::target_value(&event).trim().parse::<u64>().ok().filter(|seed| *seed < 1 << 53);
+            if let Some(seed) = seed {
+                js::field::end_edit(&event, Some(&seed.to_string()));
+                reseed.emit(Some(seed));
+            } else {
+                on.emit(Action::Notice(Some(Notice { text: texts::NO_SEED.into(), bad: true, undo: false })));
             }
         })
     };
     html! {
-        <span class="pick seed"><span>{ texts::SEED }</span>
-            <input aria-label={texts::SEED} inputmode="numeric" maxlength="16" autocomplete="off" value={seed.to_string()} onchange={typed} data-testid={format!("{name}-field")} />
-            <button class="square small" title={texts::NEXT_SEED} aria-label={texts::NEXT_SEED} data-testid={name} onclick={next}>{ glyph(Icon::Dice) }</button>
-        </span>
+        <form class="pick seed" onsubmit={|event: SubmitEvent| event.prevent_default()}><span>{ texts::SEED }</span>
+            <input aria-label={texts::SEED} inputmode="numeric" maxlength="16" autocomplete="off" ~defaultValue={seed.to_string()} onchange={typed}
+                onfocusout={|event: FocusEvent| js::field::end_edit(&event, None)} data-testid={format!("{name}-field")} />
+            <button class="square small" type="button" title={texts::NEXT_SEED} aria-label={texts::NEXT_SEED} data-testid={name} onclick={next}>{ glyph(Icon::Dice) }</button>
+        </form>
     }
 }

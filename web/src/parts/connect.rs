@@ -1,11 +1,12 @@
 //! The connection page, which `#live` shows until a cluster accepts the connection.
 
-use web_sys::HtmlInputElement;
 use yew::prelude::*;
 
 use crate::js;
 use crate::source::live::pasted;
 use crate::words::live as words;
+
+const LINK_FIELD: &str = "live-link";
 
 /// The props of the page.
 #[derive(PartialEq, Properties)]
@@ -17,12 +18,12 @@ pub struct Props {
 /// Explains how to start a live cluster, and prompts for its link.
 #[function_component]
 pub fn Door(props: &Props) -> Html {
-    let (field, is_wrong) = (use_node_ref(), use_state(|| false));
+    let is_wrong = use_state(|| false);
     let join = {
-        let (field, is_wrong) = (field.clone(), is_wrong.clone());
+        let is_wrong = is_wrong.clone();
         Callback::from(move |event: SubmitEvent| {
             event.prevent_default();
-            let typed = field.cast::<HtmlInputElement>().map(|field| field.value()).unwrap_or_default();
+            let typed = js::field::value(LINK_FIELD);
             let link = pasted(&typed);
             is_wrong.set(link.is_none());
             link.into_iter().for_each(js::tab::go);
@@ -35,9 +36,9 @@ pub fn Door(props: &Props) -> Html {
             if !props.problem.is_empty() && !*is_wrong { <p class="problem bad" role="alert" data-testid="notice">{ &props.problem }</p> }
             <ol>
                 <li><b>{ words::START }</b><code>{ words::COMMAND }</code><p class="quiet">{ words::OR_RUN }</p></li>
-                <li><label for="live-link">{ words::PASTE }</label>
+                <li><label for={LINK_FIELD}>{ words::PASTE }</label>
                     <form onsubmit={join}>
-                        <input ref={field} id="live-link" data-testid="live-link" placeholder={words::EXAMPLE} autocomplete="off" spellcheck="false" aria-invalid={is_wrong.to_string()} />
+                        <input id={LINK_FIELD} data-testid={LINK_FIELD} placeholder={words::EXAMPLE} autocomplete="off" spellcheck="false" aria-invalid={is_wrong.to_string()} />
                         <button class="primary" data-testid="join">{ words::JOIN }</button>
                     </form>
                     if *is_wrong { <p class="problem" role="alert">{ words::NO_LINK }</p> }

@@ -7,7 +7,7 @@ use quorumscope_core::protocols::raft::Profile;
 use quorumscope_lab::protocols::{ProtocolName, Settings};
 use yew::prelude::*;
 
-use crate::js;
+use crate::js::field;
 use crate::model::Action;
 use crate::words::own as words;
 
@@ -74,7 +74,7 @@ pub struct Props {
 #[component]
 pub fn OwnRun(props: &Props) -> Html {
     let protocol = use_state(|| ProtocolName::Raft);
-    let named = |name: &str| ProtocolName::named(name).unwrap_or(ProtocolName::Raft);
+    let chosen_protocol = || ProtocolName::named(&field::value(PROTOCOL)).unwrap_or(ProtocolName::Raft);
     let list = |label: &'static str, name: &'static str, options: Vec<String>, first: String| {
         // Each protocol has its own lists, so the key resets them when it changes.
         html! {
@@ -86,15 +86,16 @@ pub fn OwnRun(props: &Props) -> Html {
     let numbers = |from: u32, to: u32| (from..=to).map(|number| number.to_string()).collect();
     let change = {
         let protocol = protocol.clone();
-        Callback::from(move |event: Event| protocol.set(named(&js::field_text(&event))))
+        Callback::from(move |_: Event| protocol.set(chosen_protocol()))
     };
     let submit = {
-        let (on, protocol) = (props.on.clone(), *protocol);
+        let on = props.on.clone();
         Callback::from(move |event: SubmitEvent| {
             event.prevent_default();
-            let chosen = |name| js::take_choice(&event, name, None);
-            let number = |name, usual| chosen(name).parse().unwrap_or(usual);
-            let (machine, profile) = (chosen(MACHINE), chosen(PROFILE));
+            let protocol = chosen_protocol();
+            let number = |name, usual| field::value(name).parse().unwrap_or(usual);
+            let machine = field::value(MACHINE);
+            let profile = field::value(PROFILE);
             let (voters, spare) = usual(protocol);
             let choice = RunSettings {
                 protocol,

@@ -115,8 +115,8 @@ pub fn Events(props: &EventsProps) -> Html {
         <section class="events" aria-label={words::EVENTS}>
             <div class="filter">
                 <input type="text" aria-label={words::FILTER} placeholder={words::EXAMPLE} autocomplete="off" maxlength="80" value={props.filter.clone()}
-                    oninput={on.reform(|event: InputEvent| DebugAction::Filter(js::field_text(&event)))} data-testid="event-filter" />
-                <label><input type="checkbox" data-keys="" checked={has_messages} onchange={on.reform(move |_| DebugAction::Messages(!has_messages))} data-testid="event-messages" />{ words::MESSAGES }</label>
+                    oninput={on.reform(|event: InputEvent| DebugAction::Filter(js::field::target_value(&event)))} data-testid="event-filter" />
+                <label><input type="checkbox" data-keys="" checked={has_messages} onchange={on.reform(|event: Event| DebugAction::Messages(js::field::is_target_checked(&event)))} data-testid="event-messages" />{ words::MESSAGES }</label>
             </div>
             <ol data-testid="event-list">{ for props.rows.iter().enumerate().map(item) }</ol>
             <div class="pager">

@@ -15,7 +15,7 @@ use quorumscope_lab::trace::view_model::{self, Glyph};
 use quorumscope_lab::view::{OperationView, View, Violation};
 use yew::prelude::*;
 
-use crate::js;
+use crate::js::field;
 use crate::model::Action;
 use crate::shared::Shared;
 use crate::source::{Capabilities, Expectation};
@@ -70,8 +70,7 @@ pub fn clients(props: &ClientsProps) -> Html {
                 <li class="waits" data-testid="operation"><i aria-label={words::WAITS}>{ "…" }</i><b>{ text }</b><span>{ words::WAITS }</span></li>
             }) }{ for operations.into_iter().map(|(id, operation)| line(id, operation, props)) }</ul>
             if props.offers.propose {
-                if props.machine == MachineKind::Kv { <Propose to={props.to} {protocol} reads={props.offers.reads} on={props.on.clone()} /> }
-                else { <Order key={props.machine.name()} to={props.to} {protocol} machine={props.machine} reads={props.offers.reads} on={props.on.clone()} /> }
+                <RequestForms key={props.machine.name()} to={props.to} {protocol} machine={props.machine} reads={props.offers.reads} on={props.on.clone()} />
             }
             if !sessions.is_empty() {
                 <details><summary data-testid="sessions">{ words::SESSIONS }</summary>
@@ -148,78 +147,50 @@ fn judged(operation: &OperationView) -> bool {
     matches!(&operation.completion, Some((_, Verdict::Early, _))) && operation.early != Some(EarlyAckOutcome::Open)
 }
 
-#[derive(Properties, PartialEq)]
-struct ProposeProps {
-    to: Option<NodeId>,
-    protocol: ProtocolName,
-    reads: bool,
-    on: Callback<Action>,
+const KEY_FIELD: &str = "propose-key";
+const VALUE_FIELD: &str = "propose-value";
+const COMMAND_FIELD: &str = "propose-command";
+const NAME_FIELD: &str = "read-name";
+
+/// The kinds of read that bypass the log, each with the test ID and the label of its button.
+const READS: [(ReadConsistency, &str, &str); 3] = [
+    (ReadConsistency::Index, "read-index", act::READ_INDEX),
+    (ReadConsistency::Lease, "read-lease", act::READ_LEASE),
+    (ReadConsistency::Stale, "read-stale", act::READ_STALE),
+];
+
+/// The request that a button or Enter sends.
+#[derive(Clone, Copy)]
+enum RequestKind {
+    /// The typed command, which is a set for the key-value machine.
+    Command,
+    Get,
+    Delete,
+    Read(ReadConsistency),
 }
 
-/// The form for set, get and delete, and for reads that bypass the log.
-#[component]
-fn Propose(props: &ProposeProps) -> Html {
-    let key = use_state(|| "x".to_owned());
-    let value = use_state(|| "1".to_owned());
-    let write = |state: &UseStateHandle<String>| {
-        let state = state.clone();
-        Callback::from(move |event: InputEvent| state.set(js::field_text(&event)))
-    };
-    let ask = |operation: Operation| {
-        let (on, to) = (props.on.clone(), props.to);
-        move || on.emit(Action::Act(Command::Propose { to, operation: operation.encode() }))
-    };
-    let name = || (*key).trim().to_owned();
-    let set = ask(Operation::Set { key: name(), value: (*value).clone() });
-    let get = ask(Operation::Get { key: name() });
-    let delete = ask(Operation::Delete { key: name() });
-    let empty = name().is_empty();
-    let query = (!empty).then(|| AnyCommand::from(Operation::Get { key: name() }));
-    let submit = Callback::from(move |event: SubmitEvent| {
-        event.prevent_default();
-        js::leave_field(&["INPUT"]);
-        set();
-    });
-    html! {
-        <form class="propose" onsubmit={submit} aria-label={inspect::PROPOSE}>
-            <input id="propose-key" data-testid="propose-key" aria-label={act::KEY} placeholder={act::KEY} value={(*key).clone()} oninput={write(&key)} maxlength="24" autocomplete="off" spellcheck="false" />
-            <span aria-hidden="true">{ "=" }</span>
-            <input data-testid="propose-value" aria-label={act::VALUE} placeholder={act::VALUE} value={(*value).clone()} oninput={write(&value)} maxlength="48" autocomplete="off" spellcheck="false" />
-            <button class="primary" data-testid="propose-set" type="submit" disabled={empty}>{ act::SET }</button>
-            <button data-testid="propose-get" type="button" disabled={empty} onclick={Callback::from(move |_: MouseEvent| get())}>{ act::GET }</button>
-            <button data-testid="propose-delete" type="button" disabled={empty} onclick={Callback::from(move |_: MouseEvent| delete())}>{ act::DELETE }</button>
-            <p class="quiet">{ if empty { act::NO_KEY.to_owned() } else { props.to.map_or_else(|| props.protocol.presentation().request_routing.to_owned(), act::to) } }</p>
-            if props.reads {
-                <details><summary data-testid="read-modes">{ act::READS }</summary>
-                    <p class="reads">{ for ways(props.protocol, query.as_ref(), props.to, &props.on) }</p>
-                </details>
-            }
-        </form>
+/// Builds a request from the current contents of the fields. The error is a hint for the user.
+fn parse_fields(machine: MachineKind, kind: RequestKind) -> Result<AnyCommand, String> {
+    if machine != MachineKind::Kv {
+        if matches!(kind, RequestKind::Read(_)) {
+            return AnyCommand::lookup(machine, field::value(NAME_FIELD).trim());
+        }
+        return AnyCommand::read(machine, &field::value(COMMAND_FIELD));
     }
-}
-
-/// One button for each kind of read that bypasses the log.
-fn ways(protocol: ProtocolName, query: Option<&AnyCommand>, to: Option<NodeId>, on: &Callback<Action>) -> Vec<Html> {
-    let ways = [
-        (ReadConsistency::Index, "read-index", act::READ_INDEX),
-        (ReadConsistency::Lease, "read-lease", act::READ_LEASE),
-        (ReadConsistency::Stale, "read-stale", act::READ_STALE),
-    ];
-    let button = |(how, test, text): (ReadConsistency, &'static str, &'static str)| {
-        let (on, query) = (on.clone(), query.map(AnyCommand::encode));
-        let disabled = query.is_none();
-        let click = Callback::from(move |_: MouseEvent| {
-            if let Some(query) = query.clone() {
-                on.emit(Action::Act(Command::Read { to, how, query }));
-            }
-        });
-        html! { <button data-testid={test} type="button" {disabled} onclick={click}>{ text }</button> }
+    let key = field::value(KEY_FIELD).trim().to_owned();
+    if key.is_empty() {
+        return Err(act::NO_KEY.to_owned());
+    }
+    let operation = match kind {
+        RequestKind::Command => Operation::Set { key, value: field::value(VALUE_FIELD) },
+        RequestKind::Get | RequestKind::Read(_) => Operation::Get { key },
+        RequestKind::Delete => Operation::Delete { key },
     };
-    ways.into_iter().filter(|(how, ..)| protocol.reads(*how)).map(button).collect()
+    Ok(operation.into())
 }
 
 #[derive(Properties, PartialEq)]
-struct OrderProps {
+struct RequestProps {
     to: Option<NodeId>,
     protocol: ProtocolName,
     machine: MachineKind,
@@ -227,51 +198,79 @@ struct OrderProps {
     on: Callback<Action>,
 }
 
-/// The form for machines with many commands: a command as text, and a name for reads that bypass the log.
+/// The forms for proposals and for reads that bypass the log. The key-value machine has fields for a key and a value.
+/// Other machines have one for a command, and one for the name to read.
 #[component]
-fn Order(props: &OrderProps) -> Html {
-    let text = use_state(|| act::example(props.machine).to_owned());
-    let name = use_state(|| act::example_name(props.machine).to_owned());
-    let read = AnyCommand::read(props.machine, &text);
-    let query = AnyCommand::lookup(props.machine, name.trim());
-    let write = |state: &UseStateHandle<String>| {
-        let state = state.clone();
-        Callback::from(move |event: InputEvent| state.set(js::field_text(&event)))
-    };
-    let submit = {
-        let (on, to, read) = (props.on.clone(), props.to, read.clone());
-        Callback::from(move |event: SubmitEvent| {
+fn RequestForms(props: &RequestProps) -> Html {
+    const DEFAULT_READ: RequestKind = RequestKind::Read(ReadConsistency::Index);
+    let &RequestProps { to, protocol, machine, reads, .. } = props;
+    // The errors are only displayed. They can lag behind the fields, so `send` parses the fields again.
+    let errors = use_state(|| [None, None]);
+    let [command_error, read_error] = (*errors).clone();
+    let validate = Callback::from(move |_: InputEvent| {
+        errors.set([RequestKind::Command, DEFAULT_READ].map(|kind| parse_fields(machine, kind).err()));
+    });
+    let on = props.on.clone();
+    let send = Callback::from(move |kind: RequestKind| {
+        let Ok(request) = parse_fields(machine, kind) else { return };
+        let encoded = request.encode();
+        let command = if let RequestKind::Read(how) = kind {
+            Command::Read { to, how, query: encoded }
+        } else {
+            Command::Propose { to, operation: encoded }
+        };
+        on.emit(Action::Act(command));
+    });
+    let submit = |kind: RequestKind| {
+        send.reform(move |event: SubmitEvent| {
             event.prevent_default();
-            if let Ok(command) = &read {
-                js::leave_field(&["INPUT"]);
-                on.emit(Action::Act(Command::Propose { to, operation: command.encode() }));
-            }
+            kind
         })
     };
-    let look = {
-        let (on, to, query) = (props.on.clone(), props.to, query.clone());
-        Callback::from(move |event: SubmitEvent| {
-            event.prevent_default();
-            if let Ok(query) = &query {
-                js::leave_field(&["INPUT"]);
-                on.emit(Action::Act(Command::Read { to, how: ReadConsistency::Index, query: query.encode() }));
-            }
-        })
+    let input = |name: &'static str, label: &'static str, initial: &'static str, max_length: &'static str| {
+        // The keyboard shortcut focuses the first field by this ID.
+        let id = matches!(name, KEY_FIELD | COMMAND_FIELD).then_some(KEY_FIELD);
+        html! { <input {id} data-testid={name} aria-label={label} placeholder={label} ~defaultValue={initial} oninput={&validate} maxlength={max_length} autocomplete="off" spellcheck="false" /> }
     };
+    let command_disabled = command_error.is_some().then_some("true");
+    let read_disabled = read_error.is_some().then_some("true");
+    let button = |kind: RequestKind, test: &'static str, label: &'static str, disabled: Option<&'static str>| {
+        html! { <button data-testid={test} type="button" aria-disabled={disabled} onclick={send.reform(move |_| kind)}>{ label }</button> }
+    };
+    let read_buttons: Html = READS
+        .into_iter()
+        .filter(|(how, ..)| protocol.reads(*how))
+        .map(|(how, test, label)| button(RequestKind::Read(how), test, label, read_disabled))
+        .collect();
+    let routing = to.map_or_else(|| protocol.presentation().request_routing.to_owned(), act::to);
+    let hint = html! { <p class="quiet">{ command_error.unwrap_or(routing) }</p> };
+    if machine == MachineKind::Kv {
+        return html! {
+            <form class="propose" onsubmit={submit(RequestKind::Command)} aria-label={inspect::PROPOSE}>
+                { input(KEY_FIELD, act::KEY, "x", "24") }
+                <span aria-hidden="true">{ "=" }</span>
+                { input(VALUE_FIELD, act::VALUE, "1", "48") }
+                <button class="primary" data-testid="propose-set" type="submit" aria-disabled={command_disabled}>{ act::SET }</button>
+                { button(RequestKind::Get, "propose-get", act::GET, command_disabled) }
+                { button(RequestKind::Delete, "propose-delete", act::DELETE, command_disabled) }
+                { hint }
+                if reads {
+                    <details><summary data-testid="read-modes">{ act::READS }</summary><p class="reads">{ read_buttons }</p></details>
+                }
+            </form>
+        };
+    }
     html! {
         <>
-            <form class="propose order" onsubmit={submit} aria-label={inspect::PROPOSE}>
-                <input id="propose-key" data-testid="propose-command" aria-label={act::COMMAND} value={(*text).clone()} oninput={write(&text)} maxlength="120" autocomplete="off" spellcheck="false" />
-                <button class="primary" data-testid="propose-order" type="submit" disabled={read.is_err()}>{ act::ORDER }</button>
-                <p class="quiet">{ match read { Err(why) => why, Ok(_) => props.to.map_or_else(|| props.protocol.presentation().request_routing.to_owned(), act::to) } }</p>
+            <form class="propose order" onsubmit={submit(RequestKind::Command)} aria-label={inspect::PROPOSE}>
+                { input(COMMAND_FIELD, act::COMMAND, act::example(machine), "120") }
+                <button class="primary" data-testid="propose-order" type="submit" aria-disabled={command_disabled}>{ act::ORDER }</button>
+                { hint }
             </form>
-            if props.reads {
-                <details><summary data-testid="read-modes">{ act::READS }</summary><form class="propose order" onsubmit={look} aria-label={act::READS}>
-                    <p class="reads">
-                        <input data-testid="read-name" aria-label={act::NAME} value={(*name).clone()} oninput={write(&name)} maxlength="48" autocomplete="off" spellcheck="false" />
-                        { for ways(props.protocol, query.as_ref().ok(), props.to, &props.on) }
-                    </p>
-                    if let Err(why) = query { <p class="quiet">{ why }</p> }
+            if reads {
+                <details><summary data-testid="read-modes">{ act::READS }</summary><form class="propose order" onsubmit={submit(DEFAULT_READ)} aria-label={act::READS}>
+                    <p class="reads">{ input(NAME_FIELD, act::NAME, act::example_name(machine), "48") }{ read_buttons }</p>
+                    if let Some(error) = read_error { <p class="quiet">{ error }</p> }
                 </form></details>
             }
         </>

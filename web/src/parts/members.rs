@@ -15,7 +15,7 @@ use quorumscope_lab::view::{Liveness, View};
 use strum::IntoStaticStr;
 use yew::prelude::*;
 
-use crate::js;
+use crate::js::field;
 use crate::model::{Action, Notice};
 use crate::parts::emits;
 use crate::shared::Shared;
@@ -144,18 +144,18 @@ fn ranges(text: &str) -> Vec<String> {
 
 /// The form that adds a node as an edge, with the keys that it should hold.
 fn subscription(id: NodeId, leader: NodeId, on: &Callback<Action>) -> Html {
+    const KEYS_FIELD: &str = "subscribe-keys";
     let on = on.clone();
     let submit = Callback::from(move |event: SubmitEvent| {
         event.prevent_default();
-        let keys = ranges(&js::line(&event));
+        let keys = ranges(&field::value(KEYS_FIELD));
         if !keys.is_empty() {
-            js::leave_field(&["INPUT"]);
             on.emit(Action::Act(Command::Subscribe { node: leader, edges: vec![id], keys }));
         }
     });
     html! {
         <form class="subscribe" key={id.0} onsubmit={submit}>
-            <input data-testid="subscribe-keys" aria-label={act::KEYS} placeholder={act::KEYS_EXAMPLE} maxlength="96" required=true autocomplete="off" spellcheck="false" />
+            <input data-testid={KEYS_FIELD} aria-label={act::KEYS} placeholder={act::KEYS_EXAMPLE} maxlength="96" required=true autocomplete="off" spellcheck="false" />
             <button data-testid="subscribe" type="submit">{ act::SUBSCRIBE }</button>
             <p class="quiet">{ act::KEYS_HINT }</p>
         </form>
@@ -187,9 +187,9 @@ fn form(leader: NodeId, view: &Shared<View>, on: &Callback<Action>) -> Html {
         let (on, view) = (on.clone(), view.clone());
         Callback::from(move |event: SubmitEvent| {
             event.prevent_default();
-            let chosen = |node: &NodeId, after| js::take_choice(&event, &list(*node), after);
+            let chosen = |node: &NodeId| field::value(&list(*node));
             let edit = |name: String| MemberEdit::ALL.into_iter().find(|edit| edit.name() == name);
-            let wanted = small_sort::map(view.nodes.keys().filter_map(|node| Some((*node, edit(chosen(node, None))?))));
+            let wanted = small_sort::map(view.nodes.keys().filter_map(|node| Some((*node, edit(chosen(node))?))));
             if leaves_no_voter(&view, &wanted) {
                 // Keep the choices, so that the user can correct them.
                 on.emit(Action::Notice(Some(Notice { text: act::NOBODY_VOTES.into(), bad: true, undo: false })));
@@ -199,7 +199,9 @@ fn form(leader: NodeId, view: &Shared<View>, on: &Callback<Action>) -> Html {
                 on.emit(Action::Notice(Some(Notice { text: act::NOTHING_CHOSEN.into(), bad: true, undo: false })));
                 return;
             }
-            view.nodes.keys().for_each(|node| drop(chosen(node, Some(""))));
+            for node in view.nodes.keys() {
+                field::set_value(&list(*node), "");
+            }
             on.emit(Action::Act(Command::Reconfigure { node: leader, change: change(&wanted) }));
         })
     };

@@ -90,7 +90,7 @@ pub fn byzantine_actions(id: NodeId, lies: Option<&AttackState>, view: &View, on
         let on = on.clone();
         let victims = view_model::victims(view, name, &nodes);
         Callback::from(move |_: MouseEvent| {
-            let chosen = js::ticked(&format!("[data-victims={name}]"));
+            let chosen = js::field::checked_values(&format!("[data-victims={name}]"));
             let against = victims.iter().filter(|victim| chosen.contains(&victim.to_string())).copied().collect();
             on.emit(Action::Act(Command::Byzantine { nodes: nodes.clone(), tricks: vec![name.into()], against }));
         })

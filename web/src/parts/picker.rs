@@ -3,6 +3,9 @@
 //! It follows the ARIA combobox pattern: the focus stays in the field, the arrow keys highlight an option, Enter opens
 //! it, and Escape closes the list. The filter also matches scenario aliases and the site's other pages.
 
+use core::cell::RefCell;
+use std::rc::Rc;
+
 use quorumscope_lab::scenario::ProtocolName;
 use yew::prelude::*;
 
@@ -12,6 +15,8 @@ use crate::js;
 use crate::model::Action;
 use crate::scenarios::{self, BuiltInScenario};
 use crate::words::bar as texts;
+
+const FIELD: &str = "scenario";
 
 /// The props of the picker.
 #[derive(PartialEq)]
@@ -36,75 +41,100 @@ fn fitting(typed: &str) -> Vec<&'static BuiltInScenario> {
     all.filter(|built| built.fits(typed)).collect()
 }
 
-fn open(built: &BuiltInScenario) -> Action {
-    Action::Open { scenario: Document::from(built.toml).prolonged(), at: None }
+/// The state that the event handlers of one render share.
+struct Handlers {
+    name: String,
+    /// [`Props::list`], with the changes since the render. Several keys can arrive before the next one.
+    list: RefCell<Option<(String, usize)>>,
+    on: Callback<Action>,
+}
+
+impl Handlers {
+    fn is_open(&self) -> bool {
+        self.list.borrow().is_some()
+    }
+
+    fn set_list(&self, list: Option<(String, usize)>) {
+        js::field::set_value(FIELD, list.as_ref().map_or(&self.name, |(typed, _)| typed));
+        self.list.replace(list.clone());
+        self.on.emit(Action::List(list));
+    }
+
+    /// Opens a scenario. The choice is complete, so the keys return to the page, where Space plays the run.
+    fn choose(&self, built: &BuiltInScenario) {
+        self.set_list(None);
+        self.on.emit(Action::Open { scenario: Document::from(built.toml).prolonged(), at: None });
+        js::leave_field(&["INPUT"]);
+    }
+
+    fn on_key(&self, event: &KeyboardEvent) {
+        let key = event.key();
+        if !matches!(key.as_str(), "ArrowDown" | "ArrowUp" | "Enter") {
+            return;
+        }
+        let is_open = self.is_open();
+        let (typed, marked) = self.list.borrow().clone().unwrap_or_default();
+        let found = fitting(&typed);
+        let pages = pages::fitting(&typed);
+        let last = (found.len() + pages.len()).saturating_sub(1);
+        let mark = match key.as_str() {
+            "ArrowDown" if is_open && marked < last => marked + 1,
+            "ArrowDown" => 0,
+            "ArrowUp" if is_open => marked.checked_sub(1).unwrap_or(last),
+            "Enter" if is_open => {
+                if let Some(built) = found.get(marked) {
+                    self.choose(built);
+                } else if let Some(page) = pages.get(marked - found.len()) {
+                    js::shell::go_to(page.0);
+                }
+                return;
+            }
+            _ => return,
+        };
+        event.prevent_default();
+        self.set_list(Some((typed, mark)));
+    }
 }
 
 /// The field with the name of the run, and below it the list while it is open.
 pub fn picker(props: &Props) -> Html {
-    let on = &props.on;
-    let search = |search: Option<(String, usize)>| {
-        let on = on.clone();
-        move || on.emit(Action::List(search.clone()))
-    };
+    let handlers =
+        Rc::new(Handlers { name: props.name.clone(), list: RefCell::new(props.list.clone()), on: props.on.clone() });
     let (typed, marked) = props.list.clone().unwrap_or_default();
     let is_open = props.list.is_some();
     let found = if is_open { fitting(&typed) } else { Vec::new() };
     // The pages follow the scenarios in the list.
     let pages = pages::fitting(&typed);
     let page = marked.checked_sub(found.len()).and_then(|place| pages.get(place).copied());
-    let last = (found.len() + pages.len()).saturating_sub(1);
     let input = {
-        let on = on.clone();
-        Callback::from(move |event: InputEvent| on.emit(Action::List(Some((js::field_text(&event), 0)))))
+        let handlers = Rc::clone(&handlers);
+        Callback::from(move |_: InputEvent| handlers.set_list(Some((js::field::value(FIELD), 0))))
     };
     let click = {
-        let open = search(Some((String::new(), 0)));
+        let handlers = Rc::clone(&handlers);
         Callback::from(move |_: MouseEvent| {
-            if !is_open {
-                open()
+            if !handlers.is_open() {
+                handlers.set_list(Some((String::new(), 0)));
             }
         })
     };
     let leave = {
-        let close = search(None);
+        let handlers = Rc::clone(&handlers);
         Callback::from(move |_: FocusEvent| {
-            if is_open {
-                close()
+            if handlers.is_open() {
+                handlers.set_list(None);
             }
         })
     };
     let key = {
-        let (on, found, typed) = (on.clone(), found.clone(), typed.clone());
-        Callback::from(move |event: KeyboardEvent| {
-            let mark = match event.key().as_str() {
-                "ArrowDown" if !is_open => 0,
-                "ArrowDown" if marked < last => marked + 1,
-                "ArrowDown" => 0,
-                "ArrowUp" if is_open => marked.checked_sub(1).unwrap_or(last),
-                "Enter" => {
-                    page.into_iter().for_each(|page| js::shell::go_to(page.0));
-                    if let Some(built) = found.get(marked) {
-                        on.emit(Action::List(None));
-                        on.emit(open(built));
-                        js::leave_field(&["INPUT"]);
-                    }
-                    return;
-                }
-                _ => return,
-            };
-            event.prevent_default();
-            on.emit(Action::List(Some((typed.clone(), mark))));
-        })
+        let handlers = Rc::clone(&handlers);
+        Callback::from(move |event: KeyboardEvent| handlers.on_key(&event))
     };
     let running = scenarios::by_name(&props.name).map(|built| built.id);
     let option = |place: usize| {
-        let (on, built) = (on.clone(), found[place]);
-        let choose = Callback::from(move |_: MouseEvent| {
-            on.emit(Action::List(None));
-            on.emit(open(built));
-            js::leave_field(&["INPUT"]);
-        });
+        let handlers = Rc::clone(&handlers);
+        let built = found[place];
+        let choose = Callback::from(move |_: MouseEvent| handlers.choose(built));
         html! {
             <div role="option" id={format!("scenario-{}", built.id)} aria-selected={(place == marked).to_string()} onclick={choose}>
                 { built.title }
@@ -121,7 +151,7 @@ pub fn picker(props: &Props) -> Html {
     html! {
         <div class="pick scenario"><label for="scenario">{ texts::SCENARIO }</label>
             <input id="scenario" role="combobox" aria-expanded={is_open.to_string()} aria-controls="scenarios" aria-autocomplete="list" autocomplete="off" spellcheck="false"
-                aria-activedescendant={found.get(marked).map(|built| format!("scenario-{}", built.id)).or(page.map(pages::id))} data-testid="scenario" data-running={running}
+                aria-activedescendant={found.get(marked).map(|built| format!("scenario-{}", built.id)).or(page.map(pages::id))} data-testid={FIELD} data-running={running}
                 placeholder={texts::SEARCH} value={if is_open { typed.clone() } else { props.name.clone() }} oninput={input} onclick={click} onfocusout={leave} onkeydown={key} />
             if is_open {
                 // Keep the focus in the field; otherwise the list would close before the click arrives.

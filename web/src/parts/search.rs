@@ -31,7 +31,7 @@ pub fn SearchField(props: &Props) -> Html {
     let send = |action: Action| emits(&props.on, action);
     let typed = {
         let on = props.on.clone();
-        Callback::from(move |event: InputEvent| on.emit(Action::Search(Some(js::field_text(&event)))))
+        Callback::from(move |event: InputEvent| on.emit(Action::Search(Some(js::field::target_value(&event)))))
     };
     let key = {
         let on = props.on.clone();
@@ -43,7 +43,7 @@ pub fn SearchField(props: &Props) -> Html {
     };
     let (place, count) = props.found;
     let button = |icon: Icon, title: &'static str, test: &'static str, action: Action, disabled: bool| {
-        html! { <button class="square small" {title} aria-label={title} data-testid={test} {disabled} onclick={send(action)}>{ glyph(icon) }</button> }
+        html! { <button class="square small" {title} aria-label={title} data-testid={test} aria-disabled={disabled.then_some("true")} onclick={send(action)}>{ glyph(icon) }</button> }
     };
     html! {
         <div class="search" role="search">

@@ -37,8 +37,10 @@ async function loadFromUrl() {
   update();
   if (!given.has("at")) return;
   const at = Number(given.get("at"));
+  const before = JSON.stringify(options());
   await figure.seek(at);
-  if (figure.time === at) return;
+  const wasEdited = JSON.stringify(options()) !== before;
+  if (figure.time === at || wasEdited) return;
   form.elements.start.value = `${Math.max(Math.floor(at) - MARGIN_MS, 0)}ms`;
   if (figure.time < at) form.elements.end.value = `${Math.ceil(at) + MARGIN_MS}ms`;
   update();

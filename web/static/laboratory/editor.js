@@ -28,6 +28,7 @@ function plainField(parent, { label, onType }) {
   area.oninput = () => onType(area.value);
   parent.append(area);
   return {
+    text: () => area.value,
     caret: () => (document.activeElement === area ? area.selectionStart : undefined),
     setText(text) {
       if (area.value !== text) area.value = text;
@@ -52,12 +53,16 @@ class ScenarioEditor extends HTMLElement {
   async connectedCallback() {
     const options = { label: this.getAttribute("label"), onType: (text) => this.#typed(text) };
     const plain = plainField(this, options);
-    this.#use(plain);
+    this.#field = plain;
+    this.attributeChangedCallback("text");
     const module = await loadCodeMirror();
     if (!module || this.#field !== plain) return;
     const caret = plain.caret();
+    // The attribute lacks the text that was typed since the last render.
+    const text = plain.text();
     plain.destroy();
-    this.#use(module.createField(this, { ...options, text: this.getAttribute("text"), caret }));
+    this.#field = module.createField(this, { ...options, text, caret });
+    this.attributeChangedCallback("error");
   }
 
   disconnectedCallback() {
@@ -72,11 +77,6 @@ class ScenarioEditor extends HTMLElement {
 
   showError() {
     this.#field.goToLine(Number(this.getAttribute("line")));
-  }
-
-  #use(field) {
-    this.#field = field;
-    this.attributeChangedCallback("text");
   }
 
   #typed(text) {

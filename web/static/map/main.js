@@ -63,6 +63,9 @@ function applyFrame(frame, why) {
 
 // Runs
 
+/** Whether the seed field has text that the user has not submitted. */
+let isEditingSeed = false;
+
 /** Loads a scenario. If it is invalid, keeps the old run and throws an error prefixed with `errorPrefix`. */
 async function load(text, { at = 0, playing = false, keep = false, errorPrefix = "" } = {}) {
   const onSetup = (json) => {
@@ -76,7 +79,7 @@ async function load(text, { at = 0, playing = false, keep = false, errorPrefix =
     timeline.reset();
     state.stopsAtMark = false;
     if (!keep) showNote("");
-    input("seed").value = setup.seed;
+    if (!isEditingSeed) input("seed").value = setup.seed;
     if (!keep) $("settings").toggleAttribute("open", setup.questions.length === 0);
     const [name, original] = [...scenarios].find(([, it]) => titleOf(it) === setup.name) ?? [setup.shards ? "shards" : "", text];
     dropdown("scenario").value = name;
@@ -120,7 +123,7 @@ async function act(step) {
   await updateUrl();
 }
 
-const move = (agent, to) => act(`move = { agent = "${agent}", ${to ? `to = "${to}", ` : ""}mode = "${state.mode}" }`);
+const move = (agent, to, mode) => act(`move = { agent = "${agent}", ${to ? `to = "${to}", ` : ""}mode = "${mode}" }`);
 
 async function seek(at) {
   if (at < state.frame.time) await load(state.text, { at, playing: state.playing, keep: true });
@@ -348,7 +351,7 @@ const COMMANDS = {
     await updateUrl();
   },
   finish: () => seek(Math.max(state.frame.end, state.frame.time)),
-  move: (agent) => move(agent, dropdown("target").value),
+  move: (agent, { target, mode }) => move(agent, target, mode),
   predict(choice) {
     if (state.picks.length > state.page) return;
     state.picks.push(Number(choice));
@@ -371,10 +374,10 @@ const COMMANDS = {
     state.page = page;
   },
   nextLesson: async () => begin(state.nextLesson ?? (await sandbox())),
-  witness: async () => begin(await call("witness", [dropdown("rule").value])),
-  without: () => change("rule-off", JSON.stringify([...new Set([...state.setup.without, dropdown("rule").value])])),
+  witness: async (_, { rule }) => begin(await call("witness", [rule])),
+  without: (_, { rule }) => change("rule-off", JSON.stringify([...new Set([...state.setup.without, rule])])),
   allRules: () => change("rule-off", null),
-  join: () => act(`join = "${dropdown("invitation").value}"`),
+  join: (_, { invitation }) => act(`join = "${invitation}"`),
   open: () => input("file").click(),
   save() {
     const href = URL.createObjectURL(new Blob([state.text], { type: "application/toml" }));
@@ -404,7 +407,6 @@ const FIELDS = {
   },
   seed: ({ value }) => (/^\d+$/.test(value) ? change("seed", Number(value)) : notify("the seed must be a whole number, such as 7")),
   rule: ({ value }) => ($("rule-says").textContent = rules.get(value)),
-  mode: ({ value }) => (state.mode = value),
   seek: ({ value }) => seek(Number(value)),
   async file({ file }) {
     input("file").value = "";
@@ -413,8 +415,16 @@ const FIELDS = {
 };
 
 function onChange({ target: { id, value, files } }) {
+  // The mode bypasses the queue, or the next frame would restore the previous one.
+  if (id === "mode") state.mode = value;
   const field = { value, file: files?.[0] };
   enqueue(() => FIELDS[id]?.(field));
+}
+
+/** Queues a command with the current values of all dropdowns, which may change before the command runs. */
+function enqueueCommand(name, argument) {
+  const choices = Object.fromEntries([...document.querySelectorAll("select")].map(({ id, value }) => [id, value]));
+  enqueue(() => COMMANDS[name]?.(argument, choices));
 }
 
 function onClick({ target, detail }) {
@@ -432,7 +442,7 @@ function onClick({ target, detail }) {
   // Ignore the second click of a double click: the button may be stale.
   else if (detail > 1 && (step || button?.dataset.do)) return;
   else if (step) enqueue(() => act(step));
-  else if (button) enqueue(() => COMMANDS[command]?.(argument));
+  else if (button) enqueueCommand(command, argument);
   else if ($("picture").contains(target)) select(target.closest(".zone")?.firstChild.dataset.pick ?? null);
 }
 
@@ -446,7 +456,8 @@ function onKey(event) {
 
 function onDrop(agent, node) {
   select(agent);
-  enqueue(() => move(agent, node));
+  const { mode } = state;
+  enqueue(() => move(agent, node, mode));
 }
 
 async function start() {
@@ -474,11 +485,12 @@ async function start() {
     if (name === "escape") {
       COMMANDS.escape();
       redraw();
-    } else if (Object.hasOwn(COMMANDS, name)) enqueue(() => COMMANDS[name](value));
+    } else if (Object.hasOwn(COMMANDS, name)) enqueueCommand(name, value);
   });
   for (const type of ["themechange", "input"]) addEventListener(type, redraw);
   on("pointerdown", (event) => dragAgent(event, picture, onDrop));
   on("change", onChange);
+  for (const type of ["input", "change", "blur"]) input("seed").addEventListener(type, () => (isEditingSeed = type === "input"));
   on("hashchange", () => enqueue(() => openLink(location.hash)));
   new ResizeObserver(() => {
     if (state.setup.shards) return;

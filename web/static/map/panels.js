@@ -223,7 +223,7 @@ function inspectAgent({ why, layout }, agent) {
   const facts = values([["count", agent.count], ["epoch", agent.epoch], ["writes", agent.writes ?? "no client"], ["reads", agent.reads ?? "no client"]]);
   const targets = layout.sites.map(({ room }, at) => room > 0 && html`<option value="n${at + 1}">to n${at + 1}</option>`);
   const actions = html`<div class="actions">
-    <span class="pick"><select id="target" aria-label="Target node"><option value="">to any</option>${targets}</select></span>
+    <span class="pick"><select id="target" name="target-a${agent.id}" aria-label="Target node"><option value="">to any</option>${targets}</select></span>
     <span class="pick"><select id="mode" aria-label="Migration mode"><option>live</option><option>stop-start</option></select></span>
     <button data-do="move" data-with="a${agent.id}">Move</button>${button("End", `end = "a${agent.id}"`, true)}</div>`;
   const title = html`<h2 class="name"><span class="hued" data-hue="${hue(agent.id)}">a${agent.id}</span> <small>${holder ? `agent on n${holder}` : "agent without a host"}</small></h2>`;

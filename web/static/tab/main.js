@@ -155,7 +155,6 @@ tab.addEventListener("change", schedule);
 $("naming").onsubmit = (event) => {
   event.preventDefault();
   tab.setName(input("name").value);
-  input("name").blur();
 };
 $("asking").onsubmit = async (event) => {
   event.preventDefault();

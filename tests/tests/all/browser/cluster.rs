@@ -257,7 +257,7 @@ fn other_state_machine_accepts_text_commands() {
         open_details(page, "state").await;
         assert!(text(page, "[data-testid=state]").await.contains("review v5"));
         page.write("propose-command", "update case c1").await;
-        page.wait_for("return document.querySelector('[data-testid=propose-order]').disabled").await;
+        page.wait_for("return document.querySelector('[data-testid=propose-order]').ariaDisabled === 'true'").await;
         page.write("propose-command", "update case c1 v6 done").await;
         page.click("propose-order").await;
         page.until("it is asked for", |seen| {
@@ -268,7 +268,7 @@ fn other_state_machine_accepts_text_commands() {
         assert!(text(page, "[data-testid=state]").await.contains("done v6"));
         open_details(page, "read-modes").await;
         page.write("read-name", "c1 and c2").await;
-        page.wait_for("return document.querySelector('[data-testid=read-stale]').disabled").await;
+        page.wait_for("return document.querySelector('[data-testid=read-stale]').ariaDisabled === 'true'").await;
         assert!(text(page, ".clients").await.contains("a case such as \"c1\""), "it says which names there are");
         page.write("read-name", "c1/owner").await;
         page.click("read-index").await;

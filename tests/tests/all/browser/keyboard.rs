@@ -185,8 +185,9 @@ fn shortcuts_work_after_leaving_form_controls() {
         page.press('p').await;
         page.until("the field has the focus again", |seen| seen.focus == "propose-key").await;
         page.press(Key::Enter.into()).await;
-        page.until("the field is left by asking", |seen| seen.focus != "propose-key").await;
         page.until("what was asked waits", |seen| seen.operations.iter().any(|line| line.contains("set x = 1"))).await;
+        assert_eq!(page.seen().await.focus, "propose-key", "Enter keeps the focus");
+        page.press(Key::Escape.into()).await;
         page.press('k').await;
         page.until("a key that needs a node says so", |seen| {
             seen.notices.iter().any(|notice| notice.text.contains("Select a node first"))
