@@ -4,8 +4,11 @@
 //! checkpoint (PBFT §4.3; the HotStuff paper does not specify checkpoints). A quorum of signatures makes the checkpoint
 //! stable. The replica then drops the blocks up to the checkpoint, and may replace the log with the snapshot.
 //!
-//! Memory bounds: one snapshot in progress, two snapshots that are not yet stable, and peers' votes for the next
-//! [`MAX_CHECKPOINTS_AHEAD`] checkpoints.
+//! A replica retransmits its latest vote until the checkpoint is stable. Commits do not wait for checkpoints, but a
+//! lagging replica needs one once its peers have pruned their blocks.
+//!
+//! Memory bounds: one snapshot in progress, two snapshots that are not yet stable, and peers' votes from the older of
+//! these to [`MAX_CHECKPOINTS_AHEAD`] checkpoints ahead.
 
 use std::sync::Arc;
 
@@ -14,14 +17,14 @@ use quorumscope_base::internal::{Checkpointed, Execution};
 use quorumscope_base::replica::{Checkpoint, StableCheckpoint};
 use quorumscope_base::rules::Rules;
 use quorumscope_base::snapshot::{Snapshot, TakenSnapshot};
-use quorumscope_base::types::{NodeId, Sequence};
+use quorumscope_base::types::{MonoTime, NodeId, Now, Sequence};
 
 use super::message::{Message, SignedCheckpoint};
 use super::persist::PersistExt as _;
 use super::{CommitPoint, Effects, Event, HotStuff, Root};
 
-/// A replica keeps votes for this many checkpoints beyond the latest stable one. If it lags further, it catches up from
-/// a checkpoint certificate.
+/// A replica keeps votes for this many checkpoints beyond its last committed block or the latest certificate. If it
+/// lags further, it catches up from a checkpoint certificate.
 const MAX_CHECKPOINTS_AHEAD: u64 = 4;
 
 /// The maximum number of snapshots kept while their checkpoints are not yet stable.
@@ -55,7 +58,7 @@ impl<R: Rules> HotStuff<R> {
     }
 
     /// Signs and broadcasts the checkpoint of a finished snapshot.
-    pub(super) fn on_snapshot_taken(&mut self, taken: TakenSnapshot, out: &mut Effects) {
+    pub(super) fn on_snapshot_taken(&mut self, now: Now, taken: TakenSnapshot, out: &mut Effects) {
         let (low, end) = (self.low(), self.end.as_ref().map(|end| (end.at.sequence, &end.members)));
         let Some(taken) = self.snapshots.taken(&self.kernel, low, end, taken) else { return };
         let checkpoint = taken.checkpoint;
@@ -68,16 +71,40 @@ impl<R: Rules> HotStuff<R> {
             return;
         }
         if self.snapshots.pending.len() >= MAX_PENDING_SNAPSHOTS {
-            self.snapshots.pending.remove(0);
+            let abandoned = self.snapshots.pending.remove(0);
+            self.snapshots.votes.drop_through(abandoned.checkpoint.sequence);
         }
         self.snapshots.pending.push(taken);
         if let Some(signer) = &self.kernel.signer {
             let signature = signer.sign(&checkpoint.statement(&self.config.domain()));
             let message = Message::Checkpoint(Box::new(SignedCheckpoint { checkpoint, signature }));
             self.broadcast(&message, None, out);
+            self.checkpoint_sent_at = now.mono;
             self.count_checkpoint(self.kernel.id, &SignedCheckpoint { checkpoint, signature }, out);
         }
         self.settle_checkpoint(out);
+    }
+
+    /// This replica's latest vote, if its checkpoint is not stable yet.
+    fn pending_checkpoint_vote(&self) -> Option<SignedCheckpoint> {
+        let sequence = self.snapshots.pending.last()?.checkpoint.sequence;
+        let (checkpoint, signature) = self.snapshots.votes.vote_of(self.kernel.id, sequence)?;
+        Some(SignedCheckpoint { checkpoint, signature })
+    }
+
+    /// When the pending vote is due for retransmission. The interval is long, because no request waits for the vote.
+    pub(super) fn checkpoint_deadline(&self) -> Option<MonoTime> {
+        self.pending_checkpoint_vote()?;
+        Some(self.checkpoint_sent_at + self.config.settings.max_view_timeout)
+    }
+
+    /// Retransmits the pending vote if it is due. A peer that has the certificate responds with it.
+    pub(super) fn resend_checkpoint_vote(&mut self, now: Now, out: &mut Effects) {
+        let is_due = self.checkpoint_deadline().is_some_and(|deadline| deadline <= now.mono);
+        if is_due && let Some(vote) = self.pending_checkpoint_vote() {
+            self.broadcast(&Message::Checkpoint(Box::new(vote)), None, out);
+            self.checkpoint_sent_at = now.mono;
+        }
     }
 
     /// Handles a peer's signed checkpoint.
@@ -92,7 +119,11 @@ impl<R: Rules> HotStuff<R> {
             }
             return;
         }
-        if self.snapshots.is_checkpoint(sequence) && sequence.0 <= proven.0 + MAX_CHECKPOINTS_AHEAD * interval {
+        // The range moves with the commits. Otherwise no vote would count again after a few checkpoints had failed.
+        let highest = proven.max(self.committed.sequence).0 + MAX_CHECKPOINTS_AHEAD * interval;
+        let newer_snapshots = self.snapshots.pending.iter().filter(|taken| taken.checkpoint.sequence > sequence);
+        let is_abandoned = newer_snapshots.count() >= MAX_PENDING_SNAPSHOTS;
+        if self.snapshots.is_checkpoint(sequence) && sequence.0 <= highest && !is_abandoned {
             self.count_checkpoint(from, signed, out);
         }
     }

@@ -132,6 +132,8 @@ pub struct HotStuff<R: Rules = AllOn> {
     own: VecDeque<(WriteId, OwnMessage)>,
     store_lost: bool,
     started: MonoTime,
+    /// When this replica last broadcast a checkpoint vote.
+    checkpoint_sent_at: MonoTime,
     accuser: Accuser,
 }
 
@@ -204,6 +206,7 @@ impl<R: Rules> Protocol for HotStuff<R> {
             own: VecDeque::new(),
             store_lost: image.format.is_none() || (image.base.index > restored.index && !held),
             started: now.mono,
+            checkpoint_sent_at: now.mono,
             accuser: accuse::accuser(config, node),
             config: Arc::new(config.clone()),
         };
@@ -227,7 +230,7 @@ impl<R: Rules> Protocol for HotStuff<R> {
             Input::Requests(bundles) => self.kernel.pool.admit_requests(now.mono, bundles, out),
             Input::Written(write_id) => self.kernel.persist.complete(write_id),
             Input::Applied { through, results } => self.kernel.on_applied(self.view, through, results, out),
-            Input::SnapshotTaken(taken) => self.on_snapshot_taken(*taken, out),
+            Input::SnapshotTaken(taken) => self.on_snapshot_taken(now, *taken, out),
             Input::TakeSnapshot => self.snapshots.request_store(),
             Input::Staged { index, fits } => self.snapshots.on_staged(&mut self.kernel, index, fits),
             // There are no edges.
@@ -260,7 +263,8 @@ impl<R: Rules> Protocol for HotStuff<R> {
         let in_log = self.kernel.persist.durable().min(self.kernel.log.last_index());
         let owes = self.kernel.apply_requested < in_log && self.sync.installing.is_none() && !self.held;
         let start = (owes || self.lacks_root()).then_some(self.started);
-        let own = [start, self.pacemaker.deadline(), self.sync.deadline(), self.end_deadline()];
+        let own =
+            [start, self.pacemaker.deadline(), self.sync.deadline(), self.end_deadline(), self.checkpoint_deadline()];
         own.into_iter().chain([self.accuser.deadline(), self.snapshots.deadline()]).flatten().min()
     }
 

@@ -2,9 +2,9 @@
 //!
 //! A replica that is waiting for messages periodically broadcasts a [`StatusReport`]. Its peers respond with the
 //! messages that it is missing: the new-view message, view changes, pre-prepares, their own prepares and commits,
-//! committed batches with their certificates, or a checkpoint certificate. If the batches have been discarded, the
-//! replica falls back to state transfer. The original PBFT library works the same way (Castro's thesis §5.2). Responses
-//! are self-certifying, so any peer may send them.
+//! committed batches with their certificates, and a checkpoint's vote or certificate. If the batches have been
+//! discarded, the replica falls back to state transfer. The original PBFT library works the same way (Castro's thesis
+//! §5.2). Responses are self-certifying, so any peer may send them.
 //!
 //! A replica responds to each peer at most twice per retransmission interval, with a bounded number of messages. Idle
 //! replicas send status reports at a lower rate. Messages that can be large pass through `kernel::retransmit`.
@@ -187,6 +187,8 @@ impl<R: Rules> Pbft<R> {
         if executed > self.executed || view > self.view || stable > self.low() {
             self.timers.poll_soon(now);
         }
+        // The peer needs the votes of a quorum, so the replicas do not take turns in sending them.
+        self.resend_checkpoint_vote(now, from, stable, out);
         if !self.should_respond(now, from, report.round) {
             return self.ignore(from, IgnoreReason::NotNeeded, out);
         }

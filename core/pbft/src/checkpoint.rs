@@ -15,7 +15,7 @@ use quorumscope_base::crypto::Signature;
 use quorumscope_base::replica::{Checkpoint, StableCheckpoint};
 use quorumscope_base::rules::Rules;
 use quorumscope_base::snapshot::{Snapshot, TakenSnapshot};
-use quorumscope_base::types::{NodeId, Now};
+use quorumscope_base::types::{NodeId, Now, Sequence};
 
 use super::event::{Event, IgnoreReason};
 use super::message::Message;
@@ -48,7 +48,28 @@ impl<R: Rules> Pbft<R> {
         };
         let signature = signer.sign(&checkpoint.statement(&self.kernel.domain));
         self.broadcast(&Message::Checkpoint(Box::new((checkpoint, signature))), None, out);
+        self.last_checkpoint_vote = Some((sequence, now.mono));
         self.count_checkpoint(now, self.kernel.id, checkpoint, signature, out);
+    }
+
+    /// Retransmits this replica's latest checkpoint vote to a peer whose `stable` checkpoint is older. Without this,
+    /// lost votes would leave the window full forever.
+    ///
+    /// The latest vote suffices, because stalled replicas catch up to the same sequence number. Once the checkpoint is
+    /// stable here, the peer gets the certificate instead.
+    pub(super) fn resend_checkpoint_vote(&mut self, now: Now, to: NodeId, stable: Sequence, out: &mut Effects) {
+        let Some((sequence, voted_at)) = self.last_checkpoint_vote else { return };
+        let interval = self.config.settings.retransmit;
+        let may_be_in_flight = now.mono - voted_at < interval;
+        if sequence <= stable || may_be_in_flight {
+            return;
+        }
+        if let Some(vote) = self.snapshots.votes.vote_of(self.kernel.id, sequence)
+            && let Some(index) = self.index_of(to)
+            && self.checkpoint_limiter.allow(index, self.quorum.voters().len(), now, interval)
+        {
+            out.send(to, Message::Checkpoint(Box::new(vote)), None);
+        }
     }
 
     pub(super) fn on_checkpoint(

@@ -119,6 +119,10 @@ pub struct Pbft<R: Rules = AllOn> {
     /// Per-peer rate limits for responses to status reports (`response_limiter`) and to `FetchValues` (`bodies`).
     response_limiter: RateLimiter,
     bodies: RateLimiter,
+    /// The sequence number and the time of this replica's latest checkpoint vote.
+    last_checkpoint_vote: Option<(Sequence, MonoTime)>,
+    /// The per-peer rate limit for retransmissions of that vote.
+    checkpoint_limiter: RateLimiter,
     /// The last committed batch that each peer was sent while it needed a state transfer.
     sent_ahead: BTreeMap<NodeId, Sequence>,
     /// The view of this replica's view change that each peer had in its last status report.
@@ -172,6 +176,8 @@ impl<R: Rules> Protocol for Pbft<R> {
             complaints: Vec::new(),
             response_limiter: RateLimiter::default(),
             bodies: RateLimiter::default(),
+            last_checkpoint_vote: None,
+            checkpoint_limiter: RateLimiter::default(),
             sent_ahead: BTreeMap::new(),
             delivered_changes: BTreeMap::new(),
             accuser: accuse::accuser(config, node),

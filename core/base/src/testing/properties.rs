@@ -101,3 +101,19 @@ pub fn a_restart_behind_a_stable_checkpoint_keeps_the_batches<S: TestProtocol>()
     cluster.restart(3);
     cluster.settle(1_500);
 }
+
+/// Loses all checkpoint votes until the window is full. The replicas must continue once the loss ends.
+pub fn lost_checkpoint_votes_are_retransmitted<S: TestProtocol>(
+    nodes: u32,
+    is_vote: impl Fn(&S::Message) -> bool + 'static,
+) {
+    let mut cluster = Cluster::<S>::new(nodes, 1);
+    cluster.lose(move |_, _, message| is_vote(message));
+    for number in 1..=20 {
+        cluster.submit_to_all(1, number);
+        cluster.run(50);
+    }
+    assert!(!cluster.run_until(1_000, Cluster::all_done), "the window is full");
+    cluster.tamper = None;
+    cluster.wait_for(10_000, Cluster::all_done);
+}

@@ -12,7 +12,7 @@ use quorumscope_base::types::{LogIndex, Sequence, Term};
 
 use super::super::message::Fetch;
 use super::super::{Block, Event, Message};
-use super::cluster::{Cluster, ClusterExt as _, n};
+use super::cluster::{Cluster, ClusterExt as _, n, small, start_with};
 use super::craft::{ALONE, alone, batch, block, certified, genesis};
 
 /// A chain of certified blocks up to the view `last`, each with one request.
@@ -102,4 +102,42 @@ fn retried_fetch_waits_for_previous_response() {
         cluster.messages().filter(|message| matches!(message, Message::Blocks(_))).count()
     });
     assert_eq!(responses, [1, 0, 0, 1]);
+}
+
+/// Commits `blocks` non-empty blocks while n4 is down and all checkpoint votes are lost. Then ends the loss.
+fn after_lost_checkpoint_votes(blocks: u64) -> Cluster {
+    let mut cluster = start_with(4, 1, small);
+    cluster.crash(4);
+    cluster.lose(|_, _, message| matches!(message, Message::Checkpoint(_)));
+    for number in 1..=blocks {
+        cluster.submit_to_all(1, number);
+        cluster.wait_for(5_000, Cluster::all_done);
+    }
+    cluster.run(500);
+    cluster.tamper = None;
+    cluster
+}
+
+#[test]
+fn lost_checkpoint_votes_are_retransmitted() {
+    let mut cluster = after_lost_checkpoint_votes(4);
+    cluster.wait_for(2_000, |cluster| (1..=3).all(|node| cluster.node(node).disk().snapshot.is_some()));
+    cluster.run(100);
+    cluster.sent.clear();
+    cluster.run(3_000);
+    assert!(cluster.sent.is_empty(), "retransmission ends once the checkpoint is stable");
+}
+
+/// The peers have pruned the blocks that n4 lacks, so it needs a stable checkpoint.
+#[test]
+fn replica_catches_up_after_many_lost_checkpoints() {
+    let mut cluster = after_lost_checkpoint_votes(40);
+    let votes = cluster.instance(1).snapshots.votes.len();
+    cluster.restart(4);
+    for number in 41..=48 {
+        cluster.submit_to_all(1, number);
+        cluster.wait_for(5_000, Cluster::all_done);
+    }
+    cluster.wait_for(5_000, Cluster::has_converged);
+    assert_eq!(votes, 2, "only the votes for pending snapshots are kept");
 }

@@ -1,12 +1,12 @@
 //! Tests that the cluster makes progress with each liveness rule enabled, and stalls with it disabled.
 
 use quorumscope_base::protocol::Input;
-use quorumscope_base::rules::Rule;
-use quorumscope_base::testing::properties::stops_without;
+use quorumscope_base::rules::{Rule, Switches};
+use quorumscope_base::testing::properties::{self, stops_without};
 use quorumscope_base::types::{ClientId, Sequence, Term, WallTime};
 
 use super::cluster::{Cluster, ClusterExt as _, n};
-use crate::Message;
+use crate::{Message, Pbft};
 
 /// §4.5.2: the timeout doubles until it is long enough for the network.
 #[test]
@@ -121,4 +121,13 @@ fn replica_behind_checkpoint_stays_in_view() {
     cluster.submit_at(&[n(4)], 2, &[1]);
     cluster.run(2_000);
     assert_eq!((cluster.executed(4), cluster.view(4)), (0, 0));
+}
+
+/// Ten replicas take turns in responding to status reports.
+#[test]
+fn lost_checkpoint_votes_are_retransmitted() {
+    let is_vote = |message: &Message| matches!(message, Message::Checkpoint(_));
+    for nodes in [4, 10] {
+        properties::lost_checkpoint_votes_are_retransmitted::<Pbft<Switches>>(nodes, is_vote);
+    }
 }

@@ -1,6 +1,7 @@
 //! Tests of replicas that miss a membership change.
 
 use super::*;
+use crate::replica::epoch::{ClassifiedRef, Envelope as _, Message};
 
 /// A voter is down during four membership changes, then catches up.
 fn replica_missing_several_epochs_catches_up<P: EpochProtocol>() {
@@ -99,7 +100,19 @@ fn partitioned_voter_catches_up_by_epoch_proof<P: EpochProtocol>() {
     cluster.assert_one_state();
 }
 
+fn lost_end_votes_are_retransmitted<P: EpochProtocol>() {
+    let mut cluster = cluster::<P>(1, 1);
+    cluster.lose(|_, _, message| matches!(message.see(), ClassifiedRef::Epoch(Message::EndVote(_))));
+    cluster.reconfigure(0, swap(&[5], &[4]));
+    cluster.run(3_000);
+    assert_eq!(cluster.newest_epoch(), 0);
+    cluster.tamper = None;
+    cluster.wait_for(10_000, has_replaced_4_by_5);
+    cluster.serves(1, 1);
+}
+
 claims!(
+    lost_end_votes_are_retransmitted,
     replica_missing_several_epochs_catches_up,
     long_proof_chain_spans_several_messages,
     new_voter_fetches_state_and_votes,

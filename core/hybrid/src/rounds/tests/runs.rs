@@ -3,7 +3,7 @@
 use quorumscope_base::testing::cluster::n;
 use quorumscope_base::testing::properties;
 
-use super::{Cluster, Rounds};
+use super::{Cluster, Message, Rounds};
 
 #[test]
 fn fault_free_requests_commit_in_first_term() {
@@ -77,4 +77,10 @@ fn a_replica_without_its_store_is_silent() {
 #[test]
 fn restart_behind_checkpoint_replies_with_original_batch() {
     properties::a_restart_behind_a_stable_checkpoint_keeps_the_batches::<Rounds<_>>();
+}
+
+#[test]
+fn lost_checkpoint_votes_are_retransmitted() {
+    let is_vote = |message: &Message| matches!(message, Message::Checkpoint(_));
+    properties::lost_checkpoint_votes_are_retransmitted::<Rounds<_>>(4, is_vote);
 }
