@@ -69,7 +69,9 @@ pub(super) enum HelloRejection {
     OtherKey,
     #[error("it speaks wire versions {} to {}, not {} to {}; upgrade one release at a time", has.0, has.1, needs.0, needs.1)]
     Version { has: (u8, u8), needs: (u8, u8) },
-    #[error("its protocol, state machine or initial voters differ; use the same [cluster] section on all nodes")]
+    #[error(
+        "its protocol, state machine, backup or initial voters differ; use the same [cluster] section on all nodes"
+    )]
     OtherConfiguration,
     #[error(
         "its incarnation {has} is below {seen}, so its data directory is old or was wiped; replace it with a new node"
@@ -105,6 +107,13 @@ impl Hello {
         }
         if let Some(shards) = config.cluster.shards {
             digest.update(b"shard groups").number(shards.into());
+        }
+        // Each node computes the restored state by itself, from the backup and the time of the restore.
+        if let Some(backup) = &config.cluster.backup {
+            digest.update(b"backup").update(backup.as_bytes()).update(&[0]);
+        }
+        if let Some(restored_us) = config.cluster.restored_us {
+            digest.update(b"restored").number(restored_us);
         }
         let own = config.cluster.member(config.node.id);
         Ok(Self {

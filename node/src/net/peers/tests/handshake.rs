@@ -113,6 +113,19 @@ async fn handshake_rejects_different_protocol_or_initial_voters() {
 }
 
 #[tokio::test]
+async fn handshake_rejects_different_restored_state() {
+    let site = Fixture::new();
+    let _n1 = site.start(N1, 1);
+    let mut backup = site.config(N2);
+    backup.cluster.backup = Some("other".into());
+    let mut time = site.config(N2);
+    time.cluster.restored_us = Some(1);
+    for config in [backup, time] {
+        assert_eq!(site.verdict(&config, &hello(&config, 1)).await, Some(HelloRejection::OtherConfiguration));
+    }
+}
+
+#[tokio::test]
 async fn handshake_requires_overlapping_wire_versions() {
     let site = Fixture::new();
     let (own, config) = (site.config(N1), site.config(N2));
