@@ -135,7 +135,7 @@ pub struct ClusterParams {
 impl ClusterParams {
     /// Returns a tab's Raft configuration: the `wan` profile, adapted to the native nodes.
     ///
-    /// A shorter election timeout than theirs would break their leases, and slower heartbeats would cost a tab its
+    /// A shorter election timeout than theirs would shorten their leases, and slower heartbeats would cost a tab its
     /// leadership.
     ///
     /// A class runs the Raft of the lessons, without Pre-Vote and CheckQuorum, so a cut-off leader keeps its role.

@@ -37,7 +37,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         if append.term < self.hard.current_term {
             out.note(|| Event::MessageIgnored { from: leader, reason: IgnoreReason::StaleTerm });
             let after = self.persist.barrier(LogIndex::ZERO);
-            self.reply(leader, AppendOutcome::StaleTerm, append.round, after, out);
+            self.reply(leader, AppendOutcome::StaleTerm, 0, after, out);
             return;
         }
         if !is_well_formed(append, self.subscription.is_some()) {
@@ -87,7 +87,8 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         after: Option<WriteId>,
         out: &mut Effects,
     ) {
-        let reply = AppendEntriesReply { term: self.hard.current_term, outcome, round };
+        let reply =
+            AppendEntriesReply { term: self.hard.current_term, outcome, round, promise: self.vote_lease.promise };
         out.send(leader, Message::AppendEntriesReply(reply), after);
     }
 
@@ -107,6 +108,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
             Role::Leader(_) => return out.check(false, "a term has at most one leader"),
         }
         self.start_vote_lease(now, Some(leader));
+        self.persist_promise(now);
         self.restart_election_timer(now, TimerReason::HeardLeader, out);
         true
     }

@@ -106,7 +106,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
             out.note(|| Event::MessageIgnored { from: follower, reason: IgnoreReason::StaleTerm });
             return;
         }
-        let position = self.on_contact(now, follower, reply.round);
+        let position = self.on_contact(now, follower, reply.round, reply.promise);
         let until = catch_up_deadline(now.mono, self.config.election_timeout.1);
         let mut was_silent = false;
         if let Some((_, progress)) = self.progress_of(follower)

@@ -7,7 +7,9 @@ use quorumscope_base::rules::{AllOn, Rule, Rules};
 use quorumscope_base::types::{NodeId, TimeDelta};
 use serde::{Deserialize, Serialize};
 
-/// Settings of a Raft cluster, the same on all its nodes.
+const MILLION: u64 = 1_000_000;
+
+/// Settings of a Raft node. Safety requires the same `voters` on all nodes; timeouts, limits and options may differ.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Config<R = AllOn> {
     /// The initial voters, sorted and without duplicates. Only used on first start; after that, the node reads the
@@ -42,8 +44,8 @@ pub struct Config<R = AllOn> {
     /// A leader that hears from no quorum for an election timeout steps down (thesis §6.2), and a node that hears from
     /// a leader grants no votes (§4.2.3). Leases depend on both.
     pub check_quorum: bool,
-    /// Maximum clock drift relative to real time, in parts per million. The leader's lease is shortened to allow for
-    /// it. Must be below 1,000,000.
+    /// Maximum drift of this node's clock relative to real time, in parts per million. Leases are shortened to allow
+    /// for it. Must be below 1,000,000.
     pub drift_bound_ppm: u32,
     /// Zones in order of preference for leadership. Nodes in no zone come last. Empty means no preference.
     pub leader_zones: Vec<Vec<NodeId>>,
@@ -125,17 +127,27 @@ impl<R: Rules> Config<R> {
         self.zones.get(at).map(|(_, zone)| *zone)
     }
 
-    /// Returns the lease duration on the leader's clock: T(1−ρ)/(1+ρ), where T is the minimum election timeout and ρ is
-    /// the drift bound. This covers the worst case, in which the leader's clock runs slow and a voter's clock runs
-    /// fast.
-    #[must_use]
-    pub fn lease(&self) -> TimeDelta {
-        let shortest = self.election_timeout.0.0;
-        if !self.rules.on(Rule::LeaseDriftBound) {
-            return TimeDelta(shortest);
+    /// Returns the real time for which this node withholds its vote after hearing from a leader, even if its clock runs
+    /// fast: T/(1+ρ), where T is the minimum election timeout and ρ is the drift bound. Zero without `check_quorum`.
+    pub(super) fn promise(&self) -> TimeDelta {
+        if !self.check_quorum {
+            return TimeDelta(0);
         }
-        let drift = u64::from(self.drift_bound_ppm);
-        TimeDelta(shortest.saturating_mul(1_000_000_u64.saturating_sub(drift)) / (1_000_000 + drift))
+        TimeDelta(self.election_timeout.0.0.saturating_mul(MILLION) / (MILLION + self.drift_ppm()))
+    }
+
+    /// Returns how long this node must wait to keep `promise`, even if its clock runs fast.
+    pub(super) fn time_to_keep(&self, promise: TimeDelta) -> TimeDelta {
+        TimeDelta(promise.0.saturating_mul(MILLION + self.drift_ppm()).div_ceil(MILLION))
+    }
+
+    /// Returns how long this node may rely on a voter's `promise`, even if its own clock runs slow.
+    pub(super) fn lease(&self, promise: TimeDelta) -> TimeDelta {
+        TimeDelta(promise.0.saturating_mul(MILLION.saturating_sub(self.drift_ppm())) / MILLION)
+    }
+
+    fn drift_ppm(&self) -> u64 {
+        if self.rules.on(Rule::LeaseDriftBound) { self.drift_bound_ppm.into() } else { 0 }
     }
 
     /// Validates the configuration.
@@ -325,9 +337,11 @@ mod tests {
             let config = Config { drift_bound_ppm, ..config() };
             let (slow, fast) = (1_000_000 - u128::from(drift_bound_ppm), 1_000_000 + u128::from(drift_bound_ppm));
             // lease / slow <= shortest / fast
-            assert!(u128::from(config.lease().0) * fast <= u128::from(config.election_timeout.0.0) * slow);
+            assert!(
+                u128::from(config.lease(config.promise()).0) * fast <= u128::from(config.election_timeout.0.0) * slow
+            );
         }
-        assert_eq!(config().lease(), TimeDelta(144_117));
+        assert_eq!(config().lease(config().promise()), TimeDelta(144_116));
     }
 
     #[test]

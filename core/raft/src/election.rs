@@ -33,6 +33,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         out.note(|| Event::TermAdopted { from: self.hard.current_term, to: term, seen_from: from });
         self.hard.current_term = term;
         self.hard.voted_for = None;
+        self.persist_promise(now);
         self.persist.hard_changed();
         self.become_follower(now, None, FollowerReason::HigherTerm, out);
     }
@@ -89,6 +90,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         let from = self.hard.current_term;
         self.hard.current_term = from.next();
         self.hard.voted_for = Some(self.id);
+        self.persist_promise(now);
         let own_vote = self.persist.hard_changed();
         self.role = Role::Candidate { votes: Votes::default(), own_vote };
         self.abandon_forwarded_reads(out);

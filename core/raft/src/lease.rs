@@ -7,11 +7,15 @@
 //!   steps down, so that clients look for another leader.
 //! * **The vote lease** (§4.2.3): after hearing from a leader, a node grants no vote for the minimum election timeout,
 //!   except in a leadership transfer. This holds even if the term changes.
-//! * **The leader's lease** (§6.4.1): no other leader can be elected for the minimum election timeout after the leader
-//!   *sent* a round that a quorum acknowledged. Clock drift must stay within the configured bound.
+//! * **The leader's lease** (§6.4.1): no other leader can be elected while the vote leases of a quorum last. The leader
+//!   measures each from the time that it *sent* the acknowledged round.
 //!
-//! The time of the last leader contact is not persisted. A node that may have had a vote lease therefore grants no vote
-//! for the minimum election timeout after a restart.
+//! The thesis assumes equal settings on all nodes. Here each reply states a *promise*: the real time that the voter's
+//! vote lease lasts at least. The leader relies only on these promises. Each node allows for the drift of its own
+//! clock, which must stay within that node's bound.
+//!
+//! The length of the promise is persisted, but the time of the last leader contact is not. After a restart, a node
+//! therefore neither votes nor campaigns for that whole length, whatever its new settings are.
 //!
 //! Follower leases are not implemented. Read `reads` next.
 
@@ -24,10 +28,10 @@ use smallvec::SmallVec;
 
 use super::message::RequestVote;
 use super::role::Role;
-use super::{Effects, Event, FollowerReason, Raft, VoteRejection};
+use super::{Config, Effects, Event, FollowerReason, Raft, VoteRejection};
 
-/// Maximum number of unconfirmed rounds to track. Dropping the oldest is safe, because newer rounds supersede it.
-const MAX_OUTSTANDING: usize = 64;
+/// Maximum number of send times to keep. A reply to an older round does not renew the lease.
+const MAX_SEND_TIMES: usize = 64;
 
 /// The leader's heartbeat rounds in its current term.
 #[derive(Clone, Debug)]
@@ -38,11 +42,10 @@ pub(super) struct HeartbeatRounds {
     started: u64,
     /// The latest round that a quorum acknowledged.
     confirmed: u64,
-    /// Unconfirmed rounds and their send times.
-    outstanding: VecDeque<(u64, MonoTime)>,
+    /// The send times of the latest rounds, newest first.
+    send_times: VecDeque<MonoTime>,
     /// Peers that have replied in this term, sorted by node ID.
     contacts: SmallVec<[Contact; 8]>,
-    lease_from: Option<MonoTime>,
     lease_given_up: bool,
 }
 
@@ -54,6 +57,8 @@ struct Contact {
     last_contact: MonoTime,
     /// The latest round that the peer acknowledged.
     round: u64,
+    /// The time on the leader's clock before which the peer grants no vote.
+    promised_until: MonoTime,
 }
 
 impl HeartbeatRounds {
@@ -62,9 +67,8 @@ impl HeartbeatRounds {
             since,
             started: 0,
             confirmed: 0,
-            outstanding: VecDeque::new(),
+            send_times: VecDeque::new(),
             contacts: SmallVec::new(),
-            lease_from: None,
             lease_given_up: false,
         }
     }
@@ -82,10 +86,8 @@ impl HeartbeatRounds {
     /// Starts a new round. The caller must send its requests in the same step.
     pub(super) fn start(&mut self, now: MonoTime) -> u64 {
         self.started += 1;
-        if self.outstanding.len() >= MAX_OUTSTANDING {
-            self.outstanding.pop_front();
-        }
-        self.outstanding.push_back((self.started, now));
+        self.send_times.truncate(MAX_SEND_TIMES - 1);
+        self.send_times.push_front(now);
         self.started
     }
 
@@ -104,7 +106,7 @@ impl HeartbeatRounds {
                 news
             }
             Err(position) => {
-                self.contacts.insert(position, Contact { node, last_contact: now, round });
+                self.contacts.insert(position, Contact { node, last_contact: now, round, promised_until: MonoTime(0) });
                 round > 0
             }
         }
@@ -127,53 +129,92 @@ impl HeartbeatRounds {
         self.contact(node).map_or(0, |contact| contact.round)
     }
 
-    /// Records that a quorum acknowledged `round`, and renews the lease from the time that the round was sent.
-    fn confirm(&mut self, round: u64, now: MonoTime, from_send: bool) {
-        self.confirmed = self.confirmed.max(round);
-        while let Some((outstanding, sent)) = self.outstanding.front().copied()
-            && outstanding <= round
+    fn sent_at(&self, round: u64) -> Option<MonoTime> {
+        let age = usize::try_from(self.started.checked_sub(round)?).ok()?;
+        self.send_times.get(age).copied()
+    }
+
+    /// Records that `node` grants no vote before `until`. A shorter promise does not revoke an earlier one.
+    fn record_promise(&mut self, node: NodeId, until: MonoTime) {
+        if let Ok(position) = self.position_of(node)
+            && let Some(contact) = self.contacts.get_mut(position)
         {
-            self.outstanding.pop_front();
-            self.lease_from = Some(if from_send { sent } else { now });
+            contact.promised_until = contact.promised_until.max(until);
         }
+    }
+
+    fn promised_until(&self, node: NodeId) -> MonoTime {
+        self.contact(node).map_or(MonoTime(0), |contact| contact.promised_until)
     }
 
     /// Gives up the lease for the rest of the term. Once a transfer starts, a new leader can be elected at any time.
     pub(super) fn give_up_lease(&mut self) {
         self.lease_given_up = true;
     }
-
-    /// Returns the time remaining on the lease, or `None` if there is no valid lease.
-    fn lease_remaining(&self, now: MonoTime, lease: TimeDelta) -> Option<TimeDelta> {
-        let left = self.lease_from.filter(|_| !self.lease_given_up).map(|from| (from + lease) - now)?;
-        (left > TimeDelta(0)).then_some(left)
-    }
 }
 
-/// The end of a node's vote lease, and the leader that it heard from (`None` after a restart).
+/// The period in which a node grants no votes.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct VoteLeaseState {
-    pub(super) until: MonoTime,
-    pub(super) leader: Option<NodeId>,
+    /// The end of the vote lease under the current settings.
+    until: MonoTime,
+    /// The leader that the node heard from, or `None` after a restart.
+    leader: Option<NodeId>,
+    /// The end of any promise from before the restart.
+    inherited_until: MonoTime,
+    /// Caches [`Config::promise`], which every reply states.
+    pub(super) promise: TimeDelta,
+}
+
+impl VoteLeaseState {
+    /// The state at startup. The node may have made its `stored` promise just before it stopped.
+    pub(super) fn recover<R: Rules>(config: &Config<R>, stored: TimeDelta, now: MonoTime) -> Self {
+        let inherited_until = if stored > TimeDelta(0) { now + config.time_to_keep(stored) } else { MonoTime(0) };
+        Self { until: now, leader: None, inherited_until, promise: config.promise() }
+    }
 }
 
 impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
     /// Starts the vote lease: the node grants no vote for the shortest election timeout (thesis §4.2.3).
     pub(super) fn start_vote_lease(&mut self, now: Now, leader: Option<NodeId>) {
-        self.vote_lease = VoteLeaseState { until: now.mono + self.config.election_timeout.0, leader };
+        self.vote_lease.until = now.mono + self.config.election_timeout.0;
+        self.vote_lease.leader = leader;
+    }
+
+    /// Updates the promise in the hard state, for which replies wait. A longer promise from before a restart stays
+    /// until it has expired, because the node may restart again.
+    ///
+    /// Also called with each new term, so that the promise needs a write of its own only if the settings have changed.
+    pub(super) fn persist_promise(&mut self, now: Now) {
+        let VoteLeaseState { promise, inherited_until, .. } = self.vote_lease;
+        let may_shorten = now.mono >= inherited_until;
+        if promise > self.hard.promise || (promise < self.hard.promise && may_shorten) {
+            self.hard.promise = promise;
+            self.persist.hard_changed();
+        }
+    }
+
+    /// The time by which a promise from before the restart outlasts the minimum election timeout. The election timer
+    /// runs this much longer, because a candidate votes for itself.
+    pub(super) fn campaign_delay(&self, now: Now) -> TimeDelta {
+        self.vote_lease.inherited_until - (now.mono + self.config.election_timeout.0)
     }
 
     /// Returns a rejection reason if the vote lease forbids voting now. Without the vote lease, the leader's lease is
     /// unsafe, and a previously partitioned node can depose a healthy leader.
     pub(super) fn vote_lease(&self, now: Now) -> Option<VoteRejection> {
-        if !self.config.check_quorum || !self.on(Rule::VoteLease) {
+        if !self.on(Rule::VoteLease) {
             return None;
         }
-        if let Role::Leader(_) = self.role {
-            return Some(VoteRejection::LeaderAlive(self.id));
+        if self.config.check_quorum {
+            if let Role::Leader(_) = self.role {
+                return Some(VoteRejection::LeaderAlive(self.id));
+            }
+            if now.mono < self.vote_lease.until {
+                return Some(self.vote_lease.leader.map_or(VoteRejection::JustRestarted, VoteRejection::LeaderAlive));
+            }
         }
-        let rejection = self.vote_lease.leader.map_or(VoteRejection::JustRestarted, VoteRejection::LeaderAlive);
-        (now.mono < self.vote_lease.until).then_some(rejection)
+        (now.mono < self.vote_lease.inherited_until).then_some(VoteRejection::JustRestarted)
     }
 
     /// Returns the reason to ignore a RequestVote entirely, if any (thesis §4.2.3: "it does not update its term or
@@ -189,7 +230,8 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
     }
 
     /// Records a peer's reply to an append of this leader's term. Returns the peer's position in the progress list.
-    pub(super) fn on_contact(&mut self, now: Now, from: NodeId, round: u64) -> Option<usize> {
+    pub(super) fn on_contact(&mut self, now: Now, from: NodeId, round: u64, promise: TimeDelta) -> Option<usize> {
+        let from_send = self.on(Rule::LeaseFromSend);
         let anybody = !self.on(Rule::VotersConfirm);
         let Role::Leader(leader) = &mut self.role else { return None };
         // Track only replication targets, which bounds memory use. Replies from observers do not confirm leadership.
@@ -197,16 +239,24 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         if !anybody && position >= leader.followers() {
             return Some(position);
         }
-        if leader.rounds.record_reply(from, position, round, now.mono) && round > leader.rounds.confirmed {
-            self.confirm_rounds(now);
+        if !leader.rounds.record_reply(from, position, round, now.mono) {
+            return Some(position);
+        }
+        if let Some(sent) = leader.rounds.sent_at(round) {
+            let start = if from_send { sent } else { now.mono };
+            // The leader's own settings cap the lease, so that it ends before check-quorum's timeout.
+            let lease = self.config.lease(promise.min(self.vote_lease.promise));
+            leader.rounds.record_promise(from, start + lease);
+        }
+        if round > leader.rounds.confirmed {
+            self.confirm_rounds();
         }
         Some(position)
     }
 
     /// Confirms the latest round that a quorum, including the leader, has acknowledged. Reuses the quorum calculation
     /// for log indexes.
-    pub(super) fn confirm_rounds(&mut self, now: Now) {
-        let from_send = self.on(Rule::LeaseFromSend);
+    pub(super) fn confirm_rounds(&mut self) {
         let own = self.id;
         let anybody = self.all_members_quorum();
         let Role::Leader(leader) = &mut self.role else { return };
@@ -219,18 +269,23 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         }
         let confirmed =
             quorum.quorum_index(|voter| LogIndex(if voter == own { rounds.started } else { rounds.round_of(voter) }));
-        if confirmed.0 > rounds.confirmed {
-            rounds.confirm(confirmed.0, now.mono, from_send);
-        }
+        rounds.confirmed = rounds.confirmed.max(confirmed.0);
     }
 
     /// Returns the time remaining on this leader's lease, or `None` if it has no valid lease.
     pub(super) fn lease_remaining(&self, now: Now) -> Option<TimeDelta> {
         let Role::Leader(leader) = &self.role else { return None };
-        if !self.config.check_quorum {
+        let rounds = &leader.rounds;
+        if !self.config.check_quorum || rounds.lease_given_up {
             return None;
         }
-        leader.rounds.lease_remaining(now.mono, self.config.lease())
+        let own = rounds.sent_at(rounds.started)? + self.config.lease(self.vote_lease.promise);
+        let promised_until = |voter| if voter == self.id { own } else { rounds.promised_until(voter) };
+        // The quorum is the current one, because a membership change can remove the voters that promised the most.
+        let anybody = self.all_members_quorum();
+        let quorum = anybody.as_ref().unwrap_or(&self.quorum);
+        let end = MonoTime(quorum.quorum_index(|voter| LogIndex(promised_until(voter).0)).0);
+        (now.mono < end).then(|| end - now.mono)
     }
 
     /// Steps down if no quorum has responded within the maximum election timeout (thesis §6.2). Otherwise clients would
@@ -263,33 +318,6 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
 mod tests {
     use super::*;
 
-    const LEASE: TimeDelta = TimeDelta(100);
-
-    #[test]
-    fn lease_starts_when_confirmed_round_was_sent() {
-        let mut rounds = HeartbeatRounds::new(MonoTime(0));
-        rounds.start(MonoTime(10));
-        rounds.start(MonoTime(60));
-        rounds.confirm(1, MonoTime(90), true);
-        assert_eq!(rounds.lease_remaining(MonoTime(90), LEASE), Some(TimeDelta(20)));
-        assert_eq!(rounds.lease_remaining(MonoTime(110), LEASE), None);
-        rounds.confirm(2, MonoTime(95), true);
-        assert_eq!(rounds.lease_remaining(MonoTime(110), LEASE), Some(TimeDelta(50)));
-        // With `raft.lease-from-send` disabled, the lease starts when the reply arrives.
-        rounds.start(MonoTime(120));
-        rounds.confirm(3, MonoTime(150), false);
-        assert_eq!(rounds.lease_remaining(MonoTime(240), LEASE), Some(TimeDelta(10)));
-    }
-
-    #[test]
-    fn relinquished_lease_is_not_renewed() {
-        let mut rounds = HeartbeatRounds::new(MonoTime(0));
-        rounds.give_up_lease();
-        rounds.start(MonoTime(10));
-        rounds.confirm(1, MonoTime(20), true);
-        assert_eq!(rounds.lease_remaining(MonoTime(20), LEASE), None);
-    }
-
     #[test]
     fn ack_of_unknown_round_is_ignored() {
         let mut rounds = HeartbeatRounds::new(MonoTime(0));
@@ -303,13 +331,13 @@ mod tests {
     }
 
     #[test]
-    fn outstanding_rounds_are_bounded() {
+    fn send_times_are_bounded() {
         let mut rounds = HeartbeatRounds::new(MonoTime(0));
         for at in 0..1_000 {
             rounds.start(MonoTime(at));
         }
-        assert_eq!(rounds.outstanding.len(), MAX_OUTSTANDING);
-        rounds.confirm(1_000, MonoTime(1_000), true);
-        assert_eq!((rounds.outstanding.len(), rounds.lease_from), (0, Some(MonoTime(999))));
+        assert_eq!(rounds.send_times.len(), MAX_SEND_TIMES);
+        let times = [1, 999, 1_000, 1_001].map(|round| rounds.sent_at(round));
+        assert_eq!(times, [None, Some(MonoTime(998)), Some(MonoTime(999)), None]);
     }
 }

@@ -163,7 +163,7 @@ impl<R: Rules, Q: QuorumSystem> Protocol for Raft<R, Q> {
             rng: Rng::new(seed, u64::from(node.0)),
             subscription: latest.as_ref().and_then(|snapshot| snapshot.meta.subscription),
             snapshots: snapshot::SnapshotState::new(latest, now.mono, log.bytes()),
-            vote_lease: VoteLeaseState { until: now.mono, leader: None },
+            vote_lease: VoteLeaseState::recover(config, image.hard.promise, now.mono),
             reads: Reads::new(image.incarnation),
             operator_requests: OperatorRequests::default(),
             config: Arc::new(config.clone()),
@@ -178,7 +178,7 @@ impl<R: Rules, Q: QuorumSystem> Protocol for Raft<R, Q> {
         if raft.hard.current_term > Term(0) && image.incarnation > Incarnation(1) {
             raft.start_vote_lease(now, None);
         }
-        let timeout = raft.random_election_timeout();
+        let timeout = raft.random_election_timeout(now);
         raft.arm(TimerKind::Election, now.mono, timeout);
         raft
     }
@@ -407,9 +407,10 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         }
     }
 
-    fn random_election_timeout(&mut self) -> TimeDelta {
+    fn random_election_timeout(&mut self, now: Now) -> TimeDelta {
         let (low, high) = self.config.election_timeout;
-        if self.config.rules.on(Rule::RandomizedTimeout) { self.rng.duration((low, high)) } else { low }
+        let timeout = if self.on(Rule::RandomizedTimeout) { self.rng.duration((low, high)) } else { low };
+        TimeDelta(timeout.0.saturating_add(self.campaign_delay(now).0))
     }
 
     fn arm(&mut self, kind: TimerKind, now: MonoTime, after: TimeDelta) {
@@ -418,7 +419,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
 
     /// Resets the election timer with a new random timeout (§5.2).
     fn restart_election_timer(&mut self, now: Now, reason: TimerReason, out: &mut Effects) {
-        let timeout = self.random_election_timeout();
+        let timeout = self.random_election_timeout(now);
         self.arm(TimerKind::Election, now.mono, timeout);
         out.note(|| Event::ElectionTimerSet { timeout, reason });
     }

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use quorumscope_base::entry::Entries;
 use quorumscope_base::snapshot::{LogBase, SnapshotMeta};
 use quorumscope_base::storage::Hard;
-use quorumscope_base::types::{Digest, Incarnation, LogIndex, NodeId, Term};
+use quorumscope_base::types::{Digest, Incarnation, LogIndex, NodeId, Term, TimeDelta};
 use serde::{Deserialize, Serialize};
 
 /// A Raft message.
@@ -94,8 +94,10 @@ pub struct AppendEntriesReply {
     pub term: Term,
     /// Whether the follower accepted the entries, and if not, why.
     pub outcome: AppendOutcome,
-    /// The `round` of the request.
+    /// The `round` of the request, or 0 if its term was stale: round numbers start again in each term.
     pub round: u64,
+    /// The real time for which the follower grants no vote after receiving `round`, except in a leadership transfer.
+    pub promise: TimeDelta,
 }
 
 /// The result of a follower's checks on an AppendEntries request.
@@ -181,8 +183,10 @@ pub struct InstallSnapshotReply {
     pub index: LogIndex,
     /// The follower's progress in receiving the snapshot.
     pub outcome: InstallOutcome,
-    /// The `round` of the request.
+    /// The `round` of the request, or 0 if its term was stale: round numbers start again in each term.
     pub round: u64,
+    /// The real time for which the follower grants no vote after receiving `round`, except in a leadership transfer.
+    pub promise: TimeDelta,
 }
 
 /// A follower's progress in receiving a snapshot.
@@ -237,13 +241,15 @@ pub struct TimeoutNow {
     pub term: Term,
 }
 
-/// The term and vote, which must survive a restart (Figure 2, "persistent state").
+/// The state that must survive a restart (Figure 2, "persistent state").
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct HardState {
     /// Latest term that the node has seen.
     pub current_term: Term,
     /// The candidate that this node voted for in `current_term`, if any.
     pub voted_for: Option<NodeId>,
+    /// The longest [promise](AppendEntriesReply::promise) on which a leader may still rely. Not part of Figure 2.
+    pub promise: TimeDelta,
 }
 
 impl Hard for HardState {}

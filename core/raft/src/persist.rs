@@ -230,7 +230,7 @@ mod tests {
     use super::*;
 
     fn term(value: u64) -> HardState {
-        HardState { current_term: Term(value), voted_for: None }
+        HardState { current_term: Term(value), voted_for: None, ..HardState::default() }
     }
 
     fn flush(persist: &mut Persist, hard: &HardState, log: &Log) -> WriteId {

@@ -106,7 +106,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
     pub(super) fn start_round(&mut self, now: Now) -> u64 {
         let Role::Leader(leader) = &mut self.role else { return 0 };
         let round = leader.rounds.start(now.mono);
-        self.confirm_rounds(now); // A lone voter is a quorum.
+        self.confirm_rounds(); // A lone voter is a quorum.
         round
     }
 
@@ -151,7 +151,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
             out.note(|| Event::MessageIgnored { from: follower, reason: IgnoreReason::StaleTerm });
             return;
         }
-        let position = self.on_contact(now, follower, reply.round);
+        let position = self.on_contact(now, follower, reply.round, reply.promise);
         match &reply.outcome {
             AppendOutcome::Matched(index) => self.on_matched(follower, position, *index, out),
             AppendOutcome::Conflict { refused: rejected, term, first } => {

@@ -234,7 +234,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         let (index, term) = (install.meta.index, install.meta.term);
         if install.term < self.hard.current_term {
             out.note(|| Event::MessageIgnored { from: leader, reason: IgnoreReason::StaleTerm });
-            return self.reply_to_chunk(leader, (index, install.round), InstallOutcome::StaleTerm, LogIndex::ZERO, out);
+            return self.reply_to_chunk(leader, (index, 0), InstallOutcome::StaleTerm, LogIndex::ZERO, out);
         }
         let well_formed = install.meta.membership.is_well_formed();
         if index == LogIndex::ZERO || term > install.term || index >= LogIndex::MAX || !well_formed {
@@ -346,7 +346,13 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         } else {
             self.persist.barrier(promised)
         };
-        let reply = InstallSnapshotReply { term: self.hard.current_term, index, outcome, round };
+        let reply = InstallSnapshotReply {
+            term: self.hard.current_term,
+            index,
+            outcome,
+            round,
+            promise: self.vote_lease.promise,
+        };
         out.send(leader, Message::InstallSnapshotReply(reply), after);
     }
 

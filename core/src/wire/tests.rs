@@ -53,7 +53,11 @@ fn record(sequence: u64, body: Body) -> Record {
 fn records() -> Vec<Record> {
     let write = Write {
         ticket: WriteId { incarnation: Incarnation(1), sequence: 4 },
-        hard: Some(AnyHard::Raft(raft::HardState { current_term: Term(3), voted_for: Some(NodeId(1)) })),
+        hard: Some(AnyHard::Raft(raft::HardState {
+            current_term: Term(3),
+            voted_for: Some(NodeId(1)),
+            ..raft::HardState::default()
+        })),
         truncate: Some(LogIndex(9)),
         append: (9..12).map(entry).collect(),
         snapshot: Some(Arc::new(Snapshot { meta: meta(), data: b"state".to_vec().into() })),

@@ -454,16 +454,16 @@ fn step_size_does_not_affect_digest() {
 }
 
 #[test]
-fn lease_reads_require_check_quorum_and_equal_timeouts() {
+fn lease_reads_require_check_quorum() {
     let text = "protocol = \"raft\"\nnodes = 3\n[protocol-config]\ncheck_quorum = false\n[[client]]\noperations = 3\nreads = \"lease\"\n";
     assert_eq!(refusal(text), "line 7: c1 uses lease reads, which require check_quorum = true");
-    for (own, needs) in [
-        ("check_quorum = false", "check_quorum = true"),
-        ("election_timeout = [\"100ms\", \"300ms\"]", "the same minimum election timeout on all nodes"),
-    ] {
+}
+
+#[test]
+fn lease_reads_allow_mixed_settings() {
+    for own in ["check_quorum = false", "election_timeout = [\"100ms\", \"300ms\"]"] {
         let client = "[[client]]\noperations = 3\nreads = \"lease\"\n";
-        let rejected = refusal(&with(&format!("[node.n2]\n{own}\n{client}")));
-        assert_eq!(rejected, format!("line 7: c1 uses lease reads, which require {needs}"));
+        assert!(run(&with(&format!("until = \"3s\"\n[node.n2]\n{own}\n{client}"))).succeeded());
     }
 }
 

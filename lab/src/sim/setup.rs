@@ -236,7 +236,7 @@ pub enum SetupError {
     /// A client's timeout or backoff is zero.
     #[error("timeout and pause of {0} must be greater than zero")]
     ZeroTimeout(ClientId),
-    /// A client uses lease reads, but the protocol settings do not make leases safe.
+    /// A client uses lease reads, but the protocol settings disable leases.
     #[error("{0} uses lease reads, which require {1}")]
     Lease(ClientId, &'static str),
     /// The protocol does not serve this kind of read.
@@ -343,8 +343,8 @@ impl Setup {
         }
         for settings in [&self.settings].into_iter().chain(self.own.iter().filter_map(|own| own.settings.as_ref())) {
             settings.of(protocol).check().map_err(SetupError::Settings)?;
-            settings.of(protocol).check_run(self)?;
         }
+        self.settings.of(protocol).check_run(self)?;
         Ok(initial_state::check(&self.own, &self.voters, self.committed)?)
     }
 

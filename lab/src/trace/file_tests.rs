@@ -20,7 +20,7 @@ use quorumscope_core::rng::Rng;
 use quorumscope_core::snapshot::{Snapshot, SnapshotMeta};
 use quorumscope_core::storage::Write;
 use quorumscope_core::types::{
-    ClientId, Digest, Incarnation, LogIndex, MonoTime, RequestNumber, Term, WallTime, WriteId,
+    ClientId, Digest, Incarnation, LogIndex, MonoTime, RequestNumber, Term, TimeDelta, WallTime, WriteId,
 };
 
 use super::*;
@@ -83,7 +83,13 @@ fn messages() -> Vec<Message> {
     ];
     let parts = [InstallOutcome::Received { offset: BIG }, InstallOutcome::Installed, InstallOutcome::StaleTerm];
     messages.extend(parts.map(|outcome| {
-        Message::InstallSnapshotReply(InstallSnapshotReply { term: Term(2), index: LogIndex(7), outcome, round: 3 })
+        Message::InstallSnapshotReply(InstallSnapshotReply {
+            term: Term(2),
+            index: LogIndex(7),
+            outcome,
+            round: 3,
+            promise: TimeDelta(0),
+        })
     }));
     let token = ReadToken { incarnation: Incarnation(2), sequence: 7 };
     messages.extend([
@@ -92,7 +98,9 @@ fn messages() -> Vec<Message> {
         Message::ReadIndexReply(ReadIndexReply { term: Term(2), token, index: None }),
         Message::TimeoutNow(TimeoutNow { term: Term(2) }),
     ]);
-    let reply = |outcome| Message::AppendEntriesReply(AppendEntriesReply { term: Term(2), outcome, round: 3 });
+    let reply = |outcome| {
+        Message::AppendEntriesReply(AppendEntriesReply { term: Term(2), outcome, round: 3, promise: TimeDelta(0) })
+    };
     messages.extend(outcomes.map(reply));
     messages
 }
@@ -131,7 +139,7 @@ fn status() -> NodeStatus {
 
 /// Every kind of body at least once.
 fn bodies() -> Vec<Body> {
-    let hard = AnyHard::Raft(HardState { current_term: Term(2), voted_for: Some(NODE) });
+    let hard = AnyHard::Raft(HardState { current_term: Term(2), voted_for: Some(NODE), ..HardState::default() });
     let write = Write {
         ticket: ticket(),
         hard: Some(hard.clone()),

@@ -138,7 +138,15 @@ mod tests {
     #[test]
     fn store_errors_contain_no_recovery_advice() {
         let (term, last) = Default::default();
-        let damage = Damage { detail: "a hole".into(), cluster: 1, node: NodeId(1), term, vote: None, last };
+        let damage = Damage {
+            detail: "a hole".into(),
+            cluster: 1,
+            node: NodeId(1),
+            term,
+            vote: None,
+            promise: Default::default(),
+            last,
+        };
         let tail = StoreError::LostTail { found: 1, synced: 2 };
         for error in
             [StoreError::NotFormatted, tail, StoreError::Damaged(damage), StoreError::Unusable("a hole".into())]

@@ -225,7 +225,7 @@ mod tests {
     fn write(sequence: u64, term: u64) -> Write<HardState> {
         Write {
             ticket: WriteId { incarnation: Incarnation(1), sequence },
-            hard: Some(HardState { current_term: Term(term), voted_for: None }),
+            hard: Some(HardState { current_term: Term(term), voted_for: None, ..HardState::default() }),
             truncate: None,
             append: Default::default(),
             snapshot: None,

@@ -214,7 +214,12 @@ impl Source<'_> {
                         }
                     }
                 };
-                Message::AppendEntriesReply(AppendEntriesReply { term, outcome, round: self.number() })
+                Message::AppendEntriesReply(AppendEntriesReply {
+                    term,
+                    outcome,
+                    round: self.number(),
+                    promise: TimeDelta(self.number()),
+                })
             }
             8 => {
                 let (meta, total, offset) = (self.meta(), self.number(), self.number());
@@ -228,7 +233,13 @@ impl Source<'_> {
                     _ => InstallOutcome::StaleTerm,
                 };
                 let (index, round) = (LogIndex(self.number()), self.number());
-                Message::InstallSnapshotReply(InstallSnapshotReply { term, index, outcome, round })
+                Message::InstallSnapshotReply(InstallSnapshotReply {
+                    term,
+                    index,
+                    outcome,
+                    round,
+                    promise: TimeDelta(self.number()),
+                })
             }
             10 => {
                 let subscription = Edge::new(NodeId(1), [u64::from(self.below(2)), 1]).subscription();

@@ -196,7 +196,7 @@ fn truncated_export_keeps_newest_records_after_gap() {
         incarnation: Incarnation(1),
         up: true,
         status: NodeStatus::default(),
-        hard: AnyHard::Raft(HardState { current_term: Term(1), voted_for: None }),
+        hard: AnyHard::Raft(HardState { current_term: Term(1), voted_for: None, ..HardState::default() }),
         log: Vec::new(),
         base: LogBase::default(),
         snapshot: None,

@@ -3,7 +3,7 @@
 use quorumscope_core::protocol::{Outcome, ReadConsistency, ReadRequest, Role};
 use quorumscope_core::protocols::raft::{self, AppendEntries, AppendEntriesReply, AppendOutcome, RequestVote};
 use quorumscope_core::rng::Rng;
-use quorumscope_core::types::{ClientId, LogIndex, RecordId, RequestNumber, Term};
+use quorumscope_core::types::{ClientId, LogIndex, RecordId, RequestNumber, Term, TimeDelta};
 
 use super::*;
 use crate::channel::{Handshake, JournalMark, Session};
@@ -79,7 +79,7 @@ fn learner_cannot_append_campaign_or_raise_term() {
     world.pass(2);
     let (id, term) = (world.id(phone), Term(99));
     let vote = RequestVote { term, last_log_index: LogIndex(99), last_log_term: term, transfer: true };
-    let reply = AppendEntriesReply { term, outcome: AppendOutcome::StaleTerm, round: 0 };
+    let reply = AppendEntriesReply { term, outcome: AppendOutcome::StaleTerm, round: 0, promise: TimeDelta(0) };
     let (learner, voter) = (from_tab(&world, id, false), from_tab(&world, id, true));
     for message in [append(), raft::Message::RequestVote(vote), raft::Message::AppendEntriesReply(reply)] {
         assert!(!deposes(&mut world, &learner, message));

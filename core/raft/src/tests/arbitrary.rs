@@ -10,7 +10,7 @@ use quorumscope_base::rng::Rng;
 use quorumscope_base::snapshot::{LogBase, SnapshotMeta};
 use quorumscope_base::testing::entries::entry;
 use quorumscope_base::testing::sweep;
-use quorumscope_base::types::{Digest, Incarnation, LogIndex, Term, WallTime, WriteId};
+use quorumscope_base::types::{Digest, Incarnation, LogIndex, Term, TimeDelta, WallTime, WriteId};
 
 use super::cluster::{Cluster, n};
 use crate::{
@@ -105,7 +105,13 @@ fn message(rng: &mut Rng) -> Message {
                 1 => InstallOutcome::Installed,
                 _ => InstallOutcome::StaleTerm,
             };
-            Message::InstallSnapshotReply(InstallSnapshotReply { term, index, outcome, round: number(rng) })
+            Message::InstallSnapshotReply(InstallSnapshotReply {
+                term,
+                index,
+                outcome,
+                round: number(rng),
+                promise: TimeDelta(number(rng)),
+            })
         }
         0 => Message::PreVote(RequestVote { term, last_log_index: index, last_log_term: other, transfer }),
         1 => Message::PreVoteReply(RequestVoteReply { term, vote_granted }),
@@ -128,7 +134,12 @@ fn message(rng: &mut Rng) -> Message {
                     AppendOutcome::Conflict { refused: index, term, first: LogIndex(number(rng)) }
                 }
             };
-            Message::AppendEntriesReply(AppendEntriesReply { term, outcome, round: number(rng) })
+            Message::AppendEntriesReply(AppendEntriesReply {
+                term,
+                outcome,
+                round: number(rng),
+                promise: TimeDelta(number(rng)),
+            })
         }
     }
 }

@@ -38,6 +38,9 @@ pub(super) struct Cluster {
     number: u64,
 }
 
+/// The promise in a reply under the default settings: 150 ms / 1.02.
+pub(super) const PROMISE: TimeDelta = TimeDelta(147_058);
+
 pub(super) fn n(number: u32) -> NodeId {
     NodeId(number)
 }
@@ -72,6 +75,7 @@ impl Cluster {
         let image = |(node, terms): (&NodeId, &&[u64])| {
             let mut image = DiskImage::<HardState>::formatted(1, *node, first.clone());
             image.hard.current_term = Term(term);
+            image.hard.promise = config.promise();
             image.log = quorumscope_base::testing::entries::log_of_terms(terms).shared();
             (*node, image)
         };
@@ -109,10 +113,15 @@ impl Cluster {
 
     /// Crashes and restarts a node with a different `voters` setting.
     pub(super) fn restart_with_voters(&mut self, node: NodeId, voters: &[u32]) {
-        let named = voters.iter().copied().map(NodeId).collect();
-        let before = std::mem::replace(&mut self.config.voters, named);
+        self.restart_with(node, |config| config.voters = voters.iter().copied().map(NodeId).collect());
+    }
+
+    /// Crashes and restarts a node with settings that differ from the cluster's.
+    pub(super) fn restart_with(&mut self, node: NodeId, change: impl FnOnce(&mut Config<Switches>)) {
+        let shared = self.config.clone();
+        change(&mut self.config);
         self.restart(node);
-        self.config.voters = before;
+        self.config = shared;
     }
 
     /// Crashes and restarts a node with an empty store.

@@ -4,7 +4,7 @@ use quorumscope_base::protocol::{Outcome, ReadConsistency, Role};
 use quorumscope_base::types::{LogIndex, Term, TimeDelta};
 
 use super::cluster::{Cluster, n};
-use crate::{Event, FollowerReason, Message, RequestVote, RequestVoteReply, Rule, VoteRejection};
+use crate::{Config, Event, FollowerReason, Message, RequestVote, RequestVoteReply, Rule, Switches, VoteRejection};
 
 fn request(term: u64, transfer: bool) -> Message {
     let (last_log_index, last_log_term) = (LogIndex(9), Term(9));
@@ -16,7 +16,7 @@ fn millis(cluster: &mut Cluster, millis: u64) {
 }
 
 /// Creates three nodes led by n1, with an entry committed in its term and no messages in flight.
-fn led(change: impl FnOnce(&mut crate::Config<crate::Switches>)) -> Cluster {
+fn led(change: impl FnOnce(&mut Config<Switches>)) -> Cluster {
     let mut cluster = Cluster::with(3, change);
     cluster.elect(1);
     cluster
@@ -208,4 +208,127 @@ fn lease_requires_check_quorum() {
     assert_eq!(cluster.read_at(1, number), None);
     cluster.deliver();
     assert_eq!(cluster.read_at(1, number), Some(1));
+}
+
+type Change = fn(&mut Config<Switches>);
+
+const DEFAULTS: Change = |_| {};
+const LONG_TIMEOUT: Change = |config| config.election_timeout = (TimeDelta::from_secs(1), TimeDelta::from_secs(2));
+const NO_CHECK_QUORUM: Change = |config| config.check_quorum = false;
+const NO_PRE_VOTE: Change = |config| config.pre_vote = false;
+const HIGH_DRIFT: Change = |config| config.drift_bound_ppm = 500_000;
+
+/// Like `led`, with separate settings for each node.
+fn led_with(settings: [Change; 3]) -> Cluster {
+    let mut cluster = Cluster::new(3);
+    for (node, change) in (1..).zip(settings) {
+        cluster.restart_with(n(node), change);
+    }
+    cluster.elect(1);
+    cluster
+}
+
+/// Whether n1 serves a read without receiving a message.
+fn has_lease(cluster: &mut Cluster) -> bool {
+    let number = cluster.read(1, ReadConsistency::Lease);
+    cluster.network.clear();
+    cluster.read_at(1, number).is_some()
+}
+
+/// Whether n2 votes for n3 in a later term.
+fn grants_vote(cluster: &mut Cluster) -> bool {
+    cluster.hand(3, 2, request(7, false));
+    cluster.node(2).disk().hard.voted_for == Some(n(3))
+}
+
+#[test]
+fn lease_lasts_while_quorum_has_promised() {
+    for (settings, lease_ms) in [
+        ([LONG_TIMEOUT, DEFAULTS, DEFAULTS], 144),
+        ([LONG_TIMEOUT, NO_CHECK_QUORUM, LONG_TIMEOUT], 960),
+        ([DEFAULTS, LONG_TIMEOUT, LONG_TIMEOUT], 144),
+        ([DEFAULTS, HIGH_DRIFT, HIGH_DRIFT], 97),
+    ] {
+        let mut cluster = led_with(settings);
+        millis(&mut cluster, lease_ms);
+        assert!(has_lease(&mut cluster), "at {lease_ms} ms");
+        millis(&mut cluster, 1);
+        assert!(!has_lease(&mut cluster), "after {lease_ms} ms");
+    }
+}
+
+#[test]
+fn voters_without_check_quorum_promise_nothing() {
+    assert!(!has_lease(&mut led_with([DEFAULTS, NO_CHECK_QUORUM, NO_CHECK_QUORUM])));
+}
+
+/// The promise also survives a heartbeat under the new settings, and a second restart.
+#[test]
+fn promise_survives_restart_with_other_settings() {
+    for change in [DEFAULTS, NO_CHECK_QUORUM] {
+        let mut cluster = led_with([LONG_TIMEOUT; 3]);
+        cluster.restart_with(n(2), change);
+        cluster.time_out(1);
+        cluster.deliver_among(&[1, 2]);
+        cluster.restart_with(n(2), change);
+        millis(&mut cluster, 900);
+        assert!(has_lease(&mut cluster));
+        assert!(!grants_vote(&mut cluster));
+        millis(&mut cluster, 100);
+        assert!(grants_vote(&mut cluster));
+    }
+}
+
+/// A candidate votes for itself, which would break its promise too.
+#[test]
+fn restarted_voter_campaigns_after_its_promise() {
+    let mut cluster = led_with([LONG_TIMEOUT, LONG_TIMEOUT, NO_CHECK_QUORUM]);
+    cluster.restart_with(n(2), NO_PRE_VOTE);
+    cluster.time_out(2);
+    cluster.deliver_among(&[2, 3]);
+    assert_eq!(cluster.role(2), Role::Leader);
+    assert!(!has_lease(&mut cluster));
+}
+
+#[test]
+fn longer_promise_is_durable_before_reply() {
+    let mut cluster = led(DEFAULTS);
+    cluster.restart_with(n(2), LONG_TIMEOUT);
+    cluster.slow_disks.push(n(2));
+    cluster.time_out(1);
+    let heartbeat = cluster.network.drain(..).find(|sent| sent.to == n(2)).expect("a heartbeat");
+    cluster.hand(1, 2, heartbeat.message);
+    assert!(cluster.network.is_empty());
+    cluster.sync(n(2));
+    assert_eq!(cluster.network.len(), 1);
+}
+
+#[test]
+fn expired_promise_does_not_delay_later_restarts() {
+    let mut cluster = led_with([LONG_TIMEOUT; 3]);
+    cluster.restart(n(2));
+    millis(&mut cluster, 1_000);
+    cluster.time_out(1);
+    cluster.deliver();
+    cluster.restart(n(2));
+    millis(&mut cluster, 150);
+    assert!(grants_vote(&mut cluster));
+}
+
+/// Round numbers start again in each term. The rejection of an old request carries the current term, but its sender has
+/// promised nothing.
+#[test]
+fn stale_term_rejection_acknowledges_no_round() {
+    let mut cluster = led(DEFAULTS);
+    cluster.time_out(1);
+    let delayed = cluster.network.drain(..).find(|sent| sent.to == n(2)).expect("a heartbeat");
+    cluster.isolate(1);
+    cluster.elect(1);
+    millis(&mut cluster, 200);
+    let by_round = cluster.read(1, ReadConsistency::Index);
+    cluster.network.clear();
+    cluster.hand(1, 2, delayed.message);
+    cluster.deliver();
+    assert!(!has_lease(&mut cluster));
+    assert_eq!(cluster.read_at(1, by_round), None);
 }

@@ -7,7 +7,7 @@ use quorumscope_base::protocol::{Protocol as _, Role};
 use quorumscope_base::testing::entries::entry;
 use quorumscope_base::types::{LogIndex, Term, TimeDelta};
 
-use super::cluster::Cluster;
+use super::cluster::{Cluster, PROMISE};
 use crate::{
     AppendEntries, AppendEntriesReply, AppendOutcome, InstallOutcome, InstallSnapshotReply, Message, RequestVote,
     RequestVoteReply,
@@ -43,7 +43,7 @@ fn append_rejects_stale_term() {
     let before = cluster.node(2).protocol().status();
     cluster.hand(1, 2, append(4, (0, 0), &[(1, 4)]));
     let outcome = AppendOutcome::StaleTerm;
-    let rejected = AppendEntriesReply { term: Term(5), outcome, round: 0 };
+    let rejected = AppendEntriesReply { term: Term(5), outcome, round: 0, promise: PROMISE };
     assert_eq!(answer(&mut cluster), Message::AppendEntriesReply(rejected));
     assert_eq!((cluster.terms(2), cluster.node(2).protocol().status()), (vec![1], before), "the timer is not reset");
 }
@@ -55,7 +55,7 @@ fn install_snapshot_rejects_stale_term() {
     let before = cluster.node(2).protocol().status();
     cluster.hand(1, 2, super::snapshot::install(4, (3, 4), b"state"));
     let (index, outcome) = (LogIndex(3), InstallOutcome::StaleTerm);
-    let rejected = InstallSnapshotReply { term: Term(5), index, outcome, round: 0 };
+    let rejected = InstallSnapshotReply { term: Term(5), index, outcome, round: 0, promise: PROMISE };
     assert_eq!(answer(&mut cluster), Message::InstallSnapshotReply(rejected));
     assert_eq!((cluster.extent(2), cluster.node(2).protocol().status()), ((0, 1), before), "the timer is not reset");
 }
@@ -82,7 +82,7 @@ fn election_timer_resets_on_leader_or_granted_vote() {
 #[test]
 fn candidate_steps_down_on_higher_term() {
     let vote = Message::RequestVoteReply(RequestVoteReply { term: Term(9), vote_granted: false });
-    let rejection = AppendEntriesReply { term: Term(9), outcome: AppendOutcome::StaleTerm, round: 0 };
+    let rejection = AppendEntriesReply { term: Term(9), outcome: AppendOutcome::StaleTerm, round: 0, promise: PROMISE };
     for message in [vote, Message::AppendEntriesReply(rejection), request(9, (0, 0)), append(9, (0, 0), &[])] {
         let mut cluster = Cluster::with_logs(1, &[&[1], &[1], &[1]], |config| config.pre_vote = false);
         cluster.time_out(1);

@@ -3,7 +3,7 @@
 use quorumscope_base::protocol::{Input, Outcome, Protocol as _, ReadConsistency, ReadRequest, Role};
 use quorumscope_base::types::{ClientId, Incarnation, LogIndex, RequestNumber, Term, TimeDelta};
 
-use super::cluster::{Cluster, n};
+use super::cluster::{Cluster, PROMISE, n};
 use crate::{Event, Message, ReadIndexReply, ReadToken, Rule};
 
 fn led() -> Cluster {
@@ -59,7 +59,7 @@ fn read_index_waits_for_commit_in_current_term() {
                 panic!("a round is sent as appends")
             };
             let outcome = crate::AppendOutcome::StaleTerm;
-            let reply = crate::AppendEntriesReply { term: append.term, outcome, round: append.round };
+            let reply = crate::AppendEntriesReply { term: append.term, outcome, round: append.round, promise: PROMISE };
             cluster.hand(2, 1, Message::AppendEntriesReply(reply));
             assert_eq!(cluster.read_at(1, number), Some(0), "the read returns stale state");
         }

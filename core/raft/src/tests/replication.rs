@@ -7,7 +7,7 @@ use quorumscope_base::protocol::{Outcome, Role};
 use quorumscope_base::testing::entries::entry;
 use quorumscope_base::types::{LogIndex, RequestNumber, Term};
 
-use super::cluster::{Cluster, n};
+use super::cluster::{Cluster, PROMISE, n};
 use crate::{AppendEntries, AppendEntriesReply, AppendOutcome, Event, Message, Rule};
 
 fn append(term: u64, prev: (u64, u64), entries: &[(u64, u64)], commit: u64) -> Message {
@@ -93,7 +93,15 @@ fn append_rejects_missing_prev_entry() {
     cluster.hand(1, 2, append(1, (3, 1), &[(4, 1)], 0));
     let reply = cluster.network.pop_back().expect("an answer").message;
     let conflict = AppendOutcome::Conflict { refused: LogIndex(3), term: None, first: LogIndex(2) };
-    assert_eq!(reply, Message::AppendEntriesReply(AppendEntriesReply { term: Term(1), outcome: conflict, round: 0 }));
+    assert_eq!(
+        reply,
+        Message::AppendEntriesReply(AppendEntriesReply {
+            term: Term(1),
+            outcome: conflict,
+            round: 0,
+            promise: PROMISE
+        })
+    );
 }
 
 #[test]
@@ -191,7 +199,12 @@ fn older_term_entry_is_not_committed_by_counting() {
             _ => true,
         });
         assert_eq!((cluster.role(1), cluster.term(1)), (Role::Leader, 4));
-        let matched = AppendEntriesReply { term: Term(4), outcome: AppendOutcome::Matched(LogIndex(2)), round: 0 };
+        let matched = AppendEntriesReply {
+            term: Term(4),
+            outcome: AppendOutcome::Matched(LogIndex(2)),
+            round: 0,
+            promise: PROMISE,
+        };
         cluster.hand(2, 1, Message::AppendEntriesReply(matched.clone()));
         cluster.hand(3, 1, Message::AppendEntriesReply(matched));
         assert_eq!(cluster.commit(1) == 0, rule_on, "only the rule delays the commit");

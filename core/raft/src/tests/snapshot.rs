@@ -8,7 +8,7 @@ use quorumscope_base::snapshot::{LogBase, SnapshotMeta};
 use quorumscope_base::testing::sweep;
 use quorumscope_base::types::{Digest, LogIndex, NodeId, Term, TimeDelta, WallTime};
 
-use super::cluster::{Cluster, n};
+use super::cluster::{Cluster, PROMISE, n};
 use crate::{
     Event, IgnoreReason, InstallOutcome, InstallSnapshot, InstallSnapshotReply, Message, Rule, SnapshotReason,
 };
@@ -208,7 +208,7 @@ fn install_snapshot_keeps_matching_suffix() {
         assert_eq!(cluster.extent(2).1 == 4, rule_on, "only the rule keeps the entries");
         let reply = cluster.network.pop_back().expect("an answer").message;
         let outcome = InstallOutcome::Installed;
-        let installed = InstallSnapshotReply { term: Term(1), index: LogIndex(2), outcome, round: 0 };
+        let installed = InstallSnapshotReply { term: Term(1), index: LogIndex(2), outcome, round: 0, promise: PROMISE };
         assert_eq!(reply, Message::InstallSnapshotReply(installed));
     }
 }

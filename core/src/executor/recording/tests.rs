@@ -14,7 +14,7 @@ use crate::protocols::raft::{
     AllOn, AppendEntriesReply, AppendOutcome, Config, HardState, Message, Raft, RequestVoteReply, SnapshotConfig,
 };
 use crate::record::{Record, Role};
-use crate::types::{Incarnation, Term, WallTime};
+use crate::types::{Incarnation, Term, TimeDelta, WallTime};
 use crate::wire::{ClientResponse, Frame};
 
 const N1: NodeId = NodeId(1);
@@ -259,8 +259,14 @@ fn successor_is_voter_not_observer() {
     hear(&mut node, N2, Message::RequestVoteReply(vote()));
     assert_eq!((node.report().status.role, node.successor()), (Role::Leader, None), "no follower has responded yet");
     let has = |index| AppendOutcome::Matched(LogIndex(index));
-    let matched =
-        |index| Message::AppendEntriesReply(AppendEntriesReply { term: Term(1), outcome: has(index), round: 0 });
+    let matched = |index| {
+        Message::AppendEntriesReply(AppendEntriesReply {
+            term: Term(1),
+            outcome: has(index),
+            round: 0,
+            promise: TimeDelta(0),
+        })
+    };
     hear(&mut node, N2, matched(1));
     let change = MembershipChange { observe: vec![observer], ..MembershipChange::default() };
     let accepted = OperatorResponse::ChangeAccepted { index: LogIndex(2), term: Term(1) };

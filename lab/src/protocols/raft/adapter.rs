@@ -59,7 +59,7 @@ impl SimProtocol for ProtocolNode {
     }
 
     fn initial_hard_state(current_term: Term, voted_for: Option<NodeId>) -> Option<HardState> {
-        Some(HardState { current_term, voted_for })
+        Some(HardState { current_term, voted_for, ..HardState::default() })
     }
 }
 

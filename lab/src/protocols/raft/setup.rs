@@ -141,16 +141,13 @@ impl Configure for Settings {
         Config { voters: vec![NodeId(1)], ..self.config.clone() }.validate().map_err(|error| error.to_string())
     }
 
-    /// A lease holds only if every voter refuses to vote for as long as the lease lasts.
+    /// Without check-quorum, every lease read would fall back to ReadIndex. Single nodes may have any settings.
     fn check_run(&self, setup: &Setup) -> Result<(), SetupError> {
         let Some(client) = setup.clients.iter().find(|client| client.reads() == Some(ReadConsistency::Lease)) else {
             return Ok(());
         };
         if !self.config.check_quorum {
             return Err(SetupError::Lease(client.id, "check_quorum = true"));
-        }
-        if self.config.election_timeout.0 != setup.settings.raft.config.election_timeout.0 {
-            return Err(SetupError::Lease(client.id, "the same minimum election timeout on all nodes"));
         }
         Ok(())
     }

@@ -9,7 +9,7 @@ use quorumscope_core::machine::session::{Payload, SessionResponse};
 use quorumscope_core::protocol::Outcome;
 use quorumscope_core::protocols::raft::{AppendEntries, AppendEntriesReply, AppendOutcome, Message, RequestVoteReply};
 use quorumscope_core::record::{AnyMessage, Endpoint, Role};
-use quorumscope_core::types::{ClientId, LogIndex, NodeId, RecordId, RequestNumber, Term, Time, WallTime};
+use quorumscope_core::types::{ClientId, LogIndex, NodeId, RecordId, RequestNumber, Term, Time, TimeDelta, WallTime};
 
 use super::*;
 use crate::protocols::ProtocolName;
@@ -87,8 +87,12 @@ fn replies_are_hollow_and_show_outcome() {
         assert_eq!((display.shape, display.filled, display.glyph), (Shape::Diamond, false, Some(sign)));
     }
     let outcome = AppendOutcome::Conflict { refused: LogIndex(5), term: None, first: LogIndex(3) };
-    let display =
-        peer(&AnyMessage::Raft(Message::AppendEntriesReply(AppendEntriesReply { term: Term(2), outcome, round: 1 })));
+    let display = peer(&AnyMessage::Raft(Message::AppendEntriesReply(AppendEntriesReply {
+        term: Term(2),
+        outcome,
+        round: 1,
+        promise: TimeDelta(0),
+    })));
     assert_eq!((display.shape, display.filled, display.glyph), (Shape::Square, false, Some(Glyph::Minus)));
 }
 

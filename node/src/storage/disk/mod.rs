@@ -56,11 +56,11 @@ use log::{Log, LogEnd};
 use recover::Recovered;
 use slots::{SLOTS, SlotData, Slots, UNFINISHED};
 
-/// The oldest on-disk format that this release reads. Formats 1 to 5 were used only before the first release.
-pub const OLDEST_FORMAT: u8 = 6;
+/// The oldest on-disk format that this release reads. Formats 1 to 7 were used only before the first release.
+pub const OLDEST_FORMAT: u8 = 8;
 
-/// The newest on-disk format that this release supports. Format 7 adds snapshot compression.
-pub const NEWEST_FORMAT: u8 = 7;
+/// The newest on-disk format that this release supports. Format 9 adds snapshot compression.
+pub const NEWEST_FORMAT: u8 = 9;
 
 const SYNCING: &str = "syncing";
 

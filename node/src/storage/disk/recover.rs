@@ -189,6 +189,7 @@ impl<H: StorableState> Replay<H> {
                 node,
                 term: raft.current_term,
                 vote: raft.voted_for,
+                promise: raft.promise,
                 last,
             }),
             None => StoreError::Unusable(what),

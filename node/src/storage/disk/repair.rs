@@ -11,7 +11,7 @@ use quorumscope_core::entry::EntryKind;
 use quorumscope_core::protocols::raft::HardState;
 use quorumscope_core::snapshot::LogBase;
 use quorumscope_core::storage::{DiskImage, StoreIdentity};
-use quorumscope_core::types::{Incarnation, NodeId, Term};
+use quorumscope_core::types::{Incarnation, NodeId, Term, TimeDelta};
 
 /// The state of a Raft node with a corrupt store, recovered from the frames after the hole.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -26,6 +26,8 @@ pub struct Damage {
     pub term: Term,
     /// The candidate that the node voted for in that term, if any.
     pub vote: Option<NodeId>,
+    /// How long the node has promised to withhold its vote. A leader's lease may depend on it.
+    pub promise: TimeDelta,
     /// The index and term of the node's last log entry.
     pub last: LogBase,
 }
@@ -68,7 +70,8 @@ pub fn repair(damage: &Damage, peer: DiskImage<HardState>) -> Result<DiskImage<H
         return Err(RepairRejection::Behind(last));
     }
     let current_term = damage.term.max(peer.hard.current_term);
-    let hard = HardState { current_term, voted_for: damage.vote.filter(|_| current_term == damage.term) };
+    let voted_for = if current_term == damage.term { damage.vote } else { None };
+    let hard = HardState { current_term, voted_for, promise: damage.promise };
     Ok(DiskImage { format: Some(Arc::new(format)), incarnation: Incarnation(0), hard, ..peer })
 }
 

@@ -111,7 +111,12 @@ fn reply_to(message: Message) -> Option<Message> {
         Message::AppendEntries(append) => {
             let last = append.entries.last().map_or(append.prev_log_index, |entry| entry.index);
             let outcome = AppendOutcome::Matched(last);
-            Some(Message::AppendEntriesReply(AppendEntriesReply { term: append.term, outcome, round: append.round }))
+            Some(Message::AppendEntriesReply(AppendEntriesReply {
+                term: append.term,
+                outcome,
+                round: append.round,
+                promise: TimeDelta(0),
+            }))
         }
         Message::PreVoteReply(_)
         | Message::RequestVoteReply(_)

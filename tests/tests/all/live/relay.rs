@@ -203,7 +203,7 @@ fn record(origin: NodeId, node: Option<NodeId>, sequence: u64, body: Body) -> Re
 }
 
 fn state() -> Body {
-    let hard = AnyHard::Raft(raft::HardState { current_term: Term(3), voted_for: None });
+    let hard = AnyHard::Raft(raft::HardState { current_term: Term(3), voted_for: None, ..raft::HardState::default() });
     let state = NodeState {
         incarnation: Incarnation(7),
         up: true,

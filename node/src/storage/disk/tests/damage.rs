@@ -39,7 +39,7 @@ fn check<H: Generate>(machine: SimDisk, written: &DiskImage<H>, seen: &mut Outco
             seen.started += 1;
         }
         Err(StoreError::Damaged(damage)) => {
-            let reported = HardState { current_term: damage.term, voted_for: damage.vote };
+            let reported = HardState { current_term: damage.term, voted_for: damage.vote, promise: damage.promise };
             assert_eq!((Some(&reported), damage.last), (raft, last(written)));
             seen.damaged += 1;
         }
@@ -118,7 +118,8 @@ fn with_hole(then: impl FnOnce(&mut World<HardState>)) -> World<HardState> {
     world.init(&formatted(1)).unwrap();
     world.open().unwrap();
     for n in 0..3 {
-        let hard = (n == 1).then_some(HardState { current_term: Term(4), voted_for: Some(NodeId(2)) });
+        let hard =
+            (n == 1).then_some(HardState { current_term: Term(4), voted_for: Some(NodeId(2)), ..HardState::default() });
         world.write(&[Write { hard, ..append(world.image(), vec![n]) }]).unwrap();
     }
     then(&mut world);

@@ -20,7 +20,7 @@ use quorumscope_core::rng::Rng;
 use quorumscope_core::snapshot::{LogBase, Snapshot, SnapshotMeta};
 use quorumscope_core::storage::{DiskImage, Hard, Write};
 use quorumscope_core::types::{
-    ClientId, Digest, Incarnation, LogIndex, NodeId, RequestNumber, Term, WallTime, WriteId,
+    ClientId, Digest, Incarnation, LogIndex, NodeId, RequestNumber, Term, TimeDelta, WallTime, WriteId,
 };
 use serde::{Deserialize, Serialize};
 
@@ -64,7 +64,11 @@ trait Generate: StorableState + Debug + PartialEq {
 
 impl Generate for HardState {
     fn generate(current_term: Term, rng: &mut Rng) -> Self {
-        Self { current_term, voted_for: Some(NodeId(rng.below(4) as _)).filter(|node| node.0 > 0) }
+        Self {
+            current_term,
+            voted_for: Some(NodeId(rng.below(4) as _)).filter(|node| node.0 > 0),
+            promise: TimeDelta(current_term.0),
+        }
     }
 }
 

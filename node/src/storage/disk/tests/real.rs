@@ -97,7 +97,7 @@ fn open_store_retains_no_entries_or_snapshot() {
 
 fn fixture_writes() -> Vec<Write<HardState>> {
     let base = LogBase { index: LogIndex(5), term: Term(2) };
-    let hard = Some(HardState { current_term: Term(3), voted_for: Some(NodeId(2)) });
+    let hard = Some(HardState { current_term: Term(3), voted_for: Some(NodeId(2)), ..HardState::default() });
     let entries = append(&DiskImage { base, ..formatted(1) }, b"six".to_vec());
     vec![compact(base, base, b"state ".repeat(50)), entries, Write { hard, ..nothing() }]
 }

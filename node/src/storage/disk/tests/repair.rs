@@ -110,8 +110,17 @@ fn id(node: usize) -> NodeId {
 }
 
 fn damage(image: &Image) -> Damage {
-    let (node, HardState { current_term, voted_for }) = (image.format.as_ref().unwrap().node, image.hard.clone());
-    Damage { detail: String::new(), cluster: CLUSTER, node, term: current_term, vote: voted_for, last: last(image) }
+    let (node, HardState { current_term, voted_for, promise }) =
+        (image.format.as_ref().unwrap().node, image.hard.clone());
+    Damage {
+        detail: String::new(),
+        cluster: CLUSTER,
+        node,
+        term: current_term,
+        vote: voted_for,
+        promise,
+        last: last(image),
+    }
 }
 
 fn term_at(image: &Image, index: LogIndex) -> Option<Term> {
@@ -306,7 +315,8 @@ fn truncating_at_hole_loses_committed_entries() {
 fn repair_keeps_vote_only_in_same_term() {
     let image = |node, term, vote: Option<u32>| {
         let mut image = formatted(node);
-        image.hard = HardState { current_term: Term(term), voted_for: vote.map(NodeId) };
+        image.hard =
+            HardState { current_term: Term(term), voted_for: vote.map(NodeId), promise: TimeDelta(u64::from(node)) };
         image.apply(&append(&image, vec![1])).unwrap();
         image
     };
