@@ -15,7 +15,7 @@ use bytes::Bytes;
 use futures_util::{Stream, StreamExt as _, TryStreamExt as _};
 use openraft::errors::{RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::{RPCOption, RaftNetworkFactory, RaftNetworkV2};
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, VoteRequest, VoteResponse};
+use openraft::raft::{AppendEntriesRequest, AppendResult, SnapshotResponse, VoteRequest, VoteResponse, WriteOption};
 use openraft::rt::WatchReceiver as _;
 use openraft::storage::{EntryResponder, IOFlushed, RaftLogStorage, RaftStateMachine};
 use openraft::type_config::alias::{EntryOf, LogIdOf, SnapshotMetaOf, SnapshotOf, StoredMembershipOf, VoteOf};
@@ -236,11 +236,7 @@ impl RaftNetworkFactory<Types> for Wire {
 impl RaftNetworkV2<Types> for Wire {
     type SnapshotData = ();
 
-    async fn append_entries(
-        &mut self,
-        rpc: AppendEntriesRequest<Types>,
-        _: RPCOption,
-    ) -> Rpc<AppendEntriesResponse<Types>> {
+    async fn append_entries(&mut self, rpc: AppendEntriesRequest<Types>, _: RPCOption) -> Rpc<AppendResult<Types>> {
         Ok(self.node().append_entries(rpc).await.map_err(|error| Unreachable::new(&error))?)
     }
 
@@ -312,7 +308,7 @@ impl Cluster for Peers {
         let leader = &self.nodes[0];
         self.runtime.block_on(async {
             let batch: Vec<_> = (0..batch).map(|_| Command(Bytes::copy_from_slice(commands.take()))).collect();
-            let written = leader.client_write_many(batch).await;
+            let written = leader.client_write_many(batch, WriteOption::default()).await;
             let mut answers = written.expect("the leader accepts commands");
             while let Some(answer) = answers.next().await {
                 answer.expect("the leader is running").expect("the command is committed");
