@@ -83,7 +83,10 @@ impl Input {
             match entry {
                 Ok(entry) if !entry.file_type().is_file() => continue,
                 Ok(entry) => self.feed(&entry.path().display().to_string(), File::open(entry.path())),
-                Err(error) => self.problems.push(format!("Skipped part of {}: {error}.", dir.display())),
+                Err(error) => {
+                    let cause = error.io_error().map(|cause| format!(": {cause}")).unwrap_or_default();
+                    self.problems.push(format!("Skipped part of {}: {error}{cause}.", dir.display()));
+                }
             }
             is_empty = false;
         }
