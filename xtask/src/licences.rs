@@ -9,12 +9,13 @@ use serde_json::{Value, json};
 use spdx::{Expression, ParseMode};
 
 /// Permissive licences, which require at most that their text is included.
-const ALLOWED: [&str; 11] = [
+const ALLOWED: [&str; 12] = [
     "0BSD",
     "Apache-2.0",
     "BSD-2-Clause",
     "BSD-3-Clause",
     "BSL-1.0",
+    "bzip2-1.0.6",
     "CC0-1.0",
     "CDLA-Permissive-2.0",
     "ISC",

@@ -10,7 +10,7 @@ use quorumscope_base::testing::cluster::Falsifiable;
 use quorumscope_base::testing::{properties, sign};
 use quorumscope_base::types::{NodeId, Sequence, Term};
 
-use super::cluster::{Cluster, ClusterExt as _};
+use super::cluster::Cluster;
 use super::safety::{domain, other};
 use crate::{Message, NewView, Pbft, ViewChange, Vote, VoteTarget};
 
