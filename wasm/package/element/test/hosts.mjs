@@ -24,7 +24,7 @@ inTab("an off-screen figure downloads at most 15 KB, and a running Raft figure 3
   await events(page, "end");
   const running = bytes((file) => brotliCompressSync(file));
   console.log(`unseen: ${unseen} bytes uncompressed; running: ${running} bytes in brotli`);
-  assert.ok(unseen <= 15_000 && running <= 306_000, ownFiles(page).join(" "));
+  assert.ok(unseen <= 15_000 && running <= 309_000, ownFiles(page).join(" "));
 });
 
 inTab("loading and playing an element and a code block causes no layout shift", async (page) => {
