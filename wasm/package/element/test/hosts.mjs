@@ -15,7 +15,7 @@ const policy = (scripts) =>
   `<meta http-equiv="Content-Security-Policy" content="default-src 'self'; script-src ${scripts}">${LOADER}`;
 const ownFiles = (page) => page.fetched.filter((path) => path.startsWith("/quorum-scope"));
 
-inTab("an off-screen figure downloads at most 15 KB, and a running Raft figure 306 KB with brotli", async (page) => {
+inTab("an off-screen figure downloads at most 15 KB, and a running Raft figure 309 KB with brotli", async (page) => {
   const bytes = (pack) => ownFiles(page).reduce((sum, path) => sum + pack(readFileSync(join(DIST, path))).length, 0);
   await visit(page, GAP + figureWith('autoplay speed="100" pause-at="none"'));
   assert.equal(await work(page), 0);
