@@ -96,7 +96,7 @@ fn keep_going_counts_violations_per_property() {
 fn documented_byzantine_example_violates_agreement() {
     let manual = include_str!("../../../docs/tutorials/command-line.md");
     let line = manual.lines().find(|line| line.contains("--liars 2")).expect("the example");
-    let (_, arguments) = line.split_once(" -- ").expect("the example has arguments");
+    let (_, arguments) = line.split_once("sweep-cli ").expect("the example has arguments");
     let output = quorumscope(&[&arguments.split(' ').collect::<Vec<_>>()[..], &["--json"]].concat());
     assert_eq!(output.status.code(), Some(1));
     let report: Value = serde_json::from_slice(&output.stdout).expect("JSON");
