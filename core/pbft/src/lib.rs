@@ -165,8 +165,12 @@ impl<R: Rules> Protocol for Pbft<R> {
             view_changes: ViewChanges::default(),
             stable: hard.stable.clone(),
             snapshots: Snapshots::new(checkpoints, image.snapshot.as_deref()),
-            // An instance with a root orders nothing before that root.
-            slots: Slots::after(if config.root().is_some() { hard.low() } else { hard.low().min(hard.executed) }),
+            // The batches between `executed` and the stable checkpoint need slots, because peers may still send them.
+            // A replica that is behind the epoch's root needs a state transfer instead.
+            slots: Slots::after(match config.root() {
+                Some(root) if hard.executed < root.stable.checkpoint.sequence => hard.low(),
+                Some(_) | None => hard.low().min(hard.executed),
+            }),
             order: AcceptedPrefix::default(),
             executed: hard.executed,
             own_commits: VecDeque::new(),
