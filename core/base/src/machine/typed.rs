@@ -21,6 +21,7 @@ use crate::types::{LogIndex, WallTime};
 /// # Examples
 ///
 /// ```
+/// # use quorumscope_base as quorumscope_core;
 /// use quorumscope_core::machine::{Context, StateMachine};
 ///
 /// #[derive(Default, serde::Serialize, serde::Deserialize)]
