@@ -213,7 +213,8 @@ impl Component for App {
                 }
             }
         }
-        self.model.has_two = self.viewport().has_two() && !(self.model.pair.is_some() && self.viewport().is_phone());
+        self.model.has_two =
+            if self.model.pair.is_some() { self.viewport().has_two_in_pair() } else { self.viewport().has_two() };
         // A panel that fits beside the stage is always visible, so it cannot be open as a sheet.
         self.model.sheet = self.model.sheet.filter(|sheet| self.is_sheet(*sheet));
         self.start_notice_timer(context);

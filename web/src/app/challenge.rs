@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use quorumscope_figure::Panel;
 use quorumscope_figure::challenges::{Challenge, link};
 use yew::prelude::*;
 
@@ -76,6 +77,12 @@ impl App {
         }
     }
 
+    /// Whether a challenge's logs are drawn next to their nodes, because a phone has no space for the table.
+    pub(super) fn has_logs_at_nodes(&self) -> bool {
+        let has_logs = |game: &Game| game.challenge.show.below == Some(Panel::Logs);
+        self.viewport().is_phone() && self.model.challenges.game().is_some_and(has_logs)
+    }
+
     fn game(&self, game: &Game) -> Html {
         let (model, show) = (&self.model, &game.challenge.show);
         let (finished, inert) = (model.finished_turns(), model.blank);
@@ -89,7 +96,7 @@ impl App {
                         <div class="picture" ref={self.ring.clone()}>{ self.picture_of(model, &self.on) }</div>
                         <div class="caption">{ self.turn_caption(game, finished) }{ self.notice() }</div>
                     </div>
-                    if show.below.is_some() { { self.lesson_table(show, self.viewport().table_size(show, &model.cursor.view, self.stage_width)) } }
+                    if show.below.is_some() && !self.has_logs_at_nodes() { { self.lesson_table(show, self.viewport().table_size(show, &model.cursor.view, self.stage_width)) } }
                 </main>
             </>
         }

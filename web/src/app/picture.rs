@@ -42,7 +42,8 @@ impl App {
                 ..Details::default()
             };
         };
-        self.viewport().details(show)
+        let details = self.viewport().details(show);
+        Details { entries: details.entries || self.has_logs_at_nodes(), ..details }
     }
 
     /// Renders a run's cluster picture or its sequence diagram (lanes).

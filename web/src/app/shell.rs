@@ -20,6 +20,7 @@ impl App {
     pub(super) fn top(&self, has_tools: bool) -> Html {
         let model = &self.model;
         let page = match (has_tools, model.offers.past) {
+            (false, true) if model.challenges.screen.is_some() => "challenges",
             (false, true) => "learn",
             (true, true) => "laboratory",
             (_, false) => "live",

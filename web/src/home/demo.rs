@@ -16,6 +16,7 @@ use quorumscope_lab::trace::explanation::committed::support;
 use quorumscope_lab::trace::view_model;
 use quorumscope_lab::view::{Liveness, MessageView, OperationView, View};
 
+use super::narration::Announcements;
 use crate::model::cursor::{Recent, instant};
 use crate::scene::motion::{Loss, Micros};
 use crate::shared::Shared;
@@ -76,6 +77,8 @@ pub struct Demo {
     pub time: Micros,
     /// The number of committed writes. A write that a retry has put into the log twice counts once.
     pub committed: u64,
+    /// The recent changes that the narration has yet to tell.
+    pub announcements: Announcements,
     simulation: Simulation,
     folded: View,
     records: VecDeque<Record>,
@@ -101,6 +104,7 @@ impl Demo {
             recent: Shared::default(),
             time: 0.0,
             committed: 0,
+            announcements: Announcements::default(),
             simulation,
             folded: View::default(),
             records: VecDeque::new(),
@@ -122,7 +126,9 @@ impl Demo {
     /// Plays `elapsed_ms` milliseconds of real time.
     pub fn advance(&mut self, elapsed_ms: f64) {
         let speed = if self.is_busy { SLOW } else { FAST };
-        self.run_until(self.time + elapsed_ms.clamp(0.0, LONGEST_FRAME_MS) * speed);
+        let elapsed_ms = elapsed_ms.clamp(0.0, LONGEST_FRAME_MS);
+        self.announcements.advance(elapsed_ms);
+        self.run_until(self.time + elapsed_ms * speed);
         if self.simulation.now() >= MAX_AGE {
             return self.renew();
         }
@@ -145,6 +151,7 @@ impl Demo {
 
     /// Injects or repairs a fault. Does nothing if the fault needs a leader and there is none.
     pub fn inject(&mut self, fault: Fault) {
+        self.announcements = Announcements::default();
         let commands = match fault {
             Fault::CrashLeader => self.folded.leader().map(Command::Crash).into_iter().collect(),
             Fault::Toggle(node) if self.crashed().any(|crashed| crashed == node) => vec![Command::Restart(node)],
@@ -218,6 +225,7 @@ impl Demo {
         }
         recent.losses.retain(|loss| loss.at + LINGER > time);
         recent.decided.retain(|(.., at)| at + LINGER > time);
+        self.announcements.observe(&self.view, &self.folded);
         self.forget();
         self.is_busy = self.has_news();
         (self.view, self.recent) = (Shared::new(self.folded.clone()), Shared::new(recent));

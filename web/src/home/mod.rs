@@ -67,12 +67,10 @@ pub enum Message {
     TogglePlay,
 }
 
-/// The elements of the picture. Colour shows whose write a value is.
+/// The elements of the picture.
 fn details(pace: Pace) -> Details {
     Details {
-        terms: false,
         disks: false,
-        links: false,
         legend: false,
         actions: false,
         tools: false,

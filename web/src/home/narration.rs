@@ -1,18 +1,80 @@
 //! The sentence below the first screen's picture. It is chosen from the cluster's state.
 
 use quorumscope_core::record::Role;
+use quorumscope_core::types::LogIndex;
+use quorumscope_lab::protocols::ProtocolName;
 use quorumscope_lab::trace::view_model;
-use quorumscope_lab::view::{Liveness, NodeView};
+use quorumscope_lab::view::{Liveness, NodeView, View};
 
 use super::demo::Demo;
 use crate::scene::{ring, sides};
 use crate::words::home as words;
+
+/// How long an announcement stays on screen, in milliseconds.
+const ANNOUNCEMENT_MS: f64 = 3_500.0;
+
+/// The most announcements that wait. Later ones would describe a picture that is long gone.
+const MAX_ANNOUNCEMENTS: usize = 2;
+
+/// Sentences on changes that take an instant, and so cannot be read from the current state.
+#[derive(Default)]
+pub struct Announcements {
+    queue: Vec<String>,
+    /// For how long the first one has been shown.
+    shown_ms: f64,
+}
+
+impl Announcements {
+    /// Announces the leaders that have stepped down and the entries that were replaced between two views.
+    pub fn observe(&mut self, before: &View, after: &View) {
+        if after.presentation().rotates {
+            return;
+        }
+        let nodes = || before.nodes.iter().filter_map(|(id, old)| Some((*id, old, after.nodes.get(id)?)));
+        for (id, old, new) in nodes() {
+            if is_leader(old) && !is_leader(new) && new.status.term > old.status.term {
+                self.queue.push(words::stepped_down(after, id, new.status.term));
+            }
+        }
+        // The other protocols propose the same value again in a later term.
+        for (id, old, new) in nodes().filter(|_| after.protocol_name() == ProtocolName::Raft) {
+            for (index, entry) in (old.base.index.0 + 1..).map(LogIndex).zip(&old.log) {
+                // A snapshot can replace an entry too.
+                let term = new.entry(index).map(|entry| entry.term).or_else(|| after.decided.get(&index).copied());
+                if term.is_some_and(|term| term != entry.term) {
+                    self.queue.push(words::replaced(id, &view_model::entry(entry.borrowed()).label, entry.term));
+                    break;
+                }
+            }
+        }
+        self.queue.truncate(MAX_ANNOUNCEMENTS);
+    }
+
+    /// Lets `elapsed_ms` milliseconds pass on screen.
+    pub fn advance(&mut self, elapsed_ms: f64) {
+        if self.queue.is_empty() {
+            return;
+        }
+        self.shown_ms += elapsed_ms;
+        if self.shown_ms >= ANNOUNCEMENT_MS {
+            self.queue.remove(0);
+            self.shown_ms = 0.0;
+        }
+    }
+}
+
+fn is_leader(node: &NodeView) -> bool {
+    node.liveness == Liveness::Up && node.status.role == Role::Leader
+}
 
 /// Describes what the cluster is doing now.
 pub fn describe(demo: &Demo) -> String {
     let view = &*demo.view;
     if let Some(violation) = view.violations.first() {
         return words::violated(&violation.property);
+    }
+    if let Some(announcement) = demo.announcements.queue.first() {
+        return announcement.clone();
     }
     let groups = ring::groups(view);
     let has_quorum = |side: &Vec<_>| sides::verdict(view, side, false).has_quorum;
@@ -30,6 +92,12 @@ pub fn describe(demo: &Demo) -> String {
     let Some(leader) = view.leader() else { return words::no_leader(view).into() };
     if !with_quorum().any(|node| *node == leader) {
         return words::cut_off(view, leader);
+    }
+    let deposed = view.nodes.iter().find(|(id, node)| **id != leader && is_leader(node));
+    if let Some(((old, _), new)) = deposed.zip(view.nodes.get(&leader))
+        && !view.presentation().rotates
+    {
+        return words::two_leaders(view, *old, leader, new.status.term);
     }
     let Some((client, write)) = demo.latest_write() else { return String::new() };
     let (name, value) =

@@ -11,6 +11,7 @@ use quorumscope_lab::trace::view_model::{self, LogSlot};
 
 use super::demo::{Demo, Fault, MAX_AGE, PROTOCOLS};
 use super::{details, narration, space};
+use crate::scene::geometry_tests::LabelCoverage;
 use crate::scene::layout::{Layout, Size};
 use crate::scene::motion::Pace;
 use crate::sweep;
@@ -38,7 +39,8 @@ fn play_until(demo: &mut Demo, holds: impl Fn(&Demo) -> bool) -> f64 {
 
 fn picture(demo: &Demo, size: Size) -> Vec<Shape> {
     let details = details(Pace::Smooth);
-    let cluster = ClusterPicture::new(&demo.view, Layout::new(space(size), &details.cast(&demo.view)), details, false);
+    let cluster =
+        ClusterPicture::new(&demo.view, Layout::scrollable(space(size), &details.cast(&demo.view)), details, false);
     [cluster.background(&demo.view, None), cluster.nodes(&Highlights::default())].concat()
 }
 
@@ -91,6 +93,53 @@ fn every_protocol_commits_through_each_fault() {
 fn count_logs(shapes: &[Shape]) -> usize {
     let is_log = |shape: &Shape| shape.hooks.as_ref().is_some_and(|hooks| hooks.class == "log-tail");
     shapes.iter().map(|shape| usize::from(is_log(shape)) + count_logs(shape.children())).sum()
+}
+
+#[test]
+fn moving_labels_are_rarely_covered() {
+    for protocol in (0..PROTOCOLS.len()).step_by(sweep::stride()) {
+        for is_cut in [false, true] {
+            let mut demo = demo(protocol);
+            if is_cut {
+                demo.inject(Fault::TogglePartition);
+            }
+            let mut counts = PICTURES.map(|size| LabelCoverage::new(space(size), details(Pace::Smooth)));
+            for _ in 0..200 {
+                demo.advance(100.0);
+                for count in &mut counts {
+                    count.add_frame(&demo.view, demo.time);
+                }
+            }
+            for count in counts {
+                count.assert_rare(&format!("{}, cut: {is_cut}", demo.view.name));
+            }
+        }
+    }
+}
+
+#[test]
+fn two_leaders_and_their_resolution_are_narrated() {
+    let says = |text: &'static str| move |demo: &Demo| narration::describe(demo).contains(text);
+    // After 20 writes, the old leader needs a snapshot.
+    for (protocol, writes) in [(0, 1), (0, 20), (1, 1), (2, 1)] {
+        let mut demo = demo(protocol);
+        demo.inject(Fault::TogglePartition);
+        play_until(&mut demo, says(if protocol == 0 { "both act as leader. n1 has missed term" } else { "writes" }));
+        for _ in 0..writes {
+            let before = demo.committed;
+            play_until(&mut demo, |demo| demo.committed > before);
+        }
+        let had_two_leaders = says("both act as")(&demo);
+        demo.inject(Fault::TogglePartition);
+        if had_two_leaders {
+            play_until(&mut demo, says("has stepped down"));
+        }
+        if protocol == 0 {
+            assert!(had_two_leaders);
+            play_until(&mut demo, says("x=3 from term 1 was never committed"));
+        }
+        play_until(&mut demo, says("knows it"));
+    }
 }
 
 #[test]

@@ -9,7 +9,7 @@ use quorumscope_core::protocol::ReadConsistency;
 use quorumscope_core::record::{Command, EarlyAckOutcome, Endpoint, Verdict};
 use quorumscope_core::small_sort;
 use quorumscope_core::types::{ClientId, NodeId, TimeDelta};
-use quorumscope_lab::check::property::{self, EDGE_STATE};
+use quorumscope_lab::check::property::EDGE_STATE;
 use quorumscope_lab::scenario::ProtocolName;
 use quorumscope_lab::trace::view_model::{self, Glyph};
 use quorumscope_lab::view::{OperationView, View, Violation};
@@ -43,18 +43,6 @@ const OPERATIONS: usize = 5;
 
 /// The operation with which a client opens its session. Sessions are folded away.
 pub(super) const OPENS_SESSION: &str = "open a session";
-
-/// The properties that the papers state. The other checks are folded away while they hold.
-const MAIN_PROPERTIES: [&str; 8] = [
-    property::ELECTION_SAFETY,
-    property::LEADER_APPEND_ONLY,
-    property::LOG_MATCHING,
-    property::LEADER_COMPLETENESS,
-    property::STATE_MACHINE_SAFETY,
-    property::AGREEMENT,
-    property::VALIDITY,
-    property::INTEGRITY,
-];
 
 /// The clients' operations, latest first, and the form for the next.
 pub fn clients(props: &ClientsProps) -> Html {
@@ -303,7 +291,7 @@ pub fn checks(props: &ChecksProps) -> Html {
     let broken = |name: &str| props.view.violations.iter().find(|violation| same_property(&violation.property, name));
     // Without edge replicas, the edge state property cannot fail, so omit it.
     let edges = !props.view.members().edges.is_empty();
-    let checked = |name: &&&str| edges || **name != EDGE_STATE || broken(name).is_some();
+    let checked = |name: &&&str| edges || **name != EDGE_STATE;
     let properties = props.view.checked_properties();
     // Show only the first violation of each property, which is the most informative.
     let mut others: Vec<&Violation> = Vec::new();
@@ -313,23 +301,19 @@ pub fn checks(props: &ChecksProps) -> Html {
             others.push(violation);
         }
     }
-    let is_main = |name: &&&str| MAIN_PROPERTIES.contains(name) || broken(name).is_some();
-    let minor: Vec<&str> = properties.iter().filter(|name| checked(name) && !is_main(name)).copied().collect();
-    let holds = |name: &'static str| html! { <li class="ok" key={name}><i>{ "✓" }</i><b>{ name }</b></li> };
+    let failed = properties.iter().filter_map(|name| Some((*name, broken(name)?)));
+    let failed = failed.chain(others.into_iter().map(|violation| (violation.property.as_str(), violation)));
+    let passed: Vec<&str> = properties.iter().filter(|name| checked(name) && broken(name).is_none()).copied().collect();
     html! {
         <section class="checks" data-testid="checks">
             <h2>{ inspect::CHECKS }</h2>
             <ul>
-                { for properties.iter().filter(is_main).map(|name| match broken(name) {
-                    None => holds(name),
-                    Some(violation) => html! { <li class="bad" key={*name}><i>{ "✕" }</i><b>{ *name }</b><span>{ &violation.detail }</span></li> },
-                }) }
-                { for others.into_iter().map(|violation| html! {
-                    <li class="bad"><i>{ "✕" }</i><b>{ &violation.property }</b><span>{ &violation.detail }</span></li>
+                { for failed.map(|(name, violation)| html! {
+                    <li class="bad"><i>{ "✕" }</i><b>{ name }</b><span>{ &violation.detail }</span></li>
                 }) }
             </ul>
-            if !minor.is_empty() {
-                <details><summary data-testid="minor-checks">{ words::minor(minor.len()) }</summary><ul>{ for minor.into_iter().map(holds) }</ul></details>
+            if !passed.is_empty() {
+                <details><summary>{ words::passed(passed.len()) }</summary><p class="quiet">{ passed.join(", ") }</p></details>
             }
             if !props.expectations.is_empty() {
                 <h2>{ inspect::EXPECTED }</h2>

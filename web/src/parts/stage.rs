@@ -108,23 +108,27 @@ pub fn Stage(props: &Props) -> Html {
         Some(Selection::Node(node)) if details.actions && details.controls && !choosing => Some(*node),
         Some(_) | None => None,
     };
-    let size = space.size;
+    let size = cluster.layout.space.size;
+    let scrolls = size.height > space.size.height;
+    let style = scrolls.then(|| format!("width:{}px;height:{}px", px(size.width), px(size.height)));
+    let notice = Vec::from_iter(commit_notice(props, &cluster));
     let class = classes!(
         "ring",
         "cluster",
         choosing.then_some("choosing"),
+        scrolls.then_some("scrolls"),
         (size.width < WORDY).then_some("flat"),
         (!details.controls).then_some("inert")
     );
     html! {
-        <div {class}>
-            <svg viewBox={format!("0 0 {:.0} {:.0}", size.width, size.height)} aria-label={regions::RING} role="group"
+        <div {class} tabindex={scrolls.then_some("0")}>
+            <svg {style} viewBox={format!("0 0 {:.0} {:.0}", size.width, size.height)} aria-label={regions::RING} role="group"
                 data-testid="ring" onpointerdown={down} onpointermove={moved} onpointerup={up}>
                 <rect class="ground" width={px(size.width)} height={px(size.height)} onclick={background} />
                 { part(rest(), ground) }
-                { traffic(props, &cluster, select) }
+                { traffic(props, &cluster, &notice, select) }
                 { part(rest(), nodes) }
-                { canvas(&flashes(props, &cluster), select) }
+                { canvas(&Vec::from_iter(copies(props, &cluster).into_iter().chain(notice)), select) }
                 if !lasso.is_empty() {
                     <polygon class="lasso" points={lasso.iter().map(|p| format!("{:.0},{:.0} ", p.x, p.y)).collect::<String>()} />
                 }
@@ -207,12 +211,16 @@ fn nodes(RestProps { cluster, view, selection, tool, on, .. }: &RestProps) -> Ht
 }
 
 /// Renders the per-frame layers below the nodes. Each kind has its own group, so that messages keep their DOM elements.
-fn traffic(props: &Props, cluster: &ClusterPicture, on: &Callback<Selection>) -> Html {
+fn traffic(props: &Props, cluster: &ClusterPicture, overlay: &[Shape], on: &Callback<Selection>) -> Html {
     let Props { view, recent, time, linger, pace, selection, .. } = props;
     let now = TrafficFrame { time: *time, pace: *pace, losses: &recent.losses, linger: *linger, selection: *selection };
     let quorum = fading_commit(props).and_then(|(_, strength)| cluster.commit_quorum(&recent.support.by, strength));
-    let layers =
-        [Vec::from_iter(quorum), cluster.timers(view, *time), cluster.losses(now), cluster.messages(view, now)];
+    let layers = [
+        Vec::from_iter(quorum),
+        cluster.timers(view, *time),
+        cluster.losses(now),
+        cluster.messages(view, now, overlay),
+    ];
     canvas(&layers.map(Shape::group), on)
 }
 
@@ -222,27 +230,33 @@ fn fading_commit(Props { recent, time, linger, details, .. }: &Props) -> Option<
     fading.filter(|_| details.commits).find(|(_, strength)| *strength > 0.0)
 }
 
-/// The flash of the entry that has just been committed, and the copies of that entry or of the selected one.
-fn flashes(props: &Props, cluster: &ClusterPicture) -> Vec<Shape> {
-    let (Props { view, recent, insight, details, .. }, decided) = (props, fading_commit(props));
-    let lit = insight.support.as_ref().map(|(index, support)| (*index, support, 1.0));
-    let lit = lit.or_else(|| decided.map(|(index, strength)| (index, &recent.support, strength)));
-    let copies =
-        lit.filter(|_| details.disks).map(|(index, support, strength)| cluster.copies(index, support, strength));
-    let flash = |(index, strength)| {
-        // The logs next to the nodes have no indexes, so the caption names the value.
-        let entry = view
-            .nodes
-            .values()
-            .filter(|_| details.entries)
-            .find_map(|node| node.entry(index).filter(|entry| view.decided.get(&index) == Some(&entry.term)));
-        let caption = match entry {
-            Some(entry) => words::committed(&view_model::entry(entry.borrowed()).label),
-            None => view.decided_caption(index),
-        };
-        cluster.commit([&caption, &recent.support.words], &recent.support.by, strength)
+/// Marks the copies of the selected entry, or else of the entry that has just been committed.
+fn copies(props: &Props, cluster: &ClusterPicture) -> Option<Shape> {
+    if !props.details.disks {
+        return None;
+    }
+    if let Some((index, support)) = &props.insight.support {
+        return Some(cluster.copies(*index, support, 1.0));
+    }
+    let (index, strength) = fading_commit(props)?;
+    Some(cluster.copies(index, &props.recent.support, strength))
+}
+
+/// Announces the entry that has just been committed.
+fn commit_notice(props: &Props, cluster: &ClusterPicture) -> Option<Shape> {
+    let Props { view, recent, details, .. } = props;
+    let (index, strength) = fading_commit(props)?;
+    // The logs next to the nodes have no indexes, so the caption names the value.
+    let entry = view
+        .nodes
+        .values()
+        .filter(|_| details.entries)
+        .find_map(|node| node.entry(index).filter(|entry| view.decided.get(&index) == Some(&entry.term)));
+    let caption = match entry {
+        Some(entry) => words::committed(&view_model::entry(entry.borrowed()).label),
+        None => view.decided_caption(index),
     };
-    copies.into_iter().chain(decided.and_then(flash)).collect()
+    cluster.commit([&caption, &recent.support.words], &recent.support.by, strength)
 }
 
 #[derive(PartialEq)]

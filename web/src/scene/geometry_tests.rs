@@ -4,19 +4,20 @@
 //! The tests measure the shapes that the page draws. A browser test checks that the real pictures in the three window
 //! sizes are at least as large as the ones used here.
 
+use proptest::prelude::*;
 use quorumscope_core::record::Endpoint;
-use quorumscope_core::types::{NodeId, Time};
+use quorumscope_core::types::{ClientId, NodeId, Time};
 use quorumscope_figure::draw::cluster::{ClusterPicture, Details, Highlights};
 use quorumscope_figure::draw::traffic::TrafficFrame;
 use quorumscope_figure::draw::{lanes, round};
 use quorumscope_figure::lessons::{self, PageDisplay, Panels};
-use quorumscope_figure::shape::{Bounds, Geometry, Shape, faults};
+use quorumscope_figure::shape::{Bounds, Geometry, Motion, Shape, coverage, faults};
 use quorumscope_figure::{Figure, Overrides, Script, names, pages};
 use quorumscope_lab::scenario::Run;
 use quorumscope_lab::trace::chart::{Chart, Charts};
 use quorumscope_lab::trace::lanes::Lanes;
 use quorumscope_lab::trace::timeline::Timeline;
-use quorumscope_lab::view::View;
+use quorumscope_lab::view::{ClientView, Liveness, NodeView, View};
 
 use super::geometry::Point;
 use super::lanes::{LanesLayout, window};
@@ -64,13 +65,56 @@ fn is_dot(message: &Shape) -> bool {
     message.children().iter().any(|part| matches!(part.geometry, Geometry::Circle(..)))
 }
 
+fn messages(cluster: &ClusterPicture, view: &View, time: f64) -> Vec<Shape> {
+    cluster.messages(view, TrafficFrame { time, pace: Pace::Smooth, losses: &[], linger: 0.0, selection: None }, &[])
+}
+
+/// Counts the frames of a run in which nodes, logs or other labels overlap at least 30 % of a message's label.
+pub struct LabelCoverage {
+    space: Space,
+    details: Details,
+    labelled: u32,
+    covered: u32,
+}
+
+impl LabelCoverage {
+    pub fn new(space: Space, details: Details) -> Self {
+        Self { space, details, labelled: 0, covered: 0 }
+    }
+
+    pub fn add_frame(&mut self, view: &View, time: f64) {
+        if view.messages.is_empty() {
+            return;
+        }
+        let layout = Layout::scrollable(self.space, &self.details.cast(view));
+        let cluster = ClusterPicture::new(view, layout, self.details, false);
+        let mut shapes = messages(&cluster, view, time);
+        let count = shapes.len();
+        shapes.extend(cluster.nodes(&Highlights::default()));
+        // A shape can only be covered by those that are painted after it.
+        let shares = (0..count).filter_map(|index| coverage(&shapes[index..=index], &shapes[index + 1..]));
+        if let Some(worst) = shares.reduce(f64::max) {
+            self.labelled += 1;
+            self.covered += u32::from(worst >= 0.3);
+        }
+    }
+
+    /// Asserts that at most 5 % of the frames with a label have a covered one.
+    pub fn assert_rare(&self, case: &str) {
+        let Self { labelled, covered, space, .. } = self;
+        let report = format!("{case}, {} wide: {covered} of {labelled} frames", space.size.width);
+        println!("{report}");
+        assert!(*labelled >= 10 && covered * 20 <= *labelled, "{report}");
+    }
+}
+
 /// Returns all layout defects in the cluster picture of a view.
 fn flaws(view: &View, time: Time, space: Space, details: Details) -> Vec<String> {
-    let cluster = ClusterPicture::new(view, Layout::new(space, &details.cast(view)), details, false);
+    let cluster = ClusterPicture::new(view, Layout::scrollable(space, &details.cast(view)), details, false);
+    let space = cluster.layout.space;
     let (layout, time) = (&cluster.layout, time.0 as f64);
     let mut shapes = cluster.background(view, None);
-    let messages =
-        cluster.messages(view, TrafficFrame { time, pace: Pace::Smooth, losses: &[], linger: 0.0, selection: None });
+    let messages = messages(&cluster, view, time);
     let dots_are_behind =
         !messages.iter().skip_while(|message| count(message.children(), "message-name") == 0).any(is_dot);
     shapes.extend(messages);
@@ -84,7 +128,8 @@ fn flaws(view: &View, time: Time, space: Space, details: Details) -> Vec<String>
     demand(!details.roles || count(&shapes, "role") >= view.nodes.len(), "a role is missing".into());
     let notes: usize = view.nodes.values().map(|node| view.notes(node).len()).sum();
     demand(count(&shapes, "role note") >= notes || !layout.sides.is_empty(), "a note is missing".into());
-    demand(layout.radius >= 15.0, format!("the radius is {:.0}", layout.radius));
+    demand(!details.terms || count(&shapes, "term") == view.nodes.len(), "a term is missing".into());
+    demand(layout.radius >= 22.0, format!("the radius is {:.0}", layout.radius));
     for (index, side) in layout.sides.iter().enumerate() {
         let mut others = layout.sides[..index].iter();
         demand(others.all(|other| !other.bounds.grown(20.0).overlaps(side.bounds)), "two sides have no gap".into());
@@ -280,14 +325,54 @@ fn broadcast_messages_do_not_overlap_at_departure() {
     let view = figure.view(at);
     for space in spaces() {
         let layout = Layout::new(space, &Details::default().cast(view));
-        let places: Vec<Point> = super::motion::messages(view, &layout, at.0 as f64, Pace::Smooth)
-            .iter()
-            .map(|message| message.at)
-            .collect();
+        let shapes = messages(&ClusterPicture::new(view, layout.clone(), Details::default(), false), view, at.0 as f64);
+        let labels = shapes.chunks(1).filter(|message| coverage(message, &[]).is_some());
+        assert_eq!(labels.count(), 1, "a broadcast has one label");
+        let position = |shape: &Shape| if let Motion::At(at) = shape.motion { Some(at) } else { None };
+        let places: Vec<Point> = shapes.iter().filter_map(position).collect();
         assert_eq!(places.len(), 4);
         for (index, place) in places.iter().enumerate() {
             assert!(places[..index].iter().all(|other| other.distance(*place) > 20.0), "{space:?}: {places:?}");
             assert!(layout.nodes().all(|(_, node)| node.distance(*place) > layout.radius + RIM), "{space:?}");
         }
+    }
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig { cases: 1_000 / sweep::stride() as u32, ..ProptestConfig::default() })]
+
+    /// Panels can leave the picture any part of the window.
+    #[test]
+    fn nodes_keep_their_size_and_term_in_any_viewport(
+        width in prop_oneof![360..500_u32, 500..=2560_u32],
+        height in 600..=1440_u32,
+        share in 0.0..1.0_f64,
+        sides in prop::collection::vec((0..4_u8, any::<bool>()), 1..=7),
+        is_partitioned: bool,
+        entries: bool,
+        lecture: bool,
+    ) {
+        let mut view = View::default();
+        let nodes = || (1..).map(NodeId).zip(&sides);
+        for (id, (side, is_up)) in nodes() {
+            let liveness = if *is_up { Liveness::Up } else { Liveness::Crashed };
+            view.voters.push(id);
+            view.nodes.insert(id, NodeView { liveness, ..NodeView::default() });
+            for (other, _) in nodes().filter(|(_, other)| is_partitioned && other.0 != *side) {
+                view.cut.insert((Endpoint::Node(id), Endpoint::Node(other)));
+            }
+        }
+        view.clients.insert(ClientId(1), ClientView::default());
+        let window = Size { width: f64::from(width), height: f64::from(height) };
+        let picture = Size { width: (window.width * share).max(360.0), height: window.height * share };
+        let details = Details { entries, ..Details::default() };
+        let layout = Layout::scrollable(Viewport::new(window, lecture).space(picture, details), &details.cast(&view));
+        prop_assert!(layout.radius >= 22.0, "the radius is {}", layout.radius);
+        for (node, at) in layout.nodes() {
+            prop_assert!(Bounds::new(at, 0.0, 0.0).grown(layout.radius).is_within(layout.space.size));
+            prop_assert!(layout.nodes().all(|other| other.0 == node || other.1.distance(at) > 2.0 * layout.radius));
+        }
+        let shapes = ClusterPicture::new(&view, layout, details, false).nodes(&Highlights::default());
+        prop_assert_eq!(count(&shapes, "term"), sides.len());
     }
 }

@@ -27,7 +27,7 @@ pub struct LayoutInputs {
 #[derive(Default)]
 pub struct Transition {
     shown: Option<(LayoutInputs, Shared<ClusterPicture>)>,
-    goal: Option<(Participants, Layout)>,
+    goal: Option<(Participants, Space, Layout)>,
     /// The layout that the animation started from, and its start time in milliseconds.
     left: Option<(Layout, f64)>,
 }
@@ -40,15 +40,15 @@ impl Transition {
         }
         let (cast, space) = (wanted.details.cast(&wanted.view), wanted.space);
         let goal = match self.goal.take() {
-            Some((before, goal)) if before == cast && goal.space == space => goal,
+            Some((before, available, goal)) if before == cast && available == space => goal,
             before => {
                 let count = |cast: &Participants| cast.groups.iter().map(Vec::len).sum::<usize>();
                 let regrouped =
-                    before.is_some_and(|(before, _)| before.groups != cast.groups && count(&before) == count(&cast));
+                    before.is_some_and(|(before, ..)| before.groups != cast.groups && count(&before) == count(&cast));
                 if regrouped && pace == Pace::Smooth {
                     self.left = self.shown.as_ref().map(|(_, cluster)| (cluster.layout.clone(), now));
                 }
-                Layout::new(space, &cast)
+                Layout::scrollable(space, &cast)
             }
         };
         self.left = self.left.take().filter(|(_, since)| now - since < GLIDE_MS);
@@ -57,7 +57,7 @@ impl Transition {
             None => goal.clone(),
         };
         let cluster = Shared::new(ClusterPicture::new(&wanted.view, layout, wanted.details, wanted.weakened));
-        (self.shown, self.goal) = (Some((wanted, cluster.clone())), Some((cast, goal)));
+        (self.shown, self.goal) = (Some((wanted, cluster.clone())), Some((cast, space, goal)));
         cluster
     }
 

@@ -3,7 +3,7 @@
 //! Pure geometry, which the components under `parts` draw. Most of it is shared with figures.
 
 #[cfg(test)]
-mod geometry_tests;
+pub mod geometry_tests;
 pub mod glide;
 pub mod step_lane;
 pub mod viewport;

@@ -65,7 +65,13 @@ impl Viewport {
     /// Whether the log fits below the picture.
     #[must_use]
     pub fn has_two(self) -> bool {
-        self.size.height > SHORT
+        self.size.height > if self.is_phone() { LOW } else { SHORT }
+    }
+
+    /// Whether the logs fit below the pictures of two runs.
+    #[must_use]
+    pub fn has_two_in_pair(self) -> bool {
+        self.size.height > LOW && !self.is_phone()
     }
 
     fn is_roomy(self) -> bool {
@@ -135,7 +141,7 @@ impl Viewport {
             ("narrow", self.is_narrow()),
             ("phone", self.is_phone()),
             ("low", self.size.height <= LOW),
-            ("short", !self.has_two()),
+            ("short", self.size.height <= SHORT),
         ];
         names.into_iter().filter(|(_, holds)| *holds).map(|(name, _)| name).collect()
     }

@@ -2,7 +2,7 @@
 
 use quorumscope_core::quorum::{ByzantineQuorum, majority};
 use quorumscope_core::record::Role;
-use quorumscope_core::types::NodeId;
+use quorumscope_core::types::{NodeId, Term};
 use quorumscope_lab::protocols::ProtocolName;
 use quorumscope_lab::trace::view_model;
 use quorumscope_lab::view::{Liveness, View};
@@ -17,11 +17,12 @@ pub const PAUSE: &str = "Pause";
 pub const PROTOCOL: &str = "Protocol";
 pub const NEXT_STEPS: &str = "Next steps";
 
-/// The links to the rest of the page: fragment, title and description.
-pub const LINKS: [(&str, &str, &str); 3] = [
+/// The links to the rest of the site: URL, title and description.
+pub const LINKS: [(&str, &str, &str); 4] = [
     ("#learn", "Learn", "how it works, step by step"),
     ("#challenges", "Challenges", "be the network, or the traitor"),
     ("#laboratory", "Laboratory", "rewind, inspect and edit any run"),
+    ("docs/explanation/raft.html", "How Raft works", "an article with live figures"),
 ];
 
 /// The lines of the headline.
@@ -94,6 +95,19 @@ pub fn cut_off(view: &View, node: NodeId) -> String {
         leader(view),
         quorum(view)
     )
+}
+
+pub fn two_leaders(view: &View, old: NodeId, new: NodeId, term: Term) -> String {
+    let term = super::stage::term(view, term);
+    format!("{old} and {new} both act as {}. {old} has missed {term}, so it cannot commit new writes.", leader(view))
+}
+
+pub fn stepped_down(view: &View, node: NodeId, term: Term) -> String {
+    format!("{node} has moved on to {}, and has stepped down as {}.", super::stage::term(view, term), leader(view))
+}
+
+pub fn replaced(node: NodeId, value: &str, term: Term) -> String {
+    format!("{node}’s entry {value} from term {} was never committed. The leader’s log has replaced it.", term.0)
 }
 
 pub fn acknowledged(client: &str, value: &str) -> String {

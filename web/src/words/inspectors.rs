@@ -3,7 +3,7 @@
 /// The inspector.
 pub mod inspect {
     /// Shown while nothing is selected.
-    pub const NOTHING: &str = "Click a node, a link, a message or a log entry to see what it knows and why.";
+    pub const NOTHING: &str = "Click a node, a message or a log entry to see what it knows and why.";
     /// Row label for the node's threat level.
     pub const THREAT: &str = "[[threat]]";
     /// Row label for a conviction of Byzantine behaviour.
@@ -379,8 +379,8 @@ pub mod checks {
 
     /// Heading of the folded checks, which all hold.
     #[must_use]
-    pub fn minor(count: usize) -> String {
-        format!("{count} more checks hold")
+    pub fn passed(count: usize) -> String {
+        if count == 1 { "✓ 1 check holds".into() } else { format!("✓ {count} checks hold") }
     }
 
     /// Heading of the folded requests that open client sessions.

@@ -30,13 +30,17 @@ const ICONS = {
 export const icon = (name) =>
   `<svg class="icon${name in ICONS ? "" : " solid"}" data-icon="${name}" viewBox="0 0 16 16" aria-hidden="true"><path d="${ICONS[name] ?? TRANSPORT_ICONS[name]}"/></svg>`;
 
-/** The pages in the header. `about` is the help dialog's intro; `manual` links to the docs. */
+/** The pages in the header. `about` is the help dialog's intro; `manual` links to the docs; `inMenu` puts a page under "More". */
 export const PAGES = {
   learn: {
     title: "Learn",
     path: "#learn",
     about: "A lesson asks what will happen. Make a prediction, then watch the real protocol run.",
     manual: ["Teaching", "docs/how-to/teaching.html"],
+  },
+  challenges: {
+    title: "Challenges",
+    path: "#challenges",
   },
   laboratory: {
     title: "Laboratory",
@@ -53,12 +57,14 @@ export const PAGES = {
   analysis: {
     title: "Your logs",
     path: "analysis.html",
+    inMenu: true,
     about: "This page analyses a cluster's logs. Each mark is a leader change. Drag the lanes to pan; scroll or pinch to zoom.",
     manual: ["How to collect and read logs", "docs/how-to/logs.html"],
   },
   map: {
     title: "Map",
     path: "map.html",
+    inMenu: true,
     about: "The map simulates a federation. Each event is a log entry. Triangles mark actions, and dots mark decisions.",
     manual: ["How to read the map", "docs/reference/map.html"],
   },
@@ -72,6 +78,7 @@ export const PAGES = {
 /** Renders the header. `root` is the laboratory's URL with a trailing slash; `current` is a page name. */
 export function header(root, current) {
   const link = ([page, { title, path }]) => `<a href="${root}${path}" data-page="${page}"${page === current ? ' aria-current="page"' : ""}>${title}</a>`;
+  const links = (inMenu) => Object.entries(PAGES).filter(([, page]) => "inMenu" in page === inMenu).map(link).join("");
   const button = (command, label, content, id = command) =>
     `<button data-command="${command}" data-testid="${id}" aria-label="${label}">${content}</button>`;
   return `<header>
@@ -79,7 +86,7 @@ export function header(root, current) {
       <svg viewBox="0 0 20 20" aria-hidden="true"><path d="M10 1.8A8.2 8.2 0 1 1 3.37 14.82"/><path class="rest" d="M2.21 12.54A8.2 8.2 0 0 1 7.47 2.2"/><circle cx="10" cy="10" r="2.7"/></svg>
       <span>Quorumscope</span>
     </a>
-    <nav class="places" aria-label="Quorumscope">${Object.entries(PAGES).map(link).join("")}</nav>
+    <nav class="places" aria-label="Quorumscope">${links(false)}<details><summary>More</summary><div>${links(true)}</div></details></nav>
     <div class="ends">
       ${button("share", "Share", `${icon("link")}<span>Share</span>`)}
       ${button("lecture", "Lecture mode", icon("lecture"))}

@@ -142,8 +142,12 @@ function openShare() {
 
 // Input
 
+/** The header's "More" menu, if it is open. */
+const openMenu = () => document.querySelector(".places details[open]");
+
 function onClick(event) {
   const { target, detail } = event;
+  if (!target.closest?.(".places summary")) openMenu()?.removeAttribute("open");
   // Following the link to the laboratory from within it would discard the run.
   const isPlain = !(event.ctrlKey || event.metaKey || event.shiftKey);
   if (isPlain && target.matches?.('.places [data-page="laboratory"][aria-current]')) event.preventDefault();
@@ -174,6 +178,10 @@ function onKey(event) {
   if (!headerElement() || !key || event.defaultPrevented || event.isComposing) return;
   const dialog = /** @type {HTMLDialogElement} */ (document.querySelector("dialog[open]"));
   if (dialog) return key === "?" && dialog.dataset.testid === "help" ? dialog.close() : undefined;
+  if (key === "Escape" && openMenu()) {
+    openMenu().querySelector("summary").focus();
+    return openMenu().removeAttribute("open");
+  }
   let command = commandOf(event, keysName());
   if (pageAttribute("blank") === "true") command = "escape";
   else if (key === "Escape" && target.matches(FIELDS)) return target.blur();

@@ -7,7 +7,7 @@ const HUES = 6;
 
 const $ = (id) => document.getElementById(id);
 const input = (id) => /** @type {HTMLInputElement} */ ($(id));
-const hue = (term) => (term === 0 ? 0 : ((term - 1) % HUES) + 1);
+const hue = (term) => (term === 0 && !pbft ? 0 : ((term + HUES - 1) % HUES) + 1);
 const make = (tag, properties, ...children) => {
   const element = Object.assign(document.createElement(tag), properties);
   element.append(...children);
@@ -151,6 +151,7 @@ function schedule() {
   });
 }
 tab.addEventListener("change", schedule);
+tab.addEventListener("change", () => dispatchEvent(new Event(tab.state.problem?.[0] === "not-running" ? "node-failed" : "node-started")), { once: true });
 
 $("naming").onsubmit = (event) => {
   event.preventDefault();

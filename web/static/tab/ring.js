@@ -2,7 +2,7 @@
 // vote, in their middle. A tab does not know which of the others are running.
 
 /** The radii of the ring, and of another node, in the units of the drawing. */
-const [WIDE, HIGH, NODE] = [132, 88, 21];
+const [WIDE, HIGH, NODE] = [132, 88, 24];
 /** Longer names are cut off, in characters. */
 const NAME = 11;
 
@@ -27,20 +27,19 @@ export function showRing({ node, voters = [], leader = null, names = [], cut = [
     return voters.includes(id) ? [WIDE * Math.sin(angle), -HIGH * Math.cos(angle)] : [0, 0];
   };
   const nameOf = (id) => names.find(([named]) => named === id)?.[1] ?? (id < firstTab ? "native" : "tab");
-  const link = (id) => {
+  const cutLink = (id) => {
     const [from, to] = [position(node), position(id)];
-    if (!cut.includes(id)) return shape("path", { class: leader === id || leader === node ? "link leads" : "link", d: `M${from}L${to}` });
     const middle = from.map((start, axis) => start + 0.55 * (to[axis] - start));
     return shape("g", {}, shape("path", { class: "link cut", d: `M${from}L${to}` }), shape("path", { class: "cross", d: `M${middle}m-5-5l10 10m0-10l-10 10` }));
   };
   const peer = (id) => {
-    const body = shape("rect", { x: -NODE, y: -NODE, width: 2 * NODE, height: 2 * NODE, rx: id < firstTab ? 5 : NODE });
+    const body = shape("circle", { r: NODE });
     const crown = id === leader ? [shape("path", { d: "M-6-8l-1-7 4 3 3-5 3 5 4-3-1 7z" })] : [];
     const name = shape("text", { class: "name", y: position(id)[1] < -1 ? -NODE - 6 : NODE + 16 }, shortened(nameOf(id)));
     return shape("g", { class: id === leader ? "peer leads" : "peer", transform: `translate(${position(id)})` }, body, ...crown, shape("text", { y: 7 }, `n${id}`), name);
   };
   const others = voters.filter((id) => id !== node);
-  document.getElementById("peers").replaceChildren(...others.map(link), ...others.map(peer));
+  document.getElementById("peers").replaceChildren(...others.filter((id) => cut.includes(id)).map(cutLink), ...others.map(peer));
   document.getElementById("you").setAttribute("transform", `translate(${position(node)}) scale(${voters.length > 0 ? 0.74 : 1.5})`);
   document.getElementById("ring").setAttribute("aria-label", ["The cluster: you", ...others.map((id) => `n${id} (${nameOf(id)})`)].join(", "));
 }

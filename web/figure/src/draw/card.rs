@@ -1,7 +1,8 @@
 //! Draws a message with its name and contents.
 //!
 //! A message that carries values is drawn as those values. Any other is a pill with its name, filled for a request and
-//! hollow for a response. If the picture has no space for that, the message is a symbol, which the legend explains.
+//! hollow for a response. Only one copy of a broadcast has the name. If the picture has no space for a name, the message
+//! is a symbol, which the legend explains.
 
 use quorumscope_core::record::Endpoint;
 use quorumscope_core::types::{ClientId, RecordId};
@@ -14,8 +15,9 @@ use super::cluster::Details;
 use super::message::{self, REACH};
 use crate::scene::geometry::{Lane, Point};
 use crate::scene::layout::{Layout, RING_LIMIT};
+use crate::scene::route::route;
 use crate::shape::colour::{BACKGROUND, SOFT};
-use crate::shape::{Colour, Shape, fill, font, tint};
+use crate::shape::{Bounds, Colour, Shape, extent, fill, font, tint};
 
 /// The maximum number of messages drawn. Any more would only overlap.
 const MAX_MESSAGES: usize = 400;
@@ -36,6 +38,9 @@ pub(super) struct Card {
     pub shapes: Vec<Shape>,
     /// The width and height, without any text above or below.
     pub size: (f64, f64),
+    /// The box around all shapes, if they include a name or a value that nothing should cover.
+    pub label: Option<Bounds>,
+    pub lane: Lane,
     pub colour: Colour,
     /// The opacity of the arrow along the message's path. Routine messages have none.
     pub arrow: Option<f64>,
@@ -52,15 +57,15 @@ struct InFlight<'a> {
     label: MessageLabel,
 }
 
-/// Draws the messages in flight.
-pub(super) fn all(view: &View, layout: &Layout, details: Details) -> Vec<Card> {
+/// Draws the messages in flight. Their routes avoid `labels`.
+pub(super) fn all(view: &View, layout: &Layout, labels: &[Bounds], details: Details) -> Vec<Card> {
     let mut flights = Vec::new();
     for (key, message) in view.messages.iter().take(MAX_MESSAGES) {
         let shares_link = |other: &InFlight<'_>| (other.message.from, other.message.to) == (message.from, message.to);
         if is_congested(view) && flights.iter().any(shares_link) {
             continue;
         }
-        let Some(lane) = layout.lane(message.from, message.to) else { continue };
+        let Some(lane) = route(layout, labels, message.from, message.to) else { continue };
         let display = view_model::message(&message.content);
         let label = view_model::message_label(view, message, &display);
         if details.heartbeats || !label.name.is_empty() {
@@ -71,8 +76,12 @@ pub(super) fn all(view: &View, layout: &Layout, details: Details) -> Vec<Card> {
     // The names of a broadcast's copies would overlap, so only the outermost copy has one.
     let is_outermost = |flight: &InFlight<'_>| {
         let rank = |flight: &InFlight<'_>| ((flight.lane.to.x - flight.lane.from.x).abs() as u32, flight.key);
-        let is_copy =
-            |other: &&InFlight<'_>| other.message.from == flight.message.from && other.label.name == flight.label.name;
+        let is_copy = |other: &&InFlight<'_>| {
+            other.message.from == flight.message.from
+                && other.label.name == flight.label.name
+                && other.display.vote_tag == flight.display.vote_tag
+                && other.display.glyph == flight.display.glyph
+        };
         flights.iter().filter(is_copy).all(|other| rank(other) <= rank(flight))
     };
     let card = |flight| draw(flight, view, (layout, details), tags.tag(&flight.display), is_outermost(flight));
@@ -91,12 +100,11 @@ fn draw(
     is_named: bool,
 ) -> Card {
     let InFlight { key, message, lane, display, label } = flight;
-    let client = label.values.iter().find_map(|value| value.client).or(label.client);
-    let colour = details.colour(view, client, display.term);
+    let colour = details.colour(view, display.term);
     let scale = (layout.radius / 33.0).clamp(0.62, 1.0) * (layout.space.font_size / 12.0).clamp(1.0, 1.35);
     let symbol = |kind: MessageKind, shape: Shape, arrow| {
         let size = (2.0 * REACH * scale, 2.0 * REACH * scale);
-        Card { key: *key, shapes: vec![shape], size, colour, arrow, symbol: Some(kind) }
+        Card { key: *key, shapes: vec![shape], size, label: None, lane: *lane, colour, arrow, symbol: Some(kind) }
     };
     if label.name.is_empty() {
         let dot = Shape::circle(Point::default(), 4.2 * scale, fill(BACKGROUND).stroke(colour, 1.9 * scale));
@@ -128,16 +136,23 @@ fn draw(
         card.shapes.extend(display.chunk.map(|ChunkRange { offset, bytes, total }| {
             caption(&format!("{offset}–{} of {total} B", offset.saturating_add(bytes)), REACH * scale + letters)
         }));
+        card.label = extent(&card.shapes);
         return card;
     }
 
     // The letter of a tag tells two conflicting proposals apart.
     let tag = tag.filter(|tag| tag.ends_with(char::is_uppercase));
     let name = tag.as_ref().map_or_else(|| label.name.clone(), |tag| format!("{} {tag}", label.name));
+    if label.values.is_empty() && !is_named && !is_crowded && !display.kind.is_response() {
+        // The copies of conflicting votes keep their letter.
+        let letter = tag.as_ref().and_then(|tag| tag.get(tag.len() - 1..));
+        let (shapes, size) = pill(letter.unwrap_or_default(), display, colour, letters * 0.8);
+        return Card { key: *key, shapes, size, label: None, lane: *lane, colour, arrow, symbol: None };
+    }
     let (mut shapes, size) = if label.values.is_empty() {
         pill(&name, display, colour, letters)
     } else {
-        let of_value = |client| details.colour(view, client, display.term.filter(|_| details.terms));
+        let of_value = |_| colour;
         values(label, &of_value, letters, length)
     };
     let is_between_nodes = matches!((message.from, message.to), (Endpoint::Node(_), Endpoint::Node(_)));
@@ -146,7 +161,7 @@ fn draw(
     }
     // A value is worth covering most of a short link.
     if !is_crowded && size.0 <= length * if label.values.is_empty() { 1.25 } else { 2.5 } {
-        return Card { key: *key, shapes, size, colour, arrow, symbol: None };
+        return Card { key: *key, label: extent(&shapes), shapes, size, lane: *lane, colour, arrow, symbol: None };
     }
     let mut card = symbol(display.kind, message::symbol(display, colour, Point::default(), scale), arrow);
     card.shapes.extend(tag.map(message::tag));
@@ -163,7 +178,7 @@ fn pill(name: &str, display: &MessageDisplay, colour: Colour, letters: f64) -> (
     };
     let bold = font(ink, letters).bold();
     let text = bold.fit(&format!("{sign}{name}"), letters * MAX_TEXT);
-    let (width, height) = (bold.width(&text) + letters * 0.9, letters * 1.6);
+    let (width, height) = (bold.width(&text).max(letters * 1.3) + letters * 0.9, letters * 1.6);
     let plate = Shape::rect(
         Point::new(-width / 2.0, -height / 2.0),
         (width, height),

@@ -9,7 +9,7 @@ use crate::scene::geometry::Point;
 use crate::scene::layout::{Layout, NARROW};
 use crate::scene::occupancy::Occupancy;
 use crate::shape::colour::{ACCENT, BACKGROUND, BAD, FOREGROUND, GOOD, SOFT, WARN};
-use crate::shape::{Bounds, Colour, Font, Selection, Shape, fill, font, tint};
+use crate::shape::{Bounds, Font, Selection, Shape, fill, font, tint};
 
 /// A head and shoulders. The shoulders end on the x axis and are 20 units wide.
 const PERSON: &str = "M-10 0a10 9 0 0 1 20 0ZM0-10.5a5.2 5.2 0 1 1 .01 0Z";
@@ -35,19 +35,13 @@ pub(super) fn bounds(id: ClientId, at: Point, layout: &Layout, details: Details)
     Bounds::new(at, 0.0, 0.0).grown(layout.client).with(Bounds::of_text(baseline, &text, font))
 }
 
-pub(super) fn draw(
-    (id, at): (ClientId, Point),
-    colour: Colour,
-    layout: &Layout,
-    details: Details,
-    selected: bool,
-) -> Shape {
+pub(super) fn draw((id, at): (ClientId, Point), layout: &Layout, details: Details, selected: bool) -> Shape {
     let (half, (baseline, text, font)) = (layout.client, name(id, at, layout, details));
     let Bounds { from, to } = bounds(id, at, layout, details);
     let paint = if selected { tint(BACKGROUND, 0.0).stroke(ACCENT, 1.5) } else { tint(BACKGROUND, 0.0) };
     let plate = Shape::rect(from, (to.x - from.x, to.y - from.y), 5.0, paint);
     let feet = baseline.moved(0.0, -font.size * 0.95);
-    let person = Shape::glyph(PERSON, feet, (feet.y - at.y + half - 1.0) / 21.0, fill(colour));
+    let person = Shape::glyph(PERSON, feet, (feet.y - at.y + half - 1.0) / 21.0, fill(SOFT));
     let label = format!("client {text}");
     let client = Shape::group(vec![plate, person, Shape::text(baseline, text, font).label()]);
     let client = client.class("client").test(format!("client-{id}")).key(id.to_string());
@@ -65,8 +59,8 @@ pub(super) fn requests(view: &View, layout: &Layout, details: Details, floor: &m
     let mut bubbles = Vec::new();
     for (id, at) in layout.clients() {
         let Some(operation) = view.clients.get(&id).and_then(ClientView::latest_request) else { continue };
-        let (status, colour) = (view_model::request_status(operation), details.colour(view, Some(id), None));
-        let bubble = bubble(&status, colour, bounds(id, at, layout, details), layout, floor);
+        let status = view_model::request_status(operation);
+        let bubble = bubble(&status, bounds(id, at, layout, details), layout, floor);
         bubbles.extend(
             bubble.map(|bubble| bubble.class("request").test(format!("request-{id}")).key(format!("request {id}"))),
         );
@@ -74,13 +68,7 @@ pub(super) fn requests(view: &View, layout: &Layout, details: Details, floor: &m
     bubbles
 }
 
-fn bubble(
-    status: &RequestStatus,
-    colour: Colour,
-    client: Bounds,
-    layout: &Layout,
-    floor: &mut Occupancy,
-) -> Option<Shape> {
+fn bubble(status: &RequestStatus, client: Bounds, layout: &Layout, floor: &mut Occupancy) -> Option<Shape> {
     let (size, letters) = (layout.space.size, (layout.space.font_size * 0.9).max(10.5));
     let (sign, state_colour) = match status.glyph {
         // A read can succeed and still return a stale value, so its result gets no check mark.
@@ -92,7 +80,7 @@ fn bubble(
     };
     let waits = if status.glyph.is_none() { "…" } else { "" };
     let lines = [
-        (status.request.clone(), font(if colour == SOFT { FOREGROUND } else { colour }, letters).bold()),
+        (status.request.clone(), font(FOREGROUND, letters).bold()),
         (
             format!("{sign}{}{waits}", status.state),
             Font { bold: status.glyph.is_some(), ..font(state_colour, letters) },
@@ -120,7 +108,7 @@ fn bubble(
         .find(|bounds| floor.is_free(*bounds, picture))?;
     floor.boxes.push(bounds);
 
-    let paint = fill(BACKGROUND).stroke(colour, 1.4);
+    let paint = fill(BACKGROUND).stroke(SOFT, 1.4);
     let mut shapes = vec![Shape::rect(
         bounds.from,
         (width, height),

@@ -16,12 +16,12 @@ use super::log_tail::LogTailRows;
 use super::{card, client, labels, node, node_set, violation};
 use crate::scene::geometry::Point;
 use crate::scene::glyph;
-use crate::scene::layout::{Layout, PartitionSide, RIM, RING_LIMIT};
+use crate::scene::layout::{Layout, PartitionSide, RIM};
 use crate::scene::occupancy::{Occupancy, PlacementRequest};
 use crate::scene::ring::{self, LaneShape, LaneState, NodeShape};
 use crate::scene::sides::{self, QuorumCheck};
 use crate::shape::colour::{ACCENT, BACKGROUND, BAD, FAINT, GOOD, LINE, MUTED};
-use crate::shape::{Bounds, Colour, Layer, Motion, Paint, Selection, Shape, fill, font, stroke, tint};
+use crate::shape::{Bounds, Layer, Motion, Paint, Selection, Shape, fill, font, stroke, tint};
 
 /// The items that the user has selected or highlighted.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -43,8 +43,8 @@ pub struct ClusterPicture {
     pub details: Details,
     pub(super) floor: Occupancy,
     pub(super) cards: Vec<Card>,
-    /// The colour of each client of the layout.
-    clients: Vec<Colour>,
+    /// The boxes of the nodes' labels and logs, which routes avoid.
+    pub(super) labels: Vec<Bounds>,
     nodes: Vec<(NodeShape, Vec<Shape>)>,
     /// Annotations below the messages, and above the nodes.
     below: Vec<Shape>,
@@ -91,9 +91,10 @@ impl ClusterPicture {
             .unwrap_or_else(|| arranged((false, false)));
         let violation = violation::draw(view, &layout, details, &mut floor);
         let sets = if details.quorums { node_set::draw(view, &layout, details, &mut floor) } else { Layers::default() };
+        let boxes: Vec<Bounds> = labels.iter().filter_map(|label| label.bounds).collect();
         Self {
-            cards: card::all(view, &layout, details),
-            clients: layout.clients().map(|(id, _)| details.colour(view, Some(id), None)).collect(),
+            cards: card::all(view, &layout, &boxes, details),
+            labels: boxes,
             nodes: shapes.into_iter().zip(labels.into_iter().map(|label| label.shapes)).collect(),
             verdicts: layout.sides.iter().map(|side| sides::verdict(view, &side.nodes, weakened)).collect(),
             captioned: details.commits || !weakened,
@@ -128,9 +129,13 @@ impl ClusterPicture {
             boxes.push(Shape::path(glyph::cross(at, half), stroke(BAD, 3.0)));
         }
         let sides = Shape::group(boxes);
-        // In a large cluster, open links would clutter the picture. Links across a partition are implied by the gap.
+        let selected = match selection {
+            Some(Selection::Node(node) | Selection::Link(node, _)) if self.details.actions => Some(node),
+            Some(_) | None => None,
+        };
+        // Only the selected node shows its open links. Links across a partition are implied by the gap.
         let is_drawn = |link: &LaneShape| match link.state {
-            LaneState::Open | LaneState::Idle => self.details.links && view.nodes.len() <= RING_LIMIT,
+            LaneState::Open | LaneState::Idle => selected == Some(link.from) || selected == Some(link.to),
             LaneState::Cut | LaneState::CutOneWay => true,
             LaneState::Apart => false,
         };
@@ -145,9 +150,9 @@ impl ClusterPicture {
     #[must_use]
     pub fn nodes(&self, pointed: &Highlights) -> Vec<Shape> {
         let (layout, mut shapes) = (&self.layout, Vec::new());
-        for ((id, at), colour) in layout.clients().zip(&self.clients) {
+        for (id, at) in layout.clients() {
             let selected = pointed.selection == Some(Selection::Client(id));
-            shapes.push(client::draw((id, at), *colour, layout, self.details, selected));
+            shapes.push(client::draw((id, at), layout, self.details, selected));
         }
         shapes.extend(self.nodes.iter().map(|(shape, words)| node::node(shape, words, layout, self.details, pointed)));
         let sides = layout.sides.iter().zip(&self.verdicts).filter(|_| layout.settled >= 1.0 && self.captioned);
@@ -233,8 +238,8 @@ impl ClusterPicture {
 /// Draws one direction of a link. A wide, invisible stroke serves as the click target.
 fn link(LaneShape { from, to, lane, state }: &LaneShape, selected: bool) -> Shape {
     let (paint, blade) = match state {
-        LaneState::Open => (stroke(LINE, 1.0).opacity(0.55), None),
-        LaneState::Idle => (stroke(LINE, 1.0).opacity(0.55).dashed(1.0, 7.0), None),
+        LaneState::Open => (stroke(LINE, 1.0), None),
+        LaneState::Idle => (stroke(LINE, 1.0).dashed(1.0, 7.0), None),
         LaneState::Cut | LaneState::Apart => (stroke(FAINT, 1.0).dashed(2.0, 5.0), Some("M0-6v12")),
         LaneState::CutOneWay => (stroke(BAD, 1.1).dashed(2.0, 5.0), Some(glyph::BLADE)),
     };

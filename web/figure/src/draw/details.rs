@@ -1,6 +1,6 @@
 //! The optional elements of the cluster picture, and what its colours mean.
 
-use quorumscope_core::types::{ClientId, Term};
+use quorumscope_core::types::Term;
 use quorumscope_lab::view::View;
 
 use crate::scene::layout::Participants;
@@ -11,13 +11,13 @@ use crate::shape::colour::{SOFT, TERMS};
 /// The optional elements of the picture, which a lesson can show or hide. The default is what the web app shows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Details {
-    /// The term of each node, as a number and a hue. Without it, a hue shows the client that a value comes from.
+    /// The term of each node, as a number and a hue. Without it, all terms have one hue.
     pub terms: bool,
     /// Crowns, votes and role names. A node that is down is always marked as such.
     pub roles: bool,
     /// The timers.
     pub timers: bool,
-    /// The disks.
+    /// A disk on each node that is writing.
     pub disks: bool,
     /// The clients and their messages.
     pub clients: bool,
@@ -32,8 +32,6 @@ pub struct Details {
     pub entries: bool,
     /// The nodes that back a value or a leader, as sets with their overlap.
     pub quorums: bool,
-    /// The links that are not cut.
-    pub links: bool,
     /// Names such as Ann and Bob for the clients. The clients of a live cluster keep their ids.
     pub client_names: bool,
     /// The legend.
@@ -59,7 +57,6 @@ impl Default for Details {
             commits: true,
             entries: false,
             quorums: false,
-            links: true,
             client_names: true,
             legend: true,
             actions: true,
@@ -95,14 +92,12 @@ impl Details {
         }
     }
 
-    /// The colour of something that concerns `client` and happens in `term`. One picture uses hues either for terms
-    /// or for clients, never for both.
-    pub(super) fn colour(self, view: &View, client: Option<ClientId>, term: Option<Term>) -> Colour {
-        match (self.terms, client, term) {
-            (true, _, Some(term)) => TERMS[hue_in(view, term) as usize],
-            (false, Some(client), _) => Colour::of_client(client),
-            (false, None, Some(_)) => TERMS[1],
-            (true, _, None) | (false, None, None) => SOFT,
+    /// The colour of something that belongs to `term`. Clients and their messages have no term, and are grey.
+    pub(super) fn colour(self, view: &View, term: Option<Term>) -> Colour {
+        match term {
+            Some(term) if self.terms => TERMS[hue_in(view, term) as usize],
+            Some(_) => TERMS[1],
+            None => SOFT,
         }
     }
 }

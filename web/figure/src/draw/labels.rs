@@ -16,7 +16,7 @@ use crate::scene::occupancy::{Occupancy, PlacementRequest};
 use crate::scene::ring::NodeShape;
 use crate::scene::sides::QuorumCheck;
 use crate::shape::colour::{BAD, FOREGROUND, GOOD, MUTED, SOFT};
-use crate::shape::{Font, Shape, font};
+use crate::shape::{Bounds, Font, Shape, font};
 
 /// The line height, as a multiple of the font size.
 const LEADING: f64 = 1.22;
@@ -37,6 +37,8 @@ struct LabelLine {
 /// A node's label, relative to the node's centre.
 pub(super) struct NodeLabel {
     pub shapes: Vec<Shape>,
+    /// The space that the label occupies in the picture.
+    pub bounds: Option<Bounds>,
     /// Whether the role, the notes and the log have found space.
     pub is_complete: bool,
 }
@@ -59,7 +61,7 @@ pub(super) fn of_node(
     lines.splice(..0, name.filter(|name| !name.is_empty()).map(named));
     lines.retain(|line| (notes && !details.entries) || line.class != "role note");
     let Some(at) = layout.goal(shape.id).filter(|_| !lines.is_empty() || logs.is_some()) else {
-        return NodeLabel { shapes: Vec::new(), is_complete: true };
+        return NodeLabel { shapes: Vec::new(), bounds: None, is_complete: true };
     };
     let (within, mut middle) = layout.home(shape.id);
     let mut outward = 0.0;
@@ -91,7 +93,7 @@ pub(super) fn of_node(
             Some((floor.beside(request, (width, height))?, lines, count, scale))
         });
     let Some((bounds, placed, count, scale)) = found else {
-        return NodeLabel { shapes: Vec::new(), is_complete: false };
+        return NodeLabel { shapes: Vec::new(), bounds: None, is_complete: false };
     };
     let is_complete = lines[count..].iter().all(|line| line.class == "role value");
     floor.boxes.push(bounds);
@@ -112,7 +114,7 @@ pub(super) fn of_node(
     let (width, height) = log_size(scale);
     let corner = Point::new(bounds.center().x - width / 2.0 - at.x, bounds.to.y - height - at.y);
     shapes.extend(logs.map(|logs| logs.draw(shape.id, corner, layout.space.font_size * scale)));
-    NodeLabel { shapes, is_complete }
+    NodeLabel { shapes, bounds: Some(bounds), is_complete }
 }
 
 fn lines(view: &View, shape: &NodeShape, letters: f64, details: Details) -> Vec<LabelLine> {

@@ -45,8 +45,7 @@ impl LogTailRows {
         {
             columns.remove(if column(last).all(|slot| *slot == LogSlot::Empty) { columns.len() - 1 } else { 0 });
         }
-        let coloured =
-            |slot: &LogSlot| (slot.clone(), details.colour(view, slot.value().and_then(|value| value.client), None));
+        let coloured = |slot: &LogSlot| (slot.clone(), details.colour(view, None));
         Self {
             rows: tails.iter().map(|(node, slots)| (*node, slots.iter().map(coloured).collect())).collect(),
             columns,

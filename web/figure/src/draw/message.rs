@@ -5,17 +5,11 @@ use quorumscope_lab::trace::view_model::{self, MessageDisplay, MessageKind};
 use crate::scene::geometry::Point;
 use crate::scene::glyph;
 use crate::scene::layout::Anchor;
-use crate::shape::colour::{BACKGROUND, FOREGROUND, MUTED, SOFT};
+use crate::shape::colour::{BACKGROUND, FOREGROUND, MUTED};
 use crate::shape::{Colour, Shape, fill, font, stroke};
 
 /// The radius of a message symbol at full scale, in pixels.
 pub const REACH: f64 = 13.5;
-
-/// The colour of a message: that of its term, or grey for a client message.
-#[must_use]
-pub fn colour(display: &MessageDisplay) -> Colour {
-    display.term.map_or(SOFT, Colour::of)
-}
 
 /// Draws the symbol of a message in `colour`.
 #[must_use]

@@ -1,7 +1,7 @@
 //! Draws a node.
 //!
-//! The name and term are inside the circle, where nothing can cover them. The outline shows the role, and the colour
-//! shows the term. All shapes are relative to the node's centre.
+//! The name, role and term are inside the circle, where nothing can cover them. The outline also shows the role, and
+//! the colour the term. All shapes are relative to the node's centre.
 
 use quorumscope_lab::trace::members::MemberStatus;
 use quorumscope_lab::trace::view_model::{self, RingStyle};
@@ -9,8 +9,8 @@ use quorumscope_lab::trace::view_model::{self, RingStyle};
 use super::cluster::{Details, Highlights};
 use crate::scene::geometry::Point;
 use crate::scene::glyph;
-use crate::scene::layout::{Layout, RIM};
-use crate::scene::ring::{DiskState, NodeShape, VoteDot, status_name};
+use crate::scene::layout::{Layout, MIN_RADIUS, RIM};
+use crate::scene::ring::{NodeShape, VoteDot, status_name};
 use crate::shape::colour::{ACCENT, BACKGROUND, BAD, FAINT, FOREGROUND, MUTED, SOFT, SURFACE, TERMS, WARN};
 use crate::shape::{Colour, Font, Motion, Paint, Selection, Shape, fill, font, stroke, tint};
 
@@ -37,7 +37,7 @@ pub(super) fn node(
         RingStyle::Plain
     };
     let colour = TERMS[if details.terms { shape.hue as usize } else { 1 }];
-    let radius = if ring == RingStyle::Small { full * 0.84 } else { full };
+    let radius = if ring == RingStyle::Small { (full * 0.88).max(full.min(MIN_RADIUS)) } else { full };
     let (selected, chosen) = (pointed.selection.and_then(Selection::node) == Some(id), pointed.chosen.contains(&id));
     let halo = match (chosen, selected) {
         (true, _) => stroke(ACCENT, 2.5).dashed(5.0, 5.0),
@@ -86,18 +86,19 @@ fn outline(ring: RingStyle, part: MemberStatus, colour: Colour) -> Paint {
     }
 }
 
-/// Whether a node's role is written inside its circle, which leaves the space next to it to its log.
+/// Whether a node's role fits inside its circle. Otherwise it is a part of the label beside the node.
 pub(super) fn has_role_inside(shape: &NodeShape, layout: &Layout, details: Details) -> bool {
     // Measure a long role too, so that the label does not move when a follower campaigns.
-    let fits = |role: &str| role_font(layout).width(role) <= layout.radius * 1.7;
-    details.entries && details.roles && !details.terms && fits("candidate") && fits(&shape.status_label())
+    let fits = |role: &str| small_font(layout).width(role) <= layout.radius * 1.74;
+    details.roles && fits("candidate") && fits(&shape.status_label())
 }
 
-fn role_font(layout: &Layout) -> Font {
-    font(SOFT, (layout.space.font_size * 0.82).max(10.0))
+/// The font of the role and the term.
+fn small_font(layout: &Layout) -> Font {
+    font(SOFT, (layout.space.font_size * 0.9).max(layout.radius * 0.25).min(layout.radius * 0.6))
 }
 
-/// Draws the inside of a node. From top to bottom: the role icon, the name and the term.
+/// Draws the inside of a node. From top to bottom: the role icon, the name, the role and the term.
 fn inside(
     shape: &NodeShape,
     (ring, colour): (RingStyle, Colour),
@@ -112,38 +113,41 @@ fn inside(
         RingStyle::Crossed => (MUTED, SOFT),
         RingStyle::Plain | RingStyle::Dashed | RingStyle::Small | RingStyle::Paused => (FOREGROUND, SOFT),
     };
-    let name = font(strong, (radius * 0.5).max(letters).min(radius * 0.85)).bold();
-    let small = font(soft, (radius * 0.3).max(letters * 0.9));
     let has_role = has_role_inside(shape, layout, details);
-    // An acceptor's label already shows its full ballot.
-    let has_term = details.terms && !down && shape.notes.is_empty() && radius >= letters * 1.5;
-    let baseline = if has_term || has_role || down { radius * 0.06 } else { name.size * 0.36 };
-    let mut drawn = vec![Shape::text(Point::new(0.0, baseline), shape.id.to_string(), name).class("name").label()];
-    if has_term {
+    // In multiples of the radius: the size of the name, its baseline, and the height of the icon above the centre.
+    let (size, baseline, icon) = match (has_role, details.terms) {
+        (true, true) => (0.42, -0.11, 0.7),
+        (false, false) => (0.5, 0.2, 0.6),
+        (true, false) | (false, true) => (0.5, 0.08, 0.62),
+    };
+    let name = font(strong, (radius * size).max(letters).min(radius * 0.66)).bold();
+    let small = Font { colour: soft, ..small_font(layout) };
+    let mut at = Point::new(0.0, radius * baseline);
+    let mut drawn = vec![Shape::text(at, shape.id.to_string(), name).class("name").label()];
+    at.y += name.size * 0.2 + small.size * 0.78 + radius * 0.02;
+    if has_role {
+        let is_faulty = down || (shape.is_byzantine && ring != RingStyle::Crowned);
+        let role = Font { colour: if is_faulty { BAD } else { soft }, ..small };
+        drawn.push(Shape::text(at, shape.status_label(), role).class("role").label());
+        at.y += small.size * 1.05;
+    }
+    if details.terms {
+        let chord = 2.0 * (radius * radius - at.y * at.y).max(0.0).sqrt();
         let number = shape.term.within_instance().0.to_string();
-        let term =
-            shape.term_label.rsplit(", ").next().filter(|term| small.width(term) <= radius * 1.56).unwrap_or(&number);
-        let at = Point::new(0.0, baseline + name.size * 0.2 + small.size * 0.78 + radius * 0.03);
+        let term = shape.term_label.rsplit(", ").next().filter(|term| small.width(term) <= chord).unwrap_or(&number);
         let text = Shape::text(at, term, small).class("term");
         drawn.push(match &pointed.term {
             Some((word, _)) => text.with("data-word", word).with("data-drawn", ""),
             None => text,
         });
     }
-    if has_role {
-        let role = Font { colour: if down { BAD } else { soft }, ..role_font(layout) };
-        let at = Point::new(0.0, baseline + name.size * 0.25 + role.size * 0.85);
-        drawn.push(Shape::text(at, shape.status_label(), role).class("role").label());
-    }
-    let top = Point::new(0.0, -radius * 0.6);
+    let top = Point::new(0.0, -radius * icon);
     drawn.extend(match ring {
-        RingStyle::Crowned => Some(Shape::glyph(glyph::CROWN, top, radius / 46.0, fill(BACKGROUND)).class("crown")),
+        RingStyle::Crowned => Some(Shape::glyph(glyph::CROWN, top, radius / 52.0, fill(BACKGROUND)).class("crown")),
         RingStyle::Crossed => {
-            let (at, half) =
-                if has_role { (top, radius * 0.15) } else { (Point::new(0.0, radius * 0.5), radius * 0.22) };
-            Some(Shape::path(glyph::cross(at, half), stroke(BAD, (radius * 0.08).max(3.0))))
+            Some(Shape::path(glyph::cross(top, radius * 0.13), stroke(BAD, (radius * 0.07).max(2.4))))
         }
-        RingStyle::Paused => Some(Shape::glyph("M-4-5v9M4-5v9", top, radius / 38.0, stroke(FOREGROUND, 3.0))),
+        RingStyle::Paused => Some(Shape::glyph("M-4-5v9M4-5v9", top, radius / 44.0, stroke(FOREGROUND, 3.0))),
         RingStyle::Small if shape.part == MemberStatus::Observer => {
             Some(Shape::glyph(glyph::EYE, top, radius / 32.0, stroke(colour, 1.5)))
         }
@@ -160,7 +164,7 @@ fn votes(votes: &[VoteDot], radius: f64, colour: Colour) -> impl Iterator<Item =
     let step = (2.4 / votes.len() as f64).min(0.4);
     let (first, size) = (-core::f64::consts::FRAC_PI_2 - step * (votes.len() as f64 - 1.0) / 2.0, radius * step * 0.27);
     votes.iter().enumerate().map(move |(index, vote)| {
-        let at = CENTER.polar(first + step * index as f64, radius * 0.72);
+        let at = CENTER.polar(first + step * index as f64, radius * 0.76);
         match vote {
             VoteDot::Granted => Shape::circle(at, size, fill(colour).stroke(colour, 1.2)).class("vote have"),
             VoteDot::InFlight => Shape::circle(at, size, tint(colour, 0.4).stroke(colour, 1.2)).class("vote coming"),
@@ -200,8 +204,8 @@ fn icons(shape: &NodeShape, colour: Colour, radius: f64, details: Details) -> Ve
         Shape::placed(at, scale, shapes)
     };
     let mut signs = Vec::new();
-    if details.disks {
-        signs.push(sign(DISK, disk(shape.disk)).class("disk").class_if(shape.disk == DiskState::Writing, "writing"));
+    if details.disks && shape.is_writing {
+        signs.push(sign(DISK, disk()).class("disk"));
     }
     if let Some(threat) = &shape.threat {
         signs.push(sign(METER, meter(threat.step)).class("meter"));
@@ -242,14 +246,10 @@ fn badge(part: MemberStatus) -> Option<&'static str> {
     }
 }
 
-/// Draws the disk icon.
-fn disk(disk: DiskState) -> Vec<Shape> {
-    let plain = fill(BACKGROUND).stroke(MUTED, 1.2);
-    let (side, top) = match disk {
-        DiskState::Synced => (plain, plain),
-        DiskState::Writing => (fill(SOFT).stroke(SOFT, 1.2), fill(FOREGROUND).stroke(SOFT, 1.2)),
-        DiskState::Down => (plain.dashed(1.0, 3.0), plain.dashed(1.0, 3.0)),
-    };
+/// Draws the icon of a disk write in progress.
+fn disk() -> Vec<Shape> {
+    let side = fill(SOFT).stroke(SOFT, 1.2);
+    let top = fill(BACKGROUND).stroke(SOFT, 1.2);
     vec![Shape::path("M-9-3v6a9 3 0 0 0 18 0v-6", side), Shape::path("M-9-3a9 3 0 0 0 18 0a9 3 0 0 0-18 0", top)]
 }
 

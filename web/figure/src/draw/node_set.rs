@@ -9,7 +9,7 @@ use super::cluster::{Details, Layers};
 use crate::scene::geometry::{Point, atan2};
 use crate::scene::layout::{Layout, RIM};
 use crate::scene::occupancy::Occupancy;
-use crate::shape::colour::{BACKGROUND, FOREGROUND, SOFT};
+use crate::shape::colour::{BACKGROUND, FOREGROUND};
 use crate::shape::{Bounds, Colour, Shape, fill, font, stroke};
 
 /// Draws the sets of `view`, and reserves the space of their captions in `floor`.
@@ -20,10 +20,11 @@ pub(super) fn draw(view: &View, layout: &Layout, details: Details, floor: &mut O
     if matches!(&sets[..], [only] if only.nodes.len() == view.nodes.len()) {
         return layers;
     }
-    for (rank, NodeSet { nodes, predicate, client, term }) in sets.iter().enumerate() {
-        // Rival candidates share a term, and rival values may share a client.
-        let colour = Some(details.colour(view, *client, *term)).filter(|colour| !colours.contains(colour));
-        colours.push(colour.unwrap_or(if colours.contains(&SOFT) { FOREGROUND } else { SOFT }));
+    for (rank, NodeSet { nodes, predicate, term, .. }) in sets.iter().enumerate() {
+        let term = term.or_else(|| Some(view.nodes.get(nodes.first()?)?.status.term));
+        let colour = details.colour(view, term);
+        // Rival candidates and conflicting values can share a term.
+        colours.push(if colours.contains(&colour) { FOREGROUND } else { colour });
         layers.below.push(hull(nodes, layout, colours[rank], rank));
         let text = format!("{} of {voters} {predicate}", nodes.len());
         // A caption belongs to the part of its set that the other set does not cover.

@@ -58,7 +58,7 @@ pub(super) fn shapes(moment: &FrameData<'_>, size: Size, options: &FrameOptions)
     };
     let mut shapes = cluster.background(view, None);
     shapes.extend(cluster.timers(view, moment.time));
-    shapes.extend(cluster.messages(view, now));
+    shapes.extend(cluster.messages(view, now, &[]));
     shapes.extend(cluster.losses(now));
     shapes.extend(cluster.nodes(&Highlights { selection, ..Highlights::default() }));
     if details.legend || details.commits {

@@ -5,16 +5,20 @@ use core::f64::consts::TAU;
 use quorumscope_core::record::{DropReason, Endpoint};
 use quorumscope_core::small_sort;
 use quorumscope_lab::trace::view_model::MessageKind;
-use quorumscope_lab::view::View;
+use quorumscope_lab::view::{MessageView, View};
 
 use super::cluster::ClusterPicture;
-use crate::scene::geometry::Point;
+use crate::scene::geometry::{Lane, Point};
 use crate::scene::glyph;
 use crate::scene::layout::Anchor;
-use crate::scene::motion::{self, Loss, Micros, MovingMessage, Pace};
-use crate::scene::ring::hue_in;
-use crate::shape::colour::{ACCENT, BAD, TERMS, WARN};
-use crate::shape::{Bounds, Colour, Layer, Motion, Paint, Selection, Shape, fill, font, stroke};
+use crate::scene::motion::{self, Loss, Micros, Pace};
+use crate::scene::occupancy::Occupancy;
+use crate::scene::route::displace;
+use crate::shape::colour::{ACCENT, BAD, WARN};
+use crate::shape::{Bounds, Colour, Layer, Motion, Paint, Selection, Shape, extent, fill, font, stroke};
+
+/// The most labels that are moved apart in one frame. More would find no space.
+const MAX_DISPLACED: usize = 32;
 
 /// The per-frame inputs for drawing messages.
 #[derive(Clone, Copy, Debug)]
@@ -38,11 +42,7 @@ impl ClusterPicture {
         let radius = self.layout.radius + 6.0;
         let length = TAU * radius;
         let timer = |(id, left): (_, f64)| {
-            let colour = if self.details.terms {
-                TERMS[hue_in(view, view.nodes.get(&id)?.status.term) as usize]
-            } else {
-                TERMS[1]
-            };
+            let colour = self.details.colour(view, Some(view.nodes.get(&id)?.status.term));
             let paint = if left < 0.12 { stroke(colour, 4.2) } else { stroke(colour, 2.8).opacity(0.75) };
             let circle = Shape::circle(Point::default(), radius, paint.dashed(length, length + 8.0));
             let timer = Shape::turned(self.layout.node(id)?, -90.0, vec![circle]).class("timer");
@@ -52,22 +52,29 @@ impl ClusterPicture {
     }
 
     /// Draws the messages in flight, each on an arrow from its sender to its receiver. `view` must be the view that the
-    /// picture was made from.
+    /// picture was made from. The messages keep clear of the shapes in `overlay`.
     #[must_use]
-    pub fn messages(&self, view: &View, now: TrafficFrame<'_>) -> Vec<Shape> {
+    pub fn messages(&self, view: &View, now: TrafficFrame<'_>, overlay: &[Shape]) -> Vec<Shape> {
         // From back to front: neither an arrow nor a symbol may cover a name or a value.
         let [mut arrows, mut symbols, mut cards] = [const { Vec::new() }; 3];
-        let mut placed = Vec::new();
-        for moving in motion::messages(view, &self.layout, now.time, now.pace) {
-            let Some(card) = self.cards.iter().find(|card| card.key == moving.key) else { continue };
-            let (id, copy) = moving.key;
+        let discs = self.layout.nodes().map(|(_, at)| (at, self.layout.radius + 1.0)).collect();
+        let mut taken = Occupancy { discs, boxes: self.floor.boxes.clone() };
+        taken.boxes.extend(extent(overlay));
+        let size = self.layout.space.size;
+        let picture =
+            Bounds { from: Point::new(0.0, self.layout.area.from.y), to: Point::new(size.width, size.height) };
+        for card in &self.cards {
+            let Some(message) = view.messages.get(&card.key) else { continue };
+            let (id, copy) = card.key;
             let (selection, key) = (Selection::Message(id, copy), format!("{id}/{copy}"));
             let selected = now.selection == Some(selection);
             let arrow = if selected { Some((ACCENT, 0.9)) } else { card.arrow.map(|strength| (card.colour, strength)) };
             arrows.extend(
-                arrow.map(|(colour, strength)| self.route(&moving, colour, strength).key(format!("way {key}"))),
+                arrow.map(|(colour, strength)| {
+                    self.arrow(message, &card.lane, colour, strength).key(format!("way {key}"))
+                }),
             );
-            let rim = match (selected, moving.message.held) {
+            let rim = match (selected, message.held) {
                 (true, _) => stroke(ACCENT, 1.5),
                 (false, true) => stroke(WARN, 1.6).dashed(2.0, 4.0),
                 (false, false) => Paint::default(),
@@ -76,10 +83,16 @@ impl ClusterPicture {
             let reach = Shape::rect(Point::new(-width / 2.0, -height / 2.0), (width, height), height / 2.0, rim);
             let parts = core::iter::once(reach.class("reach")).chain(card.shapes.iter().cloned());
             let shape = Shape::group(parts.collect()).class("message").class_if(selected, "selected");
-            let shape = shape.class_if(moving.message.held, "held").test("message").key(key).selects(selection);
-            let is_bare = card.symbol.is_some_and(|kind| kind != MessageKind::Snapshot);
-            let at = if is_bare { moving.at } else { place(&moving, card.size, &mut placed) };
-            let layer = if is_bare { &mut symbols } else { &mut cards };
+            let shape = shape.class_if(message.held, "held").test("message").key(key).selects(selection);
+            let mut at = motion::position(message, &card.lane, now.time, now.pace);
+            if let Some(label) = card.label
+                && cards.len() < MAX_DISPLACED
+            {
+                let placed = displace(label.moved(at.x, at.y), &taken, picture);
+                taken.boxes.push(placed);
+                at = placed.from.moved(-label.from.x, -label.from.y);
+            }
+            let layer = if card.label.is_some() { &mut cards } else { &mut symbols };
             layer.push(shape.moving(Motion::At(at)).on(Layer::Background).beneath());
         }
         arrows.extend(symbols);
@@ -94,7 +107,7 @@ impl ClusterPicture {
     }
 
     /// Draws a message's path as an arrow, dashed for client messages.
-    fn route(&self, MovingMessage { lane, message, .. }: &MovingMessage<'_>, colour: Colour, strength: f64) -> Shape {
+    fn arrow(&self, message: &MessageView, lane: &Lane, colour: Colour, strength: f64) -> Shape {
         let scale = (self.layout.radius / 30.0).clamp(0.9, 1.8);
         let between_nodes = matches!((message.from, message.to), (Endpoint::Node(_), Endpoint::Node(_)));
         let line = stroke(colour, 1.2 * scale);
@@ -111,7 +124,7 @@ impl ClusterPicture {
     /// Draws a cross for each recently dropped message. The latest one is labelled with the reason if there is space.
     #[must_use]
     pub fn losses(&self, now: TrafficFrame<'_>) -> Vec<Shape> {
-        let marks = motion::losses(now.losses, &self.layout, now.time, now.linger);
+        let marks = motion::losses(now.losses, &self.layout, &self.labels, now.time, now.linger);
         let plain = font(BAD, self.layout.space.font_size * 0.95).anchor(Anchor::Start).halo();
         let mark = |(index, loss): (usize, &motion::LossMark)| {
             let mut shapes = vec![Shape::path(glyph::cross(loss.at, 6.0), stroke(BAD, 2.4))];
@@ -129,28 +142,6 @@ impl ClusterPicture {
         };
         marks.iter().enumerate().map(mark).collect()
     }
-}
-
-/// A message that has its position in this frame.
-struct Placed {
-    link: (Endpoint, Endpoint),
-    at: Point,
-    size: (f64, f64),
-}
-
-/// Returns the position of a message, moved up or down if it would cover the previous message on its link. The offset
-/// grows with the horizontal overlap, so that one message slides past another.
-fn place(moving: &MovingMessage<'_>, size: (f64, f64), placed: &mut Vec<Placed>) -> Point {
-    let link = (moving.message.from, moving.message.to);
-    let mut at = moving.at;
-    if let Some(previous) = placed.iter().rfind(|other| other.link == link) {
-        let overlap_x = size.0.midpoint(previous.size.0) + 8.0 - (at.x - previous.at.x).abs();
-        let overlap_y = size.1.midpoint(previous.size.1) + 2.0 - (at.y - previous.at.y).abs();
-        let offset = overlap_y.min(3.0 * overlap_x).max(0.0);
-        at.y += if at.y > previous.at.y { offset } else { -offset };
-    }
-    placed.push(Placed { link, at, size });
-    at
 }
 
 fn reason(reason: DropReason) -> &'static str {

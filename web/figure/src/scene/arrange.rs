@@ -6,7 +6,7 @@
 use core::f64::consts::{FRAC_PI_2, PI, TAU};
 
 use super::geometry::{Point, cos, sin};
-use super::layout::{RIM, RING_LIMIT};
+use super::layout::{MIN_RADIUS, RIM, RING_LIMIT};
 use crate::shape::Bounds;
 
 /// The gap between two sides of a partition, in pixels.
@@ -14,6 +14,9 @@ pub const GAP: f64 = 26.0;
 
 /// The minimum node radius that still fits a name.
 const SMALLEST: f64 = 15.0;
+
+/// The share of the preferred spacing with which nodes make do before they shrink below [`MIN_RADIUS`].
+const TIGHT: f64 = 0.88;
 
 /// The space requirements of a node.
 #[derive(Clone, Copy)]
@@ -75,12 +78,14 @@ pub(super) fn arrange(counts: &[usize], area: Bounds, mut need: NodeExtent) -> (
             need = NodeExtent { radius: wanted, lines: 1, ..need };
             continue;
         }
-        if ease(&best) >= 1.0 || need.radius <= SMALLEST {
+        let required = if need.radius == MIN_RADIUS { TIGHT } else { 1.0 };
+        if ease(&best) >= required || need.radius <= SMALLEST {
             let nearest = best.iter().map(|seats| closest(&seats.positions)).fold(f64::INFINITY, f64::min);
             let hugged = |seats: GroupLayout| if counts.len() > 1 { seats.shrunk_to_fit(need) } else { seats };
             return (need.radius.min(nearest / 2.4), best.into_iter().map(hugged).collect());
         }
-        need.radius = (need.radius * 0.93).max(SMALLEST);
+        let limit = if need.radius > MIN_RADIUS { MIN_RADIUS } else { SMALLEST };
+        need.radius = (need.radius * 0.93).max(limit);
     }
 }
 

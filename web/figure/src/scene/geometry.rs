@@ -66,7 +66,7 @@ impl Point {
     /// Distance between two points.
     #[must_use]
     pub fn distance(self, other: Self) -> f64 {
-        (self.x - other.x).hypot(self.y - other.y)
+        ((self.x - other.x).powi(2) + (self.y - other.y).powi(2)).sqrt()
     }
 
     /// Interpolates linearly between this point (`t` = 0) and `other` (`t` = 1).
@@ -88,15 +88,15 @@ pub struct Lane {
     pub to: Point,
 }
 
-/// How far a lane bends, as a fraction of its length.
-const BEND: f64 = 0.085;
+/// How far an unobstructed lane bends, as a fraction of its length.
+pub const BEND: f64 = 0.085;
 
 impl Lane {
-    /// Creates the lane between the outlines of two circles.
+    /// Creates the lane between the outlines of two circles. It bends to the right by the fraction `bend` of its length.
     #[must_use]
-    pub fn between(from: Point, from_radius: f64, to: Point, to_radius: f64) -> Self {
+    pub fn between(from: Point, from_radius: f64, to: Point, to_radius: f64, bend: f64) -> Self {
         let middle = from.towards(to, 0.5);
-        let bend = Point::new(middle.x - (to.y - from.y) * BEND * 2.0, middle.y + (to.x - from.x) * BEND * 2.0);
+        let bend = Point::new(middle.x - (to.y - from.y) * bend * 2.0, middle.y + (to.x - from.x) * bend * 2.0);
         let start = from.towards(bend, share(from_radius, from.distance(bend)));
         let end = to.towards(bend, share(to_radius, to.distance(bend)));
         Self { from: start, bend, to: end }
@@ -166,20 +166,20 @@ mod tests {
 
     #[test]
     fn lane_starts_and_ends_on_node_outlines() {
-        let lane = Lane::between(A, 30.0, B, 20.0);
+        let lane = Lane::between(A, 30.0, B, 20.0, BEND);
         assert!((lane.at(0.0).distance(A) - 30.0).abs() < 1e-6);
         assert!((lane.at(1.0).distance(B) - 20.0).abs() < 1e-6);
     }
 
     #[test]
     fn opposite_lanes_do_not_overlap() {
-        let (there, back) = (Lane::between(A, 30.0, B, 30.0), Lane::between(B, 30.0, A, 30.0));
+        let (there, back) = (Lane::between(A, 30.0, B, 30.0, BEND), Lane::between(B, 30.0, A, 30.0, BEND));
         assert!(there.at(0.5).distance(back.at(0.5)) > 20.0);
     }
 
     #[test]
     fn lane_parameter_is_clamped() {
-        let lane = Lane::between(A, 30.0, B, 30.0);
+        let lane = Lane::between(A, 30.0, B, 30.0, BEND);
         assert_eq!(lane.at(1.7), lane.at(1.0));
         assert_eq!(lane.at(-3.0), lane.at(0.0));
     }

@@ -12,7 +12,7 @@ use quorumscope_core::types::{ClientId, NodeId};
 use strum::IntoStaticStr;
 
 use super::arrange::{self, NodeExtent};
-use super::geometry::{Lane, Point};
+use super::geometry::{BEND, Lane, Point};
 use crate::shape::Bounds;
 
 /// A size in pixels.
@@ -117,6 +117,9 @@ pub struct Layout {
 /// The maximum number of nodes in a ring. Larger groups are arranged in a grid.
 pub const RING_LIMIT: usize = 9;
 
+/// The smallest radius of a node on the page, in pixels. It makes a touch target of 44 pixels.
+pub const MIN_RADIUS: f64 = 22.0;
+
 /// The duration of the transition when a partition changes, in milliseconds of real time.
 pub const GLIDE_MS: f64 = 600.0;
 
@@ -130,7 +133,22 @@ pub const NARROW: f64 = 560.0;
 const MARGIN: f64 = 5.0;
 
 impl Layout {
-    /// Lays out the nodes and clients of `cast` in `space`.
+    /// Lays out `cast` for a picture that can scroll. If the nodes of a ring would be smaller than [`MIN_RADIUS`], the
+    /// result's `space` is higher than the given one.
+    #[must_use]
+    pub fn scrollable(mut space: Space, cast: &Participants) -> Self {
+        const STEP: f64 = 24.0;
+        const MAX_HEIGHT: f64 = 1_600.0;
+        loop {
+            let layout = Self::new(space, cast);
+            if layout.radius >= MIN_RADIUS || layout.nodes.len() > RING_LIMIT || space.size.height > MAX_HEIGHT {
+                return layout;
+            }
+            space.size.height += STEP;
+        }
+    }
+
+    /// Lays out the nodes and clients of `cast` within `space`, and shrinks the nodes if necessary.
     #[must_use]
     pub fn new(space: Space, cast: &Participants) -> Self {
         let Space { size, reserved: (head, foot), font_size: letters } = space;
@@ -149,7 +167,7 @@ impl Layout {
         let area = Bounds { from: Point::new(edge, head + MARGIN), to: Point::new(size.width - edge, floor - strip) };
         let counts: Vec<usize> = cast.groups.iter().map(Vec::len).collect();
         let share = if counts.iter().sum::<usize>() <= 3 { 0.11 } else { 0.088 };
-        let radius = (size.width.min(size.height) * share).clamp(letters * 2.5, letters * 3.9);
+        let radius = (size.width.min(size.height) * share).clamp(letters * 2.9, letters * 3.9);
         let (radius, seats) =
             arrange::arrange(&counts, area, NodeExtent { radius, font_size: letters, lines: cast.lines });
         let (mut nodes, mut sides) = (Vec::new(), Vec::new());
@@ -228,12 +246,18 @@ impl Layout {
     /// Returns the curve for one direction of a link, or `None` if an endpoint is not in the layout.
     #[must_use]
     pub fn lane(&self, from: Endpoint, to: Endpoint) -> Option<Lane> {
+        self.bent_lane(from, to, BEND)
+    }
+
+    /// Like [`lane`](Self::lane), with the `bend` of [`Lane::between`].
+    #[must_use]
+    pub fn bent_lane(&self, from: Endpoint, to: Endpoint, bend: f64) -> Option<Lane> {
         let end = |endpoint| match endpoint {
             Endpoint::Node(node) => self.node(node).map(|place| (place, self.radius + 4.0)),
             Endpoint::Client(client) => self.clients.get(&client).map(|place| (*place, self.client + 4.0)),
         };
         let ((a, a_radius), (b, b_radius)) = (end(from)?, end(to)?);
-        Some(Lane::between(a, a_radius, b, b_radius))
+        Some(Lane::between(a, a_radius, b, b_radius, bend))
     }
 }
 

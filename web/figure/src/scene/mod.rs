@@ -16,6 +16,7 @@ pub mod layout;
 pub mod motion;
 pub mod occupancy;
 pub mod ring;
+pub mod route;
 pub mod ruler;
 pub mod sides;
 pub mod steps;

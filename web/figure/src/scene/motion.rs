@@ -11,6 +11,8 @@ use quorumscope_lab::view::{ClockView, Liveness, MessageView, View};
 use super::arrange::GAP;
 use super::geometry::{Lane, Point};
 use super::layout::Layout;
+use super::route::route;
+use crate::shape::Bounds;
 
 /// A cursor time in microseconds. Fractions matter at low playback speeds.
 pub type Micros = f64;
@@ -35,43 +37,17 @@ pub enum Pace {
     Steps,
 }
 
-/// A message in flight and its position.
-#[derive(Clone, Debug, PartialEq)]
-pub struct MovingMessage<'a> {
-    /// The record that sent the message, and the number of the copy.
-    pub key: (RecordId, u32),
-    /// The message.
-    pub message: &'a MessageView,
-    /// The current position.
-    pub at: Point,
-    /// The fraction of the flight completed, from 0 to 1.
-    pub progress: f64,
-    /// The lane that the message travels on.
-    pub lane: Lane,
-}
-
-/// Returns the messages in flight at `time`, in a stable order.
+/// The position of `message` on its `lane` at `time`.
 #[must_use]
-pub fn messages<'a>(view: &'a View, layout: &Layout, time: Micros, pace: Pace) -> Vec<MovingMessage<'a>> {
-    let mut travelling = Vec::with_capacity(view.messages.len());
-    for (key, message) in &view.messages {
-        let Some(lane) = layout.lane(message.from, message.to) else { continue };
-        let progress = progress(message, time, pace);
-        // Lanes from a client in a corner diverge more slowly than lanes from a node, so they need more clearance.
-        let share = |end, (pixels, least): (f64, f64)| {
-            let least = if matches!(end, Endpoint::Client(_)) { 0.26 } else { least };
-            (pixels / lane.from.distance(lane.to).max(1.0)).clamp(least, 0.36)
-        };
-        let (first, last) = (share(message.from, CLEAR[0]), 1.0 - share(message.to, CLEAR[1]));
-        travelling.push(MovingMessage {
-            key: *key,
-            message,
-            at: lane.at(first + (last - first) * progress),
-            progress,
-            lane,
-        });
-    }
-    travelling
+pub fn position(message: &MessageView, lane: &Lane, time: Micros, pace: Pace) -> Point {
+    // Lanes from a client in a corner diverge more slowly than lanes from a node, so they need more clearance.
+    let share = |end, (pixels, least): (f64, f64)| {
+        let least = if matches!(end, Endpoint::Client(_)) { 0.26 } else { least };
+        (pixels / lane.from.distance(lane.to).max(1.0)).clamp(least, 0.36)
+    };
+    let first = share(message.from, CLEAR[0]);
+    let last = 1.0 - share(message.to, CLEAR[1]);
+    lane.at(first + (last - first) * progress(message, time, pace))
 }
 
 /// The fraction of its flight that `message` has completed at `time`, from 0 to 1.
@@ -164,13 +140,15 @@ pub struct LossMark {
     pub reason: DropReason,
 }
 
-/// Returns markers for the messages dropped less than `linger` before `time`.
+/// Returns markers for the messages dropped less than `linger` before `time`. Their routes avoid `labels`.
 #[must_use]
-pub fn losses(recent: &[Loss], layout: &Layout, time: Micros, linger: Micros) -> Vec<LossMark> {
+pub fn losses(recent: &[Loss], layout: &Layout, labels: &[Bounds], time: Micros, linger: Micros) -> Vec<LossMark> {
     let mut marks = Vec::new();
     for loss in recent {
         let strength = fade(loss.at, time, linger);
-        if let (Some(lane), true) = (layout.lane(loss.from, loss.to), strength > 0.0) {
+        if strength > 0.0
+            && let Some(lane) = route(layout, labels, loss.from, loss.to)
+        {
             let share = match loss.reason {
                 DropReason::SenderCrashed => 0.15,
                 DropReason::Cut => crossing(&lane, loss.from, layout).unwrap_or(0.5),
@@ -226,14 +204,11 @@ mod tests {
     #[test]
     fn messages_stay_on_their_lane() {
         let layout = layout();
-        let mut view = View::default();
-        view.messages.insert((RecordId::default(), 0), message(1_000, Some(11_000)));
         let lane = layout.lane(Endpoint::Client(ClientId(1)), Endpoint::Node(NodeId(2))).expect("both ends stand");
         for time in [0.0, 1_000.0, 6_000.0, 11_000.0, 99_000.0] {
-            for travelling in messages(&view, &layout, time, Pace::Smooth) {
-                let mut way = (100..=990).map(|step| lane.at(f64::from(step) / 1_000.0));
-                assert!(way.any(|at| at.distance(travelling.at) < 1.0), "at {time}");
-            }
+            let position = position(&message(1_000, Some(11_000)), &lane, time, Pace::Smooth);
+            let mut way = (100..=990).map(|step| lane.at(f64::from(step) / 1_000.0));
+            assert!(way.any(|at| at.distance(position) < 1.0), "at {time}");
         }
     }
 
@@ -286,7 +261,8 @@ mod tests {
     fn drop_marker_fades_out() {
         let loss =
             Loss { from: Endpoint::Node(NodeId(1)), to: Endpoint::Node(NodeId(2)), at: 100.0, reason: DropReason::Cut };
-        let strength = |time| losses(std::slice::from_ref(&loss), &layout(), time, 100.0).first().map(|m| m.strength);
+        let strength =
+            |time| losses(std::slice::from_ref(&loss), &layout(), &[], time, 100.0).first().map(|m| m.strength);
         assert_eq!(strength(99.0), None);
         assert_eq!(strength(150.0), Some(0.5));
         assert_eq!(strength(200.0), None);

@@ -80,8 +80,8 @@ pub struct NodeShape {
     pub notes: Vec<String>,
     /// One dot per voter while the node is a candidate or pre-candidate; otherwise empty.
     pub votes: Vec<VoteDot>,
-    /// The state of the node's disk.
-    pub disk: DiskState,
+    /// Whether a disk write is in progress.
+    pub is_writing: bool,
 }
 
 impl NodeShape {
@@ -121,17 +121,6 @@ pub enum VoteDot {
     Open,
 }
 
-/// The state of a node's disk.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum DiskState {
-    /// Everything is synced.
-    Synced,
-    /// A write is in progress.
-    Writing,
-    /// The node is down, and unsynced writes are lost.
-    Down,
-}
-
 /// Returns the shapes of all nodes in `view`, ordered by id.
 #[must_use]
 pub fn nodes(view: &View, layout: &Layout) -> Vec<NodeShape> {
@@ -156,11 +145,7 @@ pub fn nodes(view: &View, layout: &Layout) -> Vec<NodeShape> {
             term_label: view_model::term(view.protocol_name(), node.epoch(), node.status.term),
             notes: view.notes(node),
             votes: vote_dots(view, *id, node),
-            disk: match node.liveness {
-                Liveness::Down | Liveness::Crashed | Liveness::Broken => DiskState::Down,
-                Liveness::Up | Liveness::Paused if node.writing.is_empty() => DiskState::Synced,
-                Liveness::Up | Liveness::Paused => DiskState::Writing,
-            },
+            is_writing: matches!(node.liveness, Liveness::Up | Liveness::Paused) && !node.writing.is_empty(),
         })
     });
     shapes.collect()

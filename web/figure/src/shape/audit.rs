@@ -32,6 +32,12 @@ impl Bounds {
         Self::new(at.moved(-left, -font.size * 0.76), width, font.size * 0.96)
     }
 
+    /// Returns this box translated by the given offsets.
+    #[must_use]
+    pub fn moved(self, right: f64, down: f64) -> Self {
+        Self { from: self.from.moved(right, down), to: self.to.moved(right, down) }
+    }
+
     /// Returns this box expanded by `margin` on each side.
     #[must_use]
     pub fn grown(self, margin: f64) -> Self {
@@ -84,7 +90,8 @@ struct PlacedShape<'a> {
 pub fn faults(shapes: &[Shape], size: Size, taken: &[Bounds]) -> Vec<String> {
     let solid = |bounds: &Bounds| PlacedShape { bounds: *bounds, reach: 0.0, text: None, footprint: Footprint::Solid };
     let mut all: Vec<PlacedShape<'_>> = taken.iter().map(solid).collect();
-    place(shapes, (Point::default(), 1.0), Footprint::Free, &mut all);
+    all.extend(solids(shapes));
+    all.retain(|shape| shape.text.is_some() || matches!(shape.footprint, Footprint::Solid | Footprint::Beneath));
     let mut faults = Vec::new();
     for (index, label) in all.iter().enumerate() {
         let (Some(text), Footprint::Label) = (label.text, label.footprint) else { continue };
@@ -102,12 +109,45 @@ pub fn faults(shapes: &[Shape], size: Size, taken: &[Bounds]) -> Vec<String> {
     faults
 }
 
+/// Returns the box around the texts, circles and rectangles in `shapes`, or `None` if there are none.
+#[must_use]
+pub fn extent(shapes: &[Shape]) -> Option<Bounds> {
+    solids(shapes).iter().map(|shape| shape.bounds.grown(shape.reach)).reduce(Bounds::with)
+}
+
+/// Returns the largest share, from 0 to 1, of a text in `label` that `others` overlap. Returns `None` if `label` has no
+/// text of more than one character.
+#[must_use]
+pub fn coverage(label: &[Shape], others: &[Shape]) -> Option<f64> {
+    /// Each text is sampled on a square grid with this many points per side.
+    const SIDE: u8 = 8;
+    let others = solids(others);
+    let share = |text: &PlacedShape<'_>| {
+        let Bounds { from, to } = text.bounds;
+        let near: Vec<_> =
+            others.iter().filter(|other| other.bounds.grown(other.reach).overlaps(text.bounds)).collect();
+        let along = |step: u8| from.towards(to, (f64::from(step) + 0.5) / f64::from(SIDE));
+        let points = (0..SIDE * SIDE).map(|index| Point::new(along(index % SIDE).x, along(index / SIDE).y));
+        let covered = points.filter(|point| near.iter().any(|other| other.bounds.distance(*point) <= other.reach));
+        covered.count() as f64 / f64::from(SIDE * SIDE)
+    };
+    let is_label = |shape: &&PlacedShape<'_>| shape.text.is_some_and(|text| text.chars().count() > 1);
+    solids(label).iter().filter(is_label).map(share).reduce(f64::max)
+}
+
+/// The texts and the filled circles and rectangles in `shapes`.
+fn solids(shapes: &[Shape]) -> Vec<PlacedShape<'_>> {
+    let mut all = Vec::new();
+    place(shapes, (Point::default(), 1.0), Footprint::Free, &mut all);
+    all
+}
+
 fn place<'a>(shapes: &'a [Shape], (origin, scale): (Point, f64), footprint: Footprint, all: &mut Vec<PlacedShape<'a>>) {
     for shape in shapes {
         let origin = if let Motion::At(at) = shape.motion { origin.moved(at.x * scale, at.y * scale) } else { origin };
         let point = |at: Point| origin.moved(at.x * scale, at.y * scale);
         let footprint = if shape.footprint == Footprint::Free { footprint } else { shape.footprint };
-        let hides = matches!(footprint, Footprint::Solid | Footprint::Beneath);
+        let hides = shape.paint.fill.is_some();
         let mut add = |Bounds { from, to }, reach, text| {
             all.push(PlacedShape { bounds: Bounds { from: point(from), to: point(to) }, reach, text, footprint });
         };
@@ -132,6 +172,14 @@ mod tests {
     use super::*;
     use crate::shape::colour::FOREGROUND;
     use crate::shape::{fill, font};
+
+    #[test]
+    fn coverage_is_the_overlapped_share_of_a_text() {
+        let label = [Shape::text(Point::default(), "vote", font(FOREGROUND, 12.0))];
+        let plate = |left| [Shape::rect(Point::new(left, -50.0), (100.0, 100.0), 0.0, fill(FOREGROUND))];
+        assert_eq!([50.0, 0.0, -50.0].map(|left| coverage(&label, &plate(left))), [Some(0.0), Some(0.5), Some(1.0)]);
+        assert_eq!(coverage(&plate(0.0), &label), None);
+    }
 
     /// A label is reported if it crosses the edge, or overlaps other text, a solid shape or an overlay.
     #[test]

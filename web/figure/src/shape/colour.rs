@@ -3,10 +3,6 @@
 //! Each colour is a design token of the web app. Figures are standalone, so the light and dark values of each token are
 //! duplicated here, and a test keeps them in sync.
 
-use quorumscope_core::types::{ClientId, Term};
-
-use crate::scene::ring::hue;
-
 /// A colour: its name in a figure's CSS, its light value, its dark value, and the web app's design token.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Colour(pub &'static [&'static str; 4]);
@@ -34,31 +30,18 @@ pub const WARN: Colour = Colour(&["warn", "#855800", "#e7b752", "var(--warn)"]);
 /// A fault.
 pub const BAD: Colour = Colour(&["bad", "#c22a35", "#ff7b76", "var(--bad)"]);
 /// The colours of terms, indexed by hue. Index 0 is grey. None is red or green, which mean failure and success.
+/// The last one is also that of view 0, in which a healthy Byzantine cluster stays.
 pub const TERMS: [Colour; 7] = [
     Colour(&["term-0", "#596476", "#8792a4", "var(--hue-0)"]),
     Colour(&["term-1", "#1a6ac0", "#58a8f5", "var(--hue-1)"]),
     Colour(&["term-2", "#a05d00", "#f2ae45", "var(--hue-2)"]),
     Colour(&["term-3", "#8639ad", "#c78ee8", "var(--hue-3)"]),
-    Colour(&["term-4", "#0a7080", "#4cc6d6", "var(--hue-4)"]),
-    Colour(&["term-5", "#7a5a48", "#d2b09a", "var(--hue-5)"]),
-    Colour(&["term-6", "#6b6400", "#c9c24e", "var(--hue-6)"]),
+    Colour(&["term-4", "#6b6400", "#c9c24e", "var(--hue-4)"]),
+    Colour(&["term-5", "#9c2f7c", "#ec93d0", "var(--hue-5)"]),
+    Colour(&["term-6", "#0a7080", "#4cc6d6", "var(--hue-6)"]),
 ];
 
 impl Colour {
-    /// Returns the colour of `term`.
-    #[must_use]
-    pub fn of(term: Term) -> Self {
-        TERMS[hue(term) as usize]
-    }
-
-    /// Returns the colour of a client and its commands, for pictures in which colour does not show the term.
-    #[must_use]
-    pub fn of_client(client: ClientId) -> Self {
-        // Hue 1 is left to the nodes.
-        const HUES: [usize; 5] = [5, 3, 2, 4, 6];
-        TERMS[HUES[(client.0 % HUES.len() as u64) as usize]]
-    }
-
     /// The CSS value that the web app uses, such as `var(--ink)`.
     #[must_use]
     pub fn token(self) -> &'static str {

@@ -9,7 +9,7 @@ pub mod colour;
 mod hooks;
 mod paint;
 
-pub use audit::{Bounds, faults};
+pub use audit::{Bounds, coverage, extent, faults};
 pub use colour::Colour;
 pub use hooks::{Interaction, Selection};
 pub use paint::{Font, Paint, fill, font, stroke, tint};

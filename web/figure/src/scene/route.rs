@@ -1,0 +1,134 @@
+//! Routes messages around nodes and their labels, and keeps moving labels clear of other shapes.
+
+use quorumscope_core::record::Endpoint;
+
+use super::geometry::{BEND, Lane, Point};
+use super::layout::{Layout, RING_LIMIT};
+use super::occupancy::Occupancy;
+use crate::shape::Bounds;
+
+/// The bends that a route may have, in order of preference.
+const BENDS: [f64; 11] = [BEND, 0.02, 0.16, -0.06, 0.24, -0.15, 0.34, -0.24, -0.34, 0.46, -0.46];
+
+/// The number of segments into which a route is divided to test it.
+const SEGMENTS: u8 = 14;
+
+/// Returns the curve from `from` to `to` that best avoids the other nodes and `labels`, and stays in the picture.
+/// Returns `None` if an endpoint is not in the layout.
+#[must_use]
+pub fn route(layout: &Layout, labels: &[Bounds], from: Endpoint, to: Endpoint) -> Option<Lane> {
+    let mut best = layout.lane(from, to)?;
+    // A grid of nodes has no clear routes.
+    if layout.nodes().count() > RING_LIMIT {
+        return Some(best);
+    }
+    let clearance = layout.space.font_size;
+    let size = layout.space.size;
+    let picture = Bounds::new(Point::default(), size.width, size.height).grown(-clearance);
+    let mut least = f64::INFINITY;
+    for bend in BENDS {
+        let lane = layout.bent_lane(from, to, bend)?;
+        // The sum of the depths, in pixels, by which the lane enters obstacles. A detour must be worth its length.
+        let mut cost = (bend - BEND).abs() * 4.0 * clearance;
+        for step in 1..SEGMENTS {
+            if cost >= least {
+                break;
+            }
+            let point = lane.at(f64::from(step) / f64::from(SEGMENTS));
+            cost += 4.0 * picture.distance(point);
+            for (node, at) in layout.nodes() {
+                if ![from, to].contains(&Endpoint::Node(node)) {
+                    cost += 2.0 * (layout.radius + 0.7 * clearance - at.distance(point)).max(0.0);
+                }
+            }
+            for label in labels {
+                cost += (clearance - label.distance(point)).max(0.0);
+            }
+        }
+        if cost < least {
+            least = cost;
+            best = lane;
+        }
+    }
+    Some(best)
+}
+
+/// Moves `label` a short way, so that it lies in `picture` and overlaps nothing in `taken`. Returns `label` itself if
+/// there is no space nearby.
+///
+/// Obstacles push the label away, so it slides along them as its message moves. Only if it is stuck does it jump.
+#[must_use]
+pub fn displace(label: Bounds, taken: &Occupancy, picture: Bounds) -> Bounds {
+    const ROUNDS: usize = 4;
+    /// The gap that a push leaves, and the length of the longest jump, in pixels.
+    const GAP: f64 = 2.5;
+    const MAX_JUMP: f64 = 75.0;
+
+    let mut pushed = label;
+    for _ in 0..ROUNDS {
+        for (at, radius) in &taken.discs {
+            let depth = radius + GAP - pushed.distance(*at);
+            if depth > 0.0 {
+                let centre = pushed.center();
+                let scale = depth / centre.distance(*at).max(1.0);
+                pushed = pushed.moved((centre.x - at.x) * scale, (centre.y - at.y) * scale);
+            }
+        }
+        for other in taken.boxes.iter().map(|other| other.grown(GAP)) {
+            if other.overlaps(pushed) {
+                let x = shorter(other.from.x - pushed.to.x, other.to.x - pushed.from.x);
+                let y = shorter(other.from.y - pushed.to.y, other.to.y - pushed.from.y);
+                pushed = if x.abs() < y.abs() { pushed.moved(x, 0.0) } else { pushed.moved(0.0, y) };
+            }
+        }
+        pushed = pushed.moved((picture.from.x - pushed.from.x).max(0.0), (picture.from.y - pushed.from.y).max(0.0));
+        pushed = pushed.moved((picture.to.x - pushed.to.x).min(0.0), (picture.to.y - pushed.to.y).min(0.0));
+        if taken.is_free(pushed, picture) {
+            return pushed;
+        }
+    }
+    let size = (label.to.x - label.from.x, label.to.y - label.from.y);
+    let nearest = taken.near(label.center(), size, picture);
+    nearest.filter(|free| free.from.distance(label.from) <= MAX_JUMP).unwrap_or(label)
+}
+
+fn shorter(one: f64, other: f64) -> f64 {
+    if one.abs() < other.abs() { one } else { other }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::scene::layout::Size;
+    use crate::scene::layout::tests::layout;
+
+    #[test]
+    fn client_requests_pass_behind_no_node() {
+        let mut obstructed = 0;
+        for count in 3..=7 {
+            let layout = layout(Size { width: 1022.0, height: 744.0 }, count);
+            let crosses_node = |lane: Lane| {
+                let mut points = (0..=100).map(|step| lane.at(f64::from(step) / 100.0));
+                points.any(|point| layout.nodes().any(|(_, at)| at.distance(point) < layout.radius))
+            };
+            for from in layout.clients().map(|(client, _)| Endpoint::Client(client)) {
+                for to in layout.nodes().map(|(node, _)| Endpoint::Node(node)) {
+                    obstructed += usize::from(layout.lane(from, to).is_some_and(crosses_node));
+                    let lane = route(&layout, &[], from, to).expect("both ends are in the layout");
+                    assert!(!crosses_node(lane), "{from:?} to {to:?} of {count}");
+                }
+            }
+        }
+        assert!(obstructed > 0, "no case needed a detour");
+    }
+
+    #[test]
+    fn label_slides_past_a_node() {
+        let taken = Occupancy { discs: vec![(Point::new(200.0, 200.0), 40.0)], boxes: Vec::new() };
+        let picture = Bounds::new(Point::default(), 400.0, 400.0);
+        let at = |x: u16| displace(Bounds::new(Point::new(f64::from(x), 160.0), 60.0, 20.0), &taken, picture);
+        for x in 0..300 {
+            assert!(taken.is_free(at(x), picture) && at(x).from.distance(at(x + 1).from) < 6.0, "at {x}");
+        }
+    }
+}
