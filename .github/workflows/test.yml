@@ -27,3 +27,9 @@ jobs:
         with:
           node-version: 22
       - run: ./test all
+      - if: failure()
+        uses: actions/upload-artifact@v7
+        with:
+          name: failed-browser-tests
+          path: target/browser-tests
+          if-no-files-found: ignore

@@ -1,9 +1,7 @@
 // Plays every built-in challenge through the page's visible controls: by mouse, by keyboard and by touch.
-import assert from "node:assert/strict";
 import { readFileSync, readdirSync } from "node:fs";
 import { join } from "node:path";
-import test, { after } from "node:test";
-import { DIST, ROOT, axe, launch, newTab, serve } from "../../wasm/package/element/test/harness.mjs";
+import { ROOT, axe, expect, onScreens, test } from "../browser/fixtures.mjs";
 
 const DIRECTORY = join(ROOT, "web/figure/challenges");
 
@@ -14,20 +12,10 @@ const CHALLENGES = readdirSync(DIRECTORY).map((name) => {
   return { id: name.replace(".toml", ""), text, solution: value("solution"), wrong: value("wrong") };
 });
 
-const [browser, server] = await Promise.all([launch(), serve(DIST)]);
-after(() => Promise.all([browser.close(), server.close()]));
+const DESKTOP = { viewport: { width: 1440, height: 900 }, colorScheme: "light", reducedMotion: "reduce" };
+const PHONE = { viewport: { width: 390, height: 844 }, colorScheme: "light", reducedMotion: "reduce", hasTouch: true, isMobile: true };
 
-const DESKTOP = { viewport: { width: 1440, height: 900 }, reducedMotion: "reduce" };
-const PHONE = { viewport: { width: 390, height: 844 }, reducedMotion: "reduce", hasTouch: true, isMobile: true };
-
-/** Runs `body` in a new tab, and checks that the console stays empty. */
-async function inTab(options, fragment, body) {
-  const page = await newTab(browser, options);
-  await page.goto(`${server.url}/${fragment}`);
-  await body(page);
-  assert.deepEqual(page.messages, []);
-  await page.close();
-}
+test.use(DESKTOP);
 
 const state = (page) => page.getByTestId("challenge").getAttribute("data-state");
 const waitFor = (page, attributes) => page.locator(`[data-testid="challenge"]${attributes}`).waitFor();
@@ -44,7 +32,7 @@ async function pressByKeys(page, id) {
     await page.keyboard.press(key);
     if (key === "Enter") return;
   }
-  assert.fail(`the keyboard does not reach ${id}`);
+  throw new Error(`the keyboard does not reach ${id}`);
 }
 
 /** How each kind of player presses a control, selects a node, and skips a turn. */
@@ -93,91 +81,92 @@ async function open(page, id) {
 }
 
 for (const [name, options] of [["keyboard", DESKTOP], ["touch", PHONE]]) {
-  test(`every challenge is solved by ${name}`, () =>
-    inTab(options, "#challenges", async (page) => {
+  onScreens([options], () => {
+    test(`every challenge is solved by ${name}`, async ({ lab, page }) => {
+      await lab.visit("#challenges");
       const player = PLAYERS[name](page);
-      assert.equal(await page.getByTestId("solved-count").textContent(), `0 of ${CHALLENGES.length} solved`);
+      await expect(page.getByTestId("solved-count")).toHaveText(`0 of ${CHALLENGES.length} solved`);
       for (const { id, solution } of CHALLENGES) {
         await open(page, id);
-        assert.equal(await play(page, player, solution), "solved", id);
+        expect(await play(page, player, solution), id).toBe("solved");
         const moves = solution.map((move) => move.replaceAll(" ", ".")).join("/");
-        assert.equal(await page.evaluate(() => location.hash), `#challenge=${id}/${moves}`);
+        await expect.poll(() => page.evaluate(() => location.hash)).toBe(`#challenge=${id}/${moves}`);
       }
-      assert.deepEqual(await axe(page), []);
+      expect(await axe(page)).toEqual([]);
       await player.press("all-challenges");
       await page.getByTestId("solved-count").waitFor();
       await page.reload();
-      assert.equal(await page.getByTestId("solved-count").textContent(), `${CHALLENGES.length} of ${CHALLENGES.length} solved`);
-      assert.deepEqual(await axe(page), []);
-    }));
+      await expect(page.getByTestId("solved-count")).toHaveText(`${CHALLENGES.length} of ${CHALLENGES.length} solved`);
+      expect(await axe(page)).toEqual([]);
+    });
+  });
 }
 
-test("doing nothing and a wrong attempt solve no challenge", () =>
-  inTab(DESKTOP, "#challenges", async (page) => {
-    for (const { id, wrong } of CHALLENGES) {
-      await open(page, id);
-      assert.equal(await state(page), "open", id);
-      assert.match(await play(page, PLAYERS.mouse(page), wrong[0]), /^(open|failed)$/, id);
-    }
-    await page.getByTestId("all-challenges").click();
-    assert.equal(await page.getByTestId("solved-count").textContent(), `0 of ${CHALLENGES.length} solved`);
-  }));
+test("doing nothing and a wrong attempt solve no challenge", async ({ lab, page }) => {
+  await lab.visit("#challenges");
+  for (const { id, wrong } of CHALLENGES) {
+    await open(page, id);
+    expect(await state(page), id).toBe("open");
+    expect(await play(page, PLAYERS.mouse(page), wrong[0]), id).toMatch(/^(open|failed)$/);
+  }
+  await page.getByTestId("all-challenges").click();
+  await expect(page.getByTestId("solved-count")).toHaveText(`0 of ${CHALLENGES.length} solved`);
+});
 
-test("undo, start over, hints and the solution work", () =>
-  inTab(DESKTOP, "#challenge=split-vote", async (page) => {
-    const mouse = PLAYERS.mouse(page);
-    await mouse.press("move-timeout");
-    await page.getByText("Select one node for this move.").waitFor();
-    assert.equal(await play(page, mouse, ["partition n2", "timeout n3"]), "failed");
-    assert.match(await page.getByTestId("result").textContent(), /Nobody is elected/);
-    await mouse.press("undo-move");
-    await waitFor(page, '[data-state="open"][data-moves="1"]');
-    await page.locator('[data-testid="node-n3"][data-role="follower"]').waitFor();
-    for (const count of [1, 2]) {
-      await mouse.press("next-hint");
-      await page.getByText(`Hint ${count}/3`).waitFor();
-      assert.equal(await page.getByTestId("hints").locator("li").count(), count);
-    }
-    assert.deepEqual(await axe(page), []);
+test("undo, start over, hints and the solution work", async ({ lab, page }) => {
+  await lab.visit("#challenge=split-vote");
+  const mouse = PLAYERS.mouse(page);
+  await mouse.press("move-timeout");
+  await page.getByText("Select one node for this move.").waitFor();
+  expect(await play(page, mouse, ["partition n2", "timeout n3"])).toBe("failed");
+  await expect(page.getByTestId("result")).toHaveText(/Nobody is elected/);
+  await mouse.press("undo-move");
+  await waitFor(page, '[data-state="open"][data-moves="1"]');
+  await page.locator('[data-testid="node-n3"][data-role="follower"]').waitFor();
+  for (const count of [1, 2]) {
+    await mouse.press("next-hint");
+    await page.getByText(`Hint ${count}/3`).waitFor();
+    await expect(page.getByTestId("hints").locator("li")).toHaveCount(count);
+  }
+  expect(await axe(page)).toEqual([]);
 
-    await mouse.press("watch-solution");
-    await waitFor(page, '[data-state="playing"]');
-    await mouse.skip();
-    await waitFor(page, '[data-state="watched"]');
-    await page.locator('[data-role="candidate"]').nth(1).waitFor();
-    await mouse.press("stop-watching");
-    await waitFor(page, '[data-state="open"][data-moves="1"]');
-    await mouse.press("start-over");
-    await waitFor(page, '[data-moves="0"]');
-  }));
+  await mouse.press("watch-solution");
+  await waitFor(page, '[data-state="playing"]');
+  await mouse.skip();
+  await waitFor(page, '[data-state="watched"]');
+  await page.locator('[data-role="candidate"]').nth(1).waitFor();
+  await mouse.press("stop-watching");
+  await waitFor(page, '[data-state="open"][data-moves="1"]');
+  await mouse.press("start-over");
+  await waitFor(page, '[data-moves="0"]');
+});
 
-test("a teacher's file opens, and its link keeps the moves", () =>
-  inTab(DESKTOP, "#challenges", async (page) => {
-    const { text, solution } = CHALLENGES.find(({ id }) => id === "two-leaders");
-    const choose = (text) => page.getByTestId("open-file").setInputFiles({ name: "own.toml", mimeType: "text/plain", buffer: Buffer.from(text) });
-    await choose(text.replace("limit = 3", "limit = 0"));
-    assert.match(await page.getByTestId("notice").textContent(), /own\.toml cannot be opened: line 7: limit/);
-    await choose(text);
-    await pictureShown(page);
-    assert.equal(await play(page, PLAYERS.mouse(page), solution), "solved");
-    assert.match(await page.evaluate(() => location.hash), /^#challenge=~[\w-]+\/partition\.n1\/timeout\.n2$/);
-    await page.reload();
-    await waitFor(page, '[data-state="solved"]');
-    await page.getByTestId("to-laboratory").click();
-    await page.locator('shell-header[page="laboratory"]').waitFor();
-    await page.locator('[data-testid="node-n2"][data-role="leader"]').waitFor();
-  }));
+test("a teacher's file opens, and its link keeps the moves", async ({ lab, page }) => {
+  await lab.visit("#challenges");
+  const { text, solution } = CHALLENGES.find(({ id }) => id === "two-leaders");
+  const choose = (text) => page.getByTestId("open-file").setInputFiles({ name: "own.toml", mimeType: "text/plain", buffer: Buffer.from(text) });
+  await choose(text.replace("limit = 3", "limit = 0"));
+  await expect(page.getByTestId("notice")).toHaveText(/own\.toml cannot be opened: line 7: limit/);
+  await choose(text);
+  await pictureShown(page);
+  expect(await play(page, PLAYERS.mouse(page), solution)).toBe("solved");
+  await expect.poll(() => page.evaluate(() => location.hash)).toMatch(/^#challenge=~[\w-]+\/partition\.n1\/timeout\.n2$/);
+  await page.reload();
+  await waitFor(page, '[data-state="solved"]');
+  await page.getByTestId("to-laboratory").click();
+  await page.locator('shell-header[page="laboratory"]').waitFor();
+  await page.locator('[data-testid="node-n2"][data-role="leader"]').waitFor();
+});
 
-test("the lessons lead to the challenges", () => {
+test("the lessons lead to the challenges", async ({ lab, page }) => {
   const pages = readFileSync(join(ROOT, "web/figure/lessons/stale-read.toml"), "utf8").match(/^\[\[page\]\]/gm).length;
-  return inTab(DESKTOP, `#learn=stale-read/${pages}`, async (page) => {
-    await page.getByTestId("choice-0").click();
-    await page.getByTestId("to-challenge").click();
-    await waitFor(page, '[data-challenge="stale-read"]');
-    await page.goBack();
-    await page.getByTestId("all-lessons").click();
-    await page.getByTestId("to-challenges").click();
-    await page.getByTestId("challenge-figure-8").click();
-    await waitFor(page, '[data-challenge="figure-8"]');
-  });
+  await lab.visit(`#learn=stale-read/${pages}`);
+  await page.getByTestId("choice-0").click();
+  await page.getByTestId("to-challenge").click();
+  await waitFor(page, '[data-challenge="stale-read"]');
+  await page.goBack();
+  await page.getByTestId("all-lessons").click();
+  await page.getByTestId("to-challenges").click();
+  await page.getByTestId("challenge-figure-8").click();
+  await waitFor(page, '[data-challenge="figure-8"]');
 });

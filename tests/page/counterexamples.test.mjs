@@ -1,24 +1,8 @@
 // Tests the rule list, the captions of a counterexample and the message counts of a comparison.
 
-import assert from "node:assert/strict";
-import { after, test } from "node:test";
-import { axe, DIST, launch, newTab, serve } from "../../wasm/package/element/test/harness.mjs";
+import { axe, expect, test } from "../browser/fixtures.mjs";
 
-const [browser, site] = await Promise.all([launch(), serve(DIST)]);
-after(() => Promise.all([browser.close(), site.close()]));
-
-async function open(fragment, viewport) {
-  const page = await newTab(browser, { viewport });
-  await page.goto(`${site.url}/#${fragment}`);
-  await page.locator(".stage:not(.computing) .node").first().waitFor();
-  return page;
-}
-
-async function close(page) {
-  assert.deepEqual(await axe(page), []);
-  assert.deepEqual(page.messages, []);
-  await page.close();
-}
+test.use({ colorScheme: "light" });
 
 /** Shows the counterexample of the rule that is off, and pauses at its first caption. */
 async function find(page) {
@@ -27,53 +11,54 @@ async function find(page) {
   await page.locator("li:first-child > [data-testid=caption][aria-current]").waitFor();
 }
 
-test("the main rules come first, and the keyboard steps through a counterexample", async () => {
-  const page = await open("without=raft.one-vote-per-term", { width: 1440, height: 900 });
-  await page.getByTestId("open-rules").click();
+test("the main rules come first, and the keyboard steps through a counterexample", async ({ lab, page }) => {
+  await lab.open("#without=raft.one-vote-per-term");
+  await lab.openTool("rules");
   const switches = page.locator("#rules [role=switch]:visible");
-  assert.equal(await switches.count(), 6);
+  await expect(switches).toHaveCount(6);
   await page.getByTestId("more-rules").click();
-  assert.ok((await switches.count()) > 40);
-  assert.deepEqual(await axe(page), []);
+  await expect.poll(() => switches.count()).toBeGreaterThan(40);
+  expect(await axe(page)).toEqual([]);
   await page.getByTestId("close-rules").click();
 
   await find(page);
-  assert.match(await page.getByTestId("pin").textContent(), /Election safety.*hand-written/);
+  await expect(page.getByTestId("pin")).toHaveText(/Election safety.*hand-written/);
   const captions = page.getByTestId("caption");
   await page.getByTestId("next-caption").focus();
   for (let index = 1; index < (await captions.count()); index++) {
     await page.keyboard.press("Enter");
     await captions.nth(index).and(page.locator("[aria-current]")).waitFor();
     const time = await captions.nth(index).locator("small").textContent();
-    assert.equal(await page.locator(".clock b").textContent(), time);
+    await expect(page.locator(".clock b")).toHaveText(time);
   }
-  assert.match(await captions.last().textContent(), /Ann was told that x=1 succeeded/);
-  assert.equal(await page.locator(":focus").getAttribute("data-testid"), "replay");
-  await close(page);
+  await expect(captions.last()).toHaveText(/Ann was told that x=1 succeeded/);
+  await expect(page.locator(":focus")).toHaveAttribute("data-testid", "replay");
+  expect(await axe(page)).toEqual([]);
 });
 
-test("a phone shows one caption at a time", async () => {
-  const page = await open("without=pbft.commit-after-prepared", { width: 390, height: 844 });
+test("a phone shows one caption at a time", async ({ lab, page }) => {
+  await page.setViewportSize({ width: 390, height: 844 });
+  await lab.open("#without=pbft.commit-after-prepared");
   await find(page);
   await page.locator("[data-testid=caption][data-kind=violation]").click();
   const current = page.getByTestId("current-caption").filter({ hasText: "Violation" });
-  assert.match(await current.textContent(), /set x = 2.*set x = 1/);
+  await expect(current).toHaveText(/set x = 2.*set x = 1/);
   const { x, width, height } = await current.boundingBox();
-  assert.ok(x >= 0 && x + width <= 390 && height > 20);
-  await close(page);
+  expect(x >= 0 && x + width <= 390 && height > 20).toBeTruthy();
+  expect(await axe(page)).toEqual([]);
 });
 
-test("a comparison starts with the messages per command", async () => {
-  const page = await open("laboratory", { width: 1440, height: 900 });
+test("a comparison starts with the messages per command", async ({ lab, page }) => {
+  await lab.open("#laboratory");
   await page.locator(".scenario input").fill("Log replication");
   await page.getByRole("option", { name: "Log replication" }).first().click();
-  await page.getByTestId("compare").click();
+  await lab.openTool("compare");
   await page.getByTestId("compare-pbft").click();
   await page.getByTestId("to-difference").click();
   const row = page.getByTestId("figures").locator("tbody tr").first();
-  assert.equal(await row.locator("th").textContent(), "Messages per command");
+  await expect(row.locator("th")).toHaveText("Messages per command");
   const [raft, pbft] = (await row.locator("b").allTextContents()).map(Number);
-  assert.ok(raft > 0 && pbft > 3 * raft, `${raft} against ${pbft}`);
-  assert.equal(await row.locator("[data-side=B] i").count(), 3);
-  await close(page);
+  expect(raft > 0 && pbft > 3 * raft, `${raft} against ${pbft}`).toBeTruthy();
+  await expect(row.locator("[data-side=B] i")).toHaveCount(3);
+  expect(await axe(page)).toEqual([]);
 });

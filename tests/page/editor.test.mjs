@@ -1,33 +1,14 @@
-// Tests the laboratory's scenario editor and debugging views: `node --test tests/page/editor.test.mjs`.
+// Tests the laboratory's scenario editor and debugging views.
 
-import assert from "node:assert/strict";
-import { after, test } from "node:test";
-import { DIST, axe, launch, newTab, serve } from "../../wasm/package/element/test/harness.mjs";
+import { DESKTOP, axe, expect, light, onScreens, settle, test } from "../browser/fixtures.mjs";
 
-/** The directives of `quorumscope serve` that concern the editor. That server allows the inline script by its hash. */
-const POLICY = "default-src 'self'; script-src 'self' 'unsafe-inline' 'wasm-unsafe-eval'; style-src 'self' 'unsafe-inline'; img-src data:";
-const WIDE = { viewport: { width: 1440, height: 900 }, colorScheme: "dark" };
 const PHONE = { viewport: { width: 390, height: 844 }, colorScheme: "light", hasTouch: true, reducedMotion: "reduce" };
 
-const site = await serve(DIST, () => ({ "Content-Security-Policy": POLICY }));
-const browser = await launch();
-after(() => Promise.all([browser.close(), site.close()]));
-
-/** Defines a test that starts in the scenario "Split brain". It fails on console output. */
-function inLaboratory(name, options, check) {
-  test(name, async (context) => {
-    const page = await newTab(browser, options);
-    context.after(() => page.close());
-    await page.goto(`${site.url}/#laboratory`);
-    await page.getByTestId("node-n1").waitFor();
-    await page.getByTestId("scenario").click();
-    await page.click("#scenario-cut-off-leader");
-    await page.locator("[data-running=cut-off-leader]").waitFor();
-    await page.locator("[data-role=leader]").waitFor();
-    await check(page);
-    assert.deepEqual(page.messages, []);
-  });
-}
+test.beforeEach(async ({ lab }) => {
+  await lab.open();
+  await lab.chooseScenario("cut-off-leader");
+  await lab.leader();
+});
 
 const editorText = (page) => page.locator("scenario-editor").getAttribute("text");
 const untilText = (page, part) => page.waitForFunction((part) => document.querySelector("scenario-editor").getAttribute("text").includes(part), part);
@@ -39,42 +20,42 @@ async function middleOf(handle) {
   return { x: x + 10, y: y + height / 2 };
 }
 
-inLaboratory("invalid text keeps the run, and loses neither its own edit nor a slider's", WIDE, async (page) => {
-  assert.ok(!page.fetched.some((path) => path.includes("codemirror")));
-  await page.getByTestId("tab-edit").click();
+test("invalid text keeps the run, and loses neither its own edit nor a slider's", async ({ lab, page }) => {
+  expect(page.fetched.some((path) => path.includes("codemirror"))).toBe(false);
+  await lab.openTool("editor");
   const time = await page.getByTestId("time").textContent();
   await page.locator(".cm-line", { hasText: "nodes = 5" }).click();
   await page.keyboard.press("End");
   await page.keyboard.type("k");
   await page.locator(".error-line", { hasText: "nodes = 5k" }).waitFor();
-  assert.match(await page.locator(".error-line + .error-message").textContent(), /nodes/);
-  assert.equal(await page.locator("[data-node]").count(), 5);
-  assert.deepEqual(await axe(page), []);
+  await expect(page.locator(".error-line + .error-message")).toHaveText(/nodes/);
+  await expect(page.locator("[data-node]")).toHaveCount(5);
+  expect(await axe(page)).toEqual([]);
 
   await page.getByRole("slider", { name: "Message loss" }).press("ArrowRight");
   await untilText(page, "drop = 0.01");
-  await page.getByTestId("tab-about").click();
-  await page.getByTestId("tab-edit").click();
+  await lab.openTool("about");
+  await lab.openTool("editor");
   await page.locator(".error-message").waitFor();
   await page.getByTestId("show-error").click();
   await page.keyboard.press("Backspace");
   await page.keyboard.press("Backspace");
   await page.keyboard.type("7");
   await page.getByTestId("node-n7").waitFor();
-  assert.equal(await page.getByTestId("time").textContent(), time);
+  await expect(page.getByTestId("time")).toHaveText(time);
 
-  await page.getByTestId("share").click();
+  await lab.openTool("share");
   await page.context().grantPermissions(["clipboard-write"]);
   await page.getByTestId("copy-link").click();
   await page.getByTestId("notice").waitFor();
   await page.reload();
   await page.getByTestId("node-n7").waitFor();
-  await page.getByTestId("tab-edit").click();
-  assert.match(await editorText(page), /drop = 0\.01/);
+  await lab.openTool("editor");
+  await expect.poll(() => editorText(page)).toMatch(/drop = 0\.01/);
 });
 
-inLaboratory("steps move and disappear by pointer and by keyboard, and undo restores them", WIDE, async (page) => {
-  await page.getByTestId("tab-edit").click();
+test("steps move and disappear by pointer and by keyboard, and undo restores them", async ({ lab, page }) => {
+  await lab.openTool("editor");
   const original = await editorText(page);
   const heal = step(page, "Heal the network");
   await step(page, /^Send “set x = 3” to n\d/).waitFor();
@@ -84,8 +65,9 @@ inLaboratory("steps move and disappear by pointer and by keyboard, and undo rest
   // The pointer may leave the lane during a drag.
   await page.mouse.move(from.x - 200, from.y - 80, { steps: 3 });
   await page.mouse.up();
+  await settle(page);
   const dragged = await timeOf(heal);
-  assert.ok(dragged > 640 && dragged < 1400, `${dragged} ms is before the last request`);
+  expect(dragged > 640 && dragged < 1400, `${dragged} ms is before the last request`).toBeTruthy();
   await untilText(page, `at = "${dragged}ms"\nheal`);
 
   // The step has changed its place in the list, and still has the focus.
@@ -99,64 +81,69 @@ inLaboratory("steps move and disappear by pointer and by keyboard, and undo rest
   }
 });
 
-inLaboratory("without CodeMirror, a phone edits the text and moves steps by touch", PHONE, async (page) => {
-  await page.route("**/codemirror.js*", (route) => route.fulfill({ contentType: "text/javascript", body: "throw new Error()" }));
-  await page.getByTestId("open-lesson").tap();
-  await page.getByTestId("tab-edit").tap();
-  const area = page.getByRole("textbox", { name: "Scenario as TOML" });
-  await area.fill((await editorText(page)).replace("seed =", "sead ="));
-  await page.getByTestId("show-error").tap();
-  assert.match(await page.getByTestId("text-status").textContent(), /^Error in line 5\. .*"seed"/);
-  assert.match(await area.evaluate((area) => area.value.slice(area.selectionStart, area.selectionEnd)), /^sead = \d+$/);
-  assert.deepEqual(await axe(page), []);
-  await page.getByTestId("discard-text").tap();
+onScreens([PHONE], () => {
+  test("without CodeMirror, a phone edits the text and moves steps by touch", async ({ lab, page }) => {
+    await page.route("**/codemirror.js*", (route) => route.fulfill({ contentType: "text/javascript", body: "throw new Error()" }));
+    await lab.openSheet("lesson");
+    await lab.openTool("editor");
+    const area = page.getByRole("textbox", { name: "Scenario as TOML" });
+    await area.fill((await editorText(page)).replace("seed =", "sead ="));
+    await page.getByTestId("show-error").tap();
+    await expect(page.getByTestId("text-status")).toHaveText(/^Error in line 5\. .*"seed"/);
+    expect(await area.evaluate((area) => area.value.slice(area.selectionStart, area.selectionEnd))).toMatch(/^sead = \d+$/);
+    expect(await axe(page)).toEqual([]);
+    await page.getByTestId("discard-text").tap();
 
-  const request = step(page, "set x = 3");
-  await request.tap();
-  await page.getByTestId("delete-step").tap();
-  await request.waitFor({ state: "detached" });
-  assert.doesNotMatch(await area.inputValue(), /value = "3"/);
+    const request = step(page, "set x = 3");
+    await request.tap();
+    await page.getByTestId("delete-step").tap();
+    await request.waitFor({ state: "detached" });
+    await expect(area).not.toHaveValue(/value = "3"/);
 
-  const heal = step(page, "Heal the network");
-  const from = await middleOf(heal);
-  const devtools = await page.context().newCDPSession(page);
-  // The finger rests before it lifts. Otherwise Chromium starts a fling, and the next tap only ends that.
-  const begun = Date.now() / 1000 - 0.5;
-  for (const [type, touchPoints, seconds] of [["touchStart", [from], 0], ["touchMove", [{ ...from, x: from.x + 30 }], 0.2], ["touchEnd", [], 0.5]]) {
-    await devtools.send("Input.dispatchTouchEvent", { type, touchPoints, timestamp: begun + seconds });
-  }
-  await page.waitForFunction(() => !document.querySelector("scenario-editor textarea").value.includes("1700ms"));
-  assert.ok((await timeOf(heal)) > 1700);
+    const heal = step(page, "Heal the network");
+    const from = await middleOf(heal);
+    const devtools = await page.context().newCDPSession(page);
+    // The finger rests before it lifts. Otherwise Chromium starts a fling, and the next tap only ends that.
+    const begun = Date.now() / 1000 - 0.5;
+    for (const [type, touchPoints, seconds] of [["touchStart", [from], 0], ["touchMove", [{ ...from, x: from.x + 30 }], 0.2], ["touchEnd", [], 0.5]]) {
+      await devtools.send("Input.dispatchTouchEvent", { type, touchPoints, timestamp: begun + seconds });
+    }
+    await page.waitForFunction(() => !document.querySelector("scenario-editor textarea").value.includes("1700ms"));
+    await expect.poll(() => timeOf(heal)).toBeGreaterThan(1700);
 
-  // A phone has no space for the menu above the inspector, which therefore has the node's actions.
-  await page.tap(".lesson .sheet-close");
-  await page.getByTestId("node-n3").locator(".name").tap();
-  await page.getByTestId("crash").waitFor();
-  assert.equal(await page.getByRole("button", { name: "Crash", exact: true }).count(), 1);
+    // A phone has no space for the menu above the inspector, which therefore has the node's actions.
+    await lab.closeSheet();
+    await page.getByTestId("node-n3").locator(".name").tap();
+    await page.getByTestId("crash").waitFor();
+    await expect(page.getByRole("button", { name: "Crash", exact: true })).toHaveCount(1);
+  });
 });
 
-inLaboratory("a click on a filtered event moves the cursor, and the node table follows", { ...WIDE, colorScheme: "light" }, async (page) => {
-  await page.getByTestId("tab-debug").click();
-  const rows = page.getByTestId("event-list").getByRole("button");
-  await page.getByTestId("event-messages").check();
-  await page.getByTestId("event-list").getByText("→").first().waitFor();
-  assert.equal(await rows.count(), 50);
-  await page.getByTestId("event-filter").fill("became leader");
-  const second = rows.nth(1);
-  await second.click();
-  const [, time, node, term] = /^(.* ms)(n\d) became leader in term (\d+)/.exec(await second.textContent());
-  assert.equal(await page.getByTestId("time").textContent(), time);
-  const cells = await page.getByTestId(`state-${node}`).getByRole("cell").allTextContents();
-  assert.deepEqual(cells.slice(0, 3), ["leader", term, node]);
-  assert.deepEqual(await axe(page), []);
+onScreens([light(DESKTOP)], () => {
+  test("a click on a filtered event moves the cursor, and the node table follows", async ({ lab, page }) => {
+    await lab.openTool("debugger");
+    const rows = page.getByTestId("event-list").getByRole("button");
+    await page.getByTestId("event-messages").check();
+    await page.getByTestId("event-list").getByText("→").first().waitFor();
+    await expect(rows).toHaveCount(50);
+    await page.getByTestId("event-filter").fill("became leader");
+    await settle(page);
+    const second = rows.nth(1);
+    await second.click();
+    const [, time, node, term] = /^(.* ms)(n\d) became leader in term (\d+)/.exec(await second.textContent());
+    await expect(page.getByTestId("time")).toHaveText(time);
+    const cells = await page.getByTestId(`state-${node}`).getByRole("cell").allTextContents();
+    expect(cells.slice(0, 3)).toEqual(["leader", term, node]);
+    expect(await axe(page)).toEqual([]);
 
-  // The inspector starts with the node's state, and leaves Crash to the menu at the node.
-  await page.getByTestId(`state-${node}`).getByRole("button").click();
-  await page.getByTestId("tab-inspector").click();
-  await page.getByTestId("menu-crash").waitFor();
-  assert.equal(await page.getByRole("button", { name: "Crash", exact: true }).count(), 1);
-  const [panel, progress] = await Promise.all([page.locator(".upper").boundingBox(), page.getByTestId("progress").boundingBox()]);
-  assert.ok(progress.y + progress.height <= panel.y + panel.height, "the followers' progress needs no scrolling");
-  await page.getByTestId("views-log").click();
-  await page.getByTestId("crash").waitFor();
+    // The inspector starts with the node's state, and leaves Crash to the menu at the node.
+    await page.getByTestId(`state-${node}`).getByRole("button").click();
+    await lab.openTool("inspector");
+    await page.getByTestId("menu-crash").waitFor();
+    await expect(page.getByRole("button", { name: "Crash", exact: true })).toHaveCount(1);
+    const [panel, progress] = await Promise.all([lab.selection.boundingBox(), page.getByTestId("progress").boundingBox()]);
+    expect(progress.y + progress.height <= panel.y + panel.height, "the followers' progress needs no scrolling").toBeTruthy();
+    await lab.showView("log");
+    await page.getByTestId("crash").waitFor();
+  });
 });

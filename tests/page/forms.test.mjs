@@ -1,36 +1,12 @@
-// Tests that forms submit what their fields contain, however late the page renders: `node --test tests/page/forms.test.mjs`.
+// Tests that forms submit what their fields contain, however late the page renders.
 
-import assert from "node:assert/strict";
-import { spawn } from "node:child_process";
-import { join } from "node:path";
-import { createInterface } from "node:readline";
-import { after, test } from "node:test";
-import { DIST, ROOT, launch, newTab, serve } from "../../wasm/package/element/test/harness.mjs";
+import { expect, test } from "../browser/fixtures.mjs";
 
-const BINARY = process.env.QUORUMSCOPE_BIN ?? join(ROOT, "target/debug/quorumscope");
-const WIDE = { viewport: { width: 1440, height: 900 }, reducedMotion: "reduce" };
+test.use({ colorScheme: "light", reducedMotion: "reduce", clusterOptions: "--nodes 1" });
 
-const site = await serve(DIST);
-const browser = await launch();
-after(() => Promise.all([browser.close(), site.close()]));
-
-/** Defines a test in a new tab. It fails on console output. */
-function inTab(name, check) {
-  test(name, async (context) => {
-    const page = await newTab(browser, WIDE);
-    context.after(() => page.close());
-    await check(page, context);
-    assert.deepEqual(page.messages, []);
-  });
-}
-
-async function openScenario(page, id) {
-  await page.goto(`${site.url}/#laboratory`);
-  await page.getByTestId("node-n1").waitFor();
-  await page.getByTestId("scenario").click();
-  await page.click(`#scenario-${id}`);
-  await page.locator(`[data-running=${id}]`).waitFor();
-  await page.locator(".stage:not(.computing)").waitFor();
+async function openScenario(lab, id) {
+  await lab.open();
+  await lab.chooseScenario(id);
 }
 
 /** Performs steps of the form `[action, test ID or ID, text]` in one task, so that no render can intervene. */
@@ -48,37 +24,34 @@ const withoutRender = (page, ...steps) =>
     for (const [action, name, text] of steps) actions[action](document.querySelector(`[data-testid=${name}], #${name}`), text);
   }, steps);
 
-const hasFocus = (field) => field.evaluate((element) => element === document.activeElement);
-const operation = (page, hasText) => page.getByTestId("operation").filter({ hasText }).first();
-
 /** Waits until the scenario in the open editor contains `part`. */
 const untilScenario = (page, part) => page.waitForFunction((part) => document.querySelector("scenario-editor")?.getAttribute("text").includes(part), part);
 
-inTab("key-value buttons send the current fields", async (page) => {
-  await openScenario(page, "three");
-  await page.getByTestId("tab-edit").click();
+test("key-value buttons send the current fields", async ({ lab, page }) => {
+  await openScenario(lab, "three");
+  await lab.openTool("editor");
   await page.getByTestId("propose-value").fill("berr");
   await withoutRender(page, ["append", "propose-value", "y"], ["submit", "propose-value"]);
-  assert.match(await operation(page, "berr").textContent(), /set x = berry/);
+  await expect(lab.operation("berr")).toHaveText(/set x = berry/);
   for (const button of ["propose-set", "propose-get", "propose-delete", "read-index", "read-lease", "read-stale"]) {
     await withoutRender(page, ["fill", "propose-key", `key-${button}`], ["click", button]);
     await untilScenario(page, `key-${button}`);
   }
 });
 
-inTab("validation uses the current fields", async (page) => {
-  await openScenario(page, "three");
+test("validation uses the current fields", async ({ lab, page }) => {
+  await openScenario(lab, "three");
   await page.getByTestId("propose-value").fill("fig");
   await withoutRender(page, ["fill", "propose-key", ""], ["click", "propose-set"]);
   await page.getByTestId("propose-set").and(page.getByRole("button", { disabled: true })).waitFor();
   await withoutRender(page, ["fill", "propose-key", "fruit"], ["click", "propose-set"]);
-  await operation(page, "fig").waitFor();
-  assert.deepEqual(await page.getByTestId("operation").getByText("fig").allTextContents(), ["set fruit = fig"]);
+  await lab.operation("fig").waitFor();
+  await expect(page.getByTestId("operation").getByText("fig")).toHaveText(["set fruit = fig"]);
 });
 
-inTab("workflow forms send the current fields", async (page) => {
-  await openScenario(page, "workflow");
-  await page.getByTestId("tab-edit").click();
+test("workflow forms send the current fields", async ({ lab, page }) => {
+  await openScenario(lab, "workflow");
+  await lab.openTool("editor");
   await withoutRender(page, ["fill", "propose-command", "create case berry open"], ["click", "propose-order"]);
   await untilScenario(page, "berry");
   await withoutRender(page, ["fill", "read-name", "cherry"], ["submit", "read-name"]);
@@ -92,26 +65,26 @@ for (const [scenario, name, text] of [
   ["workflow", "propose-command", "create case berry open"],
   ["workflow", "read-name", "berry"],
 ]) {
-  inTab(`Enter keeps the focus in ${name}`, async (page) => {
-    await openScenario(page, scenario);
-    await page.getByTestId("tab-edit").click();
-    if (name === "read-name") await page.getByTestId("read-modes").click();
+  test(`Enter keeps the focus in ${name}`, async ({ lab, page }) => {
+    await openScenario(lab, scenario);
+    await lab.openTool("editor");
+    if (name === "read-name") await lab.openTool("reads");
     const field = page.getByTestId(name);
     await field.fill(text);
     await field.press("Enter");
     await untilScenario(page, "berry");
-    assert.ok(await hasFocus(field));
-    assert.equal(await field.inputValue(), text);
+    await expect(field).toBeFocused();
+    await expect(field).toHaveValue(text);
   });
 }
 
-inTab("the inspector keeps the focus when the edge form closes", async (page) => {
-  await openScenario(page, "three");
+test("the inspector keeps the focus when the edge form closes", async ({ lab, page }) => {
+  await openScenario(lab, "three");
   // A custom run has the spare nodes n4 and n5.
   await withoutRender(page, ["click", "own-start"]);
   await page.getByTestId("node-n4").waitFor();
   await page.locator(".stage:not(.computing)").waitFor();
-  await page.getByTestId("tab-edit").click();
+  await lab.openTool("editor");
   await page.keyboard.press("End");
   await page.keyboard.press("4");
   const field = page.getByTestId("subscribe-keys");
@@ -122,51 +95,44 @@ inTab("the inspector keeps the focus when the edge form closes", async (page) =>
   await page.locator(".inspect :focus").waitFor();
 });
 
-inTab("a live cluster commits the typed values", async (page, context) => {
-  const server = spawn(BINARY, ["serve", "--listen", "127.0.0.1:0", "--nodes", "1", "--web-dir", DIST], { stdio: ["ignore", "pipe", "inherit"] });
-  context.after(() => server.kill());
-  let link;
-  for await (const line of createInterface(server.stdout)) {
-    link = /live cluster +(http\S+)/.exec(line)?.[1];
-    if (link) break;
-  }
-  await page.goto(link);
+test("a live cluster commits the typed values", async ({ cluster, lab, page }) => {
+  await lab.open(cluster.live);
   await page.locator("[data-role=leader]").waitFor();
-  const committed = (text) => operation(page, text).and(page.locator(".ok"));
+  const committed = (text) => lab.operation(text).and(page.locator(".ok"));
   await page.getByTestId("propose-value").fill("berr");
   await withoutRender(page, ["append", "propose-value", "y"], ["submit", "propose-value"]);
-  assert.match(await committed("berr").textContent(), /set x = berry/);
+  await expect(committed("berr")).toHaveText(/set x = berry/);
   await page.keyboard.type("-apple\n-plum\n");
   await committed("set x = berry-apple-plum").waitFor();
 });
 
-inTab("the picker follows keys between renders", async (page) => {
-  await openScenario(page, "three");
+test("the picker follows keys between renders", async ({ lab, page }) => {
+  await openScenario(lab, "three");
   await withoutRender(page, ["click", "scenario"], ["append", "scenario", "pbft"], ["press", "scenario", "ArrowDown"]);
   await page.getByRole("listbox").waitFor();
-  assert.equal(await page.getByTestId("scenario").inputValue(), "pbft");
+  await expect(page.getByTestId("scenario")).toHaveValue("pbft");
   await withoutRender(page, ["fill", "scenario", "joint"], ["press", "scenario", "Enter"]);
   await page.locator("[data-running=members]").waitFor();
 });
 
-inTab("a custom run uses the current protocol", async (page) => {
-  await openScenario(page, "three");
+test("a custom run uses the current protocol", async ({ lab, page }) => {
+  await openScenario(lab, "three");
   await withoutRender(page, ["change", "own-protocol", "pbft"], ["click", "own-start"]);
-  await page.getByTestId("tab-edit").click();
+  await lab.openTool("editor");
   await untilScenario(page, 'protocol = "pbft"');
 });
 
-inTab("a render keeps a partly typed seed", async (page) => {
-  await openScenario(page, "three");
-  await page.getByTestId("tab-edit").click();
+test("a render keeps a partly typed seed", async ({ lab, page }) => {
+  await openScenario(lab, "three");
+  await lab.openTool("editor");
   const seed = page.getByTestId("seed-field");
   await seed.fill("47");
   await withoutRender(page, ["click", "views-log"]);
   await page.locator(".log-only").waitFor();
-  assert.equal(await seed.inputValue(), "47");
+  await expect(seed).toHaveValue("47");
   await page.keyboard.type("1\n1");
   await untilScenario(page, "seed = 471\n");
-  assert.equal(await seed.inputValue(), "4711");
+  await expect(seed).toHaveValue("4711");
   await page.keyboard.press("Enter");
   await untilScenario(page, "seed = 4711\n");
 
@@ -174,57 +140,57 @@ inTab("a render keeps a partly typed seed", async (page) => {
   await seed.fill("none");
   await page.getByTestId("seed").click();
   await untilScenario(page, "seed = 4712\n");
-  assert.equal(await seed.inputValue(), "4712");
+  await expect(seed).toHaveValue("4712");
 });
 
-inTab("search buttons use the current query", async (page) => {
-  await openScenario(page, "cut-off-leader");
-  await page.getByTestId("search").click();
+test("search buttons use the current query", async ({ lab, page }) => {
+  await openScenario(lab, "cut-off-leader");
+  await lab.openTool("search");
   await page.getByTestId("search-field").waitFor();
   await withoutRender(page, ["fill", "search-field", "became leader"], ["click", "hit-before"]);
   await page.getByTestId("search-found").getByText(/\d of \d/).waitFor();
 });
 
-inTab("a checkbox counts clicks between renders", async (page) => {
-  await openScenario(page, "three");
-  await page.getByTestId("tab-debug").click();
+test("a checkbox counts clicks between renders", async ({ lab, page }) => {
+  await openScenario(lab, "three");
+  await lab.openTool("debugger");
   await page.getByTestId("event-messages").waitFor();
   await withoutRender(page, ["click", "event-messages"], ["click", "event-messages"], ["click", "views-log"]);
   await page.locator(".log-only").waitFor();
-  assert.equal(await page.getByTestId("event-messages").isChecked(), false);
+  await expect(page.getByTestId("event-messages")).toBeChecked({ checked: false });
 });
 
-inTab("CodeMirror takes over text that is not rendered yet", async (page) => {
+test("CodeMirror takes over text that is not rendered yet", async ({ site, page }) => {
   site.files.set("/editor.html", '<script type="module" src="laboratory/editor.js"></script>');
   await page.goto(`${site.url}/editor.html`);
   await page.evaluate(() => {
     document.body.innerHTML = '<scenario-editor label="Scenario" text="berr"></scenario-editor>';
     document.querySelector("textarea").value += "y";
   });
-  assert.equal(await page.locator(".cm-content").textContent(), "berry");
+  await expect(page.locator(".cm-content")).toHaveText("berry");
 });
 
-async function openMap(page) {
+async function openMap(page, site) {
   await page.goto(`${site.url}/map.html`);
   await page.locator("#map[data-pace=paused]").waitFor();
 }
 
-inTab("the map queues a command with the current choices", async (page) => {
-  await openMap(page);
+test("the map queues a command with the current choices", async ({ site, page }) => {
+  await openMap(page, site);
   const [first, second] = await page.locator("#rule option").evaluateAll((options) => options.map(({ value }) => value));
   await withoutRender(page, ["change", "rule", first], ["click", "without"], ["change", "rule", second]);
-  assert.equal(await page.locator("#lesson .note b").textContent(), first);
+  await expect(page.locator("#lesson .note b")).toHaveText(first);
 });
 
-inTab("the map keeps a partly typed seed", async (page) => {
-  await openMap(page);
+test("the map keeps a partly typed seed", async ({ site, page }) => {
+  await openMap(page, site);
   await withoutRender(page, ["click", "without"], ["fill", "seed", "47"]);
   await page.locator("#lesson .note b").waitFor();
-  assert.equal(await page.inputValue("#seed"), "47");
+  await expect(page.locator("#seed")).toHaveValue("47");
 });
 
-inTab("the map keeps a choice when its options change", async (page) => {
-  await openMap(page);
+test("the map keeps a choice when its options change", async ({ site, page }) => {
+  await openMap(page, site);
   const chosen = await page.evaluate(async () => {
     const { write } = await import("./map/dom.js");
     const panel = document.createElement("div");
@@ -233,5 +199,5 @@ inTab("the map keeps a choice when its options change", async (page) => {
     write(panel, '<select name="target"><option>any<option>n2</select>');
     return panel.firstChild.value;
   });
-  assert.equal(chosen, "n2");
+  expect(chosen).toBe("n2");
 });

@@ -2,34 +2,40 @@
 //
 // Everything is real but the compiler: cargo.sh lets a test decide when a build ends, and whether it fails. The
 // optimised modules stand in for the unoptimised ones. tests/bench/node/first-run.mjs makes a real cold run.
-import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { after, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
-import { ROOT, axe, launch, newTab } from "../../wasm/package/element/test/harness.mjs";
+import { ROOT, axe, expect, record, test } from "../browser/fixtures.mjs";
 
 const { XTASK, QUORUMSCOPE_BIN, QUORUMSCOPE_MODULES } = process.env;
 const TIMEOUT_MS = 600_000;
 
-const target = mkdtempSync(join(ROOT, "target/run-test-"));
-for (const dir of ["debug", "wasm32-unknown-unknown", "bin"]) mkdirSync(join(target, dir));
-symlinkSync(QUORUMSCOPE_BIN, join(target, "debug/quorumscope"));
-symlinkSync(`${QUORUMSCOPE_BIN}-serve`, join(target, "debug/quorumscope-serve"));
-for (const profile of ["debug", "wasm-page"]) symlinkSync(QUORUMSCOPE_MODULES, join(target, "wasm32-unknown-unknown", profile));
-writeFileSync(join(target, "bin/xdg-open"), '#!/bin/sh\necho "$1" >"$GATES/opened"\n', { mode: 0o755 });
+let target;
+/** The runs that the current test has started. */
+const runs = [];
 
-const browser = await launch();
-after(() => browser.close().then(() => rmSync(target, { recursive: true })));
+test.describe.configure({ mode: "serial" });
+test.use({ viewport: { width: 1440, height: 900 } });
+
+test.beforeAll(() => {
+  target = mkdtempSync(join(ROOT, "target/run-test-"));
+  for (const dir of ["debug", "wasm32-unknown-unknown", "bin"]) mkdirSync(join(target, dir));
+  symlinkSync(QUORUMSCOPE_BIN, join(target, "debug/quorumscope"));
+  symlinkSync(`${QUORUMSCOPE_BIN}-serve`, join(target, "debug/quorumscope-serve"));
+  for (const profile of ["debug", "wasm-page"]) symlinkSync(QUORUMSCOPE_MODULES, join(target, "wasm32-unknown-unknown", profile));
+  writeFileSync(join(target, "bin/xdg-open"), '#!/bin/sh\necho "$1" >"$GATES/opened"\n', { mode: 0o755 });
+});
+test.afterEach(() => Promise.all(runs.splice(0).map((run) => run.stop("SIGTERM"))));
+test.afterAll(() => rmSync(target, { recursive: true }));
 
 async function until(what, check) {
   for (const deadline = Date.now() + TIMEOUT_MS; Date.now() < deadline; await sleep(50)) {
     const result = await check();
     if (result) return result;
   }
-  assert.fail(`timed out waiting for ${what}`);
+  throw new Error(`timed out waiting for ${what}`);
 }
 
 function isRunning(pid) {
@@ -45,7 +51,7 @@ class Run {
   output = "";
   gates = mkdtempSync(join(target, "gates-"));
 
-  constructor(context, ...options) {
+  constructor(...options) {
     const env = {
       ...process.env,
       CARGO: join(ROOT, "tests/run/cargo.sh"),
@@ -57,7 +63,7 @@ class Run {
     this.process = spawn(XTASK, ["run", "--listen", "127.0.0.1:0", ...options], { env });
     this.exited = once(this.process, "exit");
     for (const stream of [this.process.stdout, this.process.stderr]) stream.on("data", (chunk) => (this.output += chunk));
-    context.after(() => this.stop("SIGTERM"));
+    runs.push(this);
   }
 
   /** Lets a build end: with success, or with this error. */
@@ -74,7 +80,8 @@ class Run {
   prints(pattern) {
     return until(pattern, () => {
       const match = this.output.match(pattern);
-      assert.ok(match || (this.process.exitCode === null && !/FAILED[\s\S]*restart/.test(this.output)), this.output);
+      const hasFailed = this.process.exitCode !== null || /FAILED[\s\S]*restart/.test(this.output);
+      if (!match && hasFailed) throw new Error(this.output);
       return match;
     });
   }
@@ -88,41 +95,40 @@ class Run {
 }
 
 async function open(context, url) {
-  const tab = await newTab(browser, { viewport: { width: 1440, height: 900 } });
-  context.after(() => tab.close());
+  const tab = record(await context.newPage());
   await tab.goto(url);
   return tab;
 }
 
 const buildsOf = (tab) => [...new Set(tab.fetched.filter((path) => /\.(js|wasm|css)$/.test(path) && !path.startsWith("/run/")).map((path) => path.match(/^\/builds\/\w+-(\w+)\//)?.[1] ?? path))];
 
-test("a class gets only optimised modules", async (context) => {
-  const run = new Run(context, "--class", "--no-open");
+test("a class gets only optimised modules", async ({ context }) => {
+  const run = new Run("--class", "--no-open");
   run.finish("release-laboratory");
   run.finish("server");
   const [, invitation] = await run.prints(/invitation +(\S+)\n/);
   const phone = await open(context, invitation);
   await phone.locator("#member").waitFor();
-  assert.deepEqual(buildsOf(phone), ["release"]);
+  expect(buildsOf(phone)).toEqual(["release"]);
   await until("the next stage", () => run.builds().has("release-pages"));
-  assert.deepEqual([...run.builds().keys()].sort(), ["release-laboratory", "release-pages", "server"]);
-  assert.equal(run.read("opened"), "");
+  expect([...run.builds().keys()].sort()).toEqual(["release-laboratory", "release-pages", "server"]);
+  expect(run.read("opened")).toBe("");
 });
 
 for (const signal of ["SIGINT", "SIGKILL"]) {
-  test(`${signal} during a build leaves no process`, async (context) => {
-    const run = new Run(context);
+  test(`${signal} during a build leaves no process`, async () => {
+    const run = new Run();
     const pid = await until("the first stage", () => run.builds().get("dev-laboratory"));
-    assert.ok(isRunning(pid));
-    const second = new Run(context);
-    assert.equal((await second.exited)[0], 3);
+    expect(isRunning(pid)).toBeTruthy();
+    const second = new Run();
+    expect((await second.exited)[0]).toBe(3);
     await run.stop(signal);
     await until("the end of the build", () => !isRunning(pid));
   });
 }
 
-test("a failed build shows its error in the terminal and on the page", async (context) => {
-  const run = new Run(context);
+test("a failed build shows its error in the terminal and on the page", async ({ context }) => {
+  const run = new Run();
   run.finish("dev-laboratory");
   const url = await run.address();
   const tab = await open(context, url);
@@ -132,17 +138,17 @@ test("a failed build shows its error in the terminal and on the page", async (co
   run.finish("server", `   Compiling quorumscope\n${error}\n`);
   await run.prints(/Native server +FAILED\s+error\[E0425\][\s\S]*restart/);
   await tab.locator(".run-badge").getByText(error).waitFor();
-  assert.deepEqual(await axe(tab), []);
+  expect(await axe(tab)).toEqual([]);
   await tab.goto(`${url}docs/`);
   await tab.getByText(error).waitFor();
-  assert.deepEqual(await axe(tab), []);
+  expect(await axe(tab)).toEqual([]);
 });
 
-test("an open tab keeps its run and its build through both handovers", async (context) => {
-  const run = new Run(context);
+test("an open tab keeps its run and its build through both handovers", async ({ context }) => {
+  const run = new Run();
   run.finish("dev-laboratory");
   const url = await run.address();
-  assert.equal(await until("the browser", () => run.read("opened")), url);
+  expect(await until("the browser", () => run.read("opened"))).toBe(url);
   const tab = await open(context, `${url}#laboratory`);
   await tab.getByTestId("node-n1").locator(".name").click();
   await tab.getByTestId("menu-crash").click();
@@ -154,7 +160,7 @@ test("an open tab keeps its run and its build through both handovers", async (co
 
   // No request may fail during the handover.
   run.finish("server");
-  while (!/live cluster/.test(run.output)) assert.equal((await fetch(url, { method: "HEAD" })).status, 200);
+  while (!/live cluster/.test(run.output)) expect((await fetch(url, { method: "HEAD" })).status).toBe(200);
   await live.getByTestId("live-link").waitFor();
   await live.goto((await run.prints(/live cluster +(\S+)\n/))[1]);
   await live.locator('[data-node][data-role="leader"]').first().waitFor();
@@ -174,36 +180,36 @@ test("an open tab keeps its run and its build through both handovers", async (co
   // Saving a trace loads one more module.
   await tab.getByTestId("share").click();
   await Promise.all([tab.waitForEvent("download"), tab.getByTestId("save-trace").click()]);
-  assert.ok(await tab.evaluate(() => window.neverReloaded));
+  expect(await tab.evaluate(() => window.neverReloaded)).toBeTruthy();
   await tab.locator("[data-status=crashed]").first().waitFor();
-  assert.ok(tab.fetched.some((path) => path.endsWith("quorumscope_traces_bg.wasm")));
-  assert.deepEqual(buildsOf(tab), ["dev"]);
-  assert.deepEqual(tab.messages, []);
-  assert.equal((await fetch(`${url}missing`)).status, 404);
+  expect(tab.fetched.some((path) => path.endsWith("quorumscope_traces_bg.wasm"))).toBeTruthy();
+  expect(buildsOf(tab)).toEqual(["dev"]);
+  expect(tab.messages).toEqual([]);
+  expect((await fetch(`${url}missing`)).status).toBe(404);
 
-  assert.deepEqual(await run.stop("SIGINT"), [0, null]);
-  assert.doesNotMatch(run.output, /tabs cannot join/);
-  await assert.rejects(fetch(url));
+  expect(await run.stop("SIGINT")).toEqual([0, null]);
+  expect(run.output).not.toMatch(/tabs cannot join/);
+  await expect(fetch(url)).rejects.toThrow();
 });
 
-test("a warm run serves the optimised build at once", async (context) => {
-  const run = new Run(context, "--no-open");
+test("a warm run serves the optimised build at once", async ({ context }) => {
+  const run = new Run("--no-open");
   const url = await run.address();
   for (const path of ["", "analysis.html", "map.html", "snippets.html"]) {
     const tab = await open(context, url + path);
     await tab.waitForLoadState("load");
     await until("a module", () => tab.fetched.some((path) => path.endsWith(".wasm")));
-    assert.deepEqual(buildsOf(tab), ["release"], path);
-    assert.equal(await tab.getByRole("link", { name: "Docs", exact: true }).getAttribute("href"), `${url}docs/`);
+    expect(buildsOf(tab), path).toEqual(["release"]);
+    await expect(tab.getByRole("link", { name: "Docs", exact: true })).toHaveAttribute("href", `${url}docs/`);
     await tab.close();
   }
-  assert.equal((await fetch(`${url}docs/`)).status, 200);
-  assert.deepEqual([...run.builds().keys()], ["server"]);
+  expect((await fetch(`${url}docs/`)).status).toBe(200);
+  expect([...run.builds().keys()]).toEqual(["server"]);
 });
 
-test("an option that the server rejects ends the run with its exit code", async (context) => {
-  const run = new Run(context, "--no-open", "--nodes", "0");
+test("an option that the server rejects ends the run with its exit code", async () => {
+  const run = new Run("--no-open", "--nodes", "0");
   run.finish("server");
-  assert.deepEqual(await run.exited, [2, null]);
+  expect(await run.exited).toEqual([2, null]);
   await until("the error", () => run.output.includes("--nodes"));
 });

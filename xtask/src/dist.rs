@@ -31,5 +31,5 @@ pub fn build() -> Result<()> {
     fs::write(out.join("SHA256SUMS"), sums)?;
     eprintln!("the release is in {}", out.display());
 
-    paths::run(Command::new("node").arg(paths::root().join("xtask/dist.test.mjs")).arg(out.join("quorumscope")))
+    paths::run(tools::playwright("dist")?.env("QUORUMSCOPE_BIN", out.join("quorumscope")))
 }

@@ -55,8 +55,6 @@ pub fn test() -> Result<()> {
     if !paths::dist().join("quorum-scope.js").exists() {
         crate::page::build(crate::page::Build::Release)?;
     }
-    tools::npm()?;
-    let tests = package::sources().join("element/test");
-    paths::run(Command::new("npm").args(["ci", "--no-audit", "--no-fund", "--prefix"]).arg(&tests))?;
-    paths::run(Command::new("node").args(["--test", "--test-reporter=spec"]).arg(tests.join("all.mjs")))
+    tools::npm_in("wasm/package/element/test")?;
+    paths::run(&mut tools::playwright("element")?)
 }

@@ -62,9 +62,8 @@ const STEPS: &[Step] = &[
     step("clippy-wasm", Lane::Background, "clippy passes for wasm", clippy_wasm),
     step("docs", Lane::Background, "the documentation builds without warnings", docs),
     step("nodes", Lane::RealTime, "nodes, relays and the command line work", || native::group(Group::RealTime)),
-    step("browser", Lane::RealTime, "the laboratory works in Chromium", || native::group(Group::Browser)),
+    step("browser", Lane::RealTime, "the main page works in Chromium", page_works),
     step("element", Lane::RealTime, "figures, log analysis and the map work in Chromium", element::test),
-    step("visualizer", Lane::RealTime, "the first screen, challenges and editor work in Chromium", visualizer_works),
     step("tabs", Lane::RealTime, "browser tabs work as nodes in Chromium and Firefox", tabs_work),
     step("site", Lane::RealTime, "the documentation site and its examples work", site_works),
     step("run", Lane::RealTime, "./run switches servers, resumes and reports failures", run_works),
@@ -212,14 +211,17 @@ fn page_in_budget() -> Result<()> {
     size::test()
 }
 
-/// `tests/page` drives the main page with Playwright.
-fn visualizer_works() -> Result<()> {
-    build_missing()?;
-    let tests = paths::root().join("tests/page");
-    let files = paths::files_in(&tests)?.into_iter().filter(|file| file.to_string_lossy().ends_with(".test.mjs"));
-    let mut command = Command::new("node");
-    command.args(["--test", "--test-reporter=spec", "--test-concurrency=2"]).args(files.map(|file| tests.join(file)));
-    paths::run(command.env("QUORUMSCOPE_BIN", Tier::Full.binary()))
+/// Runs `tests/page`. If the environment names a page or an executable, that one is not built.
+fn page_works() -> Result<()> {
+    let mut command = tools::playwright("page")?;
+    if env::var_os("QUORUMSCOPE_BIN").is_none() {
+        Tier::Full.build_binaries()?;
+        command.env("QUORUMSCOPE_BIN", Tier::Full.binary());
+    }
+    if env::var_os("QUORUMSCOPE_PAGE").is_none() {
+        build_missing_page()?;
+    }
+    paths::run(&mut command)
 }
 
 /// `tests/tabs` drives real browsers against the program and the page.
@@ -262,8 +264,7 @@ fn build_missing_package() -> Result<()> {
 /// Tests `./run` with the modules and the executable that the other steps have built. It rewrites `dist/`.
 fn run_works() -> Result<()> {
     build_missing()?;
-    let mut command = Command::new("node");
-    command.args(["--test", "--test-reporter=spec"]).arg(paths::root().join("tests/run/run.test.mjs"));
+    let mut command = tools::playwright("run")?;
     command.env("XTASK", env::current_exe()?).env("QUORUMSCOPE_BIN", Tier::Full.binary());
     paths::run(command.env("QUORUMSCOPE_MODULES", paths::target().join("wasm32-unknown-unknown/wasm-page")))
 }

@@ -25,10 +25,9 @@ const ALLOWED: [&str; 12] = [
 ];
 
 /// Packages whose licence is not on the allowlist, each with the reason for the exception.
-const EXCEPTIONS: [(&str, &str); 3] = [
+const EXCEPTIONS: [(&str, &str); 2] = [
     ("option-ext", "MPL-2.0, unmodified, and only in a build tool that is not distributed"),
     ("sailing-proto", "MPL-2.0, unmodified, and only in the benchmark against other crates"),
-    ("webdriver", "MPL-2.0, unmodified, and only in the browser tests"),
 ];
 
 /// Reports every package with a disallowed licence.

@@ -17,7 +17,9 @@ pub fn build_with_binary(out: &Path) -> Result<()> {
 fn build_into(out: &Path, binary: &Path) -> Result<()> {
     ensure!(page::has_node(), "the documentation site needs Node 20 or newer with npm");
     tools::npm_in("docs/site")?;
-    paths::run(node(binary).arg("docs/site/build.js").arg(out))
+    let mut command = Command::new("node");
+    command.current_dir(paths::root()).env("QUORUMSCOPE_BIN", binary);
+    paths::run(command.arg("docs/site/build.js").arg(out))
 }
 
 /// Builds the page, the binary and the site.
@@ -29,13 +31,5 @@ pub fn build_with_page() -> Result<()> {
 /// Builds the site, checks its pages, and runs its examples. The caller has also built the package.
 pub fn test(binary: &Path) -> Result<()> {
     build_into(&paths::dist().join("docs"), binary)?;
-    tools::npm()?;
-    let files = ["examples", "figures", "pages", "shell"].map(|name| format!("docs/site/test/{name}.test.js"));
-    paths::run(node(binary).args(["--test", "--test-reporter=spec", "--test-concurrency=2"]).args(files))
-}
-
-fn node(binary: &Path) -> Command {
-    let mut command = Command::new("node");
-    command.current_dir(paths::root()).env("QUORUMSCOPE_BIN", binary);
-    command
+    paths::run(tools::playwright("site")?.env("QUORUMSCOPE_BIN", binary))
 }

@@ -64,6 +64,14 @@ pub fn npm_in(dir: &str) -> Result<()> {
     Ok(fs::write(stamp, wanted)?)
 }
 
+/// Installs Playwright, and returns the command that runs one project of `playwright.config.mjs`.
+pub fn playwright(project: &str) -> Result<Command> {
+    npm()?;
+    let mut command = Command::new(paths::root().join("xtask/node_modules/.bin/playwright"));
+    command.args(["test", "--project", project]).current_dir(paths::root());
+    Ok(command)
+}
+
 /// Whether a program of this name is in PATH.
 pub fn has(program: &str) -> bool {
     let name = Path::new(program).with_extension(env::consts::EXE_EXTENSION);

@@ -1,21 +1,20 @@
 // Runs the code blocks of the documentation. docs/explanation/decisions/site.md says which test covers which block.
-import assert from "node:assert/strict";
 import { execFileSync, spawnSync } from "node:child_process";
 import { existsSync, mkdirSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
-import test, { after } from "node:test";
-import { launch, newTab, serve, tool } from "../../../wasm/package/element/test/harness.mjs";
+import { expect, record, test, tool } from "../../../tests/browser/fixtures.mjs";
 import { methods } from "../generated.js";
 import { binary, blocks, documents, read, root } from "../sources.js";
 
 const cwd = join(root, "target/site-examples");
-rmSync(cwd, { recursive: true, force: true });
-mkdirSync(join(cwd, "node_modules"), { recursive: true });
-symlinkSync(join(root, "target/package"), join(cwd, "node_modules/quorumscope"));
-symlinkSync(join(root, "tests"), join(cwd, "tests"));
 
-const [browser, server] = await Promise.all([launch(), serve(join(root, "target/package"))]);
-after(() => Promise.all([browser.close(), server.close()]));
+test.use({ siteOptions: { dir: join(root, "target/package") } });
+test.beforeAll(() => {
+  rmSync(cwd, { recursive: true, force: true });
+  mkdirSync(join(cwd, "node_modules"), { recursive: true });
+  symlinkSync(join(root, "target/package"), join(cwd, "node_modules/quorumscope"));
+  symlinkSync(join(root, "tests"), join(cwd, "tests"));
+});
 
 const MATRIX = read("wasm/package/matrix/generators.mjs") + read("wasm/package/matrix/runtimes.mjs");
 
@@ -36,7 +35,7 @@ function quorumscope(line) {
   const limited = LIMITS[command] ? `${line.replace(/ --(seeds|max-seconds) \S+/, "")} ${LIMITS[command]}` : line;
   const { status, stdout, stderr } = spawnSync("sh", ["-c", `"$0" ${limited}`, binary], { cwd, maxBuffer: 1 << 26 });
   const allowed = [0, /--rule-off|--liars/.test(line) && 1, command === "model-check" && 4];
-  assert.ok(allowed.includes(status), `quorumscope ${limited} ended with ${status}:\n${stdout}${stderr}`);
+  expect(allowed.includes(status), `quorumscope ${limited} ended with ${status}:\n${stdout}${stderr}`).toBeTruthy();
 }
 
 function programExists(line) {
@@ -56,7 +55,7 @@ function shell({ code }) {
   for (const line of code.replace(/(^| +)#.*/gm, "").split("\n").filter(Boolean)) {
     const own = line.match(/^(?:quorumscope|cargo sweep-cli|cargo run .*-p quorumscope --) (.*)/);
     if (own) quorumscope(own[1]);
-    else assert.ok(programExists(line), `no program is known for: ${line}`);
+    else expect(programExists(line), `no program is known for: ${line}`).toBeTruthy();
   }
 }
 
@@ -73,21 +72,21 @@ function session(path, examples) {
   mkdirSync(dir, { recursive: true });
   const env = { ...process.env, PATH: `${dirname(binary)}:${process.env.PATH}` };
   const { status, stdout, stderr } = spawnSync("bash", ["-c", script], { cwd: dir, env, timeout: 180_000 });
-  assert.equal(status, 0, `${stdout}${stderr}`);
+  expect(status, `${stdout}${stderr}`).toBe(0);
 }
 
-async function inBrowser(html, script = "") {
-  server.files.set("/index.html", `<!doctype html><body>${html}`).set("/example.js", script);
-  const tab = await newTab(browser);
-  await tab.goto(server.url);
+async function inBrowser({ context, site }, html, script = "") {
+  site.files.set("/index.html", `<!doctype html><body>${html}`).set("/example.js", script);
+  const tab = record(await context.newPage());
+  await tab.goto(site.url);
   await tab.evaluate(() => import("/example.js"));
   await tab.locator("quorum-scope [data-node]").first().waitFor();
-  assert.deepEqual(tab.messages, []);
+  expect(tab.messages).toEqual([]);
   await tab.close();
 }
 
-function script({ code, language }) {
-  if (code.includes("quorumscope/element")) return inBrowser("", code.replace("quorumscope/element", "/element.js"));
+function script({ code, language }, fixtures) {
+  if (code.includes("quorumscope/element")) return inBrowser(fixtures, "", code.replace("quorumscope/element", "/element.js"));
   const input = tool("esbuild").transformSync(code, { loader: "ts", target: "node20" }).code;
   execFileSync(process.execPath, [`--input-type=${language === "cjs" ? "commonjs" : "module"}`], { cwd, input });
 }
@@ -97,7 +96,7 @@ const RUNNERS = {
   js: script,
   cjs: script,
   ts: script,
-  html: ({ code }) => inBrowser(`${code}<script src="quorum-scope.js"></script>`),
+  html: ({ code }, fixtures) => inBrowser(fixtures, `${code}<script src="quorum-scope.js"></script>`),
   toml({ code, file }) {
     writeFileSync(join(cwd, file ?? "example.toml"), code);
     const isLesson = /^\[\[page\]\]$/m.test(code);
@@ -114,11 +113,11 @@ const OUTPUT = ["", "text", "json"];
 for (const path of documents()) {
   const examples = blocks(read(path)).filter((block) => !OUTPUT.includes(block.language) && !isTestedElsewhere(path, block));
   if (examples.length === 0) continue;
-  test(`the examples of ${path} work`, async () => {
+  test(`the examples of ${path} work`, async ({ context, site }) => {
     if (examples.some(({ code }) => / &$/m.test(code))) return session(path, examples);
     for (const example of examples) {
-      assert.ok(RUNNERS[example.language], `no test runs the ${example.language} block of "${example.section}"`);
-      await RUNNERS[example.language](example);
+      expect(RUNNERS[example.language], `no test runs the ${example.language} block of "${example.section}"`).toBeTruthy();
+      await RUNNERS[example.language](example, { context, site });
     }
   });
 }
@@ -126,5 +125,5 @@ for (const path of documents()) {
 test("the JavaScript reference lists the methods that the package declares", () => {
   const [declared] = read("target/package/index.d.ts").match(/^export class Simulation \{[\s\S]*?^\}/m);
   const documented = ["free(): void", ...methods().map(({ signature }) => signature)];
-  assert.deepEqual(documented.sort(), declared.match(/(?<=^ +)\w+\(.*(?=;$)/gm).sort());
+  expect(documented.sort()).toEqual(declared.match(/(?<=^ +)\w+\(.*(?=;$)/gm).sort());
 });

@@ -1,18 +1,17 @@
 // Checks the documentation's figures against their simulation runs. docs/explanation/decisions/site.md describes the `#: >` lines.
-import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
 import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import test from "node:test";
+import { expect, test } from "../../../tests/browser/fixtures.mjs";
 import { Control } from "../../../wasm/package/element/control.js";
 import { binary, blocks, explainers, list, read, root } from "../sources.js";
 
 const cwd = join(root, "target/site-figures");
-mkdirSync(cwd, { recursive: true });
+test.beforeAll(() => mkdirSync(cwd, { recursive: true }));
 
 function quorumscope(...words) {
   const { status, stdout, stderr } = spawnSync(binary, words, { cwd, encoding: "utf8" });
-  assert.equal(status, 0, `${stdout}${stderr}`);
+  expect(status, `${stdout}${stderr}`).toBe(0);
   return stdout;
 }
 
@@ -28,7 +27,7 @@ function checkScenario(code) {
   let from = 0;
   for (const [, until, caption, below] of code.matchAll(CAPTION)) {
     const events = lines.filter((line) => from <= parseFloat(line) && parseFloat(line) <= Number(until)).join("\n");
-    assert.deepEqual(quotes(below).filter((quote) => !events.includes(quote)), [], `"${caption}" follows:\n${events}`);
+    expect(quotes(below).filter((quote) => !events.includes(quote)), `"${caption}" follows:\n${events}`).toEqual([]);
     from = Number(until);
   }
 }
@@ -42,20 +41,20 @@ function poster(code) {
 /** Checks the run of each value. `run` also fails on a violation that the scenario does not expect. */
 function checkControl(code) {
   const control = Control.parse(code);
-  assert.ok(control, "the figure has no control");
+  expect(control, "the figure has no control").toBeTruthy();
   // The block as written is the initial run, so the command line can draw its poster.
-  assert.equal(poster(code), poster(control.scenario));
+  expect(poster(code)).toBe(poster(control.scenario));
   for (const value of control.values) {
     control.select(value);
-    assert.match(control.scenario, /^expect = \[\s*\{/m, `${control.label} = ${value} has no expectation`);
+    expect(control.scenario, `${control.label} = ${value} has no expectation`).toMatch(/^expect = \[\s*\{/m);
     checkScenario(control.scenario);
   }
 }
 
 for (const path of list("docs", ".md")) {
   const isChecked = ({ code }) => code.startsWith("#: quorum-scope") && (explainers.includes(path) || quotes(code).length > 0);
-  for (const { section, code } of blocks(read(path)).filter(isChecked)) {
-    test(`the figure of "${section}" in ${path} meets its expectations and matches its quoted events`, () => {
+  for (const [index, { section, code }] of blocks(read(path)).filter(isChecked).entries()) {
+    test(`figure ${index + 1} of ${path}, "${section}", meets its expectations and matches its quoted events`, () => {
       if (explainers.includes(path) || Control.parse(code)) checkControl(code);
       else checkScenario(code);
     });
@@ -66,6 +65,6 @@ test("the links into the laboratory name lessons and rules that exist", () => {
   const { lessons, rules } = JSON.parse(quorumscope("reference"));
   const known = [...lessons.map(({ id }) => `learn=${id}`), ...rules.map((rule) => `without=${rule}`)];
   const named = list("docs", ".md").flatMap((path) => read(path).match(/(?<=index\.html#)(learn|without)=[\w.-]+/g) ?? []);
-  assert.ok(named.length > 0);
-  assert.deepEqual(named.filter((name) => !known.includes(name)), []);
+  expect(named.length).toBeGreaterThan(0);
+  expect(named.filter((name) => !known.includes(name))).toEqual([]);
 });

@@ -1,17 +1,11 @@
 // Tests the built site as served by `quorumscope serve`.
-import assert from "node:assert/strict";
 import { existsSync } from "node:fs";
 import { join } from "node:path";
-import test, { after } from "node:test";
-import { axe, launch, newTab } from "../../../wasm/package/element/test/harness.mjs";
+import { axe, expect, onScreens, test } from "../../../tests/browser/fixtures.mjs";
 import { Control } from "../../../wasm/package/element/control.js";
-import { binary, blocks, explainers, list, read, root } from "../sources.js";
-import { startServer } from "./server.js";
+import { blocks, explainers, list, read, root } from "../sources.js";
 
 const pages = new Map(list("dist/docs", ".html").map((path) => [path.slice("dist".length), read(path)]));
-const browser = await launch();
-const server = await startServer(binary, ["serve", "--listen", "127.0.0.1:0", "--web-dir", join(root, "dist")]);
-after(() => Promise.all([browser.close(), server.close()]));
 
 const WIDE = { viewport: { width: 1440, height: 900 }, colorScheme: "light" };
 const PHONE = { viewport: { width: 390, height: 844 }, colorScheme: "dark" };
@@ -28,14 +22,17 @@ const SAMPLES = [
 ];
 const opened = process.env.ALL_PAGES ? [...pages.keys()] : SAMPLES.map((name) => `/docs/${name}.html`);
 
-/** Runs `check` in a new tab. Fails on any console message or cross-origin request. */
-async function inTab(look, check) {
-  const tab = await newTab(browser, { ...look, baseURL: server.url });
-  tab.on("request", (request) => new URL(request.url()).origin === server.url || tab.messages.push(request.url()));
-  await check(tab);
-  assert.deepEqual(tab.messages, []);
-  await tab.close();
-}
+test.use({
+  ...WIDE,
+  baseURL: ({ server }, use) => use(server.url),
+  // A cross-origin request fails the test, like console output.
+  page: async ({ page, baseURL }, use) => {
+    page.on("request", (request) => {
+      if (new URL(request.url()).origin !== new URL(baseURL).origin) page.messages.push(request.url());
+    });
+    await use(page);
+  },
+});
 
 function layoutShifts() {
   const observer = new PerformanceObserver(() => {});
@@ -54,42 +51,40 @@ test("all internal links and anchors resolve, and no resource is external", () =
       if (!works) broken.push(`${path}: ${address}`);
     }
   }
-  assert.ok(pages.size > 100);
-  assert.deepEqual(broken, []);
+  expect(pages.size).toBeGreaterThan(100);
+  expect(broken).toEqual([]);
 });
 
-for (const look of [WIDE, PHONE]) {
-  test(`pages are accessible and have no layout shift at ${look.viewport.width} pixels`, () =>
-    inTab(look, async (tab) => {
-      for (const path of opened) {
-        await tab.goto(path);
-        await tab.$$eval("quorum-scope", (figures) => Promise.all(figures.map(({ ready }) => ready)));
-        const problems = [...(await axe(tab)), ...(await tab.evaluate(layoutShifts))];
-        if (await tab.evaluate(() => document.documentElement.scrollWidth > innerWidth)) problems.push("too wide");
-        tab.messages.push(...problems.map((problem) => `${path}: ${problem}`));
-      }
-    }));
-}
-
-test("every figure starts", () =>
-  inTab(WIDE, async (tab) => {
-    await tab.goto("/docs/glossary.html");
-    const startAll = async (html) => {
-      const article = document.querySelector("article");
-      article.hidden = true;
-      article.replaceChildren(...new DOMParser().parseFromString(html, "text/html").querySelectorAll("quorum-scope, pre"));
-      await new Promise((resolve) => setTimeout(resolve));
-      const outcomes = await Promise.allSettled([...article.querySelectorAll("quorum-scope")].map(({ ready }) => ready));
-      return outcomes.map(({ reason }) => reason?.message);
-    };
-    let count = 0;
-    for (const [path, html] of pages) {
-      const errors = await tab.evaluate(startAll, html);
-      count += errors.length;
-      tab.messages.push(...errors.filter(Boolean).map((error) => `${path}: ${error}`));
+onScreens([WIDE, PHONE], () => {
+  test("pages are accessible and have no layout shift", async ({ page }) => {
+    for (const path of opened) {
+      await page.goto(path);
+      await page.$$eval("quorum-scope", (figures) => Promise.all(figures.map(({ ready }) => ready)));
+      const problems = [...(await axe(page)), ...(await page.evaluate(layoutShifts))];
+      if (await page.evaluate(() => document.documentElement.scrollWidth > innerWidth)) problems.push("too wide");
+      page.messages.push(...problems.map((problem) => `${path}: ${problem}`));
     }
-    assert.ok(count > 150, `only ${count} figures`);
-  }));
+  });
+});
+
+test("every figure starts", async ({ page }) => {
+  await page.goto("/docs/glossary.html");
+  const startAll = async (html) => {
+    const article = document.querySelector("article");
+    article.hidden = true;
+    article.replaceChildren(...new DOMParser().parseFromString(html, "text/html").querySelectorAll("quorum-scope, pre"));
+    await new Promise((resolve) => setTimeout(resolve));
+    const outcomes = await Promise.allSettled([...article.querySelectorAll("quorum-scope")].map(({ ready }) => ready));
+    return outcomes.map(({ reason }) => reason?.message);
+  };
+  let count = 0;
+  for (const [path, html] of pages) {
+    const errors = await page.evaluate(startAll, html);
+    count += errors.length;
+    page.messages.push(...errors.filter(Boolean).map((error) => `${path}: ${error}`));
+  }
+  expect(count, `only ${count} figures`).toBeGreaterThan(150);
+});
 
 /** The engine shrinks a label to this size at most. Smaller text means that a whole panel was scaled down. */
 const MIN_TEXT_PX = 8.5;
@@ -112,44 +107,45 @@ async function restingFrame(figure, value) {
 
 // figures.test.js checks the scenarios' expectations. This test checks what the reader sees of the same runs.
 for (const path of explainers) {
-  test(`every value of every control in ${path} shows a legible outcome on a phone`, () =>
-    inTab(PHONE, async (tab) => {
-      await tab.goto(`/${path.replace(/md$/, "html")}`);
+  onScreens([PHONE], () => {
+    test(`every value of every control in ${path} shows a legible outcome on a phone`, async ({ page }) => {
+      await page.goto(`/${path.replace(/md$/, "html")}`);
       for (const [index, { section, code }] of blocks(read(path)).entries()) {
         const control = Control.parse(code);
         const frames = new Set();
         for (const value of control.values) {
           control.select(value);
-          const { outcome, picture, smallest, clipped } = await tab.locator("quorum-scope").nth(index).evaluate(restingFrame, value);
+          const { outcome, picture, smallest, clipped } = await page.locator("quorum-scope").nth(index).evaluate(restingFrame, value);
           const subject = `${section}, ${control.label} = ${value}: ${outcome}`;
           // Linearizability is checked after the run, so a figure does not report it.
           const expectsViolation = /violation = "(?!linearizability)/.test(control.scenario);
-          assert.equal(outcome?.startsWith("Safety is violated"), expectsViolation, subject);
-          assert.ok(smallest > MIN_TEXT_PX - 0.01, `${subject} has text of ${smallest} px`);
-          assert.ok(!clipped, `${subject} is clipped`);
+          expect(outcome?.startsWith("Safety is violated"), subject).toBe(expectsViolation);
+          expect(smallest, `${subject} has text of ${smallest} px`).toBeGreaterThan(MIN_TEXT_PX - 0.01);
+          expect(clipped, `${subject} is clipped`).toBe(false);
           frames.add(picture + outcome);
         }
-        assert.equal(frames.size, control.values.length, `${section}: two values look the same`);
+        expect(frames.size, `${section}: two values look the same`).toBe(control.values.length);
       }
-    }));
+    });
+  });
 }
 
-test("search is usable with the keyboard", () =>
-  inTab(WIDE, async (tab) => {
-    await tab.goto("/docs/lessons/");
-    await tab.getByRole("combobox").fill("reproducing incident");
-    await tab.getByRole("option", { name: /Reproducing an incident/ }).first().waitFor();
-    await tab.keyboard.press("ArrowDown");
-    await tab.keyboard.press("Enter");
-    await tab.waitForURL(/\/docs\/tutorials\/debugging\.html/);
-  }));
+test("search is usable with the keyboard", async ({ page }) => {
+  await page.goto("/docs/lessons/");
+  await page.getByRole("combobox").fill("reproducing incident");
+  await page.getByRole("option", { name: /Reproducing an incident/ }).first().waitFor();
+  await page.keyboard.press("ArrowDown");
+  await page.keyboard.press("Enter");
+  await page.waitForURL(/\/docs\/tutorials\/debugging\.html/);
+});
 
-test("the laboratory links to the site, and the menu works on a phone", () =>
-  inTab(PHONE, async (tab) => {
-    await tab.goto("/");
-    await tab.getByRole("link", { name: "Docs", exact: true }).click();
-    await tab.getByRole("button", { name: "Chapters" }).click();
-    await tab.locator("#site-menu summary", { hasText: "Reference" }).click();
-    await tab.getByRole("link", { name: "Glossary", exact: true }).click();
-    await tab.getByRole("heading", { name: "quorum", exact: true }).waitFor();
-  }));
+onScreens([PHONE], () => {
+  test("the laboratory links to the site, and the menu works on a phone", async ({ page }) => {
+    await page.goto("/");
+    await page.getByRole("link", { name: "Docs", exact: true }).click();
+    await page.getByRole("button", { name: "Chapters" }).click();
+    await page.locator("#site-menu summary", { hasText: "Reference" }).click();
+    await page.getByRole("link", { name: "Glossary", exact: true }).click();
+    await page.getByRole("heading", { name: "quorum", exact: true }).waitFor();
+  });
+});

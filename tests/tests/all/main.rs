@@ -1,6 +1,5 @@
 //! The cross-crate tests: one binary, with one module per claim.
 
-mod browser;
 mod classes;
 mod features;
 mod fold;

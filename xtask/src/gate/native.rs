@@ -4,7 +4,7 @@
 //! prints the failures and the slowest tests. `quick.rs` lists the tests that the quick tier skips.
 
 use super::quick;
-use crate::{features, paths};
+use crate::{features, paths, tools};
 use anyhow::{Context as _, Result, bail, ensure};
 use serde_json::Value;
 use std::cmp::Reverse;
@@ -55,8 +55,6 @@ pub enum Group {
     Simulated,
     /// Tests that may use real timers, sockets and processes.
     RealTime,
-    /// Tests of the page in Chromium.
-    Browser,
 }
 
 impl Group {
@@ -64,8 +62,7 @@ impl Group {
     fn of(dir: &Path, test: &str) -> Self {
         if dir == Path::new("tests") {
             return match test.split("::").next() {
-                Some("browser") => Self::Browser,
-                Some("parity") if test.ends_with("in_chromium") => Self::Browser,
+                Some("parity") if test.ends_with("in_chromium") => Self::RealTime,
                 Some("classes" | "features" | "fold" | "fuzz" | "parity" | "regressions" | "witness") => {
                     Self::Simulated
                 }
@@ -167,18 +164,16 @@ fn run_quick(mut suites: Vec<Suite>) -> Result<()> {
     result
 }
 
-/// Builds the executables, the page and the npm package, if the selected tests use them.
+/// Builds the executables and the npm package, if the selected tests use them.
 fn build_prerequisites(tier: Tier, suites: &[Suite]) -> Result<()> {
     let names = names(suites);
     let selects = |prefix| names.iter().any(|test| test.starts_with(prefix));
-    if selects("native::") || selects("live::") || selects("browser::") {
+    if selects("native::") || selects("live::") {
         tier.build_binaries()?;
-    }
-    if selects("browser::") {
-        super::build_missing_page()?;
     }
     if selects("parity::npm_package") {
         super::build_missing_package()?;
+        tools::npm()?;
     }
     Ok(())
 }
@@ -221,7 +216,7 @@ impl Suite {
     fn command(&self) -> Command {
         let mut command = Command::new(&self.executable);
         command.current_dir(paths::root().join(&self.dir));
-        command.env("QUORUMSCOPE_BIN", self.tier.binary()).env("QUORUMSCOPE_PAGE", paths::dist());
+        command.env("QUORUMSCOPE_BIN", self.tier.binary());
         match self.tier {
             Tier::Quick => command.env("QUORUMSCOPE_QUICK", "1"),
             Tier::Full => command.env_remove("QUORUMSCOPE_QUICK"),
@@ -366,7 +361,7 @@ mod tests {
     #[test]
     fn unknown_tests_run_in_real_time() {
         assert_eq!(Group::of(Path::new("core/raft"), "tests::paper::a"), Group::Simulated);
-        assert_eq!(Group::of(Path::new("tests"), "browser::a"), Group::Browser);
+        assert_eq!(Group::of(Path::new("tests"), "parity::a_in_chromium"), Group::RealTime);
         assert_eq!(Group::of(Path::new("tests"), "new::a"), Group::RealTime);
         assert_eq!(Group::of(Path::new("webhooks"), "a"), Group::RealTime);
     }

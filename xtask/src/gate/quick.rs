@@ -11,8 +11,7 @@ struct Skipped {
     prefixes: &'static [&'static str],
 }
 
-const SKIPPED: [Skipped; 7] = [
-    Skipped { description: "tests of the page in Chromium", prefixes: &["browser::"] },
+const SKIPPED: [Skipped; 6] = [
     Skipped { description: "tests of real processes", prefixes: &["native::"] },
     Skipped { description: "tests of `explore` with a NATS server", prefixes: &["distributed::nats::"] },
     Skipped {
@@ -145,15 +144,15 @@ mod tests {
     fn pattern_without_a_test_is_stale() {
         let mut names = matching_names();
         assert_eq!(stale_patterns(&names), [""; 0]);
-        names.retain(|name| !name.starts_with("browser::") && name != ONE_CLUSTER);
-        assert_eq!(stale_patterns(&names), ["browser::", ONE_CLUSTER]);
+        names.retain(|name| !name.starts_with("live::") && name != ONE_CLUSTER);
+        assert_eq!(stale_patterns(&names), ["live::", ONE_CLUSTER]);
     }
 
     #[test]
     fn report_counts_only_skipped_tests() {
-        let names = ["native::a", "native::b", ONE_CLUSTER, "analysis::browser::c"].map(String::from);
+        let names = ["native::a", "native::b", ONE_CLUSTER, "analysis::live::c"].map(String::from);
         let report = report(&names);
         assert!(report.ends_with("skipped: 2 tests of real processes"), "{report}");
-        assert!(!report.contains("Chromium"), "{report}");
+        assert!(!report.contains("relay"), "{report}");
     }
 }

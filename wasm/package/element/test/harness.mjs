@@ -1,4 +1,4 @@
-// Browser, static server and axe-core helpers for `node --test`. The dependencies are in xtask/package.json.
+// Browser, static server and axe-core helpers for tests and benchmarks. The dependencies are in xtask/package.json.
 
 import { existsSync } from "node:fs";
 import { readFile } from "node:fs/promises";
@@ -21,16 +21,19 @@ const TYPES = {
   ".wasm": "application/wasm",
 };
 
-/** Starts `$CHROME`, a Chromium from PATH, or the installed Chrome. */
-export function launch() {
+/** Selects `$CHROME`, a Chromium from PATH, or the installed Chrome. */
+export function launchOptions() {
   const paths = BROWSERS.flatMap((name) => process.env.PATH.split(delimiter).map((folder) => join(folder, name)));
   const executablePath = process.env.CHROME ?? paths.find(existsSync);
-  return tool("playwright-core").chromium.launch({
+  return {
     ...(executablePath ? { executablePath } : { channel: "chrome" }),
     chromiumSandbox: process.getuid?.() !== 0,
     args: ["--disable-gpu", "--disable-quic"],
-  });
+  };
 }
+
+/** Starts a browser for a script. Tests get theirs from `tests/browser/fixtures.mjs`. */
+export const launch = () => tool("@playwright/test").chromium.launch(launchOptions());
 
 /** Serves a directory on loopback. `files` maps extra paths to their content; `headersOf` returns a path's headers. */
 export async function serve(folder, headersOf = () => ({})) {
@@ -46,10 +49,16 @@ export async function serve(folder, headersOf = () => ({})) {
   return { url: `http://127.0.0.1:${server.address().port}`, files, close };
 }
 
-/** Opens a tab. `messages` collects console output and uncaught errors, and `fetched` collects requested paths. */
+/** Opens a recorded tab for a script. */
 export async function newTab(browser, options) {
-  const page = Object.assign(await browser.newPage(options), { messages: [], fetched: [] });
+  const page = await browser.newPage(options);
   page.setDefaultTimeout(60_000);
+  return record(page);
+}
+
+/** Collects console output and uncaught errors in `page.messages`, and requested paths in `page.fetched`. */
+export function record(page) {
+  Object.assign(page, { messages: [], fetched: [] });
   page.on("console", (message) => page.messages.push(message.text()));
   page.on("pageerror", (error) => page.messages.push(error.stack ?? error.message));
   page.on("request", (request) => page.fetched.push(new URL(request.url()).pathname));
@@ -64,9 +73,10 @@ export async function drop(page, files) {
   }
 }
 
-/** Returns the accessibility violations that axe-core finds, one line per element. */
-export async function axe(page) {
-  await page.evaluate(tool("axe-core").source);
+/** Returns the accessibility violations that axe-core finds, one line per element. `impacts` selects severities. */
+export async function axe(page, impacts) {
+  if (!(await page.evaluate(() => "axe" in window))) await page.evaluate(tool("axe-core").source);
   const { violations } = await page.evaluate(() => window.axe.run({ resultTypes: ["violations"] }));
-  return violations.flatMap(({ id, nodes }) => nodes.map((node) => `${id}: ${node.html.slice(0, 160)}`));
+  const selected = violations.filter(({ impact }) => !impacts || impacts.includes(impact));
+  return selected.flatMap(({ id, nodes }) => nodes.map((node) => `${id}: ${node.html.slice(0, 160)}`));
 }

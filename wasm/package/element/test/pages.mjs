@@ -1,12 +1,6 @@
-// Shared fixtures for the element tests: one browser, one server, and host pages.
+// Shared fixtures for the element tests: host pages and their observers.
 
-import assert from "node:assert/strict";
-import { after, test } from "node:test";
-import { DIST, launch, newTab, serve } from "./harness.mjs";
-
-export const browser = await launch();
-export const site = await serve(DIST);
-after(() => Promise.all([browser.close(), site.close()]));
+import { expect, test as base } from "../../../../tests/browser/fixtures.mjs";
 
 export const LOADER = '<script src="/quorum-scope.js"></script>';
 export const SCENARIO = `# Text that markup likes to change: a < b && "c" -- *d*
@@ -55,26 +49,22 @@ function observe() {
   }
 }
 
-/** Defines a test that runs in a new tab. Fails on any console message that the test leaves in `page.messages`. */
-export function inTab(name, body, options) {
-  test(name, { timeout: 240_000 }, async () => {
-    const page = await newTab(browser, options);
-    try {
-      await page.context().addInitScript(observe);
-      await body(page);
-      assert.deepEqual(page.messages, []);
-    } finally {
-      await page.close();
-    }
-  });
-}
+export const test = base.extend({
+  baseURL: ({ site }, use) => use(site.url),
 
-/** Opens a host page in a different directory than the loader, so that the loader must resolve its own file URLs. */
-export function visit(page, body, head) {
-  const path = `/host/${site.files.size}.html`;
-  site.files.set(path, documentOf(body, head));
-  return page.goto(site.url + path);
-}
+  context: async ({ context }, use) => {
+    await context.addInitScript(observe);
+    await use(context);
+  },
+
+  /** Opens a host page in a different directory than the loader, so that the loader must resolve its own file URLs. */
+  visit: ({ page, site }, use) =>
+    use((body, head) => {
+      const path = `/host/${site.files.size}.html`;
+      site.files.set(path, documentOf(body, head));
+      return page.goto(path);
+    }),
+});
 
 /** Waits for `count` events of a type, and returns all of them. Fails on an unexpected error event. */
 export async function events(page, type, count = 1) {
@@ -82,7 +72,7 @@ export async function events(page, type, count = 1) {
     const all = await page.evaluate(() => waitFrames(1).then(() => seen.events));
     const found = all.filter((event) => event.type === type);
     if (found.length >= count) return found;
-    if (type !== "error") assert.equal(all.find((event) => event.type === "error")?.message, undefined);
+    if (type !== "error") expect(all.find((event) => event.type === "error")?.message).toBe(undefined);
   }
 }
 

@@ -1,0 +1,32 @@
+// Configures all tests that run in Chromium. CONTRIBUTING.md describes how to run and write them.
+
+import { launchOptions } from "./wasm/package/element/test/harness.mjs";
+
+/** The limit of each wait. It allows for the unoptimised page on a busy machine; no test measures time with it. */
+const WAIT_MS = Number(process.env.QUORUMSCOPE_WAIT_MS ?? 60_000);
+
+const project = (name, testDir, options) => ({ name, testDir, outputDir: `target/browser-tests/${name}`, ...options });
+
+export default {
+  retries: 0,
+  workers: 2,
+  forbidOnly: Boolean(process.env.CI),
+  reporter: "list",
+  outputDir: "target/browser-tests",
+  timeout: 10 * WAIT_MS,
+  expect: { timeout: WAIT_MS, toPass: { timeout: 2 * WAIT_MS } },
+  use: {
+    launchOptions: launchOptions(),
+    actionTimeout: WAIT_MS,
+    navigationTimeout: WAIT_MS,
+    screenshot: "only-on-failure",
+  },
+  projects: [
+    project("page", "tests/page", { fullyParallel: true, use: { viewport: { width: 1440, height: 900 }, colorScheme: "dark" } }),
+    project("element", "wasm/package/element/test", { fullyParallel: true }),
+    project("site", "docs/site/test"),
+    // These tests wait for the documentation and the bundles to build.
+    project("run", "tests/run", { timeout: 30 * WAIT_MS }),
+    project("dist", "xtask", { testMatch: "dist.test.mjs" }),
+  ],
+};

@@ -1,0 +1,107 @@
+// The fixtures of all browser tests. Each worker has one browser, and each test has a fresh context in it.
+// Read next: laboratory.mjs, the page object.
+
+import { spawn } from "node:child_process";
+import { existsSync } from "node:fs";
+import { join } from "node:path";
+import { DIST, ROOT, record, serve, tool } from "../../wasm/package/element/test/harness.mjs";
+import { Laboratory } from "./laboratory.mjs";
+import { trackRenders } from "./renders.mjs";
+
+export { DIST, ROOT, axe, drop, record, serve, tool } from "../../wasm/package/element/test/harness.mjs";
+export { settle } from "./renders.mjs";
+
+const playwright = tool("@playwright/test");
+export const { expect } = playwright;
+
+export const BINARY = process.env.QUORUMSCOPE_BIN ?? join(ROOT, "target/debug/quorumscope");
+
+export const DESKTOP = { viewport: { width: 1440, height: 900 }, colorScheme: "dark" };
+export const PROJECTOR = { ...DESKTOP, viewport: { width: 1280, height: 720 } };
+export const PHONE = { viewport: { width: 390, height: 844 }, colorScheme: "light", isMobile: true };
+export const light = (screen) => ({ ...screen, colorScheme: "light" });
+export const dark = (screen) => ({ ...screen, colorScheme: "dark" });
+export const reducedMotion = (screen) => ({ ...screen, reducedMotion: "reduce" });
+
+/**
+ * Runs `quorumscope serve` with `options` for the duration of `use({ url, live, stop })`. `url` is the page, and `live`
+ * is the link that attaches to the native nodes.
+ */
+async function withServer(options, use) {
+  if (!existsSync(join(DIST, "index.html"))) throw new Error(`there is no page in ${DIST}; run \`cargo xtask page\``);
+  const child = spawn(BINARY, ["serve", "--listen", "127.0.0.1:0", "--web-dir", DIST, ...options]);
+  const closed = new Promise((resolve) => child.on("close", resolve));
+  const stop = () => {
+    child.kill("SIGKILL");
+    return closed;
+  };
+  try {
+    const addresses = await new Promise((resolve, reject) => {
+      let output = "";
+      const read = (chunk) => {
+        output += chunk;
+        const found = /page {2,}(?<url>\S+)\n.*live cluster {2,}(?<live>\S+)\n/s.exec(output);
+        if (found) resolve(found.groups);
+      };
+      child.stdout.on("data", read);
+      child.stderr.on("data", read);
+      child.on("error", reject).on("close", () => reject(new Error(`${BINARY} exited: ${output}`)));
+    });
+    await use({ ...addresses, stop });
+  } finally {
+    await stop();
+  }
+}
+
+export const test = playwright.test.extend({
+  /** Has the `messages` and `fetched` of `record`. A test fails if it leaves console output in `messages`. */
+  page: async ({ page }, use) => {
+    await page.addInitScript(trackRenders);
+    await use(record(page));
+    expect(page.messages, "console output").toEqual([]);
+  },
+
+  /** The page object. It loads the page from `server`. */
+  lab: async ({ page, server, hasTouch }, use) => {
+    const lab = new Laboratory(page, server.url, hasTouch);
+    await use(lab);
+    await lab.state(); // Checks the final screen for glossary markup.
+  },
+
+  /** The worker's `quorumscope serve`. Its single node sends no heartbeats, and tests must not change its state. */
+  // biome-ignore lint/correctness/noEmptyPattern: Playwright reads a fixture's dependencies from this pattern.
+  server: [({}, use) => withServer(["--nodes", "1"], use), { scope: "worker" }],
+
+  /** The test's own `quorumscope serve`, started with the command-line options in `clusterOptions`. */
+  cluster: ({ clusterOptions }, use) => withServer(clusterOptions.split(" "), use),
+  clusterOptions: ["--nodes 3", { option: true }],
+
+  /** The test's own static server. `siteOptions` has the arguments of `serve`. */
+  site: async ({ siteOptions: { dir = DIST, headersOf } }, use) => {
+    const site = await serve(dir, headersOf);
+    await use(site);
+    site.close();
+  },
+  siteOptions: [{}, { option: true }],
+});
+
+/** Defines the tests of `define(screen)` once for each screen. A screen is a set of Playwright's context options. */
+export function onScreens(screens, define) {
+  for (const screen of screens) {
+    const { viewport, colorScheme = "light" } = screen;
+    test.describe(`${viewport.width}x${viewport.height} ${colorScheme}`, () => {
+      test.use(screen);
+      define(screen);
+    });
+  }
+}
+
+/** Skips a test of compression or code splitting if the page was built with `--dev`. CI never skips it. */
+export function requireOptimisedPage() {
+  test.skip(!process.env.CI && !existsSync(join(DIST, "index.html.br")), "the page is unoptimised");
+}
+
+/** Removes the expected console output that matches `pattern`. */
+export function ignoreMessages(page, pattern) {
+  page.messages = page.messages.filter((message) => !pattern.test(message));
+}

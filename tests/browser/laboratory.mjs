@@ -1,0 +1,454 @@
+// The page object of the main page. Only this file knows how a user reaches a tool, a panel or a view.
+// Tests read `data-` attributes and accessible text, never internal state.
+
+import { join } from "node:path";
+import { ROOT, tool } from "../../wasm/package/element/test/harness.mjs";
+import { expectFits, untilStill } from "./layout.mjs";
+import { decodeLink } from "./link.mjs";
+import { settle, trackRenders } from "./renders.mjs";
+
+const { expect, test } = tool("@playwright/test");
+
+/** The test ID of the button that opens each tool. */
+const TOOLS = {
+  about: "tab-about",
+  compare: "compare",
+  debugger: "tab-debug",
+  editor: "tab-edit",
+  inspector: "tab-inspector",
+  lecture: "lecture",
+  partition: "partition",
+  rules: "open-rules",
+  scenarios: "scenario",
+  search: "search",
+  share: "share",
+};
+
+/** The tools in a collapsible section, with the test ID of the section or of its summary. */
+const SECTIONS = {
+  attacks: "deceive",
+  customRun: "own-run",
+  diskFaults: "disk-faults",
+  membership: "change-members",
+  reads: "read-modes",
+  state: "state",
+};
+
+/** Below this width the side panels are sheets. */
+const PHONE_WIDTH_PX = 900;
+/** Poll intervals in milliseconds. Playwright's default grows to a second, during which a playing run moves on. */
+const OFTEN = { intervals: [20, 50, 100] };
+
+/** Runs in the page. Returns the displayed state. `moment` is the part that depends only on the run and the cursor. */
+async function readState() {
+  await window.rendered();
+  const all = (selector, root = document) => [...root.querySelectorAll(selector)];
+  const byId = (id) => document.querySelector(`[data-testid=${id}]`);
+  const nodes = all("[data-node]").map(({ dataset }) => ({ id: dataset.node, role: dataset.role, term: Number(dataset.term), status: dataset.status }));
+  const leaders = nodes.filter(({ role, status }) => role === "leader" && status === "up");
+  const moment = {
+    nodes,
+    logs: all("[data-testid=log] .row").map((row) => all(".entry > title", row).map((title) => title.textContent)),
+    operations: all("[data-testid=operation]").map((line) => `${line.className}: ${line.textContent}`),
+    time: byId("time")?.textContent,
+  };
+  return {
+    ...moment,
+    moment,
+    leader: leaders.sort((a, b) => a.term - b.term).at(-1),
+    messages: all("[data-testid=message]").length,
+    // The total after "of" depends on how far the run has been computed.
+    position: byId("position")?.textContent.split(" of ")[0],
+    seconds: Number(byId("timeline")?.ariaValueNow),
+    end: Number(byId("timeline")?.ariaValueMax),
+    playing: document.querySelector(".app.playing") !== null,
+    glossaryMarkup: document.querySelector(".app")?.outerHTML.match(/\[\[(?!(?:step|expect|client)\]\])[^\]]*\]\]/)?.[0],
+  };
+}
+
+/** Runs in the page. Reads the ruler and clicks it in one task, because it changes while more of the run arrives. */
+function clickTimeline(seconds) {
+  const MARGIN_PX = 12;
+  const strip = document.querySelector("[data-testid=timeline]");
+  const { x, y, width, height } = strip.getBoundingClientRect();
+  const fraction = (seconds - strip.ariaValueMin) / (strip.ariaValueMax - strip.ariaValueMin);
+  const point = { clientX: x + MARGIN_PX + (width - 2 * MARGIN_PX) * fraction, clientY: y + height / 2 };
+  for (const type of ["pointerdown", "pointerup"]) {
+    strip.dispatchEvent(new PointerEvent(type, { bubbles: true, isPrimary: true, buttons: 1, ...point }));
+  }
+}
+
+export class Laboratory {
+  constructor(page, url, hasTouch) {
+    this.page = page;
+    this.url = url;
+    this.hasTouch = hasTouch;
+    this.nodes = page.locator("[data-node]");
+    this.hint = page.getByTestId("hint");
+    this.notice = page.getByTestId("notice");
+    this.error = page.locator("[data-testid=notice].bad");
+    this.reasons = page.getByTestId("why");
+    this.checks = page.getByTestId("checks");
+    this.about = page.locator(".lesson");
+    this.scenarioTitle = this.about.locator("h3").first();
+    this.inspector = page.locator(".inspect");
+    this.selection = this.inspector.locator(".upper");
+    this.selectionHeading = this.inspector.locator("h2").first();
+    this.values = this.selection.locator(".values").first();
+    this.events = this.inspector.locator(".lines");
+  }
+
+  get isPhone() {
+    return this.page.viewportSize().width < PHONE_WIDTH_PX;
+  }
+
+  /** Lets `page.clock` advance the timers of later visits. */
+  async installClock() {
+    await this.page.clock.install();
+    // The clock replaces the tracked `setTimeout`.
+    await this.page.addInitScript(trackRenders);
+  }
+
+  // Opening runs
+
+  /** Loads a URL or a fragment as a new visit. */
+  async visit(address) {
+    // Changing only the fragment would not load the page again.
+    if (this.page.url() !== "about:blank") await this.page.goto("about:blank");
+    await this.page.goto(new URL(address, this.url).href);
+  }
+
+  /** Like `visit`, and waits for the run. */
+  async open(address = "#laboratory") {
+    await this.visit(address);
+    await this.untilComputed();
+  }
+
+  untilComputed() {
+    return this.untilShown("body:not(:has(.computing)) [data-node]");
+  }
+
+  async chooseScenario(id) {
+    await this.openTool("scenarios");
+    await this.click(this.page.locator(`#scenario-${id}`));
+    await this.untilScenario(id);
+  }
+
+  untilScenario(id) {
+    return this.untilShown(`body:not(:has(.computing)) [data-running=${id}]`);
+  }
+
+  /** Opens a built-in scenario as a new visit, and shows the cluster at a time. */
+  async openAt(scenario, seconds) {
+    await this.open();
+    await this.chooseScenario(scenario);
+    // PBFT opens in the round view.
+    if (await this.page.locator(".lanes .round").count()) await this.click(this.page.locator(".segments button").first());
+    await this.seek(seconds);
+  }
+
+  /** Submits the open form for a custom run. */
+  async startCustomRun() {
+    await this.click("own-start");
+    await expect(this.scenarioTitle).toHaveText("A run of your own");
+    await this.untilComputed();
+  }
+
+  // Tools, panels and views
+
+  /** Opens one of `TOOLS` or `SECTIONS`. */
+  async openTool(name) {
+    if (name in TOOLS) return this.click(TOOLS[name]);
+    const id = SECTIONS[name];
+    const summary = this.page.locator(`[data-testid=${id}] > summary, summary[data-testid=${id}]`);
+    if (!(await summary.evaluate(({ parentElement }) => parentElement.open))) await this.click(summary);
+  }
+
+  /** Opens the "inspector" or the "lesson" in a window that has no space for it beside the stage. */
+  async openSheet(name) {
+    await this.click(`open-${name}`);
+    await this.untilPanelsRest();
+  }
+
+  /** Closes the open sheet, if there is one. */
+  async closeSheet() {
+    const button = this.page.locator(".panel.open .sheet-close");
+    if (!(await button.isVisible())) return;
+    await this.click(button);
+    await expect(this.page.locator(".panel.open")).toHaveCount(0);
+    await this.untilPanelsRest();
+  }
+
+  untilPanelsRest() {
+    return this.page.waitForFunction(() => [...document.querySelectorAll(".panel")].every((panel) => panel.getAnimations().length === 0));
+  }
+
+  /** Runs `action` while the inspector is visible. */
+  async inInspector(action) {
+    if (!this.isPhone) return action();
+    await this.openSheet("inspector");
+    await action();
+    await this.closeSheet();
+  }
+
+  /** Shows "both", "ring", "lanes", "log" or "board". */
+  async showView(name) {
+    await this.click(`views-${name}`);
+    await this.untilView(name);
+  }
+
+  untilView(name) {
+    return expect(this.page.getByTestId(`views-${name}`)).toHaveAttribute("aria-pressed", "true");
+  }
+
+  /** Shows the lanes by time. Some protocols show them by phase at first. */
+  async showLanesByTime() {
+    await this.showView("lanes");
+    await this.untilShown("[data-testid=lanes]");
+    if (await this.page.locator(".lanes .round").count()) await this.click("lanes-axis");
+    await this.untilShown(".lanes .cursor");
+  }
+
+  /** Follows the header's link to a fragment. */
+  followHeaderLink(fragment) {
+    return this.page.locator(`shell-header a[href$="${fragment}"]`).click();
+  }
+
+  /** Copies the link to the current view, and returns it. */
+  async share() {
+    await this.openTool("share");
+    return this.copyLink();
+  }
+
+  /** Like `share`, in the open dialog. */
+  async copyLink() {
+    await this.click("copy-link");
+    await expect(this.notice).toContainText(/Link copied|Copy the link/);
+    return this.page.evaluate(() => location.href);
+  }
+
+  // Input
+
+  /** Clicks or taps a control, given as a test ID or a locator. */
+  async click(target) {
+    const control = typeof target === "string" ? this.page.getByTestId(target) : target;
+    if (this.page.url().includes("#live")) {
+      // The panels of a live cluster change their height all the time, so a pointer can miss. A key cannot.
+      await control.waitFor();
+      await control.press("Enter");
+    } else if (this.hasTouch) {
+      await control.tap();
+    } else {
+      await control.click();
+    }
+  }
+
+  /** Presses keys, each after the page has handled the previous one. */
+  async press(...keys) {
+    await settle(this.page);
+    for (const key of keys) {
+      await this.page.keyboard.press(key);
+      await settle(this.page);
+    }
+  }
+
+  /** Presses Tab until the control with this test ID has the focus. */
+  async tabTo(id) {
+    const MAX_TAB_STOPS = 160;
+    await expect(this.page.getByTestId(id)).toBeAttached();
+    for (let stop = 0; stop < MAX_TAB_STOPS; stop++) {
+      await this.page.keyboard.press("Tab");
+      if ((await this.page.evaluate(() => window.rendered().then(() => document.activeElement.dataset.testid))) === id) return;
+    }
+    throw new Error(`Tab does not reach ${id}`);
+  }
+
+  /** Selects an option as a mouse does. `selectOption` alone neither presses nor focuses the list. */
+  async choose(id, value) {
+    const list = this.page.getByTestId(id);
+    await list.dispatchEvent("mousedown");
+    await list.focus();
+    await list.selectOption(value);
+  }
+
+  async selectNode(id) {
+    // The node's centre shows its term, which opens the glossary.
+    await this.page.getByTestId(`node-${id}`).locator(".name").click();
+    await settle(this.page);
+    await this.untilPanelsRest();
+  }
+
+  /** Applies an action, such as "crash" or "restart", to the selected node. */
+  actOnNode(action) {
+    return this.inInspector(() => this.click(this.isPhone ? action : `menu-${action}`));
+  }
+
+  async crash(id) {
+    await this.selectNode(id);
+    await this.actOnNode("crash");
+    await this.expectStatus(id, "crashed");
+  }
+
+  propose(key, value) {
+    return this.inInspector(async () => {
+      await this.page.getByTestId("propose-key").fill(key);
+      await this.page.getByTestId("propose-value").fill(value);
+      await this.click("propose-set");
+    });
+  }
+
+  /** Runs an `action` that changes the scenario, and waits for the worker, whose response would undo an earlier seek. */
+  async edit(action) {
+    const scenario = async () => decodeLink(await this.page.evaluate(() => location.hash)).scenario;
+    // A first visit has no link until the cursor has moved.
+    await expect.poll(scenario, OFTEN).toBeDefined();
+    const before = await scenario();
+    await action();
+    await expect.poll(scenario, OFTEN).not.toBe(before);
+  }
+
+  // Playback
+
+  /** Selects a tenth of real time, at which an election is quick but still takes several frames. */
+  speedUp() {
+    return this.choose("speed", "6");
+  }
+
+  async play() {
+    await this.click("play");
+    await this.expectPlaying(true);
+  }
+
+  /** Pauses, and returns the state. */
+  async pause() {
+    await this.click("play");
+    return this.until(({ playing }) => !playing);
+  }
+
+  /** Moves the cursor to a time, which the run may not have reached yet. */
+  async seek(seconds) {
+    const TOLERANCE_SECONDS = 0.01;
+    await expect(async () => {
+      let { end } = await this.state();
+      while (end < seconds) {
+        // A step beyond the end requests more of the run.
+        await this.press("End", "ArrowRight");
+        ({ end } = await this.until((state) => state.end > end));
+      }
+      await this.page.evaluate(clickTimeline, seconds);
+      expect(Math.abs((await this.state()).seconds - seconds)).toBeLessThan(TOLERANCE_SECONDS);
+    }).toPass(OFTEN);
+  }
+
+  /** Moves the cursor to the end of the part that a new run computes in advance, and returns the state. */
+  async seekToEnd() {
+    const COMPUTED_SECONDS = 1.5;
+    await this.press("End");
+    return this.until(({ seconds, end }) => seconds >= COMPUTED_SECONDS && seconds === end);
+  }
+
+  /** Steps forward by one event from the state `from`, and returns the new state. */
+  async step(from) {
+    await this.page.keyboard.press("ArrowRight");
+    return this.until(({ position }) => position !== from.position);
+  }
+
+  /** Steps forward until `locator` matches an element. */
+  async stepUntil(locator) {
+    const MAX_EVENTS = 400;
+    let state = await this.state();
+    for (let event = 0; event < MAX_EVENTS; event++) {
+      if (await locator.count()) return;
+      state = await this.step(state);
+    }
+    throw new Error(`none of ${MAX_EVENTS} events shows ${locator}`);
+  }
+
+  // Observations
+
+  /** Returns the result of `readState`. Fails if a text or an attribute shows the brackets of a glossary term. */
+  async state() {
+    const state = await this.page.evaluate(readState);
+    if (state.glossaryMarkup) throw new Error(`the page shows glossary markup: ${state.glossaryMarkup}`);
+    return state;
+  }
+
+  /** Waits for a state that meets `condition`, and returns it. A failure prints the last state. */
+  async until(condition) {
+    let state;
+    const check = async () => {
+      state = await this.state();
+      return condition(state) ? "met" : state;
+    };
+    await expect.poll(check, { ...OFTEN, message: String(condition) }).toBe("met");
+    return state;
+  }
+
+  /** Waits for a CSS selector. It checks every frame, so it also sees an element that playback soon removes. */
+  untilShown(selector) {
+    return this.page.waitForFunction((selector) => document.querySelector(selector) !== null, selector);
+  }
+
+  /** Waits for a running leader other than the node `except`. Returns the one with the highest term. */
+  async leader(except) {
+    return (await this.until(({ leader }) => leader && leader.id !== except)).leader;
+  }
+
+  /** Waits until at least `count` logs show a committed entry with this text. */
+  untilCommitted(text, count) {
+    const hasEntry = (log) => log.some((entry) => entry.includes(text) && entry.includes("· committed"));
+    return this.until(({ logs }) => logs.filter(hasEntry).length >= count);
+  }
+
+  node(id) {
+    return this.page.locator(`[data-node=${id}]`);
+  }
+
+  /** The element that has the accessible name of a node, in the cluster or in the lanes. */
+  nodeButton(id) {
+    return this.page.locator(`[data-node=${id}], [data-testid=lane-${id}]`).locator("[role=button]").first();
+  }
+
+  /** The first client operation with this text. */
+  operation(hasText) {
+    return this.page.getByTestId("operation").filter({ hasText }).first();
+  }
+
+  expectSucceeded(hasText) {
+    return expect(this.page.locator("[data-testid=operation].ok", { hasText }).first()).toBeAttached();
+  }
+
+  expectStatus(id, status) {
+    return expect(this.node(id)).toHaveAttribute("data-status", status);
+  }
+
+  expectPlaying(isPlaying) {
+    return expect(this.page.locator(".app.playing")).toHaveCount(Number(isPlaying));
+  }
+
+  expectTheme(theme) {
+    return expect(this.page.locator("html")).toHaveAttribute("data-theme", theme);
+  }
+
+  /** Each node's membership, such as "voter" or "learner". */
+  membership() {
+    return this.nodes.evaluateAll((nodes) => nodes.map(({ dataset }) => dataset.part));
+  }
+
+  expectMembership(expected) {
+    return expect.poll(() => this.membership()).toEqual(expected);
+  }
+
+  /**
+   * Checks that the page fits its window and shows no glossary markup. If QUORUMSCOPE_SCREENSHOTS is set, also saves a
+   * screenshot in `target/screenshots`.
+   */
+  async checkScreen(name) {
+    const { playing } = await this.state();
+    await expectFits(this.page);
+    if (!process.env.QUORUMSCOPE_SCREENSHOTS) return;
+    if (!playing) await untilStill(this.page);
+    const file = [...test.info().titlePath.slice(1), name].join(" ").replace(/\W+/g, "-");
+    await this.page.screenshot({ path: join(ROOT, "target/screenshots", `${file}.png`) });
+  }
+}

@@ -1,0 +1,89 @@
+// Assertions about the layout of the main page.
+
+import { tool } from "../../wasm/package/element/test/harness.mjs";
+import { settle } from "./renders.mjs";
+
+const { expect } = tool("@playwright/test");
+
+/** Waits for renders, CSS transitions and animations to end. */
+export async function untilStill(page) {
+  await settle(page);
+  await page.waitForFunction(() => document.getAnimations().length === 0);
+}
+
+/** Resizes the window, in CSS pixels: zoom at 150 % on a window of 1280×720 leaves 853×480. */
+export async function resize(page, width, height) {
+  await page.setViewportSize({ width, height });
+  // Resize observers run at the end of the next frame.
+  await page.evaluate(() => new Promise((resolve) => requestAnimationFrame(() => requestAnimationFrame(resolve))));
+  await settle(page);
+}
+
+/** Runs in the page. Returns the window's size, and what scrolls in it. */
+function readOverflow() {
+  const root = document.scrollingElement;
+  const horizontal = [];
+  const vertical = [];
+  for (const element of document.querySelectorAll("body *:not(svg *)")) {
+    const style = getComputedStyle(element);
+    if (style.visibility === "hidden") continue;
+    const name = element.getAttribute("class") ?? element.tagName;
+    if (/auto|scroll/.test(style.overflowX) && element.scrollWidth > element.clientWidth + 1) horizontal.push(name);
+    if (/auto|scroll/.test(style.overflowY) && element.scrollHeight > element.clientHeight + 1) vertical.push(name);
+  }
+  const pageScrolls = root.scrollWidth > innerWidth || root.scrollHeight > innerHeight;
+  return { width: innerWidth, height: innerHeight, pageScrolls, horizontal, vertical };
+}
+
+/** The page fits its window, and nothing scrolls horizontally. A panel may scroll vertically. */
+export function expectFits(page) {
+  // A phone enlarges its layout viewport if the content is too wide.
+  return expect.poll(() => page.evaluate(readOverflow)).toMatchObject({ ...page.viewportSize(), pageScrolls: false, horizontal: [] });
+}
+
+export function expectNoPanelScrolls(page) {
+  return expect.poll(() => page.evaluate(readOverflow)).toMatchObject({ vertical: [] });
+}
+
+/** Runs in the page. Lists the visible `parts` that one of `covers` overlaps, or that extend beyond `frame`. */
+function findHidden({ parts, covers, frame }) {
+  const visible = (selector) =>
+    [...document.querySelectorAll(selector)]
+      .filter((element) => getComputedStyle(element).visibility !== "hidden")
+      .map((element) => ({ name: `${element.getAttribute("class")} ${element.textContent.slice(0, 20)}`, ...element.getBoundingClientRect().toJSON() }))
+      .filter(({ width, height }) => width > 0 && height > 0);
+  const overlap = (a, b) => a.right > b.left + 1 && b.right > a.left + 1 && a.bottom > b.top + 1 && b.bottom > a.top + 1;
+  const exceeds = (a, b) => a.left < b.left - 1 || a.top < b.top - 1 || a.right > b.right + 1 || a.bottom > b.bottom + 1;
+  const above = visible(covers);
+  const problems = [];
+  for (const part of visible(parts)) {
+    if (frame && exceeds(part, visible(frame)[0])) problems.push(`${part.name} is cut off`);
+    for (const cover of above) {
+      if (overlap(part, cover)) problems.push(`${part.name} is under ${cover.name}`);
+    }
+  }
+  return problems;
+}
+
+const CLUSTER = ".node .body, .node .disk, .node .name, .node .role, .client";
+
+/** The whole cluster is visible, and large enough to use. */
+export async function expectClusterVisible(page, message) {
+  const MIN_DIAMETER_PX = 28;
+  const covers = ".legend li, .tools button, .segments, .panel.open, .hint, .notice, .from-link, .top, .time, .log, .board";
+  await untilStill(page);
+  await expect.poll(() => page.evaluate(findHidden, { parts: CLUSTER, covers, frame: ".picture" }), message).toEqual([]);
+  const diameter = () => page.evaluate(() => document.querySelector(".node .body").getBoundingClientRect().width);
+  await expect.poll(diameter, message).toBeGreaterThan(MIN_DIAMETER_PX);
+  await expectFits(page);
+}
+
+/** One hint or notice is shown, and it covers no content. */
+export async function expectCaptionClear(page, message) {
+  const covers = ".hint, .notice";
+  const parts = `${CLUSTER}, .node .meter, .grid, .board, .log .row, .tree, .lane-name, .strip`;
+  await untilStill(page);
+  await expect(page.locator(covers).filter({ visible: true }), message).toHaveCount(1);
+  // A retry would pass as soon as the notice expires.
+  expect(await page.evaluate(findHidden, { parts, covers }), message).toEqual([]);
+}

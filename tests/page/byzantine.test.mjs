@@ -1,0 +1,118 @@
+// Tests how the user makes nodes Byzantine, and how the page shows attacks, convictions and violations.
+
+import { DESKTOP, PHONE, expect, onScreens, test } from "../browser/fixtures.mjs";
+
+test("the node menu makes a node Byzantine", async ({ lab, page }) => {
+  await lab.openAt("pbft-silent-primary", 0.2);
+  await lab.selectNode("n3");
+  await lab.openTool("attacks");
+  await lab.checkScreen("attacks");
+  await lab.click("lie-withhold");
+  await expect(page.locator(".mask")).toHaveAttribute("data-testid", "liar-n3");
+  await expect(lab.nodeButton("n3")).toHaveAttribute("aria-label", /backup, lies/);
+  await lab.checkScreen("byzantine");
+  await lab.click("undo");
+  await expect(page.locator(".mask")).toHaveCount(0);
+
+  // Raft assumes honest nodes, so it offers no attacks.
+  await lab.openAt("leader-lost", 0.5);
+  await lab.selectNode("n1");
+  await expect(page.getByTestId("crash")).toBeAttached();
+  await expect(page.getByTestId("deceive")).toHaveCount(0);
+});
+
+test("too many Byzantine nodes void the guarantees", async ({ lab, page }) => {
+  await lab.openAt("pbft-silent-primary", 0.2);
+  for (const [node, attack] of [["n1", "lie-twins"], ["n2", "together-twins"]]) {
+    await lab.selectNode(node);
+    await expect(lab.selectionHeading).toContainText(node);
+    await lab.openTool("attacks");
+    await lab.click(attack);
+    await expect(page.getByTestId(`liar-${node}`)).toBeAttached();
+  }
+  await expect(lab.hint).toContainText("no guarantee holds");
+  await expect(page.getByTestId("liars")).toHaveText(/^n1, n2 are Byzantine, but only 1 of 4/);
+  await lab.checkScreen("warning");
+});
+
+test("the inspector shows an attack and its start time", async ({ lab, page }) => {
+  await lab.openAt("pbft-replaces-convicted", 0.9);
+  await lab.selectNode("n1");
+  await expect(lab.selectionHeading).toContainText("n1");
+  await expect(page.getByTestId("lies")).toHaveCount(0);
+  await lab.seek(1.2);
+  for (const text of [/^permanently since 1000\.0 ms/, "twins: it runs as two copies with one key", "It targets n4."]) {
+    await expect(page.getByTestId("lies")).toContainText(text);
+  }
+  await lab.checkScreen("attack");
+  await lab.seek(9);
+  await expect(lab.nodeButton("n1")).toHaveAttribute("aria-label", /retired, no vote, lies, convicted/);
+  await lab.checkScreen("retired");
+});
+
+test("a replica in a stale view is not a leader", async ({ lab, page }) => {
+  await lab.openAt("pbft-silent-primary", 3.9);
+  const before = await page.getByTestId("mark-leader").count();
+  await lab.seek(4.05);
+  await expect(page.getByTestId("mark-restart")).not.toHaveCount(0);
+  await expect(page.getByTestId("mark-leader")).toHaveCount(before);
+  await lab.checkScreen("restarted");
+});
+
+onScreens([DESKTOP, PHONE], () => {
+  test("an agreement violation shows the conflicting values", async ({ lab, page }) => {
+    await lab.openAt("pbft-two-liars", 5);
+    await expect(page.getByTestId("differs-n3")).toContainText("coin=Ann");
+    await expect(page.getByTestId("differs-n4")).toContainText("coin=Bob");
+    await expect(page.getByTestId("mark-violation")).not.toHaveCount(0);
+    await expect(lab.checks.locator(".bad")).toContainText([/✕agreement/i]);
+    for (const text of ["violated", "coin=Ann on n3", "coin=Bob on n4"]) await expect(lab.hint).toContainText(text);
+    await lab.checkScreen("ring");
+    if (lab.isPhone) return;
+    await lab.selectNode("n3");
+    await lab.showView("log");
+    await expect(page.locator(".log .differs")).toHaveCount(4);
+    await lab.checkScreen("log");
+  });
+
+  test("a Byzantine node is marked as convicted only after the cluster's decision", async ({ lab, page }) => {
+    const seals = page.getByTestId(/^convicted-/);
+    await lab.openAt("hybrid-convicted", 1.55);
+    await expect(page.getByTestId("liar-n1")).toBeAttached();
+    await expect(seals).toHaveCount(0);
+    await expect(lab.nodeButton("n1")).toHaveAttribute("aria-label", /, lies/);
+    await expect(lab.nodeButton("n1")).not.toHaveAttribute("aria-label", /convicted/);
+
+    await lab.seek(4);
+    const verdict = "The cluster has convicted n1: it acknowledged two histories for one sequence number of one term";
+    await expect(seals).toHaveAttribute("data-testid", "convicted-n1");
+    await expect(seals.locator("title")).toContainText(verdict);
+    await expect(lab.nodeButton("n1")).toHaveAttribute("aria-label", /, lies, convicted/);
+    await expect(page.locator(".legend")).toContainText("convicted");
+    await lab.checkScreen("ring");
+    await lab.selectNode("n1");
+    for (const text of [verdict, "known to ", " ms: "]) await expect(page.getByTestId("verdict")).toContainText(text);
+    await lab.checkScreen("inspector");
+    await lab.closeSheet();
+
+    await lab.showView("lanes");
+    await expect(page.getByTestId("lane-n1")).toContainText("§");
+    await expect(page.getByTestId("lane-n2")).not.toContainText("§");
+    await expect(lab.nodeButton("n1")).toHaveAttribute("aria-label", /, lies, convicted$/);
+    await lab.checkScreen("lanes");
+  });
+
+  test("the node menu selects attack targets", async ({ lab, page }) => {
+    await lab.openAt("pbft-silent-primary", 0.2);
+    await lab.selectNode("n2");
+    await lab.openTool("attacks");
+    for (const node of ["n3", "n4"]) await page.locator(`[data-victims=withhold] input[value=${node}]`).click();
+    await lab.checkScreen("targets");
+    await lab.click("lie-withhold");
+    await expect(page.getByTestId("lies")).toContainText("It targets n3, n4.");
+    await expect(page.locator("[data-victims=delay]"), "a delay affects all nodes").toHaveCount(0);
+    // If no target is ticked, the seed chooses.
+    await lab.click("lie-censor");
+    await expect(page.getByTestId("lies")).toContainText(/censor.*c1/);
+  });
+});

@@ -1,0 +1,124 @@
+// Tests that notices, hints and help are accurate and do not cover the content.
+
+import { DESKTOP, PHONE, dark, expect, light, onScreens, settle, test } from "../browser/fixtures.mjs";
+import { expectCaptionClear } from "../browser/layout.mjs";
+
+/** The length of `MessageKind::all()`. */
+const MESSAGE_KINDS = 32;
+
+async function showNotice(lab) {
+  await lab.press("k");
+  await expect(lab.notice).toContainText("Select a node");
+}
+
+onScreens([DESKTOP, PHONE], () => {
+  test("hints and notices do not cover content", async ({ lab, page }) => {
+    for (const [scenario, seconds] of [["pbft-members", 1.9], ["leader-lost", 0.8], ["hybrid-under-attack", 2.1]]) {
+      await lab.openAt(scenario, seconds);
+      await expectCaptionClear(page, scenario);
+      await lab.checkScreen(scenario);
+      await showNotice(lab);
+      await expectCaptionClear(page, scenario);
+    }
+    await lab.checkScreen("notice");
+    for (const view of ["lanes", "board"]) {
+      await lab.showView(view);
+      await showNotice(lab);
+      await expectCaptionClear(page, view);
+      await lab.checkScreen(view);
+    }
+  });
+});
+
+test("a notice expires unless it is in use", async ({ lab, page }) => {
+  const LONGER_THAN_A_NOTICE_MS = 9000;
+  await lab.installClock();
+  await lab.open();
+  // These reads do not retry, because the notice would also expire.
+  await showNotice(lab);
+  await lab.click("notice-close");
+  await settle(page);
+  expect(await lab.notice.count()).toBe(0);
+  // Otherwise the pointer would hover over the next notice.
+  await page.mouse.move(0, 0);
+  await showNotice(lab);
+  await lab.press("Escape");
+  expect(await lab.notice.count()).toBe(0);
+
+  await showNotice(lab);
+  await page.getByTestId("notice-close").focus();
+  await page.clock.runFor(LONGER_THAN_A_NOTICE_MS);
+  await expect(lab.notice).toBeVisible();
+  await page.getByTestId("notice-close").blur();
+  await page.clock.runFor(LONGER_THAN_A_NOTICE_MS);
+  await expect(lab.notice).toHaveCount(0);
+
+  await showNotice(lab);
+  await page.clock.runFor(LONGER_THAN_A_NOTICE_MS);
+  await expect(lab.notice).toHaveCount(0);
+});
+
+test("expectations are sentences, and have no verdict before their time", async ({ lab }) => {
+  const verdicts = lab.checks.locator("h2 ~ h2 + ul i");
+  await lab.openAt("pbft-members", 6);
+  await expect(lab.checks).toContainText("At 1900 ms: according to n1, n2, n3, the voters are n1, n2, n3, n4.");
+  await expect(lab.checks).not.toContainText(/[{[]/);
+  await expect(verdicts).toContainText(["✓"]);
+  await lab.press("Home");
+  await lab.until(({ seconds }) => seconds === 0);
+  await expect(verdicts).toContainText(["…"]);
+  await expect(verdicts.filter({ hasNotText: "…" })).toHaveCount(0);
+  await lab.checkScreen("undecided");
+});
+
+onScreens([light(DESKTOP)], () => {
+  test("the hint explains the hybrid's fallback and leader rotation", async ({ lab }) => {
+    await lab.openAt("hybrid-under-attack", 2.315);
+    await expect(lab.hint).toContainText("PBFT has not begun");
+    await expect(lab.hint).not.toContainText("leaves the view");
+    await lab.checkScreen("fallback");
+    await lab.openAt("hotstuff-silent-leader", 0.03);
+    await expect(lab.hint).toContainText("take turns");
+  });
+
+  test("the help lists fault marks and message kinds", async ({ lab, page }) => {
+    await lab.openAt("hybrid-under-attack", 1.2);
+    await lab.selectNode("n3");
+    await lab.edit(() => lab.actOnNode("pause"));
+    await expect(page.getByTestId("mark-fault")).not.toHaveCount(0);
+    await lab.seek(1.6);
+    await expect(page.getByTestId("mark-lie").first()).toContainText("n1 is now Byzantine");
+    await lab.checkScreen("marks");
+    await lab.press("?");
+    const icons = page.getByTestId("help-messages").locator("dt svg");
+    await expect(icons).toHaveCount(MESSAGE_KINDS);
+    for (const symbol of ["squiggle", "horned mask", "≠ at a node", "§ at a node", "⚑", "⇄"]) {
+      await expect(page.getByTestId("help")).toContainText(symbol);
+    }
+    await lab.checkScreen("help");
+    await icons.last().scrollIntoViewIfNeeded();
+    await lab.checkScreen("end of help");
+  });
+});
+
+onScreens([DESKTOP, dark(PHONE)], () => {
+  test("a long value is shown in full", async ({ lab, page }) => {
+    const value = "0123456789".repeat(4);
+    await lab.open();
+    await lab.speedUp();
+    await lab.play();
+    await lab.leader();
+    await lab.propose("x", value);
+    await lab.untilCommitted(value, 3);
+    await lab.pause();
+    await lab.showView("log");
+    const entry = page.locator(".log-only .log .entry", { hasText: value }).first();
+    await expect(entry.locator(".what").first(), "the cell is too small for the value").not.toContainText(value);
+    await entry.click();
+    await expect(lab.selection.locator(".title")).toContainText(value);
+    await lab.untilPanelsRest();
+    const countClipped = (lines) => lines.filter((line) => line.scrollWidth > line.clientWidth + 1).length;
+    expect(await lab.inspector.locator(".title, .clients b").evaluateAll(countClipped)).toBe(0);
+    await lab.checkScreen("inspector");
+  });
+});

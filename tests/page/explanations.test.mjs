@@ -1,0 +1,109 @@
+// Tests the page's explanations of commits, leader changes and terms, and its search.
+
+import { DESKTOP, PHONE, expect, light, onScreens, test } from "../browser/fixtures.mjs";
+
+test("a commit highlights its replicas and explains the entry", async ({ lab, page }) => {
+  await lab.openAt("leader-lost", 0.43);
+  await lab.stepUntil(page.getByTestId("support"));
+  await expect(page.getByTestId("support")).toHaveText("on 3 of 5 disks");
+  await expect(page.getByTestId("copy")).toHaveCount(3);
+  await lab.checkScreen("copies");
+  await page.locator(".log .entry.committed").first().click();
+  await expect(lab.reasons.first()).toHaveText(/^Why is entry 1 committed\?Entry 1 of term .* of 5 voters hold it on disk \(n/);
+  await expect(lab.values).toBeAttached();
+  await expect(lab.reasons.or(lab.values).first(), "the reason precedes the data").toContainClass("why");
+  await lab.checkScreen("reason");
+});
+
+test("a leader change is explained and stays listed", async ({ lab }) => {
+  await lab.openAt("leader-lost", 0.6);
+  const old = await lab.leader();
+  await lab.seek(3);
+  const next = await lab.leader();
+  const reason = `Why did the leader change?${old.id} crashed; ${next.id} heard nothing for `;
+  await expect(lab.reasons.first()).toContainText(reason);
+  await expect(lab.reasons.first()).toContainText(" and asked for votes.");
+  for (const event of [`^${old.id} crashed`, `^${next.id} became leader in term`]) {
+    await expect(lab.events.locator(".event span:first-of-type")).toContainText([new RegExp(event)]);
+  }
+  await lab.checkScreen("reason");
+  await lab.selectNode(next.id);
+  await expect(lab.selectionHeading).toContainText(next.id);
+  await expect(lab.reasons.first()).toContainText(reason);
+});
+
+test("vote messages name their batch", async ({ lab, page }) => {
+  await lab.openAt("pbft-two-liars", 1.02);
+  await lab.showLanesByTime();
+  for (const batch of [/A$/, /B$/]) await expect(page.locator(".tag")).toContainText([batch]);
+  await lab.checkScreen("tags");
+});
+
+onScreens([light(DESKTOP)], () => {
+  test("HotStuff's messages are named votes", async ({ lab, page }) => {
+    await lab.openAt("hotstuff-silent-leader", 0.2);
+    await lab.stepUntil(page.getByTestId("ring").filter({ hasText: /Vote/ }));
+    await expect(page.getByTestId("ring")).not.toContainText("Prepare");
+    await lab.checkScreen("votes");
+  });
+});
+
+test("the glossary opens by keyboard, hover and click", async ({ lab, page }) => {
+  const LONGER_THAN_CLOSE_DELAY_MS = 900;
+  const tip = page.getByTestId("tip");
+  await lab.installClock();
+  await lab.openAt("leader-lost", 0.6);
+  await lab.press("1", "Tab");
+  const word = lab.about.locator(".word").first();
+  await word.focus();
+  const description = await page.locator(`[id="${await word.getAttribute("aria-describedby")}"]`).textContent();
+  expect(description.length).toBeGreaterThan(20);
+  await expect(tip).toContainText(description);
+  await lab.checkScreen("tooltip");
+  await lab.press("Escape");
+  await expect(tip).toHaveCount(0);
+  await expect(lab.selectionHeading, "Escape keeps the selection").toContainText("n1");
+  await lab.node("n2").locator(".body").focus();
+  await expect(tip).toHaveText(/^term /);
+  await lab.press("Escape");
+  await expect(tip).toHaveCount(0);
+
+  await lab.node("n2").locator(".term").hover({ force: true });
+  await expect(tip).toHaveText(/^term A numbered period/);
+  await tip.hover();
+  await page.clock.runFor(LONGER_THAN_CLOSE_DELAY_MS);
+  await expect(tip).toHaveText(/^term /);
+  await page.mouse.move(700, 20);
+  await expect(tip).toHaveCount(0);
+
+  await lab.hint.locator(".word").first().click();
+  await expect(tip).toBeVisible();
+});
+
+onScreens([DESKTOP, PHONE], () => {
+  test("search finds and navigates messages", async ({ lab, page }) => {
+    const field = page.getByTestId("search-field");
+    const result = page.getByTestId("search-found");
+    await lab.openAt("leader-lost", 1.2);
+    if (lab.isPhone) await lab.openTool("search");
+    else await lab.press("/");
+    await field.fill("vote request");
+    await expect(result).toHaveText(/\d found$/);
+    await expect(page.getByTestId("hit")).not.toHaveCount(0);
+    await lab.click("hit-before");
+    await expect(result).toHaveText(/ of \d+$/);
+    const hit = await lab.until(({ seconds }) => seconds < 1.2);
+    if (!lab.isPhone) {
+      await expect(lab.selection.locator(".title")).toHaveText(/^RequestVote/);
+      const before = await result.textContent();
+      await lab.press("Shift+N");
+      await expect(result).not.toHaveText(before);
+      expect((await lab.state()).seconds).toBeLessThanOrEqual(hit.seconds);
+    }
+    await lab.checkScreen("hit");
+    await field.fill("n1 nothing of the kind");
+    await expect(result).toHaveText("nothing found");
+    await lab.click("search-close");
+    await expect(field).toHaveCount(0);
+  });
+});

@@ -1,0 +1,84 @@
+// Tests the stage's theme, motion and partition tool.
+
+import { DESKTOP, expect, light, onScreens, reducedMotion, test } from "../browser/fixtures.mjs";
+import { untilStill } from "../browser/layout.mjs";
+
+onScreens([light(DESKTOP)], () => {
+  test("the theme follows the system until it is overridden", async ({ lab, page }) => {
+    await lab.open();
+    await lab.expectTheme("light");
+    const background = await page.evaluate(() => getComputedStyle(document.body).backgroundColor);
+    await lab.click("theme");
+    await lab.expectTheme("dark");
+    await expect(page.locator("body")).not.toHaveCSS("background-color", background);
+    await lab.open();
+    await lab.expectTheme("dark");
+  });
+});
+
+/** Runs in the page. Samples 120 frames that have messages, and returns the most positions that one message had. */
+async function countPositions() {
+  const positions = new Map();
+  let frames = 0;
+  while (frames < 120) {
+    await new Promise(requestAnimationFrame);
+    const messages = document.querySelectorAll("[data-testid=message] .reach");
+    if (messages.length > 0) frames++;
+    for (const { parentNode: message } of messages) {
+      if (!positions.has(message)) positions.set(message, new Set());
+      positions.get(message).add(message.getAttribute("transform"));
+    }
+  }
+  return Math.max(...[...positions.values()].map(({ size }) => size));
+}
+
+test("messages are animated", async ({ lab, page }) => {
+  await lab.open();
+  await lab.play();
+  expect(await page.evaluate(countPositions)).toBeGreaterThan(6);
+});
+
+onScreens([reducedMotion(DESKTOP)], () => {
+  test("reduced motion moves messages in steps", async ({ lab, page }) => {
+    await lab.open();
+    await lab.play();
+    expect(await page.evaluate(countPositions)).toBeLessThanOrEqual(3);
+    expect(await page.evaluate(() => document.getAnimations().length)).toBe(0);
+    await lab.checkScreen("playing");
+  });
+});
+
+test("the partition tool splits the selected nodes and heals", async ({ lab }) => {
+  await lab.open();
+  await lab.speedUp();
+  await lab.play();
+  const old = await lab.leader();
+  const { nodes } = await lab.pause();
+  await lab.openTool("partition");
+  await lab.selectNode(old.id);
+  await lab.selectNode(nodes.find(({ id }) => id !== old.id).id);
+  await lab.checkScreen("selecting");
+  await lab.click("split");
+  await lab.play();
+  await lab.leader(old.id);
+  await lab.pause();
+  await lab.checkScreen("partition");
+  await lab.click("heal");
+  await lab.play();
+  await expect(lab.node(old.id)).toHaveAttribute("data-role", "follower");
+});
+
+test("the lasso selects the enclosed node", async ({ lab, page }) => {
+  const MARGIN_PX = 20;
+  await lab.open();
+  await lab.openTool("partition");
+  await untilStill(page);
+  const { x, y, width } = await lab.node("n2").locator(".body").boundingBox();
+  const side = width + 2 * MARGIN_PX;
+  const moveTo = (right, down) => page.mouse.move(x - MARGIN_PX + right, y - MARGIN_PX + down, { steps: 4 });
+  await moveTo(0, 0);
+  await page.mouse.down();
+  for (const corner of [[side, 0], [side, side], [0, side], [0, side / 4]]) await moveTo(...corner);
+  await page.mouse.up();
+  await expect(page.locator(".node.chosen")).toHaveAttribute("data-node", "n2");
+});

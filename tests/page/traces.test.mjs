@@ -1,0 +1,122 @@
+// Tests that the page saves and loads trace files, and rejects a corrupt file with its line number.
+
+import { execFileSync } from "node:child_process";
+import { readFileSync } from "node:fs";
+import { BINARY, expect, ignoreMessages, test } from "../browser/fixtures.mjs";
+
+function dropFile(page, name, text) {
+  return page.evaluate(([name, text]) => {
+    const dataTransfer = new DataTransfer();
+    dataTransfer.items.add(new File([text], name));
+    dispatchEvent(new DragEvent("drop", { dataTransfer, cancelable: true }));
+  }, [name, text]);
+}
+
+/** Saves the displayed run, checks the file's name and that the command line reads it, and returns its text. */
+async function save(lab, name) {
+  await lab.openTool("share");
+  const [download] = await Promise.all([lab.page.waitForEvent("download"), lab.click("save-trace")]);
+  expect(download.suggestedFilename()).toBe(name);
+  await expect(lab.notice).toContainText(name);
+  expect(await lab.error.count()).toBe(0);
+  const path = await download.path();
+  execFileSync(BINARY, ["trace", "show", path], { stdio: ["ignore", "ignore", "pipe"] });
+  return readFileSync(path, "utf8");
+}
+
+test("a saved trace reopens and runs again", async ({ lab, page }) => {
+  // No event occurs near this time, so the seek need not be exact.
+  await lab.openAt("leader-lost", 0.7);
+  const { nodes, logs } = await lab.state();
+  const trace = await save(lab, "leader-crash.qs-trace");
+
+  await lab.open();
+  await dropFile(page, "broken.qs-trace", trace.replace('"at"', '"when"'));
+  await expect(lab.error).toHaveText(/^broken\.qs-trace, line 2: /);
+  await dropFile(page, "yesterday.qs-trace", trace);
+  await expect(page.getByTestId("recorded")).toContainText("yesterday.qs-trace");
+  await lab.seek(0.7);
+  await expect.poll(() => lab.state()).toMatchObject({ nodes, logs });
+  await lab.selectNode("n2");
+  await expect(page.getByTestId("crash")).toHaveCount(0);
+  await lab.checkScreen("trace");
+
+  await lab.click("run-again");
+  await expect(page.getByTestId("recorded")).toHaveCount(0);
+  await lab.untilComputed();
+  await lab.crash("n2");
+});
+
+test("a live run is saved as a trace", async ({ cluster, lab, page }) => {
+  await lab.open(cluster.live);
+  await lab.leader();
+  await lab.press("s");
+  await expect(page.getByTestId("no-link")).toBeVisible();
+  await expect(page.getByTestId("save-trace")).toBeFocused();
+  await lab.checkScreen("dialog");
+  await lab.press("Escape");
+  const name = await page.getByTestId("live").locator("b").textContent();
+  const trace = await save(lab, `${name.replaceAll(" ", "-")}.qs-trace`);
+
+  await lab.open();
+  await dropFile(page, "live.qs-trace", trace);
+  await expect(page.getByTestId("recorded")).toContainText("live.qs-trace");
+  await lab.press("End");
+  await lab.until(({ nodes, leader }) => nodes.length === 3 && leader);
+  await lab.checkScreen("trace");
+});
+
+test("saving a trace survives wasm memory growth", async ({ lab, page }) => {
+  await lab.open();
+  await page.evaluate(async () => {
+    const glue = await import("./laboratory/quorumscope_web.js");
+    const { memory } = await glue.default();
+    const original = fetch;
+    window.fetch = (...request) => {
+      memory.grow(0);
+      return original(...request);
+    };
+  });
+  await save(lab, "leader-election.qs-trace");
+});
+
+/** Runs in the page. Delays reading the file `slow.qs-trace` until `window.release()`. */
+function holdSlowFile() {
+  const read = Blob.prototype.text;
+  Blob.prototype.text = async function () {
+    if (this.name === "slow.qs-trace") await new Promise((resolve) => (window.release = resolve));
+    return read.call(this);
+  };
+}
+
+test("the trace module's download is retried, and the latest request wins", async ({ lab, page }) => {
+  await lab.open();
+  for (const missing of [/quorumscope_traces\.js/, /quorumscope_traces_bg\.wasm/]) {
+    await page.route(missing, (route) => route.abort());
+    await lab.openTool("share");
+    await lab.click("save-trace");
+    await expect(lab.error).toContainText(/could not be loaded.*try again/);
+    await lab.click("notice-close");
+    await page.unrouteAll();
+  }
+  ignoreMessages(page, /ERR_FAILED/);
+  const trace = await save(lab, "leader-election.qs-trace");
+
+  // The error of an invalid file arrives after the result of the slow file.
+  const finishSlowFile = async (invalidName) => {
+    await page.evaluate(() => window.release());
+    await dropFile(page, invalidName, "no trace");
+    await expect(lab.error).toContainText(invalidName);
+  };
+  await page.evaluate(holdSlowFile);
+  await dropFile(page, "slow.qs-trace", trace);
+  await dropFile(page, "last.qs-trace", trace);
+  await expect(page.getByTestId("recorded")).toContainText("last.qs-trace");
+  await finishSlowFile("first.qs-trace");
+  await expect(page.getByTestId("recorded")).toContainText("last.qs-trace");
+
+  await dropFile(page, "slow.qs-trace", trace);
+  await lab.chooseScenario("three");
+  await finishSlowFile("second.qs-trace");
+  await expect(page.getByTestId("recorded")).toHaveCount(0);
+});

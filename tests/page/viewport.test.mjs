@@ -1,0 +1,127 @@
+// Tests that the whole cluster is visible for each window size, browser zoom and scenario.
+
+import { DESKTOP, PHONE, dark, expect, onScreens, reducedMotion, test } from "../browser/fixtures.mjs";
+import { expectClusterVisible, resize } from "../browser/layout.mjs";
+
+/** A laptop at 150 %, at 125 % and without zoom, a common laptop, two monitors, and a phone in landscape. */
+const WINDOWS = [[853, 480], [1024, 576], [1280, 720], [1366, 633], [1440, 900], [1920, 1080], [740, 360]];
+const MOMENTS = [["leader-lost", 0.8], ["three", 0.7], ["pbft-members", 1.9]];
+
+test("the cluster fits every viewport and zoom", async ({ lab, page }) => {
+  for (const [scenario, seconds] of MOMENTS) {
+    await page.setViewportSize(DESKTOP.viewport);
+    await lab.openAt(scenario, seconds);
+    for (const [width, height] of WINDOWS) {
+      const name = `${scenario} at ${width}x${height}`;
+      await resize(page, width, height);
+      await expectClusterVisible(page, name);
+      await lab.checkScreen(name);
+    }
+  }
+});
+
+/** Runs in the page. Lists the node labels that touch another node. */
+function findLabelsOnNodes(nodes) {
+  const touches = (label, node) => {
+    const { left, right, top, bottom } = label.getBoundingClientRect();
+    const body = node.querySelector(".body").getBoundingClientRect();
+    const x = body.x + body.width / 2;
+    const y = body.y + body.height / 2;
+    return Math.hypot(Math.max(left - x, x - right, 0), Math.max(top - y, y - bottom, 0)) < body.width / 2 + 4;
+  };
+  return nodes.flatMap((node) => {
+    const labels = [...node.querySelectorAll(".name, .role")];
+    const touched = nodes.filter((other) => other !== node && labels.some((label) => touches(label, other)));
+    return touched.map((other) => `${node.dataset.node} on ${other.dataset.node}`);
+  });
+}
+
+onScreens([dark(PHONE)], () => {
+  test("the cluster and the client stay visible on a phone", async ({ lab, page }) => {
+    for (const [scenario, seconds] of [...MOMENTS, ["cut-off-leader", 1.2]]) {
+      await lab.openAt(scenario, seconds);
+      await expectClusterVisible(page, scenario);
+      await lab.checkScreen(scenario);
+      await lab.selectNode("n3");
+      await expectClusterVisible(page, `${scenario} above the inspector`);
+      await lab.checkScreen(`${scenario} inspector`);
+    }
+  });
+
+  test("node labels avoid other nodes on a phone", async ({ lab }) => {
+    for (const [scenario, seconds] of [["leader-lost", 0.8], ["pbft-members", 3.5], ["hybrid-under-attack", 2.1]]) {
+      await lab.openAt(scenario, seconds);
+      await expect.poll(() => lab.nodes.evaluateAll(findLabelsOnNodes), scenario).toEqual([]);
+      await lab.checkScreen(scenario);
+    }
+  });
+});
+
+/** Runs in the page. Returns the minimum distance between two nodes, in node radii. */
+function closestDistance(bodies) {
+  const circles = bodies.map((body) => ({ x: body.parentNode.getCTM().e, y: body.parentNode.getCTM().f, radius: body.r.baseVal.value }));
+  return Math.min(...circles.flatMap((a) => circles.filter((b) => a !== b).map((b) => Math.hypot(a.x - b.x, a.y - b.y) / a.radius)));
+}
+
+test("nodes do not overlap on a small laptop", async ({ lab, page }) => {
+  await page.setViewportSize({ width: 1024, height: 700 });
+  await lab.open();
+  const distance = () => page.locator(".node .body").evaluateAll(closestDistance);
+  await expect.poll(distance).toBeGreaterThanOrEqual(3);
+  await expect.poll(distance).toBeLessThan(10);
+  await lab.seekToEnd();
+  await lab.leader();
+  await lab.checkScreen("stage");
+  await lab.openSheet("lesson");
+  await lab.checkScreen("lesson");
+});
+
+onScreens([{ ...dark(PHONE), viewport: { width: 853, height: 480 } }], () => {
+  test("the page is usable at 150 percent zoom", async ({ lab, page }) => {
+    await lab.open();
+    const { nodes, leader } = await lab.seekToEnd();
+    for (const { id } of nodes) {
+      await lab.selectNode(id);
+      await expectClusterVisible(page, `${id} beside the inspector`);
+    }
+    await lab.selectNode(leader.id);
+    await lab.checkScreen("inspector");
+    await lab.click("menu-crash");
+    await lab.expectStatus(leader.id, "crashed");
+    await lab.closeSheet();
+    for (const view of ["log", "lanes"]) {
+      await lab.showView(view);
+      await expect(page.getByTestId(view)).toBeVisible();
+      await lab.checkScreen(view);
+    }
+  });
+});
+
+/** Checks the picture's minimum size in its own pixels. `web/src/scene/geometry_tests.rs` assumes these sizes. */
+async function expectPictureSize(page, width, height) {
+  const picture = page.locator(".picture");
+  await expect.poll(() => picture.evaluate(({ clientWidth }) => clientWidth)).toBeGreaterThanOrEqual(width);
+  await expect.poll(() => picture.evaluate(({ clientHeight }) => clientHeight)).toBeGreaterThanOrEqual(height);
+}
+
+onScreens([reducedMotion(DESKTOP)], () => {
+  test("the node menu partitions and crashes a node, and the picture keeps its size", async ({ lab, page }) => {
+    await lab.openAt("pbft-two-liars", 0.7);
+    await expectPictureSize(page, 860, 400);
+    await lab.selectNode("n3");
+    await lab.actOnNode("partition");
+    await expect(page.getByTestId("quorum")).toHaveText(["3 of 4: a quorum", "1 of 4: no quorum"]);
+    await lab.actOnNode("crash");
+    await lab.expectStatus("n3", "crashed");
+    await expectClusterVisible(page);
+
+    await resize(page, 390, 844);
+    await expect(page.locator(".app.phone")).toBeVisible();
+    await expectPictureSize(page, 390, 260);
+    await lab.checkScreen("phone");
+    await resize(page, 1280, 720);
+    await lab.openTool("lecture");
+    await expect(page.locator(".app.lecture")).toBeVisible();
+    await expectPictureSize(page, 800, 280);
+  });
+});
