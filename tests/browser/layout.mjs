@@ -69,7 +69,7 @@ const CLUSTER = ".node .body, .node .disk, .node .name, .node .role, .client";
 
 /** The whole cluster is visible, and large enough to use. */
 export async function expectClusterVisible(page, message) {
-  const MIN_DIAMETER_PX = 28;
+  const MIN_DIAMETER_PX = 43.5;
   const covers = ".legend li, .tools button, .segments, .panel.open, .hint, .notice, .from-link, .top, .time, .log, .board";
   await untilStill(page);
   await expect.poll(() => page.evaluate(findHidden, { parts: CLUSTER, covers, frame: ".picture" }), message).toEqual([]);

@@ -1,6 +1,8 @@
 // Tests that the whole cluster is visible for each window size, browser zoom and scenario.
 
-import { DESKTOP, PHONE, dark, expect, onScreens, reducedMotion, test } from "../browser/fixtures.mjs";
+import { readdirSync } from "node:fs";
+import { join } from "node:path";
+import { DESKTOP, PHONE, ROOT, dark, expect, onScreens, reducedMotion, test } from "../browser/fixtures.mjs";
 import { expectClusterVisible, resize } from "../browser/layout.mjs";
 
 /** A laptop at 150 %, at 125 % and without zoom, a common laptop, two monitors, and a phone in landscape. */
@@ -124,4 +126,24 @@ onScreens([reducedMotion(DESKTOP)], () => {
     await expect(page.locator(".app.lecture")).toBeVisible();
     await expectPictureSize(page, 800, 280);
   });
+});
+
+onScreens([{ ...reducedMotion(PHONE), viewport: { width: 390, height: 664 } }], () => {
+  test("each challenge opens with nodes of 44 px that show their term", async ({ lab, page }) => {
+    const isUnreadable = (nodes) => nodes.some((node) => node.querySelector(".body").getBoundingClientRect().width < 43.5 || !node.querySelector(".term"));
+    for (const file of readdirSync(join(ROOT, "web/figure/challenges"))) {
+      await lab.visit(`#challenge=${file.replace(".toml", "")}`);
+      const running = page.locator(".stage[aria-busy=false] [data-status=up]");
+      await running.first().waitFor();
+      await expect.poll(() => running.evaluateAll(isUnreadable), file).toBe(false);
+    }
+  });
+});
+
+test("only the selected node shows its open links, and idle disks are not drawn", async ({ lab, page }) => {
+  await lab.open();
+  const { nodes } = await lab.seekToEnd();
+  await expect(page.locator(".cluster :is(.lane, .disk)")).toHaveCount(0);
+  await lab.selectNode("n2");
+  await expect(page.locator(".cluster .lane")).toHaveCount(2 * (nodes.length - 1));
 });

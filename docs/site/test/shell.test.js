@@ -9,11 +9,12 @@ test.use({ ...WIDE, siteOptions: { dir: ROOT }, baseURL: ({ site }, use) => use(
 /** For each header link: its label, its URL, and a selector that matches once the page has started. */
 const PAGES = [
   ["Learn", "#learn", "[data-node]"],
+  ["Challenges", "#challenges", ".challenges .lessons"],
   ["Laboratory", "#laboratory", "[data-node]"],
   ["Live", "#live", "main:not(#still, #not-there)"],
+  ["Docs", "docs/", "article"],
   ["Your logs", "analysis.html", "[data-testid=example]"],
   ["Map", "map.html", "[data-pace=paused] #picture .site"],
-  ["Docs", "docs/", "article"],
 ];
 
 /** Returns a regex that matches exactly `time`. A substring match for 1.900 s would also match 11.900 s. */
@@ -31,12 +32,16 @@ function reachable(links) {
 }
 
 async function reachesAll(page) {
+  await page.locator(".places summary").click();
   await expect.poll(() => page.locator(".places a").evaluateAll(reachable), page.url()).toEqual(PAGES.map(([name, path]) => [name, new URL(`/dist/${path}`, page.url()).href]));
+  await page.keyboard.press("Escape");
+  await expect(link(page, "Map")).toBeHidden();
 }
 
 async function arrive(page, [name, , running]) {
+  if (["Your logs", "Map"].includes(name)) await page.locator(".places summary").click();
   await link(page, name).click();
-  await page.locator(".places [aria-current=page]", { hasText: name }).waitFor();
+  await page.locator(".places [aria-current=page]", { hasText: name }).waitFor({ state: "attached" });
   await page.locator(running).first().waitFor({ state: "attached" });
   // A page dims its picture while computing, which would distort axe's contrast check.
   await page.locator(".computing").first().waitFor({ state: "detached" });
@@ -76,6 +81,7 @@ onScreens([PHONE], () => {
       await arrive(page, destination);
       await check();
     }
+    await arrive(page, PAGES.find(([name]) => name === "Docs"));
     const figureTheme = (figure) => figure.shadowRoot.querySelector(".frame").style.colorScheme === "dark";
     expect(await page.locator("quorum-scope").first().evaluate(figureTheme)).toBeTruthy();
     await page.goto("snippets.html");
@@ -109,11 +115,11 @@ test("laboratory, log viewer and map share playback controls and shortcuts", asy
     for (const key of ["Shift+ArrowRight", "Home", "ArrowRight"]) await moves(key);
   };
   await check();
-  await arrive(page, PAGES[3]);
+  await arrive(page, PAGES[5]);
   await page.getByTestId("example").click();
   await check();
 
-  await arrive(page, PAGES[1]);
+  await arrive(page, PAGES[2]);
   await page.getByTestId("scenario").click();
   await page.keyboard.type("agent");
   await page.keyboard.press("Enter");
@@ -157,7 +163,7 @@ onScreens([{ viewport: { width: 1280, height: 720 }, reducedMotion: "no-preferen
     await link(page, "Laboratory").click();
     expect(new URL(page.url()).hash).not.toBe("#laboratory");
     await page.keyboard.press("l");
-    await link(page, "Map").waitFor({ state: "hidden" });
+    await link(page, "Docs").waitFor({ state: "hidden" });
     await page.locator(".app.lecture .brand").hover();
     await reachesAll(page);
   });

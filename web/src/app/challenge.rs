@@ -86,6 +86,8 @@ impl App {
     fn game(&self, game: &Game) -> Html {
         let (model, show) = (&self.model, &game.challenge.show);
         let (finished, inert) = (model.finished_turns(), model.blank);
+        let has_space = self.viewport().has_two() || !self.viewport().is_phone();
+        let has_table = show.below.is_some() && has_space && !self.has_logs_at_nodes();
         let props = PanelProps { game: game.clone(), finished, selected: model.selected_nodes(), on: self.on.clone() };
         html! {
             <>
@@ -96,7 +98,7 @@ impl App {
                         <div class="picture" ref={self.ring.clone()}>{ self.picture_of(model, &self.on) }</div>
                         <div class="caption">{ self.turn_caption(game, finished) }{ self.notice() }</div>
                     </div>
-                    if show.below.is_some() && !self.has_logs_at_nodes() { { self.lesson_table(show, self.viewport().table_size(show, &model.cursor.view, self.stage_width)) } }
+                    if has_table { { self.lesson_table(show, self.viewport().table_size(show, &model.cursor.view, self.stage_width)) } }
                 </main>
             </>
         }

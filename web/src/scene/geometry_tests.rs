@@ -5,7 +5,7 @@
 //! sizes are at least as large as the ones used here.
 
 use proptest::prelude::*;
-use quorumscope_core::record::Endpoint;
+use quorumscope_core::record::{AnyHard, Endpoint};
 use quorumscope_core::types::{ClientId, NodeId, Time};
 use quorumscope_figure::draw::cluster::{ClusterPicture, Details, Highlights};
 use quorumscope_figure::draw::traffic::TrafficFrame;
@@ -128,7 +128,8 @@ fn flaws(view: &View, time: Time, space: Space, details: Details) -> Vec<String>
     demand(!details.roles || count(&shapes, "role") >= view.nodes.len(), "a role is missing".into());
     let notes: usize = view.nodes.values().map(|node| view.notes(node).len()).sum();
     demand(count(&shapes, "role note") >= notes || !layout.sides.is_empty(), "a note is missing".into());
-    demand(!details.terms || count(&shapes, "term") == view.nodes.len(), "a term is missing".into());
+    let running = view.nodes.values().filter(|node| node.liveness == Liveness::Up).count();
+    demand(!details.terms || count(&shapes, "term") >= running, "a term is missing".into());
     demand(layout.radius >= 22.0, format!("the radius is {:.0}", layout.radius));
     for (index, side) in layout.sides.iter().enumerate() {
         let mut others = layout.sides[..index].iter();
@@ -332,7 +333,7 @@ fn broadcast_messages_do_not_overlap_at_departure() {
         let places: Vec<Point> = shapes.iter().filter_map(position).collect();
         assert_eq!(places.len(), 4);
         for (index, place) in places.iter().enumerate() {
-            assert!(places[..index].iter().all(|other| other.distance(*place) > 20.0), "{space:?}: {places:?}");
+            assert!(places[..index].iter().all(|other| other.distance(*place) > 20.0), "{places:.0?} in {space:?}");
             assert!(layout.nodes().all(|(_, node)| node.distance(*place) > layout.radius + RIM), "{space:?}");
         }
     }
@@ -357,7 +358,7 @@ proptest! {
         for (id, (side, is_up)) in nodes() {
             let liveness = if *is_up { Liveness::Up } else { Liveness::Crashed };
             view.voters.push(id);
-            view.nodes.insert(id, NodeView { liveness, ..NodeView::default() });
+            view.nodes.insert(id, NodeView { liveness, durable_hard: Some(AnyHard::default()), ..NodeView::default() });
             for (other, _) in nodes().filter(|(_, other)| is_partitioned && other.0 != *side) {
                 view.cut.insert((Endpoint::Node(id), Endpoint::Node(other)));
             }

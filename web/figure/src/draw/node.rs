@@ -114,8 +114,9 @@ fn inside(
         RingStyle::Plain | RingStyle::Dashed | RingStyle::Small | RingStyle::Paused => (FOREGROUND, SOFT),
     };
     let has_role = has_role_inside(shape, layout, details);
+    let term_label = shape.term_label.as_ref().filter(|_| details.terms);
     // In multiples of the radius: the size of the name, its baseline, and the height of the icon above the centre.
-    let (size, baseline, icon) = match (has_role, details.terms) {
+    let (size, baseline, icon) = match (has_role, term_label.is_some()) {
         (true, true) => (0.42, -0.11, 0.7),
         (false, false) => (0.5, 0.2, 0.6),
         (true, false) | (false, true) => (0.5, 0.08, 0.62),
@@ -131,10 +132,10 @@ fn inside(
         drawn.push(Shape::text(at, shape.status_label(), role).class("role").label());
         at.y += small.size * 1.05;
     }
-    if details.terms {
+    if let Some(label) = term_label {
         let chord = 2.0 * (radius * radius - at.y * at.y).max(0.0).sqrt();
         let number = shape.term.within_instance().0.to_string();
-        let term = shape.term_label.rsplit(", ").next().filter(|term| small.width(term) <= chord).unwrap_or(&number);
+        let term = label.rsplit(", ").next().filter(|term| small.width(term) <= chord).unwrap_or(&number);
         let text = Shape::text(at, term, small).class("term");
         drawn.push(match &pointed.term {
             Some((word, _)) => text.with("data-word", word).with("data-drawn", ""),

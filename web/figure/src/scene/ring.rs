@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 
 use litemap::LiteMap;
 
-use quorumscope_core::record::{Endpoint, Role};
+use quorumscope_core::record::{AnyHard, Endpoint, Role};
 use quorumscope_core::types::{NodeId, Term};
 use quorumscope_lab::check::property::{AGREEMENT, STATE_MACHINE_SAFETY};
 use quorumscope_lab::trace::members::MemberStatus;
@@ -74,8 +74,8 @@ pub struct NodeShape {
     pub term: Term,
     /// The hue of `term`.
     pub hue: u64,
-    /// The term as text: `term 3`, `epoch 1, view 0`.
-    pub term_label: String,
+    /// The term as text: `term 3`, `epoch 1, view 0`. `None` if the term is not known.
+    pub term_label: Option<String>,
     /// Protocol-specific state to display, such as a Paxos acceptor's promise and accepted value.
     pub notes: Vec<String>,
     /// One dot per voter while the node is a candidate or pre-candidate; otherwise empty.
@@ -102,7 +102,7 @@ impl NodeShape {
     /// The accessible name for screen readers: `n1, leader, term 2`.
     #[must_use]
     pub fn label(&self) -> String {
-        let when = (self.role_display.ring != RingStyle::Crossed).then_some(&self.term_label);
+        let when = self.term_label.as_ref().filter(|_| self.role_display.ring != RingStyle::Crossed);
         let label = format!("{}, {}{}", self.id, if self.is_tab { "browser tab, " } else { "" }, self.status_label());
         when.into_iter().chain(&self.differs).chain(&self.notes).fold(label, |label, more| format!("{label}, {more}"))
     }
@@ -126,6 +126,8 @@ pub enum VoteDot {
 pub fn nodes(view: &View, layout: &Layout) -> Vec<NodeShape> {
     let (members, conflict) = (view.members(), find_conflict(view));
     let shapes = view.nodes.iter().filter_map(|(id, node)| {
+        let known_term = term_of(node);
+        let term = known_term.unwrap_or_default();
         Some(NodeShape {
             id: *id,
             position: layout.node(*id)?,
@@ -140,15 +142,28 @@ pub fn nodes(view: &View, layout: &Layout) -> Vec<NodeShape> {
                 .as_ref()
                 .and_then(|conflict| Some(format!("≠ entry {}: {}", conflict.index.0, conflict.at(*id)?.label))),
             threat: view_model::threat(view, node),
-            term: node.status.term,
-            hue: hue_in(view, node.status.term),
-            term_label: view_model::term(view.protocol_name(), node.epoch(), node.status.term),
+            term,
+            hue: hue_in(view, term),
+            term_label: known_term.map(|term| view_model::term(view.protocol_name(), node.epoch(), term)),
             notes: view.notes(node),
             votes: vote_dots(view, *id, node),
             is_writing: matches!(node.liveness, Liveness::Up | Liveness::Paused) && !node.writing.is_empty(),
         })
     });
     shapes.collect()
+}
+
+/// A running node's term, or the one on the disk of a node that is down.
+fn term_of(node: &NodeView) -> Option<Term> {
+    if matches!(node.liveness, Liveness::Up | Liveness::Paused) {
+        return Some(node.status.term);
+    }
+    match node.durable_hard.as_ref()? {
+        AnyHard::Raft(hard) => Some(hard.current_term),
+        AnyHard::Pbft(hard) => Some(hard.view),
+        // An acceptor's label shows its promise, and the others store no current view.
+        AnyHard::Paxos(_) | AnyHard::HotStuff(_) | AnyHard::Hybrid(_) => None,
+    }
 }
 
 /// Finds a conflict between the committed entries of honest nodes. This scans all logs, so it only runs after a
@@ -279,7 +294,7 @@ pub fn status_name(liveness: Liveness) -> &'static str {
 
 #[cfg(test)]
 mod tests {
-    use quorumscope_core::protocols::raft::{Message, RequestVoteReply};
+    use quorumscope_core::protocols::raft::{HardState, Message, RequestVoteReply};
     use quorumscope_core::record::AnyMessage;
     use quorumscope_core::types::{RecordId, Time};
     use quorumscope_lab::view::MessageView;
@@ -321,6 +336,18 @@ mod tests {
         let shapes = nodes(&view, &layout);
         assert_eq!(shapes[0].votes, [VoteDot::Granted, VoteDot::Rejected, VoteDot::InFlight, VoteDot::Open]);
         assert!(shapes[1].votes.is_empty());
+    }
+
+    #[test]
+    fn crashed_node_shows_only_a_term_that_it_has_stored() {
+        let mut view = View::default();
+        let stored = AnyHard::Raft(HardState { current_term: Term(2), ..HardState::default() });
+        for (id, durable_hard) in [(1, Some(stored)), (2, None)] {
+            view.nodes
+                .insert(NodeId(id), NodeView { liveness: Liveness::Crashed, durable_hard, ..NodeView::default() });
+        }
+        let labels = nodes(&view, &layout(Size::default(), 2)).into_iter().map(|shape| shape.term_label);
+        assert_eq!(Vec::from_iter(labels), [Some("term 2".into()), None]);
     }
 
     #[test]

@@ -62,7 +62,7 @@ pub fn displace(label: Bounds, taken: &Occupancy, picture: Bounds) -> Bounds {
     const ROUNDS: usize = 4;
     /// The gap that a push leaves, and the length of the longest jump, in pixels.
     const GAP: f64 = 2.5;
-    const MAX_JUMP: f64 = 75.0;
+    const MAX_JUMP: f64 = 110.0;
 
     let mut pushed = label;
     for _ in 0..ROUNDS {
