@@ -344,7 +344,8 @@ fn parse_members(metadata: &Value) -> Option<Vec<Member>> {
 
 /// Finds a crate by its directory or its package name.
 fn find<'a>(members: &'a [Member], name: &str) -> Result<&'a Member> {
-    let found = members.iter().find(|member| member.dir == name.trim_end_matches('/') || member.package == name);
+    let dir = name.trim_start_matches("./").trim_end_matches('/');
+    let found = members.iter().find(|member| member.dir == dir || member.package == name);
     found.with_context(|| {
         let mut dirs: Vec<_> = members.iter().map(|member| member.dir.as_str()).collect();
         dirs.sort_unstable();
@@ -374,7 +375,7 @@ mod tests {
     #[test]
     fn crate_is_found_by_directory_or_package() {
         let members = members().unwrap();
-        for name in ["lab/analysis", "lab/analysis/", "quorumscope-analysis"] {
+        for name in ["lab/analysis", "./lab/analysis/", "quorumscope-analysis"] {
             assert_eq!(find(&members, name).unwrap().package, "quorumscope-analysis");
         }
     }
