@@ -266,12 +266,13 @@ impl Component for App {
                         if shown.has_picture() {
                             <div class="ring-box">
                                 <div class="picture" ref={self.ring.clone()}>{ self.picture_of(model, &self.on) }</div>
+                                { self.live_status() }
                                 { self.caption() }
                                 { self.tab_activity() }
                             </div>
                         }
                         if has_two || !shown.has_picture() { { self.table_of(model, &self.on) } }
-                        if !shown.has_picture() { { self.search() }{ self.notice() } }
+                        if !shown.has_picture() { { self.live_status() }{ self.search() }{ self.notice() } }
                     }
                     { self.rules_strip() }
                 </main>

@@ -7,6 +7,7 @@ pub mod file;
 mod fold;
 pub mod lanes;
 pub mod members;
+pub mod milestone;
 pub mod narrate;
 pub mod operator;
 pub mod present;

@@ -7,8 +7,7 @@
 //! Positions count from the oldest retained record: the view at position `p` has the first `p` records folded. Read
 //! `explanation` next.
 
-use litemap::LiteMap;
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 
 use quorumscope_core::event::Event;
 use quorumscope_core::record::{Body, Record, Role};
@@ -31,6 +30,9 @@ const MIN_SPACING: usize = 256;
 
 /// Keyframes are at least `parts(view) / PARTS_PER_RECORD` records apart, which amortizes the cost of cloning a view.
 const PARTS_PER_RECORD: usize = 4;
+
+/// The number of records before the last requested view that [`Timeline::find`] searches first.
+const NEARBY: usize = 2_048;
 
 /// The maximum number of marks. Further marks are discarded.
 const MAX_MARKS: usize = 65_536;
@@ -110,7 +112,7 @@ pub struct Timeline {
     marks: Vec<Mark>,
     terms: Vec<TermBand>,
     /// For each copy of a message, the position of its departure and its arrival time, for [`Timeline::arrival`].
-    departures: LiteMap<(RecordId, u32), (u64, Option<Time>)>,
+    departures: BTreeMap<(RecordId, u32), (u64, Option<Time>)>,
     cursor: Option<(usize, View)>,
     dropped: u64,
 }
@@ -152,7 +154,7 @@ impl Timeline {
             self.add(record);
         }
         if self.records.len() > MAX_RECORDS {
-            self.drop_oldest(SEGMENT.min(self.records.len()));
+            self.drop_oldest(SEGMENT);
         }
     }
 
@@ -285,8 +287,13 @@ impl Timeline {
     pub fn find(&self, id: RecordId) -> Option<u64> {
         let sorted = self.records.binary_search_by(|record| record.id.cmp(&id)).ok();
         let found = sorted.filter(|position| self.records.get(*position).is_some_and(|record| record.id == id));
-        // Records of several origins are ordered by arrival, not by id. Most searches are for a recent one.
-        found.or_else(|| self.records.iter().rposition(|record| record.id == id)).map(|position| position as u64)
+        // Records of several origins are ordered by arrival, not by id. Most searches are for one shortly before the
+        // last requested view, or else for a recent one.
+        let search =
+            |from: usize, to: usize| Some(from + self.records.range(from..to).rposition(|record| record.id == id)?);
+        let viewed = self.cursor.as_ref().map_or(0, |(position, _)| *position);
+        let found = found.or_else(|| search(viewed.saturating_sub(NEARBY), viewed));
+        found.or_else(|| search(0, self.records.len())).map(|position| position as u64)
     }
 
     /// The marks, in order.
@@ -337,7 +344,8 @@ impl Timeline {
     }
 
     /// Drops the oldest records. The first remaining view includes their effects and counts them as a gap.
-    pub(super) fn drop_oldest(&mut self, count: usize) {
+    pub fn drop_oldest(&mut self, count: usize) {
+        let count = count.min(self.records.len());
         let mut first = self.view_at(count as u64).clone();
         self.cursor = None;
         first.gaps = first.gaps.saturating_add(count as u64);
@@ -359,7 +367,7 @@ impl Timeline {
         self.marks.insert(0, Mark { at: start, position: 0, node: None, kind: MarkKind::Gap });
         self.terms.retain(|band| band.to.is_none_or(|to| to >= start));
         self.departures.retain(|_, (said, arrives)| *said > count || arrives.is_some_and(|arrives| arrives >= start));
-        for (_, (said, _)) in &mut self.departures {
+        for (said, _) in self.departures.values_mut() {
             *said = said.saturating_sub(count);
         }
     }

@@ -18,7 +18,7 @@ use crate::parts::icons::{Icon, glyph};
 use crate::parts::part::part;
 use crate::parts::search::SearchField;
 use crate::parts::stage::{HintProps, hint_line};
-use crate::parts::{activity, emits};
+use crate::parts::{activity, emits, live_status};
 use crate::words::{self, act, hints, inspect, share};
 
 /// How long a notice stays, in milliseconds: long enough to read it twice.
@@ -59,6 +59,12 @@ impl App {
             instead,
         };
         html! { <div class="caption">{ self.note() }{ part(props, hint_line) }{ self.search() }{ self.notice() }</div> }
+    }
+
+    /// The speed of a live view, and the switch of its demo client.
+    pub(super) fn live_status(&self) -> Html {
+        let Some(status) = self.model.live_status() else { return Html::default() };
+        part((status, self.on.clone()), live_status::live_status)
     }
 
     /// What the honest nodes have rejected and, on a projector, the students' requests.

@@ -42,6 +42,8 @@ pub enum Action {
     Note(String),
     /// Seek to the end of the known records, and resume following a live stream.
     ToEnd,
+    /// Stop or start the writes of a teaching cluster's demo client.
+    ToggleDemoClient,
     /// Set the speed.
     Speed(Speed),
     /// Scale the timeline's visible duration by this factor.

@@ -97,6 +97,9 @@ pub struct Recent {
 /// The maximum number of records to scan for recent events. At high playback speed there can be thousands.
 const RECENT_LIMIT: u64 = 512;
 
+/// The maximum number of records to scan for the arrivals of messages in flight.
+const LOOKAHEAD: u64 = 4_096;
+
 impl Default for Cursor {
     fn default() -> Self {
         Self {
@@ -142,6 +145,18 @@ impl Cursor {
         self.timeline.push(records);
         self.known = self.known.max(known.0 as f64);
         self.refresh_marks();
+    }
+
+    /// Forgets the oldest `count` records. If the cursor is among them, it moves to the first remaining one.
+    pub fn drop_oldest(&mut self, count: usize, linger: Micros) {
+        self.timeline.drop_oldest(count);
+        self.written = WrittenEntries::default();
+        self.next = (0, 0, 0);
+        self.refresh_marks();
+        match self.position.checked_sub(count as u64) {
+            Some(position) => self.position = position,
+            None => self.seek(self.began, linger),
+        }
     }
 
     /// Forgets the records after a time.
@@ -213,7 +228,9 @@ impl Cursor {
     #[must_use]
     pub fn records(&self, most: u64) -> Vec<Record> {
         let from = |first: u64| (first..self.timeline.len()).filter_map(|position| self.timeline.record(position));
-        let cut = self.timeline.len().saturating_sub(most);
+        // If the header has been dropped, two more records must make way for a new one and a gap.
+        let least_cut = if self.timeline.dropped() > 0 { 2 } else { 0 };
+        let cut = self.timeline.len().saturating_sub(most).max(least_cut);
         let Some(first) = from(cut).position(|record| matches!(record.body, Body::NodeState(_))).filter(|_| cut > 1)
         else {
             return from(0).cloned().collect();
@@ -318,7 +335,9 @@ impl Cursor {
 
     fn show(&mut self, position: u64, linger: Micros) {
         self.position = position;
-        self.view = Shared::new(self.timeline.view_at(position).clone());
+        let mut view = self.timeline.view_at(position).clone();
+        self.fill_arrivals(&mut view);
+        self.view = Shared::new(view);
         self.recent = Shared::new(self.recent_at(position, linger));
         let mut lines = insight::lines(&self.timeline, position);
         for line in lines.iter_mut().filter(|_| !self.view.tabs.roster.tabs.is_empty()) {
@@ -326,6 +345,20 @@ impl Cursor {
         }
         self.lines = Shared::new(lines);
         self.shown += 1;
+    }
+
+    /// Takes the arrival times of messages in flight from later records. Real nodes cannot announce them.
+    fn fill_arrivals(&self, view: &mut View) {
+        if view.messages.values().all(|message| message.arrives.is_some() || message.held) {
+            return;
+        }
+        for record in (self.position..self.position + LOOKAHEAD).map_while(|at| self.timeline.record(at)) {
+            if let Body::Delivered { message } = record.body
+                && let Some(message) = view.messages.get_mut(&(message, 0))
+            {
+                message.arrives.get_or_insert(record.at);
+            }
+        }
     }
 
     /// The inspector's explanations for a selection at the cursor.

@@ -60,7 +60,12 @@ impl Model {
             self.pending.push((instant(self.cursor.time), operation.to_string()));
         }
         if let Command::Crash(node) = command {
-            self.crashed.push((instant(self.cursor.time), node));
+            // A live cluster is ahead of the cursor.
+            let at = if self.offers.past { self.cursor.time } else { self.cursor.known };
+            self.crashed.push((instant(at), node));
+        }
+        if !self.offers.past {
+            self.on_live_command_sent();
         }
         self.last_command = Some(command.clone());
         vec![Effect::Send(Request::Act { at: instant(self.cursor.time), command })]

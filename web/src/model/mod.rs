@@ -29,7 +29,7 @@ pub mod insight;
 pub mod lesson;
 #[cfg(test)]
 mod lesson_tests;
-mod live;
+pub mod live;
 #[cfg(test)]
 mod moment_tests;
 pub mod pair;
@@ -76,7 +76,7 @@ pub struct Model {
     pub playing: bool,
     /// The playback speed.
     pub speed: Speed,
-    /// Whether the cursor stays at the end of a live stream.
+    /// Whether the cursor follows a live stream.
     pub following: bool,
     /// The selection, which the inspector shows.
     pub selection: Option<Selection>,
@@ -133,6 +133,7 @@ pub struct Model {
     crashed: Vec<(Time, NodeId)>,
     /// The counterexample search and its result.
     breaking: breaking::State,
+    live: live::LiveState,
     /// The last command sent to the source.
     last_command: Option<Command>,
     undo: Vec<UndoState>,
@@ -231,6 +232,7 @@ impl Model {
             skipped: Vec::new(),
             crashed: Vec::new(),
             breaking: breaking::State::default(),
+            live: live::LiveState::default(),
             last_command: None,
             undo: Vec::new(),
             redo: Vec::new(),
@@ -328,6 +330,7 @@ impl Model {
             }
             Action::Note(note) => self.note = note,
             Action::ToEnd => self.seek_to_end(),
+            Action::ToggleDemoClient => self.toggle_demo_client(),
             Action::Speed(speed) => self.speed = speed,
             Action::Zoom(factor) => {
                 let (from, to) = self.shown();

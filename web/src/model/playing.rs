@@ -22,8 +22,6 @@ pub(super) const LEAD_MS: f64 = 4_000.0;
 const FORESIGHT: Micros = 600_000.0;
 /// The cap on a frame's duration. A longer gap means that the tab slept, and time must not jump.
 const LONGEST_FRAME_MS: f64 = 100.0;
-/// The display lag behind a live cluster's newest record, so that a message's arrival is known when it is drawn.
-const LIVE_DELAY: Micros = 120_000.0;
 
 /// The cursor's destination once the records have arrived.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -46,17 +44,15 @@ impl Model {
         }
         let elapsed = elapsed_ms.clamp(0.0, LONGEST_FRAME_MS);
         self.silent_ms += elapsed;
-        let time = if self.following {
-            self.extrapolate(elapsed);
-            // The stream sets the pace: a little behind its end, without jumping back.
-            (self.cursor.known - LIVE_DELAY).max(self.cursor.time + elapsed * 1_000.0 * 0.25)
-        } else {
-            let step = self.speed.span(elapsed);
-            let silence = self.idle_until();
-            self.fast_forwarding = silence.is_some();
-            let quick = self.speed.fast_span(elapsed);
-            self.paced(silence.map_or(self.cursor.time + step, |end| (self.cursor.time + quick).min(end)), elapsed)
-        };
+        if self.following {
+            return self.follow_stream(elapsed_ms);
+        }
+        let step = self.speed.span(elapsed);
+        let silence = self.idle_until();
+        self.fast_forwarding = silence.is_some();
+        let quick = self.speed.fast_span(elapsed);
+        let time =
+            self.paced(silence.map_or(self.cursor.time + step, |end| (self.cursor.time + quick).min(end)), elapsed);
         let time = self.paced_by_captions(time, elapsed);
         self.cursor.advance(self.within_pair(time), self.linger());
         self.end_leg();
@@ -137,6 +133,7 @@ impl Model {
         if self.following {
             // The notice may refer to the past moment that the user was viewing.
             self.notice = None;
+            self.cancel_replays();
         } else if self.file.is_none() && (self.awaited > 0 || (!self.finished && self.cursor.known < time)) {
             self.goal = Some(SeekTarget::Place(CursorPosition { time, position: None }));
         }

@@ -24,6 +24,7 @@ impl Model {
                 }
                 self.reset_run(scenario.as_str().into());
             }
+            Response::Records { records, known } if !self.offers.past => self.on_live_records(records, known),
             Response::Records { records, known } => {
                 self.cursor.push(records, known);
                 return self.arrive();
@@ -102,11 +103,7 @@ impl Model {
 
     pub(super) fn on_command_applied(&mut self, at: Time, scenario: Document) -> Vec<Effect> {
         if !self.offers.past {
-            self.acting = None;
-            if let Some(command) = self.last_command.take().filter(|_| !self.following) {
-                let text = words::notice::done_now(&command, self.cursor.time);
-                self.notice = Some(Notice { text, bad: false, undo: false });
-            }
+            self.on_live_command_applied(at);
             return Vec::new();
         }
         self.skipped.retain(|(skipped, _)| *skipped <= at);

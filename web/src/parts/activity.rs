@@ -6,7 +6,7 @@ use quorumscope_lab::trace::view_model;
 use quorumscope_lab::view::{OperationView, Rejection, View};
 use yew::prelude::*;
 
-use super::forms::{OPENS_SESSION, latest_operations, outcome_mark};
+use super::forms::{latest_operations, outcome_mark};
 use crate::shared::Shared;
 use crate::words::live as words;
 
@@ -32,7 +32,8 @@ pub fn requests(view: &Shared<View>) -> Html {
             </li>
         }
     };
-    let latest = latest_operations(view).into_iter().filter(|(_, it)| it.operation != OPENS_SESSION).take(REQUESTS);
+    let latest =
+        latest_operations(view).into_iter().filter(|(_, it)| it.operation != words::OPENS_SESSION).take(REQUESTS);
     html! { <ul class="requests" aria-label={words::REQUESTS} data-testid="requests">{ for latest.map(card) }</ul> }
 }
 

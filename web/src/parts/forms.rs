@@ -19,6 +19,7 @@ use crate::js::field;
 use crate::model::Action;
 use crate::shared::Shared;
 use crate::source::{Capabilities, Expectation};
+use crate::words::live::OPENS_SESSION;
 use crate::words::{act, checks as words, inspect};
 
 /// The props of the clients' section.
@@ -40,9 +41,6 @@ pub struct ClientsProps {
 
 /// At most this many operations are listed.
 const OPERATIONS: usize = 5;
-
-/// The operation with which a client opens its session. Sessions are folded away.
-pub(super) const OPENS_SESSION: &str = "open a session";
 
 /// The properties that the papers state. The other checks are folded away while they hold.
 const MAIN_PROPERTIES: [&str; 8] = [

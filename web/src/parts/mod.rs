@@ -22,6 +22,7 @@ pub mod inspector;
 pub mod lanes;
 pub mod learn;
 pub mod lesson;
+pub mod live_status;
 pub mod members;
 pub mod menu;
 pub mod metrics;

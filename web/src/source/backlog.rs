@@ -1,4 +1,4 @@
-//! Holds back a live stream's records while the page is behind the stream.
+//! Merges a live stream's batches, and holds them back while the page is behind the stream.
 //!
 //! Each delivery redraws the page. If that takes longer than the interval between batches, the page falls further and
 //! further behind, until the relay closes the connection. So a late page reads on without drawing.
@@ -8,6 +8,9 @@ use quorumscope_core::types::Time;
 
 /// A batch that arrives later than this is held back, in milliseconds.
 const MAX_LAG_MS: f64 = 500.0;
+
+/// How long a punctual batch waits for others, in milliseconds. A busy cluster sends thousands per second.
+const MERGE_MS: i32 = 40;
 
 /// The longest time without a delivery, in milliseconds.
 const MAX_HOLD_MS: f64 = 5_000.0;
@@ -30,6 +33,8 @@ pub(super) struct Backlog {
     records: Vec<Record>,
     /// The smallest difference so far between the page's clock and the stream's, in milliseconds.
     best_offset: Option<f64>,
+    /// Whether the previous batch was late.
+    was_late: bool,
 }
 
 impl Backlog {
@@ -41,10 +46,12 @@ impl Backlog {
         let lag = offset - best;
         let is_first = self.records.is_empty();
         self.records.extend(records);
-        if lag <= MAX_LAG_MS || self.records.len() >= MAX_RECORDS {
+        let is_late = lag > MAX_LAG_MS;
+        let has_caught_up = core::mem::replace(&mut self.was_late, is_late) && !is_late;
+        if has_caught_up || self.records.len() >= MAX_RECORDS {
             Delivery::Now
         } else if is_first {
-            Delivery::After(lag.min(MAX_HOLD_MS) as i32)
+            Delivery::After(if is_late { lag.min(MAX_HOLD_MS) as i32 } else { MERGE_MS })
         } else {
             Delivery::Scheduled
         }
@@ -71,7 +78,8 @@ mod tests {
                 Record { id: RecordId::default(), cause: None, at, node: None, mono: MonoTime(0), body: Body::Paused };
             backlog.push(vec![record], at, now_ms)
         };
-        assert_eq!(push(&mut backlog, 60, 0.0), Delivery::Now);
+        assert_eq!(push(&mut backlog, 60, 0.0), Delivery::After(MERGE_MS));
+        assert_eq!(push(&mut backlog, 60, 1.0), Delivery::Scheduled);
         backlog.take();
         let due = [61, 62, 63].map(|seconds| push(&mut backlog, seconds, 3_000.0));
         assert_eq!(due, [Delivery::After(2_000), Delivery::Scheduled, Delivery::Now]);

@@ -84,6 +84,9 @@ pub fn pasted(text: &str) -> Option<&str> {
     (!token.is_empty()).then_some(link)
 }
 
+/// The number of every background command. The user's commands count from 1.
+const BACKGROUND: u64 = 0;
+
 /// A connection to a live cluster.
 pub struct LiveSource {
     socket: Option<WebSocket>,
@@ -178,6 +181,7 @@ fn receive(frame: Frame, state: &Rc<RefCell<State>>, respond: &Callback<Response
                 Delivery::Scheduled => {}
             }
         }
+        Frame::Done { number: BACKGROUND, .. } => {}
         Frame::Done { problem: Some(problem), .. } => respond.emit(Response::Rejected { reason: problem.text }),
         Frame::Problem(problem) => {
             state.borrow_mut().problem = Some(problem.text.clone());
@@ -246,6 +250,11 @@ impl Source for LiveSource {
                 state.number += 1;
                 if let Some(socket) = &self.socket {
                     send(socket, &Frame::Command { number: state.number, command });
+                }
+            }
+            Request::Background(command) => {
+                if let Some(socket) = &self.socket {
+                    send(socket, &Frame::Command { number: BACKGROUND, command });
                 }
             }
             // A live cluster cannot be replayed or run ahead.

@@ -50,6 +50,8 @@ pub enum Request {
     },
     /// Work on the search with this number.
     Hunt(u32, targeted_search::SearchRequest),
+    /// Execute a command of the demo client on a live cluster, without a response.
+    Background(Command),
 }
 
 /// A response from a source.

@@ -55,6 +55,8 @@ impl Engine {
             }
             Request::Until(until) => self.run_until(until, out),
             Request::Act { at, command } => self.act(at, command, out),
+            // A scenario has its own clients.
+            Request::Background(_) => {}
         }
     }
 

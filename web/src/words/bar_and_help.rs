@@ -139,6 +139,16 @@ pub mod notice {
     /// A command was applied to a live cluster while the cursor is in the past.
     #[must_use]
     pub fn done_now(command: &Command, looked_at: f64) -> String {
+        format!("{} now; you are looking at {}.", done(command), crate::words::marks::clock(looked_at))
+    }
+
+    /// A command was applied to a live cluster while the view replays an earlier episode.
+    #[must_use]
+    pub fn done_during_replay(command: &Command) -> String {
+        format!("{}. You will see it after the slow motion.", done(command))
+    }
+
+    fn done(command: &Command) -> String {
         let (who, what) = match command {
             Command::Crash(node) => (node.to_string(), "was crashed"),
             Command::Restart(node) => (node.to_string(), "was restarted"),
@@ -148,7 +158,7 @@ pub mod notice {
             Command::Propose { .. } => ("The cluster".into(), "received the request"),
             _ => ("The action".into(), "was applied"),
         };
-        format!("{who} {what} now; you are looking at {}.", crate::words::marks::clock(looked_at))
+        format!("{who} {what}")
     }
 
     /// The connection to the live cluster was lost.

@@ -5,6 +5,7 @@ use quorumscope_core::types::Time;
 use quorumscope_lab::protocols::ProtocolName;
 
 use super::inspector::at;
+use crate::model::live::{Episode, EpisodeKind};
 
 /// Heading of the connection page.
 pub const TITLE: &str = "Watch a real cluster";
@@ -54,14 +55,51 @@ pub fn gap((from, to): (Time, Time)) -> String {
     format!("Records from {} to {} are missing, so values may not have been updated since {0}.", at(from), at(to))
 }
 
+/// The view replays an episode.
+pub const SLOW_MOTION: &str = "Slow motion";
+/// The view is faster than the cluster.
+pub const CATCHING_UP: &str = "Catching up";
+/// The view is as fast as the cluster.
+pub const REAL_TIME: &str = "Real time";
+/// The user has paused or rewound the view.
+pub const RECORDING: &str = "History";
+/// Requests arrive too fast to replay them all.
+pub const SAMPLING: &str = "Only a sample of requests is slowed.";
+/// Stops the demo client.
+pub const STOP_WRITES: &str = "Stop writes";
+/// Starts the demo client.
+pub const START_WRITES: &str = "Start writes";
+/// The operation with which a client opens its session, as records spell it.
+pub const OPENS_SESSION: &str = "open a session";
+
+/// Names an episode and its real duration.
+#[must_use]
+pub fn episode(episode: &Episode, protocol: ProtocolName) -> String {
+    /// A longer operation does not fit on a phone.
+    const MAX_CHARS: usize = 24;
+    let subject = match &episode.kind {
+        EpisodeKind::LeaderChange(Some(leader)) if protocol.presentation().era != "view" => {
+            format!("The election of {leader}")
+        }
+        EpisodeKind::LeaderChange(_) => "The view change".into(),
+        EpisodeKind::Snapshot(node) => format!("The snapshot transfer to {node}"),
+        EpisodeKind::Request(Some(operation)) if operation.chars().count() <= MAX_CHARS => format!("“{operation}”"),
+        EpisodeKind::Request(_) => "This request".into(),
+    };
+    let micros = (episode.end - episode.start).0;
+    match micros {
+        ..1_000 => format!("{subject} took {micros} µs."),
+        1_000..1_000_000 => format!("{subject} took {:.1} ms.", micros as f64 / 1e3),
+        _ => format!("{subject} took {:.1} s.", micros as f64 / 1e6),
+    }
+}
+
 /// Suggestion for a cluster that accepts requests from the page.
 pub const TRY_WRITE: &str = "Set a key, then read it back through another node.";
 /// Suggestion for a cluster whose links the page can cut.
 pub const TRY_PARTITION: &str = "Draw a [[partition]], write again, and then heal it.";
 /// Suggestion for a cluster that the page only watches.
 pub const TRY_OUTSIDE: &str = "This page only watches. Write with “quorumscope kv”, or stop a node's process.";
-/// Suggestion for every live cluster.
-pub const TRY_REPLAY: &str = "Press Space to pause, choose 1/40 and play it again slowly.";
 
 /// Suggestion for a cluster whose nodes the page can crash.
 #[must_use]

@@ -10,9 +10,8 @@ use quorumscope_core::wire::encode_message;
 use quorumscope_lab::trace::timeline::Timeline;
 
 use super::Traffic;
+use crate::words::live::OPENS_SESSION;
 
-/// A client's first operation. It waits for the first election, so it is excluded from commit latency.
-const OPENS_SESSION: &str = "open a session";
 
 /// The suffixes that identify reads without a log entry.
 const READ_SUFFIXES: [&str; 3] = [" (read index)", " (lease)", " (stale)"];

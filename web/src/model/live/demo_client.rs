@@ -1,0 +1,36 @@
+//! The client that keeps a teaching cluster busy. It writes whenever the view has nothing else to show.
+
+use quorumscope_core::machine::kv::Operation;
+use quorumscope_core::record::Command;
+
+/// The only key that the client writes. The request form starts with another one.
+const KEY: &str = "tick";
+
+/// How long the view is idle before the next write, in milliseconds.
+const PAUSE_MS: f64 = 1_200.0;
+
+#[derive(Default)]
+pub(super) struct DemoClient {
+    pub(super) is_stopped: bool,
+    idle_ms: f64,
+    writes: u64,
+}
+
+impl DemoClient {
+    /// Lets `elapsed_ms` pass, and returns the next write if it is due.
+    pub(super) fn poll(&mut self, is_idle: bool, elapsed_ms: f64) -> Option<Command> {
+        self.idle_ms = if is_idle && !self.is_stopped { self.idle_ms + elapsed_ms } else { 0.0 };
+        if self.idle_ms < PAUSE_MS {
+            return None;
+        }
+        self.idle_ms = 0.0;
+        self.writes += 1;
+        let operation = Operation::Set { key: KEY.into(), value: self.writes.to_string() };
+        Some(Command::Propose { to: None, operation: operation.encode() })
+    }
+}
+
+/// Whether `operation`, as a record spells it, is a write of this client.
+pub(super) fn is_own(operation: &str) -> bool {
+    operation.split(' ').take(2).eq(["set", KEY])
+}

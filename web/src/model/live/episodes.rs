@@ -1,0 +1,194 @@
+//! Finds the episodes of a live stream: leader changes, snapshot transfers and client requests.
+//!
+//! An episode is reported when it succeeds, so its duration is known before it is shown. Read `pacer` next.
+
+use std::collections::VecDeque;
+
+use litemap::LiteMap;
+use quorumscope_core::entry::EntryKind;
+use quorumscope_core::machine::session::Payload;
+use quorumscope_core::protocol::Outcome;
+use quorumscope_core::record::{Body, NodeStatus, Record, Verdict};
+use quorumscope_core::types::{ClientId, LogIndex, NodeId, RecordId, RequestNumber, Term, Time, TimeDelta};
+use quorumscope_lab::protocols::ProtocolName;
+use quorumscope_lab::trace::milestone::Milestone;
+
+use crate::words::live::OPENS_SESSION;
+
+/// The maximum number of tracked requests, and of tracked chunks. The oldest one is forgotten first.
+const MAX_TRACKED: usize = 1_024;
+
+/// A third node's timeout belongs to a leader change if it precedes the participants' timeouts by at most this long.
+const SAME_CHANGE: TimeDelta = TimeDelta(100_000);
+
+/// A client is assumed to be gone if it has neither retried nor received a result for this long.
+const CLIENT_TIMEOUT: TimeDelta = TimeDelta::from_secs(20);
+
+/// A period of a run that is worth showing in slow motion.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Episode {
+    /// The activity in the period.
+    pub kind: EpisodeKind,
+    /// The time of the first record.
+    pub start: Time,
+    /// The time of the last record.
+    pub end: Time,
+}
+
+/// The activity in an episode.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum EpisodeKind {
+    /// From the first timeout until a node follows the new leader, which is `None` if leaders rotate.
+    LeaderChange(Option<NodeId>),
+    /// From the request or the first chunk that arrives, until this node installs the snapshot.
+    Snapshot(NodeId),
+    /// From a client's first attempt until its result. If the client publishes no records, the operation is `None`, and
+    /// the episode lasts from the request's arrival until the first response.
+    Request(Option<String>),
+}
+
+struct PendingRequest {
+    id: (ClientId, RequestNumber),
+    start: Time,
+    operation: Option<String>,
+}
+
+/// The episodes that have started and not ended.
+#[derive(Default)]
+pub(super) struct Detector {
+    /// The highest term in which a node has followed a leader.
+    term: Option<Term>,
+    /// The time since which each node has wanted a new leader.
+    suspicions: LiteMap<NodeId, Time>,
+    /// The snapshot chunks that were sent and not delivered.
+    chunks: VecDeque<(RecordId, LogIndex, Time)>,
+    /// For each receiver, the snapshot's index if it is known, and the start of the transfer.
+    transfers: LiteMap<NodeId, (Option<LogIndex>, Time)>,
+    requests: VecDeque<PendingRequest>,
+    /// The time of a client's latest attempt, until a client receives a result.
+    last_attempt: Option<Time>,
+}
+
+impl Detector {
+    /// Whether a client that publishes records is waiting for a result.
+    pub(super) fn has_waiting_client(&self, now: Time) -> bool {
+        self.last_attempt.is_some_and(|at| now < at + CLIENT_TIMEOUT)
+    }
+
+    /// Returns the episode that `record` ends, if any.
+    pub(super) fn observe(&mut self, record: &Record, protocol: ProtocolName) -> Option<Episode> {
+        if matches!(record.body, Body::Gap { .. }) {
+            // The ends may be among the missing records.
+            *self = Self::default();
+        }
+        let (kind, start) = self.observe_request(record).or_else(|| self.observe_node(record, protocol))?;
+        Some(Episode { kind, start, end: record.at })
+    }
+
+    fn observe_request(&mut self, record: &Record) -> Option<(EpisodeKind, Time)> {
+        let start = record.at;
+        let request = match &record.body {
+            Body::Asked { client, number, operation, attempt, .. } => {
+                self.last_attempt = Some(start);
+                if *attempt <= 1 && operation != OPENS_SESSION {
+                    self.track(PendingRequest { id: (*client, *number), start, operation: Some(operation.clone()) });
+                }
+                return None;
+            }
+            // A daemon proposes the page's request under another ID, and that is not a second request.
+            Body::Proposed { client, number } if !self.has_waiting_client(start) => {
+                self.track(PendingRequest { id: (*client, *number), start, operation: None });
+                return None;
+            }
+            Body::WriteBegan(write) => {
+                for entry in write.append.iter().filter(|entry| entry.kind == EntryKind::Command) {
+                    if manages_session(entry.payload) {
+                        self.take_request((entry.client, entry.number), false);
+                    }
+                }
+                return None;
+            }
+            Body::Told { client, number, verdict, .. } => {
+                self.last_attempt = None;
+                let request = self.take_request((*client, *number), true)?;
+                (*verdict == Verdict::Ok).then_some(request)?
+            }
+            Body::Answered { client, number, outcome: Outcome::Applied { .. } } => {
+                self.take_request((*client, *number), false)?
+            }
+            _ => return None,
+        };
+        Some((EpisodeKind::Request(request.operation), request.start))
+    }
+
+    fn track(&mut self, request: PendingRequest) {
+        if !self.requests.iter().any(|tracked| tracked.id == request.id) {
+            push_bounded(&mut self.requests, request);
+        }
+    }
+
+    fn take_request(&mut self, id: (ClientId, RequestNumber), has_operation: bool) -> Option<PendingRequest> {
+        let is_match = |request: &PendingRequest| request.id == id && request.operation.is_some() == has_operation;
+        let index = self.requests.iter().rposition(is_match)?;
+        self.requests.remove(index)
+    }
+
+    fn observe_node(&mut self, record: &Record, protocol: ProtocolName) -> Option<(EpisodeKind, Time)> {
+        let node = record.node?;
+        match &record.body {
+            Body::Status(status) => return self.on_status(node, status, protocol),
+            Body::Crashed { .. } => {
+                self.suspicions.remove(&node);
+                self.transfers.remove(&node);
+            }
+            Body::Dropped { message, .. } => self.chunks.retain(|(id, ..)| id != message),
+            Body::Delivered { message } => {
+                let found = self.chunks.iter().position(|(id, ..)| id == message)?;
+                let (_, index, sent) = self.chunks.remove(found)?;
+                if self.transfers.get(&node).is_none_or(|(current, _)| *current != Some(index)) {
+                    self.transfers.insert(node, (Some(index), sent));
+                }
+            }
+            _ => match Milestone::of(record)? {
+                Milestone::LeaderSuspected => _ = self.suspicions.entry(node).or_insert(record.at),
+                Milestone::ChunkSent(index) => push_bounded(&mut self.chunks, (record.id, index, record.at)),
+                Milestone::FetchBegan => _ = self.transfers.insert(node, (None, record.at)),
+                Milestone::SnapshotInstalled => {
+                    let (_, start) = self.transfers.remove(&node)?;
+                    return Some((EpisodeKind::Snapshot(node), start));
+                }
+            },
+        }
+        None
+    }
+
+    fn on_status(&mut self, node: NodeId, status: &NodeStatus, protocol: ProtocolName) -> Option<(EpisodeKind, Time)> {
+        let leader = status.leader.filter(|leader| *leader != node)?;
+        if self.term >= Some(status.term) {
+            // A Byzantine replica may follow its leader while it requests another one.
+            if !protocol.signs() {
+                self.suspicions.remove(&node);
+            }
+            return None;
+        }
+        self.term = Some(status.term);
+        let suspicions = core::mem::take(&mut self.suspicions);
+        // With rotating leaders, a new view is routine unless this node has timed out.
+        let winner = (!protocol.presentation().rotates).then_some(leader);
+        let participants = winner.into_iter().chain([node]);
+        let first = *participants.filter_map(|node| suspicions.get(&node)).min()?;
+        let start = *suspicions.values().filter(|at| **at + SAME_CHANGE >= first).min()?;
+        Some((EpisodeKind::LeaderChange(winner), start))
+    }
+}
+
+fn manages_session(payload: &[u8]) -> bool {
+    matches!(Payload::decode(payload), Some(Payload::Open | Payload::OpenFor { .. } | Payload::Close))
+}
+
+fn push_bounded<T>(queue: &mut VecDeque<T>, item: T) {
+    if queue.len() == MAX_TRACKED {
+        queue.pop_front();
+    }
+    queue.push_back(item);
+}

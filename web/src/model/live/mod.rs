@@ -1,0 +1,285 @@
+//! The parts of the model that concern a live cluster: pacing, suggestions, the projector of a class, and lost records.
+//!
+//! Real nodes elect a leader within one frame. `episodes` finds such periods in the stream, `pacer` decides which of
+//! them to replay, and `time_map` spreads a replay over its messages. Only the cursor is slowed, never a node.
+
+use quorumscope_core::record::{Body, Record};
+use quorumscope_core::sim::TRUE_RATE_PPM;
+use quorumscope_core::types::Time;
+use quorumscope_lab::protocols::ProtocolName;
+use quorumscope_lab::trace::timeline::{Mark, MarkKind, Timeline};
+
+use super::cursor::instant;
+use super::{Effect, Model, Notice};
+use crate::scene::motion::Micros;
+use crate::source::Request;
+use crate::words::{live as words, notice};
+
+mod demo_client;
+mod episodes;
+mod history;
+mod pacer;
+#[cfg(test)]
+mod pacing_tests;
+mod time_map;
+
+pub use episodes::{Episode, EpisodeKind};
+pub use pacer::Playback;
+
+/// The maximum number of records to scan for the end of a gap. The relay retains no more history than this.
+const SEARCHED: u64 = 32_768;
+
+/// How far the cursor may run ahead of the last record, in microseconds: just over the slowest heartbeat interval.
+const MAX_EXTRAPOLATION: f64 = 3_000_000.0;
+
+/// The lag behind the newest record of a class, so that a message's arrival is known when it is drawn.
+const CLASS_DELAY: Micros = 120_000.0;
+
+/// The cap on a frame's duration, in milliseconds. A page that stalls still draws several frames of a replay.
+const LONGEST_FRAME_MS: f64 = 250.0;
+
+/// The state of the live view.
+#[derive(Default)]
+pub(super) struct LiveState {
+    history: history::History,
+    detector: episodes::Detector,
+    pacer: pacer::Pacer,
+    demo_client: demo_client::DemoClient,
+    /// The time of a command that the view has not reached, and the notice that confirms it until then.
+    confirmation: Option<(Time, Notice)>,
+}
+
+/// The contents of the line below a live cluster.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct LiveStatus {
+    /// The speed of the view. `None` if the user has paused or rewound it.
+    pub playback: Option<Playback>,
+    /// Whether requests arrive too fast to replay them all.
+    pub is_sampling: bool,
+    /// Whether the demo client is switched on. `None` if the cluster has none.
+    pub demo_client: Option<bool>,
+    /// The cluster's protocol.
+    pub protocol: ProtocolName,
+}
+
+impl Model {
+    /// The status of the view, if it paces a live cluster.
+    #[must_use]
+    pub fn live_status(&self) -> Option<LiveStatus> {
+        if self.offers.past || self.disconnected || self.is_paced_by_presenter() {
+            return None;
+        }
+        Some(LiveStatus {
+            playback: self.follows_stream().then(|| self.live.pacer.playback()),
+            is_sampling: self.follows_stream() && self.live.pacer.is_sampling(),
+            demo_client: self.has_demo_client().then_some(!self.live.demo_client.is_stopped),
+            protocol: self.cursor.view.protocol_name(),
+        })
+    }
+
+    /// Appends the next records of the stream.
+    pub(super) fn on_live_records(&mut self, mut records: Vec<Record>, known: Time) {
+        let is_paced = self.following && !self.is_paced_by_presenter();
+        let Self { cursor, live, .. } = self;
+        for record in &mut records {
+            live.history.push(record);
+        }
+        let count = records.len() as u64;
+        cursor.push(records, known.max(live.history.latest()));
+        let timeline = &cursor.timeline;
+        let protocol = timeline.protocol();
+        let added = timeline.len().saturating_sub(count)..timeline.len();
+        for record in added.filter_map(|position| timeline.record(position)) {
+            if let Some(episode) = live.detector.observe(record, protocol)
+                && is_paced
+            {
+                live.pacer.offer(episode, cursor.time, cursor.known);
+            }
+        }
+        let evicted = live.history.evict();
+        if evicted > 0 {
+            self.cursor.drop_oldest(evicted, self.linger());
+        }
+    }
+
+    /// Moves the cursor along the stream by one frame.
+    pub(super) fn follow_stream(&mut self, elapsed_ms: f64) -> Vec<Effect> {
+        let elapsed_ms = elapsed_ms.clamp(0.0, LONGEST_FRAME_MS);
+        let time = if self.is_paced_by_presenter() {
+            self.cancel_replays();
+            self.extrapolate(elapsed_ms);
+            (self.cursor.known - CLASS_DELAY).max(self.cursor.time + elapsed_ms * 1_000.0 * 0.25)
+        } else {
+            let cursor = &self.cursor;
+            self.live.pacer.advance(&cursor.timeline, cursor.time.max(cursor.began), cursor.known, elapsed_ms)
+        };
+        self.cursor.advance(time, self.linger());
+        if let Some((_, confirmation)) = self.live.confirmation.take_if(|(at, _)| *at <= instant(time)) {
+            self.notice.take_if(|notice| *notice == confirmation);
+        }
+
+        let is_waiting = self.live.detector.has_waiting_client(instant(self.cursor.known));
+        let is_idle = self.has_demo_client() && self.live.pacer.is_idle() && !is_waiting;
+        let Some(write) = self.live.demo_client.poll(is_idle, elapsed_ms) else { return Vec::new() };
+        // The user's operations have ended. They would look unsent again once these writes displace them from the view.
+        self.pending.clear();
+        vec![Effect::Send(Request::Background(write))]
+    }
+
+    pub(super) fn cancel_replays(&mut self) {
+        self.live.pacer = pacer::Pacer::default();
+    }
+
+    pub(super) fn toggle_demo_client(&mut self) {
+        self.live.demo_client.is_stopped = !self.live.demo_client.is_stopped;
+    }
+
+    /// Makes the view hurry towards the effects of the user's command.
+    pub(super) fn on_live_command_sent(&mut self) {
+        self.live.pacer.on_command();
+    }
+
+    /// Confirms the user's command with a notice, unless the view is about to show it.
+    pub(super) fn on_live_command_applied(&mut self, at: Time) {
+        self.acting = None;
+        let Some(command) = self.last_command.take() else { return };
+        if !self.following {
+            self.notice = Some(Notice { text: notice::done_now(&command, self.cursor.time), bad: false, undo: false });
+        } else if matches!(self.live.pacer.playback(), Playback::SlowMotion(_)) {
+            let confirmation = Notice { text: notice::done_during_replay(&command), bad: false, undo: false };
+            self.notice = Some(confirmation.clone());
+            self.live.confirmation = Some((at, confirmation));
+        }
+    }
+
+    /// Whether the page may write on its own. Only `serve` can pause nodes, because they run in its process, so daemons
+    /// never qualify. Nor does a class, which starts with one node, or any cluster whose tabs have their own clients.
+    fn has_demo_client(&self) -> bool {
+        let view = &self.cursor.view;
+        self.offers.pause && !self.has_class && view.nodes.len() > 1 && view.tabs.roster.tabs.is_empty()
+    }
+
+    /// Whether the cluster is a class, whose view must stay in step with the phones.
+    fn is_paced_by_presenter(&self) -> bool {
+        self.has_class || self.has_slow_clocks()
+    }
+
+    fn has_slow_clocks(&self) -> bool {
+        self.cursor.view.nodes.values().any(|node| (1..TRUE_RATE_PPM).contains(&node.clock.rate_ppm))
+    }
+
+    /// Whether the page shows a class's cluster in lecture mode.
+    #[must_use]
+    pub fn is_projector(&self) -> bool {
+        self.has_class && self.lecture && !self.offers.past
+    }
+
+    /// Whether the page shows the present of a live cluster.
+    #[must_use]
+    pub fn follows_stream(&self) -> bool {
+        self.following && self.playing
+    }
+
+    /// Whether any node is not a browser tab. A class has such a node until its seats are full.
+    #[must_use]
+    pub fn has_native_node(&self) -> bool {
+        let view = &self.cursor.view;
+        view.nodes.keys().any(|node| !view.tabs.contains(*node))
+    }
+
+    /// Applies a link's choice of lecture mode. In a class, only the presenter ends that mode.
+    pub fn set_lecture_from_link(&mut self, lecture: bool) {
+        self.lecture = lecture || self.has_class && self.lecture;
+    }
+
+    /// What to try on this live cluster, given its protocol and the commands that it accepts.
+    #[must_use]
+    pub fn live_suggestions(&self) -> Vec<&'static str> {
+        let view = &self.cursor.view;
+        let all = [
+            (self.offers.propose, words::TRY_WRITE),
+            (self.offers.crash && self.has_native_node(), words::try_crash(view.protocol_name())),
+            (self.offers.network, words::TRY_PARTITION),
+            (!self.offers.propose && !self.disconnected, words::TRY_OUTSIDE),
+        ];
+        all.into_iter().filter_map(|(applies, text)| applies.then_some(text)).collect()
+    }
+
+    /// Lets time pass between the records of a class in slow motion. Otherwise its messages would stop in mid-flight.
+    fn extrapolate(&mut self, elapsed_ms: f64) {
+        if self.has_slow_clocks() {
+            let cursor = &mut self.cursor;
+            let limit = cursor.view.at.0 as f64 + MAX_EXTRAPOLATION;
+            cursor.known = (cursor.known + elapsed_ms * 1_000.0).min(limit).max(cursor.known);
+        }
+    }
+
+    /// Whether the page failed to connect to a live cluster and has received no records.
+    #[must_use]
+    pub fn is_outside(&self) -> bool {
+        self.disconnected && self.cursor.timeline.is_empty()
+    }
+
+    /// Returns a staleness warning if the cursor is in a gap or the connection has closed.
+    #[must_use]
+    pub fn age(&self) -> Option<String> {
+        let now = instant(self.cursor.time);
+        let gap = self.cursor.marks.gaps.iter().find(|(from, to)| (*from..*to).contains(&now));
+        gap.copied()
+            .map(words::gap)
+            .or_else(|| self.disconnected.then(|| words::disconnected(instant(self.cursor.known))))
+    }
+}
+
+/// Returns the start and end time of each gap. A gap lasts until the next delivered message or expired timer.
+pub(super) fn gaps(timeline: &Timeline) -> Vec<(Time, Time)> {
+    let is_routine = |record: &&Record| matches!(record.body, Body::Delivered { .. } | Body::DeadlineReached);
+    let span = |mark: &Mark| {
+        let mut after = (mark.position..mark.position + SEARCHED).map_while(|at| timeline.record(at));
+        Some((mark.at, after.find(is_routine)?.at))
+    };
+    timeline.marks().iter().filter(|mark| mark.kind == MarkKind::Gap).filter_map(span).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use quorumscope_core::types::{MonoTime, NodeId, RecordId};
+    use quorumscope_lab::view::View;
+
+    use super::*;
+    use crate::scene::motion::Pace;
+    use crate::shared::Shared;
+    use crate::source::Capabilities;
+
+    #[test]
+    fn suggestions_fit_protocol_and_source() {
+        let text = |protocol: &str, offers| {
+            let mut model = Model::new(offers, Pace::Smooth);
+            let mut view = View { protocol: protocol.into(), ..View::default() };
+            view.nodes.insert(NodeId(1), Default::default());
+            model.cursor.view = Shared::new(view);
+            model.live_suggestions().concat()
+        };
+        let controlled = Capabilities { past: false, ..Capabilities::SIMULATION };
+        for protocol in ["raft", "paxos", "pbft", "hotstuff", "hybrid"] {
+            assert_eq!(text(protocol, controlled).contains("elect"), protocol == "raft");
+            for action in ["Crash", "Set a key", "partition"] {
+                assert!(text(protocol, controlled).contains(action), "{protocol}: {action}");
+                assert!(!text(protocol, Capabilities::LIVE).contains(action), "{protocol}: {action}");
+            }
+        }
+    }
+
+    #[test]
+    fn gap_ends_at_next_routine_record() {
+        let bodies =
+            [Body::DeadlineReached, Body::Gap { missing: Some(9) }, Body::SnapshotAsked, Body::DeadlineReached];
+        let record = |(sequence, body)| {
+            let id = RecordId { origin: NodeId(0), sequence };
+            Record { id, cause: None, at: Time(sequence * 10), node: None, mono: MonoTime(0), body }
+        };
+        let mut timeline = Timeline::new();
+        timeline.push((1..).zip(bodies).map(record).collect());
+        assert_eq!(gaps(&timeline), [(Time(20), Time(40))]);
+    }
+}

@@ -1,0 +1,191 @@
+//! Chooses the time that a live view shows.
+//!
+//! The view trails the stream slightly, replays each queued episode in slow motion, and then catches up. Leader
+//! changes, snapshot transfers and people's requests wait in a queue. A *background* request, which comes from an
+//! application or from the demo client, is replayed only if nothing else is, and yields to everything else.
+
+use std::collections::VecDeque;
+
+use quorumscope_lab::trace::timeline::Timeline;
+
+use super::demo_client;
+use super::episodes::{Episode, EpisodeKind};
+use super::time_map::TimeMap;
+use crate::model::cursor::instant;
+use crate::scene::motion::Micros;
+
+/// The usual lag behind the stream. A shorter episode has ended before the view reaches its start.
+const DELAY: Micros = 300_000.0;
+/// The maximum lag behind the stream. The view skips episodes to stay within it.
+pub(super) const MAX_LAG: Micros = 7_000_000.0;
+/// Only this much of the end of a longer episode is replayed, so that a replay is always slower than the cluster.
+const MAX_REPLAYED: Micros = 1_000_000.0;
+/// The screen time of one hop, in milliseconds.
+const HOP_MS: f64 = 600.0;
+/// The screen time of a replay if something waits for it, in milliseconds.
+const MIN_REPLAY_MS: f64 = 1_800.0;
+/// The maximum screen time of a replay, in milliseconds.
+const MAX_REPLAY_MS: f64 = 3_500.0;
+/// The fraction of a replay in which time moves. The rest shows the result.
+const MOVING_FRACTION: f64 = 0.85;
+/// The time constant with which the lag decays, in milliseconds.
+const CATCH_UP_MS: f64 = 120.0;
+/// How long background requests yield to the effects of a user's command, in milliseconds.
+const COMMAND_MS: f64 = 2_000.0;
+/// How long the view reports sampling after it has skipped a request, in milliseconds.
+const SAMPLING_MS: f64 = 4_000.0;
+/// More queued episodes could not be replayed within `MAX_LAG`.
+const MAX_QUEUED: usize = 4;
+
+/// The speed of a live view relative to its cluster.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Playback {
+    /// The view is as fast as the cluster.
+    RealTime,
+    /// The view replays this episode.
+    SlowMotion(Episode),
+    /// The view is faster than the cluster.
+    CatchingUp,
+}
+
+struct Replay {
+    episode: Episode,
+    map: TimeMap,
+    /// From 0 to 1.
+    progress: f64,
+}
+
+#[derive(Default)]
+pub(super) struct Pacer {
+    /// The episodes ahead of the view, ordered by their ends.
+    queue: VecDeque<Episode>,
+    replay: Option<Replay>,
+    is_catching_up: bool,
+    /// The end of the known records.
+    known: Micros,
+    /// The estimated time of the cluster. An idle cluster sends no records, so this runs ahead of `known`.
+    now: Micros,
+    /// The rest of `COMMAND_MS`.
+    command_ms: f64,
+    /// The rest of `SAMPLING_MS`.
+    sampling_ms: f64,
+}
+
+impl Pacer {
+    pub(super) fn playback(&self) -> Playback {
+        match &self.replay {
+            Some(replay) => Playback::SlowMotion(replay.episode.clone()),
+            None if self.is_catching_up => Playback::CatchingUp,
+            None => Playback::RealTime,
+        }
+    }
+
+    /// Whether a request has recently passed without a replay.
+    pub(super) fn is_sampling(&self) -> bool {
+        self.sampling_ms > 0.0
+    }
+
+    /// Whether a replay is running or queued.
+    pub(super) fn is_busy(&self) -> bool {
+        self.replay.is_some() || !self.queue.is_empty()
+    }
+
+    /// Whether a background request would be replayed.
+    pub(super) fn is_idle(&self) -> bool {
+        !self.is_busy() && self.command_ms <= 0.0
+    }
+
+    /// Hurries towards the effects of a user's command.
+    pub(super) fn on_command(&mut self) {
+        self.command_ms = COMMAND_MS;
+        self.cancel_background();
+    }
+
+    /// Queues or skips an episode that has just been received. The view is at `time`.
+    pub(super) fn offer(&mut self, episode: Episode, time: Micros, known: Micros) {
+        self.queue.retain(|queued| can_replay(queued, time, known));
+        if !can_replay(&episode, time, known) {
+            return;
+        }
+        let is_accepted = if is_background(&episode) {
+            self.is_idle() && known - (episode.end.0 as f64) < DELAY
+        } else {
+            self.cancel_background();
+            if !self.is_busy() {
+                // This is the effect that the user is waiting for, so it need not hurry.
+                self.command_ms = 0.0;
+            }
+            // Endless episodes of one kind must not crowd out the others.
+            let is_similar =
+                |queued: &Episode| queued.kind == episode.kind || is_request(queued) && is_request(&episode);
+            self.queue.len() < MAX_QUEUED && !self.queue.iter().any(is_similar)
+        };
+        if is_accepted {
+            self.queue.push_back(episode);
+        } else if is_request(&episode) {
+            self.sampling_ms = SAMPLING_MS;
+        }
+    }
+
+    /// Returns the time to show, `elapsed_ms` after a frame that showed `time`.
+    pub(super) fn advance(&mut self, timeline: &Timeline, time: Micros, known: Micros, elapsed_ms: f64) -> Micros {
+        self.now = if known > self.known { known } else { self.now + elapsed_ms * 1_000.0 };
+        self.known = known;
+        self.command_ms -= elapsed_ms;
+        self.sampling_ms -= elapsed_ms;
+        let time = time.max(known - MAX_LAG);
+        if let Some(next) = self.advance_replay(time, elapsed_ms) {
+            return next;
+        }
+
+        self.queue.retain(|queued| can_replay(queued, time, known));
+        let target = (self.now - DELAY).min(known).max(time);
+        let step = elapsed_ms * 1_000.0 + (target - time) * elapsed_ms / CATCH_UP_MS;
+        let next = (time + step).min(target);
+        // After a silence the view also moves fast, but it has missed nothing.
+        self.is_catching_up &= next < target;
+        let Some(episode) = self.queue.pop_front_if(|queued| replay_start(queued, time) <= next) else { return next };
+        let start = replay_start(&episode, time);
+        let map = TimeMap::new(timeline, &episode.kind, instant(start), episode.end);
+        self.replay = Some(Replay { episode, map, progress: 0.0 });
+        self.is_catching_up = true;
+        start
+    }
+
+    /// Returns the replay's next time, or `None` if no replay is running any more.
+    fn advance_replay(&mut self, time: Micros, elapsed_ms: f64) -> Option<Micros> {
+        self.replay.take_if(|replay| replay.progress >= 1.0 || time > replay.episode.end.0 as f64);
+        let replay = self.replay.as_mut()?;
+        let is_late = self.known - time > MAX_LAG - MIN_REPLAY_MS * 1_000.0;
+        let duration_ms = if is_late || self.command_ms > 0.0 || !self.queue.is_empty() {
+            MIN_REPLAY_MS
+        } else {
+            (replay.map.hops() * HOP_MS).clamp(MIN_REPLAY_MS, MAX_REPLAY_MS)
+        };
+        replay.progress += elapsed_ms / duration_ms;
+        Some(replay.map.time(replay.progress / MOVING_FRACTION).max(time))
+    }
+
+    fn cancel_background(&mut self) {
+        self.queue.retain(|queued| !is_background(queued));
+        self.replay.take_if(|replay| is_background(&replay.episode));
+    }
+}
+
+fn replay_start(episode: &Episode, time: Micros) -> Micros {
+    (episode.start.0 as f64).max(episode.end.0 as f64 - MAX_REPLAYED).max(time)
+}
+
+/// Whether the episode ends ahead of the view, and its shortest replay would end within `MAX_LAG`.
+fn can_replay(episode: &Episode, time: Micros, known: Micros) -> bool {
+    let end = episode.end.0 as f64;
+    end >= time && known + MIN_REPLAY_MS * 1_000.0 - end <= MAX_LAG
+}
+
+fn is_request(episode: &Episode) -> bool {
+    matches!(episode.kind, EpisodeKind::Request(_))
+}
+
+fn is_background(episode: &Episode) -> bool {
+    matches!(&episode.kind, EpisodeKind::Request(operation) if operation.as_deref().is_none_or(demo_client::is_own))
+}

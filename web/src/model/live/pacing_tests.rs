@@ -1,0 +1,368 @@
+//! Tests of the live view in virtual time. A simulation takes the place of the cluster.
+
+use std::sync::Arc;
+
+use quorumscope_core::entry::Entry;
+use quorumscope_core::machine::kv::Operation;
+use quorumscope_core::record::{Command, NodeState};
+use quorumscope_core::types::NodeId;
+use quorumscope_lab::scenario::Scenario;
+use quorumscope_lab::sim::Simulation;
+use quorumscope_lab::trace::view_model::{self, MessageKind};
+use quorumscope_lab::view::Liveness;
+
+use super::*;
+use crate::model::Action;
+use crate::scene::motion::{Pace, progress};
+use crate::source::{Capabilities, Response};
+
+const PROTOCOLS: [&str; 5] = ["raft", "paxos", "pbft", "hotstuff", "hybrid"];
+const FRAME_MS: u64 = 20;
+const TEACHING: Capabilities = Capabilities { past: false, ..Capabilities::SIMULATION };
+const DAEMONS: Capabilities = Capabilities { pause: false, ..TEACHING };
+
+/// An episode as the user saw it.
+#[derive(Debug)]
+struct Seen {
+    episode: Episode,
+    screen_ms: u64,
+    /// The kinds of the messages that were drawn in the middle of their flight.
+    messages: Vec<MessageKind>,
+}
+
+struct Fixture {
+    model: Model,
+    cluster: Simulation,
+    now: Time,
+    /// Whether the clients publish records. An application's clients do not.
+    has_client_records: bool,
+    seen: Vec<Seen>,
+    demo_writes: usize,
+    max_lag: Micros,
+}
+
+impl Fixture {
+    /// Watches four nodes with the latencies of one machine. `client` holds the keys of their client.
+    fn new(protocol: &str, offers: Capabilities, client: &str) -> Self {
+        let config = match protocol {
+            "raft" | "paxos" => "protocol-config = { snapshot_threshold = 8, retained_entries = 0 }",
+            "hotstuff" => "signer = 'cheap'\nprotocol-config = { checkpoint_interval = 4 }",
+            _ => "signer = 'cheap'\nprotocol-config = { checkpoint_interval = 4, window = 8 }",
+        };
+        let text = format!(
+            "name = 'live'\nprotocol = '{protocol}'\nnodes = 4\nuntil = '600s'\ndisk = '300us'\n\
+             network.latency = ['30us', '60us']\n{config}\n[[client]]\n{client}"
+        );
+        let scenario = Scenario::from_toml(&text).expect("a valid scenario");
+        Self {
+            model: Model::new(offers, Pace::Smooth),
+            cluster: Simulation::new(scenario.setup()).expect("a valid setup"),
+            now: Time(0),
+            has_client_records: true,
+            seen: Vec::new(),
+            demo_writes: 0,
+            max_lag: 0.0,
+        }
+    }
+
+    /// A cluster whose first election has been shown.
+    fn settled(protocol: &str, offers: Capabilities) -> Self {
+        let mut live = Self::new(protocol, offers, "");
+        live.play(6_000);
+        live.seen.clear();
+        live
+    }
+
+    fn dispatch(&mut self, action: Action) {
+        for effect in self.model.update(action) {
+            if let Effect::Send(Request::Act { command, .. }) = effect {
+                self.execute(&command);
+                self.dispatch(Action::Response(Response::Acted { at: self.now, scenario: String::new() }));
+            } else if let Effect::Send(Request::Background(command)) = effect {
+                self.execute(&command);
+                self.demo_writes += 1;
+            }
+        }
+    }
+
+    fn execute(&mut self, command: &Command) {
+        self.cluster.command(command).expect("a valid command");
+    }
+
+    /// Runs the cluster, and delivers the records that real nodes would publish.
+    fn stream(&mut self, milliseconds: u64) {
+        self.now.0 += milliseconds * 1_000;
+        self.cluster.run_until(self.now);
+        let mut records = self.cluster.take_records();
+        records.retain_mut(|record| {
+            if let Body::Departed { arrives, .. } = &mut record.body {
+                *arrives = None;
+            }
+            let is_of_client = matches!(record.body, Body::Asked { .. } | Body::Told { .. } | Body::Heard { .. });
+            !matches!(record.body, Body::Decided { .. }) && (self.has_client_records || !is_of_client)
+        });
+        if let Some(known) = records.last().map(|record| record.at) {
+            self.dispatch(Action::Response(Response::Records { records, known }));
+        }
+    }
+
+    fn play(&mut self, milliseconds: u64) {
+        for _ in 0..milliseconds / FRAME_MS {
+            self.stream(FRAME_MS);
+            self.dispatch(Action::Frame(FRAME_MS as f64));
+            self.max_lag = self.max_lag.max(self.lag());
+            let Some(Playback::SlowMotion(episode)) = self.playback() else { continue };
+            let cursor = &self.model.cursor;
+            assert!((episode.start..=episode.end).contains(&instant(cursor.time)), "the caption fits the picture");
+            if self.seen.last().is_none_or(|seen| seen.episode != episode) {
+                self.seen.push(Seen { episode, screen_ms: 0, messages: Vec::new() });
+            }
+            let seen = self.seen.last_mut().expect("it was just pushed");
+            seen.screen_ms += FRAME_MS;
+            for message in cursor.view.messages.values() {
+                let kind = view_model::message(&message.content).kind;
+                if (0.3..0.7).contains(&progress(message, cursor.time, Pace::Smooth)) && !seen.messages.contains(&kind)
+                {
+                    seen.messages.push(kind);
+                }
+            }
+        }
+    }
+
+    fn playback(&self) -> Option<Playback> {
+        self.model.live_status()?.playback
+    }
+
+    fn is_sampling(&self) -> bool {
+        self.model.live_status().is_some_and(|status| status.is_sampling)
+    }
+
+    fn lag(&self) -> Micros {
+        self.model.cursor.known - self.model.cursor.time
+    }
+
+    fn leader(&self) -> NodeId {
+        self.model.cursor.view.leader().expect("a leader")
+    }
+
+    /// Returns the first matching episode, which must have been on the screen for 1.5 s.
+    #[track_caller]
+    fn expect_readable(&self, is_match: impl Fn(&EpisodeKind) -> bool) -> &Seen {
+        let first = self.seen.iter().find(|seen| is_match(&seen.episode.kind));
+        let readable = first.filter(|seen| seen.screen_ms >= 1_500);
+        readable.unwrap_or_else(|| panic!("{}: {:?}", self.model.cursor.view.protocol, self.seen))
+    }
+}
+
+fn write(value: usize) -> Command {
+    Command::Propose { to: None, operation: Operation::Set { key: "x".into(), value: value.to_string() }.encode() }
+}
+
+fn is_leader_change(kind: &EpisodeKind) -> bool {
+    matches!(kind, EpisodeKind::LeaderChange(_))
+}
+
+#[test]
+fn write_is_replayed_with_real_duration() {
+    for protocol in PROTOCOLS {
+        let mut live = Fixture::settled(protocol, DAEMONS);
+        live.dispatch(Action::Act(write(1)));
+        live.play(6_000);
+        let seen = live.expect_readable(|kind| *kind == EpisodeKind::Request(Some("set x = 1".into())));
+        assert!(seen.messages.len() >= 4, "{protocol}: {seen:?}");
+        let operation = live.model.cursor.view.clients.values().find_map(|client| client.operations.last());
+        let period = operation.and_then(|operation| Some((operation.invoked_at, operation.completion.as_ref()?.0)));
+        assert_eq!(period, Some((seen.episode.start, seen.episode.end)));
+        assert_eq!((live.seen.len(), live.playback()), (1, Some(Playback::RealTime)), "{protocol}: {:?}", live.seen);
+        assert!(live.lag() < 500_000.0 && !live.is_sampling(), "{protocol}");
+    }
+}
+
+#[test]
+fn leader_change_and_snapshot_are_readable() {
+    for protocol in PROTOCOLS {
+        let mut live = Fixture::settled(protocol, DAEMONS);
+        live.has_client_records = false;
+        let old = live.leader();
+        live.dispatch(Action::Act(Command::Crash(old)));
+        for value in 0..40 {
+            live.execute(&write(value));
+            live.play(300);
+        }
+        let change = live.expect_readable(is_leader_change);
+        let winner = (protocol != "hotstuff").then(|| live.leader());
+        assert_eq!(change.episode.kind, EpisodeKind::LeaderChange(winner));
+        let is_vote = |kind: &MessageKind| {
+            matches!(kind, MessageKind::VoteRequest | MessageKind::ViewChange | MessageKind::Own(_))
+        };
+        assert!(change.messages.iter().any(is_vote), "{protocol}: {change:?}");
+
+        let restarted = live.now;
+        live.dispatch(Action::Act(Command::Restart(old)));
+        live.execute(&write(0));
+        live.play(12_000);
+        let transfer = live.expect_readable(|kind| *kind == EpisodeKind::Snapshot(old));
+        assert!(transfer.messages.contains(&MessageKind::Snapshot), "{protocol}: {transfer:?}");
+        assert!(transfer.episode.start >= restarted, "{protocol}: the downtime is not part of the transfer");
+    }
+}
+
+#[test]
+fn endless_load_is_sampled_and_hides_no_election() {
+    for protocol in ["raft", "pbft"] {
+        let mut live = Fixture::new(protocol, DAEMONS, "operations = 'endless'\nthink = '10ms'");
+        live.has_client_records = false;
+        live.play(9_000);
+        live.expect_readable(|kind| *kind == EpisodeKind::Request(None));
+        assert!(live.is_sampling());
+        live.seen.clear();
+        live.execute(&Command::Crash(live.leader()));
+        live.play(5_000);
+        live.expect_readable(is_leader_change);
+        assert!(live.max_lag < 4_500_000.0, "{protocol}: {} µs", live.max_lag);
+    }
+}
+
+#[test]
+fn endless_elections_keep_lag_bounded() {
+    let mut live = Fixture::settled("paxos", DAEMONS);
+    for node in (1..=4).cycle().take(60) {
+        live.execute(&Command::Timeout(NodeId(node)));
+        live.play(400);
+    }
+    live.play(8_000);
+    assert!(live.seen.len() > 8 && live.seen.iter().all(|seen| seen.screen_ms >= 1_500), "{:?}", live.seen);
+    assert!(live.max_lag <= pacer::MAX_LAG && live.lag() < 500_000.0);
+}
+
+#[test]
+fn isolated_candidate_is_not_an_election() {
+    let mut live = Fixture::settled("raft", DAEMONS);
+    let follower = NodeId(live.leader().0 % 4 + 1);
+    let others = (1..=4).map(NodeId).filter(|node| *node != follower).collect();
+    live.execute(&Command::Partition(vec![vec![follower], others]));
+    live.play(3_000);
+    live.execute(&Command::Heal);
+    live.play(1_000);
+    assert!(live.seen.is_empty(), "{:?}", live.seen);
+    let crashed = live.now;
+    live.execute(&Command::Crash(live.leader()));
+    live.play(4_000);
+    assert!(live.expect_readable(is_leader_change).episode.start > crashed);
+}
+
+#[test]
+fn commands_get_prompt_feedback() {
+    let mut live = Fixture::settled("raft", TEACHING);
+    live.play(1_000);
+    assert!(matches!(live.playback(), Some(Playback::SlowMotion(_))), "the demo client's write");
+    let leader = live.leader();
+    live.dispatch(Action::Act(Command::Crash(leader)));
+    live.play(500);
+    assert_eq!(live.model.cursor.view.nodes[&leader].liveness, Liveness::Crashed);
+    assert_eq!(live.model.notice, None);
+
+    live.play(500);
+    live.dispatch(Action::Act(Command::Restart(leader)));
+    assert!(live.model.notice.as_ref().is_some_and(|notice| notice.text.contains("was restarted")));
+    live.play(2_200);
+    live.expect_readable(is_leader_change);
+    assert_eq!((live.model.cursor.view.nodes[&leader].liveness, &live.model.notice), (Liveness::Up, &None));
+}
+
+#[test]
+fn demo_client_writes_until_stopped() {
+    for protocol in PROTOCOLS {
+        let mut live = Fixture::settled(protocol, TEACHING);
+        live.play(10_000);
+        live.expect_readable(|kind| *kind == EpisodeKind::Request(Some("set tick = 3".into())));
+        assert!(!live.is_sampling(), "{protocol}");
+        live.dispatch(Action::ToggleDemoClient);
+        live.demo_writes = 0;
+        live.play(8_000);
+        assert_eq!(live.demo_writes, 0);
+    }
+}
+
+#[test]
+fn demo_client_waits_without_quorum() {
+    let mut live = Fixture::new("raft", TEACHING, "");
+    live.play(20);
+    live.execute(&Command::Crash(NodeId(1)));
+    live.execute(&Command::Crash(NodeId(2)));
+    live.play(30_000);
+    assert_eq!(live.demo_writes, 1);
+}
+
+#[test]
+fn daemons_and_classes_get_no_demo_writes() {
+    for (offers, has_class) in [(DAEMONS, false), (Capabilities::LIVE, false), (TEACHING, true)] {
+        let mut live = Fixture::new("raft", offers, "");
+        live.model.has_class = has_class;
+        live.play(10_000);
+        assert_eq!(live.demo_writes, 0);
+        assert_eq!(live.seen.is_empty(), has_class, "the presenter sets the speed of a class");
+    }
+}
+
+#[test]
+fn hidden_page_skips_old_episodes() {
+    let mut live = Fixture::settled("raft", DAEMONS);
+    live.execute(&Command::Crash(live.leader()));
+    for _ in 0..20 {
+        live.stream(1_000);
+    }
+    live.play(1_000);
+    assert!(live.seen.is_empty() && live.lag() < 500_000.0, "{:?}", live.seen);
+}
+
+#[test]
+fn simultaneous_records_still_show_messages() {
+    let mut live = Fixture::settled("pbft", DAEMONS);
+    live.execute(&write(1));
+    live.now.0 += 100_000;
+    live.cluster.run_until(live.now);
+    let mut records = live.cluster.take_records();
+    for record in &mut records {
+        record.at = live.now;
+        if let Body::Departed { arrives, .. } = &mut record.body {
+            *arrives = None;
+        }
+    }
+    live.dispatch(Action::Response(Response::Records { records, known: live.now }));
+    live.play(5_000);
+    let seen = live.expect_readable(|kind| matches!(kind, EpisodeKind::Request(_)));
+    assert!(seen.messages.contains(&MessageKind::Prepare) && seen.messages.contains(&MessageKind::Commit), "{seen:?}");
+}
+
+/// The cursor keeps its moment, and a saved trace still has a header.
+#[test]
+fn large_values_evict_old_records() {
+    const VALUE_BYTES: usize = 2 << 20;
+    let mut live = Fixture::settled("raft", DAEMONS);
+    let node = live.model.cursor.view.nodes[&NodeId(1)].clone();
+    let entry = Entry { payload: vec![0; VALUE_BYTES].into(), ..Entry::clone(&node.log[0]) };
+    let state = NodeState {
+        incarnation: node.incarnation,
+        up: true,
+        status: node.status,
+        hard: node.hard.expect("n1 has a term"),
+        log: vec![Arc::new(entry)],
+        base: node.base,
+        snapshot: None,
+        new_disk: false,
+    };
+    let first = live.model.cursor.timeline.record(0).expect("the header").clone();
+    let record = Record { node: Some(NodeId(1)), body: Body::NodeState(Box::new(state)), ..first };
+    for _ in 0..400 {
+        let records = vec![Record { at: live.now, ..record.clone() }];
+        live.dispatch(Action::Response(Response::Records { records, known: live.now }));
+        live.play(FRAME_MS);
+        let cursor = &live.model.cursor;
+        assert_eq!(cursor.position, cursor.timeline.position_at(instant(cursor.time)));
+    }
+    let retained = live.model.cursor.records(u64::MAX);
+    let bytes = retained.iter().filter(|record| matches!(record.body, Body::NodeState(_))).count() * VALUE_BYTES;
+    assert!((history::MAX_BYTES / 2..=history::MAX_BYTES).contains(&(bytes as u64)), "{bytes}");
+    assert!(matches!(retained[0].body, Body::Began(_)));
+}

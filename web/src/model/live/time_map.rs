@@ -1,0 +1,95 @@
+//! Maps the progress of a slow-motion replay to the time of the run.
+//!
+//! A constant speed would hide the messages: on loopback one takes 50 µs, between disk syncs of several milliseconds.
+//! So every message gets at least one *hop* of screen time, and all waiting shares one more.
+
+use litemap::LiteMap;
+use quorumscope_core::record::{Body, Record};
+use quorumscope_core::small_sort;
+use quorumscope_core::types::Time;
+use quorumscope_lab::trace::timeline::Timeline;
+use quorumscope_lab::trace::view_model::{self, MessageKind};
+
+use super::episodes::EpisodeKind;
+use crate::scene::motion::Micros;
+
+/// The maximum number of records to examine, so that a map takes less than a frame to build.
+const MAX_RECORDS: u64 = 4_096;
+
+/// The maximum number of messages that get a hop. One PBFT round of seven replicas has about 100.
+const MAX_FLIGHTS: usize = 128;
+
+/// An increasing, piecewise linear function from hops to time.
+pub(super) struct TimeMap {
+    /// The corners, as hops since the start and time. The first is at zero hops.
+    points: Vec<(f64, Micros)>,
+}
+
+impl TimeMap {
+    pub(super) fn new(timeline: &Timeline, kind: &EpisodeKind, from: Time, to: Time) -> Self {
+        let flights = flights(timeline, kind, from, to);
+        let times = small_sort::set(flights.iter().flatten().copied().chain([to]));
+        let mut points = vec![(0.0, from.0 as f64)];
+        let mut hops = 0.0;
+        let mut previous = from;
+        for time in times.into_iter().filter(|time| *time > from) {
+            let in_flight = flights.iter().filter(|[departed, arrived]| *departed <= previous && time <= *arrived);
+            let shortest = in_flight.map(|[departed, arrived]| *arrived - *departed).min().unwrap_or(to - from);
+            hops += (time - previous).0 as f64 / shortest.0 as f64;
+            points.push((hops, time.0 as f64));
+            previous = time;
+        }
+        Self { points }
+    }
+
+    /// The length of the replay in hops.
+    pub(super) fn hops(&self) -> f64 {
+        self.points.last().map_or(0.0, |(hops, _)| *hops)
+    }
+
+    /// The time at `progress`, which starts at 0. From 1 on, the result is the end.
+    pub(super) fn time(&self, progress: f64) -> Micros {
+        let hops = progress * self.hops();
+        for pair in self.points.windows(2) {
+            if let [(first, from), (last, to)] = *pair
+                && hops < last
+            {
+                return from + (to - from) * (hops - first) / (last - first);
+            }
+        }
+        self.points.last().map_or(0.0, |(_, time)| *time)
+    }
+}
+
+/// The departure and arrival times of the episode's messages between `from` and `to`.
+fn flights(timeline: &Timeline, kind: &EpisodeKind, from: Time, to: Time) -> Vec<[Time; 2]> {
+    let end = timeline.position_at(to);
+    let first = timeline.position_at(Time(from.0.saturating_sub(1))).max(end.saturating_sub(MAX_RECORDS));
+    let mut departures = LiteMap::new_vec();
+    let mut flights = Vec::new();
+    for record in (first..end).filter_map(|position| timeline.record(position)) {
+        if let Body::Departed { message, .. } = &record.body {
+            if let Some(departed) = departures.get_mut(message) {
+                *departed = record.at;
+            }
+        } else if let Body::Delivered { message } = &record.body {
+            flights.extend(departures.get(message).map(|departed| [*departed, record.at]));
+        } else if departures.len() < MAX_FLIGHTS && sends_message_of(record, kind) {
+            departures.insert(record.id, record.at);
+        }
+    }
+    flights
+}
+
+fn sends_message_of(record: &Record, episode: &EpisodeKind) -> bool {
+    let Body::Sent { message, .. } = &record.body else {
+        let is_of_client = matches!(record.body, Body::Asked { .. } | Body::Answered { .. });
+        return is_of_client && matches!(episode, EpisodeKind::Request(Some(_)));
+    };
+    let kind = view_model::peer(message).kind;
+    match episode {
+        EpisodeKind::Snapshot(_) => matches!(kind, MessageKind::Snapshot | MessageKind::SnapshotReply),
+        EpisodeKind::LeaderChange(_) => !matches!(kind, MessageKind::Question | MessageKind::Forwarded),
+        EpisodeKind::Request(_) => !matches!(kind, MessageKind::Question | MessageKind::Heartbeat),
+    }
+}
