@@ -19,6 +19,8 @@ use quorumscope_core::types::{
 };
 use strum::IntoStaticStr;
 
+use crate::trace::snapshots::SnapshotCache;
+
 /// The cluster state after all records up to the cursor.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct View {
@@ -46,6 +48,8 @@ pub struct View {
     pub convicted: LiteMap<NodeId, ConvictedView>,
     /// The term of each entry that the commit oracle considers committed, by index.
     pub decided: LiteMap<LogIndex, Term>,
+    /// The contents of the snapshots, as far as the records determine them.
+    pub snapshots: SnapshotCache,
     /// The property violations so far.
     pub violations: Vec<Violation>,
     /// The browser tabs of a live cluster.

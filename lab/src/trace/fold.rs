@@ -131,8 +131,18 @@ impl View {
             | Body::Crashed { .. }
             | Body::Paused
             | Body::Resumed => {
+                if let (Some(node), Body::WriteBegan(Write { snapshot: Some(snapshot), .. })) =
+                    (record.node, &record.body)
+                {
+                    self.cache_snapshot(node, &snapshot.meta);
+                }
                 if let Some(node) = record.node.and_then(|node| self.nodes.get_mut(&node)) {
                     node.fold(record);
+                }
+                if let (Some(node), Body::NodeState(state)) = (record.node, &record.body)
+                    && let Some(meta) = &state.snapshot
+                {
+                    self.cache_snapshot(node, meta);
                 }
                 self.convict(record);
                 // An observer that joins late has missed the event that began the epoch.

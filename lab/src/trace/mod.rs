@@ -14,6 +14,7 @@ pub(crate) mod record;
 #[cfg(test)]
 mod run_tests;
 pub mod search;
+pub mod snapshots;
 mod stall;
 pub mod state;
 mod tabs;

@@ -3,6 +3,7 @@
 //! A protocol's directory has three modules for this: `describe` for events, `messages` for messages, and `present`
 //! with its [`Presentation`]. The protocol registry generates the dispatch, so no other code names the protocol.
 
+use quorumscope_core::entry::Entry;
 use quorumscope_core::membership::Membership;
 use quorumscope_core::record::{AnyMessage, Record, Role};
 use quorumscope_core::rules::Rule;
@@ -11,9 +12,7 @@ use quorumscope_core::types::{LogIndex, NodeId, Term};
 use super::describe::{Description, Rationale};
 use super::explanation::committed::{self, CommitSupport};
 use super::explanation::{ExplainedRecord, LeaderRounds, Lookup, Records, role};
-use super::view_model::{
-    Board, Delivery, MessageDisplay, MessageLabel, MessageStyle, NodeSet, ShownValue, ThreatDisplay, VoteTag,
-};
+use super::view_model::{Board, Delivery, MessageDisplay, MessageLabel, MessageStyle, NodeSet, ThreatDisplay, VoteTag};
 use crate::protocols;
 use crate::protocols::ProtocolName;
 use crate::view::{NodeView, View};
@@ -81,7 +80,7 @@ pub struct Presentation {
     /// The text of a message in the cluster picture. `None` falls back to the message's display name.
     pub(crate) message_label: fn(&AnyMessage, Delivery<'_>) -> Option<MessageLabel>,
     /// The values that a node has accepted but keeps outside its log until they commit.
-    pub(crate) accepted: fn(&NodeView) -> Vec<(LogIndex, ShownValue)>,
+    pub(crate) accepted: fn(&NodeView) -> Vec<Entry>,
     /// The sets of nodes that back a value or a leader, oldest first.
     pub(crate) node_sets: fn(&View) -> Vec<NodeSet>,
     /// The nodes whose copies or votes committed an entry.

@@ -7,15 +7,15 @@
 use std::sync::Arc;
 
 use quorumscope_core::entry::{Entry, EntryKind};
-use quorumscope_core::machine::any::AnyCommand;
-use quorumscope_core::machine::session::{Payload, signed_as};
+use quorumscope_core::machine::any::{AnyCommand, AnyMachine};
+use quorumscope_core::machine::session::{Payload, Sessions, signed_as};
 use quorumscope_core::types::{LogIndex, NodeId};
 
 use crate::sim::MachineSetup;
 use crate::view::View;
 
 /// The longest log that is replayed for display. A longer replay would take more than one animation frame.
-const MAX_REPLAYED: LogIndex = LogIndex(5_000);
+pub(super) const MAX_REPLAYED: LogIndex = LogIndex(5_000);
 
 /// A node's applied index and its state at that index, as name-value pairs; `None` if the state cannot be rebuilt,
 /// as with an application's state machine. `earlier` looks up full committed entries that are missing from the
@@ -32,7 +32,20 @@ pub fn state_of(
         let own = node.entry(index).filter(|entry| entry.kind != EntryKind::Elided).cloned();
         entries.push(own.or_else(|| earlier(index))?);
     }
-    let (machine, was_open) = entries.iter().find_map(|entry| match Payload::decode(&entry.payload)? {
+    let (machine, was_open) = first_command(&entries)?;
+    // A session without an opening entry has been open since the start of the run. A signed read has no session.
+    let open_sessions = view.clients.keys().copied().max().filter(|_| was_open);
+    let mut sessions = MachineSetup { kind: machine.kind()?, session_timeout: None, open_sessions }.empty();
+    replay(&mut sessions, &entries);
+    if let Some(edge) = view.members_at(node).edge(id) {
+        sessions = sessions.project(&edge.ranges);
+    }
+    (sessions.digest() == digest).then(|| (through, sessions.machine().rows()))
+}
+
+/// The first command among `entries`, and whether its session has been open since the start of the run.
+pub(super) fn first_command(entries: &[Arc<Entry>]) -> Option<(AnyCommand, bool)> {
+    entries.iter().find_map(|entry| match Payload::decode(&entry.payload)? {
         Payload::Command { command, session, .. } if entry.kind == EntryKind::Command => {
             Some((AnyCommand::decode(&command)?, session == LogIndex::ZERO && signed_as(&entry.payload).is_none()))
         }
@@ -41,10 +54,11 @@ pub fn state_of(
         | Payload::OpenFor { .. }
         | Payload::Close
         | Payload::RaiseFormat { .. } => None,
-    })?;
-    // A session without an opening entry has been open since the start of the run. A signed read has no session.
-    let open_sessions = view.clients.keys().copied().max().filter(|_| was_open);
-    let mut sessions = MachineSetup { kind: machine.kind()?, session_timeout: None, open_sessions }.empty();
+    })
+}
+
+/// Applies committed entries as a node does.
+pub(super) fn replay(sessions: &mut Sessions<AnyMachine>, entries: &[Arc<Entry>]) {
     for entry in entries {
         if entry.kind == EntryKind::Command {
             let (client, number) = signed_as(&entry.payload).unwrap_or((entry.client, entry.number));
@@ -53,10 +67,6 @@ pub fn state_of(
             sessions.advance(entry.log_time);
         }
     }
-    if let Some(edge) = view.members_at(node).edge(id) {
-        sessions = sessions.project(&edge.ranges);
-    }
-    (sessions.digest() == digest).then(|| (through, sessions.machine().rows()))
 }
 
 #[cfg(test)]

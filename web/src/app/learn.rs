@@ -88,7 +88,7 @@ impl App {
         }
         let (time, pace, selection, on) = (model.cursor.time, model.pace, model.selection, self.on.clone());
         let (width, height) = (size.width, Some(size.height));
-        part(table::Props { view, time, pace, width, height, selection, on }, table::log_table)
+        html! { <table::LogTable {view} {time} {pace} {width} {height} {selection} {on} /> }
     }
 
     /// Renders the whole page while a lesson is open.

@@ -96,10 +96,12 @@ impl App {
             part(board::Props { view, width, alone, tall, selection, on }, board::board)
         } else {
             let is_alone = shown == Views::Log && self.model.pair.is_none();
+            // The cells grow to fill the stage, so enlarging them would only cost columns.
+            let width = if is_alone && !self.model.lecture { self.stage_width } else { width };
             let filling = (self.stage_height - STAGE_MARGIN) * width / self.stage_width;
             let height = is_alone.then(|| filling.max(logs::height(&view, width)));
             let (time, pace) = (run.cursor.time, run.pace);
-            part(table::Props { view, time, pace, width, height, selection, on }, table::log_table)
+            html! { <table::LogTable {view} {time} {pace} {width} {height} {selection} {on} /> }
         }
     }
 

@@ -124,7 +124,7 @@ fn cluster_is_renewed_with_its_faults_and_stays_small() {
 fn opening_logs_hold_a_write_of_each_client() {
     for protocol in 0..PROTOCOLS.len() {
         let demo = demo(protocol);
-        for (node, slots) in view_model::log_tails(&demo.view, 3).nodes {
+        for (node, slots) in view_model::log_tails(&demo.view, 3) {
             let labels: Vec<_> = slots.iter().filter_map(LogSlot::value).map(|value| value.label.as_str()).collect();
             assert!(labels.ends_with(&["x=1", "y=2"]), "{} {node}: {labels:?}", demo.view.name);
         }

@@ -1,11 +1,14 @@
-//! Shows the logs. `quorumscope_figure::draw::logs` draws them.
+//! Shows the logs, and scrolls them by wheel, drag, keyboard and scroll bar. `quorumscope_figure::draw::logs` draws them.
 
+use quorumscope_core::types::LogIndex;
 use quorumscope_figure::draw::logs;
 use quorumscope_lab::view::View;
+use web_sys::HtmlElement;
 use yew::prelude::*;
 
 use super::canvas::{canvas, resting};
 use super::part::part;
+use crate::js;
 use crate::model::Action;
 use crate::model::selection::Selection;
 use crate::scene::layout::Size;
@@ -13,8 +16,13 @@ use crate::scene::motion::{Micros, Pace};
 use crate::shared::Shared;
 use crate::words::regions;
 
+/// The distance in pixels that a wheel or a drag covers for each index.
+const STEP: f64 = 56.0;
+/// The number of indexes that Page Up and Page Down scroll.
+const PAGE: i64 = 10;
+
 /// The props of the table.
-#[derive(PartialEq)]
+#[derive(Properties, PartialEq)]
 pub struct Props {
     /// The view at the cursor.
     pub view: Shared<View>,
@@ -32,17 +40,152 @@ pub struct Props {
     pub on: Callback<Action>,
 }
 
-/// Renders the logs of all nodes.
-pub fn log_table(props: &Props) -> Html {
-    let Props { view, time, pace, width, height, selection, on } = props;
-    let size = Size { width: *width, height: height.unwrap_or_else(|| logs::height(view, *width)) };
-    let rows = part((view.clone(), size, *selection, on.clone()), |(view, size, selection, on)| {
-        resting(logs::draw(view, *size, *selection), on)
-    });
-    html! {
-        <div class="log" role="group" aria-label={regions::LOG} data-testid="log">
-            <svg viewBox={view_box(size)} role="group">{ rows }{ canvas(&logs::moving(view, size, *time, *pace), &Callback::noop()) }</svg>
-        </div>
+impl Props {
+    fn size(&self) -> Size {
+        Size { width: self.width, height: self.height.unwrap_or_else(|| logs::height(&self.view, self.width)) }
+    }
+}
+
+/// The logs of all nodes.
+#[derive(Default)]
+pub struct LogTable {
+    /// The last index of the window. `None` follows the end of the longest log.
+    scroll: Option<LogIndex>,
+    /// The pointer's latest horizontal position during a drag, in pixels.
+    drag: Option<f64>,
+    /// The distance in pixels that has not yet amounted to a step.
+    remainder: f64,
+    panel: NodeRef,
+    bar: NodeRef,
+}
+
+/// An event that may scroll the table.
+pub enum ScrollInput {
+    /// A wheel or a touchpad has moved.
+    Wheel(WheelEvent),
+    /// A pointer was pressed or has moved.
+    Pointer(PointerEvent),
+    /// A key was pressed.
+    Key(KeyboardEvent),
+    /// The scroll bar has moved.
+    Bar(InputEvent),
+}
+
+impl Component for LogTable {
+    type Message = ScrollInput;
+    type Properties = Props;
+
+    fn create(_: &Context<Self>) -> Self {
+        Self::default()
+    }
+
+    fn update(&mut self, context: &Context<Self>, input: ScrollInput) -> bool {
+        let props = context.props();
+        let Some(range) = logs::scroll_range(&props.view, props.size()) else { return false };
+        let steps = match input {
+            ScrollInput::Wheel(event) => self.on_wheel(&event),
+            ScrollInput::Pointer(event) => self.on_pointer(&event),
+            ScrollInput::Key(event) => self.on_key(&event),
+            ScrollInput::Bar(event) => {
+                let index: Option<u64> = js::field::target_value(&event).parse().ok();
+                self.scroll = index.filter(|index| index < range.end()).map(LogIndex);
+                return true;
+            }
+        };
+        self.scroll = logs::scrolled(&props.view, props.size(), self.scroll, steps);
+        steps != 0
+    }
+
+    /// Follows the end again if a rewind or another run has shorter logs.
+    fn changed(&mut self, context: &Context<Self>, _: &Props) -> bool {
+        let nodes = &context.props().view.nodes;
+        self.scroll = self.scroll.filter(|index| nodes.values().any(|node| node.last_index() > *index));
+        true
+    }
+
+    fn view(&self, context: &Context<Self>) -> Html {
+        let Props { view, time, pace, selection, on, .. } = context.props();
+        let link = context.link();
+        let size = context.props().size();
+        let rows =
+            part((view.clone(), size, self.scroll, *selection, on.clone()), |(view, size, scroll, selection, on)| {
+                resting(logs::draw(view, *size, *scroll, *selection), on)
+            });
+        let moving = canvas(&logs::moving(view, size, self.scroll, *time, *pace), &Callback::noop());
+        let range = logs::scroll_range(view, size);
+        let pointer = link.callback(ScrollInput::Pointer);
+        html! {
+            <div ref={&self.panel} class="log" role="group" aria-label={regions::LOG} data-testid="log" tabindex={range.is_some().then_some("-1")}
+                onwheel={link.callback(ScrollInput::Wheel)} onkeydown={link.callback(ScrollInput::Key)}>
+                <svg viewBox={view_box(size)} role="group" onpointerdown={&pointer} onpointermove={&pointer}>{ rows }{ moving }</svg>
+                if let Some(range) = range {
+                    <input ref={&self.bar} type="range" class="log-scroll" aria-label={regions::LOG_SCROLL} data-arrows=""
+                        min={range.start().to_string()} max={range.end().to_string()} oninput={link.callback(ScrollInput::Bar)}
+                        value={self.scroll.map_or(*range.end(), |index| index.0).to_string()} />
+                }
+            </div>
+        }
+    }
+}
+
+/// Each handler returns the number of indexes to scroll by.
+impl LogTable {
+    fn on_wheel(&mut self, event: &WheelEvent) -> i64 {
+        let is_vertical = event.delta_y().abs() > event.delta_x().abs();
+        let hides_rows =
+            self.panel.cast::<HtmlElement>().is_some_and(|panel| panel.scroll_height() > panel.client_height() + 2);
+        // The browser zooms, or scrolls to the hidden rows.
+        if event.ctrl_key() || is_vertical && hides_rows {
+            return 0;
+        }
+        event.prevent_default();
+        let unit = if event.delta_mode() == WheelEvent::DOM_DELTA_PIXEL { 1.0 } else { STEP };
+        self.advance(unit * if is_vertical { event.delta_y() } else { event.delta_x() })
+    }
+
+    fn on_pointer(&mut self, event: &PointerEvent) -> i64 {
+        let Some(point) = js::pointer_in(event, ".log") else { return 0 };
+        if event.type_() == "pointerdown" {
+            self.drag = Some(point.x);
+            self.remainder = 0.0;
+        }
+        if event.buttons() != 1 {
+            self.drag = None;
+        }
+        let Some(previous) = self.drag else { return 0 };
+        self.drag = Some(point.x);
+        let steps = self.advance(previous - point.x);
+        // An earlier capture would take the click from an entry.
+        if steps != 0 {
+            js::capture(event, "svg");
+        }
+        steps
+    }
+
+    fn on_key(&self, event: &KeyboardEvent) -> i64 {
+        let steps = match event.key().as_str() {
+            _ if event.alt_key() || event.ctrl_key() || event.meta_key() => return 0,
+            "ArrowLeft" => -1,
+            "ArrowRight" => 1,
+            "PageUp" => -PAGE,
+            "PageDown" => PAGE,
+            "Home" => i64::MIN,
+            "End" => i64::MAX,
+            _ => return 0,
+        };
+        event.prevent_default();
+        // A focused entry may scroll out of the table. If this fails, the focus stays where it is.
+        if let Some(bar) = self.bar.cast::<HtmlElement>() {
+            let _ = bar.focus();
+        }
+        steps
+    }
+
+    fn advance(&mut self, pixels: f64) -> i64 {
+        self.remainder += pixels;
+        let steps = (self.remainder / STEP).trunc();
+        self.remainder -= steps * STEP;
+        steps as i64
     }
 }
 

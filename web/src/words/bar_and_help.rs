@@ -178,7 +178,7 @@ pub mod help {
         ("+ − at a node", "during a membership change: votes only in the new (+) or old (−) configuration"),
         ("E at a node", "an edge: it holds the part of the state that it subscribes to"),
         ("striped entry", "a command that an edge does not store: only its index, term and digest"),
-        ("grey block in a log", "a snapshot, with the entries that it covers; dashed: in transit"),
+        ("grey block in a log", "a snapshot, with the state that it contains; dashed: in transit"),
         ("horned mask", "a Byzantine node; on the timeline, an attack starts or changes"),
         ("≠ at a node", "honest nodes committed different entries; the label shows this node's entry"),
         ("A, B in the grids", "conflicting batches for one sequence number: a vote counts only for its own letter"),

@@ -59,6 +59,8 @@ pub mod regions {
     pub const LANES: &str = "Timelines of clients and nodes with the messages between them; the up and down arrow keys move between messages";
     /// The log table.
     pub const LOG: &str = "Logs of all nodes";
+    /// The scroll bar of the log table.
+    pub const LOG_SCROLL: &str = "Scroll to log index";
     /// The board.
     pub const BOARD: &str = "Votes that the replicas have received";
     /// The blank screen.

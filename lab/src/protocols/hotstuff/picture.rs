@@ -1,12 +1,12 @@
 //! HotStuff's data in the cluster picture.
 
+use quorumscope_core::entry::Entry;
 use quorumscope_core::protocols::hotstuff::Message;
 use quorumscope_core::record::{AnyHard, AnyMessage, Detail};
-use quorumscope_core::types::LogIndex;
 
 use crate::protocols::pbft::picture::{appended, with_batch};
 use crate::text::text;
-use crate::trace::view_model::{Delivery, MessageLabel, ShownValue};
+use crate::trace::view_model::{Delivery, MessageLabel};
 use crate::view::NodeView;
 
 pub(super) fn message_label(message: &AnyMessage, _: Delivery<'_>) -> Option<MessageLabel> {
@@ -16,19 +16,21 @@ pub(super) fn message_label(message: &AnyMessage, _: Delivery<'_>) -> Option<Mes
         message = inner;
     }
     let Message::Proposal(proposal) = message else { return None };
-    Some(with_batch(&text!("Proposal {view}", view = proposal.block.view()), proposal.block.batch()))
+    Some(with_batch(
+        &text!("Proposal {view}", view = proposal.block.view()),
+        proposal.block.batch(),
+        proposal.block.view(),
+    ))
 }
 
 /// The requests in the blocks that a replica holds above its newest committed block.
-pub(super) fn accepted(node: &NodeView) -> Vec<(LogIndex, ShownValue)> {
+pub(super) fn accepted(node: &NodeView) -> Vec<Entry> {
     let (Some(Detail::HotStuff(replica)), Some(AnyHard::HotStuff(hard))) = (node.status.detail.as_deref(), &node.hard)
     else {
         return Vec::new();
     };
     let committed = replica.blocks.iter().filter(|block| block.committed).map(|block| block.view).max();
     let open = replica.blocks.iter().filter(|block| block.requests > 0 && Some(block.view) > committed);
-    appended(
-        node,
-        open.filter_map(|block| Some(hard.blocks.iter().rfind(|stored| stored.hash() == block.hash)?.batch())),
-    )
+    let stored = open.filter_map(|block| hard.blocks.iter().rfind(|stored| stored.hash() == block.hash));
+    appended(node, stored.map(|block| (block.batch(), block.view())))
 }

@@ -18,7 +18,7 @@ pub(super) fn message_label(message: &AnyMessage, delivery: Delivery<'_>) -> Opt
     }
     let Message::Rounds(Round::Append(append)) = message else { return None };
     let (first, rest) = append.links.split_first()?;
-    let mut label = pbft::with_batch("Append", first.batch());
+    let mut label = pbft::with_batch("Append", first.batch(), first.origin());
     label.more += rest.iter().map(|link| link.batch().len()).sum::<usize>();
     Some(label)
 }

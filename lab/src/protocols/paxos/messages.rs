@@ -58,7 +58,7 @@ pub(crate) fn display(message: &Message) -> MessageDisplay {
         Body::Heartbeat(beat) | Body::HeartbeatReply { beat, .. } => display.with(values![beat]),
         Body::Values(values) => display.with(values![values = Count::Entries(values.len() as u64)]),
         Body::Chunk { meta, total, offset, data } => {
-            display.with(values![index = meta.index, offset, total]).carrying(*offset, data, *total)
+            display.with(values![index = meta.index, offset, total]).carrying(meta.digest, *offset, data, *total)
         }
     };
     display.named(name)

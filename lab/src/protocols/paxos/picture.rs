@@ -1,8 +1,9 @@
 //! Multi-Paxos's data in the cluster picture.
 
-use quorumscope_core::protocols::paxos::{Body, HardState, Message};
+use quorumscope_core::entry::{Entry, EntryRef};
+use quorumscope_core::protocols::paxos::{Body, HardState, Message, Vote};
 use quorumscope_core::record::{AnyHard, AnyMessage};
-use quorumscope_core::types::{LogIndex, NodeId};
+use quorumscope_core::types::NodeId;
 
 use crate::text::text;
 use crate::trace::view_model::{Delivery, MessageLabel, NodeSet, ShownValue, holders};
@@ -12,15 +13,18 @@ pub(super) fn message_label(message: &AnyMessage, delivery: Delivery<'_>) -> Opt
     let AnyMessage::Paxos(Message { ballot, body, .. }) = message else { return None };
     let named = |template| MessageLabel::named(text!(template, ballot));
     Some(match body {
-        Body::Promise(votes) => named("Promise {ballot}").carrying(votes.iter().map(|vote| vote.value.borrowed())),
-        Body::Accept(value) => named("Accept {ballot}").carrying([value.borrowed()]),
+        Body::Promise(votes) => {
+            named("Promise {ballot}").carrying(votes.iter().map(in_ballot), delivery.sender_log().as_ref())
+        }
+        Body::Accept(value) => named("Accept {ballot}")
+            .carrying([EntryRef { term: ballot.round, ..value.borrowed() }], delivery.sender_log().as_ref()),
         Body::Accepted(instance) => {
             let vote = delivery.receiver.and_then(hard).and_then(|hard| hard.vote(*instance));
             let client = vote.and_then(|vote| ShownValue::of(vote.value.borrowed()).client);
             MessageLabel { client, ..named("Accepted {ballot}") }
         }
         Body::Chosen => MessageLabel::named("Chosen"),
-        Body::Values(values) => MessageLabel::named("Chosen").carrying(values.iter()),
+        Body::Values(values) => MessageLabel::named("Chosen").carrying(values.iter(), delivery.sender_log().as_ref()),
         Body::Prepare
         | Body::Rejected
         | Body::Heartbeat(_)
@@ -31,9 +35,14 @@ pub(super) fn message_label(message: &AnyMessage, delivery: Delivery<'_>) -> Opt
 }
 
 /// An acceptor's votes.
-pub(super) fn accepted(node: &NodeView) -> Vec<(LogIndex, ShownValue)> {
+pub(super) fn accepted(node: &NodeView) -> Vec<Entry> {
     let votes = hard(node).map_or(&[][..], |hard| &hard.accepted);
-    votes.iter().map(|vote| (vote.value.index, ShownValue::of(vote.value.borrowed()))).collect()
+    votes.iter().map(|vote| in_ballot(vote).into()).collect()
+}
+
+/// A vote's value, with the round in which it was accepted in place of the round of its first proposal.
+fn in_ballot(vote: &Vote) -> EntryRef<'_> {
+    EntryRef { term: vote.ballot.round, ..vote.value.borrowed() }
 }
 
 /// The holders of the newest value, and the acceptors that have promised a ballot in which none has voted yet. The

@@ -1,6 +1,7 @@
 //! PBFT's data in the cluster picture.
 
 use quorumscope_core::crypto::Hash256;
+use quorumscope_core::entry::Entry;
 use quorumscope_core::protocols::pbft::{HardState, Message, ReplicaStatus};
 use quorumscope_core::record::{AnyHard, AnyMessage, Detail};
 use quorumscope_core::replica::Batch;
@@ -17,7 +18,9 @@ pub(super) fn message_label(message: &AnyMessage, delivery: Delivery<'_>) -> Opt
 
 pub(crate) fn label(message: &Message, view: &View) -> Option<MessageLabel> {
     match message {
-        Message::PrePrepare(proposal) => Some(with_batch("Pre-prepare", proposal.value.batch())),
+        Message::PrePrepare(proposal) => {
+            Some(with_batch("Pre-prepare", proposal.value.batch(), proposal.value.origin()))
+        }
         Message::Prepare(vote) | Message::Commit(vote) => {
             let name = if matches!(message, Message::Prepare(_)) { "Prepare" } else { "Commit" };
             let value = first_value(view, vote.subject.sequence, vote.subject.hash);
@@ -49,26 +52,27 @@ pub(crate) fn label(message: &Message, view: &View) -> Option<MessageLabel> {
     }
 }
 
-/// The label of a message that carries a batch.
-pub(crate) fn with_batch(name: &str, batch: &Batch) -> MessageLabel {
-    MessageLabel::named(name).carrying(batch.entries(LogIndex::ZERO, Term(0)).iter())
+/// The label of a message that carries a batch, which was first proposed in view `origin`.
+pub(crate) fn with_batch(name: &str, batch: &Batch, origin: Term) -> MessageLabel {
+    MessageLabel::named(name).carrying(batch.entries(LogIndex::ZERO, origin).iter(), None)
 }
 
-/// The entries that `batches` would append to a node's log.
-pub(crate) fn appended<'a>(node: &NodeView, batches: impl Iterator<Item = &'a Batch>) -> Vec<(LogIndex, ShownValue)> {
-    let mut values: Vec<(LogIndex, ShownValue)> = Vec::new();
-    for batch in batches {
-        let last = values.last().map_or(node.last_index(), |(index, _)| *index);
-        values.extend(batch.entries(last, Term(0)).iter().map(|entry| (entry.index, ShownValue::of(entry))));
+/// The entries that `batches` would append to a node's log. Each batch comes with the view of its first proposal.
+pub(crate) fn appended<'a>(node: &NodeView, batches: impl Iterator<Item = (&'a Batch, Term)>) -> Vec<Entry> {
+    let mut values: Vec<Entry> = Vec::new();
+    for (batch, origin) in batches {
+        let last = values.last().map_or(node.last_index(), |entry| entry.index);
+        values.extend(batch.entries(last, origin).iter().map(Entry::from));
     }
     values
 }
 
 /// The requests of the pre-prepares that a replica has accepted and not yet executed.
-pub(super) fn accepted(node: &NodeView) -> Vec<(LogIndex, ShownValue)> {
+pub(super) fn accepted(node: &NodeView) -> Vec<Entry> {
     let Some(hard) = hard(node) else { return Vec::new() };
     let open = hard.slots.iter().filter(|(sequence, _)| *sequence > hard.executed);
-    appended(node, open.filter_map(|(_, slot)| Some(slot.value(slot.accepted?.0.hash)?.batch())))
+    let values = open.filter_map(|(_, slot)| slot.value(slot.accepted?.0.hash));
+    appended(node, values.map(|value| (value.batch(), value.origin())))
 }
 
 /// For each batch at the newest sequence number, the replicas whose prepares honest replicas have received. A Byzantine
@@ -80,7 +84,7 @@ pub(super) fn node_sets(view: &View) -> Vec<NodeSet> {
     if let Some(newest) = slots().map(|slot| slot.sequence).max() {
         let rivals = || slots().filter(|slot| slot.sequence == newest);
         for hash in small_sort::distinct(rivals().filter_map(|slot| slot.hash)) {
-            let Some(ShownValue { client, label }) = first_value(view, newest, hash) else { continue };
+            let Some(ShownValue { client, label, .. }) = first_value(view, newest, hash) else { continue };
             let votes = rivals().filter(|slot| slot.hash == Some(hash)).flat_map(|slot| &slot.prepares);
             let nodes: Vec<NodeId> = small_sort::distinct(votes.copied());
             sets.push(NodeSet { nodes, predicate: text!("voted for {label}", label), client, term: None });
@@ -98,7 +102,7 @@ pub(super) fn node_sets(view: &View) -> Vec<NodeSet> {
 fn first_value(view: &View, sequence: Sequence, hash: Hash256) -> Option<ShownValue> {
     let slots = view.nodes.values().filter_map(hard).flat_map(|hard| &hard.slots);
     let value = slots.filter(|(at, _)| *at == sequence).find_map(|(_, slot)| slot.value(hash))?;
-    value.batch().entries(LogIndex::ZERO, Term(0)).iter().next().map(ShownValue::of)
+    value.batch().entries(LogIndex::ZERO, value.origin()).iter().next().map(ShownValue::of)
 }
 
 fn hard(node: &NodeView) -> Option<&HardState> {

@@ -148,7 +148,7 @@ fn install(InstallSnapshot { term, meta, offset, data, total, .. }: &InstallSnap
     };
     display
         .in_term(*term)
-        .carrying(*offset, data, *total)
+        .carrying(meta.digest, *offset, data, *total)
         .with(values![term, lastIncludedIndex = index, lastIncludedTerm = meta.term, offset])
         .with(values![data = Bytes(data.len() as u64), total = Bytes(*total), done = end == *total])
 }

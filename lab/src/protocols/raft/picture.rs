@@ -10,7 +10,9 @@ use crate::view::{Content, MessageView, NodeView, View};
 
 pub(super) fn message_label(message: &AnyMessage, delivery: Delivery<'_>) -> Option<MessageLabel> {
     let AnyMessage::Raft(message) = message else { return None };
-    let append = |append: &AppendEntries| MessageLabel::named("AppendEntries").carrying(append.entries.iter());
+    let append = |append: &AppendEntries| {
+        MessageLabel::named("AppendEntries").carrying(append.entries.iter(), delivery.sender_log().as_ref())
+    };
     Some(match message {
         Message::PreVote(_) => MessageLabel::named("PreVote"),
         Message::PreVoteReply(_) => MessageLabel::named("pre-vote"),

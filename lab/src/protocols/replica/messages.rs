@@ -5,6 +5,7 @@ use std::sync::Arc;
 use quorumscope_core::replica::epoch::Message;
 use quorumscope_core::replica::evidence::{Evidence, Offence};
 use quorumscope_core::replica::{Bundle, Checkpoint, Chunk, FetchChunk, Probe};
+use quorumscope_core::types::Digest;
 
 use crate::text::{Count, text, values};
 use crate::trace::chart::RequestKey;
@@ -56,7 +57,12 @@ pub(crate) fn fetch_chunk(fetch: &FetchChunk) -> MessageDisplay {
 
 pub(crate) fn chunk(Chunk { snapshot, data, .. }: &Chunk) -> MessageDisplay {
     let title = if data.is_empty() { "State not available" } else { "Part of the state" };
-    MessageKind::Snapshot.display(title, values![snapshot, bytes = data.len()])
+    let mut display = MessageKind::Snapshot.display(title, values![snapshot, bytes = data.len()]);
+    if !data.is_empty() {
+        // The digest of a state tree is the start of its root hash.
+        display.snapshot = snapshot.0.first_chunk().map(|start| Digest(u64::from_le_bytes(*start)));
+    }
+    display
 }
 
 /// The IDs of the requests in these bundles.

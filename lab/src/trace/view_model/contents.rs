@@ -3,7 +3,7 @@
 //! Each protocol contributes through the module `picture` in its directory.
 
 use quorumscope_core::client::request;
-use quorumscope_core::entry::{EntryKind, EntryRef};
+use quorumscope_core::entry::{Entry, EntryKind, EntryRef};
 use quorumscope_core::machine::session::Payload;
 use quorumscope_core::protocol::Outcome;
 use quorumscope_core::record::{Endpoint, Verdict};
@@ -16,6 +16,9 @@ use crate::view::{Content, MessageView, NodeView, OperationView, View};
 
 /// The maximum number of values listed for one message.
 const MAX_VALUES: usize = 3;
+
+/// The number of indexes to search for a write. A class of 100 phones adds about 200 entries while it joins.
+const SEARCHED: u64 = 256;
 
 /// The names of the first simulated clients, in the order of their ids.
 const CLIENT_NAMES: [&str; 6] = ["Ann", "Bob", "Cat", "Dan", "Eli", "Fay"];
@@ -33,12 +36,18 @@ pub struct ShownValue {
     pub client: Option<ClientId>,
     /// The label: `x=1`.
     pub label: String,
+    /// The entry's term or view, or the ballot of a Paxos vote. `None` for a request that is in no entry yet.
+    pub term: Option<Term>,
+    /// The number of entries that this value stands for, if they repeat an earlier request in the log. Otherwise 0.
+    pub retries: u32,
 }
 
 impl ShownValue {
     pub(crate) fn of(entry: EntryRef<'_>) -> Self {
         let display = super::entry(entry);
-        Self { client: (display.class == EntryClass::Command).then_some(entry.client), label: display.label }
+        let client = (display.class == EntryClass::Command).then_some(entry.client);
+        let label = if display.class == EntryClass::Session { "session".into() } else { display.label };
+        Self { client, label, term: Some(entry.term), retries: 0 }
     }
 }
 
@@ -60,10 +69,15 @@ impl MessageLabel {
         Self { name: name.into(), ..Self::default() }
     }
 
-    pub(crate) fn carrying<'a>(mut self, entries: impl IntoIterator<Item = EntryRef<'a>>) -> Self {
+    /// Adds entries. Retries are recognised if the log of the `sender` is given.
+    pub(crate) fn carrying<'a>(
+        mut self,
+        entries: impl IntoIterator<Item = EntryRef<'a>>,
+        sender: Option<&NodeLog<'_>>,
+    ) -> Self {
         for entry in entries {
             if self.values.len() < MAX_VALUES {
-                self.values.push(ShownValue::of(entry));
+                self.values.push(sender.map_or_else(|| ShownValue::of(entry), |log| log.value(entry)));
             } else {
                 self.more += 1;
             }
@@ -84,7 +98,12 @@ pub fn message_label(view: &View, message: &MessageView, display: &MessageDispla
             (view.presentation().message_label)(content, delivery).unwrap_or_else(|| MessageLabel::named(&display.name))
         }
         Content::Request { operation, .. } => MessageLabel {
-            values: vec![ShownValue { client: client(message.from), label: request_label(operation) }],
+            values: vec![ShownValue {
+                client: client(message.from),
+                label: request_label(operation),
+                term: None,
+                retries: 0,
+            }],
             ..MessageLabel::named("request")
         },
         Content::Response { number, outcome } => {
@@ -109,6 +128,13 @@ pub(crate) struct Delivery<'a> {
     pub(crate) view: &'a View,
     pub(crate) message: &'a MessageView,
     pub(crate) receiver: Option<&'a NodeView>,
+}
+
+impl<'a> Delivery<'a> {
+    pub(crate) fn sender_log(self) -> Option<NodeLog<'a>> {
+        let Endpoint::Node(sender) = self.message.from else { return None };
+        Some(NodeLog::new(self.view, self.view.nodes.get(&sender)?))
+    }
 }
 
 /// Whether a command, in the syntax of scenario files, only reads.
@@ -177,58 +203,135 @@ impl LogSlot {
     }
 }
 
-/// The same range of log indexes on every node.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct LogTails {
-    /// The index of each slot, in ascending order.
-    pub indexes: Vec<LogIndex>,
-    /// The slots of each node.
-    pub nodes: Vec<(NodeId, Vec<LogSlot>)>,
+/// A node's log, followed by the values that the node has accepted but keeps outside its log until they commit.
+#[derive(Debug)]
+pub struct NodeLog<'a> {
+    view: &'a View,
+    node: &'a NodeView,
+    accepted: Vec<Entry>,
 }
 
-/// Returns the last `count` log indexes that any node has filled. If there are fewer, the range starts at 1.
-///
-/// Browser tabs fill a log with sessions and membership changes, so their cluster skips those indexes.
-#[must_use]
-pub fn log_tails(view: &View, count: u64) -> LogTails {
-    let accepted: Vec<_> = view.nodes.values().map(view.presentation().accepted).collect();
-    let logged = view.nodes.values().map(NodeView::last_index);
-    let last = logged.chain(accepted.iter().flatten().map(|(index, _)| *index)).map(|index| index.0).fold(0, u64::max);
-    let indexes: Vec<LogIndex> = if view.tabs.roster.tabs.is_empty() {
-        (last.saturating_sub(count) + 1..=last.max(count)).map(LogIndex).collect()
-    } else {
-        indexes_of_writes(view, &accepted.concat(), count, last)
-    };
-    let tail = |((id, node), accepted): ((&NodeId, &NodeView), &Vec<(LogIndex, ShownValue)>)| {
-        let slot = |index: LogIndex| match (node.entry(index), accepted.iter().rfind(|(at, _)| *at == index)) {
-            (Some(entry), _) => {
-                // A node that is down reports no commit index.
-                let was_decided = !is_running(node) && view.decided.get(&index) == Some(&entry.term);
-                let value = ShownValue::of(entry.borrowed());
-                if index <= node.status.commit || was_decided {
-                    LogSlot::Committed(value)
-                } else {
-                    LogSlot::Accepted(value)
-                }
+impl<'a> NodeLog<'a> {
+    /// The log of one of the view's nodes.
+    #[must_use]
+    pub fn new(view: &'a View, node: &'a NodeView) -> Self {
+        Self { view, node, accepted: (view.presentation().accepted)(node) }
+    }
+
+    /// Describes `entry` as a part of this log.
+    #[must_use]
+    pub fn value(&self, entry: EntryRef<'_>) -> ShownValue {
+        ShownValue { retries: self.is_retry(entry).into(), ..ShownValue::of(entry) }
+    }
+
+    /// Whether the node knows that `index` is committed. A node that is down has no commit index, so the oracle decides.
+    #[must_use]
+    pub fn is_committed(&self, index: LogIndex) -> bool {
+        let Some(entry) = self.node.entry(index) else { return false };
+        index <= self.node.status.commit || !is_running(self.node) && self.view.decided.get(&index) == Some(&entry.term)
+    }
+
+    fn entry(&self, index: LogIndex) -> Option<&Entry> {
+        self.node
+            .entry(index)
+            .map(|entry| &**entry)
+            .or_else(|| self.accepted.iter().rfind(|entry| entry.index == index))
+    }
+
+    fn last_index(&self) -> u64 {
+        self.accepted.iter().map(|entry| entry.index.0).fold(self.node.last_index().0, u64::max)
+    }
+
+    fn is_retry(&self, entry: EntryRef<'_>) -> bool {
+        let indexes = entry.index.0.saturating_sub(SEARCHED)..entry.index.0;
+        let mut earlier = indexes.rev().filter_map(|index| self.entry(LogIndex(index)));
+        entry.kind == EntryKind::Command
+            && earlier.any(|other| {
+                other.number == entry.number && other.client == entry.client && other.payload == entry.payload
+            })
+    }
+
+    fn slot(&self, index: LogIndex) -> LogSlot {
+        match self.entry(index) {
+            _ if index <= self.node.base.index => LogSlot::Compacted,
+            Some(entry) if self.is_committed(index) => LogSlot::Committed(self.value(entry.borrowed())),
+            Some(entry) => LogSlot::Accepted(self.value(entry.borrowed())),
+            None => LogSlot::Empty,
+        }
+    }
+
+    /// The last `count` slots with their first indexes, newest first. Adjacent retries share a slot if they have the
+    /// same term and the same commit state.
+    fn newest_slots(&self, count: usize) -> Vec<(u64, LogSlot)> {
+        let mut slots: Vec<(u64, LogSlot)> = Vec::new();
+        for index in (1..=self.last_index()).rev().map(LogIndex) {
+            if let Some((first, LogSlot::Accepted(later) | LogSlot::Committed(later))) = slots.last_mut()
+                && later.retries > 0
+                && self.is_committed(index) == self.is_committed(index.next())
+                && self
+                    .entry(index)
+                    .is_some_and(|entry| later.term == Some(entry.term) && self.is_retry(entry.borrowed()))
+            {
+                *first = index.0;
+                later.retries += 1;
+            } else if slots.len() < count {
+                slots.push((index.0, self.slot(index)));
+            } else {
+                break;
             }
-            (None, _) if index <= node.base.index => LogSlot::Compacted,
-            (None, Some((_, value))) => LogSlot::Accepted(value.clone()),
-            (None, None) => LogSlot::Empty,
-        };
-        (*id, indexes.iter().copied().map(slot).collect())
+        }
+        slots
+    }
+}
+
+/// Returns `count` slots for the end of each node's log, oldest first. A log that is behind the longest one ends in
+/// empty slots, but always keeps its own last entry.
+///
+/// Browser tabs fill a log with sessions and membership changes, so their cluster shows the last writes instead.
+#[must_use]
+pub fn log_tails(view: &View, count: usize) -> Vec<(NodeId, Vec<LogSlot>)> {
+    let logs = node_logs(view);
+    let longest = logs.iter().max_by_key(|log| log.last_index()).map(|log| log.newest_slots(count)).unwrap_or_default();
+    let writes = if view.tabs.roster.tabs.is_empty() { Vec::new() } else { last_indexes(view, &logs, count as u64) };
+    let tail = |log: &NodeLog<'_>| {
+        let last = log.last_index();
+        let lacks_every_write =
+            |first: &LogIndex| first.0 > last && logs.iter().any(|other| other.entry(*first).is_some());
+        if !writes.first().is_none_or(lacks_every_write) {
+            return writes.iter().map(|index| log.slot(*index)).collect();
+        }
+        let missing = longest.iter().filter(|(first, _)| *first > last).count();
+        let own = log.newest_slots((count - missing).max(1));
+        let mut slots: Vec<LogSlot> = own.into_iter().rev().map(|(_, slot)| slot).collect();
+        slots.resize(count, LogSlot::Empty);
+        slots
     };
-    LogTails { nodes: view.nodes.iter().zip(&accepted).map(tail).collect(), indexes }
+    view.nodes.keys().copied().zip(logs.iter().map(tail)).collect()
+}
+
+fn node_logs(view: &View) -> Vec<NodeLog<'_>> {
+    view.nodes.values().map(|node| NodeLog::new(view, node)).collect()
+}
+
+/// The last `count` indexes that any node has filled or, among browser tabs, those of the last writes.
+fn last_indexes(view: &View, logs: &[NodeLog<'_>], count: u64) -> Vec<LogIndex> {
+    let last = logs.iter().map(NodeLog::last_index).fold(0, u64::max);
+    if view.tabs.roster.tabs.is_empty() {
+        return (last.saturating_sub(count) + 1..=last).map(LogIndex).collect();
+    }
+    indexes_of_writes(view, logs, count, last)
 }
 
 /// Returns `count` indexes, sorted. In order of priority: the first at which the logs disagree about a command, the
 /// latest up to `last` that hold a command, the latest no-op after a command, which may have replaced one, and unused
 /// ones.
-fn indexes_of_writes(view: &View, accepted: &[(LogIndex, ShownValue)], count: u64, last: u64) -> Vec<LogIndex> {
-    /// The number of indexes to search. A class of 100 phones adds about 200 entries while it joins.
-    const SEARCHED: u64 = 256;
+fn indexes_of_writes(view: &View, logs: &[NodeLog<'_>], count: u64, last: u64) -> Vec<LogIndex> {
     // Replicas also submit requests of their own, such as evidence.
-    let is_write = |value: &ShownValue| value.client.is_some_and(|client| !request::is_node(client));
-    let is_accepted = |index: &LogIndex| accepted.iter().any(|(at, value)| at == index && is_write(value));
+    let is_write =
+        |entry: &Entry| ShownValue::of(entry.borrowed()).client.is_some_and(|client| !request::is_node(client));
+    let is_accepted = |index: &LogIndex| {
+        logs.iter().flat_map(|log| &log.accepted).any(|entry| entry.index == *index && is_write(entry))
+    };
     let searched = || (last.saturating_sub(SEARCHED)..=last).map(LogIndex);
     let entries = |index: LogIndex| view.nodes.values().filter_map(move |node| node.entry(index));
     let holds_command = |index: &LogIndex| {
@@ -277,12 +380,12 @@ pub fn node_sets(view: &View) -> Vec<NodeSet> {
 pub(crate) fn holders(view: &View) -> Vec<NodeSet> {
     /// How far back a command is searched for.
     const DEPTH: u64 = 8;
-    let tails = log_tails(view, DEPTH).nodes;
+    let logs = node_logs(view);
     let mut sets: Vec<NodeSet> = Vec::new();
-    for position in (0..DEPTH as usize).rev() {
-        for (node, slots) in &tails {
-            let Some(ShownValue { client: client @ Some(_), label }) = slots.get(position).and_then(LogSlot::value)
-            else {
+    for index in last_indexes(view, &logs, DEPTH).into_iter().rev() {
+        for (node, log) in view.nodes.keys().zip(&logs) {
+            let slot = log.slot(index);
+            let Some(ShownValue { client: client @ Some(_), label, .. }) = slot.value() else {
                 continue;
             };
             let predicate = text!("hold {label}", label);

@@ -27,19 +27,21 @@ fn labels(view: &View) -> impl Iterator<Item = (&MessageView, MessageLabel)> {
 
 #[test]
 fn write_is_visible_from_request_to_commit() {
-    let write = ShownValue { client: Some(ClientId(1)), label: "x=1".into() };
+    let is_write = |value: &ShownValue| value.client == Some(ClientId(1)) && value.label == "x=1";
     for protocol in ProtocolName::ALL {
         let views = views(&one_write(protocol));
         let first =
             |holds: &dyn Fn(&View) -> bool| views.iter().position(holds).unwrap_or_else(|| panic!("{protocol:?}"));
         let carried = |from_client: bool| {
             let is_carrier = |(sent, label): (&MessageView, MessageLabel)| {
-                matches!(sent.from, Endpoint::Client(_)) == from_client && label.values.contains(&write)
+                matches!(sent.from, Endpoint::Client(_)) == from_client && label.values.iter().any(is_write)
             };
             first(&|view| labels(view).any(is_carrier))
         };
-        let is_committed = |(_, slots): &(NodeId, Vec<LogSlot>)| slots.contains(&LogSlot::Committed(write.clone()));
-        let committed = first(&|view| log_tails(view, 4).nodes.iter().all(is_committed));
+        let is_committed = |(_, slots): &(NodeId, Vec<LogSlot>)| {
+            slots.iter().any(|slot| matches!(slot, LogSlot::Committed(value) if is_write(value)))
+        };
+        let committed = first(&|view| log_tails(view, 4).iter().all(is_committed));
         assert!(carried(true) < carried(false) && carried(false) < committed, "{protocol:?}");
 
         let states: Vec<String> = views
@@ -54,7 +56,7 @@ fn write_is_visible_from_request_to_commit() {
 fn accepted_value_shows_before_it_commits() {
     for protocol in [ProtocolName::Raft, ProtocolName::Paxos, ProtocolName::Pbft, ProtocolName::HotStuff] {
         let is_accepted = |slot: &LogSlot| matches!(slot, LogSlot::Accepted(value) if value.label == "x=1");
-        let accepts = |view: &View| log_tails(view, 4).nodes.iter().any(|(_, slots)| slots.iter().any(is_accepted));
+        let accepts = |view: &View| log_tails(view, 4).iter().any(|(_, slots)| slots.iter().any(is_accepted));
         assert!(views(&one_write(protocol)).iter().any(accepts), "{protocol:?}");
     }
 }

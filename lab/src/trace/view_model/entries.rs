@@ -108,7 +108,7 @@ fn command(entry: EntryRef<'_>) -> EntryDisplay {
         Some(Payload::Command { command, .. }) => match AnyCommand::decode(&command) {
             Some(operation) => EntryDisplay {
                 class: EntryClass::Command,
-                label: shortened(&operation.label()),
+                label: shortened(&operation.label(), MAX_LABEL),
                 text: text!(
                     "{operation} (request {number} of {client})",
                     operation = operation.to_string(),
@@ -122,10 +122,10 @@ fn command(entry: EntryRef<'_>) -> EntryDisplay {
     }
 }
 
-/// Truncates a label to fit a log cell.
-fn shortened(label: &str) -> String {
-    if label.chars().count() <= MAX_LABEL {
+/// Truncates a label to `limit` characters, which must be positive.
+pub(crate) fn shortened(label: &str, limit: usize) -> String {
+    if label.chars().count() <= limit {
         return label.into();
     }
-    label.chars().take(MAX_LABEL - 1).chain(['…']).collect()
+    label.chars().take(limit - 1).chain(['…']).collect()
 }

@@ -2,7 +2,7 @@
 //!
 //! Kinds are defined by purpose, so that protocols can share them. A protocol adds its own with [`MessageKind::Own`].
 
-use quorumscope_core::types::Term;
+use quorumscope_core::types::{Digest, Term};
 
 use super::vote_tag::VoteTag;
 use crate::protocols::ProtocolName;
@@ -156,6 +156,8 @@ pub struct MessageDisplay {
     pub vote_tag: Option<VoteTag>,
     /// The snapshot chunk that the message carries.
     pub chunk: Option<ChunkRange>,
+    /// The digest of the snapshot that the message carries, wholly or in part.
+    pub snapshot: Option<Digest>,
     /// The display name, for example `AppendEntries 3–5`.
     pub name: String,
     /// The message's fields as name and value, using the paper's names.
@@ -208,6 +210,7 @@ impl MessageKind {
             term: None,
             vote_tag: None,
             chunk: None,
+            snapshot: None,
             name: String::new(),
             fields: Vec::new(),
             summary: "{from} sends {to} “{name}”".into(),
@@ -239,8 +242,11 @@ impl MessageDisplay {
         Self { glyph: Some(if yes { Glyph::Plus } else { Glyph::Minus }), ..self }
     }
 
-    pub(crate) fn carrying(self, offset: u64, data: &[u8], total: u64) -> Self {
-        Self { chunk: (!data.is_empty()).then_some(ChunkRange { offset, bytes: data.len() as u64, total }), ..self }
+    pub(crate) fn carrying(self, snapshot: Digest, offset: u64, data: &[u8], total: u64) -> Self {
+        if data.is_empty() {
+            return self;
+        }
+        Self { snapshot: Some(snapshot), chunk: Some(ChunkRange { offset, bytes: data.len() as u64, total }), ..self }
     }
 
     pub(crate) fn about(self, subject: VoteTag) -> Self {

@@ -31,9 +31,10 @@ pub(crate) use board::{is_running, received_from};
 pub use conflict::{Conflict, ConflictSide, conflict};
 pub(crate) use contents::{Delivery, holders};
 pub use contents::{
-    LogSlot, LogTails, MessageLabel, NodeSet, RequestStatus, ShownValue, client_name, log_tails, message_label,
+    LogSlot, MessageLabel, NodeLog, NodeSet, RequestStatus, ShownValue, client_name, log_tails, message_label,
     node_sets, request_status,
 };
+pub(crate) use entries::shortened;
 pub use entries::{EntryClass, EntryDisplay, entry};
 pub use kinds::{ChunkRange, Glyph, MessageDisplay, MessageKind, MessageStyle, Shape};
 pub use messages::{legend, message};

@@ -61,7 +61,7 @@ pub fn within(view: &View, size: Size) -> Vec<Shape> {
     let is_narrow = is_table && size.width < 2.0 * MARGIN + 3.0 * TABLE_COLUMN;
     for scale in [1.0, 0.85, 0.7, 0.55, 0.4].into_iter().skip(is_narrow.into()) {
         let Some((shapes, height)) = draw(view, size.width / scale, false, None) else {
-            return logs::draw(view, size, None);
+            return logs::draw(view, size, None, None);
         };
         drawn = (shapes, (size.height / height).min(scale));
         if height * scale <= size.height {

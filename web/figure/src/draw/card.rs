@@ -4,18 +4,21 @@
 //! hollow for a response. If the picture has no space for that, the message is a symbol, which the legend explains.
 
 use quorumscope_core::record::Endpoint;
-use quorumscope_core::types::{ClientId, RecordId};
+use quorumscope_core::types::RecordId;
 use quorumscope_lab::trace::view_model::{
-    self, ChunkRange, Glyph, MessageDisplay, MessageKind, MessageLabel, VoteTags,
+    self, Glyph, MessageDisplay, MessageKind, MessageLabel, ShownValue, VoteTags,
 };
 use quorumscope_lab::view::{MessageView, View};
 
+use super::cell::{CELL_HEIGHT, CellStyle, Stage, TWO_LINES, carried_snapshot};
 use super::cluster::Details;
 use super::message::{self, REACH};
+use super::text_fit::first_fit;
+use super::wording;
 use crate::scene::geometry::{Lane, Point};
 use crate::scene::layout::{Layout, RING_LIMIT};
 use crate::shape::colour::{BACKGROUND, SOFT};
-use crate::shape::{Colour, Shape, fill, font, tint};
+use crate::shape::{Colour, Shape, fill, font};
 
 /// The maximum number of messages drawn. Any more would only overlap.
 const MAX_MESSAGES: usize = 400;
@@ -122,24 +125,21 @@ fn draw(
         let small = font(SOFT, letters).halo();
         Shape::text(Point::new(0.0, y), small.fit(text, letters * MAX_TEXT * 1.5), small).class("message-name")
     };
-    if display.kind == MessageKind::Snapshot {
-        let mut card = symbol(display.kind, message::symbol(display, colour, Point::default(), scale * 1.3), arrow);
-        card.shapes.push(caption(&label.name, -REACH * scale - 4.0));
-        card.shapes.extend(display.chunk.map(|ChunkRange { offset, bytes, total }| {
-            caption(&format!("{offset}–{} of {total} B", offset.saturating_add(bytes)), REACH * scale + letters)
-        }));
-        return card;
+    let style = CellStyle { era: details.terms.then(|| view.era()), letters };
+    if display.snapshot.is_some() {
+        let (block, size) = snapshot(view, message, display, style);
+        let mut shapes = vec![block];
+        if is_named {
+            shapes.push(caption(&label.name, -size.1 / 2.0 - letters * 0.35));
+        }
+        return Card { key: *key, shapes, size, colour, arrow, symbol: None };
     }
 
     // The letter of a tag tells two conflicting proposals apart.
     let tag = tag.filter(|tag| tag.ends_with(char::is_uppercase));
     let name = tag.as_ref().map_or_else(|| label.name.clone(), |tag| format!("{} {tag}", label.name));
-    let (mut shapes, size) = if label.values.is_empty() {
-        pill(&name, display, colour, letters)
-    } else {
-        let of_value = |client| details.colour(view, client, display.term.filter(|_| details.terms));
-        values(label, &of_value, letters, length)
-    };
+    let (mut shapes, size) =
+        if label.values.is_empty() { pill(&name, display, colour, letters) } else { values(label, style, length) };
     let is_between_nodes = matches!((message.from, message.to), (Endpoint::Node(_), Endpoint::Node(_)));
     if !label.values.is_empty() && is_named && is_between_nodes {
         shapes.push(caption(&name, -size.1 / 2.0 - letters * 0.35));
@@ -174,44 +174,37 @@ fn pill(name: &str, display: &MessageDisplay, colour: Colour, letters: f64) -> (
 }
 
 /// Draws as many of a message's values as suit a link of this `length`, and returns their size.
-fn values(
-    label: &MessageLabel,
-    colour: &dyn Fn(Option<ClientId>) -> Colour,
-    letters: f64,
-    length: f64,
-) -> (Vec<Shape>, (f64, f64)) {
-    let (bold, height) = (font(SOFT, letters).bold(), letters * CELL_HEIGHT);
-    let (mut cells, mut width) = (Vec::new(), 0.0);
+fn values(label: &MessageLabel, style: CellStyle, length: f64) -> (Vec<Shape>, (f64, f64)) {
+    let height = style.letters * CELL_HEIGHT;
+    let width_of = |value: &ShownValue| (style.width(value) + style.letters * 0.3).min(style.letters * MAX_TEXT);
+    let cell = |value: &ShownValue, left: f64| {
+        style.entry(value, Stage::Uncommitted, (Point::new(left, 0.0), (width_of(value), height)))
+    };
+    let mut cells = Vec::new();
+    let mut width = 0.0;
     for value in &label.values {
-        let text = bold.fit(&value.label, letters * MAX_TEXT);
-        let cell_width = bold.width(&text) + letters;
-        if !cells.is_empty() && width + cell_width > length * 0.55 {
+        if !cells.is_empty() && width + width_of(value) > length * 0.55 {
             break;
         }
-        cells.push(cell(Point::new(width, 0.0), (cell_width, height), &text, colour(value.client), false));
-        width += cell_width + 2.0;
+        cells.push(cell(value, width));
+        width += width_of(value) + 2.0;
     }
     let more = label.more + label.values.len() - cells.len();
     if more > 0 {
-        let text = format!("+{more}");
-        let cell_width = bold.width(&text) + letters * 0.6;
-        cells.push(cell(Point::new(width, 0.0), (cell_width, height), &text, SOFT, false));
-        width += cell_width + 2.0;
+        let rest = ShownValue { client: None, label: format!("+{more}"), term: None, retries: 0 };
+        cells.push(cell(&rest, width));
+        width += width_of(&rest) + 2.0;
     }
     (vec![Shape::placed(Point::new(1.0 - width / 2.0, -height / 2.0), 1.0, cells)], (width - 2.0, height))
 }
 
-/// The height of a cell, in multiples of its font size.
-pub(super) const CELL_HEIGHT: f64 = 1.8;
-
-/// Draws a value. It looks the same in a message and in a log: dashed until it is committed, and then filled.
-pub(super) fn cell(corner: Point, size: (f64, f64), text: &str, colour: Colour, is_committed: bool) -> Shape {
-    let (letters, round) = (size.1 / CELL_HEIGHT, size.1 * 0.2);
-    let mut shapes = vec![Shape::rect(corner, size, round, fill(if is_committed { colour } else { BACKGROUND }))];
-    if !is_committed {
-        shapes.push(Shape::rect(corner, size, round, tint(colour, 0.1).stroke(colour, 1.6).dashed(3.0, 3.5)));
-    }
-    let at = corner.moved(size.0 / 2.0, size.1 / 2.0 + letters * 0.35);
-    shapes.push(Shape::text(at, text, font(if is_committed { BACKGROUND } else { colour }, letters).bold()));
-    Shape::group(shapes).class("value").class_if(is_committed, "committed")
+/// Draws the snapshot that a message carries, and returns its size.
+fn snapshot(view: &View, message: &MessageView, display: &MessageDisplay, style: CellStyle) -> (Shape, (f64, f64)) {
+    let (title, contents) = carried_snapshot(view, message, display);
+    let bold = font(SOFT, style.letters).bold();
+    let state = contents.map(|contents| first_fit(wording::contents(contents), bold, style.letters * MAX_TEXT));
+    let height = style.letters * if state.is_some() { TWO_LINES } else { CELL_HEIGHT };
+    let width = bold.width(&state.unwrap_or_default()).max(font(SOFT, style.letters).width(title)) + style.letters;
+    let block = (Point::new(-width / 2.0, -height / 2.0), (width, height));
+    (style.snapshot(&[title.into()], contents, block), block.1)
 }

@@ -1,46 +1,56 @@
-//! Draws the logs, with a row for each node and a column for each index.
+//! Draws the logs, with a row for each node and a column for each index or folded range.
 //!
 //! The cells grow to fill the panel, so a short log looks like Figure 8 of the Raft paper. `sheet` computes that
-//! geometry, `cell` draws an entry, `snapshot` a snapshot, and `motion` everything that moves between two events. This
+//! geometry, `slot` draws an entry, `snapshot` a snapshot, and `motion` everything that moves between two events. This
 //! module draws the headers and the legend.
 
-mod cell;
+#[cfg(test)]
+mod content_tests;
+#[cfg(test)]
+mod folding_tests;
 mod motion;
 mod sheet;
+mod slot;
 mod snapshot;
 #[cfg(test)]
 mod tests;
 
-use quorumscope_core::types::NodeId;
+use quorumscope_core::types::{LogIndex, NodeId};
 use quorumscope_lab::trace::members::MemberStatus;
 use quorumscope_lab::trace::view_model;
 use quorumscope_lab::view::{NodeView, View};
 
 pub use motion::moving;
-pub use sheet::{height, height_with_pitch};
+pub use sheet::{height, height_with_pitch, scroll_range, scrolled};
 
+use super::cell::Stage;
 use super::text_fit::{LEADING, MARGIN, SMALL, first_fit, label, legend, small, swatch};
 use super::wording;
+use crate::scene::columns::Column;
 use crate::scene::geometry::Point;
 use crate::scene::glyph;
 use crate::scene::layout::{Anchor, Size};
 use crate::scene::table::{Cell, Row, Table};
 use crate::shape::colour::{BAD, FOREGROUND, GOOD, MUTED, SOFT};
 use crate::shape::{Layer, Paint, Selection, Shape, fill, font, stroke, tint};
-use cell::Stage;
 use sheet::Sheet;
 
+/// The share of a folded table's width that the legend leaves to the page's scroll bar, `.log-scroll`.
+const SCROLL_BAR: f64 = 0.3;
+
 /// Draws the logs of all nodes, centred vertically in `size`. [`moving`] adds the parts that change between events.
+///
+/// If the logs do not fit, the table shows the indexes up to `scroll`, or else the latest.
 #[must_use]
-pub fn draw(view: &View, size: Size, selection: Option<Selection>) -> Vec<Shape> {
-    let sheet = Sheet::new(view, size);
+pub fn draw(view: &View, size: Size, scroll: Option<LogIndex>, selection: Option<Selection>) -> Vec<Shape> {
+    let sheet = Sheet::new(view, size, scroll);
     let mut shapes = vec![indices(&sheet)];
     for (number, row) in sheet.table.rows.iter().enumerate() {
         let mut parts = row_header(view, row, &sheet, number);
         parts.extend(snapshot::stored(&sheet, row, number));
         let coming = row.arriving.map_or(0..0, |arriving| arriving.after..arriving.after + arriving.cells);
         for (place, content) in row.cells.iter().enumerate().filter(|(place, _)| !coming.contains(place)) {
-            parts.push(cell::draw(content, row, &sheet, (number, row.compacted.0 as usize + place), selection));
+            parts.push(slot::draw(content, row, &sheet, (number, row.compacted.0 as usize + place), selection));
         }
         parts.extend(snapshot::arriving(&sheet, row, number));
         shapes.push(Shape::group(parts).class("row").with("data-of", row.node.to_string()));
@@ -50,25 +60,33 @@ pub fn draw(view: &View, size: Size, selection: Option<Selection>) -> Vec<Shape>
 }
 
 fn indices(sheet: &Sheet) -> Shape {
-    let Table { columns, decided, differs, unknown, .. } = &sheet.table;
-    let earlier = columns.first().filter(|first| first.0 > 1).map(|first| wording::earlier(first.previous()));
-    let corner = first_fit(earlier.into_iter().chain([wording::INDEX.into()]), small(MUTED), sheet.gutter - MARGIN);
+    let Table { columns, decided, divergence, unknown, .. } = &sheet.table;
     let middle = sheet.top + sheet.head / 2.0;
-    let mut shapes = vec![label(Point::new(MARGIN, middle), corner, small(MUTED))];
-    for (column, (index, decided)) in columns.iter().zip(decided).enumerate() {
-        let is_conflict = *differs == Some(*index);
+    let mut shapes = vec![label(Point::new(MARGIN, middle), wording::INDEX, small(MUTED))];
+    for (column, (content, decided)) in columns.iter().zip(decided).enumerate() {
+        let at = Point::new(sheet.corner(0, column).x + sheet.cells(1).0 / 2.0, middle);
+        let index = match content {
+            Column::Snapshot => continue,
+            Column::Index(index) => index,
+            Column::Fold(first, last) => {
+                let font = font(MUTED, SMALL);
+                shapes.push(label(at, first_fit(wording::range(*first, *last), font, sheet.column - 2.0), font));
+                continue;
+            }
+        };
+        let is_conflict = divergence.conflict == Some(*index);
         let (sign, colour) = match decided {
             _ if is_conflict => (" ≠", BAD),
             true => (" ✓", GOOD),
+            false if divergence.mismatch == Some(*index) => (" ≠", FOREGROUND),
             false => ("", MUTED),
         };
-        let at = Point::new(sheet.corner(0, column).x + sheet.cells(1).0 / 2.0, middle);
         if is_conflict || unknown.is_some_and(|(first, last)| (first..=last).contains(index)) {
             let size = (sheet.column, sheet.corner(sheet.table.rows.len(), 0).y - sheet.top - 3.0);
             let paint = if is_conflict { tint(BAD, 0.22) } else { tint(GOOD, 0.13) };
             shapes.push(Shape::rect(Point::new(at.x - size.0 / 2.0, sheet.top + 2.0), size, 5.0, paint));
         }
-        let text = format!("{}{sign}", index.0);
+        let text = first_fit([format!("{}{sign}", index.0), index.0.to_string()], small(colour), sheet.column);
         let large = font(colour, sheet.head * 0.5).bold();
         let fits = sheet.is_large && large.width(&text) < sheet.column;
         shapes.push(label(at, text, if fits { large } else { font(colour, SMALL) }));
@@ -139,13 +157,13 @@ fn key(sheet: &Sheet, size: Size) -> Vec<Shape> {
     }
     let has = |holds: &dyn Fn(&Cell) -> bool| sheet.table.rows.iter().flat_map(|row| &row.cells).any(holds);
     let stage = |stage: Stage, text| {
-        (has(&|cell| cell.entry.is_some() && Stage::of(cell) == stage), swatch(stage.paint(SOFT, 0.8).0), text)
+        (has(&|cell| cell.entry.is_some() && slot::stage(cell) == stage), swatch(stage.paint(SOFT, 0.8)), text)
     };
     let bar = |path: &str, paint: Paint| Some(Shape::path(path, paint));
     let cell_key = wording::cell_key(sheet.era);
     let items = [
         stage(Stage::InMemory, wording::NOT_ON_DISK),
-        stage(Stage::OnDisk, wording::NOT_KNOWN),
+        stage(Stage::Uncommitted, wording::NOT_KNOWN),
         stage(Stage::Committed, wording::COMMITTED),
         (sheet.table.rows.iter().any(|row| row.retained > 0), swatch(snapshot::outline()), wording::RETAINED),
         (has(&|cell| cell.entry.is_some() && cell.matched), bar("M-6 4h12", stroke(SOFT, 1.8)), wording::MATCHED),
@@ -153,6 +171,8 @@ fn key(sheet: &Sheet, size: Size) -> Vec<Shape> {
         (!sheet.is_large && has(&|cell| cell.entry.is_some()), None, cell_key.as_str()),
     ];
     let shown = items.into_iter().filter(|(shown, ..)| *shown).map(|(_, sample, text)| (sample, text));
-    shapes.push(legend(shown.collect(), (left, top), size.width, sheet.legend_lines));
+    let is_folded = sheet.table.columns.iter().any(|column| matches!(column, Column::Fold(..)));
+    let width = if is_folded { size.width * (1.0 - SCROLL_BAR) } else { size.width };
+    shapes.push(legend(shown.collect(), (left, top), width, sheet.legend_lines));
     shapes
 }

@@ -6,6 +6,7 @@
 
 pub mod board;
 mod card;
+mod cell;
 mod chain;
 mod client;
 pub mod cluster;
@@ -221,7 +222,9 @@ impl FrameData<'_> {
         let Self { view, time, .. } = *self;
         match panel {
             Panel::Cluster => ring::shapes(self, size, options),
-            Panel::Logs => [logs::draw(view, size, None), logs::moving(view, size, time, options.pace)].concat(),
+            Panel::Logs => {
+                [logs::draw(view, size, None, None), logs::moving(view, size, None, time, options.pace)].concat()
+            }
             Panel::Lanes => {
                 let frame = LanesLayout::compact(size, view, self.window);
                 lanes::draw(view, self.lanes, &frame, options.window.is_none().then_some(time))

@@ -90,8 +90,8 @@ fn labels_are_not_covered_or_clipped() {
             for (name, shapes, size) in [
                 ("round", by_phase, size),
                 ("lanes", lanes::draw(view, &in_time, &LanesLayout::compact(size, view, span), Some(time)), size),
-                ("logs", logs::draw(view, table, None), table),
-                ("large logs", logs::draw(view, size, None), size),
+                ("logs", logs::draw(view, table, None, None), table),
+                ("large logs", logs::draw(view, size, None, None), size),
                 ("board", votes, Size { width, height: high }),
                 ("fitted board", board::within(view, size), size),
             ] {
@@ -161,7 +161,7 @@ fn log_flags_commits_unknown_to_all_nodes() {
     for position in (0..timeline.len()).step_by(5) {
         let view = timeline.view_at(position);
         let known = view.nodes.values().map(|node| node.status.commit.0).max().unwrap_or(0);
-        let says = texts(&logs::draw(view, size, None)).iter().any(|text| text.ends_with("no node knows it yet"));
+        let says = texts(&logs::draw(view, size, None, None)).iter().any(|text| text.ends_with("no node knows it yet"));
         assert_eq!(says, view.decided.len() as u64 > known, "position {position}");
         seen += usize::from(says);
     }
@@ -173,7 +173,8 @@ fn snapshot_chunk_moves_towards_follower_row() {
     let (mut timeline, size) = (played("snapshot", 4_200), Size { width: 700.0, height: 120.0 });
     let mut heights = Vec::new();
     for at in (4_000_000..4_200_000).step_by(2_000) {
-        let chunks = logs::moving(timeline.view_at(timeline.position_at(Time(at))), size, at as f64, Pace::Smooth);
+        let chunks =
+            logs::moving(timeline.view_at(timeline.position_at(Time(at))), size, None, at as f64, Pace::Smooth);
         match tagged(&chunks, "chunk").first().map(|chunk| chunk.motion) {
             Some(Motion::At(at)) => heights.push(at.y),
             _ if heights.is_empty() => {}
@@ -264,7 +265,7 @@ fn lesson_tables_are_legible_at_every_caption() {
                 for (width, height) in [(795.0, 574.0), (795.0, 210.0), (488.0, 368.0), (390.0, 354.0)] {
                     let size = Size { width, height };
                     let is_log = slide.show.below == Some(Panel::Logs);
-                    let shapes = if is_log { logs::draw(view, size, None) } else { board::within(view, size) };
+                    let shapes = if is_log { logs::draw(view, size, None, None) } else { board::within(view, size) };
                     let cut = texts(&shapes).into_iter().filter(|text| text.ends_with('…'));
                     let all = faults(&shapes, size, &[]).into_iter().chain(cut);
                     found.extend(all.map(|fault| format!("{name} at {at:?} in {width}x{height}: {fault}")));

@@ -4,7 +4,8 @@ use quorumscope_core::record::Endpoint;
 use quorumscope_core::types::{LogIndex, NodeId, Term, Time};
 use quorumscope_lab::trace::lanes::{Flight, FlightEnd};
 use quorumscope_lab::trace::members::MemberStatus;
-use quorumscope_lab::trace::view_model::{self, Glyph, MessageKind, VoteColumn};
+use quorumscope_lab::trace::snapshots::SnapshotContents;
+use quorumscope_lab::trace::view_model::{self, Glyph, MessageKind, ShownValue, VoteColumn};
 use quorumscope_lab::view::View;
 
 use crate::scene::geometry::FixedDecimal;
@@ -20,7 +21,8 @@ pub(super) const LEADS: &str = "leader";
 pub(super) const COMMIT_INDEX: &str = "commitIndex";
 pub(super) const SNAPSHOT: &str = "snapshot";
 pub(super) const RETAINED: &str = "also in the snapshot";
-pub(super) const SESSION: &str = "session";
+pub(super) const SNAPSHOT_PART: &str = "part of snapshot";
+pub(super) const REPEATS: &str = ", repeats an earlier entry";
 pub(super) const BYZANTINE: &str = "Byzantine";
 pub(super) const NOT_ON_DISK: &str = "not on disk";
 pub(super) const ARRIVING: &str = "the node is receiving a snapshot";
@@ -175,9 +177,49 @@ pub(super) fn term(era: &str, term: Term) -> String {
     format!("{era} {}", term.within_instance().0)
 }
 
+/// The abbreviation of [`term`]: `t3`.
+pub(super) fn short_term(era: &str, term: Term) -> String {
+    format!("{}{}", era.get(..1).unwrap_or_default(), term.within_instance().0)
+}
+
 /// The legend of a small log cell.
 pub(super) fn cell_key(era: &str) -> String {
-    format!("cell: {era} | command")
+    format!("{}: {}", short_term(era, Term(1)), term(era, Term(1)))
+}
+
+/// The text of a cell. A retry omits its command, which would look like a second write.
+pub(super) fn value(value: &ShownValue) -> &str {
+    match value.retries {
+        0 => &value.label,
+        1 => "retry",
+        _ => "retries",
+    }
+}
+
+/// The state in a snapshot, from the longest form to the shortest: `x=3 y=2`, `x=3 +1`, `2 keys`.
+pub(super) fn contents(SnapshotContents { values, more }: &SnapshotContents) -> impl Iterator<Item = String> {
+    (0..=values.len()).rev().map(move |shown| match (shown, values.len() - shown + more) {
+        (0, 1) => "1 key".into(),
+        (0, hidden) => format!("{hidden} keys"),
+        (_, 0) => values.join(" "),
+        (_, hidden) => format!("{} +{hidden}", values[..shown].join(" ")),
+    })
+}
+
+/// The heading of a folded range, from the longest form to the shortest.
+pub(super) fn range(first: LogIndex, last: LogIndex) -> [String; 2] {
+    [format!("{}–{}", first.0, last.0), format!("…{}", last.0)]
+}
+
+/// The number of entries that a node holds in a folded range, from the longest form to the shortest.
+pub(super) fn folded(count: u64, is_agreed: bool) -> [String; 2] {
+    let (word, sign) = if is_agreed { ("equal", "=") } else { ("more", "+") };
+    [format!("{count} {word}"), format!("{sign}{count}")]
+}
+
+/// The entries that a live node has left out of its report, from the longest form to the shortest.
+pub(super) fn unrecorded(through: LogIndex) -> [String; 3] {
+    [format!("{} not recorded", entries(through)), "not recorded".into(), "?".into()]
 }
 
 pub(super) fn voted(candidate: NodeId) -> String {
@@ -191,7 +233,7 @@ fn entries(last: LogIndex) -> String {
 
 /// The entries that a snapshot covers, from the longest form to the shortest.
 pub(super) fn covers(through: LogIndex) -> [String; 3] {
-    [format!("snapshot of {}", entries(through)), entries(through), format!("1–{}", through.0)]
+    [format!("snapshot 1–{}", through.0), SNAPSHOT.into(), format!("1–{}", through.0)]
 }
 
 pub(super) fn discarded(base: LogIndex) -> String {
@@ -199,9 +241,10 @@ pub(super) fn discarded(base: LogIndex) -> String {
 }
 
 /// Describes a snapshot that ends at `through`, in a log that has discarded the entries up to `base`.
-pub(super) fn snapshot(through: LogIndex, base: LogIndex) -> String {
+pub(super) fn snapshot(through: LogIndex, base: LogIndex, state: Option<&SnapshotContents>) -> String {
+    let state = state.and_then(|state| contents(state).next()).unwrap_or_else(|| "contents not known".into());
     let log = if base == LogIndex::ZERO { "no entry".into() } else { entries(base) };
-    format!("snapshot of {}; the log has discarded {log}", entries(through))
+    format!("snapshot of {}: {state}; the log has discarded {log}", entries(through))
 }
 
 /// The heading of the view-change messages inside a new-view message.
@@ -217,13 +260,6 @@ pub(super) fn signed(by: &[NodeId]) -> String {
 pub(super) fn arriving(offset: u64, total: u64) -> [String; 3] {
     let bytes = format!("{offset} of {total} bytes");
     [format!("snapshot: {bytes}"), bytes, format!("{}%", offset.saturating_mul(100) / total.max(1))]
-}
-
-/// Names a part of a snapshot in flight, longest first.
-pub(super) const CHUNK: [&str; 2] = ["snapshot chunk", "chunk"];
-
-pub(super) fn earlier(through: LogIndex) -> String {
-    format!("… {}", through.0)
 }
 
 /// The notice for entries that are committed without any running node knowing it yet.

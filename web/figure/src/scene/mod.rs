@@ -9,6 +9,7 @@
 
 pub mod arrange;
 pub mod board;
+pub mod columns;
 pub mod geometry;
 pub mod glyph;
 pub mod lanes;

@@ -1,6 +1,6 @@
 //! The layout of the log table.
 //!
-//! Each node has a row and each log index a column. The table shows the latest columns that fit. Markers show the
+//! Each node has a row, and `columns` decides which log indexes have a column of their own. Markers show the
 //! leader's nextIndex and matchIndex for each follower. *Committed* means that the node knows of the commit; *decided*
 //! means that the oracle does.
 
@@ -11,18 +11,20 @@ use quorumscope_core::record::TransferProgress;
 use quorumscope_core::small_sort;
 use quorumscope_core::types::{LogIndex, NodeId, Term};
 use quorumscope_lab::trace::members::MemberStatus;
-use quorumscope_lab::trace::view_model::RingStyle;
+use quorumscope_lab::trace::snapshots::SnapshotContents;
+use quorumscope_lab::trace::view_model::{NodeLog, RingStyle, ShownValue};
 use quorumscope_lab::view::{Liveness, NodeView, View};
 
-use super::ring::{find_conflict, hue_in};
+use super::columns::{Column, Divergence, Extent};
+use super::ring::hue_in;
 
 /// The contents of the log table.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Table {
-    /// The indices shown, oldest first.
-    pub columns: Vec<LogIndex>,
-    /// The index at which honest nodes have committed different entries, if any.
-    pub differs: Option<LogIndex>,
+    /// The columns, oldest first.
+    pub columns: Vec<Column>,
+    /// The indexes at which the logs diverge.
+    pub divergence: Divergence,
     /// For each column, whether the oracle counts it as committed.
     pub decided: Vec<bool>,
     /// The first and last index that are committed without any running node knowing it yet.
@@ -48,6 +50,8 @@ pub struct Row {
     pub compacted: (u64, LogIndex),
     /// The last index that the node's snapshot covers; 0 if the node has none.
     pub snapshot: LogIndex,
+    /// The state in the snapshot, if it is known.
+    pub contents: Option<SnapshotContents>,
     /// The number of columns that the snapshot covers although the log retains their entries.
     pub retained: u64,
     /// A snapshot that is being transferred to the node.
@@ -67,11 +71,13 @@ pub struct IncomingSnapshot {
     pub transfer: TransferProgress,
 }
 
-/// One index of one node's log.
+/// One column of one node's log.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Cell {
-    /// The entry, if there is one.
-    pub entry: Option<Arc<Entry>>,
+    /// The entry and its label, if the column is one index and the node has an entry there.
+    pub entry: Option<(Arc<Entry>, ShownValue)>,
+    /// The number of entries that the node holds in the column.
+    pub count: u64,
     /// Whether the node knows that the entry is committed.
     pub committed: bool,
     /// Whether the node has persisted the entry.
@@ -82,30 +88,34 @@ pub struct Cell {
     pub matched: bool,
 }
 
-/// Builds the table with at most `fit` columns. One column after the longest log is left empty for the next entry.
+/// Builds the table. `scroll` is as for [`Extent::columns`].
 #[must_use]
-pub fn table(view: &View, fit: u64) -> Table {
-    let longest = view.nodes.values().map(|node| node.last_index().0).max().unwrap_or(0);
-    let fit = fit.max(1);
-    let last = (longest + 1).max(fit);
-    let columns: Vec<LogIndex> = (last - fit + 1..=last).map(LogIndex).collect();
+pub fn table(view: &View, extent: Extent, scroll: Option<LogIndex>) -> Table {
+    let divergence = Divergence::of(view);
+    let columns = extent.columns(divergence, scroll);
     // Use the leader with the highest term, because a deposed leader may not have stepped down yet.
     let leads = view.leader();
     let leader = leads.and_then(|leader| view.nodes.get(&leader));
     let members = view.members();
     let rows = view.nodes.iter().map(|(id, node)| {
         let progress = leader.and_then(|leader| leader.status.progress.iter().find(|progress| progress.node == *id));
-        let compacted = columns.iter().filter(|index| **index <= node.base.index).count();
-        let cells = columns.iter().skip(compacted).map(|index| Cell {
-            entry: node.entry(*index).cloned(),
-            committed: *index <= node.status.commit || (!up(node) && was_committed(view, node, *index)),
-            durable: *index <= node.durable,
-            next: progress.is_some_and(|progress| progress.next == *index),
-            matched: progress.is_some_and(|progress| progress.matched == *index),
+        let log = NodeLog::new(view, node);
+        let compacted = columns.iter().filter(|column| column.last() <= node.base.index).count();
+        let cells = columns.iter().skip(compacted).map(|column| {
+            let index = column.first();
+            let entry = if *column == Column::Index(index) { node.entry(index) } else { None };
+            Cell {
+                entry: entry.map(|entry| (Arc::clone(entry), log.value(entry.borrowed()))),
+                count: column.last().min(node.last_index()).0.saturating_sub(index.previous().max(node.base.index).0),
+                committed: log.is_committed(index),
+                durable: index <= node.durable,
+                next: progress.is_some_and(|progress| progress.next == index),
+                matched: progress.is_some_and(|progress| progress.matched == index),
+            }
         });
         let fetched = || node.status.detail.as_deref().filter(|_| up(node))?.transfer();
         let transfer = progress.and_then(|progress| progress.snapshot).or_else(fetched);
-        let snapshot = node.snapshot.as_ref().map_or(node.base.index, |meta| meta.index.max(node.base.index));
+        let snapshot = node.snapshot.as_ref().map_or(LogIndex::ZERO, |meta| meta.index);
         Row {
             node: *id,
             up: up(node),
@@ -116,15 +126,16 @@ pub fn table(view: &View, fit: u64) -> Table {
             commit: node.status.commit,
             compacted: (compacted as u64, node.base.index),
             snapshot,
-            retained: columns.iter().skip(compacted).filter(|index| **index <= snapshot).count() as u64,
+            contents: view.snapshots.of_node(node).cloned(),
+            retained: columns.iter().skip(compacted).filter(|column| column.last() <= snapshot).count() as u64,
             arriving: transfer.and_then(|transfer| arriving(transfer, node, columns.get(compacted..)?)),
             cells: cells.collect(),
         }
     });
     Table {
         rows: rows.collect(),
-        differs: find_conflict(view).map(|conflict| conflict.index),
-        decided: columns.iter().map(|index| view.decided.contains_key(index)).collect(),
+        divergence,
+        decided: columns.iter().map(|column| view.decided.contains_key(&column.last())).collect(),
         unknown: unknown(view),
         columns,
     }
@@ -136,20 +147,14 @@ fn unknown(view: &View) -> Option<(LogIndex, LogIndex)> {
     view.decided.last().map(|(last, _)| (known.next(), *last)).filter(|(first, last)| first <= last)
 }
 
-fn arriving(transfer: TransferProgress, node: &NodeView, columns: &[LogIndex]) -> Option<IncomingSnapshot> {
-    let after = columns.iter().filter(|index| **index <= node.last_index()).count();
-    let cells = columns.iter().skip(after).filter(|index| **index <= transfer.index).count();
+fn arriving(transfer: TransferProgress, node: &NodeView, columns: &[Column]) -> Option<IncomingSnapshot> {
+    let after = columns.iter().filter(|column| column.first() <= node.last_index()).count();
+    let cells = columns.iter().skip(after).filter(|column| column.first() <= transfer.index).count();
     (cells > 0).then_some(IncomingSnapshot { after, cells, transfer })
 }
 
 fn up(node: &NodeView) -> bool {
     matches!(node.liveness, Liveness::Up | Liveness::Paused)
-}
-
-/// Asks the oracle whether an entry in a stopped node's durable log is committed, since the node has no commit index.
-fn was_committed(view: &View, node: &NodeView, index: LogIndex) -> bool {
-    let decided = view.decided.get(&index);
-    decided.is_some() && decided.copied() == node.term_at(index)
 }
 
 /// The terms that occur in any log or are a node's current term, for the legend.
@@ -193,6 +198,10 @@ mod tests {
         assert_eq!(legend_terms(&view, 2), [Term(10), Term(11)]);
     }
 
+    fn table(view: &View, fit: u64) -> Table {
+        super::table(view, Extent::new(view, fit), None)
+    }
+
     fn view(length: u64, commit: u64) -> View {
         let entry = |index| {
             Arc::new(Entry {
@@ -218,7 +227,7 @@ mod tests {
     #[test]
     fn short_log_starts_at_first_column() {
         let table = table(&view(3, 2), 10);
-        assert_eq!(table.columns.first(), Some(&LogIndex(1)));
+        assert_eq!(table.columns.first(), Some(&Column::Index(LogIndex(1))));
         assert_eq!(table.columns.len(), 10);
         assert_eq!(table.rows[0].cells.iter().filter(|cell| cell.entry.is_some()).count(), 3);
         assert_eq!(table.rows[0].cells.iter().filter(|cell| cell.committed && cell.entry.is_some()).count(), 2);
@@ -227,7 +236,7 @@ mod tests {
     #[test]
     fn long_log_shows_tail_and_empty_column() {
         let table = table(&view(30, 30), 10);
-        assert_eq!(table.columns.last(), Some(&LogIndex(31)));
+        assert_eq!(table.columns.last(), Some(&Column::Index(LogIndex(31))));
         assert!(table.rows[0].cells[9].entry.is_none());
         assert!(table.rows[0].cells[8].entry.is_some());
     }
@@ -245,7 +254,7 @@ mod tests {
         node.base = LogBase { index: LogIndex(4), term: Term(1) };
         let row = table(&view, 10).rows.remove(0);
         assert_eq!((row.compacted, row.cells.len()), ((4, LogIndex(4)), 6));
-        assert_eq!(row.cells[0].entry.as_ref().map(|entry| entry.index), Some(LogIndex(5)));
+        assert_eq!(row.cells[0].entry.as_ref().map(|(entry, _)| entry.index), Some(LogIndex(5)));
     }
 
     #[test]

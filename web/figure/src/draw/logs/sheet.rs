@@ -1,8 +1,14 @@
 //! The geometry of the log table.
 
+use core::ops::RangeInclusive;
+
+use quorumscope_core::entry::EntryKind;
+use quorumscope_core::types::LogIndex;
 use quorumscope_lab::view::View;
 
+use crate::draw::cell::{self, CellStyle};
 use crate::draw::text_fit::{LEADING, SMALL};
+use crate::scene::columns::{Divergence, Extent, unfolded_count};
 use crate::scene::geometry::Point;
 use crate::scene::layout::Size;
 use crate::scene::table::{self, Table};
@@ -17,6 +23,12 @@ const LARGE_PITCH: f64 = 44.0;
 const MAX_PITCH: f64 = 112.0;
 /// The minimum column width, and that of large cells in a narrow panel.
 const MIN_COLUMN: (f64, f64) = (68.0, 42.0);
+/// The minimum column width of small and of large cells, if that avoids folding.
+const TIGHT_COLUMN: (f64, f64) = (58.0, 42.0);
+/// The minimum column width if the logs hold only no-ops, so that the terms suffice, as in Figure 7 of the Raft paper.
+const TERM_COLUMN: f64 = 22.0;
+/// The space to the right of the last column.
+const RIGHT_MARGIN: f64 = 6.0;
 /// Below this width a panel is narrow.
 const NARROW: f64 = 520.0;
 /// The column counts that a growing log passes through, so that the cells do not shrink with every new entry.
@@ -50,6 +62,62 @@ pub(super) fn is_large(view: &View, size: Size) -> bool {
     large_pitch(view, size) >= LARGE_PITCH
 }
 
+fn gutter(view: &View, size: Size) -> f64 {
+    match (is_large(view, size), size.width < 420.0) {
+        (true, _) => (large_pitch(view, size) * 1.05).max(84.0),
+        (false, true) => 52.0,
+        (false, false) => 92.0,
+    }
+}
+
+/// Decides how many columns a panel of this size has.
+fn extent(view: &View, size: Size) -> Extent {
+    let is_large = is_large(view, size);
+    let width = size.width - gutter(view, size) - RIGHT_MARGIN;
+    let needed = unfolded_count(view);
+    let most = (width / if is_large && size.width < NARROW { MIN_COLUMN.1 } else { MIN_COLUMN.0 }) as u64;
+    let has_only_terms = view.nodes.values().flat_map(|node| &node.log).all(|entry| entry.kind == EntryKind::NoOp)
+        && view.nodes.values().all(|node| node.snapshot.is_none());
+    let tight = match (has_only_terms, is_large) {
+        (true, _) => TERM_COLUMN,
+        (false, true) => TIGHT_COLUMN.1,
+        (false, false) => TIGHT_COLUMN.0,
+    };
+    if needed > most && needed <= MAX_COLUMNS.min((width / tight) as u64) {
+        return Extent::new(view, needed);
+    }
+    let widest = if is_large { large_pitch(view, size) * 2.0 } else { PITCH * 5.0 };
+    // One column after the longest log stays empty for the next entry.
+    let wanted = (needed + 1).max((width / widest).ceil() as u64);
+    let columns = COLUMN_STEPS.into_iter().find(|step| *step >= wanted).unwrap_or(MAX_COLUMNS);
+    Extent::new(view, columns.min(most).max(3))
+}
+
+/// The indexes to which a table of this size can scroll; `None` if it shows them all.
+#[must_use]
+pub fn scroll_range(view: &View, size: Size) -> Option<RangeInclusive<u64>> {
+    let extent = extent(view, size);
+    extent.is_folded().then_some(extent.first..=extent.last)
+}
+
+/// Moves a scroll position by `steps` indexes, and further until the table changes. Negative steps lead to older
+/// entries. The position `None` follows the end of the longest log.
+#[must_use]
+pub fn scrolled(view: &View, size: Size, scroll: Option<LogIndex>, steps: i64) -> Option<LogIndex> {
+    let extent = extent(view, size);
+    if steps == 0 || !extent.is_folded() {
+        return scroll;
+    }
+    let divergence = Divergence::of(view);
+    let before = extent.columns(divergence, scroll);
+    let start = scroll.map_or(extent.last, |index| index.0.clamp(extent.first, extent.last));
+    let mut index = start.saturating_add_signed(steps).max(extent.first);
+    while extent.first < index && index < extent.last && extent.columns(divergence, Some(LogIndex(index))) == before {
+        index = index.saturating_add_signed(steps.signum());
+    }
+    (index < extent.last).then_some(LogIndex(index))
+}
+
 /// A log table and its dimensions in pixels.
 pub(super) struct Sheet {
     pub table: Table,
@@ -71,7 +139,7 @@ pub(super) struct Sheet {
 }
 
 impl Sheet {
-    pub fn new(view: &View, size: Size) -> Self {
+    pub fn new(view: &View, size: Size, scroll: Option<LogIndex>) -> Self {
         let rows = view.nodes.len().max(1) as f64;
         let is_narrow = size.width < NARROW;
         let is_large = is_large(view, size);
@@ -79,18 +147,9 @@ impl Sheet {
         let legend_lines = if is_large || is_narrow { 2 } else { 1 };
         let spare = size.height - head - footer_height(legend_lines);
         let pitch = if is_large { large_pitch(view, size) } else { (spare / rows).clamp(2.0, LARGE_PITCH) };
-        let gutter = match (is_large, size.width < 420.0) {
-            (true, _) => (pitch * 1.05).max(84.0),
-            (false, true) => 52.0,
-            (false, false) => 92.0,
-        };
-        let width = size.width - gutter - 6.0;
-        let most = (width / if is_large && is_narrow { MIN_COLUMN.1 } else { MIN_COLUMN.0 }) as u64;
-        let least = (width / (pitch * if is_large { 2.0 } else { 5.0 })).ceil() as u64;
-        // One column after the longest log stays empty for the next entry.
-        let needed = view.nodes.values().map(|node| node.last_index().0.saturating_add(1)).fold(least, u64::max);
-        let columns = COLUMN_STEPS.into_iter().find(|step| *step >= needed).unwrap_or(MAX_COLUMNS);
-        let table = table::table(view, columns.min(most).max(3));
+        let gutter = gutter(view, size);
+        let width = size.width - gutter - RIGHT_MARGIN;
+        let table = table::table(view, extent(view, size), scroll);
         let column = width / table.columns.len() as f64;
         let top = ((spare - pitch * rows) / 2.0).max(0.0);
         Self { table, era: view.era(), is_large, top, head, gutter, column, pitch, legend_lines }
@@ -103,7 +162,7 @@ impl Sheet {
 
     /// The horizontal gap between two cells.
     pub fn gap(&self) -> f64 {
-        (self.column * 0.07).clamp(5.0, 9.0)
+        (self.column * 0.07).clamp(4.0, 9.0)
     }
 
     /// The width and height of `count` adjacent cells.
@@ -116,8 +175,15 @@ impl Sheet {
         (self.pitch * 0.68).min((self.pitch * 0.42).min(self.column / 7.0).clamp(SMALL, 16.0))
     }
 
+    pub fn style(&self) -> CellStyle {
+        let (width, height) = self.cells(1);
+        let letters =
+            if self.is_large { (height * 0.3).min((width * 0.26).clamp(12.0, 24.0)) } else { self.font_size() };
+        CellStyle { era: Some(self.era), letters }
+    }
+
     /// The factor by which outlines are thicker than those of a small cell.
     pub fn weight(&self) -> f64 {
-        (self.pitch / 50.0).clamp(1.0, 1.7)
+        cell::weight(self.cells(1).1)
     }
 }

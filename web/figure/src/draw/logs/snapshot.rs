@@ -9,15 +9,13 @@ use quorumscope_core::types::LogIndex;
 
 use super::sheet::Sheet;
 use crate::draw::board::described;
+use crate::draw::cell::Block;
 use crate::draw::text_fit::{first_fit, label};
 use crate::draw::wording;
 use crate::scene::geometry::Point;
 use crate::scene::table::Row;
-use crate::shape::colour::{BACKGROUND, FAINT, FOREGROUND, MUTED, SOFT};
-use crate::shape::{Paint, Shape, fill, font, stroke, tint};
-
-/// A block's upper left corner and its size.
-pub(super) type Block = (Point, (f64, f64));
+use crate::shape::colour::{FAINT, FOREGROUND, MUTED, SOFT};
+use crate::shape::{Paint, Shape, font, stroke, tint};
 
 /// The outline around a snapshot and the retained entries that it covers.
 pub(super) fn outline() -> Paint {
@@ -27,14 +25,15 @@ pub(super) fn outline() -> Paint {
 /// Places a block at the end of `columns`. It is two columns wide, or wider if its text needs that.
 fn place(sheet: &Sheet, number: usize, columns: Range<usize>) -> Block {
     let (span, height) = sheet.cells(columns.len());
-    let text = if sheet.is_large { 0.0 } else { sheet.font_size() * 15.0 };
+    let text = sheet.style().letters * if sheet.is_large { 11.0 } else { 19.0 };
     let width = sheet.cells(2).0.max(text).min(span);
     (sheet.corner(number, columns.start).moved(span - width, 0.0), (width, height))
 }
 
 /// The block of the node's own snapshot, if that has replaced a visible column.
 pub(super) fn stored_block(sheet: &Sheet, row: &Row, number: usize) -> Option<Block> {
-    (row.compacted.0 > 0).then(|| place(sheet, number, 0..row.compacted.0 as usize))
+    let has_block = row.snapshot.max(row.compacted.1) > LogIndex::ZERO;
+    (has_block && row.compacted.0 > 0).then(|| place(sheet, number, 0..row.compacted.0 as usize))
 }
 
 /// The block that a snapshot in transit will fill.
@@ -44,31 +43,17 @@ pub(super) fn arriving_block(sheet: &Sheet, row: &Row, number: usize) -> Option<
     Some(place(sheet, number, first..first + arriving.cells))
 }
 
-/// Draws a block that names the entries which the snapshot covers.
-pub(super) fn block(sheet: &Sheet, (corner, size): Block, through: LogIndex) -> Vec<Shape> {
-    let (middle, room) = (corner.moved(size.0 / 2.0, size.1 / 2.0), size.0 - 6.0);
-    let mut shapes = vec![Shape::rect(corner, size, 4.0 * sheet.weight(), fill(SOFT))];
-    let [both, entries, range] = wording::covers(through);
-    if sheet.is_large {
-        let title = font(BACKGROUND, (size.1 * 0.3).min(size.0 / 6.5).min(24.0)).bold();
-        let below = font(BACKGROUND, (title.size * 0.8).max(10.5));
-        let name = if title.size < 10.0 { "" } else { wording::SNAPSHOT };
-        shapes.push(label(middle.moved(0.0, -size.1 * 0.17), name, title));
-        shapes.push(label(middle.moved(0.0, size.1 * 0.22), first_fit([entries, range], below, room), below));
-    } else {
-        let font = font(BACKGROUND, sheet.font_size());
-        shapes.push(label(middle, first_fit([both, entries, range], font, room), font));
-    }
-    shapes
-}
-
 /// Draws the node's snapshot, if it covers a visible column.
 pub(super) fn stored(sheet: &Sheet, row: &Row, number: usize) -> Option<Shape> {
     let (start, place) = (sheet.corner(number, 0), stored_block(sheet, row, number));
     let mut shapes = Vec::new();
     if let Some(place) = place {
+        // A live node reports only the end of a long log.
+        if row.snapshot < row.compacted.1 {
+            return Some(sheet.style().snapshot(&wording::unrecorded(row.compacted.1), None, place).label());
+        }
         shapes.extend(discarded(sheet, start, place, row.compacted.1));
-        shapes.extend(block(sheet, place, row.snapshot));
+        shapes.push(sheet.style().snapshot(&wording::covers(row.snapshot), row.contents.as_ref(), place).label());
     }
     if row.retained > 0 {
         let left = place.map_or(start, |(corner, _)| corner);
@@ -76,7 +61,7 @@ pub(super) fn stored(sheet: &Sheet, row: &Row, number: usize) -> Option<Shape> {
         let size = (start.x + span - left.x + 4.0, height + 4.0);
         shapes.push(Shape::rect(left.moved(-2.0, -2.0), size, 4.0 * sheet.weight() + 1.5, outline()));
     }
-    let text = wording::snapshot(row.snapshot, row.compacted.1);
+    let text = wording::snapshot(row.snapshot, row.compacted.1, row.contents.as_ref());
     (!shapes.is_empty()).then(|| described(Shape::group(shapes).class("compacted"), text))
 }
 

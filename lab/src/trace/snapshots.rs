@@ -1,0 +1,172 @@
+//! The contents of the nodes' snapshots.
+//!
+//! Records carry a snapshot's digest, but not its data. When a node writes a snapshot, the fold replays the entries
+//! since an earlier one, and keeps the result only if the digests match. The contents stay unknown if entries were not
+//! recorded, if the state is large, or if the state machine is an application's.
+
+use std::sync::Arc;
+
+use quorumscope_core::entry::{Entry, EntryKind};
+use quorumscope_core::machine::any::{AnyMachine, MachineKind};
+use quorumscope_core::machine::kv::{KeyValue, ListRequest};
+use quorumscope_core::machine::session::Sessions;
+use quorumscope_core::snapshot::SnapshotMeta;
+use quorumscope_core::types::{Digest, LogIndex, NodeId};
+
+use super::state::{MAX_REPLAYED, first_command, replay};
+use super::view_model::shortened;
+use crate::sim::MachineSetup;
+use crate::text::text;
+use crate::view::{NodeView, View};
+
+/// The maximum size in bytes of a state, and of the commands between two snapshots. A replay must fit into a frame.
+const MAX_BYTES: usize = 512 << 10;
+/// The number of recent snapshots that are kept even if no node stores them, because they may be in flight.
+const RECENT: usize = 8;
+/// The maximum number of sessions that are assumed to be open from the start.
+const MAX_OPEN_SESSIONS: u64 = 256;
+/// The maximum number of values that are listed for a snapshot.
+const MAX_VALUES: usize = 12;
+/// The maximum length of a listed value with its name, in characters.
+const MAX_LABEL: usize = 24;
+
+/// The state that a snapshot contains, without the sessions.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct SnapshotContents {
+    /// The first values with their names: `x=3`.
+    pub values: Vec<String>,
+    /// The number of further values.
+    pub more: usize,
+}
+
+/// The snapshots that a view has rebuilt, oldest first. All caches compare equal, because the digests in a view
+/// already determine the contents.
+#[derive(Clone, Debug, Default)]
+pub struct SnapshotCache(Vec<Arc<RebuiltSnapshot>>);
+
+#[derive(Debug)]
+struct RebuiltSnapshot {
+    index: LogIndex,
+    digest: Digest,
+    /// The full state, even if the snapshot is an edge's.
+    state: Sessions<AnyMachine>,
+    contents: SnapshotContents,
+}
+
+impl RebuiltSnapshot {
+    fn matches(&self, meta: &SnapshotMeta) -> bool {
+        self.index == meta.index && self.digest == meta.digest
+    }
+}
+
+impl PartialEq for SnapshotCache {
+    fn eq(&self, _: &Self) -> bool {
+        true
+    }
+}
+
+impl SnapshotCache {
+    /// The contents of the snapshot with this digest, if they are known.
+    #[must_use]
+    pub fn contents(&self, digest: Digest) -> Option<&SnapshotContents> {
+        self.0.iter().find(|known| known.digest == digest).map(|known| &known.contents)
+    }
+
+    /// The contents of the node's newest snapshot, if they are known.
+    #[must_use]
+    pub fn of_node(&self, node: &NodeView) -> Option<&SnapshotContents> {
+        self.contents(node.snapshot.as_ref()?.digest)
+    }
+}
+
+impl View {
+    /// Caches the contents of a snapshot of node `id`. Must be called before the node's log is compacted.
+    pub(super) fn cache_snapshot(&mut self, id: NodeId, meta: &SnapshotMeta) {
+        if self.snapshots.0.iter().any(|known| known.matches(meta)) {
+            return;
+        }
+        let Some(rebuilt) = self.rebuild_snapshot(id, meta) else { return };
+        let cache = &mut self.snapshots.0;
+        cache.push(Arc::new(rebuilt));
+        let stored = || self.nodes.values().flat_map(|node| node.snapshot.iter().chain(&node.stored_snapshot));
+        let mut older = cache.iter().take(cache.len().saturating_sub(RECENT));
+        if let Some(unused) = older.position(|known| !stored().any(|meta| known.matches(meta))) {
+            cache.remove(unused);
+        }
+    }
+
+    fn rebuild_snapshot(&self, id: NodeId, meta: &SnapshotMeta) -> Option<RebuiltSnapshot> {
+        let node = self.nodes.get(&id)?;
+        let earlier = self.snapshots.0.iter().filter(|known| known.index <= meta.index).max_by_key(|known| known.index);
+        let start = earlier.map_or(0, |earlier| earlier.index.0);
+        if meta.index.0 - start > MAX_REPLAYED.0 {
+            return None;
+        }
+        let mut entries = Vec::new();
+        for previous in start..meta.index.0 {
+            entries.push(self.applied_entry(node, LogIndex(previous + 1))?);
+        }
+        if entries.iter().map(|entry| entry.payload.len()).sum::<usize>() > MAX_BYTES {
+            return None;
+        }
+        let members = self.members_at(node);
+        let edge = meta.membership.edge(id).or(members.edge(id));
+        let verify = |mut state: Sessions<AnyMachine>| {
+            replay(&mut state, &entries);
+            let mut held = edge.map_or_else(|| state.clone(), |edge| state.project(&edge.ranges));
+            let is_same =
+                held.digest() == meta.digest || held.checkpoint().is_some_and(|tree| tree.digest() == meta.digest);
+            if !is_same || state.snapshot().len() > MAX_BYTES {
+                return None;
+            }
+            Some(RebuiltSnapshot { index: meta.index, digest: meta.digest, contents: list(held.machine()), state })
+        };
+        if let Some(earlier) = earlier {
+            return verify(earlier.state.clone());
+        }
+        // Records do not describe the initial state, so the digest decides between the candidates.
+        let command = first_command(&entries);
+        for kind in MachineKind::ALL {
+            if command.as_ref().is_some_and(|(command, _)| command.kind() != Some(kind)) {
+                continue;
+            }
+            // Only simulated clients start with a session, and their ids are small.
+            let last_client = self.clients.keys().copied().filter(|client| client.0 <= MAX_OPEN_SESSIONS).max();
+            for open_sessions in [None, last_client] {
+                if let Some(rebuilt) = verify(MachineSetup { kind, session_timeout: None, open_sessions }.empty()) {
+                    return Some(rebuilt);
+                }
+            }
+        }
+        None
+    }
+
+    /// The entry that `node` has applied at `index`. An edge lacks some commands, which the other logs provide.
+    fn applied_entry(&self, node: &NodeView, index: LogIndex) -> Option<Arc<Entry>> {
+        let others = self.nodes.values().filter(|other| index <= other.status.commit);
+        let mut entries = core::iter::once(node).chain(others).filter_map(|holder| holder.entry(index));
+        entries.find(|entry| entry.kind != EntryKind::Elided).cloned()
+    }
+}
+
+fn list(machine: &AnyMachine) -> SnapshotContents {
+    let rows = machine.rows();
+    // The rows omit values that are not text.
+    let count = if let AnyMachine::Kv(store) = machine { key_count(store) } else { rows.len() };
+    let label = |(name, value): (String, String)| shortened(&text!("{name}={value}", name, value), MAX_LABEL);
+    let values: Vec<String> = rows.into_iter().take(MAX_VALUES).map(label).collect();
+    SnapshotContents { more: count - values.len(), values }
+}
+
+fn key_count(store: &KeyValue) -> usize {
+    let mut request = ListRequest { prefix: String::new(), after: None, limit: u32::MAX };
+    let mut count = 0;
+    loop {
+        let mut page = store.list(&request);
+        count += page.items.len();
+        if !page.more {
+            return count;
+        }
+        request.after = page.items.pop().map(|(key, _)| key);
+    }
+}

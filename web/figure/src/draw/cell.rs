@@ -1,0 +1,181 @@
+//! Draws a log entry and a snapshot. The log table, the tails beside the nodes and the messages share these drawings.
+//!
+//! An entry has the colour of its term, and fills as it becomes safer: it is dotted in memory, dashed until it is
+//! committed, and then solid. A cell that is high enough has two lines.
+
+use quorumscope_core::record::Endpoint;
+use quorumscope_lab::trace::snapshots::SnapshotContents;
+use quorumscope_lab::trace::view_model::{MessageDisplay, ShownValue};
+use quorumscope_lab::view::{MessageView, View};
+
+use super::text_fit::{first_fit, shrunk};
+use super::{lanes, wording};
+use crate::scene::geometry::Point;
+use crate::shape::colour::{BACKGROUND, SOFT};
+use crate::shape::{Colour, Font, Paint, Shape, fill, font, stroke, tint};
+
+/// The height of a cell with one line, in multiples of its font size.
+pub(super) const CELL_HEIGHT: f64 = 1.8;
+/// From this height on, in multiples of its font size, a cell has two lines.
+pub(super) const TWO_LINES: f64 = 2.8;
+/// The size of the term relative to the value, on one line.
+const TERM_SIZE: f64 = 0.8;
+/// The space around and between the texts, in multiples of the font size.
+const PADDING: f64 = 0.28;
+
+/// A cell's upper left corner, and its width and height in pixels.
+pub(super) type Block = (Point, (f64, f64));
+
+/// How safe an entry is, as far as its holder knows.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Stage {
+    InMemory,
+    Uncommitted,
+    Committed,
+}
+
+impl Stage {
+    /// The paint of a cell whose outline is `weight` times the usual one.
+    pub fn paint(self, hue: Colour, weight: f64) -> Paint {
+        match self {
+            Self::InMemory => stroke(hue, 1.3 * weight).dashed(0.1, 3.4 * weight),
+            Self::Uncommitted => tint(hue, 0.14).stroke(hue, 1.4 * weight).dashed(3.5 * weight, 3.5 * weight),
+            Self::Committed => fill(hue).stroke(hue, 1.0),
+        }
+    }
+}
+
+/// The text style of cells.
+#[derive(Clone, Copy)]
+pub(super) struct CellStyle {
+    /// The protocol's word for a term. `None` omits the terms, for a lesson that has not introduced them.
+    pub era: Option<&'static str>,
+    /// The font size in pixels. A text shrinks if its cell is too narrow.
+    pub letters: f64,
+}
+
+impl CellStyle {
+    /// The width in pixels that `value` needs on one line.
+    pub fn width(self, value: &ShownValue) -> f64 {
+        let [_, term] = self.term(value);
+        let text = self.value_font(value, SOFT).width(wording::value(value));
+        self.indent(&term) + text + 2.0 * PADDING * self.letters
+    }
+
+    /// Draws an entry that hides whatever lies behind it.
+    pub fn entry(self, value: &ShownValue, stage: Stage, block: Block) -> Shape {
+        let mut shapes = vec![plate(block, fill(BACKGROUND))];
+        shapes.extend(self.parts(value, stage, block));
+        Shape::group(shapes).class("value").class_if(stage == Stage::Committed, "committed")
+    }
+
+    /// Draws an entry's box, and its texts.
+    pub fn parts(self, value: &ShownValue, stage: Stage, block: Block) -> [Shape; 2] {
+        let (corner, (width, height)) = block;
+        let hue = value.term.map_or(SOFT, lanes::colour);
+        let colour = if stage == Stage::Committed { BACKGROUND } else { hue };
+        let padding = PADDING * self.letters;
+        let [long_term, term] = self.term(value);
+        let has_two_lines = height >= TWO_LINES * self.letters;
+        let indent = if has_two_lines { 0.0 } else { self.indent(&term) };
+        let space = width - indent - padding * 1.5;
+        let value_font = shrunk(wording::value(value), self.value_font(value, colour), space);
+        let text = value_font.fit(wording::value(value), space);
+
+        let middle = corner.moved(width / 2.0, height / 2.0);
+        let term_font = font(colour, self.letters);
+        let term = if text.is_empty() {
+            fitted(middle, &term, term_font.bold(), width - 2.0)
+        } else if has_two_lines {
+            let term = if term_font.width(&long_term) <= space { long_term } else { term };
+            fitted(middle.moved(0.0, -height * 0.19), &term, term_font, space)
+        } else {
+            line(
+                corner.moved(f64::midpoint(indent, padding), height / 2.0),
+                term,
+                font(colour, self.letters * TERM_SIZE),
+            )
+        };
+        let at = middle.moved(indent / 2.0, if has_two_lines { height * 0.19 } else { 0.0 });
+        let texts = vec![term.class("entry-term"), line(at, text, value_font).class("what")];
+        [plate(block, stage.paint(hue, weight(height))), Shape::group(texts)]
+    }
+
+    /// Draws a snapshot with as much of its state as fits. `titles` are its names, longest first.
+    pub fn snapshot(self, titles: &[String], contents: Option<&SnapshotContents>, block: Block) -> Shape {
+        let (corner, (width, height)) = block;
+        let middle = corner.moved(width / 2.0, height / 2.0);
+        let space = width - 6.0;
+        let title_font = font(BACKGROUND, (self.letters * TERM_SIZE).max(self.letters.min(10.0)));
+        let title = |space: f64| first_fit(titles.iter().cloned(), title_font, space);
+        let bold = font(BACKGROUND, self.letters).bold();
+        let smallest = Font { size: title_font.size, ..bold };
+        let state =
+            contents.map(|contents| first_fit(wording::contents(contents), smallest, space)).unwrap_or_default();
+        let state_font = shrunk(&state, bold, space);
+
+        let mut shapes = vec![plate(block, fill(SOFT))];
+        if state.is_empty() {
+            shapes.push(line(middle, title(space), title_font));
+        } else if height >= TWO_LINES * self.letters {
+            shapes.push(line(middle.moved(0.0, -height * 0.21), title(space), title_font));
+            shapes.push(line(middle.moved(0.0, height * 0.18), state, state_font));
+        } else {
+            let taken = state_font.width(&state) + self.letters / 2.0;
+            let title = title(space - taken);
+            let indent = if title.is_empty() { 0.0 } else { title_font.width(&title) + self.letters / 2.0 };
+            shapes.push(line(middle.moved(-taken / 2.0, 0.0), title, title_font));
+            shapes.push(line(middle.moved(indent / 2.0, 0.0), state, state_font));
+        }
+        Shape::group(shapes).test("snapshot-block")
+    }
+
+    /// The term in a long and a short form: `term 3` and `t3`.
+    fn term(self, value: &ShownValue) -> [String; 2] {
+        let forms = |(era, term)| [wording::term(era, term), wording::short_term(era, term)];
+        self.era.zip(value.term).map(forms).unwrap_or_default()
+    }
+
+    /// The width in pixels that `term` takes from a cell with one line.
+    fn indent(self, term: &str) -> f64 {
+        if term.is_empty() { 0.0 } else { (font(SOFT, TERM_SIZE).width(term) + PADDING) * self.letters }
+    }
+
+    /// Only the first copy of a client's command is bold.
+    fn value_font(self, value: &ShownValue, colour: Colour) -> Font {
+        Font { bold: value.client.is_some() && value.retries == 0, ..font(colour, self.letters) }
+    }
+}
+
+/// The name and the state of the snapshot in a message. A Byzantine sender may have sent any data under the digest.
+pub(super) fn carried_snapshot<'a>(
+    view: &'a View,
+    message: &MessageView,
+    display: &MessageDisplay,
+) -> (&'static str, Option<&'a SnapshotContents>) {
+    let is_whole = display.chunk.is_some_and(|chunk| chunk.bytes >= chunk.total);
+    let title = if is_whole { wording::SNAPSHOT } else { wording::SNAPSHOT_PART };
+    if view.nodes.iter().any(|(id, node)| node.is_byzantine && Endpoint::Node(*id) == message.from) {
+        return (title, None);
+    }
+    (title, display.snapshot.and_then(|digest| view.snapshots.contents(digest)))
+}
+
+/// Draws the box of a cell.
+pub(super) fn plate((corner, size): Block, paint: Paint) -> Shape {
+    Shape::rect(corner, size, 4.0 * weight(size.1), paint)
+}
+
+/// The factor by which the outline of a cell of this height, in pixels, is thicker than that of a small one.
+pub(super) fn weight(height: f64) -> f64 {
+    (height / 41.0).clamp(1.0, 1.7)
+}
+
+fn fitted(middle: Point, text: &str, font: Font, max_width: f64) -> Shape {
+    let font = shrunk(text, font, max_width);
+    line(middle, font.fit(text, max_width), font)
+}
+
+fn line(middle: Point, text: String, font: Font) -> Shape {
+    Shape::text(middle.moved(0.0, font.size * 0.35), text, font)
+}

@@ -1,0 +1,100 @@
+//! Draws one column of one log: an entry with its markers and click target, or a folded range.
+
+use quorumscope_core::entry::EntryKind;
+use quorumscope_lab::trace::view_model;
+
+use super::sheet::Sheet;
+use crate::draw::cell::{Block, Stage, plate};
+use crate::draw::text_fit::{SMALL, first_fit, label};
+use crate::draw::{lanes, wording};
+use crate::scene::geometry::{FixedDecimal, Point};
+use crate::scene::table::{Cell, Row};
+use crate::shape::colour::{ACCENT, BACKGROUND, BAD, FOREGROUND, LINE, SOFT};
+use crate::shape::{Colour, Selection, Shape, fill, font, stroke, tint};
+
+pub(super) fn stage(cell: &Cell) -> Stage {
+    match (cell.durable, cell.committed) {
+        (false, _) => Stage::InMemory,
+        (true, false) => Stage::Uncommitted,
+        (true, true) => Stage::Committed,
+    }
+}
+
+/// Draws the cell in row `number` and `column`, with the leader's nextIndex and matchIndex markers.
+pub(super) fn draw(
+    cell: &Cell,
+    row: &Row,
+    sheet: &Sheet,
+    (number, column): (usize, usize),
+    selection: Option<Selection>,
+) -> Shape {
+    let (corner, size) = (sheet.corner(number, column), sheet.cells(1));
+    let (width, height) = size;
+    let mut shapes = Vec::new();
+    if cell.next {
+        let top = corner.moved(-sheet.gap() / 2.0, height * 0.1);
+        shapes.push(Shape::line(top, top.moved(0.0, height * 0.8), stroke(FOREGROUND, 2.0)));
+    }
+    let Some((entry, value)) = &cell.entry else {
+        if cell.count == 0 {
+            shapes.push(Shape::circle(corner.moved(width / 2.0, height / 2.0), 1.2 * sheet.weight(), fill(LINE)));
+        } else {
+            let is_agreed = sheet.table.divergence.first.is_none_or(|first| sheet.table.columns[column].last() < first);
+            shapes.push(fold(cell.count, is_agreed, (corner, size)));
+        }
+        return Shape::group(shapes);
+    };
+    let index = entry.index;
+    if cell.matched {
+        let below = corner.moved(4.0, height + sheet.pitch * 0.07 + 0.5);
+        shapes.push(Shape::path(format!("M{below}h{}", FixedDecimal(width - 8.0, 1)), stroke(SOFT, 1.8)));
+    }
+    let (display, this) = (view_model::entry(entry.borrowed()), Selection::Entry(row.node, index));
+    let [back, texts] = sheet.style().parts(value, stage(cell), (corner, size));
+    let differs = sheet.table.divergence.conflict == Some(index) && cell.committed;
+    let (term, state) = (wording::term(sheet.era, entry.term), wording::state(cell.committed, cell.durable));
+    let other = if differs {
+        wording::DIFFERS
+    } else if value.retries > 0 {
+        wording::REPEATS
+    } else {
+        ""
+    };
+    let name = format!("{}, index {}, {term}: {}, {state}{other}", row.node, index.0, display.label);
+    let round = 4.0 * sheet.weight();
+    let back = back.class("back").button(this, name, selection == Some(this));
+    shapes.push(back.with("data-stop", index.0.to_string()));
+    if entry.kind == EntryKind::Elided {
+        let colour = if stage(cell) == Stage::Committed { BACKGROUND } else { lanes::colour(entry.term) };
+        shapes.push(hatch(corner, size, colour));
+    }
+    let ring = |colour| {
+        let paint = stroke(colour, 2.0 * sheet.weight());
+        Shape::rect(corner.moved(-2.0, -2.0), (width + 4.0, height + 4.0), round + 1.5, paint)
+    };
+    shapes.extend((selection == Some(this)).then(|| ring(ACCENT)).or_else(|| differs.then(|| ring(BAD))));
+    shapes.push(texts.label().aria_hidden());
+    let shape = Shape::group(shapes).class("entry").class(if cell.committed { "committed" } else { "open" });
+    let shape = shape.class_if(!cell.durable, "in-memory").class_if(differs, "differs");
+    shape.selects(this).title(format!("{} · {term} · {state}{other}", display.text))
+}
+
+/// Draws the number of entries that a node holds in a folded range.
+fn fold(count: u64, is_agreed: bool, block: Block) -> Shape {
+    let (corner, (width, height)) = block;
+    let font = font(SOFT, SMALL.min(height * 0.8));
+    let text = first_fit(wording::folded(count, is_agreed), font, width - 2.0);
+    let paint = if is_agreed { tint(SOFT, 0.14) } else { stroke(LINE, 1.2) };
+    Shape::group(vec![plate(block, paint), label(corner.moved(width / 2.0, height / 2.0), text, font)]).test("fold")
+}
+
+/// Draws diagonal hatching inside a rectangle.
+fn hatch(corner: Point, (width, height): (f64, f64), colour: Colour) -> Shape {
+    let mut path = String::new();
+    for step in 1..((width + height) / 6.0) as u32 {
+        let reach = f64::from(step) * 6.0;
+        let (from, to) = ((reach - height).max(0.0), reach.min(width));
+        path += &format!("M{}L{}", corner.moved(from, reach - from), corner.moved(to, reach - to));
+    }
+    Shape::path(path, stroke(colour, 1.0).opacity(0.45))
+}

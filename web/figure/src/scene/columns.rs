@@ -1,0 +1,185 @@
+//! Chooses the columns of the log table.
+//!
+//! If the logs fit, each index has a column. Otherwise the table shows a window of indexes and those at which the logs
+//! diverge, and folds each range in between into one column.
+
+use quorumscope_core::entry::{Entry, EntryKind};
+use quorumscope_core::types::LogIndex;
+use quorumscope_lab::trace::members::MemberStatus;
+use quorumscope_lab::view::{NodeView, View};
+
+use super::ring::find_conflict;
+
+/// The fewest columns of a folded table: the snapshots, the window, the first divergence, and three folds around them.
+pub const MIN_FOLDED: u64 = 6;
+/// From this number of columns on, a folded table has two for the snapshots, and one for the next entry.
+const WIDE: u64 = 8;
+
+/// A column of the log table.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Column {
+    /// Space for the snapshots, before the first index.
+    Snapshot,
+    /// One index.
+    Index(LogIndex),
+    /// The first and the last of at least two indexes.
+    Fold(LogIndex, LogIndex),
+}
+
+impl Column {
+    /// The column's first index; 0 for the snapshots.
+    #[must_use]
+    pub fn first(self) -> LogIndex {
+        match self {
+            Self::Snapshot => LogIndex::ZERO,
+            Self::Index(first) | Self::Fold(first, _) => first,
+        }
+    }
+
+    /// The column's last index; 0 for the snapshots.
+    #[must_use]
+    pub fn last(self) -> LogIndex {
+        if let Self::Fold(_, last) = self { last } else { self.first() }
+    }
+}
+
+/// The indexes at which the logs diverge.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Divergence {
+    /// The first index at which a member lacks another node's entry, or holds a different one.
+    pub first: Option<LogIndex>,
+    /// The first index at which two nodes hold different entries.
+    pub mismatch: Option<LogIndex>,
+    /// The first index at which honest nodes have committed different entries.
+    pub conflict: Option<LogIndex>,
+}
+
+impl Divergence {
+    /// Compares the logs, in time proportional to their length.
+    #[must_use]
+    pub fn of(view: &View) -> Self {
+        // Payloads may be large, and only a fault makes them differ under the same header.
+        let has_fault = !view.violations.is_empty() || view.nodes.values().any(|node| node.is_byzantine);
+        let header = |entry: &Entry| (entry.term, entry.client, entry.number, entry.log_time);
+        let differs = |entry: &Entry| {
+            let Some(other) = view.nodes.values().find_map(|node| node.entry(entry.index)) else { return false };
+            let has_payloads = entry.kind != EntryKind::Elided && other.kind != EntryKind::Elided;
+            header(entry) != header(other) || has_fault && has_payloads && entry.payload != other.payload
+        };
+        let first_mismatch = |node: &NodeView| node.log.iter().find(|entry| differs(entry)).map(|entry| entry.index);
+        let mismatch = view.nodes.values().skip(1).filter_map(first_mismatch).min();
+
+        let members = view.members();
+        let last = longest(view);
+        let mut first = mismatch;
+        for (id, node) in view.nodes.iter() {
+            let status = view.member_status_in(*id, &members);
+            let is_idle = matches!(status, MemberStatus::Spare | MemberStatus::Standby | MemberStatus::Retired);
+            let missing = node.last_index().next();
+            if !is_idle && missing.0 <= last && first.is_none_or(|first| missing < first) {
+                first = Some(missing);
+            }
+        }
+        Self { first, mismatch, conflict: find_conflict(view).map(|conflict| conflict.index) }
+    }
+}
+
+/// The indexes that a table has to cover, and the columns that it has for them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Extent {
+    /// The first index. All nodes have discarded the earlier ones.
+    pub first: u64,
+    /// The last index of the longest log.
+    pub last: u64,
+    snapshot_columns: u64,
+    index_columns: u64,
+}
+
+impl Extent {
+    /// The extent of a table of `fit` columns, or of [`MIN_FOLDED`] if that is more and the logs do not fit.
+    #[must_use]
+    pub fn new(view: &View, fit: u64) -> Self {
+        let last = longest(view);
+        let needed = unfolded_count(view);
+        if needed <= fit {
+            let snapshot_columns = needed - last;
+            return Self { first: 1, last, snapshot_columns, index_columns: fit - snapshot_columns };
+        }
+        let has_snapshot = view.nodes.values().any(|node| node.snapshot.is_some() || node.base.index.0 > 0);
+        let snapshot_columns = if has_snapshot { 1 + u64::from(fit >= WIDE) } else { 0 };
+        let first = view.nodes.values().map(|node| node.base.index.0).min().unwrap_or(0) + 1;
+        Self { first, last, snapshot_columns, index_columns: fit.max(MIN_FOLDED) - snapshot_columns }
+    }
+
+    /// Whether there are more indexes than columns.
+    #[must_use]
+    pub fn is_folded(self) -> bool {
+        self.last + 1 - self.first > self.index_columns
+    }
+
+    /// Chooses the columns. The window ends at `scroll`, or else follows the end of the longest log.
+    #[must_use]
+    pub fn columns(self, divergence: Divergence, scroll: Option<LogIndex>) -> Vec<Column> {
+        let mut columns = vec![Column::Snapshot; self.snapshot_columns as usize];
+        if !self.is_folded() {
+            columns.extend((0..self.index_columns).map(|offset| Column::Index(LogIndex(self.first + offset))));
+            return columns;
+        }
+        let fit = self.snapshot_columns + self.index_columns;
+        columns.extend(span(self.first, self.last + u64::from(fit >= WIDE)));
+        let anchor = scroll.map_or(self.last, |index| index.0.clamp(self.first, self.last));
+        let mut show = |index: u64| unfold(&mut columns, index, fit as usize);
+
+        // The most important indexes come first, because later ones may find no space.
+        show(anchor);
+        for index in [divergence.first, divergence.conflict, divergence.mismatch].into_iter().flatten() {
+            show(index.0);
+        }
+        // The last entry that all nodes share.
+        if let Some(first) = divergence.first
+            && fit >= WIDE
+        {
+            show(first.previous().0);
+        }
+        for distance in 1..fit {
+            show(anchor.saturating_sub(distance));
+        }
+        for distance in 1..fit {
+            show(anchor + distance);
+        }
+        columns
+    }
+}
+
+/// The number of columns that show every index. A snapshot needs two of its own if it has not replaced as many entries.
+#[must_use]
+pub fn unfolded_count(view: &View) -> u64 {
+    let lacks_space = view.nodes.values().any(|node| node.snapshot.is_some() && node.base.index.0 < 2);
+    longest(view) + if lacks_space { 2 } else { 0 }
+}
+
+fn longest(view: &View) -> u64 {
+    view.nodes.values().map(|node| node.last_index().0).max().unwrap_or(0)
+}
+
+/// The column for the indexes from `first` to `last`, if there are any.
+fn span(first: u64, last: u64) -> Option<Column> {
+    match last.checked_sub(first)? {
+        0 => Some(Column::Index(LogIndex(first))),
+        _ => Some(Column::Fold(LogIndex(first), LogIndex(last))),
+    }
+}
+
+/// Gives `index` its own column, unless that makes more than `fit` columns.
+fn unfold(columns: &mut Vec<Column>, index: u64, fit: usize) {
+    let contains = |column: &Column| (column.first().0..=column.last().0).contains(&index);
+    let Some(position) = columns.iter().position(contains) else { return };
+    let Column::Fold(first, last) = columns[position] else { return };
+    let parts = [span(index + 1, last.0), span(index, index), span(first.0, index - 1)];
+    if columns.len() - 1 + parts.iter().flatten().count() <= fit {
+        columns.remove(position);
+        for part in parts.into_iter().flatten() {
+            columns.insert(position, part);
+        }
+    }
+}
