@@ -87,7 +87,7 @@ impl CellStyle {
         let term = if text.is_empty() {
             fitted(middle, &term, term_font.bold(), width - 2.0)
         } else if has_two_lines {
-            let term = if term_font.width(&long_term) <= space { long_term } else { term };
+            let term = if term_font.width(&long_term) <= width * 0.75 { long_term } else { term };
             fitted(middle.moved(0.0, -height * 0.19), &term, term_font, space)
         } else {
             line(
@@ -98,7 +98,7 @@ impl CellStyle {
         };
         let at = middle.moved(indent / 2.0, if has_two_lines { height * 0.19 } else { 0.0 });
         let texts = vec![term.class("entry-term"), line(at, text, value_font).class("what")];
-        [plate(block, stage.paint(hue, weight(height))), Shape::group(texts)]
+        [plate(block, stage.paint(hue, weight(block.1))), Shape::group(texts)]
     }
 
     /// Draws a snapshot with as much of its state as fits. `titles` are its names, longest first.
@@ -110,14 +110,17 @@ impl CellStyle {
         let title = |space: f64| first_fit(titles.iter().cloned(), title_font, space);
         let bold = font(BACKGROUND, self.letters).bold();
         let smallest = Font { size: title_font.size, ..bold };
+        let has_two_lines = height >= TWO_LINES * self.letters;
+        let state_space =
+            if has_two_lines { space } else { space - title_font.width(&title(space / 2.0)) - self.letters / 2.0 };
         let state =
-            contents.map(|contents| first_fit(wording::contents(contents), smallest, space)).unwrap_or_default();
-        let state_font = shrunk(&state, bold, space);
+            contents.map(|contents| first_fit(wording::contents(contents), smallest, state_space)).unwrap_or_default();
+        let state_font = shrunk(&state, bold, state_space);
 
-        let mut shapes = vec![plate(block, fill(SOFT))];
+        let mut shapes = vec![plate(block, fill(SOFT).stroke(BACKGROUND, 1.0))];
         if state.is_empty() {
             shapes.push(line(middle, title(space), title_font));
-        } else if height >= TWO_LINES * self.letters {
+        } else if has_two_lines {
             shapes.push(line(middle.moved(0.0, -height * 0.21), title(space), title_font));
             shapes.push(line(middle.moved(0.0, height * 0.18), state, state_font));
         } else {
@@ -163,12 +166,12 @@ pub(super) fn carried_snapshot<'a>(
 
 /// Draws the box of a cell.
 pub(super) fn plate((corner, size): Block, paint: Paint) -> Shape {
-    Shape::rect(corner, size, 4.0 * weight(size.1), paint)
+    Shape::rect(corner, size, 4.0 * weight(size), paint)
 }
 
-/// The factor by which the outline of a cell of this height, in pixels, is thicker than that of a small one.
-pub(super) fn weight(height: f64) -> f64 {
-    (height / 41.0).clamp(1.0, 1.7)
+/// The factor by which the outline of a cell of this size, in pixels, is thicker than that of a small one.
+pub(super) fn weight((width, height): (f64, f64)) -> f64 {
+    (height / 41.0).min(width / 70.0).clamp(1.0, 1.7)
 }
 
 fn fitted(middle: Point, text: &str, font: Font, max_width: f64) -> Shape {

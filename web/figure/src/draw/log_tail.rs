@@ -74,7 +74,7 @@ impl LogTailRows {
             cells.push(match &run[0] {
                 LogSlot::Empty => plate(block, stroke(LINE, 1.2)),
                 LogSlot::Compacted => {
-                    let titles = [wording::SNAPSHOT.into(), "…".into()];
+                    let titles = [wording::SNAPSHOT.into()];
                     style.snapshot(&titles, contents.as_ref(), block).title(wording::SNAPSHOT)
                 }
                 LogSlot::Accepted(value) => style.entry(value, Stage::Uncommitted, block),

@@ -87,7 +87,7 @@ fn indices(sheet: &Sheet) -> Shape {
             shapes.push(Shape::rect(Point::new(at.x - size.0 / 2.0, sheet.top + 2.0), size, 5.0, paint));
         }
         let text = first_fit([format!("{}{sign}", index.0), index.0.to_string()], small(colour), sheet.column);
-        let large = font(colour, sheet.head * 0.5).bold();
+        let large = font(colour, (sheet.head * 0.5).min(sheet.column * 0.45)).bold();
         let fits = sheet.is_large && large.width(&text) < sheet.column;
         shapes.push(label(at, text, if fits { large } else { font(colour, SMALL) }));
     }

@@ -196,13 +196,13 @@ pub(super) fn value(value: &ShownValue) -> &str {
     }
 }
 
-/// The state in a snapshot, from the longest form to the shortest: `x=3 y=2`, `x=3 +1`, `2 keys`.
+/// The state in a snapshot, from the longest form to the shortest: `x=3 y=2`, `x=3 (+1)`, `2 keys`.
 pub(super) fn contents(SnapshotContents { values, more }: &SnapshotContents) -> impl Iterator<Item = String> {
     (0..=values.len()).rev().map(move |shown| match (shown, values.len() - shown + more) {
         (0, 1) => "1 key".into(),
         (0, hidden) => format!("{hidden} keys"),
         (_, 0) => values.join(" "),
-        (_, hidden) => format!("{} +{hidden}", values[..shown].join(" ")),
+        (_, hidden) => format!("{} (+{hidden})", values[..shown].join(" ")),
     })
 }
 

@@ -114,6 +114,8 @@ fn only_agreed_ranges_are_called_equal() {
     let shapes = draw(&cluster(&[(0, 5_000, 0), (0, 1_001, 20)]), Size { height: 100.0, ..STAGE }, None, None);
     let folds: Vec<_> = tagged(&shapes, "fold").iter().flat_map(|fold| texts(fold.children())).collect();
     assert_eq!(folds, ["1000 equal", "3993 more", "1000 equal", "19 more"]);
+    let behind_snapshot = draw(&cluster(&[(100, 5, 0), (0, 0, 50)]), STAGE, None, None);
+    assert!(texts(&behind_snapshot).contains(&"49 more".into()), "{:?}", texts(&behind_snapshot));
 }
 
 #[test]

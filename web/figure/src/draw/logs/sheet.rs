@@ -8,7 +8,7 @@ use quorumscope_lab::view::View;
 
 use crate::draw::cell::{self, CellStyle};
 use crate::draw::text_fit::{LEADING, SMALL};
-use crate::scene::columns::{Divergence, Extent, unfolded_count};
+use crate::scene::columns::{Divergence, Extent, MIN_FOLDED, unfolded_count};
 use crate::scene::geometry::Point;
 use crate::scene::layout::Size;
 use crate::scene::table::{self, Table};
@@ -83,7 +83,7 @@ fn extent(view: &View, size: Size) -> Extent {
         (false, true) => TIGHT_COLUMN.1,
         (false, false) => TIGHT_COLUMN.0,
     };
-    if needed > most && needed <= MAX_COLUMNS.min((width / tight) as u64) {
+    if needed > most && needed <= ((width / tight) as u64).clamp(MIN_FOLDED, MAX_COLUMNS) {
         return Extent::new(view, needed);
     }
     let widest = if is_large { large_pitch(view, size) * 2.0 } else { PITCH * 5.0 };
@@ -151,6 +151,8 @@ impl Sheet {
         let width = size.width - gutter - RIGHT_MARGIN;
         let table = table::table(view, extent(view, size), scroll);
         let column = width / table.columns.len() as f64;
+        // Narrow cells stay roughly square.
+        let pitch = pitch.min((column * 1.1).max(LARGE_PITCH * 1.2));
         let top = ((spare - pitch * rows) / 2.0).max(0.0);
         Self { table, era: view.era(), is_large, top, head, gutter, column, pitch, legend_lines }
     }
@@ -184,6 +186,6 @@ impl Sheet {
 
     /// The factor by which outlines are thicker than those of a small cell.
     pub fn weight(&self) -> f64 {
-        cell::weight(self.cells(1).1)
+        cell::weight(self.cells(1))
     }
 }

@@ -39,7 +39,10 @@ pub(super) fn draw(
         if cell.count == 0 {
             shapes.push(Shape::circle(corner.moved(width / 2.0, height / 2.0), 1.2 * sheet.weight(), fill(LINE)));
         } else {
-            let is_agreed = sheet.table.divergence.first.is_none_or(|first| sheet.table.columns[column].last() < first);
+            let last = sheet.table.columns[column].last();
+            // A log that has discarded the range cannot be compared.
+            let is_agreed = sheet.table.divergence.first.is_none_or(|first| last < first)
+                && sheet.table.rows.iter().all(|row| row.compacted.1 < last);
             shapes.push(fold(cell.count, is_agreed, (corner, size)));
         }
         return Shape::group(shapes);

@@ -57,7 +57,7 @@ fn entry_in_memory_differs_from_entry_on_disk() {
 fn snapshot_block_names_what_it_covers() {
     let shapes = still(&mut played("snapshot", 3_900), 3_900);
     let blocks: Vec<_> = classed(&shapes, "compacted").iter().map(|block| texts(block.children())).collect();
-    assert_eq!(blocks, [["snapshot 1–6", "x=2 y=2 +1"]; 2]);
+    assert_eq!(blocks, [["snapshot 1–6", "x=2 y=2 (+1)"]; 2]);
 }
 
 #[test]
