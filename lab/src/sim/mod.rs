@@ -265,6 +265,13 @@ impl Simulation {
         world!(self, world => world.view())
     }
 
+    /// Whether `folded` equals the current [`view`](Self::view), apart from the time and the last record id. Time
+    /// advances between records, and records that are not emitted still consume sequence numbers.
+    #[must_use]
+    pub fn matches(&self, folded: &View) -> bool {
+        View { at: folded.at, last: folded.last, ..self.view() } == *folded
+    }
+
     /// Returns the property violations found so far.
     #[must_use]
     pub fn violations(&self) -> &[Violation] {

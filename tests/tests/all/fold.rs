@@ -62,10 +62,8 @@ fn compare(run: &mut Run, view: &mut View, seed: u64) {
     for record in run.take_records() {
         view.fold(&record);
     }
-    let world = run.simulation().view();
-    // Time advances between records, and records that are not emitted still consume sequence numbers.
-    (view.at, view.last) = (world.at, world.last);
-    if *view != world {
+    if !run.simulation().matches(view) {
+        let world = run.simulation().view();
         panic!("seed {seed} at {}: {}", world.at, difference(view, &world));
     }
 }
