@@ -42,7 +42,6 @@ pub struct ClientsProps {
 /// At most this many operations are listed.
 const OPERATIONS: usize = 5;
 
-
 /// The clients' operations, latest first, and the form for the next.
 pub fn clients(props: &ClientsProps) -> Html {
     let (sessions, mut operations): (Vec<_>, Vec<_>) =

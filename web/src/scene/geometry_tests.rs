@@ -11,7 +11,8 @@ use quorumscope_figure::draw::cluster::{ClusterPicture, Details, Highlights};
 use quorumscope_figure::draw::traffic::TrafficFrame;
 use quorumscope_figure::draw::{lanes, round};
 use quorumscope_figure::lessons::{self, PageDisplay, Panels};
-use quorumscope_figure::shape::{Bounds, Geometry, Motion, Shape, coverage, faults};
+use quorumscope_figure::scene::route::route;
+use quorumscope_figure::shape::{Bounds, Geometry, Shape, coverage, faults};
 use quorumscope_figure::{Figure, Overrides, Script, names, pages};
 use quorumscope_lab::scenario::Run;
 use quorumscope_lab::trace::chart::{Chart, Charts};
@@ -22,7 +23,7 @@ use quorumscope_lab::view::{ClientView, Liveness, NodeView, View};
 use super::geometry::Point;
 use super::lanes::{LanesLayout, window};
 use super::layout::{Layout, RIM, Size, Space};
-use super::motion::Pace;
+use super::motion::{Pace, position};
 use super::viewport::Viewport;
 use crate::parts::lanes::drawing;
 use crate::parts::menu;
@@ -329,8 +330,11 @@ fn broadcast_messages_do_not_overlap_at_departure() {
         let shapes = messages(&ClusterPicture::new(view, layout.clone(), Details::default(), false), view, at.0 as f64);
         let labels = shapes.chunks(1).filter(|message| coverage(message, &[]).is_some());
         assert_eq!(labels.count(), 1, "a broadcast has one label");
-        let position = |shape: &Shape| if let Motion::At(at) = shape.motion { Some(at) } else { None };
-        let places: Vec<Point> = shapes.iter().filter_map(position).collect();
+        let mut places = Vec::new();
+        for message in view.messages.values() {
+            let lane = route(&layout, &[], message.from, message.to).expect("both nodes are in the layout");
+            places.push(position(message, &lane, at.0 as f64, Pace::Smooth));
+        }
         assert_eq!(places.len(), 4);
         for (index, place) in places.iter().enumerate() {
             assert!(places[..index].iter().all(|other| other.distance(*place) > 20.0), "{places:.0?} in {space:?}");

@@ -67,7 +67,9 @@ pub(super) fn of_node(
     let mut outward = 0.0;
     if logs.is_some() && (view.tabs.roster.tabs.len() <= MAX_CENTRED_TABS || !layout.sides.is_empty()) {
         // Logs are easiest to compare if they are centred on their nodes: above the top node, and below the others.
-        let is_top = at.y < middle.y - layout.radius && (at.x - middle.x).abs() < layout.radius;
+        // The sides of a partition are narrow, so all their upper nodes count as top nodes.
+        let is_central = (at.x - middle.x).abs() < layout.radius || !layout.sides.is_empty();
+        let is_top = at.y < middle.y - layout.radius && is_central;
         // A log below a node at the side moves outwards, away from the link to the next node.
         if !is_top && at.y < middle.y + layout.radius && layout.sides.is_empty() {
             outward = (layout.radius * 1.1).copysign(at.x - middle.x);

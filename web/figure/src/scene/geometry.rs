@@ -89,7 +89,7 @@ pub struct Lane {
 }
 
 /// How far an unobstructed lane bends, as a fraction of its length.
-pub const BEND: f64 = 0.085;
+pub const BEND: f64 = 0.055;
 
 impl Lane {
     /// Creates the lane between the outlines of two circles. It bends to the right by the fraction `bend` of its length.

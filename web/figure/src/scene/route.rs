@@ -8,13 +8,13 @@ use super::occupancy::Occupancy;
 use crate::shape::Bounds;
 
 /// The bends that a route may have, in order of preference.
-const BENDS: [f64; 11] = [BEND, 0.02, 0.16, -0.06, 0.24, -0.15, 0.34, -0.24, -0.34, 0.46, -0.46];
+const BENDS: [f64; 11] = [BEND, 0.02, 0.14, -0.06, 0.24, -0.15, 0.34, -0.24, -0.34, 0.46, -0.46];
 
 /// The number of segments into which a route is divided to test it.
 const SEGMENTS: u8 = 14;
 
-/// Returns the curve from `from` to `to` that best avoids the other nodes and `labels`, and stays in the picture.
-/// Returns `None` if an endpoint is not in the layout.
+/// Returns the curve from `from` to `to` that best avoids the other nodes and `labels`, and stays in the picture or
+/// on its side of a partition. Returns `None` if an endpoint is not in the layout.
 #[must_use]
 pub fn route(layout: &Layout, labels: &[Bounds], from: Endpoint, to: Endpoint) -> Option<Lane> {
     let mut best = layout.lane(from, to)?;
@@ -24,7 +24,12 @@ pub fn route(layout: &Layout, labels: &[Bounds], from: Endpoint, to: Endpoint) -
     }
     let clearance = layout.space.font_size;
     let size = layout.space.size;
-    let picture = Bounds::new(Point::default(), size.width, size.height).grown(-clearance);
+    let mut region = Bounds::new(Point::default(), size.width, size.height).grown(-clearance);
+    if let (Endpoint::Node(from), Endpoint::Node(to)) = (from, to)
+        && let Some(side) = layout.side(from).filter(|side| side.nodes.contains(&to))
+    {
+        region = side.inside;
+    }
     let mut least = f64::INFINITY;
     for bend in BENDS {
         let lane = layout.bent_lane(from, to, bend)?;
@@ -35,10 +40,10 @@ pub fn route(layout: &Layout, labels: &[Bounds], from: Endpoint, to: Endpoint) -
                 break;
             }
             let point = lane.at(f64::from(step) / f64::from(SEGMENTS));
-            cost += 4.0 * picture.distance(point);
+            cost += 4.0 * region.distance(point);
             for (node, at) in layout.nodes() {
                 if ![from, to].contains(&Endpoint::Node(node)) {
-                    cost += 2.0 * (layout.radius + 0.7 * clearance - at.distance(point)).max(0.0);
+                    cost += 2.0 * (layout.radius + 0.4 * clearance - at.distance(point)).max(0.0);
                 }
             }
             for label in labels {
@@ -62,7 +67,9 @@ pub fn displace(label: Bounds, taken: &Occupancy, picture: Bounds) -> Bounds {
     const ROUNDS: usize = 4;
     /// The gap that a push leaves, and the length of the longest jump, in pixels.
     const GAP: f64 = 2.5;
-    const MAX_JUMP: f64 = 110.0;
+    const MAX_JUMP: f64 = 90.0;
+    /// The distance from a label's edge to its text, with the gap, in pixels.
+    const PADDING: f64 = 6.0;
 
     let mut pushed = label;
     for _ in 0..ROUNDS {
@@ -87,9 +94,16 @@ pub fn displace(label: Bounds, taken: &Occupancy, picture: Bounds) -> Bounds {
             return pushed;
         }
     }
-    let size = (label.to.x - label.from.x, label.to.y - label.from.y);
-    let nearest = taken.near(label.center(), size, picture);
-    nearest.filter(|free| free.from.distance(label.from) <= MAX_JUMP).unwrap_or(label)
+    // If the whole label fits nowhere, it is enough that its text does.
+    for inner in [label, label.grown(-PADDING)] {
+        let size = (inner.to.x - inner.from.x, inner.to.y - inner.from.y);
+        if let Some(free) = taken.near(inner.center(), size, picture)
+            && free.from.distance(inner.from) <= MAX_JUMP
+        {
+            return label.moved(free.from.x - inner.from.x, free.from.y - inner.from.y);
+        }
+    }
+    label
 }
 
 fn shorter(one: f64, other: f64) -> f64 {
