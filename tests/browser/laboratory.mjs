@@ -46,6 +46,8 @@ async function readState() {
   const byId = (id) => document.querySelector(`[data-testid=${id}]`);
   const nodes = all("[data-node]").map(({ dataset }) => ({ id: dataset.node, role: dataset.role, term: Number(dataset.term), status: dataset.status }));
   const leaders = nodes.filter(({ role, status }) => role === "leader" && status === "up");
+  // The editor shows the scenario's source, which includes glossary markup.
+  const html = document.querySelector(".app")?.outerHTML.replace(/<scenario-editor.*<\/scenario-editor>/s, "");
   const moment = {
     nodes,
     logs: all("[data-testid=log] .row").map((row) => all(".entry > title", row).map((title) => title.textContent)),
@@ -62,7 +64,7 @@ async function readState() {
     seconds: Number(byId("timeline")?.ariaValueNow),
     end: Number(byId("timeline")?.ariaValueMax),
     playing: document.querySelector(".app.playing") !== null,
-    glossaryMarkup: document.querySelector(".app")?.outerHTML.match(/\[\[(?!(?:step|expect|client)\]\])[^\]]*\]\]/)?.[0],
+    glossaryMarkup: html?.match(/\[\[(?!(?:step|expect|client)\]\])[^\]]*\]\]/)?.[0],
   };
 }
 

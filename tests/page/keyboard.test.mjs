@@ -108,7 +108,7 @@ test("help and theme shortcuts work, and the focus is visible", async ({ lab, pa
 test("the help sheet takes the focus and the keys", async ({ lab, page }) => {
   await lab.open();
   await lab.press("?");
-  await expect(page.getByTestId("help-close")).toBeFocused();
+  await expect(page.locator("#help-close")).toBeFocused();
   const { time } = await lab.state();
   await lab.press("ArrowRight", "PageDown", "Enter");
   await expect(page.getByTestId("help")).toHaveCount(0);

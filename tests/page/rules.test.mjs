@@ -61,7 +61,7 @@ test("a comparison survives a reload and Back", async ({ lab, page }) => {
   await page.reload();
   await expectPictures(2);
   await expect(titles).toHaveText(texts);
-  await lab.click("keep");
+  await page.getByRole("button", { name: "Keep run A" }).click();
   await expectPictures(0);
   await lab.expectStatus("n1", "up");
   await page.goBack();
