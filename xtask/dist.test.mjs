@@ -5,20 +5,24 @@ import { copyFileSync, mkdtempSync, readdirSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { startServer } from "../docs/site/test/server.js";
-import { BINARY, expect, test } from "../tests/browser/fixtures.mjs";
+import { BINARY, expect, test as base } from "../tests/browser/fixtures.mjs";
 
-let dir;
-test.beforeAll(() => {
-  dir = mkdtempSync(join(tmpdir(), "quorumscope-dist-"));
-  copyFileSync(BINARY, join(dir, "quorumscope"));
+const test = base.extend({
+  /** A directory that contains only the executable, also after the test. */
+  // biome-ignore lint/correctness/noEmptyPattern: Playwright reads a fixture's dependencies from this pattern.
+  dir: async ({}, use) => {
+    const dir = mkdtempSync(join(tmpdir(), "quorumscope-dist-"));
+    copyFileSync(BINARY, join(dir, "quorumscope"));
+    await use(dir);
+    const files = readdirSync(dir);
+    rmSync(dir, { recursive: true });
+    expect(files).toEqual(["quorumscope"]);
+  },
 });
-test.afterEach(() => expect(readdirSync(dir)).toEqual(["quorumscope"]));
-test.afterAll(() => rmSync(dir, { recursive: true }));
 
 /** Returns a `baseURL` fixture that runs the executable with `words`. */
 function servedBy(...words) {
-  // biome-ignore lint/correctness/noEmptyPattern: Playwright reads a fixture's dependencies from this pattern.
-  return async ({}, use) => {
+  return async ({ dir }, use) => {
     const server = await startServer("./quorumscope", words, { cwd: dir });
     await use(server.url);
     server.close();
@@ -27,7 +31,7 @@ function servedBy(...words) {
 
 test.use({ viewport: { width: 1440, height: 900 }, baseURL: servedBy("serve", "--listen", "127.0.0.1:0") });
 
-test("the examples of the top-level help work", () => {
+test("the examples of the top-level help work", ({ dir }) => {
   const run = (words) => execFileSync("./quorumscope", words, { cwd: dir, encoding: "utf8" });
   const examples = run(["--help"]).match(/(?<=^ {2}quorumscope ).*/gm);
   // The other tests run `serve`, on a free port.
