@@ -24,7 +24,7 @@ impl Model {
                 }
                 self.reset_run(scenario.as_str().into());
             }
-            Response::Records { records, known } if !self.offers.past => self.on_live_records(records, known),
+            Response::Streamed { records, known, wire_bytes } => self.on_live_records(records, known, wire_bytes),
             Response::Records { records, known } => {
                 self.cursor.push(records, known);
                 return self.arrive();

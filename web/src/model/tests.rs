@@ -242,7 +242,7 @@ fn live() -> Model {
         body: Body::Paused,
     };
     let records = vec![record(1, 50_000_000), record(2, 52_000_000)];
-    model.update(Action::Response(Response::Records { records, known: Time(53_000_000) }));
+    model.update(Action::Response(Response::Streamed { records, known: Time(53_000_000), wire_bytes: 0 }));
     model
 }
 

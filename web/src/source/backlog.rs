@@ -18,6 +18,9 @@ const MAX_HOLD_MS: f64 = 5_000.0;
 /// The most records that are held back.
 const MAX_RECORDS: usize = 16_384;
 
+/// The most bytes that are held back, as sent on the wire.
+const MAX_BYTES: usize = 8 << 20;
+
 /// When to deliver the backlog.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Delivery {
@@ -31,6 +34,7 @@ pub(super) enum Delivery {
 #[derive(Default)]
 pub(super) struct Backlog {
     records: Vec<Record>,
+    wire_bytes: usize,
     /// The smallest difference so far between the page's clock and the stream's, in milliseconds.
     best_offset: Option<f64>,
     /// Whether the previous batch was late.
@@ -39,16 +43,17 @@ pub(super) struct Backlog {
 
 impl Backlog {
     /// Adds a batch that the relay sent at `sent` on the stream's clock, and that arrives at `now_ms` on the page's.
-    pub(super) fn push(&mut self, records: Vec<Record>, sent: Time, now_ms: f64) -> Delivery {
+    pub(super) fn push(&mut self, records: Vec<Record>, wire_bytes: usize, sent: Time, now_ms: f64) -> Delivery {
         let offset = now_ms - sent.0 as f64 / 1_000.0;
         let best = self.best_offset.map_or(offset, |best| best.min(offset));
         self.best_offset = Some(best);
         let lag = offset - best;
         let is_first = self.records.is_empty();
         self.records.extend(records);
+        self.wire_bytes += wire_bytes;
         let is_late = lag > MAX_LAG_MS;
         let has_caught_up = core::mem::replace(&mut self.was_late, is_late) && !is_late;
-        if has_caught_up || self.records.len() >= MAX_RECORDS {
+        if has_caught_up || self.records.len() >= MAX_RECORDS || self.wire_bytes >= MAX_BYTES {
             Delivery::Now
         } else if is_first {
             Delivery::After(if is_late { lag.min(MAX_HOLD_MS) as i32 } else { MERGE_MS })
@@ -57,8 +62,9 @@ impl Backlog {
         }
     }
 
-    pub(super) fn take(&mut self) -> Vec<Record> {
-        core::mem::take(&mut self.records)
+    /// Returns the records and their size on the wire.
+    pub(super) fn take(&mut self) -> (Vec<Record>, usize) {
+        (core::mem::take(&mut self.records), core::mem::take(&mut self.wire_bytes))
     }
 }
 
@@ -76,13 +82,14 @@ mod tests {
             let at = Time(seconds * 1_000_000);
             let record =
                 Record { id: RecordId::default(), cause: None, at, node: None, mono: MonoTime(0), body: Body::Paused };
-            backlog.push(vec![record], at, now_ms)
+            backlog.push(vec![record], 10, at, now_ms)
         };
         assert_eq!(push(&mut backlog, 60, 0.0), Delivery::After(MERGE_MS));
         assert_eq!(push(&mut backlog, 60, 1.0), Delivery::Scheduled);
         backlog.take();
         let due = [61, 62, 63].map(|seconds| push(&mut backlog, seconds, 3_000.0));
         assert_eq!(due, [Delivery::After(2_000), Delivery::Scheduled, Delivery::Now]);
-        assert_eq!(backlog.take().len(), 3);
+        let (records, wire_bytes) = backlog.take();
+        assert_eq!((records.len(), wire_bytes), (3, 30));
     }
 }

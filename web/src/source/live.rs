@@ -131,8 +131,9 @@ impl LiveSource {
             Closure::<dyn FnMut(JsValue)>::new(move |event: JsValue| {
                 let bytes = event.dyn_into::<MessageEvent>().ok().map(|event| event.data());
                 let Some(bytes) = bytes.filter(|data| data.is_instance_of::<js_sys::ArrayBuffer>()) else { return };
-                match Frame::decode(&js_sys::Uint8Array::new(&bytes).to_vec()) {
-                    Ok(frame) => receive(frame, &state, &respond),
+                let bytes = js_sys::Uint8Array::new(&bytes).to_vec();
+                match Frame::decode(&bytes) {
+                    Ok(frame) => receive(frame, bytes.len(), &state, &respond),
                     Err(error) => respond.emit(Response::Failed { reason: error.to_string() }),
                 }
             })
@@ -163,14 +164,14 @@ impl LiveSource {
 }
 
 /// Translates a relay frame into a `Response`.
-fn receive(frame: Frame, state: &Rc<RefCell<State>>, respond: &Callback<Response>) {
+fn receive(frame: Frame, wire_bytes: usize, state: &Rc<RefCell<State>>, respond: &Callback<Response>) {
     match frame {
         Frame::Cluster(cluster) => respond.emit(Response::Attached { offers: offers(&cluster) }),
         Frame::Records(Records { at, records, .. }) => {
             let newest = records.iter().map(|record| record.at).max().unwrap_or_default();
             let known = at.max(newest).max(state.borrow().known);
             state.borrow_mut().known = known;
-            let due = state.borrow_mut().backlog.push(records, known, js::now_ms());
+            let due = state.borrow_mut().backlog.push(records, wire_bytes, known, js::now_ms());
             match due {
                 Delivery::Now => deliver(state, respond),
                 Delivery::After(milliseconds) => {
@@ -215,9 +216,9 @@ fn receive(frame: Frame, state: &Rc<RefCell<State>>, respond: &Callback<Response
 
 fn deliver(state: &RefCell<State>, respond: &Callback<Response>) {
     let known = state.borrow().known;
-    let records = state.borrow_mut().backlog.take();
+    let (records, wire_bytes) = state.borrow_mut().backlog.take();
     if !records.is_empty() {
-        respond.emit(Response::Records { records, known });
+        respond.emit(Response::Streamed { records, known, wire_bytes });
     }
 }
 

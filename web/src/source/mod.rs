@@ -123,6 +123,15 @@ pub enum Response {
     },
     /// The state of the search with this number.
     Hunted(u32, targeted_search::SearchReply),
+    /// More records of a live cluster.
+    Streamed {
+        /// The new records, in order.
+        records: Vec<Record>,
+        /// Every record up to this time is known now.
+        known: Time,
+        /// The total size of the frames that held the records.
+        wire_bytes: usize,
+    },
 }
 
 impl Response {

@@ -40,8 +40,7 @@ pub mod lesson {
     /// The heading while a run is being computed.
     pub const COMPUTING: &str = "Not computed yet";
     /// Description of a live cluster.
-    pub const LIVE_TEXT: &str =
-        "These real nodes run at full speed. The page replays key moments slowly, then catches up.";
+    pub const LIVE_TEXT: &str = "These are real nodes. The page shows what they report, and they never wait for it.";
     /// Default description of a scenario from a link or a file.
     pub const OWN: &str = "This run was opened from a link or a file. Step through it, or change it at any point.";
     /// Suggestions for a scenario from a link or a file.

@@ -57,7 +57,7 @@ pub fn gap((from, to): (Time, Time)) -> String {
 
 /// The view replays an episode.
 pub const SLOW_MOTION: &str = "Slow motion";
-/// The view is faster than the cluster.
+/// The view is behind the cluster.
 pub const CATCHING_UP: &str = "Catching up";
 /// The view is as fast as the cluster.
 pub const REAL_TIME: &str = "Real time";
@@ -88,9 +88,9 @@ pub fn episode(episode: &Episode, protocol: ProtocolName) -> String {
     };
     let micros = (episode.end - episode.start).0;
     match micros {
-        ..1_000 => format!("{subject} took {micros} µs."),
-        1_000..1_000_000 => format!("{subject} took {:.1} ms.", micros as f64 / 1e3),
-        _ => format!("{subject} took {:.1} s.", micros as f64 / 1e6),
+        ..1_000 => format!("{subject} took {micros}\u{a0}µs."),
+        1_000..1_000_000 => format!("{subject} took {:.1}\u{a0}ms.", micros as f64 / 1e3),
+        _ => format!("{subject} took {:.1}\u{a0}s.", micros as f64 / 1e6),
     }
 }
 

@@ -67,6 +67,8 @@ pub(super) struct Detector {
     requests: VecDeque<PendingRequest>,
     /// The time of a client's latest attempt, until a client receives a result.
     last_attempt: Option<Time>,
+    /// The client of the latest attempt. Its request may reach a slow replica after the result.
+    last_client: Option<ClientId>,
 }
 
 impl Detector {
@@ -90,13 +92,16 @@ impl Detector {
         let request = match &record.body {
             Body::Asked { client, number, operation, attempt, .. } => {
                 self.last_attempt = Some(start);
+                self.last_client = Some(*client);
                 if *attempt <= 1 && operation != OPENS_SESSION {
                     self.track(PendingRequest { id: (*client, *number), start, operation: Some(operation.clone()) });
                 }
                 return None;
             }
             // A daemon proposes the page's request under another ID, and that is not a second request.
-            Body::Proposed { client, number } if !self.has_waiting_client(start) => {
+            Body::Proposed { client, number }
+                if self.last_client != Some(*client) && !self.has_waiting_client(start) =>
+            {
                 self.track(PendingRequest { id: (*client, *number), start, operation: None });
                 return None;
             }
@@ -113,8 +118,9 @@ impl Detector {
                 let request = self.take_request((*client, *number), true)?;
                 (*verdict == Verdict::Ok).then_some(request)?
             }
-            Body::Answered { client, number, outcome: Outcome::Applied { .. } } => {
-                self.take_request((*client, *number), false)?
+            Body::Answered { client, number, outcome } => {
+                let request = self.take_request((*client, *number), false)?;
+                matches!(outcome, Outcome::Applied { .. } | Outcome::Replied(_)).then_some(request)?
             }
             _ => return None,
         };

@@ -9,10 +9,10 @@ use quorumscope_core::types::{Time, TimeDelta};
 pub(super) const MAX_BYTES: u64 = 384 << 20;
 /// Records are dropped in segments of this size, because each drop takes time in proportion to the whole timeline.
 const SEGMENT_BYTES: u64 = MAX_BYTES / 16;
-/// The estimated size of a record without log entries, including its share of the keyframes.
-const RECORD_BYTES: u64 = 640;
-/// The estimated size of a log entry without its payload.
-const ENTRY_BYTES: u64 = 128;
+/// The estimated fixed size of a record, including its share of the keyframes.
+const RECORD_BYTES: u64 = 400;
+/// The estimated ratio of the size of a record's contents to their size on the wire.
+const EXPANSION: u64 = 4;
 
 #[derive(Default)]
 struct Segment {
@@ -30,9 +30,21 @@ pub(super) struct History {
 }
 
 impl History {
-    /// Accounts for the next record, and delays it by a microsecond if it would end a flight of no duration. The relay
-    /// gives a late record the time of its predecessor, and such a message could not be drawn.
-    pub(super) fn push(&mut self, record: &mut Record) {
+    /// Accounts for the next records, whose frames had `wire_bytes` in total.
+    pub(super) fn push(&mut self, records: &mut [Record], wire_bytes: usize) {
+        self.current.records += records.len();
+        self.current.bytes += RECORD_BYTES * records.len() as u64 + EXPANSION * wire_bytes as u64;
+        if self.current.bytes >= SEGMENT_BYTES {
+            self.segments.push_back(core::mem::take(&mut self.current));
+        }
+        for record in records {
+            self.adjust_time(record);
+        }
+    }
+
+    /// Delays a record by a microsecond if it would end a flight of no duration, which could not be drawn. The relay
+    /// causes such flights, because it gives a late record the time of its predecessor.
+    fn adjust_time(&mut self, record: &mut Record) {
         self.latest = self.latest.max(record.at);
         if matches!(record.body, Body::Departed { .. } | Body::Asked { .. }) {
             self.last_departure = Some(self.latest);
@@ -40,12 +52,6 @@ impl History {
             self.latest = self.latest + TimeDelta(1);
         }
         record.at = self.latest;
-
-        self.current.records += 1;
-        self.current.bytes += RECORD_BYTES + entry_bytes(record);
-        if self.current.bytes >= SEGMENT_BYTES {
-            self.segments.push_back(core::mem::take(&mut self.current));
-        }
     }
 
     /// The time of the latest record.
@@ -64,17 +70,5 @@ impl History {
             records += oldest.records;
         }
         records
-    }
-}
-
-fn entry_bytes(record: &Record) -> u64 {
-    /// A written entry is also held by the message that carried it, and by the views.
-    const COPIES: u64 = 3;
-    match &record.body {
-        Body::WriteBegan(write) => {
-            write.append.iter().map(|entry| COPIES * (ENTRY_BYTES + entry.payload.len() as u64)).sum()
-        }
-        Body::NodeState(state) => state.log.iter().map(|entry| ENTRY_BYTES + entry.payload.len() as u64).sum(),
-        _ => 0,
     }
 }

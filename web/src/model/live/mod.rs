@@ -35,9 +35,6 @@ const MAX_EXTRAPOLATION: f64 = 3_000_000.0;
 /// The lag behind the newest record of a class, so that a message's arrival is known when it is drawn.
 const CLASS_DELAY: Micros = 120_000.0;
 
-/// The cap on a frame's duration, in milliseconds. A page that stalls still draws several frames of a replay.
-const LONGEST_FRAME_MS: f64 = 250.0;
-
 /// The state of the live view.
 #[derive(Default)]
 pub(super) struct LiveState {
@@ -78,12 +75,10 @@ impl Model {
     }
 
     /// Appends the next records of the stream.
-    pub(super) fn on_live_records(&mut self, mut records: Vec<Record>, known: Time) {
+    pub(super) fn on_live_records(&mut self, mut records: Vec<Record>, known: Time, wire_bytes: usize) {
         let is_paced = self.following && !self.is_paced_by_presenter();
         let Self { cursor, live, .. } = self;
-        for record in &mut records {
-            live.history.push(record);
-        }
+        live.history.push(&mut records, wire_bytes);
         let count = records.len() as u64;
         cursor.push(records, known.max(live.history.latest()));
         let timeline = &cursor.timeline;
@@ -104,11 +99,11 @@ impl Model {
 
     /// Moves the cursor along the stream by one frame.
     pub(super) fn follow_stream(&mut self, elapsed_ms: f64) -> Vec<Effect> {
-        let elapsed_ms = elapsed_ms.clamp(0.0, LONGEST_FRAME_MS);
+        let frame_ms = elapsed_ms.clamp(0.0, pacer::LONGEST_FRAME_MS);
         let time = if self.is_paced_by_presenter() {
             self.cancel_replays();
-            self.extrapolate(elapsed_ms);
-            (self.cursor.known - CLASS_DELAY).max(self.cursor.time + elapsed_ms * 1_000.0 * 0.25)
+            self.extrapolate(frame_ms);
+            (self.cursor.known - CLASS_DELAY).max(self.cursor.time + frame_ms * 1_000.0 * 0.25)
         } else {
             let cursor = &self.cursor;
             self.live.pacer.advance(&cursor.timeline, cursor.time.max(cursor.began), cursor.known, elapsed_ms)
@@ -120,7 +115,7 @@ impl Model {
 
         let is_waiting = self.live.detector.has_waiting_client(instant(self.cursor.known));
         let is_idle = self.has_demo_client() && self.live.pacer.is_idle() && !is_waiting;
-        let Some(write) = self.live.demo_client.poll(is_idle, elapsed_ms) else { return Vec::new() };
+        let Some(write) = self.live.demo_client.poll(is_idle, frame_ms) else { return Vec::new() };
         // The user's operations have ended. They would look unsent again once these writes displace them from the view.
         self.pending.clear();
         vec![Effect::Send(Request::Background(write))]

@@ -34,6 +34,14 @@ const CATCH_UP_MS: f64 = 120.0;
 const COMMAND_MS: f64 = 2_000.0;
 /// How long the view reports sampling after it has skipped a request, in milliseconds.
 const SAMPLING_MS: f64 = 4_000.0;
+/// Records that arrive later than this show that the page cannot keep up with the stream.
+const LATE: Micros = 2_000_000.0;
+/// How long late records keep the view from adding to its lag, in milliseconds.
+const OVERLOAD_MS: f64 = 2_000.0;
+/// The cluster's clock advances by at least this much per millisecond of the page's clock, whatever their drift.
+const MIN_CLOCK_RATE: Micros = 990.0;
+/// The cap on a frame's duration, in milliseconds. A page that stalls still draws several frames of a replay.
+pub(super) const LONGEST_FRAME_MS: f64 = 250.0;
 /// More queued episodes could not be replayed within `MAX_LAG`.
 const MAX_QUEUED: usize = 4;
 
@@ -44,7 +52,7 @@ pub enum Playback {
     RealTime,
     /// The view replays this episode.
     SlowMotion(Episode),
-    /// The view is faster than the cluster.
+    /// The view is behind the cluster, and moves as fast as it can.
     CatchingUp,
 }
 
@@ -63,8 +71,12 @@ pub(super) struct Pacer {
     is_catching_up: bool,
     /// The end of the known records.
     known: Micros,
-    /// The estimated time of the cluster. An idle cluster sends no records, so this runs ahead of `known`.
-    now: Micros,
+    /// `known` plus the time since it changed. An idle cluster sends no records.
+    stream_time: Micros,
+    /// A lower bound on the cluster's clock, from the most punctual records.
+    cluster_time: Micros,
+    /// The rest of `OVERLOAD_MS`.
+    overload_ms: f64,
     /// The rest of `COMMAND_MS`.
     command_ms: f64,
     /// The rest of `SAMPLING_MS`.
@@ -75,7 +87,7 @@ impl Pacer {
     pub(super) fn playback(&self) -> Playback {
         match &self.replay {
             Some(replay) => Playback::SlowMotion(replay.episode.clone()),
-            None if self.is_catching_up => Playback::CatchingUp,
+            None if self.is_catching_up || self.overload_ms > 0.0 => Playback::CatchingUp,
             None => Playback::RealTime,
         }
     }
@@ -92,7 +104,7 @@ impl Pacer {
 
     /// Whether a background request would be replayed.
     pub(super) fn is_idle(&self) -> bool {
-        !self.is_busy() && self.command_ms <= 0.0
+        !self.is_busy() && self.command_ms <= 0.0 && self.overload_ms <= 0.0
     }
 
     /// Hurries towards the effects of a user's command.
@@ -108,7 +120,7 @@ impl Pacer {
             return;
         }
         let is_accepted = if is_background(&episode) {
-            self.is_idle() && known - (episode.end.0 as f64) < DELAY
+            self.is_idle() && known - (episode.end.0 as f64) < LATE
         } else {
             self.cancel_background();
             if !self.is_busy() {
@@ -129,7 +141,14 @@ impl Pacer {
 
     /// Returns the time to show, `elapsed_ms` after a frame that showed `time`.
     pub(super) fn advance(&mut self, timeline: &Timeline, time: Micros, known: Micros, elapsed_ms: f64) -> Micros {
-        self.now = if known > self.known { known } else { self.now + elapsed_ms * 1_000.0 };
+        self.cluster_time = known.max(self.cluster_time + elapsed_ms * MIN_CLOCK_RATE);
+        let elapsed_ms = elapsed_ms.clamp(0.0, LONGEST_FRAME_MS);
+        self.overload_ms -= elapsed_ms;
+        if known > self.known && self.cluster_time - known > LATE {
+            self.overload_ms = OVERLOAD_MS;
+            self.cancel_background();
+        }
+        self.stream_time = if known > self.known { known } else { self.stream_time + elapsed_ms * 1_000.0 };
         self.known = known;
         self.command_ms -= elapsed_ms;
         self.sampling_ms -= elapsed_ms;
@@ -139,7 +158,7 @@ impl Pacer {
         }
 
         self.queue.retain(|queued| can_replay(queued, time, known));
-        let target = (self.now - DELAY).min(known).max(time);
+        let target = (self.stream_time - DELAY).min(known).max(time);
         let step = elapsed_ms * 1_000.0 + (target - time) * elapsed_ms / CATCH_UP_MS;
         let next = (time + step).min(target);
         // After a silence the view also moves fast, but it has missed nothing.
@@ -156,7 +175,7 @@ impl Pacer {
     fn advance_replay(&mut self, time: Micros, elapsed_ms: f64) -> Option<Micros> {
         self.replay.take_if(|replay| replay.progress >= 1.0 || time > replay.episode.end.0 as f64);
         let replay = self.replay.as_mut()?;
-        let is_late = self.known - time > MAX_LAG - MIN_REPLAY_MS * 1_000.0;
+        let is_late = self.cluster_time - time > MAX_LAG - MIN_REPLAY_MS * 1_000.0;
         let duration_ms = if is_late || self.command_ms > 0.0 || !self.queue.is_empty() {
             MIN_REPLAY_MS
         } else {

@@ -6,7 +6,7 @@
 use litemap::LiteMap;
 use quorumscope_core::record::{Body, Record};
 use quorumscope_core::small_sort;
-use quorumscope_core::types::Time;
+use quorumscope_core::types::{RecordId, Time};
 use quorumscope_lab::trace::timeline::Timeline;
 use quorumscope_lab::trace::view_model::{self, MessageKind};
 
@@ -67,26 +67,34 @@ fn flights(timeline: &Timeline, kind: &EpisodeKind, from: Time, to: Time) -> Vec
     let first = timeline.position_at(Time(from.0.saturating_sub(1))).max(end.saturating_sub(MAX_RECORDS));
     let mut departures = LiteMap::new_vec();
     let mut flights = Vec::new();
+    let mut unrelated_delivery = None;
     for record in (first..end).filter_map(|position| timeline.record(position)) {
         if let Body::Departed { message, .. } = &record.body {
             if let Some(departed) = departures.get_mut(message) {
                 *departed = record.at;
             }
         } else if let Body::Delivered { message } = &record.body {
-            flights.extend(departures.get(message).map(|departed| [*departed, record.at]));
-        } else if departures.len() < MAX_FLIGHTS && sends_message_of(record, kind) {
+            match departures.get(message) {
+                Some(departed) => flights.push([*departed, record.at]),
+                None => unrelated_delivery = Some(record.id),
+            }
+        } else if departures.len() < MAX_FLIGHTS && sends_message_of(record, kind, unrelated_delivery) {
             departures.insert(record.id, record.at);
         }
     }
     flights
 }
 
-fn sends_message_of(record: &Record, episode: &EpisodeKind) -> bool {
+fn sends_message_of(record: &Record, episode: &EpisodeKind, unrelated_delivery: Option<RecordId>) -> bool {
     let Body::Sent { message, .. } = &record.body else {
         let is_of_client = matches!(record.body, Body::Asked { .. } | Body::Answered { .. });
         return is_of_client && matches!(episode, EpisodeKind::Request(Some(_)));
     };
     let kind = view_model::peer(message).kind;
+    if kind == MessageKind::AppendReply && record.cause == unrelated_delivery {
+        // The reply to a heartbeat.
+        return false;
+    }
     match episode {
         EpisodeKind::Snapshot(_) => matches!(kind, MessageKind::Snapshot | MessageKind::SnapshotReply),
         EpisodeKind::LeaderChange(_) => !matches!(kind, MessageKind::Question | MessageKind::Forwarded),

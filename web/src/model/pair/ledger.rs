@@ -12,7 +12,6 @@ use quorumscope_lab::trace::timeline::Timeline;
 use super::Traffic;
 use crate::words::live::OPENS_SESSION;
 
-
 /// The suffixes that identify reads without a log entry.
 const READ_SUFFIXES: [&str; 3] = [" (read index)", " (lease)", " (stale)"];
 

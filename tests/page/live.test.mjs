@@ -1,0 +1,42 @@
+// Tests the pace of the live view. The durations are tested in virtual time, in web/src/model/live/pacing_tests.rs.
+
+import { DESKTOP, PHONE, axe, expect, onScreens, test } from "../browser/fixtures.mjs";
+
+/** Runs in the page. Collects every caption in `window.replays`, so that a slow test cannot miss one. */
+function collectReplays() {
+  window.replays = new Set();
+  const collect = () => window.replays.add(document.querySelector("[data-testid=episode]")?.textContent);
+  new MutationObserver(collect).observe(document, { subtree: true, childList: true, characterData: true });
+}
+
+const expectReplay = (page, pattern) => expect.poll(() => page.evaluate(() => [...window.replays].join("\n"))).toMatch(pattern);
+
+for (const [protocol, screen, change] of [
+  ["raft", PHONE, /The election of n\d took [\d.]+\s[mµ]?s/],
+  ["pbft", DESKTOP, /The view change took [\d.]+\s[mµ]?s/],
+]) {
+  onScreens([screen], () => {
+    test.use({ clusterOptions: `--protocol ${protocol} --profile wan` });
+
+    test(`${protocol}: the teaching cluster writes, and replays a leader change`, async ({ cluster, lab, page }) => {
+      await page.addInitScript(collectReplays);
+      await lab.open(cluster.live);
+      await expectReplay(page, /“set tick = \d+” took/);
+      await lab.checkScreen("write");
+
+      const old = await lab.leader();
+      await page.evaluate(() => window.replays.clear());
+      await lab.crash(old.id);
+      await expectReplay(page, change);
+      await lab.checkScreen("leader change");
+      await lab.leader(old.id);
+
+      await lab.click("demo-client");
+      await expect(page.getByTestId("demo-client")).toHaveText("Start writes");
+      await expect(page.getByTestId("playback")).toHaveText("Real time");
+      await lab.pause();
+      await expect(page.getByTestId("playback")).toHaveText("History");
+      expect(await axe(page)).toEqual([]);
+    });
+  });
+}
