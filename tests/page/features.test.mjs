@@ -6,11 +6,13 @@ test("a snapshot is shown in flight and installed", async ({ lab, page }) => {
   await lab.openAt("snapshot", 3.995);
   await expect(page.locator(".log .compacted")).toHaveCount(2);
   await lab.stepUntil(page.getByTestId("arriving"));
-  await lab.stepUntil(page.locator(".legend li", { hasText: /snapshot/i }));
+  const chunk = page.getByTestId("message").getByTestId("snapshot-block").first();
+  await lab.stepUntil(chunk);
+  await expect(chunk).toContainText("x=2 y=2");
   await lab.selectNode((await lab.leader()).id);
   await expect(page.getByTestId("progress-n3")).toContainText("snapshot");
   await lab.checkScreen("in flight");
-  await page.locator("[data-testid=message] .glyph path + text").first().click();
+  await chunk.click();
   await expect(lab.selection).toContainText("lastIncludedIndex");
   await lab.checkScreen("message");
   await lab.seek(4.9);

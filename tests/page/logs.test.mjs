@@ -91,3 +91,21 @@ onScreens([DESKTOP, SMALL_PHONE], () => {
     await expect(entry(21)).toHaveAttribute("aria-pressed", "true");
   });
 });
+
+test.describe("native PBFT replicas", () => {
+  test.use({ clusterOptions: "--protocol pbft" });
+
+  test("a live checkpoint shows its state", async ({ cluster, lab, page }) => {
+    await lab.open(cluster.live);
+    await lab.leader();
+    await lab.showView("log");
+    await lab.propose("city", "Delft");
+    const snapshots = page.locator(".log .compacted");
+    const write = async () => {
+      await lab.click("propose-set");
+      return snapshots.count();
+    };
+    await expect.poll(write, { intervals: [20] }).toBeGreaterThan(0);
+    await expect(snapshots.first()).toContainText("city=Delft");
+  });
+});

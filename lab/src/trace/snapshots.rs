@@ -19,8 +19,10 @@ use crate::sim::MachineSetup;
 use crate::text::text;
 use crate::view::{NodeView, View};
 
-/// The maximum size in bytes of a state, and of the commands between two snapshots. A replay must fit into a frame.
-const MAX_BYTES: usize = 512 << 10;
+/// The maximum size in bytes of the commands between two snapshots. A replay must fit into a frame.
+const MAX_REPLAYED_BYTES: usize = 512 << 10;
+/// The maximum size of a state in bytes. A timeline's keyframes keep the states of all its snapshots alive.
+const MAX_STATE_BYTES: usize = 128 << 10;
 /// The number of recent snapshots that are kept even if no node stores them, because they may be in flight.
 const RECENT: usize = 8;
 /// The maximum number of sessions that are assumed to be open from the start.
@@ -106,7 +108,7 @@ impl View {
         for previous in start..meta.index.0 {
             entries.push(self.applied_entry(node, LogIndex(previous + 1))?);
         }
-        if entries.iter().map(|entry| entry.payload.len()).sum::<usize>() > MAX_BYTES {
+        if entries.iter().map(|entry| entry.payload.len()).sum::<usize>() > MAX_REPLAYED_BYTES {
             return None;
         }
         let members = self.members_at(node);
@@ -116,7 +118,7 @@ impl View {
             let mut held = edge.map_or_else(|| state.clone(), |edge| state.project(&edge.ranges));
             let is_same =
                 held.digest() == meta.digest || held.checkpoint().is_some_and(|tree| tree.digest() == meta.digest);
-            if !is_same || state.snapshot().len() > MAX_BYTES {
+            if !is_same || state.snapshot().len() > MAX_STATE_BYTES {
                 return None;
             }
             Some(RebuiltSnapshot { index: meta.index, digest: meta.digest, contents: list(held.machine()), state })
@@ -138,7 +140,8 @@ impl View {
                 }
             }
         }
-        None
+        // The checkpoint of a native replica also covers the history for watchers.
+        verify(Sessions::of(AnyMachine::Kv(KeyValue::default())))
     }
 
     /// The entry that `node` has applied at `index`. An edge lacks some commands, which the other logs provide.

@@ -6,7 +6,7 @@
 
 use std::sync::Arc;
 
-use quorumscope_core::entry::{Entry, EntryKind};
+use quorumscope_core::entry::{Entry, EntryKind, EntryRef};
 use quorumscope_core::machine::any::{AnyCommand, AnyMachine};
 use quorumscope_core::machine::session::{Payload, Sessions, signed_as};
 use quorumscope_core::types::{LogIndex, NodeId};
@@ -60,12 +60,8 @@ pub(super) fn first_command(entries: &[Arc<Entry>]) -> Option<(AnyCommand, bool)
 /// Applies committed entries as a node does.
 pub(super) fn replay(sessions: &mut Sessions<AnyMachine>, entries: &[Arc<Entry>]) {
     for entry in entries {
-        if entry.kind == EntryKind::Command {
-            let (client, number) = signed_as(&entry.payload).unwrap_or((entry.client, entry.number));
-            sessions.apply(entry.index, entry.log_time, client, number, &entry.payload);
-        } else {
-            sessions.advance(entry.log_time);
-        }
+        let (client, number) = signed_as(&entry.payload).unwrap_or((entry.client, entry.number));
+        sessions.apply_entry(EntryRef { client, number, ..entry.borrowed() });
     }
 }
 

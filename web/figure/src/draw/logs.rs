@@ -168,7 +168,7 @@ fn key(sheet: &Sheet, size: Size) -> Vec<Shape> {
         (sheet.table.rows.iter().any(|row| row.retained > 0), swatch(snapshot::outline()), wording::RETAINED),
         (has(&|cell| cell.entry.is_some() && cell.matched), bar("M-6 4h12", stroke(SOFT, 1.8)), wording::MATCHED),
         (has(&|cell| cell.next), bar("M3-5v10", stroke(FOREGROUND, 2.0)), wording::NEXT),
-        (!sheet.is_large && has(&|cell| cell.entry.is_some()), None, cell_key.as_str()),
+        (has(&|cell| cell.entry.is_some()), None, cell_key.as_str()),
     ];
     let shown = items.into_iter().filter(|(shown, ..)| *shown).map(|(_, sample, text)| (sample, text));
     let is_folded = sheet.table.columns.iter().any(|column| matches!(column, Column::Fold(..)));
