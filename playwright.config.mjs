@@ -27,6 +27,7 @@ export default {
     project("site", "docs/site/test"),
     // These tests wait for the documentation and the bundles to build.
     project("run", "tests/run", { timeout: 30 * WAIT_MS }),
+    project("screenshots", "tests/screenshots"),
     project("dist", "xtask", { testMatch: "dist.test.mjs" }),
   ],
 };

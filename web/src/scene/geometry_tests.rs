@@ -318,6 +318,8 @@ fn partition_sides_never_overlap() {
 
 #[test]
 fn broadcast_messages_do_not_overlap_at_departure() {
+    /// The height of a copy without the label on a phone, in pixels.
+    const COPY_HEIGHT: f64 = 14.0;
     let mut figure = figure("nodes = 5\nuntil = '1s'\nopen_sessions = true");
     while !figure.prepare(Time(1_000_000)) {}
     let departed = |figure: &mut Figure, ms: u64| {
@@ -337,7 +339,7 @@ fn broadcast_messages_do_not_overlap_at_departure() {
         }
         assert_eq!(places.len(), 4);
         for (index, place) in places.iter().enumerate() {
-            assert!(places[..index].iter().all(|other| other.distance(*place) > 20.0), "{places:.0?} in {space:?}");
+            assert!(places[..index].iter().all(|other| other.distance(*place) > COPY_HEIGHT), "{places:.0?} in {space:?}");
             assert!(layout.nodes().all(|(_, node)| node.distance(*place) > layout.radius + RIM), "{space:?}");
         }
     }
