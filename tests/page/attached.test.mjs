@@ -6,6 +6,7 @@ import { expectNoPanelScrolls } from "../browser/layout.mjs";
 onScreens([DESKTOP, PHONE], () => {
   test("the live page controls native nodes", async ({ cluster, lab, page }) => {
     await lab.open(cluster.live);
+    await lab.click("demo-client"); // Its writes would displace the entries that this test looks for.
     await lab.leader();
     await expect(lab.nodes).toHaveCount(3);
     if (!lab.isPhone) await expectNoPanelScrolls(page);
@@ -38,6 +39,7 @@ onScreens([DESKTOP, PHONE], () => {
 
 test("a live leader with a hung disk is replaced", async ({ cluster, lab }) => {
   await lab.open(cluster.live);
+  await lab.click("demo-client");
   const old = await lab.leader();
   await lab.selectNode(old.id);
   await lab.openTool("diskFaults");
