@@ -339,7 +339,10 @@ fn broadcast_messages_do_not_overlap_at_departure() {
         }
         assert_eq!(places.len(), 4);
         for (index, place) in places.iter().enumerate() {
-            assert!(places[..index].iter().all(|other| other.distance(*place) > COPY_HEIGHT), "{places:.0?} in {space:?}");
+            assert!(
+                places[..index].iter().all(|other| other.distance(*place) > COPY_HEIGHT),
+                "{places:.0?} in {space:?}"
+            );
             assert!(layout.nodes().all(|(_, node)| node.distance(*place) > layout.radius + RIM), "{space:?}");
         }
     }

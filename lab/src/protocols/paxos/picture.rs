@@ -6,7 +6,7 @@ use quorumscope_core::record::{AnyHard, AnyMessage};
 use quorumscope_core::types::NodeId;
 
 use crate::text::text;
-use crate::trace::view_model::{Delivery, MessageLabel, NodeSet, ShownValue, holders};
+use crate::trace::view_model::{Delivery, MessageLabel, NodeSet, holders};
 use crate::view::{NodeView, View};
 
 pub(super) fn message_label(message: &AnyMessage, delivery: Delivery<'_>) -> Option<MessageLabel> {
@@ -18,11 +18,7 @@ pub(super) fn message_label(message: &AnyMessage, delivery: Delivery<'_>) -> Opt
         }
         Body::Accept(value) => named("Accept {ballot}")
             .carrying([EntryRef { term: ballot.round, ..value.borrowed() }], delivery.sender_log().as_ref()),
-        Body::Accepted(instance) => {
-            let vote = delivery.receiver.and_then(hard).and_then(|hard| hard.vote(*instance));
-            let client = vote.and_then(|vote| ShownValue::of(vote.value.borrowed()).client);
-            MessageLabel { client, ..named("Accepted {ballot}") }
-        }
+        Body::Accepted(_) => named("Accepted {ballot}"),
         Body::Chosen => MessageLabel::named("Chosen"),
         Body::Values(values) => MessageLabel::named("Chosen").carrying(values.iter(), delivery.sender_log().as_ref()),
         Body::Prepare
@@ -57,12 +53,7 @@ pub(super) fn node_sets(view: &View) -> Vec<NodeSet> {
     let has_chosen = view.nodes.values().any(|node| node.log.last().is_some_and(|entry| entry.term == ballot.round));
     if !has_vote && !has_chosen {
         let nodes: Vec<NodeId> = all().filter(|(_, hard)| hard.promised == ballot).map(|(id, _)| id).collect();
-        sets.push(NodeSet {
-            nodes,
-            predicate: text!("promised {ballot}", ballot),
-            client: None,
-            term: Some(ballot.round),
-        });
+        sets.push(NodeSet { nodes, predicate: text!("promised {ballot}", ballot), term: Some(ballot.round) });
     }
     sets
 }

@@ -21,11 +21,8 @@ pub(crate) fn label(message: &Message, view: &View) -> Option<MessageLabel> {
         Message::PrePrepare(proposal) => {
             Some(with_batch("Pre-prepare", proposal.value.batch(), proposal.value.origin()))
         }
-        Message::Prepare(vote) | Message::Commit(vote) => {
-            let name = if matches!(message, Message::Prepare(_)) { "Prepare" } else { "Commit" };
-            let value = first_value(view, vote.subject.sequence, vote.subject.hash);
-            Some(MessageLabel { client: value.and_then(|value| value.client), ..MessageLabel::named(name) })
-        }
+        Message::Prepare(_) => Some(MessageLabel::named("Prepare")),
+        Message::Commit(_) => Some(MessageLabel::named("Commit")),
         Message::Requests(_) => Some(MessageLabel::named("forwarded")),
         Message::ViewChange(change) => {
             // The certificates in a view change are what keeps a prepared request at its sequence number (§4.4).
@@ -84,15 +81,15 @@ pub(super) fn node_sets(view: &View) -> Vec<NodeSet> {
     if let Some(newest) = slots().map(|slot| slot.sequence).max() {
         let rivals = || slots().filter(|slot| slot.sequence == newest);
         for hash in small_sort::distinct(rivals().filter_map(|slot| slot.hash)) {
-            let Some(ShownValue { client, label, .. }) = first_value(view, newest, hash) else { continue };
+            let Some(ShownValue { label, .. }) = first_value(view, newest, hash) else { continue };
             let votes = rivals().filter(|slot| slot.hash == Some(hash)).flat_map(|slot| &slot.prepares);
             let nodes: Vec<NodeId> = small_sort::distinct(votes.copied());
-            sets.push(NodeSet { nodes, predicate: text!("voted for {label}", label), client, term: None });
+            sets.push(NodeSet { nodes, predicate: text!("voted for {label}", label), term: None });
         }
     }
     if let Some(replica) = honest().max_by_key(|replica| (replica.view, replica.view_changes.len())) {
         let (nodes, predicate) = (replica.view_changes.clone(), text!("want view {view}", view = replica.view));
-        sets.push(NodeSet { nodes, predicate, client: None, term: Some(replica.view) });
+        sets.push(NodeSet { nodes, predicate, term: Some(replica.view) });
     }
     sets.retain(|set| !set.nodes.is_empty());
     sets

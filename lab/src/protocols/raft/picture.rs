@@ -49,8 +49,7 @@ fn acknowledgement(index: LogIndex, Delivery { view, message, receiver }: Delive
     if progress.is_none_or(|progress| progress.matched >= index) || first.is_some_and(|first| first != message) {
         return MessageLabel::default();
     }
-    let client = receiver.and_then(|leader| leader.entry(index)).map(|entry| entry.client);
-    MessageLabel { client: client.filter(|client| client.0 > 0), ..MessageLabel::named("stored") }
+    MessageLabel::named("stored")
 }
 
 /// The holders of the newest command, and the voters of each candidate in a later term. Leader Completeness rests on
@@ -67,12 +66,7 @@ pub(super) fn node_sets(view: &View) -> Vec<NodeSet> {
             |node: &NodeView| hard(node).is_some_and(|it| it.current_term == term && it.voted_for == Some(*candidate));
         let nodes: Vec<NodeId> = view.nodes.iter().filter(|(_, node)| voted(node)).map(|(id, _)| *id).collect();
         if !nodes.is_empty() {
-            sets.push(NodeSet {
-                nodes,
-                predicate: text!("voted for {candidate}", candidate),
-                client: None,
-                term: Some(term),
-            });
+            sets.push(NodeSet { nodes, predicate: text!("voted for {candidate}", candidate), term: Some(term) });
         }
     }
     sets

@@ -60,8 +60,6 @@ pub struct MessageLabel {
     pub values: Vec<ShownValue>,
     /// The number of further values.
     pub more: usize,
-    /// The client whose request the message responds to or votes for.
-    pub client: Option<ClientId>,
 }
 
 impl MessageLabel {
@@ -117,7 +115,7 @@ pub fn message_label(view: &View, message: &MessageView, display: &MessageDispla
                 (_, Glyph::Minus) => "rejected".into(),
                 (_, Glyph::Question) => "unconfirmed".into(),
             };
-            MessageLabel { client: client(message.to), ..MessageLabel::named(name) }
+            MessageLabel::named(name)
         }
     }
 }
@@ -361,8 +359,6 @@ pub struct NodeSet {
     pub nodes: Vec<NodeId>,
     /// What the members have in common: `hold x=1`, `voted for n3`.
     pub predicate: String,
-    /// The client whose command the members back.
-    pub client: Option<ClientId>,
     /// The term in which the members voted, if they back a leader.
     pub term: Option<Term>,
 }
@@ -385,13 +381,13 @@ pub(crate) fn holders(view: &View) -> Vec<NodeSet> {
     for index in last_indexes(view, &logs, DEPTH).into_iter().rev() {
         for (node, log) in view.nodes.keys().zip(&logs) {
             let slot = log.slot(index);
-            let Some(ShownValue { client: client @ Some(_), label, .. }) = slot.value() else {
+            let Some(ShownValue { client: Some(_), label, .. }) = slot.value() else {
                 continue;
             };
             let predicate = text!("hold {label}", label);
             match sets.iter_mut().find(|set| set.predicate == predicate) {
                 Some(set) => set.nodes.push(*node),
-                None => sets.push(NodeSet { nodes: vec![*node], predicate, client: *client, term: None }),
+                None => sets.push(NodeSet { nodes: vec![*node], predicate, term: None }),
             }
         }
         if !sets.is_empty() {

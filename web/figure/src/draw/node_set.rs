@@ -20,7 +20,7 @@ pub(super) fn draw(view: &View, layout: &Layout, details: Details, floor: &mut O
     if matches!(&sets[..], [only] if only.nodes.len() == view.nodes.len()) {
         return layers;
     }
-    for (rank, NodeSet { nodes, predicate, term, .. }) in sets.iter().enumerate() {
+    for (rank, NodeSet { nodes, predicate, term }) in sets.iter().enumerate() {
         let term = term.or_else(|| Some(view.nodes.get(nodes.first()?)?.status.term));
         let colour = details.colour(view, term);
         // Rival candidates and conflicting values can share a term.

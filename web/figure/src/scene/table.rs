@@ -160,9 +160,12 @@ fn up(node: &NodeView) -> bool {
 /// The terms that occur in any log or are a node's current term, for the legend.
 #[must_use]
 pub fn terms(view: &View) -> Vec<Term> {
-    let of_nodes =
-        view.nodes.values().flat_map(|node| node.log.iter().map(|entry| entry.term).chain([node.status.term]));
-    small_sort::distinct(of_nodes.filter(|term| hue_in(view, *term) > 0))
+    let mut terms = Vec::new();
+    for node in view.nodes.values() {
+        terms.extend(node.log.chunk_by(|one, next| one.term == next.term).map(|entries| entries[0].term));
+        terms.push(node.status.term);
+    }
+    small_sort::distinct(terms.into_iter().filter(|term| hue_in(view, *term) > 0))
 }
 
 /// The newest terms with distinct hues. Hues repeat, so an older term is identified by its number alone.
