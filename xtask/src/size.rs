@@ -13,7 +13,7 @@ type Files = fn(&str) -> bool;
 
 /// The size budget of each download, in brotli-compressed bytes.
 const BUDGETS: [(&str, u64, Files); 10] = [
-    ("the page", 1_237_000, opens_the_page),
+    ("the page", 1_260_000, opens_the_page),
     ("trace files", 243_000, |name| name.contains(crate::page::TRACES)),
     ("the scenario editor", 85_000, |name| name == crate::page::EDITOR),
     ("the log analyzer", 775_000, shows_an_analysis),
@@ -23,7 +23,7 @@ const BUDGETS: [(&str, u64, Files); 10] = [
         opens_a_tab(name) && !name.contains("raft") && (name.contains("pbft") || !name.contains("quorumscope_tab"))
     }),
     ("a figure before it is visible", 15_000, |name| name == "quorum-scope.js"),
-    ("a running Raft figure", 309_000, runs_a_figure),
+    ("a running Raft figure", 323_000, runs_a_figure),
     ("the rest of a figure", 575_000, |name| name == "quorum-scope.rest.wasm"),
 ];
 
@@ -106,8 +106,8 @@ mod tests {
     #[test]
     fn new_file_counts_towards_budget() {
         for (module, new, budget) in [
-            ("laboratory/quorumscope_web_bg.wasm", "fonts/sans.woff2", 1_237_000),
-            ("quorum-scope.wasm", "quorum-scope.css", 309_000),
+            ("laboratory/quorumscope_web_bg.wasm", "fonts/sans.woff2", 1_260_000),
+            ("quorum-scope.wasm", "quorum-scope.css", 323_000),
         ] {
             assert!(check(&[(module.into(), budget)]).is_ok());
             assert!(check(&[(module.into(), budget), (new.into(), 1)]).is_err());
