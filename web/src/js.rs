@@ -134,6 +134,10 @@ pub fn fragment() -> String {
 
 /// Sets the URL fragment. With `as_another`, pushes a history entry instead of replacing the current one.
 pub fn set_fragment(fragment: &str, as_another: bool) {
+    // A redundant update could race with the Back button.
+    if !as_another && fragment == self::fragment() {
+        return;
+    }
     if let Some(history) = window().and_then(|window| window.history().ok()) {
         // A sandboxed frame may forbid it; the page works without.
         let _ = if as_another {

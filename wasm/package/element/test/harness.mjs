@@ -60,7 +60,7 @@ export async function newTab(browser, options) {
 export function record(page) {
   Object.assign(page, { messages: [], fetched: [] });
   page.on("console", (message) => page.messages.push(message.text()));
-  page.on("pageerror", (error) => page.messages.push(error.stack ?? error.message));
+  page.on("pageerror", (error) => page.messages.push(error.stack || error.message));
   page.on("request", (request) => page.fetched.push(new URL(request.url()).pathname));
   return page;
 }
