@@ -11,7 +11,6 @@ use super::NodeRef;
 use super::network::{Flight, Packet};
 use super::protocol::SimProtocol;
 use super::world::{SimNode, World};
-use crate::trace::snapshots::SnapshotCache;
 use crate::view::{ClockView, Content, Liveness, MessageView, NodeView, View, WaitingMessage};
 
 impl<P: SimProtocol> World<P> {
@@ -30,7 +29,7 @@ impl<P: SimProtocol> World<P> {
             cut: self.links.cut.clone(),
             convicted: self.convicted.clone(),
             decided: self.decided.as_ref().clone(),
-            snapshots: SnapshotCache::default(),
+            snapshots: Default::default(),
             violations: self.violations.clone(),
             tabs: Default::default(),
             gaps: 0,

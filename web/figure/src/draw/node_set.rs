@@ -9,7 +9,7 @@ use super::cluster::{Details, Layers};
 use crate::scene::geometry::{Point, atan2};
 use crate::scene::layout::{Layout, RIM};
 use crate::scene::occupancy::Occupancy;
-use crate::shape::colour::{BACKGROUND, FOREGROUND};
+use crate::shape::colour::{BACKGROUND, FOREGROUND, TERMS, WARN};
 use crate::shape::{Bounds, Colour, Shape, fill, font, stroke};
 
 /// Draws the sets of `view`, and reserves the space of their captions in `floor`.
@@ -23,8 +23,9 @@ pub(super) fn draw(view: &View, layout: &Layout, details: Details, floor: &mut O
     for (rank, NodeSet { nodes, predicate, term }) in sets.iter().enumerate() {
         let term = term.or_else(|| Some(view.nodes.get(nodes.first()?)?.status.term));
         let colour = details.colour(view, term);
-        // Rival candidates and conflicting values can share a term.
-        colours.push(if colours.contains(&colour) { FOREGROUND } else { colour });
+        // Rival candidates and conflicting values can share a term. The warning colour resembles hue 2.
+        let rival = if colour == TERMS[2] { FOREGROUND } else { WARN };
+        colours.push(if colours.contains(&colour) { rival } else { colour });
         layers.below.push(hull(nodes, layout, colours[rank], rank));
         let text = format!("{} of {voters} {predicate}", nodes.len());
         // A caption belongs to the part of its set that the other set does not cover.

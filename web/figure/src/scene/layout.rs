@@ -167,7 +167,9 @@ impl Layout {
         let area = Bounds { from: Point::new(edge, head + MARGIN), to: Point::new(size.width - edge, floor - strip) };
         let counts: Vec<usize> = cast.groups.iter().map(Vec::len).collect();
         let share = if counts.iter().sum::<usize>() <= 3 { 0.11 } else { 0.088 };
-        let radius = (size.width.min(size.height) * share).clamp(letters * 2.9, letters * 3.9);
+        // A node should be large enough for its role, unless longer labels need the space.
+        let least = letters * if cast.lines > 1 { 2.5 } else { 2.9 };
+        let radius = (size.width.min(size.height) * share).clamp(least, letters * 3.9);
         let (radius, seats) =
             arrange::arrange(&counts, area, NodeExtent { radius, font_size: letters, lines: cast.lines });
         let (mut nodes, mut sides) = (Vec::new(), Vec::new());
