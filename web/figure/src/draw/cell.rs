@@ -8,7 +8,7 @@ use quorumscope_lab::trace::snapshots::SnapshotContents;
 use quorumscope_lab::trace::view_model::{MessageDisplay, ShownValue};
 use quorumscope_lab::view::{MessageView, View};
 
-use super::text_fit::{first_fit, shrunk};
+use super::text_fit::{TINY, first_fit, shrunk};
 use super::{lanes, wording};
 use crate::scene::geometry::Point;
 use crate::shape::colour::{BACKGROUND, SOFT};
@@ -93,7 +93,7 @@ impl CellStyle {
             line(
                 corner.moved(f64::midpoint(indent, padding), height / 2.0),
                 term,
-                font(colour, self.letters * TERM_SIZE),
+                font(colour, (self.letters * TERM_SIZE).max(self.letters.min(TINY))),
             )
         };
         let at = middle.moved(indent / 2.0, if has_two_lines { height * 0.19 } else { 0.0 });
