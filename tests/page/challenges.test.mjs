@@ -164,7 +164,7 @@ test("the lessons lead to the challenges", async ({ lab, page }) => {
   await page.getByTestId("choice-0").click();
   await page.getByTestId("to-challenge").click();
   await waitFor(page, '[data-challenge="stale-read"]');
-  await waitFor(page, ".stage[aria-busy=false]");
+  await page.locator(".stage[aria-busy=false]").waitFor();
   await page.goBack();
   await page.getByTestId("all-lessons").click();
   await page.getByTestId("to-challenges").click();

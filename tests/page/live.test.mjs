@@ -1,5 +1,6 @@
 // Tests the pace of the live view. The durations are tested in virtual time, in web/src/model/live/pacing_tests.rs.
 
+import { relative } from "node:path";
 import { DESKTOP, PHONE, axe, expect, onScreens, test } from "../browser/fixtures.mjs";
 
 /** Runs in the page. Collects every caption in `window.replays`, so that a slow test cannot miss one. */
@@ -40,3 +41,15 @@ for (const [protocol, screen, change] of [
     });
   });
 }
+
+test.describe(() => {
+  // biome-ignore lint/correctness/noEmptyPattern: Playwright reads a fixture's dependencies from this pattern.
+  test.use({ clusterOptions: ({}, use, info) => use(`--nodes 3 --data ${relative(".", info.outputPath("data"))}`) });
+
+  test("a cluster with data on disk has no demo client", async ({ cluster, lab, page }) => {
+    await lab.open(cluster.live);
+    await lab.leader();
+    await expect(page.getByTestId("playback")).toBeVisible();
+    await expect(page.getByTestId("demo-client")).toHaveCount(0);
+  });
+});

@@ -44,6 +44,9 @@ impl Model {
             }
             Response::Skipped { at, reason } => self.skipped.push((at, reason)),
             Response::Detached { reason } => {
+                if self.following {
+                    self.cursor.seek(self.cursor.known, self.linger());
+                }
                 self.halt();
                 self.disconnected = true;
                 self.offers = Capabilities::LIVE;

@@ -61,12 +61,12 @@ pub struct LogTable {
 
 /// An event that may scroll the table.
 pub enum ScrollInput {
-    /// A wheel or a touchpad has moved.
-    Wheel(WheelEvent),
+    /// A wheel or a touchpad has moved by this many pixels.
+    Wheel(f64),
     /// A pointer was pressed or has moved.
     Pointer(PointerEvent),
-    /// A key was pressed.
-    Key(KeyboardEvent),
+    /// A key scrolls by this many indexes.
+    Key(i64),
     /// The scroll bar has moved.
     Bar(InputEvent),
 }
@@ -83,9 +83,9 @@ impl Component for LogTable {
         let props = context.props();
         let Some(range) = logs::scroll_range(&props.view, props.size()) else { return false };
         let steps = match input {
-            ScrollInput::Wheel(event) => self.on_wheel(&event),
+            ScrollInput::Wheel(pixels) => self.advance(pixels),
             ScrollInput::Pointer(event) => self.on_pointer(&event),
-            ScrollInput::Key(event) => self.on_key(&event),
+            ScrollInput::Key(steps) => steps,
             ScrollInput::Bar(event) => {
                 let index: Option<u64> = js::field::target_value(&event).parse().ok();
                 self.scroll = index.filter(|index| index < range.end()).map(LogIndex);
@@ -113,10 +113,15 @@ impl Component for LogTable {
             });
         let moving = canvas(&logs::moving(view, size, self.scroll, *time, *pace), &Callback::noop());
         let range = logs::scroll_range(view, size);
+        // Yew may run `update` after the event has been dispatched, so the listeners themselves prevent its default.
+        let panel = self.panel.clone();
+        let bar = self.bar.clone();
+        let onwheel = range.is_some().then(|| link.batch_callback(move |event| on_wheel(&event, &panel)));
+        let onkeydown = range.is_some().then(|| link.batch_callback(move |event| on_key(&event, &bar)));
         let pointer = link.callback(ScrollInput::Pointer);
         html! {
             <div ref={&self.panel} class="log" role="group" aria-label={regions::LOG} data-testid="log" tabindex={range.is_some().then_some("-1")}
-                onwheel={link.callback(ScrollInput::Wheel)} onkeydown={link.callback(ScrollInput::Key)}>
+                {onwheel} {onkeydown}>
                 <svg viewBox={view_box(size)} role="group" onpointerdown={&pointer} onpointermove={&pointer}>{ rows }{ moving }</svg>
                 if let Some(range) = range {
                     <input ref={&self.bar} type="range" class="log-scroll" aria-label={regions::LOG_SCROLL} data-arrows=""
@@ -130,19 +135,6 @@ impl Component for LogTable {
 
 /// Each handler returns the number of indexes to scroll by.
 impl LogTable {
-    fn on_wheel(&mut self, event: &WheelEvent) -> i64 {
-        let is_vertical = event.delta_y().abs() > event.delta_x().abs();
-        let hides_rows =
-            self.panel.cast::<HtmlElement>().is_some_and(|panel| panel.scroll_height() > panel.client_height() + 2);
-        // The browser zooms, or scrolls to the hidden rows.
-        if event.ctrl_key() || is_vertical && hides_rows {
-            return 0;
-        }
-        event.prevent_default();
-        let unit = if event.delta_mode() == WheelEvent::DOM_DELTA_PIXEL { 1.0 } else { STEP };
-        self.advance(unit * if is_vertical { event.delta_y() } else { event.delta_x() })
-    }
-
     fn on_pointer(&mut self, event: &PointerEvent) -> i64 {
         let Some(point) = js::pointer_in(event, ".log") else { return 0 };
         if event.type_() == "pointerdown" {
@@ -162,31 +154,43 @@ impl LogTable {
         steps
     }
 
-    fn on_key(&self, event: &KeyboardEvent) -> i64 {
-        let steps = match event.key().as_str() {
-            _ if event.alt_key() || event.ctrl_key() || event.meta_key() => return 0,
-            "ArrowLeft" => -1,
-            "ArrowRight" => 1,
-            "PageUp" => -PAGE,
-            "PageDown" => PAGE,
-            "Home" => i64::MIN,
-            "End" => i64::MAX,
-            _ => return 0,
-        };
-        event.prevent_default();
-        // A focused entry may scroll out of the table. If this fails, the focus stays where it is.
-        if let Some(bar) = self.bar.cast::<HtmlElement>() {
-            let _ = bar.focus();
-        }
-        steps
-    }
-
     fn advance(&mut self, pixels: f64) -> i64 {
         self.remainder += pixels;
         let steps = (self.remainder / STEP).trunc();
         self.remainder -= steps * STEP;
         steps as i64
     }
+}
+
+fn on_wheel(event: &WheelEvent, panel: &NodeRef) -> Option<ScrollInput> {
+    let is_vertical = event.delta_y().abs() > event.delta_x().abs();
+    let hides_rows = panel.cast::<HtmlElement>().is_some_and(|panel| panel.scroll_height() > panel.client_height() + 2);
+    // The browser zooms, or scrolls to the hidden rows.
+    if event.ctrl_key() || is_vertical && hides_rows {
+        return None;
+    }
+    event.prevent_default();
+    let unit = if event.delta_mode() == WheelEvent::DOM_DELTA_PIXEL { 1.0 } else { STEP };
+    Some(ScrollInput::Wheel(unit * if is_vertical { event.delta_y() } else { event.delta_x() }))
+}
+
+fn on_key(event: &KeyboardEvent, bar: &NodeRef) -> Option<ScrollInput> {
+    let steps = match event.key().as_str() {
+        _ if event.alt_key() || event.ctrl_key() || event.meta_key() => return None,
+        "ArrowLeft" => -1,
+        "ArrowRight" => 1,
+        "PageUp" => -PAGE,
+        "PageDown" => PAGE,
+        "Home" => i64::MIN,
+        "End" => i64::MAX,
+        _ => return None,
+    };
+    event.prevent_default();
+    // A focused entry may scroll out of the table. If this fails, the focus stays where it is.
+    if let Some(bar) = bar.cast::<HtmlElement>() {
+        let _ = bar.focus();
+    }
+    Some(ScrollInput::Key(steps))
 }
 
 /// The `viewBox` of a picture.

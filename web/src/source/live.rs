@@ -11,7 +11,7 @@ use std::cell::RefCell;
 use std::rc::Rc;
 
 use quorumscope_core::types::Time;
-use quorumscope_core::wire::{Capability, ClusterInfo, Frame, Hello, Records, Role};
+use quorumscope_core::wire::{Capability, ClusterInfo, Frame, Hello, Records, Role, StoreKind};
 use wasm_bindgen::JsCast as _;
 use wasm_bindgen::prelude::*;
 use web_sys::{BinaryType, MessageEvent, WebSocket};
@@ -235,6 +235,8 @@ fn offers(cluster: &ClusterInfo) -> Capabilities {
         transfer: can(Capability::Transfer),
         reads: can(Capability::Read),
         members: can(Capability::Members),
+        // Only `serve` can pause nodes, because they run in its process.
+        demo_writes: can(Capability::Pause) && cluster.store == StoreKind::Memory,
     }
 }
 

@@ -180,6 +180,8 @@ pub struct Capabilities {
     pub reads: bool,
     /// Membership changes are supported.
     pub members: bool,
+    /// The page may write on its own, because the cluster keeps no data on disk.
+    pub demo_writes: bool,
 }
 
 impl Capabilities {
@@ -195,6 +197,7 @@ impl Capabilities {
         transfer: true,
         reads: true,
         members: true,
+        demo_writes: true,
     };
     /// The capabilities that the running protocol supports.
     #[must_use]
@@ -231,6 +234,7 @@ impl Capabilities {
         transfer: false,
         reads: false,
         members: false,
+        demo_writes: false,
     };
 }
 

@@ -194,7 +194,7 @@ pub mod help {
         ("A, B in the grids", "conflicting batches for one sequence number: a vote counts only for its own letter"),
         ("§ at a node", "convicted: the cluster has decided that it lied"),
         ("bars at a node", "its threat level, from none to critical"),
-        ("platter at a node", "its disk: filled while it writes, dashed while the node is down"),
+        ("platter at a node", "the node is writing to its disk"),
         ("box around nodes", "a side of a partition: solid if it holds a quorum, dashed if not"),
         ("dotted ring, bars", "the node is paused"),
         ("log entry", "solid: committed. Dashed: on disk, not known to be committed. Hollow: not on disk yet"),

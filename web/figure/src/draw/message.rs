@@ -5,8 +5,8 @@ use quorumscope_lab::trace::view_model::{self, MessageDisplay, MessageKind};
 use crate::scene::geometry::Point;
 use crate::scene::glyph;
 use crate::scene::layout::Anchor;
-use crate::shape::colour::{BACKGROUND, FOREGROUND, MUTED};
-use crate::shape::{Colour, Shape, fill, font, stroke};
+use crate::shape::colour::{BACKGROUND, FOREGROUND, MUTED, SOFT};
+use crate::shape::{Colour, Shape, fill, font};
 
 /// The radius of a message symbol at full scale, in pixels.
 pub const REACH: f64 = 13.5;
@@ -42,13 +42,11 @@ pub fn sample(kind: MessageKind, at: Point, scale: f64) -> Shape {
     )
 }
 
-/// Draws a snapshot chunk, hatched like a snapshot in the log table.
+/// Draws a snapshot chunk, grey like a snapshot in a log.
 fn chunk(letter: &str) -> Vec<Shape> {
-    let hatching = "M-14-3l7-7M-14 4l14-14M-13 10l20-20M-6 10l20-20M1 10l13-13M8 10l6-6";
     vec![
-        Shape::rect(Point::new(-14.0, -10.0), (28.0, 20.0), 2.0, fill(BACKGROUND).stroke(MUTED, 1.7)),
-        Shape::path(hatching, stroke(MUTED, 1.4).opacity(0.45)),
-        Shape::text(Point::new(0.0, 4.2), letter, font(FOREGROUND, 12.5).bold().halo()),
+        Shape::rect(Point::new(-14.0, -10.0), (28.0, 20.0), 4.0, fill(SOFT)),
+        Shape::text(Point::new(0.0, 4.2), letter, font(BACKGROUND, 12.5).bold()),
     ]
 }
 

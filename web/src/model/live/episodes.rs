@@ -182,7 +182,9 @@ impl Detector {
         // With rotating leaders, a new view is routine unless this node has timed out.
         let winner = (!protocol.presentation().rotates).then_some(leader);
         let participants = winner.into_iter().chain([node]);
-        let first = *participants.filter_map(|node| suspicions.get(&node)).min()?;
+        let times = participants.filter_map(|node| suspicions.get(&node));
+        // One replica's request for a view change can stay unanswered for any length of time.
+        let first = *if protocol.signs() { times.max() } else { times.min() }?;
         let start = *suspicions.values().filter(|at| **at + SAME_CHANGE >= first).min()?;
         Some((EpisodeKind::LeaderChange(winner), start))
     }

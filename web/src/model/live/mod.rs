@@ -147,11 +147,11 @@ impl Model {
         }
     }
 
-    /// Whether the page may write on its own. Only `serve` can pause nodes, because they run in its process, so daemons
-    /// never qualify. Nor does a class, which starts with one node, or any cluster whose tabs have their own clients.
+    /// Whether the page writes on its own. It does not in a class, which starts with one node, or in a cluster whose
+    /// tabs have their own clients.
     fn has_demo_client(&self) -> bool {
         let view = &self.cursor.view;
-        self.offers.pause && !self.has_class && view.nodes.len() > 1 && view.tabs.roster.tabs.is_empty()
+        self.offers.demo_writes && !self.has_class && view.nodes.len() > 1 && view.tabs.roster.tabs.is_empty()
     }
 
     /// Whether the cluster is a class, whose view must stay in step with the phones.

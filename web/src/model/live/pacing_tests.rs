@@ -19,7 +19,7 @@ use crate::source::{Capabilities, Response};
 const PROTOCOLS: [&str; 5] = ["raft", "paxos", "pbft", "hotstuff", "hybrid"];
 const FRAME_MS: u64 = 50;
 const TEACHING: Capabilities = Capabilities { past: false, ..Capabilities::SIMULATION };
-const DAEMONS: Capabilities = Capabilities { pause: false, ..TEACHING };
+const DAEMONS: Capabilities = Capabilities { pause: false, demo_writes: false, ..TEACHING };
 
 /// An episode as the user saw it.
 #[derive(Debug)]
@@ -318,6 +318,28 @@ fn daemons_and_classes_get_no_demo_writes() {
         assert_eq!(live.demo_writes, 0);
         assert_eq!(live.seen.is_empty(), has_class, "the presenter sets the speed of a class");
     }
+}
+
+#[test]
+fn disconnect_during_replay_shows_the_last_record() {
+    let mut live = Fixture::settled("raft", DAEMONS);
+    live.dispatch(Action::Act(write(1)));
+    live.play(1_500);
+    assert!(live.lag() > 1_000_000.0);
+    live.dispatch(Action::Response(Response::Detached { reason: "closed".into() }));
+    assert_eq!(live.lag(), 0.0);
+}
+
+#[test]
+fn view_change_does_not_start_at_an_old_suspicion() {
+    let mut live = Fixture::settled("pbft", DAEMONS);
+    live.execute(&Command::Timeout(NodeId(2)));
+    live.play(10_000);
+    let crashed = live.now;
+    live.execute(&Command::Crash(NodeId(1)));
+    live.execute(&write(1));
+    live.play(10_000);
+    assert!(live.expect_readable(is_leader_change).episode.start >= crashed);
 }
 
 #[test]

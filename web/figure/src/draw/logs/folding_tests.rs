@@ -116,6 +116,9 @@ fn only_agreed_ranges_are_called_equal() {
     assert_eq!(folds, ["1000 equal", "3993 more", "1000 equal", "19 more"]);
     let behind_snapshot = draw(&cluster(&[(100, 5, 0), (0, 0, 50)]), STAGE, None, None);
     assert!(texts(&behind_snapshot).contains(&"49 more".into()), "{:?}", texts(&behind_snapshot));
+    let partly_compacted = texts(&draw(&cluster(&[(30, 70, 0), (0, 100, 0)]), STAGE, None, None));
+    let equal = partly_compacted.iter().filter_map(|text| text.strip_suffix(" equal")?.parse::<u64>().ok());
+    assert!(equal.max() <= Some(70), "{partly_compacted:?}");
 }
 
 #[test]

@@ -40,9 +40,9 @@ pub(super) fn draw(
             shapes.push(Shape::circle(corner.moved(width / 2.0, height / 2.0), 1.2 * sheet.weight(), fill(LINE)));
         } else {
             let last = sheet.table.columns[column].last();
-            // A log that has discarded the range cannot be compared.
+            // A log that has discarded a part of the range cannot be compared.
             let is_agreed = sheet.table.divergence.first.is_none_or(|first| last < first)
-                && sheet.table.rows.iter().all(|row| row.compacted.1 < last);
+                && sheet.table.rows.iter().all(|row| row.compacted.1 < sheet.table.columns[column].first());
             shapes.push(fold(cell.count, is_agreed, (corner, size)));
         }
         return Shape::group(shapes);
