@@ -37,13 +37,15 @@ impl Announcements {
             }
         }
         // The other protocols propose the same value again in a later term.
-        for (id, old, new) in nodes().filter(|_| after.protocol_name() == ProtocolName::Raft) {
-            for (index, entry) in (old.base.index.0 + 1..).map(LogIndex).zip(&old.log) {
-                // A snapshot can replace an entry too.
-                let term = new.entry(index).map(|entry| entry.term).or_else(|| after.decided.get(&index).copied());
-                if term.is_some_and(|term| term != entry.term) {
-                    self.queue.push(words::replaced(id, &view_model::entry(entry.borrowed()).label, entry.term));
-                    break;
+        if after.protocol_name() == ProtocolName::Raft {
+            for (id, old, new) in nodes() {
+                for (index, entry) in (old.base.index.0 + 1..).map(LogIndex).zip(&old.log) {
+                    // A snapshot can replace an entry too.
+                    let term = new.entry(index).map(|entry| entry.term).or_else(|| after.decided.get(&index).copied());
+                    if term.is_some_and(|term| term != entry.term) {
+                        self.queue.push(words::replaced(id, &view_model::entry(entry.borrowed()).label, entry.term));
+                        break;
+                    }
                 }
             }
         }

@@ -250,11 +250,10 @@ fn commit_notice(props: &Props, cluster: &ClusterPicture) -> Option<Shape> {
     let entry = view
         .nodes
         .values()
-        .filter(|_| details.entries)
         .find_map(|node| node.entry(index).filter(|entry| view.decided.get(&index) == Some(&entry.term)));
     let caption = match entry {
-        Some(entry) => words::committed(&view_model::entry(entry.borrowed()).label),
-        None => view.decided_caption(index),
+        Some(entry) if details.entries => words::committed(&view_model::entry(entry.borrowed()).label),
+        Some(_) | None => view.decided_caption(index),
     };
     cluster.commit([&caption, &recent.support.words], &recent.support.by, strength)
 }

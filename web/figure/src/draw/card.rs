@@ -177,7 +177,8 @@ fn pill(name: &str, display: &MessageDisplay, colour: Colour, letters: f64) -> (
     };
     let bold = font(ink, letters).bold();
     let text = bold.fit(&format!("{sign}{name}"), letters * MAX_TEXT);
-    let (width, height) = (bold.width(&text).max(letters * 1.3) + letters * 0.9, letters * 1.6);
+    let width = bold.width(&text).max(letters * 1.3) + letters * 0.9;
+    let height = letters * 1.6;
     let plate = Shape::rect(
         Point::new(-width / 2.0, -height / 2.0),
         (width, height),

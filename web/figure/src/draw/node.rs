@@ -114,7 +114,7 @@ fn inside(
         RingStyle::Plain | RingStyle::Dashed | RingStyle::Small | RingStyle::Paused => (FOREGROUND, SOFT),
     };
     let has_role = has_role_inside(shape, layout, details);
-    let term_label = shape.term_label.as_ref().filter(|_| details.terms);
+    let term_label = if details.terms { shape.term_label.as_ref() } else { None };
     // In multiples of the radius: the size of the name, its baseline, and the height of the icon above the centre.
     let (size, baseline, icon) = match (has_role, term_label.is_some()) {
         (true, true) => (0.42, -0.11, 0.7),

@@ -173,7 +173,8 @@ mod tests {
 
     #[test]
     fn opposite_lanes_do_not_overlap() {
-        let (there, back) = (Lane::between(A, 30.0, B, 30.0, BEND), Lane::between(B, 30.0, A, 30.0, BEND));
+        let there = Lane::between(A, 30.0, B, 30.0, BEND);
+        let back = Lane::between(B, 30.0, A, 30.0, BEND);
         assert!(there.at(0.5).distance(back.at(0.5)) > 20.0);
     }
 

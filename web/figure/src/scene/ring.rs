@@ -102,7 +102,7 @@ impl NodeShape {
     /// The accessible name for screen readers: `n1, leader, term 2`.
     #[must_use]
     pub fn label(&self) -> String {
-        let when = self.term_label.as_ref().filter(|_| self.role_display.ring != RingStyle::Crossed);
+        let when = if self.role_display.ring == RingStyle::Crossed { None } else { self.term_label.as_ref() };
         let label = format!("{}, {}{}", self.id, if self.is_tab { "browser tab, " } else { "" }, self.status_label());
         when.into_iter().chain(&self.differs).chain(&self.notes).fold(label, |label, more| format!("{label}, {more}"))
     }

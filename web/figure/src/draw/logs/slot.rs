@@ -28,7 +28,8 @@ pub(super) fn draw(
     (number, column): (usize, usize),
     selection: Option<Selection>,
 ) -> Shape {
-    let (corner, size) = (sheet.corner(number, column), sheet.cells(1));
+    let corner = sheet.corner(number, column);
+    let size = sheet.cells(1);
     let (width, height) = size;
     let mut shapes = Vec::new();
     if cell.next {
@@ -52,10 +53,12 @@ pub(super) fn draw(
         let below = corner.moved(4.0, height + sheet.pitch * 0.07 + 0.5);
         shapes.push(Shape::path(format!("M{below}h{}", FixedDecimal(width - 8.0, 1)), stroke(SOFT, 1.8)));
     }
-    let (display, this) = (view_model::entry(entry.borrowed()), Selection::Entry(row.node, index));
+    let display = view_model::entry(entry.borrowed());
+    let this = Selection::Entry(row.node, index);
     let [back, texts] = sheet.style().parts(value, stage(cell), (corner, size));
     let differs = sheet.table.divergence.conflict == Some(index) && cell.committed;
-    let (term, state) = (wording::term(sheet.era, entry.term), wording::state(cell.committed, cell.durable));
+    let term = wording::term(sheet.era, entry.term);
+    let state = wording::state(cell.committed, cell.durable);
     let other = if differs {
         wording::DIFFERS
     } else if value.retries > 0 {
@@ -96,7 +99,8 @@ fn hatch(corner: Point, (width, height): (f64, f64), colour: Colour) -> Shape {
     let mut path = String::new();
     for step in 1..((width + height) / 6.0) as u32 {
         let reach = f64::from(step) * 6.0;
-        let (from, to) = ((reach - height).max(0.0), reach.min(width));
+        let from = (reach - height).max(0.0);
+        let to = reach.min(width);
         path += &format!("M{}L{}", corner.moved(from, reach - from), corner.moved(to, reach - to));
     }
     Shape::path(path, stroke(colour, 1.0).opacity(0.45))
