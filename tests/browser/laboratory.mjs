@@ -3,7 +3,7 @@
 
 import { join } from "node:path";
 import { ROOT, tool } from "../../wasm/package/element/test/harness.mjs";
-import { expectFits, untilStill } from "./layout.mjs";
+import { expectFits, untilLaidOut, untilStill } from "./layout.mjs";
 import { decodeLink } from "./link.mjs";
 import { settle, trackRenders } from "./renders.mjs";
 
@@ -11,11 +11,7 @@ const { expect, test } = tool("@playwright/test");
 
 /** The test ID of the button that opens each tool. */
 const TOOLS = {
-  about: "tab-about",
   compare: "compare",
-  debugger: "tab-debug",
-  editor: "tab-edit",
-  inspector: "tab-inspector",
   lecture: "lecture",
   partition: "partition",
   rules: "open-rules",
@@ -24,17 +20,21 @@ const TOOLS = {
   share: "share",
 };
 
+/** The tools in the side panel, with its `data-panel`. */
+const PANELS = { about: "about", debugger: "events", editor: "editor", inspector: "inspector" };
+
 /** The tools in a collapsible section, with the test ID of the section or of its summary. */
 const SECTIONS = {
   attacks: "deceive",
   customRun: "own-run",
   diskFaults: "disk-faults",
   membership: "change-members",
+  otherRuns: "pin-origin",
   reads: "read-modes",
   state: "state",
 };
 
-/** Below this width the side panels are sheets. */
+/** Below this width a selection does not open the side panel. */
 const PHONE_WIDTH_PX = 900;
 /** Poll intervals in milliseconds. Playwright's default grows to a second, during which a playing run moves on. */
 const OFTEN = { intervals: [20, 50, 100] };
@@ -145,7 +145,7 @@ export class Laboratory {
     await this.open();
     await this.chooseScenario(scenario);
     // PBFT opens in the round view.
-    if (await this.page.locator(".lanes .round").count()) await this.click(this.page.locator(".segments button").first());
+    if (await this.page.locator(".lanes .round").count()) await this.showView((await this.page.getByTestId("views-both").count()) ? "both" : "ring");
     await this.seek(seconds);
   }
 
@@ -158,43 +158,59 @@ export class Laboratory {
 
   // Tools, panels and views
 
-  /** Opens one of `TOOLS` or `SECTIONS`. */
+  /** Opens one of `PANELS`, `TOOLS` or `SECTIONS`. */
   async openTool(name) {
-    if (name in TOOLS) return this.click(TOOLS[name]);
+    if (name in PANELS) return this.openPanel(PANELS[name]);
+    if (name in TOOLS) return this.clickTool(TOOLS[name]);
+    if (name !== "otherRuns") await this.openPanel(name === "customRun" ? "about" : "inspector");
     const id = SECTIONS[name];
     const summary = this.page.locator(`[data-testid=${id}] > summary, summary[data-testid=${id}]`);
     if (!(await summary.evaluate(({ parentElement }) => parentElement.open))) await this.click(summary);
   }
 
-  /** Opens the "inspector" or the "lesson" in a window that has no space for it beside the stage. */
-  async openSheet(name) {
-    await this.click(`open-${name}`);
-    await this.untilPanelsRest();
+  /** Clicks a control that may be in the menu of tools. */
+  async clickTool(id) {
+    await this.page.getByTestId(id).waitFor({ state: "attached" });
+    await settle(this.page);
+    const isInClosedMenu = await this.page.locator(`#toolbox[popover]:not(:popover-open) [data-testid=${id}]`).count();
+    if (isInClosedMenu) await this.click("toolbox");
+    await this.click(id);
   }
 
-  /** Closes the open sheet, if there is one. */
+  async openPanel(name) {
+    const panel = this.page.locator(`.side-panel[data-panel=${name}]`);
+    await settle(this.page);
+    if (await panel.count()) return;
+    await this.clickTool(`open-${name}`);
+    await panel.waitFor();
+    await untilLaidOut(this.page);
+  }
+
+  /** Closes the side panel, if it is open. */
+  async closePanel() {
+    const panel = this.page.locator(".side-panel");
+    await settle(this.page);
+    if (!(await panel.count())) return;
+    await this.click("close-panel");
+    await expect(panel).toHaveCount(0);
+    await untilLaidOut(this.page);
+  }
+
+  /** Closes the side panel on a phone, where it hides the timeline. */
   async closeSheet() {
-    const button = this.page.locator(".panel.open .sheet-close");
-    if (!(await button.isVisible())) return;
-    await this.click(button);
-    await expect(this.page.locator(".panel.open")).toHaveCount(0);
-    await this.untilPanelsRest();
-  }
-
-  untilPanelsRest() {
-    return this.page.waitForFunction(() => [...document.querySelectorAll(".panel")].every((panel) => panel.getAnimations().length === 0));
+    if (this.isPhone) await this.closePanel();
   }
 
   /** Runs `action` while the inspector is visible. */
   async inInspector(action) {
-    if (!this.isPhone) return action();
-    await this.openSheet("inspector");
+    await this.openTool("inspector");
     await action();
     await this.closeSheet();
   }
 
   /** Shows "both", "ring", "lanes", "log" or "board". */
   async showView(name) {
+    await this.clickTool("views");
     await this.click(`views-${name}`);
     await this.untilView(name);
   }
@@ -277,7 +293,7 @@ export class Laboratory {
     // The node's centre shows its term, which opens the glossary.
     await this.page.getByTestId(`node-${id}`).locator(".name").click();
     await settle(this.page);
-    await this.untilPanelsRest();
+    await untilLaidOut(this.page);
   }
 
   /** Applies an action, such as "crash" or "restart", to the selected node. */
@@ -417,7 +433,7 @@ export class Laboratory {
   }
 
   expectSucceeded(hasText) {
-    return expect(this.page.locator("[data-testid=operation].ok", { hasText }).first()).toBeAttached();
+    return this.inInspector(() => expect(this.page.locator("[data-testid=operation].ok", { hasText }).first()).toBeAttached());
   }
 
   expectStatus(id, status) {

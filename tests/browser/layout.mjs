@@ -14,6 +14,11 @@ export async function untilStill(page) {
 /** Resizes the window, in CSS pixels: zoom at 150 % on a window of 1280×720 leaves 853×480. */
 export async function resize(page, width, height) {
   await page.setViewportSize({ width, height });
+  await untilLaidOut(page);
+}
+
+/** Waits until the picture has been drawn for its current size. */
+export async function untilLaidOut(page) {
   // Resize observers run at the end of the next frame.
   await page.evaluate(() => new Promise((resolve) => requestAnimationFrame(() => requestAnimationFrame(resolve))));
   await settle(page);
@@ -70,7 +75,7 @@ const CLUSTER = ".node .body, .node .disk, .node .name, .node .role, .client";
 /** The whole cluster is visible, and large enough to use. */
 export async function expectClusterVisible(page, message) {
   const MIN_DIAMETER_PX = 43.5;
-  const covers = ".legend li, .tools button, .segments, .panel.open, .hint, .notice, .from-link, .top, .time, .log, .board";
+  const covers = ".legend li, .tools button, .side-panel, .hint, .notice, .from-link, .top, .time, .log, .board";
   await untilStill(page);
   await expect.poll(() => page.evaluate(findHidden, { parts: CLUSTER, covers, frame: ".picture" }), message).toEqual([]);
   const diameter = () => page.evaluate(() => document.querySelector(".node .body").getBoundingClientRect().width);
@@ -86,4 +91,28 @@ export async function expectCaptionClear(page, message) {
   await expect(page.locator(covers).filter({ visible: true }), message).toHaveCount(1);
   // A retry would pass as soon as the notice expires.
   expect(await page.evaluate(findHidden, { parts, covers }), message).toEqual([]);
+}
+
+/**
+ * Runs in the page. Lists the visible words and controls. A word is any run of characters with a letter or a digit,
+ * also inside the drawings. Each node and client is a control; the cells of the log table count as one.
+ */
+export function readDensity() {
+  const isVisible = (element) => {
+    const { width, height, top, bottom } = element.getBoundingClientRect();
+    const isClipped = (part) => part !== null && (getComputedStyle(part).clipPath.startsWith("inset(50%") || isClipped(part.parentElement));
+    return width > 1 && height > 1 && bottom > 0 && top < innerHeight && element.checkVisibility({ visibilityProperty: true }) && !isClipped(element);
+  };
+  const visible = (selector) => [...document.querySelectorAll(selector)].filter(isVisible);
+  const ownText = (element) => {
+    if (element.matches("select")) return element.selectedOptions[0]?.text ?? "";
+    if (element.matches("input")) return element.type === "text" ? element.value : "";
+    return [...element.childNodes].map((child) => (child.nodeType === Node.TEXT_NODE ? child.data : " ")).join("");
+  };
+  const words = visible("body *").flatMap((element) => ownText(element).split(/\s+/));
+  const controls = visible("a[href], button, input, select, textarea, summary, [role=button], [role=slider]").map((control) => control.closest(".log > svg") ?? control);
+  return {
+    words: words.filter((word) => /[\p{L}\p{N}]/u.test(word)),
+    controls: [...new Set(controls)].map((control) => control.dataset.testid ?? control.ariaLabel ?? control.textContent.slice(0, 20)),
+  };
 }

@@ -11,6 +11,7 @@ onScreens([DESKTOP, reducedMotion(PHONE)], () => {
     await expect(grids.locator(".count")).toContainText([/^[12]\/3$/]);
     await lab.checkScreen("votes");
     if (!lab.isPhone) {
+      await lab.openTool("inspector");
       await lab.stepUntil(lab.operation(/unconfirmed · n\d: 1 of 2 equal replies/));
       await lab.checkScreen("unconfirmed");
     }
@@ -51,7 +52,7 @@ onScreens([DESKTOP, reducedMotion(PHONE)], () => {
     await lab.openAt("leader-lost", 0.5);
     await expect(page.locator(".log")).toBeVisible();
     await expect(page.locator(".board")).toHaveCount(0);
-    await expect(page.locator(".segments")).not.toContainText("Votes");
+    await expect(page.locator("#views")).not.toContainText("Votes");
   });
 });
 
@@ -67,6 +68,7 @@ onScreens([DESKTOP, PHONE], () => {
     await lab.stepUntil(threatened);
     await lab.checkScreen("threat");
     await lab.selectNode(await threatened.getAttribute("data-node"));
+    await lab.openTool("inspector");
     await expect(page.getByTestId("threat")).toHaveText(/^high: 6 suspicious events on the link from n1/);
     await lab.checkScreen("inspector");
     await lab.closeSheet();

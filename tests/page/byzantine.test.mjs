@@ -65,7 +65,7 @@ onScreens([DESKTOP, PHONE], () => {
     await expect(page.getByTestId("differs-n3")).toContainText("coin=Ann");
     await expect(page.getByTestId("differs-n4")).toContainText("coin=Bob");
     await expect(page.getByTestId("mark-violation")).not.toHaveCount(0);
-    await expect(lab.checks.locator(".bad")).toContainText([/✕agreement/i]);
+    await lab.inInspector(() => expect(lab.checks.locator(".bad")).toContainText([/✕agreement/i]));
     for (const text of ["violated", "coin=Ann on n3", "coin=Bob on n4"]) await expect(lab.hint).toContainText(text);
     await lab.checkScreen("ring");
     if (lab.isPhone) return;
@@ -91,6 +91,7 @@ onScreens([DESKTOP, PHONE], () => {
     await expect(page.locator(".legend")).toContainText("convicted");
     await lab.checkScreen("ring");
     await lab.selectNode("n1");
+    await lab.openTool("inspector");
     for (const text of [verdict, "known to ", " ms: "]) await expect(page.getByTestId("verdict")).toContainText(text);
     await lab.checkScreen("inspector");
     await lab.closeSheet();

@@ -61,6 +61,7 @@ test("a notice expires unless it is in use", async ({ lab, page }) => {
 test("expectations are sentences, and have no verdict before their time", async ({ lab }) => {
   const verdicts = lab.checks.locator("h2 ~ h2 + ul i");
   await lab.openAt("pbft-members", 6);
+  await lab.openTool("inspector");
   await expect(lab.checks).toContainText("At 1900 ms: according to n1, n2, n3, the voters are n1, n2, n3, n4.");
   await expect(lab.checks).not.toContainText(/[{[]/);
   await expect(verdicts).toContainText(["✓"]);
@@ -116,7 +117,6 @@ onScreens([DESKTOP, dark(PHONE)], () => {
     await expect(entry.locator(".what").first(), "the cell is too small for the value").not.toContainText(value);
     await entry.click();
     await expect(lab.selection.locator(".title")).toContainText(value);
-    await lab.untilPanelsRest();
     const countClipped = (lines) => lines.filter((line) => line.scrollWidth > line.clientWidth + 1).length;
     expect(await lab.inspector.locator(".title, .clients b").evaluateAll(countClipped)).toBe(0);
     await lab.checkScreen("inspector");

@@ -7,7 +7,7 @@ test.use({ colorScheme: "light" });
 /** Shows the counterexample of the rule that is off, and pauses at its first caption. */
 async function find(page) {
   await page.getByTestId("find").click();
-  await page.locator(".stage:not(.computing) [data-testid=caption]").first().click();
+  await page.locator(".app:not(:has(.computing)) [data-testid=caption]").first().click();
   await page.locator("li:first-child > [data-testid=caption][aria-current]").waitFor();
 }
 
@@ -22,13 +22,14 @@ test("the main rules come first, and the keyboard steps through a counterexample
   await page.getByTestId("close-rules").click();
 
   await find(page);
-  await expect(page.getByTestId("pin")).toHaveText(/Election safety.*hand-written/);
+  await expect(page.getByTestId("pin")).toHaveText(/Election safety/);
+  await expect(page.locator(".breaking .origin")).toHaveText(/hand-written/);
   const captions = page.getByTestId("caption");
   await page.getByTestId("next-caption").focus();
   for (let index = 1; index < (await captions.count()); index++) {
     await page.keyboard.press("Enter");
     await captions.nth(index).and(page.locator("[aria-current]")).waitFor();
-    const time = await captions.nth(index).locator("small").textContent();
+    const time = await captions.nth(index).getAttribute("title");
     await expect(page.locator(".clock b")).toHaveText(time);
   }
   await expect(captions.last()).toHaveText(/Ann was told that x=1 succeeded/);

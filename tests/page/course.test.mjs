@@ -36,6 +36,7 @@ test("the first lesson shows a question and few controls", async ({ lab, page })
   await lab.click("lesson-split-vote");
   await expectPage(page, "split-vote", 0, "asked");
   await lab.click("to-laboratory");
+  await lab.openTool("about");
   await expect(lab.scenarioTitle).toHaveText("Split vote, page 1");
 });
 

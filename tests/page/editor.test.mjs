@@ -84,7 +84,6 @@ test("steps move and disappear by pointer and by keyboard, and undo restores the
 onScreens([PHONE], () => {
   test("without CodeMirror, a phone edits the text and moves steps by touch", async ({ lab, page }) => {
     await page.route("**/codemirror.js*", (route) => route.fulfill({ contentType: "text/javascript", body: "throw new Error()" }));
-    await lab.openSheet("lesson");
     await lab.openTool("editor");
     const area = page.getByRole("textbox", { name: "Scenario as TOML" });
     await area.fill((await editorText(page)).replace("seed =", "sead ="));

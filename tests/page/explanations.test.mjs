@@ -20,6 +20,7 @@ test("a leader change is explained and stays listed", async ({ lab }) => {
   const old = await lab.leader();
   await lab.seek(3);
   const next = await lab.leader();
+  await lab.openTool("inspector");
   const reason = `Why did the leader change?${old.id} crashed; ${next.id} heard nothing for `;
   await expect(lab.reasons.first()).toContainText(reason);
   await expect(lab.reasons.first()).toContainText(" and asked for votes.");
@@ -53,7 +54,7 @@ test("the glossary opens by keyboard, hover and click", async ({ lab, page }) =>
   const tip = page.getByTestId("tip");
   await lab.installClock();
   await lab.openAt("leader-lost", 0.6);
-  await lab.press("1", "Tab");
+  await lab.press("1", "n", "Tab");
   const word = lab.about.locator(".word").first();
   await word.focus();
   const description = await page.locator(`[id="${await word.getAttribute("aria-describedby")}"]`).textContent();
@@ -62,7 +63,7 @@ test("the glossary opens by keyboard, hover and click", async ({ lab, page }) =>
   await lab.checkScreen("tooltip");
   await lab.press("Escape");
   await expect(tip).toHaveCount(0);
-  await expect(lab.selectionHeading, "Escape keeps the selection").toContainText("n1");
+  await expect(lab.node("n1"), "Escape keeps the selection").toContainClass("selected");
   await lab.node("n2").locator(".body").focus();
   await expect(tip).toHaveText(/^term /);
   await lab.press("Escape");

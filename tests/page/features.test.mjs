@@ -99,6 +99,7 @@ onScreens([DESKTOP, reducedMotion(PHONE)], () => {
     await lab.expectMembership(["voter", "voter", "voter", "edge"]);
     await lab.checkScreen("edge");
     await lab.selectNode("n4");
+    await lab.openTool("inspector");
     await expect(lab.values).toContainText("subscribes tocart");
     await expect(lab.values).toContainText("omitted1 of ");
     await lab.openTool("state");
@@ -120,10 +121,10 @@ onScreens([DESKTOP, reducedMotion(PHONE)], () => {
     await lab.checkScreen("preferred leader");
 
     await lab.openAt("fast-path", 1.1);
-    await expect(lab.operation("set x = lost")).toContainText("not yet safe");
+    await lab.inInspector(() => expect(lab.operation("set x = lost")).toContainText("not yet safe"));
     await lab.checkScreen("early response");
     await lab.seek(3.5);
-    await expect(lab.operation("set x = lost")).toContainText("then lost");
+    await lab.inInspector(() => expect(lab.operation("set x = lost")).toContainText("then lost"));
     await lab.checkScreen("lost write");
 
     await lab.openAt("cluster-state", 3.4);

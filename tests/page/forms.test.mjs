@@ -1,12 +1,14 @@
 // Tests that forms submit what their fields contain, however late the page renders.
 
 import { expect, test } from "../browser/fixtures.mjs";
+import { decodeLink } from "../browser/link.mjs";
 
 test.use({ colorScheme: "light", reducedMotion: "reduce", clusterOptions: "--nodes 1" });
 
-async function openScenario(lab, id) {
+async function openScenario(lab, id, tool = "inspector") {
   await lab.open();
   await lab.chooseScenario(id);
+  await lab.openTool(tool);
 }
 
 /** Performs steps of the form `[action, test ID or ID, text]` in one task, so that no render can intervene. */
@@ -24,12 +26,11 @@ const withoutRender = (page, ...steps) =>
     for (const [action, name, text] of steps) actions[action](document.querySelector(`[data-testid=${name}], #${name}`), text);
   }, steps);
 
-/** Waits until the scenario in the open editor contains `part`. */
-const untilScenario = (page, part) => page.waitForFunction((part) => document.querySelector("scenario-editor")?.getAttribute("text").includes(part), part);
+/** Waits until the scenario in the page's link contains `part`. */
+const untilScenario = (page, part) => expect.poll(() => decodeLink(page.url()).scenario ?? "").toContain(part);
 
 test("key-value buttons send the current fields", async ({ lab, page }) => {
   await openScenario(lab, "three");
-  await lab.openTool("editor");
   await page.getByTestId("propose-value").fill("berr");
   await withoutRender(page, ["append", "propose-value", "y"], ["submit", "propose-value"]);
   await expect(lab.operation("berr")).toHaveText(/set x = berry/);
@@ -51,7 +52,6 @@ test("validation uses the current fields", async ({ lab, page }) => {
 
 test("workflow forms send the current fields", async ({ lab, page }) => {
   await openScenario(lab, "workflow");
-  await lab.openTool("editor");
   await withoutRender(page, ["fill", "propose-command", "create case berry open"], ["click", "propose-order"]);
   await untilScenario(page, "berry");
   await withoutRender(page, ["fill", "read-name", "cherry"], ["submit", "read-name"]);
@@ -67,7 +67,6 @@ for (const [scenario, name, text] of [
 ]) {
   test(`Enter keeps the focus in ${name}`, async ({ lab, page }) => {
     await openScenario(lab, scenario);
-    await lab.openTool("editor");
     if (name === "read-name") await lab.openTool("reads");
     const field = page.getByTestId(name);
     await field.fill(text);
@@ -79,12 +78,11 @@ for (const [scenario, name, text] of [
 }
 
 test("the inspector keeps the focus when the edge form closes", async ({ lab, page }) => {
-  await openScenario(lab, "three");
+  await openScenario(lab, "three", "about");
   // A custom run has the spare nodes n4 and n5.
   await withoutRender(page, ["click", "own-start"]);
   await page.getByTestId("node-n4").waitFor();
   await page.locator(".stage:not(.computing)").waitFor();
-  await lab.openTool("editor");
   await page.keyboard.press("End");
   await page.keyboard.press("4");
   const field = page.getByTestId("subscribe-keys");
@@ -98,6 +96,7 @@ test("the inspector keeps the focus when the edge form closes", async ({ lab, pa
 test("a live cluster commits the typed values", async ({ cluster, lab, page }) => {
   await lab.open(cluster.live);
   await page.locator("[data-role=leader]").waitFor();
+  await lab.openTool("inspector");
   const committed = (text) => lab.operation(text).and(page.locator(".ok"));
   await page.getByTestId("propose-value").fill("berr");
   await withoutRender(page, ["append", "propose-value", "y"], ["submit", "propose-value"]);
@@ -116,15 +115,13 @@ test("the picker follows keys between renders", async ({ lab, page }) => {
 });
 
 test("a custom run uses the current protocol", async ({ lab, page }) => {
-  await openScenario(lab, "three");
+  await openScenario(lab, "three", "about");
   await withoutRender(page, ["change", "own-protocol", "pbft"], ["click", "own-start"]);
-  await lab.openTool("editor");
   await untilScenario(page, 'protocol = "pbft"');
 });
 
 test("a render keeps a partly typed seed", async ({ lab, page }) => {
-  await openScenario(lab, "three");
-  await lab.openTool("editor");
+  await openScenario(lab, "three", "about");
   const seed = page.getByTestId("seed-field");
   await seed.fill("47");
   await withoutRender(page, ["click", "views-log"]);

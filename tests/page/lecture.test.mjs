@@ -40,7 +40,7 @@ onScreens([PROJECTOR, light(PROJECTOR)], () => {
     await lab.press("1");
     await expectClusterVisible(page);
     await lab.press("i");
-    await expect(lab.inspector).toContainClass("open");
+    await expect(lab.inspector).toBeVisible();
     await expectLarge("inspector");
     await lab.press("Escape");
 

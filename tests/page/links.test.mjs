@@ -17,7 +17,12 @@ async function makeOwnRun(lab) {
   return lab.pause();
 }
 
-const expectMoment = (lab, { moment }) => expect.poll(async () => (await lab.state()).moment).toEqual(moment);
+async function expectMoment(lab, { moment }) {
+  // A moment includes the clients' operations.
+  await lab.openTool("inspector");
+  await expect.poll(async () => (await lab.state()).moment).toEqual(moment);
+}
+
 const firstHalf = (text) => text.slice(0, text.length / 2);
 
 test("a link restores the cursor and manual actions", async ({ lab }) => {
@@ -47,6 +52,7 @@ test("a URL change opens its run unless the link is invalid", async ({ lab, page
   const shared = await makeOwnRun(lab);
   const { hash } = new URL(await lab.share());
   await lab.open();
+  await lab.openTool("inspector");
   const initial = await lab.state();
   expect(initial.time).not.toBe(shared.time);
   await page.evaluate(() => (window.neverReloaded = true));
@@ -82,15 +88,17 @@ test("a pending run shows progress without a verdict", async ({ lab, page }) => 
   const link = await lab.share();
   await page.addInitScript(holdWorkerRequests);
   await lab.visit(link);
+  await lab.openTool("about");
   await expect(page.getByTestId("computing")).toContainText("Computing “");
   await expect(lab.about).not.toContainText("opened from a link");
+  await lab.openTool("inspector");
   await expect(lab.checks).toContainText("No verdict yet");
   await expect(lab.checks).not.toContainText("✓");
   await lab.checkScreen("computing");
 
   await page.evaluate(() => window.release());
   await expectMoment(lab, shared);
-  await expect(page.getByTestId("computing")).toHaveCount(0);
+  await expect(page.locator(".computing")).toHaveCount(0);
   await expect(lab.checks).toContainText("✓");
 });
 

@@ -22,14 +22,12 @@ async function openLogs(lab, logs) {
   const lines = logs.map((terms, node) => `n${node + 1} = "${terms}"`);
   const scenario = [`nodes = ${logs.length}`, 'protocol = "raft"', 'protocol-config.election_timeout = ["10s", "20s"]', "[logs]", ...lines];
   await lab.open();
-  if (lab.isPhone) await lab.openSheet("lesson");
   await lab.openTool("editor");
   await lab.page.locator(".cm-content").press("ControlOrMeta+a");
   await lab.page.keyboard.insertText(scenario.join("\n"));
   await expect(lab.nodes).toHaveCount(logs.length);
   await lab.untilComputed();
-  await lab.openTool("about");
-  await lab.closeSheet();
+  await lab.closePanel();
   await lab.showView("log");
 }
 

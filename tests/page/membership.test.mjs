@@ -25,6 +25,7 @@ onScreens([PHONE], () => {
     await lab.stepUntil(lab.hint.filter({ hasText: /^Joint/ }));
     await lab.checkScreen("stage");
     await lab.selectNode("n4");
+    await lab.openTool("inspector");
     await expect(lab.selectionHeading).toBeInViewport();
     await lab.checkScreen("inspector");
   });
@@ -70,6 +71,7 @@ test("the membership form rejects removing all voters, and keeps its fields", as
 /** Checks that the inspector shows n5 as a voter of epoch 1, for this reason. */
 async function inspectNewVoter(lab, reason) {
   await lab.selectNode("n5");
+  await lab.openTool("inspector");
   await expect(lab.values).toContainText("epoch1");
   await expect(lab.values).toContainText("membershipvoter");
   await expect(lab.reasons).toContainText([reason]);
@@ -119,6 +121,7 @@ onScreens([DESKTOP, PHONE], () => {
     await lab.expectMembership([...voters(4), "spare"]);
     await expect(lab.nodeButton("n5")).toHaveAttribute("aria-label", /^n5, standby, no vote/);
     await lab.selectNode("n2");
+    await lab.openTool("inspector");
     await expect(lab.events.first()).toContainText("a membership change waits for two-round mode");
     await lab.checkScreen("waiting");
     await lab.closeSheet();
@@ -159,6 +162,7 @@ for (const [protocol, screen] of [["pbft", DESKTOP], ["hotstuff", DESKTOP], ["hy
       await lab.selectNode("n5");
       await expect(page.getByTestId("no-lies")).toContainText("a voter first");
       await expect(page.getByTestId("deceive")).toHaveCount(0);
+      await lab.openTool("inspector");
       await expect(lab.selection).not.toContainText(/learner|observer/);
       await lab.edit(() => lab.click("promote"));
       await lab.seek(1.6);

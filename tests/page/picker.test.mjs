@@ -21,6 +21,7 @@ test("the scenario search matches synonyms", async ({ lab, page }) => {
 test("undo restores the scenario's name in the picker", async ({ lab }) => {
   await lab.openAt("pbft-members", 0.5);
   await lab.chooseScenario("hotstuff-members");
+  await lab.openTool("about");
   await expect(lab.scenarioTitle).toHaveText("HotStuff reconfiguration");
   await lab.click("undo");
   await expect(lab.scenarioTitle).toHaveText("PBFT reconfiguration");

@@ -15,15 +15,18 @@ test("disabling a rule plays its counterexample", async ({ lab, page }) => {
   await lab.untilComputed();
 
   // The first seed fails, so the result does not depend on the machine's speed.
+  await lab.openTool("otherRuns");
   await lab.click("search-runs");
   await expect(pin).toHaveAttribute("data-origin", "search");
   await expect(pin).toContainText("Leader completeness");
 
+  await lab.openTool("otherRuns");
   await lab.click("play-witness");
   await expect(pin).toHaveAttribute("data-origin", "witness");
   await lab.untilComputed();
   await page.locator(".captions button[data-kind=violation]").click();
   await expect(page.locator(".breaking.reached")).toBeVisible();
+  await lab.openTool("inspector");
   await expect(lab.checks.locator(".bad").first()).toContainText("Leader completeness");
   await lab.checkScreen("violation");
 

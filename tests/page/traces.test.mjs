@@ -41,6 +41,7 @@ test("a saved trace reopens and runs again", async ({ lab, page }) => {
   await expect(page.getByTestId("crash")).toHaveCount(0);
   await lab.checkScreen("trace");
 
+  await lab.openTool("about");
   await lab.click("run-again");
   await expect(page.getByTestId("recorded")).toHaveCount(0);
   await lab.untilComputed();

@@ -45,6 +45,7 @@ onScreens([dark(PHONE)], () => {
       await expectClusterVisible(page, scenario);
       await lab.checkScreen(scenario);
       await lab.selectNode("n3");
+      await lab.openTool("inspector");
       await expectClusterVisible(page, `${scenario} above the inspector`);
       await lab.checkScreen(`${scenario} inspector`);
     }
@@ -74,7 +75,7 @@ test("nodes do not overlap on a small laptop", async ({ lab, page }) => {
   await lab.seekToEnd();
   await lab.leader();
   await lab.checkScreen("stage");
-  await lab.openSheet("lesson");
+  await lab.openTool("about");
   await lab.checkScreen("lesson");
 });
 
@@ -84,6 +85,7 @@ onScreens([{ ...dark(PHONE), viewport: { width: 853, height: 480 } }], () => {
     const { nodes, leader } = await lab.seekToEnd();
     for (const { id } of nodes) {
       await lab.selectNode(id);
+      await lab.openTool("inspector");
       await expectClusterVisible(page, `${id} beside the inspector`);
     }
     await lab.selectNode(leader.id);

@@ -14,17 +14,16 @@ use crate::model::{Action, Effect, Model, Notice};
 use crate::parts::emits;
 use crate::parts::forms::{ChecksProps, ClientsProps, checks, clients};
 use crate::parts::glossary::Glossary;
-use crate::parts::icons::{Icon, glyph};
 use crate::parts::part::part;
 use crate::parts::timeline::TimelineBar;
-use crate::parts::{inspector, lesson};
+use crate::parts::inspector;
 use crate::scene::layout::Size;
 use crate::scene::motion::Pace;
 use crate::scene::viewport::Viewport;
 use crate::shared::Shared;
 use crate::source::file::Trace;
 use crate::source::{Response, Source, live, worker};
-use crate::words::{inspect, regions};
+use crate::words::regions;
 
 mod address;
 mod breaking;
@@ -215,8 +214,7 @@ impl Component for App {
         }
         self.model.has_two =
             if self.model.pair.is_some() { self.viewport().has_two_in_pair() } else { self.viewport().has_two() };
-        // A panel that fits beside the stage is always visible, so it cannot be open as a sheet.
-        self.model.sheet = self.model.sheet.filter(|sheet| self.is_sheet(*sheet));
+        self.model.is_wide = !self.viewport().is_narrow();
         self.start_notice_timer(context);
         self.sync_url(context);
         self.tick(context);
@@ -237,8 +235,6 @@ impl Component for App {
         if let Some(learning) = &model.learning {
             return self.lesson_stage(learning);
         }
-        let live = !model.offers.past;
-        let sheet = |which: Sheet| (model.sheet == Some(which)).then_some("open");
         let shown = model.shown_views();
         let has_two = shown == Views::Both || shown.has_two() && model.has_two;
         let views = match shown {
@@ -247,22 +243,14 @@ impl Component for App {
             Views::Log => "log-only",
             Views::Board => "board-only",
         };
-        let name = model.name();
         // While the screen is blanked, the content behind the overlay must not receive keys or focus.
         let inert = model.blank;
         let viewport = self.viewport();
         let focus = self.focus.clone();
         html! {
-            <div class={classes!("app", viewport.names(), model.lecture.then_some("lecture"), model.playing.then_some("playing"), model.is_projector().then_some("projector"), model.follows_stream().then_some("following"), model.pair.as_ref().map(|_| "paired"), model.is_editing().then_some("editing"), model.debugger.list.as_ref().map(|_| "debugging"))} style={model.lecture.then(|| format!("zoom:{0:.3};--scale:{0:.3}", viewport.scale))} onclick={Callback::from(|event: MouseEvent| js::release(&event))} onchange={Callback::from(move |_: Event| focus.leave_list())}>
+            <div class={self.page_classes()} style={model.lecture.then(|| format!("zoom:{0:.3};--scale:{0:.3}", viewport.scale))} onclick={Callback::from(|event: MouseEvent| js::release(&event))} onchange={Callback::from(move |_: Event| focus.leave_list())}>
                 { self.top(true) }
-                <aside class={classes!("panel", "lesson", sheet(Sheet::Lesson))} {inert} aria-label={regions::LESSON}>
-                    { self.sheet_close() }
-                    { self.scenario_tabs() }
-                    if model.is_editing() { { self.editor() } } else {
-                        { part(lesson::Props { name, live: live.then(|| model.live_suggestions()), file: model.file.clone(), files: self.files.clone(), computing: model.computing(), scenario: model.scenario.clone(), steps: model.steps.clone(), reseed: self.reseed.clone(), on: self.on.clone() }, lesson::lesson) }
-                    }
-                </aside>
-                <main ref={self.stage.clone()} class={classes!("stage", views, model.computing().map(|_| "computing"))} {inert} aria-label={regions::STAGE}>
+                <main ref={self.stage.clone()} class={classes!("stage", views, model.computing().map(|_| "computing"))} {inert} aria-busy={(!model.has_arrived()).to_string()} aria-label={regions::STAGE}>
                     if let Some(pair) = &model.pair { { self.pair_stage(pair) } } else {
                         if shown.has_picture() {
                             <div class="ring-box">
@@ -275,16 +263,9 @@ impl Component for App {
                         if has_two || !shown.has_picture() { { self.table_of(model, &self.on) } }
                         if !shown.has_picture() { { self.live_status() }{ self.search() }{ self.notice() } }
                     }
-                    { self.rules_strip() }
                 </main>
-                <aside class={classes!("panel", "inspect", sheet(Sheet::Inspector))} {inert} aria-label={regions::INSPECTOR}>
-                    { self.sheet_close() }
-                    { self.inspector_tabs() }
-                    if let Some(list) = &model.debugger.list { { self.debugger(list) } } else {
-                        <div class="upper" key={format!("upper-{}", model.run)}>{ self.about_pair() }{ self.inspector() }</div>
-                        <div class="lower" key={format!("lower-{}", model.run)}>{ self.clients() }{ self.checks() }</div>
-                    }
-                </aside>
+                <div class="status" {inert}>{ self.rules_strip() }</div>
+                { self.side_panel() }
                 <footer class="time" {inert} aria-label={regions::TIMELINE}>
                     { self.timeline() }
                     if model.is_editing() { { self.step_lane() } }
@@ -351,13 +332,6 @@ impl App {
         if matches!(action, Action::Learn(LessonAction::Open(..) | LessonAction::Resume)) {
             self.leave_for_lesson();
         }
-        // If the inspector is a sheet, a tap on a node or a log entry opens it. Lecture mode keeps the stage in view.
-        let picture = self.model.shown_views().has_picture();
-        let wanted = matches!(action, Action::Select(Some(Selection::Node(_)))) && picture
-            || matches!(action, Action::Select(Some(Selection::Entry(..))));
-        if wanted && self.viewport().is_narrow() && !self.model.lecture {
-            self.model.sheet = Some(Sheet::Inspector);
-        }
         for effect in self.model.update(action) {
             match effect {
                 Effect::Send(request) => self.source.request(request),
@@ -394,12 +368,30 @@ impl App {
         Viewport::new(self.window, self.model.lecture)
     }
 
-    /// Whether the panel overlays the stage because it does not fit beside it.
-    fn is_sheet(&self, sheet: Sheet) -> bool {
-        match sheet {
-            Sheet::Lesson => self.viewport().is_snug(),
-            Sheet::Inspector => self.viewport().is_narrow(),
+    /// The classes by which the style sheets choose the Laboratory's layout.
+    fn page_classes(&self) -> Classes {
+        let model = &self.model;
+        let viewport = self.viewport();
+        let fits_captions = if model.sheet.is_some() { !viewport.is_snug() } else { !viewport.is_narrow() };
+        let states = [
+            ("lecture", model.lecture),
+            ("playing", model.playing),
+            ("projector", model.is_projector()),
+            ("following", model.follows_stream()),
+            ("paired", model.pair.is_some()),
+            ("with-panel", model.sheet.is_some()),
+            ("editing", model.is_editing()),
+            ("debugging", model.sheet == Some(Sheet::Events)),
+            ("counterexample", model.shows_counterexample()),
+            ("captions-beside", model.shows_counterexample() && fits_captions && !model.lecture),
+        ];
+        let mut classes = classes!("app", viewport.names());
+        for (name, applies) in states {
+            if applies {
+                classes.push(name);
+            }
         }
+        classes
     }
 
     /// Covers the page until a key press or a click.
@@ -446,14 +438,5 @@ impl App {
         let (view, expectations) = (cursor.view.clone(), expectations.clone());
         let (verdicts, computing) = (self.model.verdicts(), self.model.computing().is_some());
         part(ChecksProps { view, expectations, verdicts, computing, offers: self.model.offered() }, checks)
-    }
-
-    /// The button that closes a sheet. It is visible only if panels are sheets.
-    fn sheet_close(&self) -> Html {
-        part(self.on.clone(), |on| {
-            html! {
-                <button class="square sheet-close" aria-label={inspect::CLOSE} onclick={emits(on, Action::Sheet(None))}>{ glyph(Icon::Close) }</button>
-            }
-        })
     }
 }

@@ -91,7 +91,7 @@ fn resolve(name: &str, value: &str, model: &Model) -> Option<Command> {
         "lecture" => Action::Lecture(!model.lecture),
         "inspector" => sheet(Sheet::Inspector, model),
         "next" | "previous" if model.search.is_some() => Action::Hit { forward: name == "next" },
-        "next" | "previous" => sheet(Sheet::Lesson, model),
+        "next" | "previous" => sheet(Sheet::About, model),
         "play" => Action::TogglePlay,
         "next-mark" => Action::NextMark,
         "step-forward" => Action::StepForward,
@@ -186,7 +186,7 @@ fn view(digit: &str, model: &Model) -> Option<Views> {
 
 /// Closes or clears the innermost open sheet, tool, search, notice or selection.
 fn escape(model: &Model) -> Action {
-    if model.sheet.is_some() {
+    if model.sheet.is_some() && !model.is_wide {
         Action::Sheet(None)
     } else if model.tool != Tool::Select {
         Action::Tool(Tool::Select)
@@ -194,6 +194,8 @@ fn escape(model: &Model) -> Action {
         Action::Search(None)
     } else if model.notice.is_some() {
         Action::Notice(None)
+    } else if model.selection.is_none() && model.sheet.is_some() {
+        Action::Sheet(None)
     } else if model.selection.is_some() || !model.lecture {
         Action::Select(None)
     } else {
@@ -277,6 +279,8 @@ mod tests {
         let mut model = model(Capabilities::SIMULATION);
         model.tool = Tool::Partition(BTreeSet::new());
         model.sheet = Some(Sheet::Inspector);
+        assert_eq!(escape(&model), Action::Tool(Tool::Select));
+        model.is_wide = false;
         assert_eq!(escape(&model), Action::Sheet(None));
         model.sheet = None;
         assert_eq!(escape(&model), Action::Tool(Tool::Select));

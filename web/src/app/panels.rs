@@ -1,59 +1,73 @@
-//! The tabs of the laboratory's two panels, and what is behind them.
-//!
-//! The left panel describes the scenario or edits it. The right panel has the inspector or the debugging views. A tab
-//! that is not chosen is not rendered.
+//! The side panel, which shows one tool at a time. A closed tool is not rendered.
 
 use yew::prelude::*;
 
 use super::App;
 use crate::model::Action;
-use crate::model::debugger::{DebugAction, EventList};
-use crate::model::editor::EditAction;
-use crate::model::selection::Selection;
+use crate::model::debugger::EventList;
+use crate::model::selection::{Selection, Sheet};
 use crate::parts::debugger::{self, Events, NodesProps};
 use crate::parts::part::part;
 use crate::parts::step_lane::StepLane;
-use crate::parts::{editor, emits};
+use crate::parts::{editor, emits, lesson};
+use crate::parts::icons::{Icon, glyph};
 use crate::scene::ruler::Ruler;
 use crate::words;
 
-/// The props of two tabs.
-#[derive(PartialEq)]
-struct Tabs {
-    label: &'static str,
-    /// Each tab's text, test ID and action.
-    tabs: [(&'static str, &'static str, Action); 2],
-    is_second_open: bool,
-    on: Callback<Action>,
-}
-
-fn tabs(props: &Tabs) -> Html {
-    let tab = |(index, (text, test, action)): (usize, &(&'static str, &'static str, Action))| {
-        let is_open = (index == 1) == props.is_second_open;
-        html! { <button aria-pressed={is_open.to_string()} data-testid={*test} onclick={emits(&props.on, action.clone())}>{ *text }</button> }
-    };
-    html! { <div class="panel-tabs" role="group" aria-label={props.label}>{ for props.tabs.iter().enumerate().map(tab) }</div> }
+/// Renders the panel's title and the button that closes it.
+fn heading((title, on): &(&'static str, Callback<Action>)) -> Html {
+    html! {
+        <div class="panel-heading">
+            <b>{ *title }</b>
+            <button class="square plain" aria-label={words::bar::CLOSE_PANEL} data-testid="close-panel" onclick={emits(on, Action::Sheet(None))}>{ glyph(Icon::Close) }</button>
+        </div>
+    }
 }
 
 impl App {
-    /// Renders the tabs of the left panel, if the scenario can be edited.
-    pub(super) fn scenario_tabs(&self) -> Html {
-        if !self.model.is_editable() {
-            return Html::default();
+    /// Renders the side panel, if it is open.
+    pub(super) fn side_panel(&self) -> Html {
+        let model = &self.model;
+        let Some(panel) = model.sheet else { return Html::default() };
+        let (class, content) = match panel {
+            Sheet::About => ("lesson", self.about()),
+            Sheet::Editor => ("lesson", self.editor()),
+            Sheet::Events => ("inspect", model.debugger.list.as_ref().map(|list| self.debugger(list)).unwrap_or_default()),
+            Sheet::Inspector => ("inspect", self.selection_and_requests()),
+        };
+        let title = words::bar::panel(panel);
+        html! {
+            <aside class="side-panel" data-panel={<&str>::from(panel)} inert={model.blank} aria-label={title}>
+                { part((title, self.on.clone()), heading) }
+                <div key={title} class={classes!("panel", class)}>{ content }</div>
+            </aside>
         }
-        let show = |is_open| Action::Edit(EditAction::Show(is_open));
-        let both = [(words::editor::ABOUT, "tab-about", show(false)), (words::editor::TAB, "tab-edit", show(true))];
-        let is_second_open = self.model.is_editing();
-        part(Tabs { label: words::editor::TABS, tabs: both, is_second_open, on: self.on.clone() }, tabs)
     }
 
-    /// Renders the tabs of the right panel.
-    pub(super) fn inspector_tabs(&self) -> Html {
-        use words::debugger::{INSPECTOR, TAB, TABS};
-        let show = |is_open| Action::Debug(DebugAction::Show(is_open));
-        let both = [(INSPECTOR, "tab-inspector", show(false)), (TAB, "tab-debug", show(true))];
-        let is_second_open = self.model.debugger.list.is_some();
-        part(Tabs { label: TABS, tabs: both, is_second_open, on: self.on.clone() }, tabs)
+    fn about(&self) -> Html {
+        let model = &self.model;
+        let props = lesson::Props {
+            name: model.name(),
+            live: (!model.offers.past).then(|| model.live_suggestions()),
+            file: model.file.clone(),
+            files: self.files.clone(),
+            computing: model.computing(),
+            scenario: model.scenario.clone(),
+            steps: model.steps.clone(),
+            reseed: self.reseed.clone(),
+            on: self.on.clone(),
+        };
+        part(props, lesson::lesson)
+    }
+
+    fn selection_and_requests(&self) -> Html {
+        let run = self.model.run;
+        html! {
+            <>
+                <div class="upper" key={format!("upper-{run}")}>{ self.about_pair() }{ self.inspector() }</div>
+                <div class="lower" key={format!("lower-{run}")}>{ self.clients() }{ self.checks() }</div>
+            </>
+        }
     }
 
     /// Renders the scenario editor.

@@ -18,6 +18,10 @@ use crate::scene::sides::is_weakened;
 const SMALLEST: f64 = 0.65;
 /// The height of the stage that logs leave free for its padding and a notice, if they are its only view.
 const STAGE_MARGIN: f64 = 70.0;
+/// The height of the stage below which the nodes have no logs next to them, in pixels.
+const MIN_HEIGHT_FOR_LOGS: f64 = 440.0;
+/// The maximum width of the table below the picture, in unscaled pixels. The style sheet centres and enlarges it.
+const MAX_TABLE_WIDTH: f64 = 880.0;
 /// With more seats than this, a projector needs a smaller font to keep names and logs outside the ring.
 const ROOMY_SEATS: usize = 5;
 const CROWDED_FONT_SIZE: f64 = 11.5;
@@ -33,11 +37,14 @@ impl App {
         let Some(show) = self.model.display() else {
             // A small picture needs all its space for the nodes.
             let roomy = self.model.has_two || self.model.pair.is_none() && self.model.shown_views() != Views::Both;
+            let is_cramped = self.model.lecture || self.viewport().is_narrow() && self.model.sheet.is_some();
+            let fits_logs = self.model.shows_counterexample() || (self.stage_height >= MIN_HEIGHT_FOR_LOGS && !is_cramped);
             return Details {
-                legend: roomy,
+                legend: roomy && !self.model.shows_counterexample(),
+                client_ids: self.model.sheet.is_some(),
                 disks: roomy,
-                // A counterexample is about the logs, which a small screen has no panel for.
-                entries: self.model.pin().is_some() && self.model.shown_views() != Views::Both,
+                // Without the table, the logs are next to their nodes, as on the first screen.
+                entries: fits_logs && self.model.pair.is_none() && self.model.shown_views() == Views::Ring,
                 client_names: self.model.offers.past && self.model.file.is_none(),
                 ..Details::default()
             };
@@ -112,6 +119,9 @@ impl App {
         const ENLARGED: f64 = 1.45;
         let is_large = self.model.lecture && self.model.has_two || !self.model.shown_views().has_picture();
         let is_large = is_large && self.model.pair.is_none();
+        if !is_large && self.model.pair.is_none() {
+            return self.stage_width.min(MAX_TABLE_WIDTH);
+        }
         let across = if self.model.pair.is_some() && !self.viewport().is_phone() { 2.0 } else { 1.0 };
         self.stage_width / across / if is_large && !self.viewport().is_phone() { ENLARGED } else { 1.0 }
     }

@@ -36,27 +36,46 @@ impl App {
         html! {
             <div class="top" inert={model.blank}>
                 <shell-header {page} {keys} {link} {offers} note={model.note.clone()} lecture={model.lecture.to_string()} blank={model.blank.to_string()} />
-                if has_tools { <section class="bar" aria-label={regions::BAR}>{ self.tool_bar() }{ self.tools() }{ part(self.on.clone(), bar::panels) }</section> }
+                if has_tools { <section class="bar" aria-label={regions::BAR}>{ self.run_title() }{ self.toolbox() }</section> }
                 if let Some(place) = &self.help { { create_portal(part((), |()| help::signs()), place.clone()) } }
             </div>
         }
     }
 
-    fn tool_bar(&self) -> Html {
+    fn run_title(&self) -> Html {
         let model = &self.model;
-        let props = bar::Props {
+        let props = bar::TitleProps {
             name: model.name(),
-            scenario: model.scenario.clone(),
             live: !model.offers.past,
             gone: model.disconnected,
+            list: model.list.clone(),
+            on: self.on.clone(),
+        };
+        part(props, bar::title)
+    }
+
+    /// Renders the tools in a row, or behind one button if space is short or a counterexample needs the attention.
+    fn toolbox(&self) -> Html {
+        let model = &self.model;
+        let is_menu = self.viewport().is_snug() || model.lecture || model.shows_counterexample();
+        let views = bar::ViewsProps {
             views: model.shown_views(),
             has_two: model.has_both(),
             board: model.board_kind(),
-            list: model.list.clone(),
-            reseed: self.reseed.clone(),
             on: self.on.clone(),
         };
-        part(props, bar::bar)
+        let panels = bar::PanelsProps { open: model.sheet, is_editable: model.is_editable(), on: self.on.clone() };
+        // A counterexample and a comparison state their violations themselves.
+        let has_alert = model.has_failed_check() && !model.shows_counterexample() && model.pair.is_none();
+        html! {
+            <>
+                if has_alert { { part(self.on.clone(), bar::failed_check) } }
+                if is_menu { { part((), |()| bar::menu_button()) } }
+                <div id={bar::TOOLBOX} popover={is_menu.then_some("auto")}>
+                    { part(views, bar::views) }{ part(panels, bar::panels) }{ self.tools() }
+                </div>
+            </>
+        }
     }
 
     /// Renders the toolbar buttons that change or compare the whole run.

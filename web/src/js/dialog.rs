@@ -11,10 +11,16 @@ extern "C" {
     fn show_modal(this: &Dialog) -> Result<(), JsValue>;
     #[wasm_bindgen(method)]
     fn close(this: &Dialog);
+
+    type Popover;
+    #[wasm_bindgen(method, js_name = hidePopover)]
+    fn hide_popover(this: &Popover);
 }
 
 /// Opens the dialog with this selector.
 pub fn open(selector: &str) {
+    // This returns the focus to a visible control, to which the dialog can return it in turn.
+    close_popovers();
     // This fails only if the dialog is already open.
     let _ = find(selector).map(|dialog| dialog.unchecked_into::<Dialog>().show_modal());
 }
@@ -23,5 +29,12 @@ pub fn open(selector: &str) {
 pub fn close(selector: &str) {
     if let Some(dialog) = find(selector) {
         dialog.unchecked_into::<Dialog>().close();
+    }
+}
+
+/// Closes the outermost open popover, and with it those inside it.
+pub fn close_popovers() {
+    if let Some(popover) = find(":popover-open") {
+        popover.unchecked_into::<Popover>().hide_popover();
     }
 }

@@ -67,7 +67,7 @@ pub enum Action {
     Split,
     /// Choose the views.
     Views(Views),
-    /// Open or close a sheet.
+    /// Open or close the side panel.
     Sheet(Option<Sheet>),
     /// Apply a command to the cluster at the cursor's time.
     Act(Command),

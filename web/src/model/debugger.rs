@@ -150,7 +150,7 @@ impl Model {
     pub(super) fn debug(&mut self, action: DebugAction) -> Vec<Effect> {
         let debugger = &mut self.debugger;
         match action {
-            DebugAction::Show(is_open) => debugger.list = is_open.then(EventList::default),
+            DebugAction::Show(is_open) => self.sheet = is_open.then_some(Sheet::Events),
             DebugAction::Filter(filter) => (debugger.filter, debugger.list) = (filter, Some(EventList::default())),
             DebugAction::Messages(on) => (debugger.has_messages, debugger.list) = (on, Some(EventList::default())),
             DebugAction::Page(first) => {
@@ -168,17 +168,13 @@ impl Model {
         Vec::new()
     }
 
-    /// Closes the debugging views if `action` asks for something that only the inspector shows.
-    pub(super) fn reveal_inspector(&mut self, action: &Action) {
-        let selects_detail =
-            matches!(action, Action::Select(Some(selection)) if !matches!(selection, Selection::Node(_)));
-        if selects_detail || matches!(action, Action::Sheet(Some(Sheet::Inspector))) {
-            self.debugger.list = None;
-        }
-    }
-
     /// Keeps the event list in step with the records and the cursor.
     pub(super) fn follow_events(&mut self) {
+        if self.sheet == Some(Sheet::Events) {
+            self.debugger.list.get_or_insert_default();
+        } else {
+            self.debugger.list = None;
+        }
         let Debugger { filter, has_messages, list: Some(list) } = &mut self.debugger else { return };
         let timeline = &self.cursor.timeline;
         let run = (self.run, self.pair.as_ref().map(|pair| pair.inspected), timeline.dropped());

@@ -33,6 +33,7 @@ pub mod live;
 #[cfg(test)]
 mod moment_tests;
 pub mod pair;
+mod panel;
 mod playing;
 mod queries;
 mod responses;
@@ -92,8 +93,10 @@ pub struct Model {
     pub tool: Tool,
     /// The views on the stage.
     pub views: Views,
-    /// The panel that is open as an overlay, if any.
+    /// The content of the side panel. `None` while it is closed.
     pub sheet: Option<Sheet>,
+    /// Whether the side panel leaves enough space for the cluster. If not, selecting a node does not open it.
+    pub is_wide: bool,
     /// Whether lecture mode is on, which enlarges the page and shows one view at a time.
     pub lecture: bool,
     /// Whether the page presents a class. Following a link then does not end lecture mode.
@@ -212,6 +215,7 @@ impl Model {
             tool: Tool::Select,
             views: Views::Both,
             sheet: None,
+            is_wide: true,
             lecture: false,
             has_class: false,
             blank: false,
@@ -254,7 +258,7 @@ impl Model {
     pub fn update(&mut self, action: Action) -> Vec<Effect> {
         let before = self.cursor.time;
         let mut effects = self.before_action(&action);
-        self.reveal_inspector(&action);
+        self.choose_panel(&action);
         effects.extend(self.reduce_both(action));
         effects.extend(self.after_action());
         effects.extend(self.reveal());
@@ -262,6 +266,7 @@ impl Model {
         if let Some(search) = &mut self.search {
             search.follow(&self.cursor.timeline);
         }
+        self.close_unavailable_panel();
         self.follow_events();
         self.notify_skipped(before);
         self.update_narration();

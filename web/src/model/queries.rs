@@ -33,6 +33,10 @@ impl Model {
     /// Whether a board or a log fits below the ring. HotStuff's single row of blocks also fits in lecture mode.
     #[must_use]
     pub fn has_both(&self) -> bool {
+        // A counterexample has its logs next to the nodes.
+        if self.shows_counterexample() {
+            return false;
+        }
         self.has_two
             || self.lecture && self.pair.is_none() && self.cursor.view.protocol_name() == ProtocolName::HotStuff
     }

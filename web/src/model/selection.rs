@@ -1,4 +1,4 @@
-//! UI state types: the selection, the pointer tool, the visible views and the overlay panels.
+//! UI state types: the selection, the pointer tool, the visible views and the side panel.
 
 use std::collections::BTreeSet;
 
@@ -101,11 +101,16 @@ impl Views {
     }
 }
 
-/// A panel that overlays the stage if it does not fit beside it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+/// The content of the side panel.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, IntoStaticStr)]
+#[strum(serialize_all = "kebab-case")]
 pub enum Sheet {
-    /// The panel that describes the scenario.
-    Lesson,
-    /// The inspector.
+    /// The description of the run, and the forms that open another one.
+    About,
+    /// The scenario editor.
+    Editor,
+    /// The node table and the event list.
+    Events,
+    /// The selection, the clients' requests and the checks.
     Inspector,
 }

@@ -1,4 +1,4 @@
-//! The laboratory's tool bar, which selects the scenario and the views.
+//! The laboratory's tool bar, which selects the scenario, the views and the side panel.
 
 use yew::prelude::*;
 
@@ -12,42 +12,26 @@ use crate::model::{Action, Notice};
 use crate::parts::emits;
 use crate::words::bar as texts;
 
-/// The props of the bar.
+/// The ID of the element that holds the tools. In a small window it is a popover, which each tool closes.
+pub const TOOLBOX: &str = "toolbox";
+
+/// The props of the run's title.
 #[derive(PartialEq)]
-pub struct Props {
+pub struct TitleProps {
     /// The name of the run.
     pub name: String,
-    /// The scenario as TOML; empty for a live cluster.
-    pub scenario: Document,
     /// Whether the cluster is live.
     pub live: bool,
     /// Whether the live cluster has disconnected.
     pub gone: bool,
-    /// The views on the stage.
-    pub views: Views,
-    /// Whether two views fit on the stage.
-    pub has_two: bool,
-    /// The name of the run's board, if it has one.
-    pub board: Option<&'static str>,
     /// The scenario list's filter text and highlighted index.
     pub list: Option<(String, usize)>,
-    /// Callback that reruns the scenario with the given seed, or with the next seed if `None`.
-    pub reseed: Callback<Option<u64>>,
     /// Callback that dispatches actions to the model.
     pub on: Callback<Action>,
 }
 
-/// Renders the scenario picker, the seed field and the view buttons.
-pub fn bar(props: &Props) -> Html {
-    let send = |action: Action| emits(&props.on, action);
-    let view = |views: Views, text: &'static str| {
-        let pressed = props.views == views || props.views.has_lanes() && views.has_lanes();
-        let wanted = if views.has_lanes() { Views::lanes(props.board.is_some()) } else { views };
-        html! {
-            <button aria-pressed={pressed.to_string()} data-testid={format!("views-{}", views.name())}
-                onclick={send(Action::Views(wanted))}>{ text }</button>
-        }
-    };
+/// Renders the scenario picker, or the name of the live cluster.
+pub fn title(props: &TitleProps) -> Html {
     html! {
         <>
             <h1 class="aloud">{ if props.live { texts::LIVE_TITLE } else { texts::TITLE } }</h1>
@@ -58,36 +42,101 @@ pub fn bar(props: &Props) -> Html {
                 </span>
             } else {
                 { part(picker::Props { name: props.name.clone(), list: props.list.clone(), on: props.on.clone() }, picker::picker) }
-                { seed_field("seed", &props.scenario, &props.reseed, &props.on) }
             }
-            <div class="segments" role="group" aria-label={texts::VIEWS}>
-                if props.has_two { { view(Views::Both, texts::BOTH) } }{ view(Views::Ring, texts::RING) }{ view(Views::Lanes, texts::LANES) }{ view(Views::Log, texts::LOG) }
+        </>
+    }
+}
+
+/// The props of the menu of views.
+#[derive(PartialEq)]
+pub struct ViewsProps {
+    /// The views on the stage.
+    pub views: Views,
+    /// Whether two views fit on the stage.
+    pub has_two: bool,
+    /// The name of the run's board, if it has one.
+    pub board: Option<&'static str>,
+    /// Callback that dispatches actions to the model.
+    pub on: Callback<Action>,
+}
+
+/// Renders the button "View" and its menu.
+pub fn views(props: &ViewsProps) -> Html {
+    let view = |views: Views, text: &'static str| {
+        let pressed = props.views == views || props.views.has_lanes() && views.has_lanes();
+        let wanted = if views.has_lanes() { Views::lanes(props.board.is_some()) } else { views };
+        html! {
+            <button aria-pressed={pressed.to_string()} data-testid={format!("views-{}", views.name())}
+                onclick={closing_menus(&props.on, Action::Views(wanted))}>{ text }</button>
+        }
+    };
+    html! {
+        <>
+            <button class="tool" popovertarget="views" data-testid="views">{ glyph(Icon::Eye) }{ texts::VIEW }</button>
+            <div id="views" popover="auto" role="group" aria-label={texts::VIEW}>
+                if props.has_two { { view(Views::Both, texts::BOTH) } }
+                { view(Views::Ring, texts::RING) }{ view(Views::Lanes, texts::LANES) }{ view(Views::Log, texts::LOG) }
                 if let Some(name) = props.board { { view(Views::Board, name) } }
             </div>
         </>
     }
 }
 
-/// Renders a toolbar button. A narrow window shows only its icon.
-pub fn tool(icon: Icon, label: &'static str, test: &'static str, onclick: Callback<MouseEvent>) -> Html {
-    html! { <button class="tool" title={label} aria-label={label} data-testid={test} {onclick}>{ glyph(icon) }<span>{ label }</span></button> }
+/// Returns a click handler that closes the toolbar's menus and dispatches `action`.
+pub(super) fn closing_menus(on: &Callback<Action>, action: Action) -> Callback<MouseEvent> {
+    emits(on, action).reform(|event| {
+        js::dialog::close_popovers();
+        event
+    })
 }
 
-/// The buttons that open the panels. Each is visible only while its panel is a sheet.
-pub fn panels(on: &Callback<Action>) -> Html {
-    let open = |sheet| emits(on, Action::Sheet(Some(sheet)));
+/// Renders a toolbar button.
+pub fn tool(icon: Icon, label: &'static str, test: &'static str, onclick: Callback<MouseEvent>) -> Html {
+    html! { <button class="tool" data-testid={test} {onclick}>{ glyph(icon) }{ label }</button> }
+}
+
+/// Renders the button that opens the tools as a menu.
+pub fn menu_button() -> Html {
+    html! { <button class="tool" popovertarget={TOOLBOX} data-testid="toolbox">{ glyph(Icon::Facts) }{ texts::TOOLS }</button> }
+}
+
+/// Renders the alert that leads to the failed checks.
+pub fn failed_check(on: &Callback<Action>) -> Html {
+    let onclick = emits(on, Action::Sheet(Some(Sheet::Inspector)));
+    html! { <button class="tool danger" data-testid="failed-check" {onclick}>{ texts::FAILED_CHECK }</button> }
+}
+
+/// The props of the side panel's buttons.
+#[derive(PartialEq)]
+pub struct PanelsProps {
+    /// The content of the side panel.
+    pub open: Option<Sheet>,
+    /// Whether the run has a scenario that the user may edit.
+    pub is_editable: bool,
+    /// Callback that dispatches actions to the model.
+    pub on: Callback<Action>,
+}
+
+/// Renders the buttons that open and close the side panel.
+pub fn panels(props: &PanelsProps) -> Html {
+    let button = |panel: Sheet, icon: Icon| {
+        let is_open = props.open == Some(panel);
+        let wanted = if is_open { None } else { Some(panel) };
+        html! {
+            <button class="tool" aria-expanded={is_open.to_string()} data-testid={format!("open-{}", <&str>::from(panel))}
+                onclick={closing_menus(&props.on, Action::Sheet(wanted))}>{ glyph(icon) }{ texts::panel(panel) }</button>
+        }
+    };
     html! {
         <>
-            { tool(Icon::Book, texts::OPEN_LESSON, "open-lesson", open(Sheet::Lesson)) }
-            { tool(Icon::Facts, texts::OPEN_INSPECTOR, "open-inspector", open(Sheet::Inspector)) }
+            { button(Sheet::About, Icon::Book) }{ button(Sheet::Inspector, Icon::Lens) }{ button(Sheet::Events, Icon::Facts) }
+            if props.is_editable { { button(Sheet::Editor, Icon::Pencil) } }
         </>
     }
 }
 
-/// Renders the field for entering a seed or advancing to the next one. It appears in the toolbar, or beside the
-/// scenario's description if the toolbar is too narrow.
+/// Renders the field for entering a seed or advancing to the next one.
 pub(super) fn seed_field(
-    name: &'static str,
     scenario: &Document,
     reseed: &Callback<Option<u64>>,
     on: &Callback<Action>,
@@ -113,8 +162,8 @@ pub(super) fn seed_field(
     html! {
         <form class="pick seed" onsubmit={|event: SubmitEvent| event.prevent_default()}><span>{ texts::SEED }</span>
             <input aria-label={texts::SEED} inputmode="numeric" maxlength="16" autocomplete="off" ~defaultValue={seed.to_string()} onchange={typed}
-                onfocusout={|event: FocusEvent| js::field::end_edit(&event, None)} data-testid={format!("{name}-field")} />
-            <button class="square small" type="button" title={texts::NEXT_SEED} aria-label={texts::NEXT_SEED} data-testid={name} onclick={next}>{ glyph(Icon::Dice) }</button>
+                onfocusout={|event: FocusEvent| js::field::end_edit(&event, None)} data-testid="seed-field" />
+            <button class="square small" type="button" title={texts::NEXT_SEED} aria-label={texts::NEXT_SEED} data-testid="seed" onclick={next}>{ glyph(Icon::Dice) }</button>
         </form>
     }
 }

@@ -19,8 +19,8 @@ pub fn captions(captions: &[Caption], reached: usize, on: &Callback<Action>) -> 
         let current = (Some(caption.at) == now).then_some("step");
         let onclick = emits(on, Action::Break(SearchAction::Caption(index)));
         html! {
-            <li><button class={classes!((index < reached).then_some("past"))} aria-current={current} data-kind={kind(caption)} data-testid="caption" {onclick}>
-                <i>{ index + 1 }</i><span>{ text(caption) }</span><small>{ marks::clock(caption.at.0 as f64) }</small>
+            <li><button class={classes!((index < reached).then_some("past"))} aria-current={current} data-kind={kind(caption)} title={marks::clock(caption.at.0 as f64)} data-testid="caption" {onclick}>
+                <i>{ index + 1 }</i><span>{ text(caption) }</span>
             </button></li>
         }
     };

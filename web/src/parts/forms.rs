@@ -1,6 +1,6 @@
 //! The clients' operations and the checks.
 //!
-//! This is the lower part of the right panel: the operations with their results, the form for a new one, and the
+//! This is the lower part of the inspector: the operations with their results, the form for a new one, and the
 //! checks.
 
 use quorumscope_core::machine::any::{AnyCommand, MachineKind};

@@ -9,6 +9,10 @@ pub enum Icon {
     Forward,
     /// One event back.
     Back,
+    /// An eye.
+    Eye,
+    /// A pencil.
+    Pencil,
     /// A die.
     Dice,
     /// A switch.
@@ -54,6 +58,8 @@ impl Icon {
             Self::Back => {
                 ("M13 3.2v9.6c0 .4-.4.6-.7.4L6 8.5a.6.6 0 0 1 0-1l6.3-4.7c.3-.2.7 0 .7.4ZM2.6 2.8h1.8v10.4H2.6z", true)
             }
+            Self::Eye => ("M1.5 8C4.500 2 11.500 2 14.500 8c-3 6-10 6-13 0ZM8 6.200a1.800 1.800 0 1 0 .01 0Z", false),
+            Self::Pencil => ("m2.500 13.500.800-3.300L11 2.500 13.500 5l-7.700 7.700ZM9.500 4 12 6.500", false),
             Self::Dice => (
                 "M3.500 2.500h9a1 1 0 0 1 1 1v9a1 1 0 0 1-1 1h-9a1 1 0 0 1-1-1v-9a1 1 0 0 1 1-1ZM5.500 5.500h.01M10.500 10.500h.01M8 8h.01M10.500 5.500h.01M5.500 10.500h.01",
                 false,

@@ -1,6 +1,6 @@
 //! The inspector, which describes and explains the selection.
 //!
-//! This is the right panel. It shows the selection with its values and actions, the answers to "why?", the recent
+//! It shows the selection with its values and actions, the answers to "why?", the recent
 //! events, the clients' operations and the checks, all at the cursor.
 
 use quorumscope_core::edge::Edge;

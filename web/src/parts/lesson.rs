@@ -1,4 +1,4 @@
-//! The panel at the left, which describes the run and suggests what to try.
+//! The About panel, which describes the run and suggests what to try.
 
 use quorumscope_lab::scenario::StepSummary;
 use yew::prelude::*;
@@ -38,7 +38,7 @@ pub struct Props {
     pub on: Callback<Action>,
 }
 
-/// The panel at the left.
+/// Renders the panel.
 pub fn lesson(props: &Props) -> Html {
     if let Some(suggestions) = &props.live {
         return html! {
@@ -85,7 +85,7 @@ fn recorded(file: &str, props: &Props) -> Html {
 fn about(props: &Props) -> Html {
     let seed = match &props.file {
         Some(file) => recorded(file, props),
-        None => bar_part::seed_field("lesson-seed", &props.scenario, &props.reseed, &props.on),
+        None => bar_part::seed_field(&props.scenario, &props.reseed, &props.on),
     };
     match scenarios::by_name(&props.name) {
         Some(built) => html! {

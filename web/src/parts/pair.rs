@@ -40,8 +40,8 @@ pub struct MenuProps {
 /// The button "Compare" and its menu. The browser opens and closes the menu, and moves the focus.
 pub fn menu(props: &MenuProps) -> Html {
     let offer = |with: CompareWith, test: String, text: &'static str, disabled: bool| {
-        let click = does(&props.on, PairAction::Open(with));
-        html! { <button popovertarget="compare" popovertargetaction="hide" data-testid={format!("compare-{test}")} {disabled} onclick={click}>{ text }</button> }
+        let click = super::bar::closing_menus(&props.on, Action::Pair(PairAction::Open(with)));
+        html! { <button data-testid={format!("compare-{test}")} {disabled} onclick={click}>{ text }</button> }
     };
     let rules = |keep: &dyn Fn(&Rule) -> bool| -> Html {
         let own = Rule::ALL.into_iter().filter(|rule| props.protocol.has(*rule)).filter(keep);

@@ -126,7 +126,7 @@ pub fn strip(props: &StripProps) -> Html {
         return Html::default();
     }
     let busy = search.as_ref().is_some_and(|search| search.phase.is_busy());
-    let pin = pin.as_ref().filter(|_| search.is_none());
+    let pin = if search.is_none() { pin.as_ref() } else { None };
     let witness =
         pin.filter(|pin| matches!(pin.origin, PinOrigin::Search { .. })).and_then(|pin| witnessed(&pin.blamed));
     let is_witness = pin.is_some_and(|pin| matches!(pin.origin, PinOrigin::Witness { runs: 0 }));
@@ -141,6 +141,19 @@ pub fn strip(props: &StripProps) -> Html {
         Some(_) => switches.button(words::NEXT, "next-caption", SearchAction::Caption(*reached)),
         None => switches.button(words::FIND, "find", SearchAction::Find),
     };
+    let others = html! {
+        <>
+            if let Some(rule) = pin.map_or(off, |pin| &pin.blamed).first() {
+                <button data-testid="compare-rule" onclick={emits(&switches.on, Action::Pair(PairAction::Open(CompareWith::Rule(*rule))))}>{ words::COMPARE }</button>
+            }
+            if let Some(rule) = witness {
+                <button title={words::WITNESS_TITLE} data-testid="play-witness" onclick={emits(&switches.on, Action::Break(SearchAction::Witness(rule)))}>{ words::WITNESS }</button>
+            }
+            if is_witness {
+                <button title={words::SEARCH_TITLE} data-testid="search-runs" onclick={emits(&switches.on, Action::Break(SearchAction::Search))}>{ words::SEARCH }</button>
+            }
+        </>
+    };
     html! {
         <section class={classes!("breaking", pin.map(|_| "pinned"), is_violated.then_some("reached"))} aria-label={words::REGION} data-testid="breaking">
             <div class="told">
@@ -154,15 +167,9 @@ pub fn strip(props: &StripProps) -> Html {
             if switches.movable {
                 <div class="doing">
                     { first }
-                    if let Some(rule) = pin.map_or(off, |pin| &pin.blamed).first().filter(|_| !busy) {
-                        <button data-testid="compare-rule" onclick={emits(&switches.on, Action::Pair(PairAction::Open(CompareWith::Rule(*rule))))}>{ words::COMPARE }</button>
-                    }
-                    if let Some(rule) = witness {
-                        <button title={words::WITNESS_TITLE} data-testid="play-witness" onclick={emits(&switches.on, Action::Break(SearchAction::Witness(rule)))}>{ words::WITNESS }</button>
-                    }
-                    if is_witness {
-                        <button title={words::SEARCH_TITLE} data-testid="search-runs" onclick={emits(&switches.on, Action::Break(SearchAction::Search))}>{ words::SEARCH }</button>
-                    }
+                    if let Some(pin) = pin {
+                        <details><summary data-testid="pin-origin">{ words::ORIGIN }</summary><div><p class="origin">{ words::origin(pin) }</p>{ others }</div></details>
+                    } else if !busy { { others } }
                     if search.is_some() && !busy {
                         <button class="square" aria-label={inspect::CLOSE} onclick={emits(&switches.on, Action::Break(SearchAction::Cancel))}>{ glyph(Icon::Close) }</button>
                     }
@@ -180,7 +187,7 @@ fn pinned(pin: &PinnedViolation) -> Html {
     };
     html! {
         <div data-testid="pin" data-origin={origin}>
-            <p><strong title={words::happens(&pin.found)}>{ words::headline(&pin.found) }</strong>{ " " }<span class="origin">{ words::origin(pin) }</span></p>
+            <p><strong title={words::happens(&pin.found)}>{ words::headline(&pin.found) }</strong></p>
         </div>
     }
 }

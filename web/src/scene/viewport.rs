@@ -15,9 +15,9 @@ use super::layout::{Size, Space};
 
 /// The viewport size that lecture mode lays out for, so that everything is readable when projected.
 const LECTURE: Size = Size { width: 800.0, height: 450.0 };
-/// Up to this width, the scenario panel is a sheet that overlays the stage.
+/// Up to this width, the tools are in a menu.
 const SNUG: f64 = 1180.0;
-/// Up to this width the inspector is a sheet too.
+/// Up to this width, a selection does not open the side panel.
 const NARROW: f64 = 900.0;
 /// Up to this width, the page uses the phone layout, with bottom sheets.
 const PHONE: f64 = 560.0;
@@ -44,13 +44,13 @@ impl Viewport {
         Self { size: Size { width: window.width / scale, height: window.height / scale }, scale, lecture }
     }
 
-    /// Whether the scenario panel is an overlay sheet.
+    /// Whether the tools do not fit in a row.
     #[must_use]
     pub fn is_snug(self) -> bool {
         self.size.width <= SNUG
     }
 
-    /// Whether the inspector is an overlay sheet.
+    /// Whether a panel beside the stage would leave little space for it.
     #[must_use]
     pub fn is_narrow(self) -> bool {
         self.size.width <= NARROW
@@ -127,9 +127,9 @@ impl Viewport {
             (false, true) => 14.0,
             (false, false) => 13.0,
         };
-        // A picture without controls fills the stage, so its font size scales with it.
-        let letters =
-            if details.controls { letters } else { (size.width / 46.0).min(size.height / 34.0).clamp(letters, 20.0) };
+        // The font size scales with the picture.
+        let largest = if details.controls { 17.0 } else { 20.0 };
+        let letters = (size.width / 46.0).min(size.height / 34.0).clamp(letters, largest);
         Space { size, reserved: (head, 0.0), font_size: letters }
     }
 

@@ -2,6 +2,8 @@
 
 /// The tool bar.
 pub mod bar {
+    use crate::model::selection::Sheet;
+
     /// The page's heading, for screen readers.
     pub const TITLE: &str = "Laboratory";
     /// The page's heading for a live cluster, for screen readers.
@@ -35,15 +37,15 @@ pub mod bar {
     /// Button that advances to the next seed.
     pub const NEXT_SEED: &str = "Try another seed";
     /// View button for the ring with the log or board.
-    pub const BOTH: &str = "Both";
+    pub const BOTH: &str = "Ring and table";
     /// View button for the ring alone.
     pub const RING: &str = "Ring";
     /// View button for the sequence diagram.
     pub const LANES: &str = "Lanes";
     /// View button for the log alone.
     pub const LOG: &str = "Log";
-    /// Accessible name of the view buttons.
-    pub const VIEWS: &str = "Views";
+    /// Button that lists the views.
+    pub const VIEW: &str = "View";
     /// Badge beside the name of a connected live cluster.
     pub const LIVE: &str = "live";
     /// Badge for a disconnected live cluster.
@@ -51,10 +53,23 @@ pub mod bar {
     /// Note on the durability of a live cluster's data.
     pub const LIVE_NOTE: &str =
         "A node's stored data survives its crash. Without a data directory, it is lost when the server stops.";
-    /// Button that opens the scenario panel in a narrow window.
-    pub const OPEN_LESSON: &str = "Scenario";
-    /// Button that opens the inspector in a narrow window.
-    pub const OPEN_INSPECTOR: &str = "Inspector";
+    /// Button that lists the tools in a small window.
+    pub const TOOLS: &str = "Tools";
+    /// Button that leads to a violated property or a failed expectation.
+    pub const FAILED_CHECK: &str = "Check failed";
+    /// Accessible name of the button that closes the side panel.
+    pub const CLOSE_PANEL: &str = "Close the panel";
+
+    /// The title of the side panel, and the text of the button that opens it.
+    #[must_use]
+    pub fn panel(panel: Sheet) -> &'static str {
+        match panel {
+            Sheet::About => "About",
+            Sheet::Editor => "Edit",
+            Sheet::Events => "Events",
+            Sheet::Inspector => "Inspector",
+        }
+    }
 }
 
 /// Shared links.

@@ -4,12 +4,6 @@ use quorumscope_core::types::NodeId;
 
 use crate::model::debugger::Column;
 
-/// Accessible name of the right panel's tabs.
-pub const TABS: &str = "Right panel";
-/// The tab of the inspector.
-pub const INSPECTOR: &str = "Inspector";
-/// The tab of the debugging views.
-pub const TAB: &str = "Nodes and events";
 /// Accessible name of the node table.
 pub const NODES: &str = "State of all nodes";
 /// Heading of the column of node names.

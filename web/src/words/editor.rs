@@ -4,12 +4,6 @@ use quorumscope_lab::scenario::ScenarioError;
 
 use crate::model::editor::sliders::{Setting, Slider};
 
-/// Accessible name of the left panel's tabs.
-pub const TABS: &str = "Left panel";
-/// The tab that describes the scenario.
-pub const ABOUT: &str = "About";
-/// The tab of the editor.
-pub const TAB: &str = "Edit";
 /// Accessible name of the text field.
 pub const TEXT: &str = "Scenario as TOML";
 /// Status of a text that the run follows.

@@ -1,4 +1,4 @@
-//! Text for the right panel.
+//! Text for the inspector.
 
 /// The inspector.
 pub mod inspect {

@@ -1,4 +1,4 @@
-//! Text for the left panel.
+//! Text for the About panel.
 
 /// The panel at the left.
 pub mod lesson {

@@ -49,8 +49,6 @@ fn joined<T: ToString>(items: impl IntoIterator<Item = T>, separator: &str) -> S
 pub mod regions {
     /// The tool bar.
     pub const BAR: &str = "Scenario and view";
-    /// The panel at the left.
-    pub const LESSON: &str = "Scenario";
     /// The stage.
     pub const STAGE: &str = "Cluster";
     /// The drawing on the stage.
@@ -65,8 +63,6 @@ pub mod regions {
     pub const BOARD: &str = "Votes that the replicas have received";
     /// The blank screen.
     pub const BLANK: &str = "Show the picture again";
-    /// The panel at the right.
-    pub const INSPECTOR: &str = "Inspector";
     /// The bar at the bottom.
     pub const TIMELINE: &str = "Timeline";
 }

@@ -1,11 +1,11 @@
 //! Text for the rule switches and the counterexample search.
 
 use quorumscope_core::rules::{Rule, RuleKind};
-use quorumscope_core::types::{ClientId, NodeId, Time};
+use quorumscope_core::types::{ClientId, NodeId};
 use quorumscope_lab::check::property;
 use quorumscope_lab::scenario::ProtocolName;
 
-use super::{captions, joined, marks};
+use super::{captions, joined};
 use crate::model::breaking::{Phase, PinOrigin, PinnedViolation, Search};
 use crate::source::targeted_search::{Counterexample, WITH_SHORT_WITNESS};
 
@@ -116,8 +116,11 @@ const UNFETCHED: &str = "The rule's witness could not be loaded. Check the conne
 #[must_use]
 pub fn headline(found: &Counterexample) -> String {
     let name = if found.property == INVARIANT { "a node's internal invariant" } else { &found.property };
-    format!("Violated at {}: {name}.", clock(found.at))
+    format!("Counterexample to {name}")
 }
+
+/// Opens the origin of a counterexample, and the buttons that lead to other runs.
+pub const ORIGIN: &str = "Other runs";
 
 /// Describes the violation in one sentence.
 #[must_use]
@@ -225,10 +228,6 @@ pub fn found(off: &[Rule], property: &str) -> (String, String) {
 #[must_use]
 pub fn witness(rule: Rule, about: &str) -> String {
     format!("With {} off, this happens. {about}", rule.name())
-}
-
-fn clock(at: Time) -> String {
-    marks::clock(at.0 as f64)
 }
 
 fn counted(count: usize, noun: &str) -> String {

@@ -42,7 +42,7 @@ export const KEYS = [
   [{ Tab: null, Enter: null }, ["map"], "focus and select a zone, node or agent; the arrow keys move between nodes"],
   [{ "/": "search" }, [...LABORATORY, "docs"], "search"],
   [{ N: "next", "Shift N": "previous" }, LABORATORY, "next or previous match; without a search, the scenario's text"],
-  [{ I: "inspector" }, LABORATORY, "open or close the inspector, in lecture mode and on a phone"],
+  [{ I: "inspector" }, LABORATORY, "open or close the inspector"],
   [{ "Ctrl Z": "undo" }, [...LABORATORY, "map"], "undo"],
   [{ "Ctrl Y": "redo", "Ctrl Shift Z": "redo" }, LABORATORY, "redo"],
   [{ L: "lecture" }, LECTURES, "lecture mode: large text, one view at a time"],

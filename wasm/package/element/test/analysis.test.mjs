@@ -256,7 +256,7 @@ test("a saved analysis loads from the server, and live updates preserve the view
 test("the laboratory passes a log directory to the viewer, opens traces itself, and continues from an analysis", async ({ page }) => {
   for (const [member, log] of LOGS.entries()) cpSync(log, test.info().outputPath("cluster", `${member}`, "raft.log"));
   await page.goto("/index.html#laboratory");
-  await page.getByTestId("scenario").waitFor();
+  await page.getByTestId("open-about").click();
   await page.getByTestId("open-file").setInputFiles(file("run.jsonl", '{"quorumscope_trace":2}\n'));
   await page.locator(".notice.bad", { hasText: "run.jsonl, line 1" }).waitFor();
   await drop(page, [test.info().outputPath("cluster")]);

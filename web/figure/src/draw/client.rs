@@ -17,9 +17,9 @@ const PERSON: &str = "M-10 0a10 9 0 0 1 20 0ZM0-10.5a5.2 5.2 0 1 1 .01 0Z";
 /// The width of a bubble's text, in multiples of the font size. The minimum keeps the labels around it in place.
 const TEXT_WIDTH: (f64, f64) = (5.6, 12.0);
 
-/// The name below a client, with its baseline. The Laboratory's panels use ids, so its picture shows both.
+/// The name below a client, with its baseline.
 fn name(id: ClientId, at: Point, layout: &Layout, details: Details) -> (Point, String, Font) {
-    let has_both = details.controls && details.tools && layout.space.size.width >= NARROW;
+    let has_both = details.client_ids && layout.space.size.width >= NARROW;
     let text = match view_model::client_name(id).filter(|_| details.client_names) {
         Some(name) if has_both => format!("{name} ({id})"),
         Some(name) => name.into(),

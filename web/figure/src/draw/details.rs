@@ -34,6 +34,8 @@ pub struct Details {
     pub quorums: bool,
     /// Names such as Ann and Bob for the clients. The clients of a live cluster keep their ids.
     pub client_names: bool,
+    /// A client's ID after its name, for reading the picture beside events or a scenario, which use IDs.
+    pub client_ids: bool,
     /// The legend.
     pub legend: bool,
     /// The action menu of the selected node.
@@ -58,6 +60,7 @@ impl Default for Details {
             entries: false,
             quorums: false,
             client_names: true,
+            client_ids: false,
             legend: true,
             actions: true,
             controls: true,

@@ -165,7 +165,7 @@ pub static OTHERS: [BuiltInScenario; 36] = [
         "Unknown outcome",
         "Nobody can tell whether it happened|client timeout|indeterminate",
         1_000,
-        &["Watch the two operations on the right: only one is in the log, but both are “unknown”."],
+        &["Watch the two operations in the Inspector: only one is in the log, but both are “unknown”."],
         include_str!("../../../../tests/scenarios/unknown-outcome.toml"),
     ),
     shown(

@@ -12,6 +12,7 @@ use quorumscope_lab::scenario::{Scenario, ScenarioError};
 use super::cursor::{CursorPosition, instant};
 use super::playing::SeekTarget;
 use super::selection::Selection;
+use super::selection::Sheet;
 use super::{Action, Effect, Model, Notice};
 use crate::document::Document;
 use crate::scene::motion::Micros;
@@ -35,8 +36,6 @@ const MAX_HORIZON: Micros = 20_000_000.0;
 /// An input from the editor.
 #[derive(Clone, Debug, PartialEq)]
 pub enum EditAction {
-    /// Open or close the editor.
-    Show(bool),
     /// The text has changed. The next action other than `Type` applies it.
     Type(Rc<str>),
     /// The user has stopped typing.
@@ -75,7 +74,6 @@ pub enum TextStatus {
 pub struct Editor {
     /// The index of the step that is selected on the timeline.
     pub step: Option<usize>,
-    is_open: bool,
     /// The user's own text. Without one, the editor shows the scenario's canonical text.
     draft: Option<Draft>,
     /// The name and the unapplied text of a scenario that another one has replaced.
@@ -126,7 +124,7 @@ impl Model {
     /// Whether the editor is shown.
     #[must_use]
     pub fn is_editing(&self) -> bool {
-        self.editor.is_open && self.is_editable()
+        self.sheet == Some(Sheet::Editor) && self.is_editable()
     }
 
     /// The text in the editor.
@@ -143,7 +141,6 @@ impl Model {
 
     pub(super) fn edit(&mut self, action: EditAction) {
         match action {
-            EditAction::Show(is_open) => self.editor.is_open = is_open,
             _ if !self.is_editable() => {}
             EditAction::Type(text) => self.set_text(text),
             // `before_action` has applied the text.

@@ -36,7 +36,7 @@ impl Page {
     fn editing() -> Self {
         let mut page = Self::open();
         page.run(Action::Open { scenario: SCENARIO.into(), at: Some(CURSOR) });
-        page.edit(EditAction::Show(true));
+        page.run(Action::Sheet(Some(Sheet::Editor)));
         page
     }
 
@@ -77,14 +77,14 @@ fn invalid_text_keeps_run_and_all_edits() {
     let mut page = Page::editing();
     let (before, records) = (page.model.scenario.clone(), page.model.cursor.marks.clone());
     page.replace_text("nodes = 3", "nodes = four");
-    page.edit(EditAction::Show(false));
+    page.run(Action::Sheet(None));
     assert!(matches!(page.model.editor.status(), TextStatus::Invalid(ScenarioError { line: Some(3), .. })));
     assert!(page.model.scenario == before && page.model.cursor.marks == records);
 
     page.edit(EditAction::Slide(Setting::Loss, 10_000));
     let running = (1..=3).map(NodeId).find(|node| !page.crashed_nodes().contains(node)).expect("only one has crashed");
     page.run(Action::Act(Command::Pause(running)));
-    page.edit(EditAction::Show(true));
+    page.run(Action::Sheet(Some(Sheet::Editor)));
     page.replace_text("four", "4");
     page.edit(EditAction::Idle);
     assert_eq!(page.model.editor.status(), TextStatus::Applied);

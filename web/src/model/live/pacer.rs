@@ -115,7 +115,7 @@ impl Pacer {
 
     /// Queues or skips an episode that has just been received. The view is at `time`.
     pub(super) fn offer(&mut self, episode: Episode, time: Micros, known: Micros) {
-        self.queue.retain(|queued| can_replay(queued, time, known));
+        self.drop_expired(time, known);
         if !can_replay(&episode, time, known) {
             return;
         }
@@ -157,7 +157,7 @@ impl Pacer {
             return next;
         }
 
-        self.queue.retain(|queued| can_replay(queued, time, known));
+        self.drop_expired(time, known);
         let target = (self.stream_time - DELAY).min(known).max(time);
         let step = elapsed_ms * 1_000.0 + (target - time) * elapsed_ms / CATCH_UP_MS;
         let next = (time + step).min(target);
@@ -183,6 +183,14 @@ impl Pacer {
         };
         replay.progress += elapsed_ms / duration_ms;
         Some(replay.map.time(replay.progress / MOVING_FRACTION).max(time))
+    }
+
+    /// Drops the queued episodes that can no longer be replayed.
+    fn drop_expired(&mut self, time: Micros, known: Micros) {
+        if self.queue.iter().any(|queued| is_request(queued) && !can_replay(queued, time, known)) {
+            self.sampling_ms = SAMPLING_MS;
+        }
+        self.queue.retain(|queued| can_replay(queued, time, known));
     }
 
     fn cancel_background(&mut self) {

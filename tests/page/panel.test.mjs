@@ -1,0 +1,88 @@
+// Tests that the page opens with little besides the cluster, and that its tools share one side panel.
+
+import { DESKTOP, PHONE, axe, expect, onScreens, test } from "../browser/fixtures.mjs";
+import { expectClusterVisible, readDensity, untilLaidOut } from "../browser/layout.mjs";
+
+const MAX_WORDS = 200;
+const MAX_CONTROLS = 35;
+
+async function expectSparse(page, name) {
+  await untilLaidOut(page);
+  const { words, controls } = await page.evaluate(readDensity);
+  console.log(`${name}: ${words.length} words, ${controls.length} controls`);
+  expect(words).toContain("n1");
+  expect.soft(words.length, words.join(" ")).toBeLessThanOrEqual(MAX_WORDS);
+  expect.soft(controls.length, controls.join(", ")).toBeLessThanOrEqual(MAX_CONTROLS);
+}
+
+test("the Laboratory opens with few words and controls", async ({ lab, page }) => {
+  await lab.open();
+  await expectSparse(page, "Laboratory");
+});
+
+for (const protocol of ["raft", "pbft"]) {
+  test.describe(protocol, () => {
+    test.use({ clusterOptions: `--protocol ${protocol} --profile wan` });
+    test("Live opens with few words and controls", async ({ cluster, lab, page }) => {
+      await lab.open(cluster.live);
+      await lab.leader();
+      await expectSparse(page, `Live, ${protocol}`);
+    });
+  });
+}
+
+for (const rule of ["pbft.view-change-keeps-prepared", "raft.majority-quorum"]) {
+  test(`the counterexample of ${rule} has its captions at the left of a large picture`, async ({ lab, page }) => {
+    await lab.open(`#without=${rule}`);
+    await lab.click("find");
+    await page.locator(".app:not(:has(.computing)) [data-testid=caption]").first().click();
+    await page.locator("li:first-child > [data-testid=caption][aria-current]").waitFor();
+    await expectSparse(page, rule);
+    await page.locator("[data-testid=caption][data-kind=violation]").click();
+    await expect(page.getByTestId("violation-banner")).toBeVisible();
+    const captions = await page.locator(".captions").boundingBox();
+    const picture = await page.locator(".picture").boundingBox();
+    expect(captions.x + captions.width).toBeLessThanOrEqual(picture.x);
+    expect(picture.width * picture.height).toBeGreaterThan(0.5 * 1440 * 900);
+    await lab.checkScreen("violation");
+  });
+}
+
+onScreens([DESKTOP, PHONE], () => {
+  test("the side panel shows one tool at a time, and Escape closes it", async ({ lab, page }) => {
+    const panel = page.locator(".side-panel");
+    await lab.open();
+    await expect(panel).toHaveCount(0);
+    for (const [tool, title] of Object.entries({ editor: "Edit", debugger: "Events", inspector: "Inspector", about: "About" })) {
+      await lab.openTool(tool);
+      await expect(panel).toHaveAccessibleName(title);
+      await expect(page.locator(":popover-open")).toHaveCount(0);
+      await lab.checkScreen(tool);
+    }
+    expect(await axe(page)).toEqual([]);
+    await lab.press("Escape");
+    await expect(panel).toHaveCount(0);
+    await expectClusterVisible(page);
+  });
+});
+
+test("a selection opens the inspector, but does not replace the editor", async ({ lab, page }) => {
+  await lab.open();
+  await lab.selectNode("n2");
+  await expect(lab.selectionHeading).toContainText("n2");
+  await lab.openTool("editor");
+  await lab.crash("n4");
+  await expect(page.locator(".side-panel")).toHaveAccessibleName("Edit");
+});
+
+test("the panel gives way to a comparison on a projector", async ({ lab, page }) => {
+  await page.setViewportSize({ width: 1280, height: 720 });
+  await lab.open();
+  const { leader } = await lab.seekToEnd();
+  await lab.crash(leader.id);
+  await lab.openTool("compare");
+  await lab.click("compare-before");
+  await expect(page.locator(".side .node .term")).toHaveCount(10);
+  await expect(page.locator(".side-panel, .side .ring.scrolls")).toHaveCount(0);
+  await lab.checkScreen("comparison");
+});

@@ -1,0 +1,62 @@
+//! Decides when the side panel opens and closes without an explicit request.
+
+use super::breaking::SearchAction;
+use super::pair::PairAction;
+use super::selection::{Selection, Sheet};
+use super::{Action, Model};
+
+impl Model {
+    /// Opens the inspector for a new selection. Closes the panel for a comparison or a counterexample, which need its
+    /// space.
+    pub(super) fn choose_panel(&mut self, action: &Action) {
+        if let Action::Select(Some(selection)) = action
+            && self.opens_inspector(*selection)
+        {
+            self.sheet = Some(Sheet::Inspector);
+        }
+        if matches!(action, Action::Pair(PairAction::Open(_)) | Action::Break(SearchAction::Find)) {
+            self.sheet = None;
+        }
+        // The description names the file, and says why its run accepts no actions.
+        if matches!(action, Action::Trace(_)) && self.is_wide {
+            self.sheet = Some(Sheet::About);
+        }
+    }
+
+    fn opens_inspector(&self, selection: Selection) -> bool {
+        // The event list explains the selection itself.
+        if self.lecture || self.sheet == Some(Sheet::Events) {
+            return false;
+        }
+        let views = self.shown_views();
+        let has_menu = match selection {
+            Selection::Node(_) | Selection::Link(..) | Selection::Message(..) => {
+                views.has_picture() && !views.has_lanes()
+            }
+            Selection::Entry(..) | Selection::Client(_) | Selection::Record(_) => false,
+        };
+        // A user who wants an action from the menu must not lose the editor, or half of a small picture.
+        !has_menu || (self.is_wide && !self.is_editing())
+    }
+
+    /// Closes a panel that the open run does not have.
+    pub(super) fn close_unavailable_panel(&mut self) {
+        let has_lost_editor = self.sheet == Some(Sheet::Editor) && !self.is_editable();
+        if has_lost_editor || self.display().is_some() {
+            self.sheet = None;
+        }
+    }
+
+    /// Whether the page steps through a pinned violation by its captions.
+    #[must_use]
+    pub fn shows_counterexample(&self) -> bool {
+        self.pin().is_some() && self.pair.is_none() && self.display().is_none()
+    }
+
+    /// Whether a check or an expectation has failed by the time of the cursor.
+    #[must_use]
+    pub fn has_failed_check(&self) -> bool {
+        let has_failed = !self.cursor.view.violations.is_empty() || self.verdicts().contains(&Some(false));
+        has_failed && self.computing().is_none()
+    }
+}
