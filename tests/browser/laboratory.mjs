@@ -142,10 +142,8 @@ export class Laboratory {
 
   /** Opens a built-in scenario as a new visit, and shows the cluster at a time. */
   async openAt(scenario, seconds) {
-    await this.open();
-    await this.chooseScenario(scenario);
-    // PBFT opens in the round view.
-    if (await this.page.locator(".lanes .round").count()) await this.showView((await this.page.getByTestId("views-both").count()) ? "both" : "ring");
+    await this.visit(`#scenario=${scenario}`);
+    await this.untilScenario(scenario);
     await this.seek(seconds);
   }
 

@@ -6,8 +6,7 @@ import { decodeLink } from "../browser/link.mjs";
 test.use({ colorScheme: "light", reducedMotion: "reduce", clusterOptions: "--nodes 1" });
 
 async function openScenario(lab, id, tool = "inspector") {
-  await lab.open();
-  await lab.chooseScenario(id);
+  await lab.open(`#scenario=${id}`);
   await lab.openTool(tool);
 }
 

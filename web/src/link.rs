@@ -69,6 +69,9 @@ pub fn open(fragment: &str) -> Option<Result<LinkContent, String>> {
     if fragment == LABORATORY {
         return Some(Ok(LinkContent::of(scenarios::first())));
     }
+    if let Some(id) = fragment.strip_prefix("#scenario=") {
+        return Some(scenarios::by_id(id).map(LinkContent::of).ok_or_else(|| notice::UNKNOWN_ADDRESS.into()));
+    }
     if let Some(name) = fragment.strip_prefix("#without=") {
         return Some(without(name).ok_or_else(|| words::rules::unknown(name)));
     }

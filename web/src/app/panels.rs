@@ -7,10 +7,10 @@ use crate::model::Action;
 use crate::model::debugger::EventList;
 use crate::model::selection::{Selection, Sheet};
 use crate::parts::debugger::{self, Events, NodesProps};
+use crate::parts::icons::{Icon, glyph};
 use crate::parts::part::part;
 use crate::parts::step_lane::StepLane;
 use crate::parts::{editor, emits, lesson};
-use crate::parts::icons::{Icon, glyph};
 use crate::scene::ruler::Ruler;
 use crate::words;
 
@@ -32,7 +32,9 @@ impl App {
         let (class, content) = match panel {
             Sheet::About => ("lesson", self.about()),
             Sheet::Editor => ("lesson", self.editor()),
-            Sheet::Events => ("inspect", model.debugger.list.as_ref().map(|list| self.debugger(list)).unwrap_or_default()),
+            Sheet::Events => {
+                ("inspect", model.debugger.list.as_ref().map(|list| self.debugger(list)).unwrap_or_default())
+            }
             Sheet::Inspector => ("inspect", self.selection_and_requests()),
         };
         let title = words::bar::panel(panel);

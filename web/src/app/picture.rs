@@ -38,7 +38,8 @@ impl App {
             // A small picture needs all its space for the nodes.
             let roomy = self.model.has_two || self.model.pair.is_none() && self.model.shown_views() != Views::Both;
             let is_cramped = self.model.lecture || self.viewport().is_narrow() && self.model.sheet.is_some();
-            let fits_logs = self.model.shows_counterexample() || (self.stage_height >= MIN_HEIGHT_FOR_LOGS && !is_cramped);
+            let fits_logs =
+                self.model.shows_counterexample() || (self.stage_height >= MIN_HEIGHT_FOR_LOGS && !is_cramped);
             return Details {
                 legend: roomy && !self.model.shows_counterexample(),
                 client_ids: self.model.sheet.is_some(),

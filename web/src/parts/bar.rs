@@ -136,11 +136,7 @@ pub fn panels(props: &PanelsProps) -> Html {
 }
 
 /// Renders the field for entering a seed or advancing to the next one.
-pub(super) fn seed_field(
-    scenario: &Document,
-    reseed: &Callback<Option<u64>>,
-    on: &Callback<Action>,
-) -> Html {
+pub(super) fn seed_field(scenario: &Document, reseed: &Callback<Option<u64>>, on: &Callback<Action>) -> Html {
     let Some(seed) = scenario.parsed().map(|scenario| scenario.seed) else { return Html::default() };
     let next = {
         let reseed = reseed.clone();

@@ -273,6 +273,28 @@ fn cluster_labels_are_never_obscured() {
     assert!(flaws.is_empty(), "{} flaws:\n{}", flaws.len(), flaws.join("\n"));
 }
 
+/// Samples the Laboratory's picture, with and without its side panel, while the built-in runs play.
+#[test]
+fn labels_of_built_in_runs_are_rarely_covered() {
+    const FRAME_US: usize = 7_001;
+    const LONGEST_US: u64 = 2_500_000;
+    let viewport = Viewport::new(Size { width: 1440.0, height: 900.0 }, false);
+    let details = Details::default();
+    let names = ["cut-off-leader", "leader-lost", "pbft-two-liars", "hotstuff-silent-leader", "paxos-chosen-unknown"];
+    for name in names.into_iter().step_by(sweep::stride()) {
+        let mut figure = figure(name);
+        let end = figure.script().end.min(Time(LONGEST_US));
+        while !figure.prepare(end) {}
+        for width in [1440.0, 1060.0] {
+            let mut count = LabelCoverage::new(viewport.space(Size { width, height: 500.0 }, details), details);
+            for time in (0..end.0).step_by(FRAME_US) {
+                count.add_frame(figure.view(Time(time)), time as f64);
+            }
+            count.assert_rare(name);
+        }
+    }
+}
+
 #[test]
 fn commit_text_fits_its_background() {
     let (mut figure, at) = (figure("nodes = 5\nuntil = '1s'"), Time(500_000));
