@@ -1,4 +1,4 @@
-// Configures all tests that run in Chromium. CONTRIBUTING.md describes how to run and write them.
+// Configures the browser tests. CONTRIBUTING.md describes how to run and write them.
 
 import { launchOptions } from "./wasm/package/element/test/harness.mjs";
 
@@ -24,6 +24,8 @@ export default {
   projects: [
     project("page", "tests/page", { fullyParallel: true, use: { viewport: { width: 1440, height: 900 }, colorScheme: "dark" } }),
     project("element", "wasm/package/element/test", { fullyParallel: true }),
+    // These tests start their own browsers. Their nodes have real timeouts, so they must not compete for the CPU.
+    project("tabs", "tests/tabs", { workers: 1 }),
     project("site", "docs/site/test"),
     // These tests wait for the documentation and the bundles to build.
     project("run", "tests/run", { timeout: 30 * WAIT_MS }),

@@ -1,21 +1,117 @@
-// Redraws the documentation's screenshots of the main page. `./test` does not run this project.
+// Redraws the images of the documentation, and fails if one has no recipe. `./test` does not run this project.
 
-import { join } from "node:path";
-import { DESKTOP, PROJECTOR, ROOT, expect, light, test } from "../browser/fixtures.mjs";
+import { execFileSync } from "node:child_process";
+import { readFileSync } from "node:fs";
+import { dirname, join } from "node:path";
+import { BINARY, DESKTOP, PROJECTOR, ROOT, drop, expect, light, reducedMotion, test } from "../browser/fixtures.mjs";
 import { untilStill } from "../browser/layout.mjs";
+
+const IMAGES = "docs/images";
+/** These files are their own source. */
+const HANDWRITTEN = [`${IMAGES}/architecture.svg`, "docs/site/theme/icon.svg"];
+/** The paths of the images that this file redraws. */
+const redrawn = [];
+
+const read = (path) => readFileSync(join(ROOT, path), "utf8");
+const captures = (path, pattern) => [...read(path).matchAll(pattern)].map((match) => match[1]);
+const files = (pattern) => execFileSync("git", ["ls-files", "--cached", "--others", "--exclude-standard", pattern], { cwd: ROOT, encoding: "utf8" }).trim().split("\n");
+
+test("every image has a recipe", () => {
+  const pages = files("*.md");
+  const stored = files("docs").filter((path) => /\.(a?png|avif|gif|jpe?g|mp4|svg|webm|webp)$/.test(path));
+  const linked = pages.flatMap((page) => captures(page, /^!\[.*\]\(([^:)]+)\)/gm).map((link) => join(dirname(page), link)));
+  const previews = captures("web/index.html", /"og:image" content="[^"]*?([^/"]+)"/g).map((name) => join(IMAGES, name));
+  // A benchmark's chart must match the numbers in its page, so the command in that page draws it.
+  const charts = pages.flatMap((page) => captures(page, /--picture (docs\/\S+)/g));
+  expect(new Set([...stored, ...linked, ...previews])).toEqual(new Set([...redrawn, ...charts, ...HANDWRITTEN]));
+});
+
+// The guide to figures shows the command of each SVG figure and animation.
+const GUIDE = "docs/how-to/figures.md";
+for (const command of captures(GUIDE, /^quorumscope (figure .*)$/gm)) {
+  const [, file] = command.split(" --out ");
+  if (!read(GUIDE).includes(`](../images/${file})`)) continue;
+  redrawn.push(join(IMAGES, file));
+  test(file, () => {
+    execFileSync(BINARY, command.split(" "), { cwd: join(ROOT, IMAGES) });
+  });
+}
 
 /** Saves `docs/images/NAME.png` once `arrange(lab, page)` has set the scene. */
 function screenshot(name, screen, arrange) {
+  const path = join(IMAGES, `${name}.png`);
+  redrawn.push(path);
   test.describe(() => {
     test.use(screen);
     test(name, async ({ lab, page }) => {
       await arrange(lab, page);
       await page.mouse.move(0, 0);
       await untilStill(page);
-      await page.screenshot({ path: join(ROOT, `docs/images/${name}.png`) });
+      await page.screenshot({ path: join(ROOT, path) });
     });
   });
 }
+
+const button = (page, name) => page.getByRole("button", { name, exact: true });
+
+screenshot("logs", light(PROJECTOR), async (lab, page) => {
+  await lab.visit("analysis.html");
+  await lab.click("example");
+  const leadership = page.getByRole("button", { name: /^term 3 n2/ });
+  await leadership.click();
+  await page.getByText("n1 won the election in term 4").first().waitFor();
+  await leadership.evaluate((head) => head.parentElement.scrollIntoView());
+});
+
+screenshot("test-command", light(DESKTOP), async (lab, page) => {
+  await lab.visit("analysis.html");
+  await page.getByTestId("example").waitFor();
+  await drop(page, [join(ROOT, "tests/samples/journal-lost-entry.jsonl")]);
+  await expect(page.getByTestId("lanes").locator(".sent.violates")).toHaveCount(2);
+});
+
+/** With reduced motion, the map starts paused. It rejects actions until it has computed its first instant. */
+async function openMap(lab, fragment) {
+  await lab.visit(`map.html${fragment}`);
+  await lab.page.locator('#map[data-pace="paused"]').waitFor();
+}
+
+/** Presses an action's button, and waits until the map has saved the changed run in its URL. */
+async function act(page, name) {
+  const before = page.url();
+  await button(page, name).click();
+  await expect(page).not.toHaveURL(before);
+}
+
+/** Steps the paused map from event to event until it shows `wanted`. */
+async function stepUntil(page, wanted) {
+  const clock = page.locator("#clock");
+  while (!(await wanted.isVisible())) {
+    const before = await clock.textContent();
+    await page.getByTestId("step-forward").click();
+    await expect(clock).not.toHaveText(before);
+  }
+}
+
+screenshot("map", reducedMotion(DESKTOP), async (lab, page) => {
+  await openMap(lab, "");
+  await page.locator('#picture [data-pick="n4"]').click();
+  await act(page, "Pull the plug");
+  await stepUntil(page, page.locator("#procedure").getByText("took over at"));
+  await page.locator('#picture [data-pick="a1"]').click();
+  await expect(page.locator("#why-moved")).toContainText("n4 is down");
+});
+
+screenshot("map-shards", reducedMotion(DESKTOP), async (lab, page) => {
+  await openMap(lab, "#lesson=shards");
+  await button(page, "g1 in the map: slots 0 to 21844").click();
+  await act(page, "Split in half");
+  const half = button(page, "g1 in the map: slots 10922 to 21844");
+  await stepUntil(page, half);
+  await half.click();
+  await act(page, "Move to g3");
+  await stepUntil(page, page.locator('.lane [data-part="frozen"]'));
+});
 
 screenshot("first-screen", light(DESKTOP), async (lab, page) => {
   await lab.visit("");

@@ -77,7 +77,7 @@ try {
 
   const lasting = () => sleep(2_000 + below(10_000));
   const cut = (id, peers) => ask(id, "/faults", { method: "PUT", body: JSON.stringify({ cut: peers.map((peer) => `n${peer}`) }), headers: { "Content-Type": "application/json" } });
-  const signal = (tab, name) => spawnSync("pkill", [`-${name}`, "-g", `${tab.browser.process().pid}`]);
+  const signal = (tab, name) => spawnSync("pkill", [`-${name}`, "-g", `${tab.browser.processGroup}`]);
   /** Injects a fault, waits for a random time, and recovers from it. */
   const temporarily = async (inject, recover) => {
     await inject();

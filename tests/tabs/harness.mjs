@@ -1,5 +1,8 @@
 // Starts processes and browsers for the browser-tab tests. All listen on loopback and are killed when their test ends.
 //
+// Playwright drives Chromium. It cannot drive a distribution's Firefox, so Puppeteer does that. Code that runs in both
+// engines uses only the methods that the two libraries share.
+//
 // The browsers resolve `lan.test` to loopback. As with a LAN address, a page from that host is not a secure context.
 
 import { execFileSync, spawn } from "node:child_process";
@@ -9,20 +12,18 @@ import { createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { delimiter, join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { fileURLToPath } from "node:url";
-import puppeteer from "puppeteer-core";
 import WebSocket from "ws";
+import { launchOptions } from "../../wasm/package/element/test/harness.mjs";
+import { BINARY, DIST, ROOT, tool } from "../browser/fixtures.mjs";
 
-export { sleep };
-export const ROOT = fileURLToPath(new URL("../../", import.meta.url));
-export const BINARY = process.env.QUORUMSCOPE_BIN ?? join(ROOT, "target/debug/quorumscope");
-export const DIST = process.env.QUORUMSCOPE_PAGE ?? join(ROOT, "dist");
+const playwright = tool("@playwright/test");
+
+export { BINARY, DIST, ROOT, sleep };
 export const ENGINES = ["chromium", "firefox"];
 export const PHONE = { width: 390, height: 844 };
 
 /** Timeout for polling, browser startup and page operations. */
 const PATIENCE_MS = 90_000;
-const QUIET = "--disable-gpu --disable-quic --no-first-run --disable-background-networking --disable-component-update --disable-sync";
 
 /** Retries `attempt` until it returns a truthy value, and returns that value. Throws after `PATIENCE_MS`. */
 export async function until(what, attempt) {
@@ -60,6 +61,34 @@ export async function freePort(offsets = [0]) {
   }
 }
 
+/** Returns `{ processGroup, exited, newPage, newContext }`. `newPage` uses the profile; a new context has its own storage, in memory. */
+async function launchChromium(userDataDir, flags) {
+  const options = launchOptions();
+  const args = [...options.args, "--host-resolver-rules=MAP lan.test 127.0.0.1", "--no-proxy-server", ...flags];
+  const profile = await playwright.chromium.launchPersistentContext(userDataDir, { ...options, args, timeout: PATIENCE_MS });
+  const devtools = await profile.browser().newBrowserCDPSession();
+  const { processInfo } = await devtools.send("SystemInfo.getProcessInfo");
+  const { id } = processInfo.find(({ type }) => type === "browser");
+  return {
+    // A distribution's wrapper script may lead the group.
+    processGroup: Number(execFileSync("ps", ["-o", "pgid=", "-p", `${id}`], { encoding: "utf8" })),
+    exited: new Promise((resolve) => profile.once("close", resolve)),
+    newPage: () => profile.newPage(),
+    newContext: () => profile.browser().newContext(),
+  };
+}
+
+async function launchFirefox(userDataDir) {
+  const { launch } = await import("puppeteer-core");
+  const extraPrefsFirefox = { "network.dns.localDomains": "lan.test", "network.proxy.type": 0 };
+  const browser = await launch({ browser: "firefox", executablePath: installed("firefox-esr", "firefox"), userDataDir, extraPrefsFirefox, timeout: PATIENCE_MS });
+  const newPage = async () => {
+    const page = await browser.newPage();
+    return Object.assign(page, { setViewportSize: page.setViewport });
+  };
+  return { processGroup: browser.process().pid, exited: once(browser.process(), "exit"), newPage };
+}
+
 /** Test fixture that owns a temporary directory, processes and browsers. `end` cleans them all up. */
 export class Site {
   dir = mkdtempSync(join(tmpdir(), "quorumscope-tabs-"));
@@ -68,9 +97,8 @@ export class Site {
   complaints = [];
   #ends = [];
 
-  constructor(test) {
+  constructor() {
     writeFileSync(this.token, "a secret that the relay and the host share");
-    test?.after(() => this.end());
   }
 
   async end() {
@@ -160,26 +188,12 @@ export class Site {
   async browser(engine, profile = engine, more = []) {
     const userDataDir = join(this.dir, profile);
     mkdirSync(userDataDir, { recursive: true });
-    const sandbox = process.getuid?.() === 0 ? ["--no-sandbox"] : [];
-    const options = {
-      chromium: () => ({
-        headless: "shell",
-        executablePath: process.env.CHROME ?? installed("chromium-headless-shell", "chromium", "chromium-browser", "google-chrome"),
-        args: [...QUIET.split(" "), ...sandbox, "--host-resolver-rules=MAP lan.test 127.0.0.1", "--no-proxy-server", ...more],
-      }),
-      firefox: () => ({
-        browser: "firefox",
-        executablePath: installed("firefox-esr", "firefox"),
-        extraPrefsFirefox: { "network.dns.localDomains": "lan.test", "network.proxy.type": 0 },
-      }),
-    }[engine]();
-    const browser = await puppeteer.launch({ userDataDir, timeout: PATIENCE_MS, ...options });
-    const exited = once(browser.process(), "exit");
+    const browser = await { chromium: launchChromium, firefox: launchFirefox }[engine](userDataDir, more);
     const kill = async () => {
       try {
-        process.kill(-browser.process().pid, "SIGKILL");
+        process.kill(-browser.processGroup, "SIGKILL");
       } catch {} // The browser has already exited.
-      await exited;
+      await browser.exited;
     };
     this.atEnd(kill);
     return Object.assign(browser, { kill, userDataDir });
@@ -190,19 +204,31 @@ export class Site {
     const page = await browser.newPage();
     page.setDefaultTimeout(PATIENCE_MS);
     page.on("pageerror", (error) => this.complaints.push(`${url}: ${error.message}`));
-    page.on("console", (line) => ["error", "warn"].includes(line.type()) && this.complaints.push(`${url}: ${line.text()}`));
-    await page.setViewport(viewport);
+    page.on("console", (line) => /^(error|warn)/.test(line.type()) && this.complaints.push(`${url}: ${line.text()}`));
+    await page.setViewportSize(viewport);
     await prepare?.(page);
     await page.goto(url);
     return page;
   }
 }
 
+export const test = playwright.test.extend({
+  // biome-ignore lint/correctness/noEmptyPattern: Playwright reads a fixture's dependencies from this pattern.
+  site: async ({}, use) => {
+    const site = new Site();
+    await use(site);
+    await site.end();
+  },
+});
+
+/** Sets the theme and reduced motion. Seven pages rendering every frame would starve the nodes on two cores. */
+export const theme = (colorScheme) => (page) => page.emulateMedia({ colorScheme, reducedMotion: "reduce" });
+
 /** Returns the state of the node running in tab.html. */
 export const stateOf = (page) => page.evaluate(() => import("./tab/main.js").then(({ tab }) => tab.state));
 
 /** Calls a method on the node running in tab.html. */
-export const call = (page, method, ...words) => page.evaluate((method, words) => import("./tab/main.js").then(({ tab }) => tab[method](...words)), method, words);
+export const call = (page, method, ...words) => page.evaluate(([method, words]) => import("./tab/main.js").then(({ tab }) => tab[method](...words)), [method, words]);
 
 /** Waits until the node in tab.html is running and its state satisfies `fits`. Returns that state. */
 export const untilState = (page, what, fits) =>
@@ -239,7 +265,7 @@ export async function screenshot(page, name) {
 
 /** Returns the accessibility violations that axe-core finds. */
 export async function axe(page) {
-  await page.evaluate(readFileSync(join(ROOT, "xtask/node_modules/axe-core/axe.min.js"), "utf8"));
+  await page.evaluate(tool("axe-core").source);
   const { violations } = await page.evaluate(() => window.axe.run({ resultTypes: ["violations"], iframes: false }));
   return violations.flatMap(({ id, nodes }) => nodes.map((node) => `${id}: ${node.html.slice(0, 160)}`));
 }

@@ -14,7 +14,7 @@ const [IDLE_S, JOINS, SLOWDOWN] = [20, 5, 4];
 /** Throttles a browser to 1/`SLOWDOWN` of the time. Returns a function that stops the throttling. */
 function slowDown(browser) {
   let isSlow = true;
-  const group = -browser.process().pid;
+  const group = -browser.processGroup;
   const ended = (async () => {
     while (isSlow) {
       const began = performance.now();
@@ -37,7 +37,7 @@ try {
   const link = host.link.replace(`:${host.port}/`, `:${way.port}/`);
   const [phone, times, downloads] = [await site.browser("chromium", "phone"), [], []];
   for (let round = 0; round < JOINS; round++) {
-    const context = await phone.createBrowserContext();
+    const context = await phone.newContext();
     const page = await site.open(context, "about:blank", { viewport: PHONE });
     const [before, began, recover] = [way.received, performance.now(), slowDown(phone)];
     await page.goto(link);
@@ -52,11 +52,11 @@ try {
   console.log(`a slow phone is a learner after ${median(times).toFixed(0)} ms (at most ${Math.max(...times).toFixed(0)}), and has received ${median(downloads)} bytes`);
 
   const page = await site.open(await site.browser("chromium"), (await otherSite(site)).url);
-  const took = await page.evaluate(async (link, count) => {
+  const took = await page.evaluate(async ([link, count]) => {
     const [{ join }, began] = [await import("/tab/join.js"), performance.now()];
     window.tabs = await Promise.all(Array.from({ length: count }, (_, store) => join(link, { store: `s${store}` })));
     return performance.now() - began;
-  }, host.link, phones);
+  }, [host.link, phones]);
   console.log(`${phones} nodes are members after ${(took / 1_000).toFixed(1)} s`);
 
   await until("a phone leads", () => !host.room().isFounding && host.room().leader);

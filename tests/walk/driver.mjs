@@ -1,9 +1,11 @@
-// Starts a browser through its WebDriver server. Playwright cannot drive a distribution's own Firefox or WebKit.
+// Starts a browser. Playwright drives Chromium. It cannot drive a distribution's own Firefox or WebKit, so those run
+// under their WebDriver servers.
 
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { createServer } from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";
+import { launch, newTab } from "../../wasm/package/element/test/harness.mjs";
 
 /** Timeout for polling. A single WebDriver request may take twice as long. */
 const PATIENCE_MS = 60_000;
@@ -11,11 +13,14 @@ const PATIENCE_MS = 60_000;
 const ELEMENT = "element-6066-11e4-a52e-4f735466cecf";
 
 /** Each engine's driver command and capabilities. WebKitGTK has no headless mode, so it runs under Xvfb. */
-export const ENGINES = {
+const WEBDRIVERS = {
   firefox: [["geckodriver"], { "moz:firefoxOptions": { args: ["-headless"] } }],
   webkit: [["xvfb-run", "--auto-servernum", "--server-args=-screen 0 1600x1100x24", "WebKitWebDriver"], {}],
-  chromium: [["chromedriver"], { "goog:chromeOptions": { args: ["--headless", "--no-sandbox", "--disable-gpu"] } }],
 };
+/** WebDriver's codes for named keys. */
+const KEYS = { End: "\uE010" };
+
+export const ENGINES = [...Object.keys(WEBDRIVERS), "chromium"];
 
 async function freePort() {
   const server = createServer().listen(0, "127.0.0.1");
@@ -38,8 +43,28 @@ async function patiently(what, attempt) {
 }
 
 /** Opens a browser window with the given engine. Call `close` to stop the browser and its driver. */
-export async function open(engine) {
-  const [[program, ...options], alwaysMatch] = ENGINES[engine];
+export const open = (engine) => (engine === "chromium" ? openChromium() : openWebDriver(engine));
+
+/** Returns the same interface as `openWebDriver`. */
+async function openChromium() {
+  const browser = await launch();
+  const page = await newTab(browser, { viewport: { width: 1440, height: 900 } });
+  const run = (script, ...args) => page.evaluate(`(${script})(...${JSON.stringify(args)})`);
+  return {
+    version: browser.version(),
+    run,
+    until: (what, script, ...args) => patiently(what, () => run(script, ...args)),
+    visit: (url) => page.goto("about:blank").then(() => page.goto(url)),
+    reload: () => page.reload(),
+    click: (selector) => page.locator(selector).first().click(),
+    press: (key) => page.keyboard.press(key),
+    screenshot: () => page.screenshot(),
+    close: () => browser.close(),
+  };
+}
+
+async function openWebDriver(engine) {
+  const [[program, ...options], alwaysMatch] = WEBDRIVERS[engine];
   const port = await freePort();
   // Use a separate process group, so that one signal also stops Xvfb and the browser.
   const driver = spawn(program, [...options, `--port=${port}`], { stdio: "ignore", detached: true });
@@ -78,7 +103,7 @@ export async function open(engine) {
     visit: (url) => ask("/url", { url: "about:blank" }).then(() => ask("/url", { url })),
     reload: () => ask("/refresh", {}),
     click: (selector) => act(selector, "click", {}),
-    press: (value) => ask("/actions", { actions: [{ type: "key", id: "keys", actions: ["keyDown", "keyUp"].map((type) => ({ type, value })) }] }),
+    press: (key) => ask("/actions", { actions: [{ type: "key", id: "keys", actions: ["keyDown", "keyUp"].map((type) => ({ type, value: KEYS[key] ?? key })) }] }),
     screenshot: async () => Buffer.from(await ask("/screenshot"), "base64"),
     async close() {
       await ask("", undefined, "DELETE").catch(() => {});

@@ -10,7 +10,6 @@ import { join } from "node:path";
 import { DIST, ROOT, serve } from "../../wasm/package/element/test/harness.mjs";
 import { ENGINES, open } from "./driver.mjs";
 
-const END_KEY = "\uE010";
 const id = (name) => `[data-testid="${name}"]`;
 
 /** WebDriver cannot read the console, so each page records its errors in `sessionStorage`. */
@@ -52,7 +51,7 @@ const STEPS = {
     await tab.click('shell-header a[href$="#laboratory"]');
     await tab.until("the laboratory", text, id("views-lanes"));
     await tab.until("its nodes", nodes);
-    await tab.press(END_KEY);
+    await tab.press("End");
     const old = await tab.until("a leader", leader);
     await tab.click(`${id(`node-${old}`)} .name`);
     await tab.click(id("menu-crash"));
@@ -112,10 +111,10 @@ const FIGURE = `<!doctype html><html lang="en"><head><meta charset="utf-8"><titl
 <script src="quorum-scope.js"></script></head>
 <quorum-scope scenario="leader-lost" panels="ring log" autoplay pause-at="none" speed="20" start="0" end="1.5s"></quorum-scope>`;
 
-const engines = process.argv.length > 2 ? process.argv.slice(2) : Object.keys(ENGINES);
-const unknown = engines.find((engine) => !Object.hasOwn(ENGINES, engine));
+const engines = process.argv.length > 2 ? process.argv.slice(2) : ENGINES;
+const unknown = engines.find((engine) => !ENGINES.includes(engine));
 if (unknown) {
-  console.error(`walk: there is no engine ${unknown}; choose among ${Object.keys(ENGINES).join(", ")}`);
+  console.error(`walk: there is no engine ${unknown}; choose among ${ENGINES.join(", ")}`);
   process.exit(2);
 }
 process.once("SIGINT", () => process.exit(130));

@@ -54,6 +54,10 @@ class Panel {
   #back = create("p", {}, create("a", { href: "/" }, "Open the laboratory"));
   element = create("main", { className: `run-panel${isPending ? "" : " run-for-live"}` }, this.#title, ...this.#stages.elements, this.#back);
 
+  attach() {
+    document.documentElement.append(this.element);
+  }
+
   show(status) {
     this.element.hidden = !isPending && status.live;
     const subject = isPending ? "This page is" : "The native nodes are";
@@ -66,7 +70,7 @@ class Panel {
 }
 
 class Badge {
-  #label = create("span", { role: "status" });
+  #label = create("b", { role: "status" });
   #stages = new StageList();
   #hasOpened = false;
   element = create("details", { className: "run-badge" }, create("summary", {}, this.#label), create("div", {}, ...this.#stages.elements));
@@ -80,11 +84,17 @@ class Badge {
     };
   }
 
+  /** The badge takes its own space among the header's buttons, so it covers nothing. */
+  attach() {
+    document.querySelector("shell-header .ends")?.prepend(this.element);
+  }
+
   show(status) {
     const [label, note] = Badge.#texts(status);
     this.element.hidden = !label;
     this.element.classList.toggle("run-has-failed", hasFailed(status));
     setText(this.#label, label);
+    this.#label.parentElement.title = label;
     this.#stages.show(status, note);
     if (hasFailed(status) && !this.#hasOpened) this.element.open = this.#hasOpened = true;
   }
@@ -121,15 +131,18 @@ async function follow() {
   document.head.append(style);
   await new Promise((resolve) => (style.onload = style.onerror = resolve));
   const views = isPending ? [new Panel()] : [new Panel(), new Badge()];
+  const attach = () => {
+    for (const view of views.filter(({ element }) => !element.isConnected)) view.attach();
+  };
+  // A page replaces its header when it starts, and the main page also between its screens.
+  const observer = new MutationObserver(attach);
   let status = { stages: [] };
   let checked;
   for (;;) {
     status = await fetchStatus(status);
-    for (const view of views) {
-      view.show(status);
-      // The laboratory replaces the body's content when it starts.
-      if (!view.element.isConnected) document.documentElement.append(view.element);
-    }
+    for (const view of views) view.show(status);
+    attach();
+    observer.observe(document.body, { childList: true, subtree: true });
     // The browser logs each status 503, so the page is requested only after a stage has ended.
     const milestone = JSON.stringify([status.build, status.live, status.stages.filter(({ state }) => state === "done")]);
     if (isPending && !status.stopped && milestone !== checked && (await exists())) return location.reload();

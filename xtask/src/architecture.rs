@@ -42,7 +42,7 @@ const ALLOWED_DEPENDENCIES: [(&str, &[&str]); 24] = [
         &["quorumscope-core", "quorumscope-lab", "quorumscope-figure", "quorumscope-analysis"],
     ),
     ("quorumscope-live", &["quorumscope-core"]),
-    ("quorumscope-tab", &["quorumscope-core", "quorumscope-live"]),
+    ("quorumscope-tab", &["quorumscope-core", "quorumscope-figure", "quorumscope-live"]),
     ("quorumscope-relay", &["quorumscope-core", "quorumscope-live"]),
     ("quorumscope-node", &["quorumscope-core"]),
     ("quorumscope-server", &["quorumscope-core", "quorumscope-federation", "quorumscope-live", "quorumscope-node"]),

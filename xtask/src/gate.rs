@@ -228,8 +228,7 @@ fn page_works() -> Result<()> {
 fn tabs_work() -> Result<()> {
     build_missing()?;
     tools::npm_in("tests/tabs")?;
-    let mut command = Command::new("node");
-    command.args(["--test", "--test-reporter=spec"]).arg(paths::root().join("tests/tabs/all.mjs"));
+    let mut command = tools::playwright("tabs")?;
     paths::run(command.env("QUORUMSCOPE_BIN", Tier::Full.binary()))
 }
 

@@ -124,13 +124,12 @@ function attackers({ voters, pbft: { attacks, convicted, tolerated } }) {
 
 /** The two committed values, each with the replicas that executed it and did not sign both. */
 function fork({ sequence, branches, signedBoth }) {
-  const branch = ({ text, nodes }, at) => {
-    const side = make("p", {}, make("code", {}, text), nodes.filter((node) => !signedBoth.includes(node)).map(nameOf).join(", "));
-    side.dataset.hue = at + 1;
-    return side;
-  };
+  const sides = branches.map(({ text, nodes }) => ({ text, honest: nodes.filter((node) => !signedBoth.includes(node)) }));
+  // The picture assigns the two colours in this order.
+  sides.sort((one, other) => Math.min(...one.honest) - Math.min(...other.honest));
+  const branch = ({ text, honest }) => make("p", { className: "branch" }, make("code", {}, text), honest.map(nameOf).join(", "));
   const cause = make("p", {}, `${signedBoth.map(nameOf).join(", ")} signed both at sequence number ${sequence}.`);
-  return make("div", { className: "fork" }, make("strong", {}, "Agreement is broken"), ...branches.map(branch), cause);
+  return make("div", { className: "fork" }, make("strong", {}, "Agreement is broken"), ...sides.map(branch), cause);
 }
 
 /** While the question is open, only the number of predictions shows, so that nobody copies the majority. */

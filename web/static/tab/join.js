@@ -35,6 +35,8 @@ const failure = ([code, message]) => Object.assign(new Error(message), { code })
 export class Tab extends EventTarget {
   /** @type {State} */
   state = { node: null, role: "joining", problem: null, runs: false };
+  /** With the option `draws`: the SVG of the cluster, of the cluster after this node has stopped, and of the log. */
+  pictures = ["", "", ""];
   #options;
   #worker;
   #pending = new Map();
@@ -42,9 +44,9 @@ export class Tab extends EventTarget {
   #retriedAt = -Infinity;
   #listening = new AbortController();
 
-  constructor(invitation, { store = "" } = {}) {
+  constructor(invitation, { store = "", draws = false } = {}) {
     super();
-    this.#options = { link: String(invitation).trim(), store };
+    this.#options = { link: String(invitation).trim(), store, draws };
     const on = (target, names, action) => {
       for (const name of names) target.addEventListener(name, action, { signal: this.#listening.signal });
     };
@@ -94,8 +96,8 @@ export class Tab extends EventTarget {
     this.#setState({ ...this.state, ...changes, runs: false });
   }
 
-  /** @param {{ state?: State, outcomes?: Outcome[], ended?: string, frame?: number }} message */
-  #onMessage({ state, outcomes, ended, frame }) {
+  /** @param {{ state?: State, outcomes?: Outcome[], pictures?: (string | null)[], ended?: string, frame?: number }} message */
+  #onMessage({ state, outcomes, pictures, ended, frame }) {
     if (ended) {
       const retries = ended === "no-storage" && this.state.runs && performance.now() - this.#retriedAt > RETRY_INTERVAL_MS;
       this.#stop({ frame, problem: retries ? null : [ended, EXIT_MESSAGES[ended]] });
@@ -105,6 +107,7 @@ export class Tab extends EventTarget {
       }
       return;
     }
+    this.pictures = this.pictures.map((old, index) => pictures[index] ?? old);
     this.#setState({ ...state, runs: true });
     for (const [id, value, ...problem] of outcomes) {
       const { resolve, reject } = this.#pending.get(id) ?? {};

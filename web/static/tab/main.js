@@ -1,13 +1,9 @@
-// Renders the node that runs in tab.html. Names and values are always set as text.
+// Renders the node that runs in tab.html. Names and values are set as text. The pictures are markup from
+// web/figure/src/draw/tab.rs, which escapes them.
 import { Tab, isPbft } from "./join.js";
-import { showRing } from "./ring.js";
-
-/** The number of term hues in style.css. */
-const HUES = 6;
 
 const $ = (id) => document.getElementById(id);
 const input = (id) => /** @type {HTMLInputElement} */ ($(id));
-const hue = (term) => (term === 0 && !pbft ? 0 : ((term + HUES - 1) % HUES) + 1);
 const make = (tag, properties, ...children) => {
   const element = Object.assign(document.createElement(tag), properties);
   element.append(...children);
@@ -18,11 +14,16 @@ function setText(id, text) {
   if ($(id).textContent !== text) $(id).textContent = text;
 }
 
+const drawn = new Map();
+function setPicture(id, svg) {
+  if (drawn.get(id) !== svg) $(id).innerHTML = svg;
+  drawn.set(id, svg);
+}
+
 const pbft = isPbft(location.href) ? await import("./pbft.js") : undefined;
-const TERM = pbft ? "view" : "term";
 
 /** The node. Exported for the browser console: `import("./tab/main.js")`. */
-export const tab = new Tab(location.href);
+export const tab = new Tab(location.href, { draws: true });
 pbft?.mount(tab);
 let timer, received, choices;
 /** @type {HTMLIFrameElement | undefined} */
@@ -53,26 +54,21 @@ function describe(state) {
 }
 
 function showNode(state) {
-  const { runs, node, role, term, commit, log, messages } = state;
+  const { runs, node, role, messages } = state;
   const [title, text] = describe(state);
   setText("role", title);
   setText("doing", text);
   setText("id", node === null ? "" : `is n${node}`);
-  setText("term", node === null ? "" : `${TERM} ${term}`);
-  Object.assign(document.querySelector("main").dataset, { role: runs || node === null ? role : "down", hue: hue(term ?? 0), node: node ?? "" });
+  const [running, stopped, log] = tab.pictures;
+  setPicture("ring", node === null ? "" : runs ? running : stopped);
+  setPicture("log", log);
+  Object.assign(document.querySelector("main").dataset, { role: runs || node === null ? role : "down", node: node ?? "" });
   $("member").hidden = node === null || !runs;
   if (node === null) return;
   $("write").toggleAttribute("disabled", !state.mayWrite);
   const own = state.names.find(([named]) => named === node)?.[1] ?? "";
   if (input("name").defaultValue !== own) input("name").defaultValue = own;
   setText("hint", state.isClass ? "Locking your phone crashes your node. Tap the screen now and then to keep it awake." : "Closing this tab crashes your node. Its log stays in this browser.");
-  const entry = ({ index, term, text }) => {
-    const line = make("li", { className: index <= commit ? "committed" : "" }, make("b", {}, index), make("span", {}, text));
-    line.append(make("small", {}, `${TERM} ${term}, ${index <= commit ? "committed" : "not known to be committed"}`));
-    line.dataset.hue = hue(term);
-    return line;
-  };
-  $("log").replaceChildren(...log.map(entry).reverse());
   const message = ({ sent, peer, kind, count }) => make("li", {}, make("span", {}, `${kind} ${sent ? "to" : "from"} ${nameOf(state, peer)}`), make("small", {}, `× ${count}`));
   $("messages").replaceChildren(...messages.map(message));
 }
@@ -131,12 +127,15 @@ function draw() {
     setText("problem", problem);
     $("problem").hidden = !problem;
     showNode(state);
-    showRing(state);
     pbft?.show(state, (node) => nameOf(state, node));
     showLesson(state);
   }
   const left = timer ? Math.max(0, timer[1] - (performance.now() - received.at)) / timer[0] : 0;
-  $("timer").style.strokeDasharray = `${100 * left} 100`;
+  /** @type {SVGCircleElement} */
+  const arc = $("ring").querySelector("[stroke-dashoffset] circle");
+  if (!arc) return;
+  arc.style.strokeDashoffset = String(2 * Math.PI * arc.r.baseVal.value * (1 - left));
+  arc.style.visibility = left > 0 ? "" : "hidden";
 }
 
 // Redraw every frame while a timer runs, otherwise once per change.

@@ -63,7 +63,6 @@ function showReplies({ voters, pbft: { replies, accepted } }, nameOf) {
 
 export function show(state, nameOf) {
   const { role, isClass, pbft } = state;
-  document.querySelector("main").toggleAttribute("data-attacks", Boolean(pbft?.attack));
   $("forked").hidden = !pbft?.isForked;
   if (!pbft) return;
   $("attacks").hidden = role !== "backup" && role !== "primary";

@@ -1,7 +1,7 @@
 // Runs one incarnation of a node. Each turn handles input, persists one frame, and only then sends.
 //
-// The page sends `{ link, store }` once, and then `{ request }`. The worker sends `{ state, outcomes }` after each turn, and
-// `{ ended, frame }` on exit.
+// The page sends `{ link, store, draws }` once, and then `{ request }`. The worker sends `{ state, outcomes, pictures }`
+// after each turn, and `{ ended, frame }` on exit.
 import { isKeyConflict, openDisk } from "./disk.js";
 
 /** A running tab responds to a probe within this time. A frozen one does not. */
@@ -82,9 +82,10 @@ async function start(link, disk, channel) {
   return false;
 }
 
-async function eventLoop(disk) {
+async function eventLoop(disk, draws) {
+  const report = (outcomes) => postMessage({ state: tab.screen(), outcomes, pictures: draws ? tab.pictures() : [] });
   for (;;) {
-    postMessage({ state: tab.screen(), outcomes: [] });
+    report([]);
     await new Promise((resolve) => {
       const wait = tab.nextTurn() - performance.now();
       if (wait <= 0) return resolve(undefined);
@@ -103,12 +104,12 @@ async function eventLoop(disk) {
     for (const bytes of frames) {
       if (connection.readyState === WebSocket.OPEN && connection.bufferedAmount < MAX_BUFFERED_BYTES) connection.send(bytes);
     }
-    if (outcomes.length > 0) postMessage({ state: tab.screen(), outcomes });
+    if (outcomes.length > 0) report(outcomes);
   }
 }
 
 /** Runs the node. Resolves to its exit reason. */
-async function run({ link, store }) {
+async function run({ link, store, draws }) {
   await wasm.default();
   const room = wasm.roomOf(link);
   if (!room || !/^https?:\/\//.test(link)) return "no-invitation";
@@ -118,7 +119,7 @@ async function run({ link, store }) {
     if (!(await start(link, disk, new BroadcastChannel(name)))) return "other-tab";
     for (const request of queued.splice(0)) tab.ask(...request);
     connect(new URL("/tab", link).href.replace(/^http/, "ws"));
-    await eventLoop(disk);
+    await eventLoop(disk, draws);
   } catch (error) {
     if (error instanceof WebAssembly.RuntimeError) throw error;
     return isKeyConflict(error) ? "taken-over" : "no-storage";

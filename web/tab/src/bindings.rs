@@ -11,6 +11,8 @@ use quorumscope_live::trust::Invitation;
 use serde::Serialize;
 use wasm_bindgen::prelude::*;
 
+use crate::pictures::Pictures;
+
 /// Faster and smaller than the default allocator.
 #[cfg(target_family = "wasm")]
 #[global_allocator]
@@ -28,6 +30,7 @@ pub fn room_of(link: &str) -> Option<String> {
 pub struct Tab {
     tab: tab::Tab<crate::Protocol>,
     start: Option<JournalWrite>,
+    pictures: Pictures,
 }
 
 #[wasm_bindgen]
@@ -43,7 +46,7 @@ impl Tab {
         let seed = seed.try_into().map_err(|_| JsError::new("a seed must be 32 bytes"))?;
         let frames = frames.iter().map(|frame| frame.dyn_ref().map(Uint8Array::to_vec).unwrap_or_default());
         let (tab, start) = tab::Tab::start(invitation, keys.iter().map(|key| *key as u64).zip(frames), seed, mono(now));
-        Ok(Self { tab, start: Some(start) })
+        Ok(Self { tab, start: Some(start), pictures: Pictures::default() })
     }
 
     /// Takes the storage frame that begins this incarnation, as `[key, bytes, ranges to prune]`.
@@ -101,6 +104,11 @@ impl Tab {
     #[must_use]
     pub fn screen(&self) -> JsValue {
         to_js(&self.tab.screen())
+    }
+
+    /// Returns `[cluster, cluster after a crash, log]` as SVG, with `null` for each picture that has not changed.
+    pub fn pictures(&mut self) -> JsValue {
+        to_js(&self.pictures.update(&self.tab.screen()))
     }
 }
 

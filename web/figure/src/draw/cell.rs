@@ -64,15 +64,23 @@ impl CellStyle {
 
     /// Draws an entry that hides whatever lies behind it.
     pub fn entry(self, value: &ShownValue, stage: Stage, block: Block) -> Shape {
+        self.entry_in(term_colour(value), value, stage, block)
+    }
+
+    /// Like [`entry`](Self::entry), in the colour `hue`.
+    pub fn entry_in(self, hue: Colour, value: &ShownValue, stage: Stage, block: Block) -> Shape {
         let mut shapes = vec![plate(block, fill(BACKGROUND))];
-        shapes.extend(self.parts(value, stage, block));
+        shapes.extend(self.parts_in(hue, value, stage, block));
         Shape::group(shapes).class("value").class_if(stage == Stage::Committed, "committed")
     }
 
     /// Draws an entry's box, and its texts.
     pub fn parts(self, value: &ShownValue, stage: Stage, block: Block) -> [Shape; 2] {
+        self.parts_in(term_colour(value), value, stage, block)
+    }
+
+    fn parts_in(self, hue: Colour, value: &ShownValue, stage: Stage, block: Block) -> [Shape; 2] {
         let (corner, (width, height)) = block;
-        let hue = value.term.map_or(SOFT, lanes::colour);
         let colour = if stage == Stage::Committed { BACKGROUND } else { hue };
         let padding = PADDING * self.letters;
         let [long_term, term] = self.term(value);
@@ -162,6 +170,11 @@ pub(super) fn carried_snapshot<'a>(
         return (title, None);
     }
     (title, display.snapshot.and_then(|digest| view.snapshots.contents(digest)))
+}
+
+/// The colour of the value's term. A request that is in no entry yet is grey.
+pub(super) fn term_colour(value: &ShownValue) -> Colour {
+    value.term.map_or(SOFT, lanes::colour)
 }
 
 /// Draws the box of a cell.

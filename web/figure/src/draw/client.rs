@@ -12,7 +12,7 @@ use crate::shape::colour::{ACCENT, BACKGROUND, BAD, FOREGROUND, GOOD, SOFT, WARN
 use crate::shape::{Bounds, Font, Selection, Shape, fill, font, tint};
 
 /// A head and shoulders. The shoulders end on the x axis and are 20 units wide.
-const PERSON: &str = "M-10 0a10 9 0 0 1 20 0ZM0-10.5a5.2 5.2 0 1 1 .01 0Z";
+pub(super) const PERSON: &str = "M-10 0a10 9 0 0 1 20 0ZM0-10.5a5.2 5.2 0 1 1 .01 0Z";
 
 /// The width of a bubble's text, in multiples of the font size. The minimum keeps the labels around it in place.
 const TEXT_WIDTH: (f64, f64) = (5.6, 12.0);

@@ -4,15 +4,16 @@
 
 use quorumscope_core::types::NodeId;
 use quorumscope_lab::trace::snapshots::SnapshotContents;
-use quorumscope_lab::trace::view_model::{self, LogSlot};
+use quorumscope_lab::trace::view_model::{self, ConflictSide, LogSlot, ShownValue};
 use quorumscope_lab::view::View;
 
-use super::cell::{CELL_HEIGHT, CellStyle, Stage, plate};
+use super::cell::{CELL_HEIGHT, CellStyle, Stage, plate, term_colour};
 use super::cluster::Details;
 use super::wording;
 use crate::scene::geometry::Point;
-use crate::shape::colour::LINE;
-use crate::shape::{Shape, stroke};
+use crate::scene::ring::find_conflict;
+use crate::shape::colour::{CONFLICT, LINE};
+use crate::shape::{Colour, Shape, stroke};
 
 /// The maximum number of cells in a row.
 const CELLS: usize = 3;
@@ -31,6 +32,8 @@ pub(super) struct LogTailRows {
     /// The width of each column, in multiples of the font size.
     columns: Vec<f64>,
     era: Option<&'static str>,
+    /// The column of two conflicting values that share a term colour, and those values.
+    fork: Option<(usize, [ShownValue; 2])>,
 }
 
 impl LogTailRows {
@@ -50,8 +53,9 @@ impl LogTailRows {
                 break;
             }
         }
+        let fork = find_fork(view, &tails);
         let row = |((id, slots), node)| (id, slots, view.snapshots.of_node(node).cloned());
-        Self { rows: tails.into_iter().zip(view.nodes.values()).map(row).collect(), columns, era }
+        Self { rows: tails.into_iter().zip(view.nodes.values()).map(row).collect(), columns, era, fork }
     }
 
     /// The width and height of a row, if node labels have the font size `letters`.
@@ -69,6 +73,7 @@ impl LogTailRows {
         let mut cells = Vec::new();
         // A snapshot spans all slots that it has replaced.
         for run in slots.chunk_by(|left, right| matches!((left, right), (LogSlot::Compacted, LogSlot::Compacted))) {
+            let column = self.columns.len() - widths.len();
             let width = total(widths.by_ref().take(run.len()));
             let block = (corner, (width * style.letters, CELL_HEIGHT * style.letters));
             cells.push(match &run[0] {
@@ -78,12 +83,35 @@ impl LogTailRows {
                     style.snapshot(&titles, contents.as_ref(), block).title(wording::SNAPSHOT)
                 }
                 LogSlot::Accepted(value) => style.entry(value, Stage::Uncommitted, block),
-                LogSlot::Committed(value) => style.entry(value, Stage::Committed, block),
+                LogSlot::Committed(value) => style.entry_in(self.colour(column, value), value, Stage::Committed, block),
             });
             corner.x += (width + GAP) * style.letters;
         }
         Shape::group(cells).class("log-tail").label()
     }
+
+    fn colour(&self, column: usize, value: &ShownValue) -> Colour {
+        if let Some((forked, values)) = &self.fork
+            && *forked == column
+            && let Some(side) = values.iter().position(|side| side.label == value.label)
+        {
+            return CONFLICT[side];
+        }
+        term_colour(value)
+    }
+}
+
+fn find_fork(view: &View, tails: &[(NodeId, Vec<LogSlot>)]) -> Option<(usize, [ShownValue; 2])> {
+    let conflict = find_conflict(view)?;
+    let [one, other] = &conflict.sides[..] else { return None };
+    (0..CELLS).find_map(|column| {
+        let shown = |side: &ConflictSide| {
+            let rows = tails.iter().filter(|(id, _)| side.nodes.contains(id));
+            rows.filter_map(|(_, slots)| slots.get(column)?.value()).find(|value| value.label == side.label).cloned()
+        };
+        let values = [shown(one)?, shown(other)?];
+        (term_colour(&values[0]) == term_colour(&values[1])).then_some((column, values))
+    })
 }
 
 fn total<'a>(columns: impl IntoIterator<Item = &'a f64>) -> f64 {

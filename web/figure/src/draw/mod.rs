@@ -8,6 +8,8 @@ pub mod board;
 mod card;
 mod cell;
 mod chain;
+#[cfg(test)]
+mod class_tests;
 mod client;
 pub mod cluster;
 mod details;
@@ -25,6 +27,7 @@ pub mod round;
 #[cfg(test)]
 mod round_tests;
 mod svg;
+pub mod tab;
 mod tally;
 mod text_fit;
 mod theme;

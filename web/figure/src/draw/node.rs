@@ -12,7 +12,7 @@ use crate::scene::glyph;
 use crate::scene::layout::{Layout, MIN_RADIUS, RIM};
 use crate::scene::ring::{NodeShape, VoteDot, status_name};
 use crate::shape::colour::{ACCENT, BACKGROUND, BAD, FAINT, FOREGROUND, MUTED, SOFT, SURFACE, TERMS, WARN};
-use crate::shape::{Colour, Font, Motion, Paint, Selection, Shape, fill, font, stroke, tint};
+use crate::shape::{Colour, Font, Layer, Motion, Paint, Selection, Shape, fill, font, stroke, tint};
 
 const CENTER: Point = Point::new(0.0, 0.0);
 
@@ -69,6 +69,17 @@ pub(super) fn node(
     node.test(format!("node-{id}")).key(id.to_string()).selects(Selection::Node(id)).moving(Motion::At(shape.position))
 }
 
+/// Draws the timer around the node at `at`, of which the fraction `left` remains. It is a circle with one long dash, so
+/// that the dash offset alone animates it.
+pub(super) fn timer(at: Point, node_radius: f64, colour: Colour, left: f64) -> Shape {
+    let radius = node_radius + 6.0;
+    let length = core::f64::consts::TAU * radius;
+    let paint = if left < 0.12 { stroke(colour, 4.2) } else { stroke(colour, 2.8).opacity(0.75) };
+    let circle = Shape::circle(CENTER, radius, paint.dashed(length, length + 8.0));
+    let timer = Shape::turned(at, -90.0, vec![circle]).class("timer");
+    timer.moving(Motion::DashOffset(length * (1.0 - left))).on(Layer::Background)
+}
+
 fn outline(ring: RingStyle, part: MemberStatus, colour: Colour) -> Paint {
     let plain = tint(colour, 0.14).stroke(colour, 2.0);
     let paint = match ring {
@@ -121,8 +132,9 @@ fn inside(
         (false, false) => (0.5, 0.2, 0.6),
         (true, false) | (false, true) => (0.5, 0.08, 0.62),
     };
-    let name = font(strong, (radius * size).max(letters).min(radius * 0.66)).bold();
     let small = Font { colour: soft, ..small_font(layout) };
+    let large = font(strong, (radius * size).max(letters).min(radius * 0.66)).bold();
+    let name = if shape.has_name { small } else { large };
     let mut at = Point::new(0.0, radius * baseline);
     let mut drawn = vec![Shape::text(at, shape.id.to_string(), name).class("name").label()];
     at.y += name.size * 0.2 + small.size * 0.78 + radius * 0.02;

@@ -9,7 +9,7 @@ use super::cluster::{Details, Layers};
 use crate::scene::geometry::{Point, atan2};
 use crate::scene::layout::{Layout, RIM};
 use crate::scene::occupancy::Occupancy;
-use crate::shape::colour::{BACKGROUND, FOREGROUND, TERMS, WARN};
+use crate::shape::colour::{BACKGROUND, FOREGROUND};
 use crate::shape::{Bounds, Colour, Shape, fill, font, stroke};
 
 /// Draws the sets of `view`, and reserves the space of their captions in `floor`.
@@ -23,9 +23,8 @@ pub(super) fn draw(view: &View, layout: &Layout, details: Details, floor: &mut O
     for (rank, NodeSet { nodes, predicate, term }) in sets.iter().enumerate() {
         let term = term.or_else(|| Some(view.nodes.get(nodes.first()?)?.status.term));
         let colour = details.colour(view, term);
-        // Rival candidates and conflicting values can share a term. The warning colour resembles hue 2.
-        let rival = if colour == TERMS[2] { FOREGROUND } else { WARN };
-        colours.push(if colours.contains(&colour) { rival } else { colour });
+        // Rival candidates and conflicting values can share a term. Any hue would suggest another term.
+        colours.push(if colours.contains(&colour) { FOREGROUND } else { colour });
         layers.below.push(hull(nodes, layout, colours[rank], rank));
         let text = format!("{} of {voters} {predicate}", nodes.len());
         // A caption belongs to the part of its set that the other set does not cover.
@@ -46,7 +45,8 @@ pub(super) fn draw(view: &View, layout: &Layout, details: Details, floor: &mut O
     layers
 }
 
-/// Draws a tinted area that connects `nodes`, and a ring around each. Sets of a higher `rank` get wider rings.
+/// Draws a tinted area that connects `nodes`, and a ring around each. Sets of a higher `rank` get wider, dashed
+/// rings.
 pub(super) fn hull(nodes: &[NodeId], layout: &Layout, colour: Colour, rank: usize) -> Shape {
     let middle = centroid(nodes, layout);
     let mut corners: Vec<(f64, Point)> = nodes
@@ -60,7 +60,8 @@ pub(super) fn hull(nodes: &[NodeId], layout: &Layout, colour: Colour, rank: usiz
     // A wide stroke with round joins grows the polygon by `reach`.
     let outline = corners.iter().fold(format!("M{first}"), |path, (_, at)| format!("{path}L{at}")) + "Z";
     let mut shapes = vec![Shape::path(outline, fill(colour).stroke(colour, 2.0 * reach).opacity(0.13))];
-    shapes.extend(corners.iter().map(|(_, at)| Shape::circle(*at, reach, stroke(colour, 2.2))));
+    let ring = if rank == 0 { stroke(colour, 2.2) } else { stroke(colour, 3.0).dashed(9.0, 8.0) };
+    shapes.extend(corners.iter().map(|(_, at)| Shape::circle(*at, reach, ring)));
     Shape::group(shapes).class("node-set")
 }
 

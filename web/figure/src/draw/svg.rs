@@ -50,8 +50,13 @@ fn markup(shape: &Shape, theme: Theme) -> String {
     let mut set = |name: &str, value: &str| attributes.extend([" ", name, "=\"", value, "\""]);
     let name = shape.element(&mut |name, value| set(name, &value));
     for (property, part) in [("fill", shape.paint.fill), ("stroke", shape.paint.stroke)] {
-        if let Some((Colour([name, light, dark, _]), _)) = part {
-            set(property, if theme == Theme::Dark { dark } else { light });
+        if let Some((Colour([name, light, dark, token]), _)) = part {
+            let value = match theme {
+                Theme::Auto | Theme::Light | Theme::Page => light,
+                Theme::Dark => dark,
+                Theme::App => token,
+            };
+            set(property, value);
             classes.push(format!("{property}-{name}"));
         }
     }

@@ -19,6 +19,9 @@ pub enum Theme {
     Dark,
     /// Like `Auto`, but for a document that already includes the [`stylesheet`].
     Page,
+    /// Uses the design tokens of the web app's style sheet.
+    #[strum(disabled)]
+    App,
 }
 
 pub(super) const FONT: &str = "Inter, 'Segoe UI', Roboto, Helvetica, Arial, sans-serif";

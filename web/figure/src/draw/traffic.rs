@@ -1,13 +1,12 @@
 //! Draws the parts of the cluster that change every frame: timers, messages and the markers of dropped messages.
 
-use core::f64::consts::TAU;
-
 use quorumscope_core::record::{DropReason, Endpoint};
 use quorumscope_core::small_sort;
 use quorumscope_lab::trace::view_model::MessageKind;
 use quorumscope_lab::view::{MessageView, View};
 
 use super::cluster::ClusterPicture;
+use super::node;
 use crate::scene::geometry::{Lane, Point};
 use crate::scene::glyph;
 use crate::scene::layout::Anchor;
@@ -36,17 +35,12 @@ pub struct TrafficFrame<'a> {
 }
 
 impl ClusterPicture {
-    /// Draws the timers. Each is a circle with one long dash, so that the dash offset alone animates it.
+    /// Draws the timers.
     #[must_use]
     pub fn timers(&self, view: &View, time: Micros) -> Vec<Shape> {
-        let radius = self.layout.radius + 6.0;
-        let length = TAU * radius;
         let timer = |(id, left): (_, f64)| {
             let colour = self.details.colour(view, Some(view.nodes.get(&id)?.status.term));
-            let paint = if left < 0.12 { stroke(colour, 4.2) } else { stroke(colour, 2.8).opacity(0.75) };
-            let circle = Shape::circle(Point::default(), radius, paint.dashed(length, length + 8.0));
-            let timer = Shape::turned(self.layout.node(id)?, -90.0, vec![circle]).class("timer");
-            Some(timer.moving(Motion::DashOffset(length * (1.0 - left))).on(Layer::Background))
+            Some(node::timer(self.layout.node(id)?, self.layout.radius, colour, left))
         };
         motion::timers(view, time).filter(|_| self.details.timers).filter_map(timer).collect()
     }

@@ -26,7 +26,7 @@ pub(super) fn draw(view: &View, layout: &Layout, details: Details, floor: &mut O
     if height > letters * 3.0 {
         let detail = conflict.as_ref().map_or_else(|| violation.detail.clone(), |it| disagreement(it, details));
         above.push(line(&title, font(BACKGROUND, letters * 1.35).bold(), letters * 1.7));
-        above.push(line(&detail, font(BACKGROUND, letters), letters * 3.25));
+        above.push(line(&view.tabs.with_names(&detail, str::to_owned), font(BACKGROUND, letters), letters * 3.25));
     } else {
         above.push(line(&title, font(BACKGROUND, letters * 1.15).bold(), letters * 1.35));
     }

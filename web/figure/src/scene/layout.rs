@@ -191,6 +191,22 @@ impl Layout {
         Self { space, area, radius, client: half, banner, sides, settled: 1.0, nodes: small_sort::map(nodes), clients }
     }
 
+    /// A layout without positions, for a picture that places its own nodes of this `radius`, in pixels.
+    #[must_use]
+    pub fn empty(space: Space, radius: f64) -> Self {
+        Self {
+            space,
+            area: Bounds::new(Point::default(), space.size.width, space.size.height),
+            radius,
+            client: 0.0,
+            banner: None,
+            sides: Vec::new(),
+            settled: 1.0,
+            nodes: LiteMap::new(),
+            clients: LiteMap::new(),
+        }
+    }
+
     /// Interpolates from `earlier` (`share` = 0) to this layout (`share` = 1) with smoothstep easing.
     #[must_use]
     pub fn coming_from(&self, earlier: &Self, share: f64) -> Self {

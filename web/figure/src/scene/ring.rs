@@ -22,12 +22,11 @@ use super::sides::split;
 /// The number of hues that terms cycle through. The term's number is always shown too.
 pub const HUES: u64 = 6;
 
-/// The hue of a term: one of [`HUES`], or 0 before the first term. The same term has a different hue in the next
-/// instance, and in the next era of three instances.
+/// The hue of a term: one of [`HUES`], or 0 before the first term. It depends only on the displayed number, so a
+/// tab, which is not told the instance, agrees with the projector.
 #[must_use]
 pub fn hue(term: Term) -> u64 {
-    let turn = term.within_instance().0 + (HUES - 1) * term.instance();
-    if turn == 0 { 0 } else { (turn - 1) % HUES + 1 }
+    if term.0 == 0 { 0 } else { (term.within_instance().0 + HUES - 1) % HUES + 1 }
 }
 
 /// The hue of a term in the cluster panel. Byzantine protocols do real work in view 0, so that view is not grey.
@@ -64,6 +63,8 @@ pub struct NodeShape {
     pub is_byzantine: bool,
     /// Whether the node runs in a browser tab.
     pub is_tab: bool,
+    /// Whether a person's name stands beside the node. The id is then drawn small.
+    pub has_name: bool,
     /// A description of the node's proven misbehaviour, if any.
     pub verdict: Option<String>,
     /// If honest nodes have committed conflicting entries, a label for this node's entry at that index.
@@ -137,6 +138,7 @@ pub fn nodes(view: &View, layout: &Layout) -> Vec<NodeShape> {
             part: view.member_status_in(*id, &members),
             is_byzantine: node.is_byzantine,
             is_tab: view.tabs.contains(*id),
+            has_name: view.tabs.name(Endpoint::Node(*id)).is_some(),
             verdict: view_model::verdict(view, *id).map(|verdict| verdict.text),
             differs: conflict
                 .as_ref()
@@ -389,7 +391,8 @@ mod tests {
         assert_eq!(hue(Term(0)), 0);
         assert_eq!(hue(Term(1)), 1);
         assert_eq!(hue(Term(HUES + 1)), 1);
-        let of = |instance| hue(Term(1).in_instance(instance));
-        assert!((0..12).all(|instance| of(instance) != of(instance + 1) && of(instance) != of(instance + 3)));
+        for term in [Term(0), Term(1)] {
+            assert!((1..12).all(|instance| hue(term.in_instance(instance)) == working_hue(term)));
+        }
     }
 }

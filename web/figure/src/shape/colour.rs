@@ -29,6 +29,8 @@ pub const GOOD: Colour = Colour(&["good", "#14774a", "#62c99a", "var(--ok)"]);
 pub const WARN: Colour = Colour(&["warn", "#855800", "#e7b752", "var(--warn)"]);
 /// A fault.
 pub const BAD: Colour = Colour(&["bad", "#c22a35", "#ff7b76", "var(--bad)"]);
+/// Two values that are committed at one index in the same term, whose colour cannot tell them apart.
+pub const CONFLICT: [Colour; 2] = [FOREGROUND, BAD];
 /// The colours of terms, indexed by hue. Index 0 is grey. None is red or green, which mean failure and success.
 /// The last one is also that of view 0, in which a healthy Byzantine cluster stays.
 pub const TERMS: [Colour; 7] = [

@@ -1,19 +1,15 @@
 // End-to-end test of a classroom session: the presenter's projector, and phones that each have their own storage.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
-import { Site, axe, screenshot, setHidden, stateOf, surely, until, untilMember, untilState, untilText } from "./harness.mjs";
+import { axe, screenshot, setHidden, stateOf, surely, test, theme, until, untilMember, untilState, untilText } from "./harness.mjs";
 
 const NAMES = ["Ada", "Grace", "Leslie", "Barbara", "Nancy", "Diego", "Miguel"];
 
 const press = (page, text) =>
   until(`the button ${text}`, () => page.$$eval("body > tab-room button", (buttons, text) => !buttons.find((it) => it.textContent === text).click(), text));
 const ring = (page) => page.$$eval(".ring [data-node]", (nodes) => nodes.map((node) => ({ ...node.dataset, name: node.querySelector(".chosen")?.textContent })));
-/** Sets the theme and reduced motion. Seven pages rendering every frame would starve the nodes on two cores. */
-const theme = (value) => (page) => page.emulateMediaFeatures([{ name: "prefers-color-scheme", value }, { name: "prefers-reduced-motion", value: "reduce" }]);
 
-test("five phones elect a leader, and the presenter replaces a voter, partitions, resets and runs a poll", async (t) => {
-  const site = new Site(t);
+test("five phones elect a leader, and the presenter replaces a voter, partitions, resets and runs a poll", async ({ site }) => {
   const [host, browser] = [await site.serve(["--class", "--max-tabs", 6]), await site.browser("chromium")];
   const began = Date.now();
   await host.said(/(█▀▀▀▀▀█)/);
@@ -21,11 +17,11 @@ test("five phones elect a leader, and the presenter replaces a voter, partitions
   await untilText(projector, "body > tab-room", /0 of 5 phones/);
   const phones = [];
   const scan = async (name) => {
-    const phone = await site.open(await browser.createBrowserContext(), host.link, { prepare: theme(phones.length % 2 ? "light" : "dark") });
+    const phone = await site.open(await browser.newContext(), host.link, { prepare: theme(phones.length % 2 ? "light" : "dark") });
     phones.push(phone);
     if (!name) return;
     await untilMember(phone);
-    await phone.waitForSelector("#name", { visible: true });
+    await phone.waitForSelector("#name");
     await phone.type("#name", `${name}\n`);
   };
   for (const name of NAMES.slice(0, 3)) await scan(name);
@@ -37,7 +33,7 @@ test("five phones elect a leader, and the presenter replaces a voter, partitions
     return nodes.length === 5 && nodes.every(({ name, part, status }) => name && part === "voter" && status === "up") && nodes.some(({ role }) => role === "leader") && nodes;
   });
   assert.deepEqual((await seated()).map(({ name }) => name), NAMES.slice(0, 5));
-  t.diagnostic(`five phones had a leader ${((Date.now() - began) / 1_000).toFixed(1)} s after the start`);
+  console.log(`five phones had a leader ${((Date.now() - began) / 1_000).toFixed(1)} s after the start`);
   const ids = await Promise.all(phones.map(async (phone) => (await stateOf(phone)).node));
   const leader = async () => phones[ids.indexOf(await until("a leader", () => host.room().leader))];
   await surely(phones[5], "set", "x", "1");
@@ -51,6 +47,7 @@ test("five phones elect a leader, and the presenter replaces a voter, partitions
 
   // Locking three of the five voters' phones stops the cluster, and unlocking phones restores the quorum.
   for (const phone of phones.slice(0, 3)) await setHidden(phone, true);
+  await untilText(phones[0], `#ring [data-node=n${ids[0]}]`, /crashed/);
   await untilText(projector, "body > tab-room", /Only 2 of 5 voters reachable/);
   await until("three crashes", async () => (await ring(projector)).filter(({ status }) => status === "crashed").length === 3);
   await screenshot(projector, "class-stopped");
@@ -99,7 +96,7 @@ test("five phones elect a leader, and the presenter replaces a voter, partitions
   await untilText(projector, "body > tab-room h2", /^3 predictions$/);
   assert.deepEqual(host.room().tally.slice(0, 2), [2, 1]);
   assert.equal(await projector.$(".tally"), null, "the tally is hidden while the class votes");
-  const followed = (phase) => phones[2].waitForFunction((phase) => document.querySelector("iframe").contentDocument.querySelector(`.follows .page[data-phase=${phase}]`), {}, phase);
+  const followed = (phase) => phones[2].waitForFunction((phase) => document.querySelector("iframe").contentDocument.querySelector(`.follows .page[data-phase=${phase}]`), phase);
   await followed("asked");
   await screenshot(projector, "class-tally");
   await screenshot(phones[2], "prediction");

@@ -1,14 +1,12 @@
 // Tests tabs as PBFT replicas: one beside three native replicas, and a class of seven in which students attack.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
-import { ENGINES, Site, axe, call, screenshot, stateOf, until, untilMember, untilState, untilText } from "./harness.mjs";
+import { ENGINES, axe, call, screenshot, stateOf, test, theme, until, untilMember, untilState, untilText } from "./harness.mjs";
 
 const NAMES = ["Ada", "Grace", "Leslie", "Barbara", "Nancy", "Diego", "Miguel", "Radia"];
 
 const ring = (page) => page.$$eval(".ring [data-node]", (nodes) => nodes.map(({ dataset }) => ({ ...dataset })));
 const click = (page, selector) => until(`a click on ${selector}`, () => page.$eval(selector, (element) => element.dispatchEvent(new MouseEvent("click", { bubbles: true }))));
-const theme = (value) => (page) => page.emulateMediaFeatures([{ name: "prefers-color-scheme", value }, { name: "prefers-reduced-motion", value: "reduce" }]);
 const untilLogged = (page, text) => untilState(page, `${text} in the log`, ({ log }) => log.some((line) => line.text === text));
 
 /** Collects all log entries that a phone shows. A checkpoint may remove them at any time. */
@@ -38,8 +36,7 @@ async function replay(page, kind) {
 }
 
 for (const engine of ENGINES) {
-  test(`${engine}: a view change and the next write need the tab's votes, and its lies are rejected`, async (t) => {
-    const site = new Site(t);
+  test(`${engine}: a view change and the next write need the tab's votes, and its lies are rejected`, async ({ site }) => {
     const host = await site.serve(["--protocol", "pbft", "--nodes", 3]);
     const browser = await site.browser(engine);
     const live = await site.open(browser, host.live, { viewport: { width: 1440, height: 900 } });
@@ -83,8 +80,7 @@ for (const engine of ENGINES) {
   });
 }
 
-test("a tab keeps its seat across a host restart, and the live view's client outvotes its lie", async (t) => {
-  const site = new Site(t);
+test("a tab keeps its seat across a host restart, and the live view's client outvotes its lie", async ({ site }) => {
   const options = ["--protocol", "pbft", "--nodes", 3, "--data", `${site.dir}/data`];
   const first = await site.serve(options);
   const browser = await site.browser("chromium");
@@ -103,15 +99,14 @@ test("a tab keeps its seat across a host restart, and the live view's client out
   await untilText(live, "[data-testid=rejections]", /n4.*Mallory/);
 });
 
-test("two phones of seven cannot break agreement, and three that collude can", async (t) => {
-  const site = new Site(t);
+test("two phones of seven cannot break agreement, and three that collude can", async ({ site }) => {
   const host = await site.serve(["--protocol", "pbft", "--class"]);
   const browser = await site.browser("chromium");
   const projector = await site.open(browser, host.live, { viewport: { width: 1280, height: 720 }, prepare: theme("dark") });
   await untilText(projector, "body > tab-room", /0 of 7 phones/);
   const phones = [];
   for (const name of NAMES) {
-    const phone = await site.open(await browser.createBrowserContext(), host.link, { prepare: theme(phones.length % 2 ? "light" : "dark") });
+    const phone = await site.open(await browser.newContext(), host.link, { prepare: theme(phones.length % 2 ? "light" : "dark") });
     await untilMember(phone);
     await call(phone, "setName", name);
     await collectLog(phone);
@@ -121,6 +116,9 @@ test("two phones of seven cannot break agreement, and three that collude can", a
   await untilState(client, "seven voters", ({ voters }) => voters.length === 7);
   await call(client, "set", "x", "free");
   await until("the native node has left", async () => (await ring(projector)).length === 7);
+
+  const fillOf = (page, selector) => page.$eval(`${selector} circle[fill^="var(--hue"]`, (body) => body.getAttribute("fill"));
+  await until("one colour on a phone and on the projector", async () => (await fillOf(phones[0], "#ring [data-node=n2]")) === (await fillOf(projector, ".ring [data-node=n2]")));
 
   // The phones in the order in which they become the primary, starting with the current one.
   const { term } = await untilLogged(phones[0], "set x = free");
@@ -153,9 +151,9 @@ test("two phones of seven cannot break agreement, and three that collude can", a
   const victim = phones[fork.branches[1].nodes.find((node) => !fork.signedBoth.includes(node)) - 2];
   await untilSeen(victim, "set x = Mallory");
   assert.equal((await stateOf(victim)).pbft.attack, null);
-  await untilText(projector, "body > tab-room .fork", /x = Bob.*x = Mallory/);
+  await untilText(projector, "body > tab-room .fork", /x = Bob.*x = Mallory|x = Mallory.*x = Bob/);
   await untilText(projector, "body > tab-room", /cannot recover/);
-  await victim.waitForSelector("#forked", { visible: true });
+  await victim.waitForSelector("#forked");
   assert.match(await untilText(projector, ".stage", /Violated|connection ended/), /Violated: Agreement/);
   await screenshot(projector, "pbft-class-three");
   await screenshot(seats[0], "pbft-class-primary");

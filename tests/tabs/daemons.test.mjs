@@ -3,8 +3,7 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { test } from "node:test";
-import { BINARY, DIST, Site, freePort, screenshot, textOf, until, untilText } from "./harness.mjs";
+import { BINARY, DIST, freePort, screenshot, test, textOf, until, untilText } from "./harness.mjs";
 
 /** Enough sequential writes to compact a log. A PBFT daemon retains one checkpoint interval of 128 batches. */
 const WRITES = { raft: 24, pbft: 260 };
@@ -40,8 +39,7 @@ async function timeOf(page, text) {
 }
 
 for (const [protocol, count] of Object.entries({ raft: 3, pbft: 4 })) {
-  test(`${protocol} daemons replicate, replace a leader, partition and send a snapshot on one timeline`, async (t) => {
-    const site = new Site(t);
+  test(`${protocol} daemons replicate, replace a leader, partition and send a snapshot on one timeline`, async ({ site }) => {
     const began = Date.now();
     const dir = join(site.dir, "cluster");
     const port = await freePort([1, 2, 3, 4].flatMap((id) => [id, id + 100]));
@@ -97,7 +95,7 @@ for (const [protocol, count] of Object.entries({ raft: 3, pbft: 4 })) {
     const events = ["x = one", `${old.node} left the relay`, "x = two", "x = three", "healed", `${old.node} install`];
     const times = [];
     for (const text of events) times.push(await timeOf(page, text));
-    t.diagnostic(events.map((text, at) => `${text}: ${times[at]} s`).join(", "));
+    console.log(events.map((text, at) => `${text}: ${times[at]} s`).join(", "));
     assert.deepEqual(times.toSorted((a, b) => a - b), times, "the records of the host, the relay and the daemons are in order");
     assert.ok(times.at(-1) < (Date.now() - began) / 1_000, "the timeline is no longer than the cluster's life");
     await screenshot(page, `daemons-${protocol}`);

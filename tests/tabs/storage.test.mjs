@@ -3,8 +3,7 @@
 import assert from "node:assert/strict";
 import { cpSync } from "node:fs";
 import { join } from "node:path";
-import { test } from "node:test";
-import { ENGINES, Site, median, sleep, stateOf, surely, until, untilMember, untilState, untilText } from "./harness.mjs";
+import { ENGINES, median, sleep, stateOf, surely, test, until, untilMember, untilState, untilText } from "./harness.mjs";
 import { otherSite } from "./site.mjs";
 
 const FREEZES = 50;
@@ -12,8 +11,7 @@ const FREEZES = 50;
 const promise = ({ node, term, votedFor }) => ({ node, term, votedFor });
 
 for (const engine of ENGINES) {
-  test(`${engine}: a vote survives reload and SIGKILL, and a stale profile or cleared storage gets a new id`, async (t) => {
-    const site = new Site(t);
+  test(`${engine}: a vote survives reload and SIGKILL, and a stale profile or cleared storage gets a new id`, async ({ site }) => {
     const { host, nodes, ask } = await site.daemons(2);
     let browser = await site.browser(engine);
     let page = await site.open(browser, host.link);
@@ -59,8 +57,7 @@ for (const engine of ENGINES) {
     await untilState(page, "another id", (state) => state.role === "learner" && state.node > successor.node);
   });
 
-  test(`${engine}: a second tab takes over from a frozen tab and fences it`, async (t) => {
-    const site = new Site(t);
+  test(`${engine}: a second tab takes over from a frozen tab and fences it`, async ({ site }) => {
     const [host, other, browser] = [await site.serve(["--nodes", 2, "--profile", "throughput"]), await otherSite(site), await site.browser(engine)];
     const pages = [await site.open(browser, other.url), await site.open(browser, other.url)];
     const start = (page) =>
@@ -93,7 +90,7 @@ for (const engine of ENGINES) {
       assert.ok(ended.frame < taken.startFrame, `it sent frame ${ended.frame}, and its successor began at ${taken.startFrame}`);
       await first.evaluate(() => tab.close());
     }
-    t.diagnostic(`a second tab started after ${median(times).toFixed(0)} ms, and at most ${Math.max(...times).toFixed(0)} ms`);
+    console.log(`a second tab started after ${median(times).toFixed(0)} ms, and at most ${Math.max(...times).toFixed(0)} ms`);
     await until("a write", () => pages[0].evaluate(() => tab.set("x", "1").then(() => true)));
     assert.equal((await state(pages[0])).node, node, "no takeover looked like a rollback");
   });

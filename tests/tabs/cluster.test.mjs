@@ -3,8 +3,7 @@
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { join } from "node:path";
-import { test } from "node:test";
-import { Site, axe, call, screenshot, stateOf, surely, textOf, until, untilMember, untilState, untilText } from "./harness.mjs";
+import { axe, call, screenshot, stateOf, surely, test, textOf, until, untilMember, untilState, untilText } from "./harness.mjs";
 import { otherSite } from "./site.mjs";
 
 const WIDE = { viewport: { width: 1440, height: 900 } };
@@ -13,8 +12,7 @@ const WIDE = { viewport: { width: 1440, height: 900 } };
 const ring = (page) => page.$$eval(".ring [data-node]", (nodes) => nodes.map(({ dataset }) => ({ ...dataset })));
 const click = (page, selector) => until(`a click on ${selector}`, () => page.$eval(selector, (element) => element.dispatchEvent(new MouseEvent("click", { bubbles: true }))));
 
-test("a tab helps replace a killed native leader and commit a write, and the live view shows it", async (t) => {
-  const site = new Site(t);
+test("a tab helps replace a killed native leader and commit a write, and the live view shows it", async ({ site }) => {
   const [host, browser] = [await site.serve(["--nodes", 2, "--profile", "wan"]), await site.browser("chromium")];
   const live = await site.open(browser, host.live, WIDE);
   const link = await (await live.waitForSelector("tab-room a[name=join]")).evaluate((link) => link.href);
@@ -44,7 +42,10 @@ test("a tab helps replace a killed native leader and commit a write, and the liv
   await untilText(live, ".log", /x = Delft/);
   await untilText(live, ".clients li.ok", /Ada.*x = Delft/);
   assert.deepEqual(await live.$$eval(".ring [data-testid^=tab-]", (marks) => marks.map(({ dataset }) => dataset.testid)), ["tab-n3"]);
-  assert.equal(await tab.$eval("#ring", (ring) => ring.ariaLabel), "The cluster: you, n1 (native), n2 (native)");
+  assert.equal(await tab.$eval("#ring svg", (ring) => ring.ariaLabel), "The cluster: you, n1 (native), n2 (native)");
+  await untilText(tab, "#ring [data-node=n3]", /^n3(follower|leader)term \d+you$/);
+  await untilText(tab, `#ring [data-node=${old.node}]`, /^n\dnative$/);
+  await untilText(tab, "#log", /t\d+set x = Delft/);
   await until("a message at the tab", () => live.evaluate(() => window.hasFlown));
   await screenshot(live, "live");
   await screenshot(tab, "follower");
@@ -57,12 +58,11 @@ test("a tab helps replace a killed native leader and commit a write, and the liv
   assert.deepEqual(site.complaints, []);
 });
 
-test("a truncated link, no storage, a full room, a second tab, an expired invitation and a lost relay each show an error", async (t) => {
-  const site = new Site(t);
+test("a truncated link, no storage, a full room, a second tab, an expired invitation and a lost relay each show an error", async ({ site }) => {
   const [host, browser] = [await site.serve(["--nodes", 1, "--max-tabs", 1]), await site.browser("chromium")];
-  const visitor = async (link, prepare) => site.open(await browser.createBrowserContext(), link, { prepare });
+  const visitor = async (link, prepare) => site.open(await browser.newContext(), link, { prepare });
   await untilText(await visitor(host.link.slice(0, -3)), "#problem", /invitation link is incomplete/);
-  const withoutRoom = async (page) => (await page.createCDPSession()).send("Storage.overrideQuotaForOrigin", { origin: new URL(host.link).origin, quotaSize: 1 });
+  const withoutRoom = async (page) => (await page.context().newCDPSession(page)).send("Storage.overrideQuotaForOrigin", { origin: new URL(host.link).origin, quotaSize: 1 });
   await untilText(await visitor(host.link, withoutRoom), "#problem", /cannot store/);
 
   const member = await site.open(browser, host.link);
@@ -86,8 +86,7 @@ test("a truncated link, no storage, a full room, a second tab, an expired invita
   await untilText(running, "#problem", /does not recognize this room/);
 });
 
-test("two relays share a room over NATS, and killing a relay or NATS loses no write", async (t) => {
-  const site = new Site(t);
+test("two relays share a room over NATS, and killing a relay or NATS loses no write", async ({ site }) => {
   let nats = await site.nats();
   const relays = [await site.relay("--nats", nats.url), await site.relay("--nats", nats.url)];
   const host = await site.serve(["--class", "--seats", 3, "--relay", relays[0].url, "--relay-token-file", site.token]);
@@ -101,7 +100,7 @@ test("two relays share a room over NATS, and killing a relay or NATS loses no wr
   }, links);
   await until("a tab leads", () => !host.room().isFounding && host.room().leader > 1);
   const health = async (relay) => (await fetch(`${relay.url}/health`)).status;
-  const write = (at, key) => until(`the write of ${key}`, () => page.evaluate((at, key) => tabs[at].set(key, key).then(() => true), at, key));
+  const write = (at, key) => until(`the write of ${key}`, () => page.evaluate(([at, key]) => tabs[at].set(key, key).then(() => true), [at, key]));
 
   await write(0, "both");
   await nats.kill();
@@ -119,8 +118,7 @@ test("two relays share a room over NATS, and killing a relay or NATS loses no wr
   assert.equal(await relays[0].kill("SIGTERM"), 0);
 });
 
-test("a relay serves TLS, and a tab keeps its id and data across a host restart", async (t) => {
-  const site = new Site(t);
+test("a relay serves TLS, and a tab keeps its id and data across a host restart", async ({ site }) => {
   const [certificate, key] = ["relay.crt", "relay.key"].map((name) => join(site.dir, name));
   const request = "req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=relay -addext subjectAltName=IP:127.0.0.1 -addext basicConstraints=CA:FALSE";
   execFileSync("openssl", [...request.split(" "), "-out", certificate, "-keyout", key], { stdio: "ignore" });

@@ -1,0 +1,324 @@
+//! Draws the cluster and the log as one browser tab knows them.
+//!
+//! A tab knows its own state and the leader of its term. The other voters are grey and have no role, because the tab
+//! does not even know whether they run.
+//!
+//! A phone downloads this code with its node, so it must not use a `View`, which would link every protocol.
+
+use core::f64::consts::TAU;
+
+use quorumscope_core::record::Role;
+use quorumscope_core::types::{NodeId, Term};
+use quorumscope_lab::trace::members::MemberStatus;
+pub use quorumscope_lab::trace::view_model::RingStyle;
+use quorumscope_lab::trace::view_model::{RoleDisplay, ShownValue};
+use quorumscope_lab::view::Liveness;
+
+use super::cell::{CELL_HEIGHT, CellStyle, Stage};
+use super::cluster::{Details, Highlights};
+use super::text_fit::label;
+use super::{FrameOptions, Theme, client, node, still_image, wording};
+use crate::scene::geometry::{Point, sin};
+use crate::scene::glyph;
+use crate::scene::layout::{Anchor, Layout, MIN_RADIUS, RIM, Size, Space};
+use crate::scene::ring::{self, NodeShape};
+use crate::shape::colour::{BAD, FAINT, FOREGROUND, MUTED, SOFT, TERMS};
+use crate::shape::{Shape, fill, font, stroke};
+
+/// The width of both pictures, in pixels. It fits a phone of 360 pixels without scaling.
+const WIDTH: f64 = 328.0;
+/// The radius of a node whose role is known, and the font size at which "candidate" fits it, in pixels.
+const RADIUS: f64 = 31.0;
+const FONT_SIZE: f64 = 11.6;
+/// The font size of a name, in pixels.
+const NAME_SIZE: f64 = 14.0;
+/// The space of a node with its name, in pixels.
+const COLUMN: f64 = 94.0;
+const ROW: f64 = 94.0;
+
+/// A node that the tab knows of.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct KnownNode {
+    /// The node's id.
+    pub id: NodeId,
+    /// The text below the node.
+    pub name: String,
+    /// Whether `name` refers to a person, and is therefore more prominent than the id.
+    pub is_person: bool,
+    /// The outline and the name of the node's role in the tab's term, if the tab knows it.
+    pub role: Option<(RingStyle, &'static str)>,
+    /// Whether the tab knows that the node attacks.
+    pub is_byzantine: bool,
+    /// Whether the tab has applied a conviction of the node.
+    pub is_convicted: bool,
+    /// Whether the link between the tab and the node is cut.
+    pub is_cut_off: bool,
+}
+
+/// The cluster as a tab knows it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct KnownCluster {
+    /// The tab's node. Without a role, the tab is a client.
+    pub own: KnownNode,
+    /// The other voters, ordered by id.
+    pub peers: Vec<KnownNode>,
+    /// Whether the tab is on the ring of voters. Otherwise it is in their middle.
+    pub is_voter: bool,
+    /// The tab's term.
+    pub term: Term,
+    /// The protocol's word for a term.
+    pub era: &'static str,
+    /// Whether the protocol is Byzantine, and therefore works in view 0.
+    pub is_bft: bool,
+}
+
+/// An entry in the tab's log.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct KnownEntry {
+    /// The log index.
+    pub index: u64,
+    /// The entry's term.
+    pub term: Term,
+    /// A summary of the entry.
+    pub text: String,
+    /// Whether the tab knows that the entry is committed.
+    pub is_committed: bool,
+}
+
+impl KnownCluster {
+    /// Draws the cluster as SVG. The tab's timer is full; the page animates its `stroke-dashoffset`.
+    #[must_use]
+    pub fn svg(&self) -> String {
+        let mut description = format!("The cluster: {}", self.own.name);
+        for peer in &self.peers {
+            description += &format!(", {} ({})", peer.id, peer.name);
+        }
+        let (shapes, height) = self.shapes();
+        image(shapes, height, &description)
+    }
+
+    /// The picture after the tab has stopped, when it knows nothing current about the others.
+    #[must_use]
+    pub fn crashed(mut self) -> Self {
+        if self.own.role.is_some() {
+            self.own.role = Some((RingStyle::Crossed, "crashed"));
+        }
+        for peer in &mut self.peers {
+            peer.role = None;
+            peer.is_cut_off = false;
+        }
+        self
+    }
+
+    /// Returns the shapes, and their height in pixels.
+    fn shapes(&self) -> (Vec<Shape>, f64) {
+        let own = self.position(self.own.id);
+        let mut lowest = own.y;
+        let mut links = Vec::new();
+        let mut nodes = vec![self.node(&self.own, own)];
+        for peer in &self.peers {
+            let at = self.position(peer.id);
+            lowest = lowest.max(at.y);
+            nodes.push(self.node(peer, at));
+            if peer.is_cut_off {
+                links.push(Shape::line(own, at, stroke(FAINT, 1.0).dashed(2.0, 5.0)));
+                links.push(Shape::path(glyph::cross(own.towards(at, 0.6), 5.0), stroke(BAD, 2.4)));
+            }
+        }
+        let timer = node::timer(own, RADIUS, TERMS[self.hue() as usize], 1.0);
+        (vec![timer, Shape::group(links), Shape::group(nodes)], lowest + RADIUS + RIM + NAME_SIZE)
+    }
+
+    fn hue(&self) -> u64 {
+        if self.is_bft { ring::working_hue(self.term) } else { ring::hue(self.term) }
+    }
+
+    /// Places the voters clockwise from the top, as on the projector. The ring grows downwards by a row for each pair.
+    fn position(&self, id: NodeId) -> Point {
+        let count = self.peers.len() + usize::from(self.is_voter);
+        let row = |steps: usize| match steps {
+            0 => 0.0,
+            _ if 2 * steps == count => (steps as f64 - 1.0).max(1.0),
+            _ => steps as f64 - 0.5,
+        };
+        let last_row = row(count / 2);
+        let rows = last_row.max(if self.is_voter { 1.2 } else { 2.0 });
+        let top = Point::new(WIDTH / 2.0, RADIUS + RIM);
+        if id == self.own.id && !self.is_voter {
+            return top.moved(0.0, if count == 0 { 0.0 } else { ROW * rows / 2.0 });
+        }
+
+        let seat =
+            self.peers.iter().filter(|peer| peer.id < id).count() + usize::from(self.is_voter && self.own.id < id);
+        let steps = seat.min(count - seat);
+        if steps == 0 {
+            return top;
+        }
+        let on_ellipse = sin(TAU * seat as f64 / count as f64) * (WIDTH - COLUMN) / 2.0;
+        // The distance from the axis that leaves space for the nodes between this one and its mirror image.
+        let clearance = match count - 2 * steps {
+            0 => 0.0,
+            1 => COLUMN / 2.0,
+            _ => COLUMN,
+        };
+        top.moved(on_ellipse.abs().max(clearance).copysign(on_ellipse), ROW * rows * row(steps) / last_row)
+    }
+
+    fn node(&self, known: &KnownNode, position: Point) -> Shape {
+        let is_own = known.id == self.own.id;
+        let has_role = known.role.is_some();
+        let radius = if has_role { RADIUS } else { MIN_RADIUS };
+        let style = if known.is_person { font(FOREGROUND, NAME_SIZE).bold() } else { font(MUTED, FONT_SIZE) };
+        let below = Point::new(0.0, radius + if is_own { 14.0 } else { 11.0 });
+        let name = label(below, style.fit(&known.name, COLUMN - 2.0), style);
+        if is_own && !has_role {
+            let person = Shape::glyph(client::PERSON, Point::new(0.0, radius), 2.0, fill(SOFT));
+            return Shape::placed(position, 1.0, vec![person, name]);
+        }
+
+        let (ring, text) = known.role.unwrap_or((RingStyle::Plain, ""));
+        let shape = NodeShape {
+            id: known.id,
+            position,
+            // `liveness` and `role` only become data attributes, which an SVG document omits.
+            liveness: Liveness::Up,
+            role: Role::Follower,
+            role_display: RoleDisplay { ring, votes: false, text },
+            part: MemberStatus::Voter,
+            is_byzantine: known.is_byzantine,
+            is_tab: false,
+            has_name: known.is_person,
+            verdict: known.is_convicted.then(String::new),
+            differs: None,
+            threat: None,
+            term: self.term,
+            hue: if has_role { self.hue() } else { 0 },
+            term_label: has_role.then(|| wording::term(self.era, self.term)),
+            notes: Vec::new(),
+            votes: Vec::new(),
+            is_writing: false,
+        };
+        let space = Space { font_size: FONT_SIZE, ..Size { width: COLUMN, height: ROW }.into() };
+        let details = Details { roles: has_role, controls: false, ..Details::default() };
+        node::node(&shape, &[name], &Layout::empty(space, radius), details, &Highlights::default())
+    }
+}
+
+/// Draws `entries` as SVG, one in each row. `era` is the protocol's word for a term.
+#[must_use]
+pub fn log(entries: &[KnownEntry], era: &'static str) -> String {
+    const LETTERS: f64 = 13.0;
+    const GAP: f64 = 4.0;
+    let style = CellStyle { era: Some(era), letters: LETTERS };
+    let numbers = font(MUTED, LETTERS).anchor(Anchor::End);
+    let gutter = entries.iter().map(|entry| numbers.width(&entry.index.to_string())).fold(0.0, f64::max) + 2.0 * GAP;
+    let size = (WIDTH - gutter - 1.0, CELL_HEIGHT * LETTERS);
+
+    let mut corner = Point::new(gutter, 1.0);
+    let mut shapes = Vec::new();
+    let mut description = String::from("The log");
+    for KnownEntry { index, term, text, is_committed } in entries {
+        let (stage, status) = if *is_committed {
+            (Stage::Committed, "committed")
+        } else {
+            (Stage::Uncommitted, "not known to be committed")
+        };
+        let value = ShownValue { client: None, label: text.clone(), term: Some(*term), retries: 0 };
+        shapes.push(label(corner.moved(-1.5 * GAP, size.1 / 2.0), index.to_string(), numbers));
+        shapes.push(style.entry(&value, stage, (corner, size)));
+        description += &format!(". {index}: {text}, {}, {status}", wording::term(era, *term));
+        corner.y += size.1 + GAP;
+    }
+    image(shapes, corner.y, &description)
+}
+
+fn image(shapes: Vec<Shape>, height: f64, description: &str) -> String {
+    let options = FrameOptions {
+        width: WIDTH,
+        height: Some(height),
+        panels: Vec::new(),
+        theme: Theme::App,
+        ..FrameOptions::default()
+    };
+    still_image(shapes, &options, description)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::draw::round_tests::{tagged, texts};
+    use crate::shape::faults;
+
+    /// A cluster in term 3 whose voters are n1 to n`voters`.
+    fn cluster(voters: u32, own: u32, leader: u32, name: &str) -> KnownCluster {
+        let node = |id: u32| KnownNode {
+            id: NodeId(id),
+            name: name.into(),
+            is_person: true,
+            role: (id == leader).then_some((RingStyle::Crowned, "leader")),
+            is_byzantine: false,
+            is_convicted: false,
+            is_cut_off: false,
+        };
+        KnownCluster {
+            own: KnownNode { name: "you".into(), role: Some((RingStyle::Plain, "follower")), ..node(own) },
+            peers: (1..=voters).filter(|id| *id != own).map(node).collect(),
+            is_voter: own <= voters,
+            term: Term(3),
+            era: "term",
+            is_bft: false,
+        }
+    }
+
+    fn words(cluster: &KnownCluster, node: &str) -> String {
+        texts(tagged(&cluster.shapes().0, &format!("node-{node}"))[0].children()).join("|")
+    }
+
+    #[test]
+    fn only_known_roles_and_terms_are_drawn() {
+        let running = cluster(3, 2, 1, "Ada");
+        assert_eq!(words(&running, "n1"), "n1|leader|term 3|Ada");
+        assert_eq!(words(&running, "n2"), "n2|follower|term 3|you");
+        assert_eq!(words(&running, "n3"), "n3|Ada");
+        let crashed = running.crashed();
+        assert_eq!(words(&crashed, "n1"), "n1|Ada");
+        assert_eq!(words(&crashed, "n2"), "n2|crashed|term 3|you");
+    }
+
+    #[test]
+    fn nodes_and_long_names_never_overlap() {
+        for voters in 0..=13 {
+            for (own, leader) in (1..=voters + 1).flat_map(|own| (0..=voters).map(move |leader| (own, leader))) {
+                let cluster = cluster(voters, own, leader, "Wolfgang Amadeus");
+                let case = format!("n{own} follows n{leader} of {voters}");
+                let (shapes, height) = cluster.shapes();
+                assert_eq!(faults(&shapes, Size { width: WIDTH, height }, &[]), [""; 0], "{case}");
+                let at = cluster.position(NodeId(own));
+                for peer in &cluster.peers {
+                    let other = cluster.position(peer.id);
+                    assert!((at.x - other.x).abs() > COLUMN - 0.1 || (at.y - other.y).abs() > ROW - 0.1, "{case}");
+                }
+            }
+        }
+    }
+
+    /// The page inserts both pictures as markup, and other people choose the names and values.
+    #[test]
+    fn names_and_values_are_escaped() {
+        let hostile = "\"><a>&";
+        let entry = KnownEntry { index: 7, term: Term(2), text: hostile.into(), is_committed: true };
+        for svg in [cluster(3, 2, 1, hostile).svg(), log(&[entry], "term")] {
+            let document = roxmltree::Document::parse(&svg).expect("well-formed XML");
+            assert!(document.descendants().any(|node| node.text() == Some(hostile)));
+        }
+    }
+
+    #[test]
+    fn entry_is_dashed_until_committed() {
+        for is_committed in [false, true] {
+            let svg = log(&[KnownEntry { index: 7, term: Term(2), text: "no-op".into(), is_committed }], "view");
+            assert!(svg.contains(">v2<") && svg.contains(TERMS[2].token()));
+            assert_eq!(svg.contains("stroke-dasharray"), !is_committed);
+        }
+    }
+}

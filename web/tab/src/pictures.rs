@@ -1,0 +1,80 @@
+//! Converts a tab's [`Screen`] to the input of `quorumscope_figure::draw::tab`.
+
+use quorumscope_core::types::{NodeId, Term};
+use quorumscope_figure::draw::tab::{self, KnownCluster, KnownEntry, KnownNode, RingStyle};
+use quorumscope_live::tab::{Line, Screen};
+
+/// The inputs of the latest pictures. Most turns handle a heartbeat, and change neither.
+#[derive(Default)]
+pub(crate) struct Pictures {
+    cluster: Option<KnownCluster>,
+    log: Vec<KnownEntry>,
+}
+
+impl Pictures {
+    /// Returns the SVG of the cluster, of the cluster after the tab's crash, and of the log. An unchanged picture is
+    /// `None`, as are all before the tab has a node.
+    pub(crate) fn update(&mut self, screen: &Screen) -> [Option<String>; 3] {
+        let mut changed = [None, None, None];
+        let Some(cluster) = cluster(screen) else { return changed };
+        let entry = |line: &Line| KnownEntry {
+            index: line.index,
+            term: Term(line.term),
+            text: line.text.clone(),
+            is_committed: line.index <= screen.commit,
+        };
+        let log: Vec<KnownEntry> = screen.log.iter().rev().map(entry).collect();
+        if self.cluster.is_none() || self.log != log {
+            changed[2] = Some(tab::log(&log, cluster.era));
+            self.log = log;
+        }
+        if self.cluster.as_ref() != Some(&cluster) {
+            changed[0] = Some(cluster.svg());
+            changed[1] = Some(cluster.clone().crashed().svg());
+            self.cluster = Some(cluster);
+        }
+        changed
+    }
+}
+
+fn cluster(screen: &Screen) -> Option<KnownCluster> {
+    let id = screen.node?;
+    let pbft = screen.pbft.as_ref();
+    let outline = match screen.role {
+        "client" => None,
+        "leader" | "primary" => Some(RingStyle::Crowned),
+        "candidate" | "pre-candidate" => Some(RingStyle::Dashed),
+        "learner" | "joining" => Some(RingStyle::Small),
+        _ => Some(RingStyle::Plain),
+    };
+    let own = KnownNode {
+        name: "you".into(),
+        is_person: true,
+        role: outline.map(|outline| (outline, screen.role)),
+        is_byzantine: pbft.is_some_and(|pbft| pbft.attack.is_some()),
+        ..peer(screen, id)
+    };
+    Some(KnownCluster {
+        own,
+        peers: screen.voters.iter().filter(|voter| **voter != id).map(|voter| peer(screen, *voter)).collect(),
+        is_voter: screen.voters.contains(&id),
+        term: Term(screen.term),
+        era: if pbft.is_some() { "view" } else { "term" },
+        is_bft: pbft.is_some(),
+    })
+}
+
+fn peer(screen: &Screen, id: NodeId) -> KnownNode {
+    let unnamed = if id < screen.first_tab { "native" } else { "tab" };
+    let name = screen.names.iter().find(|(named, _)| *named == id).map(|(_, name)| name.as_str());
+    let leader = if screen.pbft.is_some() { "primary" } else { "leader" };
+    KnownNode {
+        id,
+        name: name.unwrap_or(unnamed).into(),
+        is_person: name.is_some(),
+        role: (screen.leader == Some(id)).then_some((RingStyle::Crowned, leader)),
+        is_byzantine: false,
+        is_convicted: screen.pbft.as_ref().is_some_and(|pbft| pbft.convicted.contains(&id)),
+        is_cut_off: screen.cut.contains(&id),
+    }
+}
