@@ -122,7 +122,9 @@ impl KnownCluster {
             nodes.push(self.node(peer, at));
             if peer.is_cut_off {
                 links.push(Shape::line(own, at, stroke(FAINT, 1.0).dashed(2.0, 5.0)));
-                links.push(Shape::path(glyph::cross(own.towards(at, 0.6), 5.0), stroke(BAD, 2.4)));
+                // The cross keeps clear of the upper node's name.
+                let cross = own.towards(at, if at.y < own.y { 0.4 } else { 0.62 });
+                links.push(Shape::path(glyph::cross(cross, 5.0), stroke(BAD, 2.4)));
             }
         }
         let timer = node::timer(own, RADIUS, TERMS[self.hue() as usize], 1.0);

@@ -1,5 +1,7 @@
 //! Draws a violated property: a red banner and frame, and a line between two nodes that disagree.
 
+use quorumscope_core::record::Endpoint;
+use quorumscope_core::types::NodeId;
 use quorumscope_lab::trace::view_model::{Conflict, ConflictSide};
 use quorumscope_lab::view::View;
 
@@ -24,9 +26,9 @@ pub(super) fn draw(view: &View, layout: &Layout, details: Details, floor: &mut O
     let title = format!("Violated: {}", violation.property);
     let mut above = vec![Shape::rect(banner.from, (width, height), 7.0, fill(BAD))];
     if height > letters * 3.0 {
-        let detail = conflict.as_ref().map_or_else(|| violation.detail.clone(), |it| disagreement(it, details));
+        let detail = conflict.as_ref().map_or_else(|| violation.detail.clone(), |it| disagreement(view, it, details));
         above.push(line(&title, font(BACKGROUND, letters * 1.35).bold(), letters * 1.7));
-        above.push(line(&view.tabs.with_names(&detail, str::to_owned), font(BACKGROUND, letters), letters * 3.25));
+        above.push(line(&detail, font(BACKGROUND, letters), letters * 3.25));
     } else {
         above.push(line(&title, font(BACKGROUND, letters * 1.15).bold(), letters * 1.35));
     }
@@ -60,8 +62,9 @@ fn closest_pair(conflict: &Conflict, layout: &Layout) -> Option<(Point, Point)> 
     pairs.min_by_key(|(one, other)| one.distance(*other) as u32)
 }
 
-fn disagreement(conflict: &Conflict, details: Details) -> String {
-    let nodes = |side: &ConflictSide| Vec::from_iter(side.nodes.iter().map(ToString::to_string)).join(", ");
+fn disagreement(view: &View, conflict: &Conflict, details: Details) -> String {
+    let name = |node: &NodeId| view.tabs.name(Endpoint::Node(*node)).map_or_else(|| node.to_string(), String::from);
+    let nodes = |side: &ConflictSide| Vec::from_iter(side.nodes.iter().map(name)).join(", ");
     // The first entry that differs need not be the one that wrote the values in the picture.
     if details.values && !details.commits {
         return format!("The copies have diverged: {}", Vec::from_iter(conflict.sides.iter().map(nodes)).join(" ≠ "));
