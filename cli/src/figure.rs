@@ -42,7 +42,7 @@ pub struct Arguments {
     /// Also draw the logs
     #[arg(long)]
     logs: bool,
-    /// Comma-separated panels to draw: cluster, round, board, logs, lanes
+    /// Comma-separated panels to draw: cluster, timers, round, board, logs, lanes
     #[arg(long, value_parser = Panel::named, value_delimiter = ',', default_value = "cluster")]
     panels: Vec<Panel>,
     /// Colour theme: auto follows the reader's browser; light and dark need no CSS
@@ -52,7 +52,7 @@ pub struct Arguments {
     #[arg(long, default_value_t = 640, value_parser = value_parser!(u32).range(280..=4_000))]
     width: u32,
     /// Height in pixels, at least half the default [default: cluster 340 + round 340 + board 180 + logs 150 +
-    /// lanes 220]
+    /// lanes 220 + timers 110]
     #[arg(long, value_parser = value_parser!(u32).range(75..=4_000))]
     height: Option<u32>,
     /// Override the scenario's protocol

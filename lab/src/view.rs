@@ -58,6 +58,23 @@ pub struct View {
     pub gaps: u64,
     /// Whether the run has ended.
     pub ended: bool,
+    /// The failures to explain in the picture. The viewer chooses how long they stay, so folding adds none.
+    pub failures: Vec<Failure>,
+}
+
+/// A vote, proposal or request that has not succeeded, with the reason.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Failure {
+    /// The nodes that rejected it or could not complete it, sorted.
+    pub nodes: Vec<NodeId>,
+    /// The text that follows the names of `nodes`: `voted no`.
+    pub predicate: String,
+    /// The reason, as a clause: `n5 lacks x=1`.
+    pub reason: String,
+    /// The sender of the rejected message, if it is known.
+    pub sender: Option<Endpoint>,
+    /// The index of the entry that `nodes` hold and `sender` lacks, if that is the reason.
+    pub entry: Option<LogIndex>,
 }
 
 /// The browser tabs of a live cluster. It is empty for all other runs.

@@ -102,6 +102,30 @@ for (const [name, options] of [["keyboard", DESKTOP], ["touch", PHONE]]) {
   });
 }
 
+for (const viewport of [{ width: 390, height: 664 }, { width: 360, height: 600 }]) {
+  onScreens([{ ...PHONE, viewport }], () => {
+    test(`every challenge shows its nodes and moves at ${viewport.width} px without scrolling`, async ({ lab, page }) => {
+      await lab.visit("#challenges");
+      await page.getByTestId("solved-count").waitFor();
+      const findClipped = (elements) =>
+        elements.flatMap((element) => {
+          const own = element.getBoundingClientRect();
+          const frame = element.closest(".picture, .slide").getBoundingClientRect();
+          const isInside = own.top >= frame.top && own.bottom <= Math.min(frame.bottom, innerHeight) && own.right <= innerWidth;
+          return isInside ? [] : [element.closest("[data-testid]").dataset.testid];
+        });
+      for (const { id } of CHALLENGES) {
+        await open(page, id);
+        await expect.poll(() => page.locator(".node .body, .client, .deck button").evaluateAll(findClipped), id).toEqual([]);
+      }
+      await open(page, "elect-n5");
+      await play(page, PLAYERS.mouse(page), ["timeout n5"]);
+      await expect(page.getByTestId("failure")).toContainText("n5 lacks x=1");
+      await expect(page.getByTestId("decisive-entry")).toHaveCount(2);
+    });
+  });
+}
+
 test("doing nothing and a wrong attempt solve no challenge", async ({ lab, page }) => {
   await lab.visit("#challenges");
   for (const { id, wrong } of CHALLENGES) {
@@ -160,6 +184,16 @@ test("a teacher's file opens, and its link keeps the moves", async ({ lab, page 
 
 test("the lessons lead to the challenges", async ({ lab, page }) => {
   const pages = readFileSync(join(ROOT, "web/figure/lessons/stale-read.toml"), "utf8").match(/^\[\[page\]\]/gm).length;
+  // The lesson's delayed URL update fires at the worst time: after Back has changed the URL, and before `hashchange`.
+  await page.addInitScript((writeDelayMs) => {
+    const schedule = setTimeout;
+    const delayed = (callback, ms, ...rest) => {
+      if (ms !== writeDelayMs) return schedule(callback, ms, ...rest);
+      addEventListener("hashchange", () => addEventListener("popstate", () => callback(), { once: true }), { once: true });
+      return 0;
+    };
+    Object.assign(window, { setTimeout: delayed });
+  }, Number(readFileSync(join(ROOT, "web/src/app/address.rs"), "utf8").match(/WRITE_DELAY_MS: i32 = (\d+)/)[1]));
   await lab.visit(`#learn=stale-read/${pages}`);
   await page.getByTestId("choice-0").click();
   await page.getByTestId("to-challenge").click();

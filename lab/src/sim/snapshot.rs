@@ -34,6 +34,7 @@ impl<P: SimProtocol> World<P> {
             tabs: Default::default(),
             gaps: 0,
             ended: false,
+            failures: Vec::new(),
         }
     }
 

@@ -3,7 +3,7 @@ export type Time = number | string;
 /** A node: 2, "n2", or a selector such as "leader", "any-follower" or "rest". */
 export type NodeName = number | string;
 /** "lanes" has a time axis; "round" shows one round by phase. "votes" and "blocks" are aliases for "board". */
-export type Panel = "ring" | "log" | "lanes" | "round" | "board" | "votes" | "blocks";
+export type Panel = "ring" | "log" | "lanes" | "round" | "board" | "votes" | "blocks" | "timers";
 export type Stop = "caption" | "election" | "commit" | "fault" | "violation" | "none";
 export type Theme = "auto" | "light" | "dark";
 

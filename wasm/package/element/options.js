@@ -7,7 +7,7 @@ const DISPLAY_OPTIONS = ["speed", "pause-at", "panels", "narrow-panels", "theme"
 export const OPTIONS = [...RUN_OPTIONS, ...FLAGS, ...DISPLAY_OPTIONS];
 
 /** Heights in CSS pixels. They are independent of the scenario, so a figure can reserve space before it loads. */
-const PANEL_HEIGHTS = { ring: 340, log: 150, lanes: 220, round: 340, board: 180, cluster: 340, logs: 150, votes: 180, blocks: 180 };
+const PANEL_HEIGHTS = { ring: 340, log: 150, lanes: 220, round: 340, board: 180, cluster: 340, logs: 150, votes: 180, blocks: 180, timers: 110 };
 const CONTROLS_HEIGHT = 160;
 const CHOICES = {
   panels: Object.keys(PANEL_HEIGHTS),

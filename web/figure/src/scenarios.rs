@@ -59,7 +59,7 @@ pub static CLASSICS: [BuiltInScenario; 9] = [
         "|committed|commit index|quorum loss|majority",
         420,
         &[
-            "A client is about to write x = 1. How many disks hold it when it is committed?",
+            "A client is about to write x = 1. How many nodes have stored it when it is committed?",
             "At [900 ms] a third follower crashes. What happens to x = 3?",
         ],
         include_str!("../scenarios/log-replication.toml"),

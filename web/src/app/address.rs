@@ -136,6 +136,8 @@ impl App {
 
     /// Opens the run in the URL after a `hashchange` event. Undo restores the previous run.
     pub(super) fn on_url_change(&mut self, context: &Context<Self>) {
+        // Back can restore the fragment at which an update was scheduled. The update would then overwrite that entry.
+        self.address.scheduled_at = None;
         let mut fragment = js::fragment();
         let live = !self.model.offers.past || live::Attachment::from_fragment(&fragment).is_some();
         if live {

@@ -104,16 +104,14 @@ impl App {
         }
     }
 
-    /// Renders the latest move, its latest main event while it plays, and the button that skips or replays it.
+    /// Renders the latest move, its outcome, and the button that skips or replays it.
     fn turn_caption(&self, game: &Game, finished: usize) -> Html {
         let moves = &game.attempt.moves;
         let index = finished.min(moves.len().saturating_sub(1));
-        let Some((played, before)) = moves.get(index).zip(game.attempt.turns.get(index)) else {
+        let Some(played) = moves.get(index) else {
             let text = words::first_move(!game.challenge.selectable().is_empty());
             return html! { <p class="hint" data-testid="hint">{ text }</p> };
         };
-        let is_recent = |at| at > before.end && self.model.has_arrived() && finished < moves.len();
-        let event = self.model.cursor.lines.iter().find(|line| line.headline && is_recent(line.at));
         let (text, action) = if finished < moves.len() {
             (words::SKIP, ChallengeAction::Skip)
         } else {
@@ -123,7 +121,7 @@ impl App {
             <div class="turn">
                 <p class="hint" aria-live="polite" data-testid="hint">
                     <b>{ words::numbered(index + 1, &game.challenge.label(played)) }</b>{ " " }
-                    <span>{ event.map(|line| line.text.clone()).unwrap_or_default() }</span>
+                    <span>{ self.model.turn_outcome().unwrap_or_default() }</span>
                 </p>
                 <button data-testid="skip" onclick={emits(&self.on, Action::Challenge(action))}>{ text }</button>
             </div>

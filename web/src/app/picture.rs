@@ -57,6 +57,7 @@ impl App {
         if self.model.is_projector() && cursor.view.nodes.len() > ROOMY_SEATS {
             space.font_size = CROWDED_FONT_SIZE;
         }
+        let details = Details { stale_reads: run.offers.past && scenario.parsed().is_some(), ..details };
         // A challenge has the layout of a lesson, but its nodes can be selected.
         let details = Details { controls: details.controls || self.model.challenges.game().is_some(), ..details };
         html! {

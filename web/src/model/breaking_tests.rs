@@ -323,6 +323,25 @@ fn shared_counterexample_pauses_at_violation() {
 }
 
 #[test]
+fn counterexamples_of_reads_show_the_stale_read() {
+    let rules = [
+        "raft.read-index-confirms-leadership",
+        "raft.read-waits-for-own-term-commit",
+        "raft.lease-drift-bound",
+        "raft.lease-from-send",
+        "paxos.read-after-recovery",
+    ];
+    let is_missed = |name: &&str| {
+        let rule = Rule::named(name).expect(name);
+        let mut page = without(rule);
+        run(&mut page, SearchAction::Witness(rule), PATIENT);
+        page.seek(page.model.pin().expect(name).found.at.0 as f64);
+        quorumscope_figure::scene::stale_read::find(&page.model.cursor.view).is_none_or(|stale| stale.is_allowed)
+    };
+    assert_eq!(Vec::from_iter(rules.into_iter().filter(is_missed)), [""; 0]);
+}
+
+#[test]
 fn shared_counterexample_pins_unrecorded_violation() {
     for (name, broken) in
         [("raft.read-index-confirms-leadership", property::LINEARIZABILITY), ("raft.check-quorum", property::LIVENESS)]

@@ -7,14 +7,17 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use quorumscope_core::types::NodeId;
+use quorumscope_core::types::{NodeId, Time};
 use quorumscope_figure::challenges::{Attempt, Challenge, Move, Status, Turn, link};
+use quorumscope_lab::trace::timeline::{Mark, MarkKind};
+use quorumscope_lab::view::View;
 
-use super::cursor::CursorPosition;
+use super::cursor::{Cursor, CursorPosition};
 use super::playing::SeekTarget;
 use super::selection::{Tool, Views};
-use super::{Action, Effect, Model, Notice};
+use super::{Action, Effect, Model, Notice, failures};
 use crate::scene::motion::Micros;
+use crate::scene::sides::is_weakened;
 use crate::shared::Shared;
 use crate::words::{challenge as words, notice};
 
@@ -354,6 +357,53 @@ impl Model {
             game.pause_ms = MOVE_PAUSE_MS;
         }
         self.cursor.advance(time.min(end), self.linger());
+    }
+
+    /// The time at which the move that is playing, or else the last one, was made. `None` before the first move.
+    fn turn_start(&self) -> Option<Time> {
+        let attempt = &self.challenges.game()?.attempt;
+        let last = attempt.moves.len().checked_sub(1)?;
+        Some(attempt.turns.get(self.finished_turns().min(last))?.end)
+    }
+
+    /// Shows the failures of the current move, and no others, until the next move.
+    pub(super) fn explain_turn(&mut self) {
+        let Some(game) = self.challenges.game() else { return };
+        let Cursor { timeline, position, view, .. } = &self.cursor;
+        let failures = match self.turn_start() {
+            Some(start) if self.has_arrived() && self.finished_turns() < game.attempt.moves.len() => {
+                failures::rejections(start, timeline, *position, view)
+            }
+            Some(start) if self.has_arrived() => {
+                failures::of_turn(start, timeline, *position, view, is_weakened(&game.attempt.scenario))
+            }
+            Some(_) | None => Vec::new(),
+        };
+        if failures != view.failures {
+            self.cursor.view = Shared::new(View { failures, ..View::clone(view) });
+        }
+    }
+
+    /// Says why the current move has failed, or else names its latest main event.
+    #[must_use]
+    pub fn turn_outcome(&self) -> Option<String> {
+        let Cursor { view, lines, marks, .. } = &self.cursor;
+        let start = self.turn_start()?;
+        if !self.has_arrived() {
+            return None;
+        }
+        if !view.failures.is_empty() {
+            return Some(crate::words::failures::sentences(&view.failures));
+        }
+        // The picture's banner already reports a violation.
+        let is_violation = |at: Time| view.violations.iter().any(|violation| violation.at == at);
+        let mut events = lines.iter().filter(|line| line.at > start && !is_violation(line.at));
+        let latest = events.clone().find(|line| line.headline).or_else(|| events.next())?;
+        let is_election = |mark: &&Mark| mark.kind == MarkKind::Leader && start < mark.at && mark.at < latest.at;
+        Some(match marks.marks.iter().rfind(is_election).and_then(|mark| mark.node) {
+            Some(winner) if !view.is_bft() => words::after_election(winner, view.era(), &latest.text),
+            Some(_) | None => latest.text.clone(),
+        })
     }
 
     /// Moves the focus to the result once playback has reached the end of a finished attempt.

@@ -337,6 +337,7 @@ impl Cursor {
         self.position = position;
         let mut view = self.timeline.view_at(position).clone();
         self.fill_arrivals(&mut view);
+        view.failures = super::failures::recent(&self.timeline, position, &view);
         self.view = Shared::new(view);
         self.recent = Shared::new(self.recent_at(position, linger));
         let mut lines = insight::lines(&self.timeline, position);

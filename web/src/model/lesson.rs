@@ -174,7 +174,7 @@ impl Model {
         self.views = match slide.show.picture {
             Panel::Lanes => Views::Lanes,
             Panel::Round => Views::Round,
-            Panel::Cluster | Panel::Logs | Panel::Board => Views::Ring,
+            Panel::Cluster | Panel::Logs | Panel::Board | Panel::Timers => Views::Ring,
         };
         self.sheet = None;
         let (chosen, phase) = (None, Phase::Asked);

@@ -24,6 +24,7 @@ pub mod cursor;
 pub mod debugger;
 pub mod editor;
 mod edits;
+mod failures;
 pub mod hint;
 pub mod insight;
 pub mod lesson;
@@ -33,6 +34,8 @@ pub mod live;
 #[cfg(test)]
 mod moment_tests;
 pub mod pair;
+#[cfg(test)]
+mod picture_tests;
 mod playing;
 mod queries;
 mod responses;
@@ -259,6 +262,7 @@ impl Model {
         effects.extend(self.after_action());
         effects.extend(self.reveal());
         effects.extend(self.announce_result());
+        self.explain_turn();
         if let Some(search) = &mut self.search {
             search.follow(&self.cursor.timeline);
         }

@@ -10,6 +10,7 @@ pub mod captions;
 pub mod challenge;
 pub mod debugger;
 pub mod editor;
+pub mod failures;
 pub mod home;
 mod inspectors;
 pub mod lanes;

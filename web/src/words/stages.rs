@@ -106,15 +106,15 @@ pub mod hints {
     #[must_use]
     pub fn election_paused(device: Device) -> String {
         let step = device.keys(", or step with →");
-        format!("An [[election]] is running. Press play{step} and watch the dots fill: each is a vote.")
+        format!("An [[election]] is running. Press play{step} and see who gets the votes.")
     }
     /// Hint for an election during playback.
-    pub const ELECTION: &str = "An [[election]] is running. The dots are votes: solid if granted, dashed if in flight.";
+    pub const ELECTION: &str = "An [[election]] is running. A candidate needs the votes of a [[majority]].";
     /// No node leads, and an election is about to start.
     pub const ELECTION_SOON: &str =
         "No leader yet. The first node whose [[timer|election timeout]] runs out asks for votes.";
     /// Hint while a Paxos proposer runs phase 1.
-    pub const BALLOT: &str = "A proposer asks a [[majority]] to back its [[ballot]]. Each dot stands for one acceptor.";
+    pub const BALLOT: &str = "A proposer asks a [[majority]] of the acceptors to back its [[ballot]].";
     /// Hint while no Paxos proposer is active.
     pub const BALLOT_SOON: &str = "No node is proposing. The next one to time out tries a new [[ballot]].";
     /// Hint if there is no leader and a node is down or paused.

@@ -8,6 +8,7 @@ use super::cluster::Details;
 use crate::scene::geometry::Point;
 use crate::scene::layout::{Layout, NARROW};
 use crate::scene::occupancy::Occupancy;
+use crate::scene::stale_read::StaleRead;
 use crate::shape::colour::{ACCENT, BACKGROUND, BAD, FOREGROUND, GOOD, SOFT, WARN};
 use crate::shape::{Bounds, Font, Selection, Shape, fill, font, tint};
 
@@ -55,11 +56,24 @@ pub(super) fn draw((id, at): (ClientId, Point), layout: &Layout, details: Detail
 
 /// Draws each client's latest request above or beside it, and reserves the space in `floor`. A request that finds no
 /// space is left out.
-pub(super) fn requests(view: &View, layout: &Layout, details: Details, floor: &mut Occupancy) -> Vec<Shape> {
+pub(super) fn requests(
+    view: &View,
+    layout: &Layout,
+    details: Details,
+    stale: Option<&StaleRead<'_>>,
+    floor: &mut Occupancy,
+) -> Vec<Shape> {
     let mut bubbles = Vec::new();
     for (id, at) in layout.clients() {
         let Some(operation) = view.clients.get(&id).and_then(ClientView::latest_request) else { continue };
-        let status = view_model::request_status(operation);
+        let mut status = view_model::request_status(operation);
+        if let Some(StaleRead { read, value, .. }) = stale
+            && read.client == id
+            && read.operation.number == operation.number
+        {
+            status.glyph = Some(Glyph::Minus);
+            status.state = format!("stale: {value}");
+        }
         let bubble = bubble(&status, bounds(id, at, layout, details), layout, floor);
         bubbles.extend(
             bubble.map(|bubble| bubble.class("request").test(format!("request-{id}")).key(format!("request {id}"))),

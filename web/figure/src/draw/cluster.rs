@@ -13,7 +13,7 @@ use super::card::Card;
 pub use super::details::Details;
 use super::labels::NodeLabel;
 use super::log_tail::LogTailRows;
-use super::{card, client, labels, node, node_set, violation};
+use super::{card, client, failure, labels, node, node_set, violation};
 use crate::scene::geometry::Point;
 use crate::scene::glyph;
 use crate::scene::layout::{Layout, PartitionSide, RIM};
@@ -74,9 +74,14 @@ impl ClusterPicture {
             |side: &PartitionSide| Bounds { to: Point::new(side.bounds.to.x, side.inside.from.y - 3.0), ..side.bounds };
         floor.boxes.extend(layout.sides.iter().map(caption));
         let logs = details.entries.then(|| LogTailRows::new(view, details));
+        let stale = details.stale_read(view);
         let arranged = |(notes, has_requests): (bool, bool)| {
             let mut floor = floor.clone();
-            let requests = if has_requests { client::requests(view, &layout, details, &mut floor) } else { Vec::new() };
+            let requests = if has_requests {
+                client::requests(view, &layout, details, stale.as_ref(), &mut floor)
+            } else {
+                Vec::new()
+            };
             let label = |shape: &NodeShape| {
                 let name = view.tabs.name(Endpoint::Node(shape.id));
                 labels::of_node(view, (shape, name), &layout, (details, notes, logs.as_ref()), &mut floor)
@@ -89,17 +94,18 @@ impl ClusterPicture {
         let (labels, requests, mut floor) = attempts
             .find(|(labels, ..)| labels.iter().all(|label| label.is_complete))
             .unwrap_or_else(|| arranged((false, false)));
-        let violation = violation::draw(view, &layout, details, &mut floor);
+        let violation = violation::draw(view, &layout, details, stale.as_ref(), &mut floor);
         let sets = if details.quorums { node_set::draw(view, &layout, details, &mut floor) } else { Layers::default() };
         let boxes: Vec<Bounds> = labels.iter().filter_map(|label| label.bounds).collect();
+        let failures = failure::draw(view, &layout, &boxes, &mut floor);
         Self {
             cards: card::all(view, &layout, &boxes, details),
             labels: boxes,
             nodes: shapes.into_iter().zip(labels.into_iter().map(|label| label.shapes)).collect(),
             verdicts: layout.sides.iter().map(|side| sides::verdict(view, &side.nodes, weakened)).collect(),
             captioned: details.commits || !weakened,
-            below: [sets.below, violation.below].concat(),
-            above: [requests, sets.above, violation.above].concat(),
+            below: [sets.below, failures.below, violation.below].concat(),
+            above: [requests, sets.above, failures.above, violation.above].concat(),
             layout,
             details,
             floor,

@@ -3,8 +3,9 @@
 use quorumscope_core::types::Term;
 use quorumscope_lab::view::View;
 
-use crate::scene::layout::Participants;
+use crate::scene::layout::{Banner, Participants};
 use crate::scene::ring::{self, hue_in};
+use crate::scene::stale_read::{self, StaleRead};
 use crate::shape::Colour;
 use crate::shape::colour::{SOFT, TERMS};
 
@@ -34,6 +35,8 @@ pub struct Details {
     pub quorums: bool,
     /// Names such as Ann and Bob for the clients. The clients of a live cluster keep their ids.
     pub client_names: bool,
+    /// Stale reads. A live cluster can have writers that the view lacks, so its reads cannot be judged.
+    pub stale_reads: bool,
     /// The legend.
     pub legend: bool,
     /// The action menu of the selected node.
@@ -58,6 +61,7 @@ impl Default for Details {
             entries: false,
             quorums: false,
             client_names: true,
+            stale_reads: true,
             legend: true,
             actions: true,
             controls: true,
@@ -88,8 +92,21 @@ impl Details {
             lines: if self.entries { 3 } else { 1 + notes }
                 + usize::from(self.values)
                 + usize::from(!view.tabs.roster.tabs.is_empty()),
-            has_banner: !view.violations.is_empty() && (self.commits || ring::find_conflict(view).is_some()),
+            banner: if self.shows_violation(view) {
+                Some(Banner::Violation)
+            } else {
+                self.stale_read(view).map(|_| Banner::StaleRead)
+            },
         }
+    }
+
+    fn shows_violation(self, view: &View) -> bool {
+        !view.violations.is_empty() && (self.commits || ring::find_conflict(view).is_some())
+    }
+
+    /// The stale read to report. A recorded violation takes precedence.
+    pub(super) fn stale_read(self, view: &View) -> Option<StaleRead<'_>> {
+        if self.stale_reads && !self.shows_violation(view) { stale_read::find(view) } else { None }
     }
 
     /// The colour of something that belongs to `term`. Clients and their messages have no term, and are grey.

@@ -9,7 +9,7 @@ use quorumscope_lab::view::View;
 
 use super::cell::{CELL_HEIGHT, CellStyle, Stage, plate};
 use super::cluster::Details;
-use super::wording;
+use super::{failure, wording};
 use crate::scene::geometry::Point;
 use crate::shape::colour::LINE;
 use crate::shape::{Shape, stroke};
@@ -31,6 +31,8 @@ pub(super) struct LogTailRows {
     /// The width of each column, in multiples of the font size.
     columns: Vec<f64>,
     era: Option<&'static str>,
+    /// The nodes whose last entry is the reason for a failure.
+    highlighted: Vec<NodeId>,
 }
 
 impl LogTailRows {
@@ -50,8 +52,15 @@ impl LogTailRows {
                 break;
             }
         }
+        let mut highlighted = Vec::new();
+        // Among browser tabs, a row has the last writes and need not end with the last entry.
+        for (id, node) in &view.nodes {
+            if failure::decisive_entry(view, *id) == Some(node.last_index()) && view.tabs.roster.tabs.is_empty() {
+                highlighted.push(*id);
+            }
+        }
         let row = |((id, slots), node)| (id, slots, view.snapshots.of_node(node).cloned());
-        Self { rows: tails.into_iter().zip(view.nodes.values()).map(row).collect(), columns, era }
+        Self { rows: tails.into_iter().zip(view.nodes.values()).map(row).collect(), columns, era, highlighted }
     }
 
     /// The width and height of a row, if node labels have the font size `letters`.
@@ -67,6 +76,7 @@ impl LogTailRows {
         let mut corner = corner.moved(0.0, 1.0);
         let mut widths = self.columns.iter();
         let mut cells = Vec::new();
+        let mut last_entry = None;
         // A snapshot spans all slots that it has replaced.
         for run in slots.chunk_by(|left, right| matches!((left, right), (LogSlot::Compacted, LogSlot::Compacted))) {
             let width = total(widths.by_ref().take(run.len()));
@@ -80,7 +90,13 @@ impl LogTailRows {
                 LogSlot::Accepted(value) => style.entry(value, Stage::Uncommitted, block),
                 LogSlot::Committed(value) => style.entry(value, Stage::Committed, block),
             });
+            if run[0].value().is_some() {
+                last_entry = Some(block);
+            }
             corner.x += (width + GAP) * style.letters;
+        }
+        if self.highlighted.contains(&node) {
+            cells.extend(last_entry.map(failure::highlight));
         }
         Shape::group(cells).class("log-tail").label()
     }

@@ -25,7 +25,7 @@ pub use sheet::{height, height_with_pitch, scroll_range, scrolled};
 
 use super::cell::Stage;
 use super::text_fit::{LEADING, MARGIN, SMALL, first_fit, label, legend, small, swatch};
-use super::wording;
+use super::{failure, wording};
 use crate::scene::columns::Column;
 use crate::scene::geometry::Point;
 use crate::scene::glyph;
@@ -53,6 +53,11 @@ pub fn draw(view: &View, size: Size, scroll: Option<LogIndex>, selection: Option
             parts.push(slot::draw(content, row, &sheet, (number, row.compacted.0 as usize + place), selection));
         }
         parts.extend(snapshot::arriving(&sheet, row, number));
+        if let Some(index) = failure::decisive_entry(view, row.node)
+            && let Some(column) = sheet.table.columns.iter().position(|column| *column == Column::Index(index))
+        {
+            parts.push(failure::highlight((sheet.corner(number, column), sheet.cells(1))));
+        }
         shapes.push(Shape::group(parts).class("row").with("data-of", row.node.to_string()));
     }
     shapes.extend(key(&sheet, size));

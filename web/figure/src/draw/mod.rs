@@ -1,8 +1,8 @@
 //! Renders one instant of a run as an SVG document.
 //!
-//! Panels are stacked vertically: `cluster`, `round`, `board`, `logs`, `lanes`. They draw the layouts from `scene` and
-//! are protocol-independent. `film` merges many frames into an animation. A document has no ids, scripts or references,
-//! so any number of them can share a page.
+//! Panels are stacked vertically: `cluster`, `timers`, `round`, `board`, `logs`, `lanes`. They draw the layouts from
+//! `scene` and are protocol-independent. `film` merges many frames into an animation. A document has no ids, scripts or
+//! references, so any number of them can share a page.
 
 pub mod board;
 mod card;
@@ -11,6 +11,7 @@ mod chain;
 mod client;
 pub mod cluster;
 mod details;
+pub mod failure;
 mod film;
 mod labels;
 pub mod lanes;
@@ -28,6 +29,7 @@ mod svg;
 mod tally;
 mod text_fit;
 mod theme;
+mod timers;
 pub mod traffic;
 mod violation;
 mod vote_rows;
@@ -70,11 +72,14 @@ pub enum Panel {
     /// The votes or blocks that the nodes hold. Falls back to the logs if the protocol has no board.
     #[strum(serialize = "board", serialize = "votes", serialize = "blocks")]
     Board,
+    /// The timer of each node, as a bar.
+    Timers,
 }
 
 /// The panels from top to bottom, with their default heights in pixels.
-const PANELS: [(Panel, f64); 5] = [
+const PANELS: [(Panel, f64); 6] = [
     (Panel::Cluster, 340.0),
+    (Panel::Timers, 110.0),
     (Panel::Round, 340.0),
     (Panel::Board, 180.0),
     (Panel::Logs, 150.0),
@@ -127,7 +132,9 @@ impl Panel {
     /// # Errors
     /// Returns `Error::Option` if the name is unknown.
     pub fn named(name: &str) -> Result<Self, Error> {
-        name.parse().map_err(|_| Error::Option(unknown("panel", name, ["cluster", "logs", "lanes", "round", "board"])))
+        name.parse().map_err(|_| {
+            Error::Option(unknown("panel", name, ["cluster", "logs", "lanes", "round", "board", "timers"]))
+        })
     }
 }
 
@@ -230,6 +237,7 @@ impl FrameData<'_> {
                 lanes::draw(view, self.lanes, &frame, options.window.is_none().then_some(time))
             }
             Panel::Round => round::draw(view, self.chart, size, 0.0, time, options.pace),
+            Panel::Timers => timers::draw(view, size, time, self.outlook.details),
             Panel::Board => board::within(view, size),
         }
     }

@@ -45,7 +45,7 @@ pub static OTHERS: [BuiltInScenario; 36] = [
         1_000,
         &[
             "One follower is about to stop receiving messages, but it can still send. Does it disrupt the leader?",
-            "Select the arrow between two nodes: which direction is cut?",
+            "In the cluster view, select the red link: which direction is cut?",
         ],
         include_str!("../../../../tests/scenarios/one-way-cut.toml"),
     ),
@@ -66,7 +66,7 @@ pub static OTHERS: [BuiltInScenario; 36] = [
         "Members come and go|membership change|reconfiguration|add node|remove node",
         1_500,
         &[
-            "Two learners are about to replace two voters. While “joint” is shown above the ring, decisions need both an old and a new majority.",
+            "Two learners are about to replace two voters. During the change, decisions need both an old and a new majority.",
             "Select the leader and request your own change under “Change members in one step”.",
         ],
         include_str!("../../../../tests/scenarios/members.toml"),
@@ -165,7 +165,7 @@ pub static OTHERS: [BuiltInScenario; 36] = [
         "Unknown outcome",
         "Nobody can tell whether it happened|client timeout|indeterminate",
         1_000,
-        &["Watch the two operations on the right: only one is in the log, but both are “unknown”."],
+        &["Follow the two writes: only one reaches the log, but both outcomes are “unknown”."],
         include_str!("../../../../tests/scenarios/unknown-outcome.toml"),
     ),
     shown(
@@ -315,8 +315,8 @@ pub static OTHERS: [BuiltInScenario; 36] = [
         "Hybrid: a liar leads, and the cluster goes over to PBFT|byzantine|threat",
         1_500,
         &[
-            "The leader is about to start lying. Watch the bars under the nodes: what raises the threat level?",
-            "Jump to the first ⇄ on the timeline. What do the vote grids show before and after it?",
+            "The leader is about to start lying. What raises the threat level?",
+            "Jump to the first ⇄ on the timeline. How many rounds of votes does a request need before and after it?",
         ],
         include_str!("../../../../tests/scenarios/hybrid-under-attack.toml"),
     ),
@@ -326,7 +326,7 @@ pub static OTHERS: [BuiltInScenario; 36] = [
         "Hybrid: a liar is convicted and never leads again|evidence|byzantine",
         2_000,
         &[
-            "Jump to the first ⇄ and continue until n1 has a § beside its mask. What was proven, and who knows?",
+            "Jump to the first ⇄ and continue until n1 is convicted. What was proven, and who knows?",
             "Jump to ↩. Whose turn would it have been to lead, and who leads?",
         ],
         include_str!("../../../../tests/scenarios/hybrid-convicted.toml"),

@@ -77,8 +77,17 @@ pub struct Participants {
     pub clients: Vec<ClientId>,
     /// The number of lines in a node's label.
     pub lines: usize,
-    /// Whether a violation is reported above the nodes.
-    pub has_banner: bool,
+    /// The report above the nodes.
+    pub banner: Option<Banner>,
+}
+
+/// The kind of report above the nodes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Banner {
+    /// A violated property, with its details if they fit.
+    Violation,
+    /// A stale read and the write that it missed, on a time axis.
+    StaleRead,
 }
 
 /// One side of a partition.
@@ -154,8 +163,13 @@ impl Layout {
         let Space { size, reserved: (head, foot), font_size: letters } = space;
         let floor = size.height - foot - MARGIN;
         let half = letters * if size.width < NARROW { 1.3 } else { 1.55 };
-        let banner = cast.has_banner.then(|| {
-            let height = letters * if size.height < letters * 27.0 { 1.9 } else { 4.0 };
+        let banner = cast.banner.map(|banner| {
+            let lines = match banner {
+                Banner::Violation if size.height < letters * 27.0 => 1.9,
+                Banner::Violation => 4.0,
+                Banner::StaleRead => 5.8,
+            };
+            let height = letters * lines;
             Bounds::new(Point::new(MARGIN, head + MARGIN), size.width - 2.0 * MARGIN, height)
         });
         let head = banner.map_or(head, |banner| banner.to.y - 2.0);
@@ -287,7 +301,7 @@ pub(super) mod tests {
         let groups = vec![(1..=count).map(NodeId).collect()];
         Layout::new(
             size.into(),
-            &Participants { groups, clients: vec![ClientId(1), ClientId(2)], lines: 1, has_banner: false },
+            &Participants { groups, clients: vec![ClientId(1), ClientId(2)], lines: 1, banner: None },
         )
     }
 

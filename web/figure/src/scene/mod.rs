@@ -20,5 +20,6 @@ pub mod ring;
 pub mod route;
 pub mod ruler;
 pub mod sides;
+pub mod stale_read;
 pub mod steps;
 pub mod table;

@@ -75,6 +75,25 @@ impl Occupancy {
         self.free_positions(at, size, within).next()
     }
 
+    /// Like [`near`](Self::near), but slower: it searches all of `within`, and so finds the gaps of a crowded picture.
+    #[must_use]
+    pub fn nearest(&self, at: Point, (width, height): (f64, f64), within: Bounds) -> Option<Bounds> {
+        const STEPS: u8 = 32;
+        let along =
+            |step: u8| within.from.towards(within.to.moved(-width, -height), f64::from(step) / f64::from(STEPS));
+        let mut best: Option<Bounds> = None;
+        for row in 0..=STEPS {
+            for column in 0..=STEPS {
+                let bounds = Bounds::new(Point::new(along(column).x, along(row).y), width, height);
+                let is_closer = best.is_none_or(|best| bounds.center().distance(at) < best.center().distance(at));
+                if is_closer && self.is_free(bounds, within) {
+                    best = Some(bounds);
+                }
+            }
+        }
+        best
+    }
+
     /// The free positions for a box of the given size, from `at` outwards.
     pub fn free_positions(&self, at: Point, size: (f64, f64), within: Bounds) -> impl Iterator<Item = Bounds> {
         let (width, height) = size;

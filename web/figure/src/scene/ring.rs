@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 
 use litemap::LiteMap;
 
+use quorumscope_core::protocols::hybrid;
 use quorumscope_core::record::{AnyHard, Endpoint, Role};
 use quorumscope_core::types::{NodeId, Term};
 use quorumscope_lab::check::property::{AGREEMENT, STATE_MACHINE_SAFETY};
@@ -158,12 +159,30 @@ fn term_of(node: &NodeView) -> Option<Term> {
     if matches!(node.liveness, Liveness::Up | Liveness::Paused) {
         return Some(node.status.term);
     }
-    match node.durable_hard.as_ref()? {
-        AnyHard::Raft(hard) => Some(hard.current_term),
-        AnyHard::Pbft(hard) => Some(hard.view),
-        // An acceptor's label shows its promise, and the others store no current view.
-        AnyHard::Paxos(_) | AnyHard::HotStuff(_) | AnyHard::Hybrid(_) => None,
-    }
+    Some(match node.durable_hard.as_ref()? {
+        AnyHard::Raft(hard) => hard.current_term,
+        AnyHard::Pbft(hard) => hard.view.in_instance(hard.epoch.number),
+        AnyHard::Paxos(hard) => hard.promised.round,
+        // A replica resumes in the view after its highest certificate.
+        AnyHard::HotStuff(hard) => {
+            let certified = hard.high.as_ref().map(|certificate| certificate.view);
+            let abandoned = hard.entered_by.as_ref().map(|certificate| certificate.view);
+            certified.max(abandoned).unwrap_or_default().next().in_instance(hard.epoch.number)
+        }
+        AnyHard::Hybrid(hard) => hybrid_term(hard),
+    })
+}
+
+/// The stored term of the latest of an era's three instances: the two-round protocol, the opening and PBFT.
+fn hybrid_term(hard: &hybrid::HardState) -> Term {
+    let (phase, term) = if hard.begun {
+        (2, hard.bft.as_ref().map(|bft| bft.view))
+    } else if hard.opening.is_some() || hard.opened.is_some() {
+        (1, hard.opening.as_ref().map(|opening| opening.view))
+    } else {
+        (0, hard.rounds.as_ref().map(|rounds| rounds.term))
+    };
+    term.unwrap_or_default().in_instance(hard.era.saturating_mul(3).saturating_add(phase))
 }
 
 /// Finds a conflict between the committed entries of honest nodes. This scans all logs, so it only runs after a
@@ -348,6 +367,34 @@ mod tests {
         }
         let labels = nodes(&view, &layout(Size::default(), 2)).into_iter().map(|shape| shape.term_label);
         assert_eq!(Vec::from_iter(labels), [Some("term 2".into()), None]);
+    }
+
+    #[test]
+    fn crashed_node_keeps_its_term_in_every_protocol() {
+        for name in [
+            "leader-lost",
+            "paxos-duelling-proposers",
+            "pbft-members",
+            "hotstuff-members",
+            "hotstuff-silent-leader",
+            "hybrid-members",
+        ] {
+            let script = crate::Script::read(name, &crate::Overrides::default()).expect(name);
+            let end = script.end;
+            let mut figure = crate::Figure::new(script).expect(name);
+            while !figure.prepare(end) {}
+            let mut compared = 0;
+            for at in (1..=10).map(|tenth| Time(end.0 * tenth / 10)) {
+                for (id, node) in &figure.view(at).nodes {
+                    if node.liveness == Liveness::Up && node.durable_hard.is_some() && node.writing.is_empty() {
+                        let crashed = NodeView { liveness: Liveness::Crashed, ..node.clone() };
+                        assert_eq!(term_of(&crashed), Some(node.status.term), "{name}: {id} at {at:?}");
+                        compared += 1;
+                    }
+                }
+            }
+            assert!(compared > 10, "{name}");
+        }
     }
 
     #[test]

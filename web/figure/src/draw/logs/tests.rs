@@ -42,7 +42,7 @@ fn short_logs_fill_stage_with_prominent_terms() {
     assert_eq!(classed(&shapes, "entry-term").into_iter().filter(is_large).count(), classed(&shapes, "entry").len());
 }
 
-/// The page's caption says that three of five disks hold the entry.
+/// The page's caption says that three of five nodes have stored the entry.
 #[test]
 fn entry_in_memory_differs_from_entry_on_disk() {
     let shapes = still(&mut played("log-replication/1", 441), 441);

@@ -1,0 +1,74 @@
+//! Draws a failure: a callout with the reason, and an arrow from each rejecting node back to the sender.
+
+use quorumscope_core::record::Endpoint;
+use quorumscope_core::types::{LogIndex, NodeId};
+use quorumscope_lab::view::{Failure, View};
+
+use super::cell::{Block, plate};
+use super::cluster::Layers;
+use super::text_fit::label;
+use crate::scene::geometry::Point;
+use crate::scene::glyph;
+use crate::scene::layout::Layout;
+use crate::scene::occupancy::Occupancy;
+use crate::scene::route::route;
+use crate::shape::colour::{BACKGROUND, FOREGROUND, WARN};
+use crate::shape::{Bounds, Shape, fill, font, stroke};
+
+/// Says who did what: `n2, n3 voted no`.
+#[must_use]
+pub fn title(failure: &Failure) -> String {
+    format!("{} {}", Vec::from_iter(failure.nodes.iter().map(ToString::to_string)).join(", "), failure.predicate)
+}
+
+/// Draws the failures of `view`, and reserves their callouts in `floor`. The arrows avoid `labels`.
+pub(super) fn draw(view: &View, layout: &Layout, labels: &[Bounds], floor: &mut Occupancy) -> Layers {
+    let mut arrows = Vec::new();
+    let mut callouts = Vec::new();
+    for failure in &view.failures {
+        let mut anchor = None;
+        for node in &failure.nodes {
+            let lane = failure.sender.and_then(|sender| route(layout, labels, Endpoint::Node(*node), sender));
+            anchor = lane.map(|lane| lane.at(0.5)).or(layout.goal(*node));
+            let Some(lane) = lane else { continue };
+            let tip = glyph::tip(lane.bend.moved(-lane.to.x, -lane.to.y), Point::default());
+            arrows.push(Shape::path(lane.path_until(0.97), stroke(WARN, 2.0).dashed(5.0, 5.0)));
+            arrows.push(Shape::glyph(&tip, lane.to, 1.6, fill(WARN)));
+            arrows.push(Shape::circle(lane.at(0.1), 8.0, fill(WARN)));
+            arrows.push(Shape::path(glyph::cross(lane.at(0.1), 3.2), stroke(BACKGROUND, 2.0)));
+        }
+        callouts.extend(anchor.and_then(|anchor| callout(failure, anchor, layout, floor)));
+    }
+    let above = if callouts.is_empty() { callouts } else { vec![Shape::group(callouts).key("failures")] };
+    Layers { below: arrows, above }
+}
+
+/// Returns `None` if even a small callout would cover a node or a label.
+fn callout(failure: &Failure, anchor: Point, layout: &Layout, floor: &mut Occupancy) -> Option<Shape> {
+    let title = title(failure);
+    for scale in [1.1, 0.85] {
+        let size = layout.space.font_size * scale;
+        let title_font = font(WARN, size).bold();
+        let reason_font = font(FOREGROUND, size);
+        let extent = (title_font.width(&title).max(reason_font.width(&failure.reason)) + size, size * 2.9);
+        let Some(bounds) = floor.nearest(anchor, extent, layout.area) else { continue };
+        floor.boxes.push(bounds);
+        let shapes = vec![
+            Shape::rect(bounds.from, extent, size * 0.5, fill(BACKGROUND).stroke(WARN, 2.0)),
+            label(bounds.center().moved(0.0, -size * 0.6), title, title_font),
+            label(bounds.center().moved(0.0, size * 0.6), &failure.reason, reason_font),
+        ];
+        return Some(Shape::group(shapes).test("failure"));
+    }
+    None
+}
+
+/// The index of the entry in the log of `node` that is the reason for a failure.
+pub(super) fn decisive_entry(view: &View, node: NodeId) -> Option<LogIndex> {
+    view.failures.iter().find(|failure| failure.nodes.contains(&node))?.entry
+}
+
+/// Draws the frame around the cell of a decisive entry.
+pub(super) fn highlight((corner, (width, height)): Block) -> Shape {
+    plate((corner.moved(-2.5, -2.5), (width + 5.0, height + 5.0)), stroke(WARN, 3.0)).test("decisive-entry")
+}

@@ -1,0 +1,83 @@
+//! Draws each node's timer as a bar. All bars have one scale, so that their timeouts can be compared.
+
+use quorumscope_lab::trace::view_model;
+use quorumscope_lab::view::View;
+
+use super::cluster::Details;
+use super::text_fit::{MARGIN, label, small};
+use crate::scene::geometry::{FixedDecimal, Point};
+use crate::scene::layout::Size;
+use crate::scene::motion::{Micros, timer_left};
+use crate::shape::colour::{FOREGROUND, LINE, SOFT};
+use crate::shape::{Layer, Motion, Shape, stroke};
+
+/// The duration of a bar of full width. It doubles as needed, so that a new random timeout rarely changes the scale.
+const MIN_SCALE: Micros = 300_000.0;
+/// The widths of the texts before and after a bar, in pixels.
+const NAME_WIDTH: f64 = 30.0;
+const LABEL_WIDTH: f64 = 146.0;
+
+/// Draws a row for each node. The grey bar is the whole timeout, and its coloured part is the time left.
+pub(super) fn draw(view: &View, size: Size, time: Micros, details: Details) -> Vec<Shape> {
+    let mut scale = MIN_SCALE;
+    while view.nodes.values().any(|node| timer_left(node, time).is_some_and(|(_, whole)| whole > scale)) {
+        scale *= 2.0;
+    }
+    let width = size.width - MARGIN - NAME_WIDTH - LABEL_WIDTH;
+    let pitch = (size.height - MARGIN) / view.nodes.len().max(1) as f64;
+    let thickness = (pitch * 0.45).min(10.0);
+    let mut shapes = Vec::new();
+    for (row, (id, node)) in view.nodes.iter().enumerate() {
+        let start = Point::new(MARGIN + NAME_WIDTH, MARGIN / 2.0 + pitch * (row as f64 + 0.5));
+        shapes.push(label(start.moved(-NAME_WIDTH, 0.0), id.to_string(), small(FOREGROUND).bold()));
+        let Some((timer, (left, whole))) = node.status.timer.zip(timer_left(node, time)) else { continue };
+        let end = start.moved(width * whole / scale, 0.0);
+        let length = end.x - start.x;
+        let paint = stroke(details.colour(view, Some(node.status.term)), thickness).dashed(length, width * 2.0);
+        let bar = Shape::group(vec![Shape::line(start, end, paint)]);
+        let text = format!("{} ms {}", FixedDecimal(whole / 1_000.0, 0), view_model::timer_label(timer.kind));
+        shapes.push(Shape::line(start, end, stroke(LINE, thickness)).on(Layer::Background));
+        shapes.push(bar.moving(Motion::DashOffset(length - width * left / scale)));
+        shapes.push(label(end.moved(10.0, 0.0), text, small(SOFT)));
+    }
+    shapes
+}
+
+#[cfg(test)]
+mod tests {
+    use quorumscope_core::types::Time;
+
+    use super::*;
+    use crate::shape::{Geometry, faults};
+    use crate::{Figure, Overrides, Script};
+
+    /// The distance in pixels between the ends of the shortest and the longest of five bars.
+    fn spread(longest_ms: u32, width: f64) -> f64 {
+        let source = format!("nodes = 5\nseed = 5\nprotocol-config.election_timeout = ['150ms', '{longest_ms}ms']");
+        let mut figure = Figure::new(Script::read(&source, &Overrides::default()).expect("a script")).expect("a run");
+        while !figure.prepare(Time(130_000)) {}
+        let size = Size { width, height: 110.0 };
+        let shapes = draw(figure.view(Time(130_000)), size, 130_000.0, Details::default());
+        assert_eq!(faults(&shapes, size, &[]), [""; 0]);
+        let mut ends = Vec::new();
+        for shape in &shapes {
+            if let Geometry::Text(at, text, _) = &shape.geometry
+                && text.ends_with("election timeout")
+            {
+                ends.push(at.x);
+            }
+        }
+        assert_eq!(ends.len(), 5);
+        ends.sort_by(f64::total_cmp);
+        ends[4] - ends[0]
+    }
+
+    #[test]
+    fn random_timeouts_pull_the_bars_apart() {
+        for width in [280.0, 720.0] {
+            let spreads = [150, 160, 200, 300].map(|longest_ms| spread(longest_ms, width));
+            assert!(spreads[0] < 0.01 && spreads.is_sorted_by(|a, b| a < b), "{spreads:?}");
+            assert!(spread(9_000, width) > 0.0);
+        }
+    }
+}

@@ -1,0 +1,179 @@
+//! Finds the failures that the picture explains.
+//!
+//! A rejection takes its reason from the event of the node that rejected. At the end of a challenge's turn, an election
+//! or a request that nobody has rejected can also have failed, for lack of a quorum.
+
+use quorumscope_core::event::{Event, VoteRejection};
+use quorumscope_core::protocol::Outcome;
+use quorumscope_core::protocols::hybrid::rounds;
+use quorumscope_core::protocols::{hotstuff, paxos, pbft, raft};
+use quorumscope_core::quorum::ByzantineQuorum;
+use quorumscope_core::record::{Body, Detail, Endpoint, Record, Role};
+use quorumscope_core::types::{NodeId, Time};
+use quorumscope_lab::trace::timeline::Timeline;
+use quorumscope_lab::trace::view_model;
+use quorumscope_lab::view::{Failure, Liveness, MessageView, OperationView, View};
+
+use crate::scene::{ring, sides};
+use crate::words::failures as words;
+
+/// More callouts would hide the cluster.
+const MAX_FAILURES: usize = 2;
+/// The maximum number of records to search.
+const SEARCHED: u64 = 4_096;
+/// How long a rejection stays outside a challenge, in microseconds: about one election timeout.
+const LIFETIME_US: u64 = 150_000;
+
+/// The latest rejections among the nodes. `view` is the view at `position`.
+pub(super) fn recent(timeline: &Timeline, position: u64, view: &View) -> Vec<Failure> {
+    rejections(Time(view.at.0.saturating_sub(LIFETIME_US)), timeline, position, view)
+}
+
+/// The rejections among the nodes after `start`.
+pub(super) fn rejections(start: Time, timeline: &Timeline, position: u64, view: &View) -> Vec<Failure> {
+    let mut failures = Vec::new();
+    for record in records_after(start, timeline, position) {
+        add(&mut failures, record.node, rejection(record, view));
+    }
+    failures
+}
+
+/// The failures of the turn that began at `start` and has ended at `position`. `weakened` means that quorums are one
+/// vote too small.
+pub(super) fn of_turn(start: Time, timeline: &Timeline, position: u64, view: &View, weakened: bool) -> Vec<Failure> {
+    let mut failures = rejections(start, timeline, position, view);
+    if !failures.is_empty() {
+        return failures;
+    }
+    for record in records_after(start, timeline, position) {
+        add(&mut failures, record.node, redirection(record).or_else(|| stalled_election(record, view, weakened)));
+    }
+    for operation in view.clients.values().filter_map(|client| client.operations.last()) {
+        if operation.invoked_at >= start && operation.completion.is_none() {
+            add(&mut failures, Some(operation.to), stalled_request(operation, view, weakened));
+        }
+    }
+    failures
+}
+
+/// The records after `start` and before `position`, newest first.
+fn records_after(start: Time, timeline: &Timeline, position: u64) -> impl Iterator<Item = &Record> {
+    let first = timeline.position_at(start).max(position.saturating_sub(SEARCHED));
+    (first..position).rev().filter_map(|at| timeline.record(at))
+}
+
+/// Adds the failure of `node`, unless it already has one. Nodes with the same reason share a failure.
+fn add(failures: &mut Vec<Failure>, node: Option<NodeId>, failure: Option<Failure>) {
+    let Some((node, failure)) = node.zip(failure) else { return };
+    if failures.iter().any(|known| known.nodes.contains(&node)) {
+        return;
+    }
+    if let Some(known) = failures.iter_mut().find(|known| Failure { nodes: Vec::new(), ..(*known).clone() } == failure)
+    {
+        known.nodes.insert(known.nodes.partition_point(|other| *other < node), node);
+    } else if failures.len() < MAX_FAILURES {
+        failures.push(Failure { nodes: vec![node], ..failure });
+    }
+}
+
+fn failure(predicate: &str, reason: &str) -> Failure {
+    Failure { predicate: predicate.into(), reason: reason.into(), ..Failure::default() }
+}
+
+/// The rejection of a candidate or a proposal that `record` reports.
+fn rejection(record: &Record, view: &View) -> Option<Failure> {
+    let Body::Noted(event) = &record.body else { return None };
+    match event {
+        Event::Raft(event) => rejected_vote(event, record.node?, view),
+        Event::Paxos(event) => {
+            let paxos::Event::Rejected(ballot, promised) = event else { return None };
+            let [predicate, reason] = words::ballot(*ballot, *promised);
+            let sender = (record.node != Some(ballot.node)).then_some(Endpoint::Node(ballot.node));
+            Some(Failure { sender, ..failure(&predicate, &reason) })
+        }
+        Event::Pbft(event) | Event::Opening(event) => {
+            if let pbft::Event::NewViewRefused { reason, .. } = event {
+                return Some(failure(words::REJECTED_VIEW, words::new_view(*reason)));
+            }
+            let pbft::Event::PrePrepareRefused { reason, .. } = event else { return None };
+            Some(failure(words::REJECTED_PROPOSAL, words::pre_prepare(reason)))
+        }
+        Event::HotStuff(event) => {
+            let hotstuff::Event::VoteRefused { reason, .. } = event else { return None };
+            Some(failure(words::REJECTED_PROPOSAL, words::block(reason)))
+        }
+        Event::Rounds(event) => {
+            let rounds::Event::LinkRefused { reason, .. } = event else { return None };
+            Some(failure(words::REJECTED_PROPOSAL, words::link(reason)))
+        }
+        Event::Hybrid(_) | Event::Evidence(_) | Event::Epoch(_) => None,
+    }
+}
+
+/// A Raft vote that `voter` denied, unless the candidate has since won, found a leader or started another election.
+fn rejected_vote(event: &raft::Event, voter: NodeId, view: &View) -> Option<Failure> {
+    let raft::Event::VoteDecided { term, candidate, own_last: (index, last_term), refusal: Some(reason), .. } = *event
+    else {
+        return None;
+    };
+    let node = view.nodes.get(&candidate)?;
+    let is_over = node.status.role == Role::Leader || node.status.leader.is_some() || node.liveness != Liveness::Up;
+    if is_over || (node.status.term > term && node.status.role == Role::Candidate) {
+        return None;
+    }
+    let last_entry = view.nodes.get(&voter)?.entry(index).filter(|entry| entry.term == last_term);
+    let text = words::vote(reason, candidate, &words::entry(index, last_term, last_entry.map(|entry| &**entry)));
+    let entry = (reason == VoteRejection::LogBehind && last_entry.is_some()).then_some(index);
+    Some(Failure { sender: Some(Endpoint::Node(candidate)), entry, ..failure(words::VOTED_NO, &text) })
+}
+
+/// A request at a node that does not lead. Outside a challenge this is routine, because clients retry.
+fn redirection(record: &Record) -> Option<Failure> {
+    let Body::Answered { client, outcome: Outcome::NotLeader { .. }, .. } = record.body else { return None };
+    Some(Failure { sender: Some(Endpoint::Client(client)), ..failure(words::REJECTED_REQUEST, words::NOT_LEADER) })
+}
+
+/// An election or view change that `record` belongs to, if no message in flight can complete it.
+fn stalled_election(record: &Record, view: &View, weakened: bool) -> Option<Failure> {
+    let id = record.node?;
+    let status = &view.nodes.get(&id)?.status;
+    if !matches!(record.body, Body::Status(_)) || has_traffic(view, id) {
+        return None;
+    }
+    let votes = if let Some(Detail::Pbft(replica)) = status.detail.as_deref() {
+        replica.view_changes.len()
+    } else if status.role == Role::Candidate {
+        status.votes.iter().filter(|(_, is_granted)| *is_granted).count()
+    } else {
+        return None;
+    };
+    let voters = view.members().voters;
+    // A view change can also have its quorum, and wait for a primary that is down.
+    let is_short = !view.is_bft() || votes < ByzantineQuorum::of(&voters, weakened).needed() as usize;
+    (votes > 0 && is_short).then(|| failure(words::NO_QUORUM, &words::votes(votes, voters.len())))
+}
+
+fn stalled_request(operation: &OperationView, view: &View, weakened: bool) -> Option<Failure> {
+    if view.nodes.get(&operation.to)?.liveness != Liveness::Up {
+        return Some(failure(words::NO_RESPONSE, words::NOT_RUNNING));
+    }
+    let groups = ring::groups(view);
+    let side = sides::verdict(view, groups.iter().find(|side| side.contains(&operation.to))?, weakened);
+    if !side.has_quorum {
+        return Some(failure(words::NO_RESPONSE, words::TOO_FEW_NODES));
+    }
+    if let Some(leader) = view.leader().filter(|leader| ring::is_cut(view, operation.to, *leader)) {
+        return Some(failure(words::NO_RESPONSE, &words::unreachable(leader)));
+    }
+    let is_stuck = view.is_bft() && operation.replies.is_empty() && !has_traffic(view, operation.to);
+    is_stuck.then(|| failure(words::NO_RESPONSE, &words::uncommitted(&view_model::request_status(operation).request)))
+}
+
+/// Whether a message other than a heartbeat is in flight to or from `node`, or waits for a disk.
+fn has_traffic(view: &View, node: NodeId) -> bool {
+    let concerns = |message: &MessageView| {
+        [message.from, message.to].contains(&Endpoint::Node(node))
+            && !view_model::message(&message.content).letter.is_empty()
+    };
+    view.messages.values().any(concerns) || view.nodes.values().any(|node| !node.waiting.is_empty())
+}

@@ -1,0 +1,187 @@
+//! Checks that the picture explains failures and stale reads, and that texts mention only what it draws.
+
+use quorumscope_figure::draw::cluster::{ClusterPicture, Details, Highlights};
+use quorumscope_figure::draw::logs;
+use quorumscope_figure::shape::{Geometry, Shape, faults};
+use quorumscope_figure::{Figure, Overrides, Panel, Script, challenges, glossary, lessons};
+use quorumscope_lab::view::View;
+
+use super::challenge::ChallengeAction;
+use super::tests::Page;
+use super::{Action, hint};
+use crate::scene::layout::{Layout, Size};
+use crate::scene::motion;
+use crate::source::Capabilities;
+use crate::words::{failures, hints::Device};
+use crate::{scenarios, sweep};
+
+fn challenge(id: &str, moves: &str) -> Page {
+    let mut page = Page::open();
+    page.run(Action::Challenge(ChallengeAction::Open(challenges::by_id(id).expect(id), moves.into())));
+    assert!(page.model.notice.is_none(), "{id}/{moves}");
+    page
+}
+
+/// Draws the cluster, and checks that nothing covers a label.
+fn picture(view: &View, details: Details) -> Vec<Shape> {
+    let layout = Layout::new(Size::default().into(), &details.cast(view));
+    let shapes = ClusterPicture::new(view, layout, details, false).nodes(&Highlights::default());
+    assert_eq!(faults(&shapes, Size::default(), &[]), [""; 0]);
+    shapes
+}
+
+/// All texts and test ids in `shapes`, one per line.
+fn contents(shapes: &[Shape]) -> String {
+    let mut all = String::new();
+    for shape in shapes {
+        if let Geometry::Text(_, text, _) = &shape.geometry {
+            all.extend([text, "\n"]);
+        }
+        if let Some(id) = shape.hooks.as_ref().and_then(|hooks| hooks.test.as_deref()) {
+            all.extend([id, "\n"]);
+        }
+        all += &contents(shape.children());
+    }
+    all
+}
+
+fn prepared(name: &str) -> Figure {
+    let mut figure = Figure::new(Script::read(name, &Overrides::default()).expect(name)).expect(name);
+    while !figure.prepare(figure.script().end) {}
+    figure
+}
+
+fn mentions(text: &str, nouns: &[&str]) -> bool {
+    let text = glossary::plain(text).to_lowercase();
+    text.split(|letter: char| !letter.is_alphabetic()).any(|word| nouns.contains(&word.trim_end_matches('s')))
+}
+
+#[test]
+fn failed_move_names_its_reason() {
+    for (id, moves, reason) in [
+        ("elect-n5", "timeout.n5/timeout.n5/timeout.n5", "n2, n3 voted no: n5 lacks x=1."),
+        ("elect-n5", "partition.n2.n3/timeout.n5", "n5 got no quorum: only 2 of 5 votes."),
+        ("figure-8", "restart.n5/timeout.n5", "voted no: already voted for n1."),
+        ("two-down", "write.n3", "n3 rejected the request: it is not the leader."),
+        ("two-down", "write.n1", "n1 cannot respond: it reaches no quorum."),
+        ("two-down", "crash.n1.n2/write.n1", "n1 cannot respond: it is not running."),
+        ("split-vote", "timeout.n2", "n2 won a new term"),
+        ("paxos-duel", "wait/n3/wait", "rejected 1.n1: already promised 2.n3."),
+        ("correct-quorum", "ann.n2", "n2 cannot respond: too few votes for seat=Ann."),
+        ("view-change", "cut.n4/ann.n4", "n4 got no quorum: only 1 of 4 votes."),
+    ] {
+        let outcome = challenge(id, moves).model.turn_outcome().unwrap_or_default();
+        assert!(outcome.contains(reason), "{id}/{moves}: {outcome}");
+    }
+}
+
+#[test]
+fn every_wrong_attempt_leaves_an_explanation() {
+    for built in challenges::all() {
+        for moves in &built.wrong {
+            let link = challenges::link::make(&built, moves);
+            let Page { model, .. } = challenge(built.id().expect("an id"), link.split_once('/').expect("moves").1);
+            assert!(model.turn_outcome().is_some(), "{link}");
+            let drawn = contents(&picture(&model.cursor.view, built.show.details));
+            assert!(model.cursor.view.failures.iter().all(|failure| drawn.contains(&failure.reason)), "{link}");
+            assert!(!drawn.contains("Stale read"), "{link}");
+        }
+    }
+}
+
+#[test]
+fn missing_entry_is_highlighted_until_the_next_move() {
+    for (moves, count) in [("timeout.n5", 2), ("timeout.n5/partition.n4", 0), ("timeout.n2", 0)] {
+        let view = challenge("elect-n5", moves).model.cursor.view;
+        let tails = picture(&view, Details { entries: true, ..Details::default() });
+        for shapes in [tails, logs::draw(&view, Size::default(), None, None)] {
+            assert_eq!(contents(&shapes).matches("decisive-entry").count(), count, "{moves}");
+        }
+    }
+}
+
+#[test]
+fn rejections_are_explained_outside_challenges() {
+    for (id, number, reason) in [
+        ("log-replication", 4, "n1, n5 voted no: n4 lacks x=3."),
+        ("paxos-single-decree", 2, "rejected 1.n1: already promised 2.n3."),
+    ] {
+        let lesson = lessons::by_id(id).expect(id);
+        let slide = &lesson.slides[number - 1];
+        let mut page = Page::open();
+        page.run(Action::Open { scenario: slide.scenario.clone().into(), at: Some(slide.until.0 as f64) });
+        let text = failures::sentences(&page.model.cursor.view.failures);
+        assert!(text.ends_with(reason), "{id}: {text}");
+    }
+}
+
+#[test]
+fn stale_read_shows_two_intervals() {
+    let view = challenge("stale-read", "partition.n1/timeout.n2/write.n2/read.n1").model.cursor.view;
+    let drawn = contents(&picture(&view, Details::default()));
+    for text in ["violation-banner", "linearizability is violated", "Ann wrote x=new", "then Bob read x=old"] {
+        assert!(drawn.contains(text), "{text}: {drawn}");
+    }
+    assert_eq!(drawn.matches("interval").count(), 2);
+    for (name, title) in [
+        ("stale-read/1", Some("this read mode allows it")),
+        ("stale-read/2", None),
+        ("stale-read/3", Some("linearizability is violated")),
+    ] {
+        let mut figure = prepared(name);
+        let Script { end, details, .. } = *figure.script();
+        let drawn = contents(&picture(figure.view(end), details));
+        assert_eq!(drawn.lines().find_map(|line| line.strip_prefix("Stale read: ")), title, "{name}");
+    }
+}
+
+/// A hint or a suggestion stands below the cluster, the lanes or the round, so it cannot refer to their shapes.
+#[test]
+fn hints_name_no_shape_of_a_single_view() {
+    let check = |text: &str| {
+        assert!(!mentions(text, &["dot", "arc", "ring", "bar", "arrow", "mask", "grid", "dashed"]), "{text}");
+        assert!(!text.contains("on the right") && !text.contains("on the left"), "{text}");
+    };
+    for suggestion in scenarios::all().flat_map(|built| built.tries) {
+        check(suggestion);
+    }
+    for id in scenarios::all().map(|built| built.id).step_by(sweep::stride()).chain(["paxos-duelling-proposers"]) {
+        let mut page = Page::open();
+        page.run(Action::Open { scenario: scenarios::by_id(id).expect(id).toml.into(), at: None });
+        let cursor = &mut page.model.cursor;
+        for mark in &cursor.marks.clone().marks {
+            cursor.go_to(cursor.after_event(mark.position), 0.0);
+            for playing in [false, true] {
+                check(&hint::next(&cursor.view, playing, Capabilities::SIMULATION, Device::Keyboard));
+            }
+        }
+    }
+}
+
+#[test]
+fn lesson_pages_mention_only_what_they_draw() {
+    for lesson in lessons::all() {
+        for (number, (page, slide)) in (1..).zip(lesson.file.pages.iter().zip(&lesson.slides)) {
+            let name = format!("{}/{number}", lesson.id().expect("an id"));
+            let mut figure = prepared(&name);
+            let show = &slide.show;
+            let has_cluster = show.picture == Panel::Cluster && show.small != lessons::Panels::Table;
+            let has_table = show.below == Some(Panel::Logs) && show.small != lessons::Panels::Picture;
+            let has_cut = !figure.view(slide.until).cut.is_empty();
+            for (at, text) in slide.captions.iter().chain([&(slide.start, page.text.text.clone())]) {
+                let view = figure.view(*at);
+                let shortest = motion::timers(view, at.0 as f64).map(|(_, left)| left).reduce(f64::min);
+                for (nouns, is_drawn) in [
+                    (&["arc", "timer"][..], has_cluster && show.details.timers && shortest.is_some()),
+                    (&["crown"], show.details.roles && view.leader().is_some()),
+                    (&["row", "dashed"], has_table),
+                    (&["log"], show.below == Some(Panel::Logs) || show.details.entries),
+                    (&["link", "hear", "partition", "partitioned"], has_cut),
+                ] {
+                    assert!(is_drawn || !mentions(text, nouns), "{name} draws none of {nouns:?}: {text}");
+                }
+                assert!(!text.contains("about to expire") || shortest.is_some_and(|left| left < 0.25), "{name}");
+            }
+        }
+    }
+}
