@@ -109,7 +109,7 @@ fn banner_names_no_entry_that_the_picture_hides() {
 #[test]
 fn stale_read_has_no_check_mark() {
     let shown = texts(&prepared("stale-read/3", ms(1_520)).frame(ms(1_520), &FrameOptions::default()));
-    assert!(shown.contains(&"old".into()) && !shown.contains(&"✓ old".into()), "{shown:?}");
+    assert!(shown.contains(&"✕ stale: old".into()) && !shown.contains(&"✓ old".into()), "{shown:?}");
 }
 
 #[test]

@@ -43,7 +43,14 @@ impl App {
             };
         };
         let details = self.viewport().details(show);
-        Details { entries: details.entries || self.has_logs_at_nodes(), ..details }
+        // A low phone cannot show a large ring, its clients and a challenge's moves at once.
+        let is_crowded =
+            self.viewport().is_phone() && !self.model.has_two && self.model.cursor.view.nodes.len() > ROOMY_SEATS;
+        Details {
+            clients: details.clients && !is_crowded,
+            entries: details.entries || self.has_logs_at_nodes(),
+            ..details
+        }
     }
 
     /// Renders a run's cluster picture or its sequence diagram (lanes).

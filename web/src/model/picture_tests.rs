@@ -175,7 +175,7 @@ fn lesson_pages_mention_only_what_they_draw() {
                     (&["arc", "timer"][..], has_cluster && show.details.timers && shortest.is_some()),
                     (&["crown"], show.details.roles && view.leader().is_some()),
                     (&["row", "dashed"], has_table),
-                    (&["log"], show.below == Some(Panel::Logs) || show.details.entries),
+                    (&["log"], has_table || show.details.entries),
                     (&["link", "hear", "partition", "partitioned"], has_cut),
                 ] {
                     assert!(is_drawn || !mentions(text, nouns), "{name} draws none of {nouns:?}: {text}");

@@ -85,17 +85,11 @@ impl Viewport {
     }
 
     /// Returns the optional elements of a lesson's cluster picture. In a small viewport with a panel below, the clients
-    /// and the legend are hidden. If the table of logs does not fit, each node shows the end of its log.
+    /// and the legend are hidden.
     #[must_use]
     pub fn details(self, show: &PageDisplay) -> Details {
         let is_roomy = self.is_roomy() || self.panels(show) != Panels::Both;
-        let lacks_table = show.below == Some(Panel::Logs) && self.panels(show) == Panels::Picture;
-        Details {
-            entries: show.details.entries || lacks_table,
-            clients: show.details.clients && is_roomy,
-            legend: show.details.legend && is_roomy,
-            ..show.details
-        }
+        Details { clients: show.details.clients && is_roomy, legend: show.details.legend && is_roomy, ..show.details }
     }
 
     /// Returns the size of the drawing of a lesson's logs or board below its picture. The drawing is scaled to the

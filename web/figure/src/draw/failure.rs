@@ -12,7 +12,7 @@ use crate::scene::glyph;
 use crate::scene::layout::Layout;
 use crate::scene::occupancy::Occupancy;
 use crate::scene::route::route;
-use crate::shape::colour::{BACKGROUND, FOREGROUND, WARN};
+use crate::shape::colour::{BACKGROUND, BAD, FOREGROUND};
 use crate::shape::{Bounds, Shape, fill, font, stroke};
 
 /// Says who did what: `n2, n3 voted no`.
@@ -32,9 +32,9 @@ pub(super) fn draw(view: &View, layout: &Layout, labels: &[Bounds], floor: &mut 
             anchor = lane.map(|lane| lane.at(0.5)).or(layout.goal(*node));
             let Some(lane) = lane else { continue };
             let tip = glyph::tip(lane.bend.moved(-lane.to.x, -lane.to.y), Point::default());
-            arrows.push(Shape::path(lane.path_until(0.97), stroke(WARN, 2.0).dashed(5.0, 5.0)));
-            arrows.push(Shape::glyph(&tip, lane.to, 1.6, fill(WARN)));
-            arrows.push(Shape::circle(lane.at(0.1), 8.0, fill(WARN)));
+            arrows.push(Shape::path(lane.path_until(0.97), stroke(BAD, 2.0).dashed(5.0, 5.0)));
+            arrows.push(Shape::glyph(&tip, lane.to, 1.6, fill(BAD)));
+            arrows.push(Shape::circle(lane.at(0.1), 8.0, fill(BAD)));
             arrows.push(Shape::path(glyph::cross(lane.at(0.1), 3.2), stroke(BACKGROUND, 2.0)));
         }
         callouts.extend(anchor.and_then(|anchor| callout(failure, anchor, layout, floor)));
@@ -48,13 +48,13 @@ fn callout(failure: &Failure, anchor: Point, layout: &Layout, floor: &mut Occupa
     let title = title(failure);
     for scale in [1.1, 0.85] {
         let size = layout.space.font_size * scale;
-        let title_font = font(WARN, size).bold();
+        let title_font = font(BAD, size).bold();
         let reason_font = font(FOREGROUND, size);
         let extent = (title_font.width(&title).max(reason_font.width(&failure.reason)) + size, size * 2.9);
         let Some(bounds) = floor.nearest(anchor, extent, layout.area) else { continue };
         floor.boxes.push(bounds);
         let shapes = vec![
-            Shape::rect(bounds.from, extent, size * 0.5, fill(BACKGROUND).stroke(WARN, 2.0)),
+            Shape::rect(bounds.from, extent, size * 0.5, fill(BACKGROUND).stroke(BAD, 2.0)),
             label(bounds.center().moved(0.0, -size * 0.6), title, title_font),
             label(bounds.center().moved(0.0, size * 0.6), &failure.reason, reason_font),
         ];
@@ -70,5 +70,5 @@ pub(super) fn decisive_entry(view: &View, node: NodeId) -> Option<LogIndex> {
 
 /// Draws the frame around the cell of a decisive entry.
 pub(super) fn highlight((corner, (width, height)): Block) -> Shape {
-    plate((corner.moved(-2.5, -2.5), (width + 5.0, height + 5.0)), stroke(WARN, 3.0)).test("decisive-entry")
+    plate((corner.moved(-2.5, -2.5), (width + 5.0, height + 5.0)), stroke(BAD, 3.0)).test("decisive-entry")
 }

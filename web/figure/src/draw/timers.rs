@@ -17,7 +17,7 @@ const MIN_SCALE: Micros = 300_000.0;
 const NAME_WIDTH: f64 = 30.0;
 const LABEL_WIDTH: f64 = 146.0;
 
-/// Draws a row for each node. The grey bar is the whole timeout, and its coloured part is the time left.
+/// Draws a row for each node. The grey bar is the whole timeout, and its filled part is the time left.
 pub(super) fn draw(view: &View, size: Size, time: Micros, details: Details) -> Vec<Shape> {
     let mut scale = MIN_SCALE;
     while view.nodes.values().any(|node| timer_left(node, time).is_some_and(|(_, whole)| whole > scale)) {

@@ -12,6 +12,7 @@ use quorumscope_core::protocols::hybrid;
 use quorumscope_core::record::{AnyHard, Endpoint, Role};
 use quorumscope_core::types::{NodeId, Term};
 use quorumscope_lab::check::property::{AGREEMENT, STATE_MACHINE_SAFETY};
+use quorumscope_lab::protocols::ProtocolName;
 use quorumscope_lab::trace::members::MemberStatus;
 use quorumscope_lab::trace::view_model::{self, Conflict, Glyph, MessageKind, RingStyle, RoleDisplay, ThreatDisplay};
 use quorumscope_lab::view::{Content, Liveness, NodeView, View, Violation};
@@ -127,7 +128,7 @@ pub enum VoteDot {
 pub fn nodes(view: &View, layout: &Layout) -> Vec<NodeShape> {
     let (members, conflict) = (view.members(), find_conflict(view));
     let shapes = view.nodes.iter().filter_map(|(id, node)| {
-        let known_term = term_of(node);
+        let known_term = term_of(node).or_else(|| initial_term(view, node));
         let term = known_term.unwrap_or_default();
         Some(NodeShape {
             id: *id,
@@ -171,6 +172,12 @@ fn term_of(node: &NodeView) -> Option<Term> {
         }
         AnyHard::Hybrid(hard) => hybrid_term(hard),
     })
+}
+
+/// The term of a node that has run but never stored one. After a gap, the record of that write may be missing.
+fn initial_term(view: &View, node: &NodeView) -> Option<Term> {
+    let first = if view.protocol_name() == ProtocolName::HotStuff { Term(1) } else { Term(0) };
+    (node.incarnation.0 > 0 && view.gaps == 0).then_some(first)
 }
 
 /// The stored term of the latest of an era's three instances: the two-round protocol, the opening and PBFT.
@@ -394,6 +401,19 @@ mod tests {
                 }
             }
             assert!(compared > 10, "{name}");
+        }
+    }
+
+    #[test]
+    fn node_that_crashes_before_its_first_write_keeps_its_term() {
+        for name in ProtocolName::ALL.map(ProtocolName::name) {
+            let source = format!("protocol = '{name}'\nnodes = 4\nstep = [{{ at = '1ms', crash = 'n4' }}]");
+            let script = crate::Script::read(&source, &crate::Overrides::default()).expect(name);
+            let mut figure = crate::Figure::new(script).expect(name);
+            while !figure.prepare(Time(2_000)) {}
+            let shapes = nodes(figure.view(Time(2_000)), &layout(Size::default(), 4));
+            assert_eq!(shapes[3].liveness, Liveness::Crashed);
+            assert_eq!(shapes[3].term_label, shapes[2].term_label, "{name}");
         }
     }
 
