@@ -51,7 +51,14 @@ impl App {
             };
         };
         let details = self.viewport().details(show);
-        Details { entries: details.entries || self.has_logs_at_nodes(), ..details }
+        // A low phone cannot show a large ring, its clients and a challenge's moves at once.
+        let is_crowded =
+            self.viewport().is_phone() && !self.model.has_two && self.model.cursor.view.nodes.len() > ROOMY_SEATS;
+        Details {
+            clients: details.clients && !is_crowded,
+            entries: details.entries || self.has_logs_at_nodes(),
+            ..details
+        }
     }
 
     /// Renders a run's cluster picture or its sequence diagram (lanes).
@@ -65,6 +72,7 @@ impl App {
         if self.model.is_projector() && cursor.view.nodes.len() > ROOMY_SEATS {
             space.font_size = CROWDED_FONT_SIZE;
         }
+        let details = Details { stale_reads: run.offers.past && scenario.parsed().is_some(), ..details };
         // A challenge has the layout of a lesson, but its nodes can be selected.
         let details = Details { controls: details.controls || self.model.challenges.game().is_some(), ..details };
         html! {

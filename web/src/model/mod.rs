@@ -24,6 +24,7 @@ pub mod cursor;
 pub mod debugger;
 pub mod editor;
 mod edits;
+mod failures;
 pub mod hint;
 pub mod insight;
 pub mod lesson;
@@ -34,6 +35,8 @@ pub mod live;
 mod moment_tests;
 pub mod pair;
 mod panel;
+#[cfg(test)]
+mod picture_tests;
 mod playing;
 mod queries;
 mod responses;
@@ -263,6 +266,7 @@ impl Model {
         effects.extend(self.after_action());
         effects.extend(self.reveal());
         effects.extend(self.announce_result());
+        self.explain_turn();
         if let Some(search) = &mut self.search {
             search.follow(&self.cursor.timeline);
         }

@@ -8,9 +8,11 @@ use std::collections::BTreeSet;
 
 use litemap::LiteMap;
 
+use quorumscope_core::protocols::hybrid;
 use quorumscope_core::record::{AnyHard, Endpoint, Role};
 use quorumscope_core::types::{NodeId, Term};
 use quorumscope_lab::check::property::{AGREEMENT, STATE_MACHINE_SAFETY};
+use quorumscope_lab::protocols::ProtocolName;
 use quorumscope_lab::trace::members::MemberStatus;
 use quorumscope_lab::trace::view_model::{self, Conflict, Glyph, MessageKind, RingStyle, RoleDisplay, ThreatDisplay};
 use quorumscope_lab::view::{Content, Liveness, NodeView, View, Violation};
@@ -127,7 +129,7 @@ pub enum VoteDot {
 pub fn nodes(view: &View, layout: &Layout) -> Vec<NodeShape> {
     let (members, conflict) = (view.members(), find_conflict(view));
     let shapes = view.nodes.iter().filter_map(|(id, node)| {
-        let known_term = term_of(node);
+        let known_term = term_of(node).or_else(|| initial_term(view, node));
         let term = known_term.unwrap_or_default();
         Some(NodeShape {
             id: *id,
@@ -160,12 +162,36 @@ fn term_of(node: &NodeView) -> Option<Term> {
     if matches!(node.liveness, Liveness::Up | Liveness::Paused) {
         return Some(node.status.term);
     }
-    match node.durable_hard.as_ref()? {
-        AnyHard::Raft(hard) => Some(hard.current_term),
-        AnyHard::Pbft(hard) => Some(hard.view),
-        // An acceptor's label shows its promise, and the others store no current view.
-        AnyHard::Paxos(_) | AnyHard::HotStuff(_) | AnyHard::Hybrid(_) => None,
-    }
+    Some(match node.durable_hard.as_ref()? {
+        AnyHard::Raft(hard) => hard.current_term,
+        AnyHard::Pbft(hard) => hard.view.in_instance(hard.epoch.number),
+        AnyHard::Paxos(hard) => hard.promised.round,
+        // A replica resumes in the view after its highest certificate.
+        AnyHard::HotStuff(hard) => {
+            let certified = hard.high.as_ref().map(|certificate| certificate.view);
+            let abandoned = hard.entered_by.as_ref().map(|certificate| certificate.view);
+            certified.max(abandoned).unwrap_or_default().next().in_instance(hard.epoch.number)
+        }
+        AnyHard::Hybrid(hard) => hybrid_term(hard),
+    })
+}
+
+/// The term of a node that has run but never stored one. After a gap, the record of that write may be missing.
+fn initial_term(view: &View, node: &NodeView) -> Option<Term> {
+    let first = if view.protocol_name() == ProtocolName::HotStuff { Term(1) } else { Term(0) };
+    (node.incarnation.0 > 0 && view.gaps == 0).then_some(first)
+}
+
+/// The stored term of the latest of an era's three instances: the two-round protocol, the opening and PBFT.
+fn hybrid_term(hard: &hybrid::HardState) -> Term {
+    let (phase, term) = if hard.begun {
+        (2, hard.bft.as_ref().map(|bft| bft.view))
+    } else if hard.opening.is_some() || hard.opened.is_some() {
+        (1, hard.opening.as_ref().map(|opening| opening.view))
+    } else {
+        (0, hard.rounds.as_ref().map(|rounds| rounds.term))
+    };
+    term.unwrap_or_default().in_instance(hard.era.saturating_mul(3).saturating_add(phase))
 }
 
 /// Finds a conflict between the committed entries of honest nodes. This scans all logs, so it only runs after a
@@ -350,6 +376,47 @@ mod tests {
         }
         let labels = nodes(&view, &layout(Size::default(), 2)).into_iter().map(|shape| shape.term_label);
         assert_eq!(Vec::from_iter(labels), [Some("term 2".into()), None]);
+    }
+
+    #[test]
+    fn crashed_node_keeps_its_term_in_every_protocol() {
+        for name in [
+            "leader-lost",
+            "paxos-duelling-proposers",
+            "pbft-members",
+            "hotstuff-members",
+            "hotstuff-silent-leader",
+            "hybrid-members",
+        ] {
+            let script = crate::Script::read(name, &crate::Overrides::default()).expect(name);
+            let end = script.end;
+            let mut figure = crate::Figure::new(script).expect(name);
+            while !figure.prepare(end) {}
+            let mut compared = 0;
+            for at in (1..=10).map(|tenth| Time(end.0 * tenth / 10)) {
+                for (id, node) in &figure.view(at).nodes {
+                    if node.liveness == Liveness::Up && node.durable_hard.is_some() && node.writing.is_empty() {
+                        let crashed = NodeView { liveness: Liveness::Crashed, ..node.clone() };
+                        assert_eq!(term_of(&crashed), Some(node.status.term), "{name}: {id} at {at:?}");
+                        compared += 1;
+                    }
+                }
+            }
+            assert!(compared > 10, "{name}");
+        }
+    }
+
+    #[test]
+    fn node_that_crashes_before_its_first_write_keeps_its_term() {
+        for name in ProtocolName::ALL.map(ProtocolName::name) {
+            let source = format!("protocol = '{name}'\nnodes = 4\nstep = [{{ at = '1ms', crash = 'n4' }}]");
+            let script = crate::Script::read(&source, &crate::Overrides::default()).expect(name);
+            let mut figure = crate::Figure::new(script).expect(name);
+            while !figure.prepare(Time(2_000)) {}
+            let shapes = nodes(figure.view(Time(2_000)), &layout(Size::default(), 4));
+            assert_eq!(shapes[3].liveness, Liveness::Crashed);
+            assert_eq!(shapes[3].term_label, shapes[2].term_label, "{name}");
+        }
     }
 
     #[test]
