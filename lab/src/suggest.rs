@@ -2,6 +2,12 @@
 
 use core::cmp::Reverse;
 
+/// A name that resembles no other, so that its error lists all valid names.
+pub(crate) const QUERY: &str = "?";
+
+/// The most keys that an error lists without being asked.
+const MAX_LISTED_KEYS: usize = 8;
+
 /// Returns the known name closest to the misspelled `word`, or `None` if none is close enough.
 #[must_use]
 pub fn nearest<'a>(word: &str, known: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
@@ -30,6 +36,21 @@ pub fn unknown<'a>(what: &str, word: &str, known: impl IntoIterator<Item = &'a s
             format!("unknown {what} \"{word}\"; known: {}", known.join(", "))
         }
     }
+}
+
+/// Like [`unknown`], but names the nearest key instead of a long list.
+pub(crate) fn unknown_key(word: &str, known: Vec<&str>) -> String {
+    if word == QUERY || known.len() <= MAX_LISTED_KEYS || nearest(word, known.clone()).is_some() {
+        return unknown("key", word, known);
+    }
+    let name = known.into_iter().min_by_key(|name| strsim::damerau_levenshtein(word, name)).unwrap_or_default();
+    format!("unknown key \"{word}\"; the nearest is \"{name}\", and the key \"{QUERY}\" lists all")
+}
+
+/// The names that [`unknown`] has listed in `message` in response to [`QUERY`].
+pub(crate) fn listed(message: &str) -> Option<Vec<&str>> {
+    let (_, list) = message.split_once(format!("\"{QUERY}\"; known: ").as_str())?;
+    Some(list.split(" (").next()?.split(", ").collect())
 }
 
 #[cfg(test)]

@@ -20,7 +20,6 @@ const TOOLS = {
   partition: "partition",
   rules: "open-rules",
   scenarios: "scenario",
-  search: "search",
   share: "share",
 };
 
@@ -30,6 +29,7 @@ const SECTIONS = {
   customRun: "own-run",
   diskFaults: "disk-faults",
   membership: "change-members",
+  nodeTable: "all-nodes",
   reads: "read-modes",
   state: "state",
 };
@@ -331,6 +331,8 @@ export class Laboratory {
   async seek(seconds) {
     const TOLERANCE_SECONDS = 0.01;
     await expect(async () => {
+      // The timeline leaves out the idle end of a run. A synthetic click keeps the focus where it is.
+      if ((await this.state()).end < seconds) await this.page.getByTestId("zoom-all").dispatchEvent("click");
       let { end } = await this.state();
       while (end < seconds) {
         // A step beyond the end requests more of the run.

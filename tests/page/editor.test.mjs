@@ -54,6 +54,16 @@ test("invalid text keeps the run, and loses neither its own edit nor a slider's"
   await expect.poll(() => editorText(page)).toMatch(/drop = 0\.01/);
 });
 
+test("the editor completes tables, keys and values", async ({ lab, page }) => {
+  await lab.openTool("editor");
+  await page.locator(".cm-content").press("ControlOrMeta+End");
+  for (const [typed, name] of [["\n[[st", "step"], ["]]\nlose", "lose-disk"], [' = "any', "any-follower"]]) {
+    await page.keyboard.insertText(typed);
+    await page.getByRole("option", { name, exact: true }).click();
+  }
+  await untilText(page, '[[step]]\nlose-disk = "any-follower"');
+});
+
 test("steps move and disappear by pointer and by keyboard, and undo restores them", async ({ lab, page }) => {
   await lab.openTool("editor");
   const original = await editorText(page);
@@ -122,10 +132,10 @@ onScreens([PHONE], () => {
 onScreens([light(DESKTOP)], () => {
   test("a click on a filtered event moves the cursor, and the node table follows", async ({ lab, page }) => {
     await lab.openTool("debugger");
-    const rows = page.getByTestId("event-list").getByRole("button");
+    await lab.openTool("nodeTable");
+    const rows = page.getByTestId("event-list").getByRole("option");
     await page.getByTestId("event-messages").check();
     await page.getByTestId("event-list").getByText("→").first().waitFor();
-    await expect(rows).toHaveCount(50);
     await page.getByTestId("event-filter").fill("became leader");
     await settle(page);
     const second = rows.nth(1);

@@ -1,6 +1,6 @@
-// Tests the page's explanations of commits, leader changes and terms, and its search.
+// Tests the page's explanations of commits, leader changes and terms.
 
-import { DESKTOP, PHONE, expect, light, onScreens, test } from "../browser/fixtures.mjs";
+import { DESKTOP, expect, light, onScreens, test } from "../browser/fixtures.mjs";
 
 test("a commit highlights its replicas and explains the entry", async ({ lab, page }) => {
   await lab.openAt("leader-lost", 0.43);
@@ -78,32 +78,4 @@ test("the glossary opens by keyboard, hover and click", async ({ lab, page }) =>
 
   await lab.hint.locator(".word").first().click();
   await expect(tip).toBeVisible();
-});
-
-onScreens([DESKTOP, PHONE], () => {
-  test("search finds and navigates messages", async ({ lab, page }) => {
-    const field = page.getByTestId("search-field");
-    const result = page.getByTestId("search-found");
-    await lab.openAt("leader-lost", 1.2);
-    if (lab.isPhone) await lab.openTool("search");
-    else await lab.press("/");
-    await field.fill("vote request");
-    await expect(result).toHaveText(/\d found$/);
-    await expect(page.getByTestId("hit")).not.toHaveCount(0);
-    await lab.click("hit-before");
-    await expect(result).toHaveText(/ of \d+$/);
-    const hit = await lab.until(({ seconds }) => seconds < 1.2);
-    if (!lab.isPhone) {
-      await expect(lab.selection.locator(".title")).toHaveText(/^RequestVote/);
-      const before = await result.textContent();
-      await lab.press("Shift+N");
-      await expect(result).not.toHaveText(before);
-      expect((await lab.state()).seconds).toBeLessThanOrEqual(hit.seconds);
-    }
-    await lab.checkScreen("hit");
-    await field.fill("n1 nothing of the kind");
-    await expect(result).toHaveText("nothing found");
-    await lab.click("search-close");
-    await expect(field).toHaveCount(0);
-  });
 });

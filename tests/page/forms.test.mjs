@@ -143,12 +143,12 @@ test("a render keeps a partly typed seed", async ({ lab, page }) => {
   await expect(seed).toHaveValue("4712");
 });
 
-test("search buttons use the current query", async ({ lab, page }) => {
+test("Enter in the search uses the current query", async ({ lab, page }) => {
   await openScenario(lab, "cut-off-leader");
-  await lab.openTool("search");
-  await page.getByTestId("search-field").waitFor();
-  await withoutRender(page, ["fill", "search-field", "became leader"], ["click", "hit-before"]);
-  await page.getByTestId("search-found").getByText(/\d of \d/).waitFor();
+  await lab.openTool("debugger");
+  await page.getByTestId("event-filter").waitFor();
+  await withoutRender(page, ["fill", "event-filter", "became leader"], ["press", "event-filter", "Enter"]);
+  await expect(page.getByTestId("event-list").getByRole("option", { selected: true })).toContainText("became leader");
 });
 
 test("a checkbox counts clicks between renders", async ({ lab, page }) => {

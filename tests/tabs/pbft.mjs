@@ -32,7 +32,7 @@ async function behave(phone, name) {
 async function replay(page, kind) {
   await page.$eval("[data-testid=event-filter]", (field, value) => Object.assign(field, { value }).dispatchEvent(new InputEvent("input", { bubbles: true })), `n4 ${kind}`);
   const pick = (rows, kind) => !rows.findLast((row) => row.textContent.includes(`n4 → n3: ${kind} `)).click();
-  await until(`the tab's ${kind} in the list`, () => page.$$eval("[data-testid=event-list] button", pick, kind));
+  await until(`the tab's ${kind} in the list`, () => page.$$eval("[data-testid=event-list] li", pick, kind));
   await untilText(page, "[data-testid=event-list] .selected", new RegExp(kind));
   await page.waitForSelector(".ring .message.selected");
 }

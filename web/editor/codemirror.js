@@ -1,6 +1,7 @@
 // CodeMirror, set up for scenario files. `build.mjs` bundles this file, and `static/laboratory/editor.js` loads it.
-// The page parses the text and supplies the errors. The colours are in `static/laboratory/editor.css`.
+// The page parses the text and supplies errors and completions. The colours are in `static/laboratory/editor.css`.
 
+import { autocompletion, insertCompletionText } from "@codemirror/autocomplete";
 import { history, historyKeymap, standardKeymap, toggleComment } from "@codemirror/commands";
 import { StreamLanguage, syntaxHighlighting } from "@codemirror/language";
 import { toml } from "@codemirror/legacy-modes/mode/toml";
@@ -45,8 +46,28 @@ function difference(old, text) {
   return { from, to: old.length - tail, insert: text.slice(from, text.length - tail) };
 }
 
+/** Replaces the word at the caret, including its quotes, with a TOML token. */
+const insertToken = (token) => (view, _completion, from, to) => {
+  const { state } = view;
+  const isQuoted = state.sliceDoc(Math.max(from - 1, 0), from) === '"';
+  const [rest] = (isQuoted ? /^[\w.-]*"?/ : /^[\w-]*/).exec(state.sliceDoc(to, state.doc.lineAt(to).to));
+  view.dispatch(insertCompletionText(state, token, from - Number(isQuoted), to + rest.length));
+};
+
+/** A completion source for the tokens that `complete(before, after)` finds for the word at the caret. */
+const completionSource = (complete) => async (context) => {
+  const { state, pos, explicit } = context;
+  const word = context.matchBefore(/"[\w.-]*|[\w-]*/);
+  if (!word.text && !explicit) return null;
+  const tokens = await complete(state.sliceDoc(0, word.from), state.sliceDoc(pos));
+  // After a finished token, Enter must start a new line.
+  if (tokens.includes(word.text) && !explicit) return null;
+  const options = tokens.map((token) => ({ label: token.replaceAll('"', ""), apply: insertToken(token) }));
+  return { from: word.from + Number(word.text.startsWith('"')), options };
+};
+
 /** Creates the editor in `parent`. With a `caret`, it takes the focus at that offset. */
-export function createField(parent, { label, text, caret, onType }) {
+export function createField(parent, { label, text, caret, onType, complete }) {
   const reportTyping = EditorView.updateListener.of(({ transactions, state }) => {
     if (transactions.some((each) => each.docChanged && !each.annotation(fromPage))) onType(state.doc.toString());
   });
@@ -57,6 +78,7 @@ export function createField(parent, { label, text, caret, onType }) {
     extensions: [
       lineNumbers(),
       history(),
+      autocompletion({ override: [completionSource(complete)], icons: false }),
       keymap.of([...standardKeymap, ...historyKeymap, { key: "Mod-/", run: toggleComment }]),
       StreamLanguage.define(toml),
       syntaxHighlighting(classHighlighter),

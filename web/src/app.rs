@@ -273,7 +273,7 @@ impl Component for App {
                             </div>
                         }
                         if has_two || !shown.has_picture() { { self.table_of(model, &self.on) } }
-                        if !shown.has_picture() { { self.live_status() }{ self.search() }{ self.notice() } }
+                        if !shown.has_picture() { { self.live_status() }{ self.notice() } }
                     }
                     { self.rules_strip() }
                 </main>
@@ -410,8 +410,8 @@ impl App {
     fn timeline(&self) -> Html {
         let (model, live) = (&self.model, !self.model.offers.past);
         html! {
-            <TimelineBar second={self.second_lane()} marks={model.cursor.marks.clone()} hits={model.search.as_ref().map(|search| search.hits.clone())}
-                protocol={model.cursor.view.protocol_name()} time={model.cursor.time} position={model.cursor.position} shown={model.shown()}
+            <TimelineBar second={self.second_lane()} marks={model.cursor.marks.clone()} hits={model.debugger.hits()}
+                protocol={model.cursor.view.protocol_name()} time={model.cursor.time} position={model.cursor.position} shown={model.shown()} zoomable=true
                 width={self.strip_width} playing={model.playing} following={(live && !model.disconnected).then_some(model.following)} speed={model.speed}
                 strip={self.strip.clone()} on={self.on.clone()} />
         }
@@ -423,6 +423,7 @@ impl App {
         let props = inspector::Props {
             view,
             lines,
+            shows_lines: self.model.debugger.list.is_none(),
             insight: insight.clone(),
             selection: *selection,
             offers: self.model.offered(),

@@ -186,19 +186,6 @@ pub fn scroll_into_view(selector: &str) {
     }
 }
 
-/// Scrolls a list, and nothing around it, to centre the item that matches `selector` if that is out of view. The list
-/// must be the item's parent and positioned. Returns whether there is such an item.
-pub fn scroll_list_to(selector: &str) -> bool {
-    let Some(item) = find(selector).and_then(|item| item.dyn_into::<HtmlElement>().ok()) else { return false };
-    if let Some(list) = item.parent_element() {
-        let (top, spare) = (item.offset_top(), list.client_height() - item.offset_height());
-        if !(0..=spare).contains(&(top - list.scroll_top())) {
-            list.set_scroll_top(top - spare / 2);
-        }
-    }
-    true
-}
-
 /// Focuses the first element that matches `selector`.
 pub fn focus(selector: &str) {
     focus::give(find(selector));

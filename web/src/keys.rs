@@ -9,12 +9,13 @@ use quorumscope_core::types::NodeId;
 use quorumscope_lab::view::Liveness;
 
 use crate::model::challenge::ChallengeAction;
+use crate::model::debugger::DebugAction;
 use crate::model::editor::EditAction;
 use crate::model::lesson::{LessonAction, LessonState, Phase};
 use crate::model::selection::{Selection, Sheet, Tool, Views};
 use crate::model::speed::Speed;
+use crate::model::zoom::{Gesture, ZoomAction};
 use crate::model::{Action, Model, Notice};
-use crate::parts::search;
 use crate::words::notice as words;
 
 /// The commands of an open challenge. In the list of challenges they must not reach the run behind it.
@@ -27,6 +28,8 @@ pub enum Command {
     Do(Action),
     /// Opens the sheet, if any, and focuses the element that matches this selector.
     Focus(&'static str, Option<Sheet>),
+    /// Opens the event list, and focuses its search field.
+    Search,
     /// Adds the symbol legend to the help dialog.
     Help,
     /// Opens the list of rules.
@@ -90,7 +93,8 @@ fn resolve(name: &str, value: &str, model: &Model) -> Option<Command> {
         "blank" => Action::Blank(true),
         "lecture" => Action::Lecture(!model.lecture),
         "inspector" => sheet(Sheet::Inspector, model),
-        "next" | "previous" if model.search.is_some() => Action::Hit { forward: name == "next" },
+        "next" if model.debugger.list.is_some() => Action::Debug(DebugAction::Move(1)),
+        "previous" if model.debugger.list.is_some() => Action::Debug(DebugAction::Move(-1)),
         "next" | "previous" => sheet(Sheet::Lesson, model),
         "play" => Action::TogglePlay,
         "next-mark" => Action::NextMark,
@@ -105,13 +109,10 @@ fn resolve(name: &str, value: &str, model: &Model) -> Option<Command> {
         "rules" => return Some(Command::Rules),
         "help" => return Some(Command::Help),
         "confirm" if matches!(model.tool, Tool::Partition(_)) => Action::Split,
-        "search" if model.search.is_some() => return Some(Command::Focus(search::FIELD, None)),
-        "search" => Action::Search(Some(String::new())),
+        "search" => return Some(Command::Search),
         "propose" => return Some(Command::Focus("#propose-key", Some(Sheet::Inspector))),
         "views" => Action::Views(model.shown_views().next(model.board_kind().is_some(), model.has_both())),
         "phases" => Action::Views(model.shown_views().other_axis()),
-        "more-time" => Action::Span(2.0),
-        "less-time" => Action::Span(0.5),
         "undo" if model.can_undo() => Action::Undo,
         "redo" if model.can_redo() => Action::Redo,
         "copy-link" => return Some(Command::Link { lecture: false }),
@@ -137,9 +138,25 @@ fn resolve(name: &str, value: &str, model: &Model) -> Option<Command> {
                 Tool::Select => Action::Select(Some(Selection::Node(node))),
             }
         }
-        _ => return None,
+        _ => Action::Zoom(zoom(name, value)?),
     };
     Some(Command::Do(action))
+}
+
+/// Resolves the commands that zoom or pan.
+fn zoom(name: &str, value: &str) -> Option<ZoomAction> {
+    Some(match name {
+        "more-time" => ZoomAction::Lanes(Gesture::OUT),
+        "less-time" => ZoomAction::Lanes(Gesture::IN),
+        "lanes-gesture" => ZoomAction::Lanes(Gesture::parse(value)?),
+        "zoom-out" => ZoomAction::Timeline(Gesture::OUT),
+        "zoom-in" => ZoomAction::Timeline(Gesture::IN),
+        "pan-earlier" => ZoomAction::Timeline(Gesture::EARLIER),
+        "pan-later" => ZoomAction::Timeline(Gesture::LATER),
+        "timeline-gesture" => ZoomAction::Timeline(Gesture::parse(value)?),
+        "zoom-fit" => ZoomAction::Fit,
+        _ => return None,
+    })
 }
 
 /// Whether the source supports a command.
@@ -184,14 +201,12 @@ fn view(digit: &str, model: &Model) -> Option<Views> {
     }
 }
 
-/// Closes or clears the innermost open sheet, tool, search, notice or selection.
+/// Closes or clears the innermost open sheet, tool, notice or selection.
 fn escape(model: &Model) -> Action {
     if model.sheet.is_some() {
         Action::Sheet(None)
     } else if model.tool != Tool::Select {
         Action::Tool(Tool::Select)
-    } else if model.search.is_some() {
-        Action::Search(None)
     } else if model.notice.is_some() {
         Action::Notice(None)
     } else if model.selection.is_some() || !model.lecture {

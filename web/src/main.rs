@@ -35,5 +35,12 @@ pub fn start(worker: Option<web_sys::Worker>) {
     }
 }
 
+/// Returns the editor's completions between two texts, one per line. `laboratory/editor.js` calls it.
+#[wasm_bindgen::prelude::wasm_bindgen]
+#[must_use]
+pub fn completions(before: &str, after: &str) -> String {
+    quorumscope_lab::scenario::completions(before, after).join("\n")
+}
+
 #[cfg(test)]
 use quorumscope_base::testing::sweep;

@@ -15,7 +15,7 @@ type Files = fn(&str) -> bool;
 const BUDGETS: [(&str, u64, Files); 10] = [
     ("the page", 1_260_000, opens_the_page),
     ("trace files", 243_000, |name| name.contains(crate::page::TRACES)),
-    ("the scenario editor", 85_000, |name| name == crate::page::EDITOR),
+    ("the scenario editor", 95_000, |name| name == crate::page::EDITOR),
     ("the log analyzer", 775_000, shows_an_analysis),
     ("the map", 512_000, |name| name.starts_with("map")),
     ("a tab as a Raft node", 300_000, |name| opens_a_tab(name) && !name.contains("pbft")),

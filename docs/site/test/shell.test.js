@@ -108,7 +108,7 @@ test("laboratory, log viewer and map share playback controls and shortcuts", asy
   const bars = [];
   const check = async () => {
     await rests();
-    bars.push(await page.locator(".time shell-transport button").evaluateAll((all) => all.map((it) => [it.title, it.getBoundingClientRect().toJSON()])));
+    bars.push(await page.locator(".time shell-transport button").evaluateAll((all) => all.map((it) => [it.title, it.offsetWidth, it.offsetHeight])));
     const speed = Number(await page.getByTestId("speed").inputValue());
     await page.keyboard.press("+");
     await page.locator(`shell-transport[speed="${speed + 1}"]`).waitFor();
@@ -125,8 +125,9 @@ test("laboratory, log viewer and map share playback controls and shortcuts", asy
   await page.keyboard.press("Enter");
   await page.waitForURL("map.html");
   await check();
-  expect(bars[0].length).toBe(5);
-  expect(bars).toEqual([bars[0], bars[0], bars[0]]);
+  expect(bars[1].length).toBe(5);
+  // The laboratory has the jumps between marks in a menu.
+  expect(bars).toEqual([bars[1].slice(1, -1), bars[1], bars[1]]);
 });
 
 test("the map handles a key pressed during cluster startup", async ({ page }) => {

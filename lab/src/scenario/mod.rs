@@ -10,6 +10,7 @@ mod agreement;
 mod byzantine_tests;
 #[cfg(test)]
 mod clock_tests;
+mod complete;
 mod describe;
 mod document;
 mod error;
@@ -45,6 +46,7 @@ use quorumscope_core::rules::Switches;
 use quorumscope_core::small_sort;
 use quorumscope_core::types::{ClientId, LogIndex, NodeId, Time, TimeDelta};
 
+pub use complete::completions;
 pub use describe::StepSummary;
 pub use document::{
     Bound, CommitTarget, Comparison, Expect, ExpectedResponse, Fact, Groups, Links, MAX_CLIENTS, MAX_NODES,

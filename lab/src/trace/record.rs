@@ -131,11 +131,17 @@ pub(super) fn describe(
                 0 | 1 => out
                     .set_sentence("{client} asked {to} to {operation} (request {number}).")
                     .detail("{client}: {operation}"),
-                _ => out
-                    .set_sentence(
+                _ => {
+                    out.set_sentence(
                         "{client} retried and asked {to} to {operation} (request {number}, attempt {attempt}).",
-                    )
-                    .detail("{client} has no result yet and asks {to} to {operation}"),
+                    );
+                    // Even an idle client retries its session for as long as there is no leader.
+                    if operation == crate::view::OPEN_SESSION {
+                        out
+                    } else {
+                        out.detail("{client} has no result yet and asks {to} to {operation}")
+                    }
+                }
             }
         }
         Body::Told { client, number, verdict, result } => {

@@ -16,7 +16,6 @@ use crate::model::selection::Tool;
 use crate::parts::connect::Door;
 use crate::parts::icons::{Icon, glyph};
 use crate::parts::part::part;
-use crate::parts::search::SearchField;
 use crate::parts::stage::{HintProps, hint_line};
 use crate::parts::{activity, emits, live_status};
 use crate::words::{self, act, hints, inspect, share};
@@ -31,7 +30,7 @@ const RECHECK_MS: i32 = 1_500;
 const IN_USE: &str = ".notice:hover, .notice:focus-within";
 
 impl App {
-    /// The caption below the picture, with the note, the search field and the notice.
+    /// The caption below the picture, with the note and the notice.
     pub(super) fn caption(&self) -> Html {
         let model = &self.model;
         let choosing = matches!(model.tool, Tool::Partition(_)) && !model.shown_views().has_lanes();
@@ -58,7 +57,7 @@ impl App {
             offers: model.offered(),
             instead,
         };
-        html! { <div class="caption">{ self.note() }{ part(props, hint_line) }{ self.search() }{ self.notice() }</div> }
+        html! { <div class="caption">{ self.note() }{ part(props, hint_line) }{ self.notice() }</div> }
     }
 
     /// The speed of a live view, and the switch of its demo client.
@@ -96,13 +95,6 @@ impl App {
                 <button class="square small" data-testid="note-close" aria-label={inspect::CLOSE} onclick={close}>{ glyph(Icon::Close) }</button>
             </aside>
         }
-    }
-
-    /// The search field, while it is open.
-    pub(super) fn search(&self) -> Html {
-        let Some(search) = &self.model.search else { return Html::default() };
-        let found = (search.hit_number(self.model.selection), search.hits.len());
-        html! { <SearchField text={search.text.clone()} {found} on={self.on.clone()} /> }
     }
 
     /// The current notice.

@@ -70,7 +70,7 @@ impl App {
                         { self.note() }
                         if let Some(computing) = self.model.computing() { <p class="rules-of-pair">{ all_words::computing(&computing) }</p> }
                         else { <p class="rules-of-pair">{ words::ACTIONS }{ " " }<button class="moment" data-testid="changes" onclick={list}>{ changes }</button></p> }
-                        { self.search() }{ self.notice() }
+                        { self.notice() }
                     </div>
                 </div>
             </>

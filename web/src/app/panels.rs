@@ -10,7 +10,8 @@ use crate::model::Action;
 use crate::model::debugger::{DebugAction, EventList};
 use crate::model::editor::EditAction;
 use crate::model::selection::Selection;
-use crate::parts::debugger::{self, Events, NodesProps};
+use crate::parts::debugger::{self, NodesProps};
+use crate::parts::event_list::Events;
 use crate::parts::part::part;
 use crate::parts::step_lane::StepLane;
 use crate::parts::{editor, emits};
@@ -76,19 +77,17 @@ impl App {
         html! { <StepLane scenario={model.scenario.clone()} steps={model.steps.clone()} selected={model.editor.step} {ruler} on={self.on.clone()} /> }
     }
 
-    /// Renders the node table and the event list.
+    /// Renders the node table, the event list and the explanation of the selection.
     pub(super) fn debugger(&self, list: &EventList) -> Html {
         let model = &self.model;
-        let (node, record) = match model.selection {
-            Some(Selection::Node(node)) => (Some(node), None),
-            Some(Selection::Record(id) | Selection::Message(id, _)) => (None, Some(id)),
-            Some(Selection::Link(..) | Selection::Entry(..) | Selection::Client(_)) | None => (None, None),
-        };
+        let selected = model.selection.and_then(Selection::node);
         html! {
             <div class="debugger">
-                { part(NodesProps { view: model.cursor.view.clone(), selected: node, on: self.on.clone() }, debugger::nodes) }
-                <Events filter={model.debugger.filter.clone()} has_messages={model.debugger.has_messages} rows={list.rows.clone()} first={list.first}
-                    passed={list.passed} total={list.total()} is_truncated={list.is_truncated} selected={record} on={self.on.clone()} />
+                { part(NodesProps { view: model.cursor.view.clone(), selected, on: self.on.clone() }, debugger::nodes) }
+                <Events filter={model.debugger.filter.clone()} has_messages={model.debugger.has_messages} list={list.view.clone()} playing={model.playing} on={self.on.clone()} />
+                <div class="event-detail" data-testid="event-detail">
+                    if model.selection.is_some() { { self.inspector() } } else { <p class="quiet">{ words::debugger::SELECT }</p> }
+                </div>
             </div>
         }
     }

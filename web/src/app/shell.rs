@@ -10,6 +10,7 @@ use crate::js;
 use crate::keys::{self, Command};
 use crate::model::Action;
 use crate::model::cursor::instant;
+use crate::model::debugger::DebugAction;
 use crate::model::selection::Views;
 use crate::parts::part::part;
 use crate::parts::{bar, help};
@@ -85,6 +86,10 @@ impl App {
                     self.dispatch(context, Action::Sheet(sheet));
                 }
                 self.pending_focus = Some(selector);
+            }
+            Some(Command::Search) => {
+                self.dispatch(context, Action::Debug(DebugAction::Show(true)));
+                self.pending_focus = Some(crate::parts::event_list::SEARCH_FIELD);
             }
             Some(Command::Rules) => js::dialog::open(crate::parts::rules::LIST),
             Some(Command::Help) => self.help = js::shell::legend_container(),

@@ -7,7 +7,7 @@ use super::cursor::CursorPosition;
 use super::lesson::LessonAction;
 use super::selection::{Selection, Sheet, Tool, Views};
 use super::speed::Speed;
-use super::{Notice, breaking, challenge, debugger, editor, pair};
+use super::{Notice, breaking, challenge, debugger, editor, pair, zoom};
 use crate::document::Document;
 use crate::scene::motion::Micros;
 use crate::source::file::Trace;
@@ -46,17 +46,8 @@ pub enum Action {
     ToggleDemoClient,
     /// Set the speed.
     Speed(Speed),
-    /// Scale the timeline's visible duration by this factor.
-    Zoom(f64),
-    /// Scale the lanes' visible duration by this factor.
-    Span(f64),
-    /// Set the search text, or close the search.
-    Search(Option<String>),
-    /// Go to the next or previous search hit.
-    Hit {
-        /// Whether to go to the next one.
-        forward: bool,
-    },
+    /// Zoom or pan the timeline or the lanes.
+    Zoom(zoom::ZoomAction),
     /// Set or clear the selection that the inspector shows.
     Select(Option<Selection>),
     /// Choose the tool for clicks.

@@ -1,38 +1,34 @@
-//! The debugging views: a table of all nodes' state, and a filterable list of the run's events.
+//! The debugging views: a table of all nodes' state, and a searchable list of the run's events.
 //!
-//! The list indexes the matching records as they arrive, and formats only one page of them, around the cursor. While
-//! the views are closed, nothing is indexed.
+//! `event_list` has the list's index. While the views are closed, nothing is indexed.
 
 use quorumscope_core::record::Body;
-use quorumscope_core::types::{NodeId, RecordId, Time};
+use quorumscope_core::types::{NodeId, Time};
 use quorumscope_lab::protocols::Feature;
-use quorumscope_lab::trace::search::Query;
-use quorumscope_lab::trace::timeline::Timeline;
 use quorumscope_lab::trace::view_model;
 use quorumscope_lab::view::{Liveness, NodeView, View};
 
-use super::insight::line;
+pub use super::event_list::EventList;
 use super::pair::Side;
-use super::search::{SEARCHED, hit};
 use super::selection::{Selection, Sheet};
 use super::{Action, Effect, Model};
 use crate::shared::Shared;
-use crate::words::debugger as words;
-
-/// The number of rows that the event list shows at once.
-pub const PAGE: usize = 50;
 
 /// An input from the debugging views.
 #[derive(Clone, Debug, PartialEq)]
 pub enum DebugAction {
     /// Show the debugging views in place of the inspector, or the inspector again.
     Show(bool),
-    /// Set the filter. It has the syntax of the search.
+    /// Set the search text.
     Filter(String),
     /// Choose whether the list includes messages between nodes.
     Messages(bool),
-    /// Show the page that starts at this row.
-    Page(usize),
+    /// Render the rows from this one on.
+    Scroll(usize),
+    /// Index more of a long run.
+    Index,
+    /// Go to the event that is this many rows further down.
+    Move(isize),
     /// Move the cursor to the record at this position, and select it.
     Go(u64),
 }
@@ -46,104 +42,16 @@ pub struct Debugger {
     pub has_messages: bool,
     /// The event list. `None` while the views are closed.
     pub list: Option<EventList>,
+    /// The run that the list refers to: its number, and its side in a comparison.
+    run: (u32, Option<Side>),
 }
 
-/// The records that match the filter, and the page of them that is shown.
-#[derive(Default)]
-pub struct EventList {
-    /// The rows of the page.
-    pub rows: Shared<Vec<ListedEvent>>,
-    /// The index of the page's first row among all matches.
-    pub first: usize,
-    /// The number of matches before the cursor.
-    pub passed: usize,
-    /// Whether the run was too long to index from its start.
-    pub is_truncated: bool,
-    /// The positions of the matches, ascending.
-    positions: Vec<u64>,
-    /// The number of records that have been examined.
-    indexed: u64,
-    /// The run that the positions refer to: its number, its side in a comparison, and its count of dropped records.
-    run: (u32, Option<Side>, u64),
-    /// The start and the length of the page that `rows` holds.
-    formatted: (usize, usize),
-}
-
-/// One row of the event list.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ListedEvent {
-    /// The record's position.
-    pub position: u64,
-    /// The record's id.
-    pub id: RecordId,
-    /// The record's time.
-    pub at: Time,
-    /// A short description.
-    pub text: String,
-    /// Whether the event is a major one, such as a crash or an election.
-    pub is_headline: bool,
-}
-
-impl EventList {
-    /// The number of matches in the run recorded so far.
+impl Debugger {
+    /// The times of the search's matches, while the list is open and has any.
     #[must_use]
-    pub fn total(&self) -> usize {
-        self.positions.len()
+    pub fn hits(&self) -> Option<Shared<Vec<Time>>> {
+        self.list.as_ref()?.hits.clone()
     }
-
-    /// Indexes new records, and forgets those that an edit has replaced.
-    fn index(&mut self, timeline: &Timeline, filter: &str, has_messages: bool) {
-        if timeline.len() < self.indexed {
-            self.positions.truncate(self.positions.partition_point(|position| *position < timeline.len()));
-            self.is_truncated &= !timeline.is_empty();
-        }
-        let from = self.indexed.max(timeline.len().saturating_sub(SEARCHED));
-        self.is_truncated |= from > self.indexed;
-        self.indexed = timeline.len();
-        if from >= timeline.len() {
-            return;
-        }
-        let (query, protocol) = (Query::parse(filter), timeline.protocol());
-        let lookup = |id| timeline.record(timeline.find(id)?);
-        for position in from..timeline.len() {
-            let Some(record) = timeline.record(position) else { break };
-            let is_message = matches!(record.body, Body::Sent { .. });
-            let is_listed = match &query {
-                _ if is_message && !has_messages => false,
-                Some(query) => query.matches(record, protocol, lookup),
-                None => is_message || line(timeline, record).is_some(),
-            };
-            if is_listed {
-                self.positions.push(position);
-            }
-        }
-    }
-
-    /// Turns the page if the cursor has left it, and formats the page if it has changed.
-    fn follow(&mut self, timeline: &Timeline, cursor: u64) {
-        let passed = self.positions.partition_point(|position| *position < cursor);
-        let is_on_page = (self.first..self.first + PAGE).contains(&passed.saturating_sub(1));
-        if passed != self.passed && !is_on_page || self.first >= self.total() {
-            self.first = passed.saturating_sub(PAGE / 4);
-        }
-        self.passed = passed;
-        let page = self.positions.iter().skip(self.first).take(PAGE);
-        if self.formatted != (self.first, page.len()) {
-            self.formatted = (self.first, page.len());
-            self.rows = Shared::new(page.filter_map(|position| row(timeline, *position)).collect());
-        }
-    }
-}
-
-fn row(timeline: &Timeline, position: u64) -> Option<ListedEvent> {
-    let record = timeline.record(position)?;
-    let (text, is_headline) = if let Body::Sent { to, message, .. } = &record.body {
-        (words::message(record.node?, *to, &view_model::peer(message).name), false)
-    } else {
-        let line = line(timeline, record)?;
-        (line.text, line.headline)
-    };
-    Some(ListedEvent { position, id: record.id, at: record.at, text, is_headline })
 }
 
 impl Model {
@@ -153,40 +61,58 @@ impl Model {
             DebugAction::Show(is_open) => debugger.list = is_open.then(EventList::default),
             DebugAction::Filter(filter) => (debugger.filter, debugger.list) = (filter, Some(EventList::default())),
             DebugAction::Messages(on) => (debugger.has_messages, debugger.list) = (on, Some(EventList::default())),
-            DebugAction::Page(first) => {
+            DebugAction::Scroll(first) => {
                 if let Some(list) = &mut debugger.list {
-                    list.first = first;
+                    list.view.first = first;
                 }
             }
-            DebugAction::Go(position) => {
-                let timeline = &self.cursor.timeline;
-                if let Some(hit) = timeline.record(position).map(|record| hit(timeline, record, position + 1)) {
-                    return self.go_to(hit);
+            // `follow_events` indexes a chunk after every action.
+            DebugAction::Index => {}
+            DebugAction::Move(rows) => {
+                if let Some(position) = debugger.list.as_ref().and_then(|list| list.neighbour(rows)) {
+                    return self.go_to_event(position).unwrap_or_default();
                 }
             }
+            DebugAction::Go(position) => return self.go_to_event(position).unwrap_or_default(),
         }
         Vec::new()
     }
 
-    /// Closes the debugging views if `action` asks for something that only the inspector shows.
+    /// Pauses right after a listed event, and selects it. For a message, that is the moment at which it leaves.
+    fn go_to_event(&mut self, position: u64) -> Option<Vec<Effect>> {
+        let timeline = &self.cursor.timeline;
+        let position = position.checked_sub(timeline.dropped())?;
+        let record = timeline.record(position)?;
+        let departure = if matches!(record.body, Body::Sent { .. }) { timeline.departure(record.id, 0) } else { None };
+        self.debugger.list.as_mut()?.reselect();
+        self.selection =
+            Some(if departure.is_some() { Selection::Message(record.id, 0) } else { Selection::Record(record.id) });
+        self.halt();
+        self.cursor.go_to(self.cursor.after_event(departure.unwrap_or(position + 1)), self.linger());
+        Some(self.prefetch())
+    }
+
+    /// Closes the debugging views if `action` asks for the inspector.
     pub(super) fn reveal_inspector(&mut self, action: &Action) {
-        let selects_detail =
-            matches!(action, Action::Select(Some(selection)) if !matches!(selection, Selection::Node(_)));
-        if selects_detail || matches!(action, Action::Sheet(Some(Sheet::Inspector))) {
+        if matches!(action, Action::Sheet(Some(Sheet::Inspector))) {
             self.debugger.list = None;
         }
     }
 
-    /// Keeps the event list in step with the records and the cursor.
+    /// Keeps the event list in step with the records, the cursor and the selection.
     pub(super) fn follow_events(&mut self) {
-        let Debugger { filter, has_messages, list: Some(list) } = &mut self.debugger else { return };
-        let timeline = &self.cursor.timeline;
-        let run = (self.run, self.pair.as_ref().map(|pair| pair.inspected), timeline.dropped());
-        if list.run != run {
-            *list = EventList { run, is_truncated: timeline.dropped() > 0, ..EventList::default() };
+        let Debugger { filter, has_messages, list: Some(list), run } = &mut self.debugger else { return };
+        let shown_run = (self.run, self.pair.as_ref().map(|pair| pair.inspected));
+        if *run != shown_run {
+            *run = shown_run;
+            *list = EventList::default();
         }
-        list.index(timeline, filter, *has_messages);
-        list.follow(timeline, self.cursor.position);
+        let selected = match self.selection {
+            Some(Selection::Record(id) | Selection::Message(id, _)) => Some(id),
+            Some(Selection::Node(_) | Selection::Link(..) | Selection::Entry(..) | Selection::Client(_)) | None => None,
+        };
+        list.index(&self.cursor.timeline, filter, *has_messages, !self.offers.past);
+        list.follow(&self.cursor.timeline, self.cursor.position, selected);
     }
 }
 
@@ -272,50 +198,6 @@ mod tests {
 
     use super::*;
     use crate::model::tests::Page;
-
-    fn debugging() -> Page {
-        let mut page = Page::open();
-        page.run(Action::Debug(DebugAction::Show(true)));
-        page
-    }
-
-    fn list(page: &Page) -> &EventList {
-        page.model.debugger.list.as_ref().expect("the views are open")
-    }
-
-    #[test]
-    fn click_on_filtered_event_moves_cursor() {
-        let mut page = debugging();
-        page.run(Action::Debug(DebugAction::Filter("became leader".into())));
-        let rows = list(&page).rows.clone();
-        let [elected] = &rows[..] else { panic!("{rows:?}") };
-        assert_eq!((list(&page).passed, page.model.cursor.view.leader()), (0, None));
-        page.run(Action::Debug(DebugAction::Go(elected.position)));
-        assert_eq!((list(&page).passed, page.model.cursor.time), (1, elected.at.0 as f64));
-        assert!(page.model.cursor.view.leader().is_some());
-        assert_eq!(page.model.selection, Some(Selection::Record(elected.id)));
-    }
-
-    #[test]
-    fn page_is_bounded_and_follows_cursor() {
-        let mut page = debugging();
-        page.run(Action::Debug(DebugAction::Messages(true)));
-        page.run(Action::Seek(900_000.0));
-        let EventList { rows, first, passed, .. } = list(&page);
-        assert!(*first > 0 && rows.len() == PAGE && (*first..first + PAGE).contains(passed));
-        page.run(Action::Debug(DebugAction::Page(0)));
-        assert_eq!(list(&page).rows[0].at, Time(0));
-    }
-
-    #[test]
-    fn list_forgets_events_of_undone_edit() {
-        let mut page = debugging();
-        page.run(Action::Debug(DebugAction::Filter("crashed".into())));
-        page.run(Action::Act(Command::Crash(NodeId(2))));
-        assert_eq!(list(&page).rows.iter().map(|row| row.text.as_str()).collect::<Vec<_>>(), ["n2 crashed"]);
-        page.run(Action::Undo);
-        assert_eq!((list(&page).total(), list(&page).rows.len()), (0, 0));
-    }
 
     #[test]
     fn table_shows_leaders_progress_for_crashed_follower() {

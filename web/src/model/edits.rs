@@ -113,12 +113,13 @@ impl Model {
         self.challenges.screen = None;
         self.speed = scenario.speed();
         self.selection = None;
-        self.search = None;
+        self.debugger.filter.clear();
         self.tool = Tool::Select;
         self.playing = false;
         self.crashed.clear();
         self.note.clear();
         self.window = None;
+        self.zoom = super::zoom::Zoom::default();
         self.notice = None;
         self.leg = None;
         self.narration.clear();

@@ -276,6 +276,7 @@ impl Model {
             self.progress = progress;
         }
         // The timeline shows this page, and a little of what follows.
+        self.zoom = super::zoom::Zoom::default();
         self.window = Some((end - start).max(MIN_WINDOW) * 1.8);
         self.halt();
         if self.cursor.time > end {

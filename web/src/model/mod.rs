@@ -10,7 +10,6 @@ use quorumscope_core::types::{NodeId, Time};
 use quorumscope_lab::scenario::StepSummary;
 
 use crate::document::Document;
-use crate::scene::lanes;
 use crate::scene::motion::{Micros, Pace};
 use crate::shared::Shared;
 use crate::source::{Capabilities, Expectation};
@@ -22,8 +21,11 @@ mod captions;
 pub mod challenge;
 pub mod cursor;
 pub mod debugger;
+#[cfg(test)]
+mod debugging_tests;
 pub mod editor;
 mod edits;
+pub mod event_list;
 pub mod hint;
 pub mod insight;
 pub mod lesson;
@@ -36,11 +38,11 @@ pub mod pair;
 mod playing;
 mod queries;
 mod responses;
-pub mod search;
 pub mod selection;
 pub use quorumscope_figure::speed;
 #[cfg(test)]
 pub(crate) mod tests;
+pub mod zoom;
 
 pub use action::{Action, Effect};
 use cursor::{Cursor, CursorPosition};
@@ -48,7 +50,6 @@ use edits::UndoState;
 use insight::Insight;
 use lesson::LessonState;
 use playing::SeekTarget;
-use search::Search;
 use selection::{Selection, Sheet, Tool, Views};
 use speed::Speed;
 
@@ -84,8 +85,6 @@ pub struct Model {
     pub insight: Shared<Insight>,
     /// The number of runs opened so far. Used as a key so that forms reset with each run.
     pub run: u32,
-    /// The search, while its field is open.
-    pub search: Option<Search>,
     /// The text for screen readers.
     pub narration: String,
     /// The tool that a click on the stage uses.
@@ -108,8 +107,10 @@ pub struct Model {
     pub pace: Pace,
     /// The temporary notice.
     pub notice: Option<Notice>,
-    /// The timeline's visible duration. `None` shows the whole known run.
+    /// The duration that the timeline shows around the cursor. `None` fits the run's activity.
     pub window: Option<Micros>,
+    /// The user's zoom of the timeline and the lanes.
+    zoom: zoom::Zoom,
     /// The visible duration of the lanes (the sequence diagram).
     pub span: Micros,
     /// Whether the connection to the live cluster has closed or was rejected.
@@ -180,9 +181,6 @@ pub struct Computing {
 
 /// The lanes' initial time span: one PBFT request, from the client and back, in the default network.
 const SPAN: Micros = 120_000.0;
-/// A shorter span would show a single message, and a longer one would blur all messages.
-const MIN_SPAN: Micros = 3_750.0;
-const MAX_SPAN: Micros = 3_840_000.0;
 /// The minimum interval between screen reader announcements, in milliseconds.
 const NARRATION_MS: f64 = 1_500.0;
 
@@ -207,7 +205,6 @@ impl Model {
             selection: None,
             insight: Shared::default(),
             run: 0,
-            search: None,
             narration: String::new(),
             tool: Tool::Select,
             views: Views::Both,
@@ -220,6 +217,7 @@ impl Model {
             pace,
             notice: None,
             window: None,
+            zoom: zoom::Zoom::default(),
             span: SPAN,
             disconnected: false,
             progress: String::new(),
@@ -259,14 +257,12 @@ impl Model {
         effects.extend(self.after_action());
         effects.extend(self.reveal());
         effects.extend(self.announce_result());
-        if let Some(search) = &mut self.search {
-            search.follow(&self.cursor.timeline);
-        }
         self.follow_events();
+        self.follow_zoom(before);
         self.notify_skipped(before);
         self.update_narration();
         if self.shown_views() == Views::Lanes {
-            self.cursor.layout_lanes(lanes::window(self.cursor.time, self.span, self.cursor.began));
+            self.cursor.layout_lanes(self.lanes_window());
         } else if self.shown_views() == Views::Round {
             self.cursor.layout_chart();
         }
@@ -332,13 +328,7 @@ impl Model {
             Action::ToEnd => self.seek_to_end(),
             Action::ToggleDemoClient => self.toggle_demo_client(),
             Action::Speed(speed) => self.speed = speed,
-            Action::Zoom(factor) => {
-                let (from, to) = self.shown();
-                self.window = Some(((to - from) * factor).clamp(20_000.0, 600_000_000.0));
-            }
-            Action::Span(factor) => self.span = (self.span * factor).clamp(MIN_SPAN, MAX_SPAN),
-            Action::Search(text) => self.search = text.map(|text| Search::new(text, &self.cursor.timeline)),
-            Action::Hit { forward } => return self.go_to_hit(forward),
+            Action::Zoom(action) => self.on_zoom(action),
             Action::Select(selection) => self.selection = selection,
             Action::Tool(tool) => self.tool = tool,
             Action::Choose(node) => self.choose(node),

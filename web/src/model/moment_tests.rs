@@ -81,11 +81,11 @@ fn undo_to_another_run_resets_ui_state() {
     let mut page = opened("wide-area", 6_000_000.0);
     let speed = page.model.speed;
     page.run(Action::Select(Some(Selection::Node(NodeId(5)))));
-    page.run(Action::Search(Some("n5".into())));
+    page.run(Action::Debug(debugger::DebugAction::Filter("n5".into())));
     page.run(Action::Note("Who is far away?".into()));
     page.run(Action::Undo);
-    let Model { selection, search, note, .. } = &page.model;
-    assert!(selection.is_none() && search.is_none() && note.is_empty());
+    let Model { selection, debugger, note, .. } = &page.model;
+    assert!(selection.is_none() && debugger.filter.is_empty() && note.is_empty());
     assert_ne!(page.model.speed, speed, "each network has a speed that suits it");
 }
 

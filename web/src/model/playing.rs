@@ -5,7 +5,6 @@
 //! remembers the cursor's destination until they arrive.
 
 use super::cursor::{CursorPosition, instant};
-use super::search::{Hit, Search};
 use super::selection::Views;
 use super::speed::Speed;
 use super::{Effect, Model};
@@ -189,21 +188,6 @@ impl Model {
             None if forward => self.cursor.seek(self.cursor.known, self.linger()),
             None => self.cursor.seek(0.0, self.linger()),
         }
-        self.prefetch()
-    }
-
-    /// Goes to a search hit and selects it.
-    pub(super) fn go_to_hit(&mut self, forward: bool) -> Vec<Effect> {
-        let next = |search: &Search| search.next(self.cursor.position, self.selection, forward);
-        let Some(hit) = self.search.as_ref().and_then(next) else { return Vec::new() };
-        self.go_to(hit)
-    }
-
-    /// Pauses right after the event of `hit`, and selects it.
-    pub(super) fn go_to(&mut self, hit: Hit) -> Vec<Effect> {
-        self.halt();
-        self.cursor.go_to(self.cursor.after_event(hit.position), self.linger());
-        self.selection = Some(hit.selection);
         self.prefetch()
     }
 

@@ -119,20 +119,6 @@ impl Model {
         self.speed.span(LINGER_MS).min(400_000.0)
     }
 
-    /// The part of the run that the timeline shows.
-    #[must_use]
-    pub fn shown(&self) -> (Micros, Micros) {
-        let began = self.cursor.began;
-        let end = self.cursor.known.max(self.cursor.time).max(self.editor_horizon()).max(began + 1_000.0);
-        match self.window {
-            Some(window) if window < end - began => {
-                let from = (self.cursor.time - window * 0.6).clamp(began, end - window);
-                (from, from + window)
-            }
-            Some(_) | None => (began, end),
-        }
-    }
-
     /// The operations requested up to the cursor that no client has sent yet.
     #[must_use]
     pub fn pending(&self) -> Vec<String> {

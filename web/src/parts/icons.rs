@@ -5,10 +5,6 @@ use yew::prelude::*;
 /// The available icons.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Icon {
-    /// One event forward.
-    Forward,
-    /// One event back.
-    Back,
     /// A die.
     Dice,
     /// A switch.
@@ -47,13 +43,6 @@ impl Icon {
     fn path(self) -> (&'static str, bool) {
         match self {
             Self::Compare => ("M1.8 3.5h5v9h-5zM9.2 3.5h5v9h-5z", false),
-            Self::Forward => (
-                "M3 3.2v9.6c0 .4.4.6.7.4L10 8.5a.6.6 0 0 0 0-1L3.7 2.8c-.3-.2-.7 0-.7.4ZM11.6 2.8h1.8v10.4h-1.8z",
-                true,
-            ),
-            Self::Back => {
-                ("M13 3.2v9.6c0 .4-.4.6-.7.4L6 8.5a.6.6 0 0 1 0-1l6.3-4.7c.3-.2.7 0 .7.4ZM2.6 2.8h1.8v10.4H2.6z", true)
-            }
             Self::Dice => (
                 "M3.500 2.500h9a1 1 0 0 1 1 1v9a1 1 0 0 1-1 1h-9a1 1 0 0 1-1-1v-9a1 1 0 0 1 1-1ZM5.500 5.500h.01M10.500 10.500h.01M8 8h.01M10.500 5.500h.01M5.500 10.500h.01",
                 false,

@@ -39,6 +39,8 @@ pub struct Props {
     pub insight: Shared<Insight>,
     /// The recent events.
     pub lines: Shared<Vec<EventRow>>,
+    /// Whether to list the recent events, which the full event list makes redundant.
+    pub shows_lines: bool,
     /// The current selection, if any.
     pub selection: Option<Selection>,
     /// The source's capabilities.
@@ -77,10 +79,10 @@ pub fn inspector(props: &Props) -> Html {
                     }) }</ol>
                 </details>
             }
-            if props.lines.is_empty() && !props.view.nodes.is_empty() {
+            if props.shows_lines && props.lines.is_empty() && !props.view.nodes.is_empty() {
                 <section class="lines"><h2>{ texts::LINES }</h2><p class="quiet">{ texts::QUIET }</p></section>
             }
-            if !props.lines.is_empty() {
+            if props.shows_lines && !props.lines.is_empty() {
                 <section class="lines">
                     <h2>{ texts::LINES }</h2>
                     <ol>{ for props.lines.iter().map(|line| {

@@ -11,10 +11,12 @@ use yew::prelude::*;
 use super::canvas::{canvas, resting, selects};
 use super::icons::{Icon, glyph};
 use super::part::part;
-use super::stage::{LegendProps, legend, search};
+use super::stage::{LegendProps, legend};
 use super::table::view_box;
+use super::timeline::gesture_axis;
 use crate::model::Action;
 use crate::model::selection::{Selection, Views};
+use crate::model::zoom::{Gesture, ZoomAction};
 use crate::parts::emits;
 use crate::scene::lanes::{LanesLayout, neighbour};
 use crate::scene::layout::Size;
@@ -105,17 +107,16 @@ pub fn lanes(props: &Props) -> Html {
     };
     html! {
         <div class="ring">
-            <svg class="lanes" viewBox={view_box(size)} role="group" tabindex="0" aria-label={regions::LANES} data-testid="lanes" onkeydown={keys}>
+            <svg class="lanes" viewBox={view_box(size)} role="group" tabindex="0" aria-label={regions::LANES} data-testid="lanes" data-gesture={chart.is_none().then_some("lanes-gesture")} onkeydown={keys}>
                 <rect class="ground" width="100%" height="100%" fill="transparent" onclick={emits(on, Action::Select(None))} />
                 { picture }
             </svg>
             if chart.is_none() { { part(LegendProps { view: props.view.clone(), losing: props.losing, ring: false }, legend) } }
             <div class="tools">
                 if chart.is_none() {
-                    { zoom(Icon::Plus, words::NARROWER, 0.5, "lanes-narrower", on) }
-                    { zoom(Icon::Minus, words::WIDER, 2.0, "lanes-wider", on) }
+                    { zoom(Icon::Plus, words::NARROWER, Gesture::IN, "lanes-narrower", on) }
+                    { zoom(Icon::Minus, words::WIDER, Gesture::OUT, "lanes-wider", on) }
                 }
-                { search(on) }
                 <button class="axis" {title} data-testid="lanes-axis" onclick={emits(on, Action::Views(other))}>{ text }</button>
             </div>
             <p class="aloud" aria-live="polite" data-testid="lanes-told">{ props.chosen().map(wording::flight) }</p>
@@ -125,6 +126,7 @@ pub fn lanes(props: &Props) -> Html {
 
 fn in_real_time(Props { view, lanes, window, time, selection, on, .. }: &Props, size: Size) -> Html {
     let frame = LanesLayout::new(size, view, *window);
+    let axis = gesture_axis(frame.x(window.0), frame.x(window.1));
     let still = part((lanes.clone(), frame.clone(), *selection, on.clone()), |(lanes, frame, selection, on)| {
         canvas(&in_time::static_layer(lanes, frame, *selection), &selects(on))
     });
@@ -133,7 +135,7 @@ fn in_real_time(Props { view, lanes, window, time, selection, on, .. }: &Props, 
         part((view.clone(), frame, selection.and_then(Selection::node), on.clone()), |(view, frame, node, on)| {
             resting(names::names(view, frame, *node), on)
         });
-    html! { <g>{ still }{ cursor }{ names }</g> }
+    html! { <g>{ axis }{ still }{ cursor }{ names }</g> }
 }
 
 fn by_phase(
@@ -154,7 +156,7 @@ fn by_phase(
     html! { <g class="round">{ still }{ filled }{ standing }</g> }
 }
 
-fn zoom(icon: Icon, title: &'static str, factor: f64, test: &'static str, on: &Callback<Action>) -> Html {
-    let click = emits(on, Action::Span(factor));
+fn zoom(icon: Icon, title: &'static str, gesture: Gesture, test: &'static str, on: &Callback<Action>) -> Html {
+    let click = emits(on, Action::Zoom(ZoomAction::Lanes(gesture)));
     html! { <button class="square" {title} aria-label={title} data-testid={test} onclick={click}>{ glyph(icon) }</button> }
 }

@@ -36,7 +36,7 @@ use crate::scene::motion::{Micros, Pace, fade};
 use crate::scene::{ring, table};
 use crate::shared::Shared;
 use crate::source::Capabilities;
-use crate::words::{act, hints, regions, search as texts, stage as words};
+use crate::words::{act, hints, regions, stage as words};
 
 /// The props of the stage.
 #[derive(Properties, PartialEq)]
@@ -268,7 +268,7 @@ pub(super) struct LegendProps {
 
 /// Explains what is on the stage now, and nothing else.
 pub(super) fn legend(props: &LegendProps) -> Html {
-    legend_of(props, Details::default(), &view_model::legend(&props.view))
+    legend_of(props, Details::default(), &[])
 }
 
 fn ring_legend((view, losing, cluster): &(Shared<View>, bool, Shared<ClusterPicture>)) -> Html {
@@ -336,7 +336,6 @@ fn tools(props: &ToolsProps) -> Html {
     }
     html! {
         <div class="tools">
-            { search(&props.on) }
             if props.offers.past {
                 <button class="square" title={act::UNDO} aria-label={act::UNDO} data-testid="undo" disabled={!props.history.0} onclick={send(Action::Undo)}>{ glyph(Icon::Undo) }</button>
                 <button class="square" title={act::REDO} aria-label={act::REDO} data-testid="redo" disabled={!props.history.1} onclick={send(Action::Redo)}>{ glyph(Icon::Redo) }</button>
@@ -349,12 +348,6 @@ fn tools(props: &ToolsProps) -> Html {
             }
         </div>
     }
-}
-
-/// Opens the search.
-pub(super) fn search(on: &Callback<Action>) -> Html {
-    let click = emits(on, Action::Search(Some(String::new())));
-    html! { <button class="square" title={texts::OPEN} aria-label={texts::OPEN} data-testid="search" onclick={click}>{ glyph(Icon::Lens) }</button> }
 }
 
 /// The props of the hint line.

@@ -112,7 +112,7 @@ fn is_timed(index: usize, props: &Props) -> bool {
 }
 
 fn handle(handle: Handle, start: &Callback<Drag>, props: &Props) -> Html {
-    let Handle { index, at, x, width } = handle;
+    let Handle { index, at, x, width, row } = handle;
     let (is_timed, sentence) = (is_timed(index, props), props.steps[index].sentence.clone());
     let down = {
         let (start, on) = (start.clone(), props.on.clone());
@@ -142,10 +142,10 @@ fn handle(handle: Handle, start: &Callback<Drag>, props: &Props) -> Html {
     let class = classes!("step-handle", (props.selected == Some(index)).then_some("selected"));
     let until = props.scenario.parsed().map_or(at, |scenario| scenario.until);
     html! {
-        <div key={index} {class} style={format!("left:{x:.0}px;max-width:{width:.0}px")} title={sentence.clone()} data-testid="step"
+        <div key={index} {class} style={format!("--row:{row};left:{x:.0}px;max-width:{width:.0}px")} title={sentence.clone()} data-testid="step"
             role="slider" tabindex="0" aria-label={sentence.clone()} aria-readonly={(!is_timed).to_string()} aria-valuemin="0"
             aria-valuemax={(until.0 / 1_000).to_string()} aria-valuenow={(at.0 / 1_000).to_string()} aria-valuetext={clock(at)}
-            onpointerdown={down} onkeydown={key} onfocus={focused}>{ sentence.trim_end_matches('.') }</div>
+            onpointerdown={down} onkeydown={key} onfocus={focused}>{ handle.label(&sentence) }</div>
     }
 }
 

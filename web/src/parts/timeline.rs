@@ -1,22 +1,25 @@
 //! The timeline at the bottom of the page.
 //!
 //! It shows the playback controls, terms as bands, event marks and the cursor. Everything after the cursor is dimmed.
-//! The strip acts as a slider for keyboards and screen readers, and can be dragged.
+//! The strip acts as a slider for keyboards and screen readers, and can be dragged. `gestures.js` zooms and pans it.
 
+use core::cmp::Ordering;
+
+use quorumscope_core::types::Time;
 use quorumscope_lab::scenario::ProtocolName;
 use quorumscope_lab::trace::timeline::{Mark, MarkKind, TermBand};
+use quorumscope_lab::trace::view_model;
 use yew::prelude::*;
 
 use super::canvas::px;
-use super::icons::{Icon, glyph};
 use super::pair::badge;
 use super::part::part;
 use crate::js;
 use crate::model::Action;
 use crate::model::cursor::Marks;
 use crate::model::pair::Side;
-use crate::model::search::Hit;
 use crate::model::speed::Speed;
+use crate::model::zoom::{Gesture, ZoomAction};
 use crate::parts::emits;
 use crate::scene::motion::Micros;
 use crate::scene::ring::working_hue;
@@ -31,8 +34,8 @@ pub struct Props {
     pub marks: Shared<Marks>,
     /// The other run of a pair.
     pub second: Option<SecondRun>,
-    /// The search hits.
-    pub hits: Option<Shared<Vec<Hit>>>,
+    /// The times of the search hits.
+    pub hits: Option<Shared<Vec<Time>>>,
     /// The protocol, which names the bands.
     pub protocol: ProtocolName,
     /// The cursor's time.
@@ -41,6 +44,9 @@ pub struct Props {
     pub position: u64,
     /// The visible time window.
     pub shown: (Micros, Micros),
+    /// Whether the wheel and two fingers change `shown`.
+    #[prop_or_default]
+    pub zoomable: bool,
     /// The strip's width in pixels.
     pub width: f64,
     /// Whether playback is running.
@@ -95,19 +101,27 @@ pub fn TimelineBar(props: &Props) -> Html {
         Callback::from(move |event: PointerEvent| {
             js::capture(&event, STRIP);
             *dragging.borrow_mut() = true;
-            seek(&event);
+            // A finger may be the first of a pinch, so it seeks only when it moves or lifts.
+            if event.pointer_type() != "touch" {
+                seek(&event);
+            }
         })
     };
     let moved = {
         let dragging = dragging.clone();
+        let seek = seek.clone();
         Callback::from(move |event: PointerEvent| {
             if *dragging.borrow() {
                 seek(&event)
             }
         })
     };
-    let up = Callback::from(move |_: PointerEvent| *dragging.borrow_mut() = false);
-    let x = ruler.x(props.time);
+    let up = Callback::from(move |event: PointerEvent| {
+        if dragging.replace(false) && event.type_() == "pointerup" && event.pointer_type() == "touch" {
+            seek(&event);
+        }
+    });
+    let x = ruler.x(props.time).max(0.0);
     let (height, band, lanes) = if props.second.is_some() { PAIRED } else { (HEIGHT, BAND.1, [0.0; 2]) };
     let lane = |side: Side, marks: &Shared<Marks>, protocol, hits| {
         // Bands after the cursor do not reveal their leader.
@@ -120,7 +134,7 @@ pub fn TimelineBar(props: &Props) -> Html {
     html! {
         <>
             { part(ControlsProps { playing: props.playing, speed: props.speed, following: props.following, on: props.on.clone() }, controls) }
-            <div class="strip" ref={props.strip.clone()} role="slider" tabindex="0" aria-label={words::CURSOR} data-testid="timeline"
+            <div class="strip" ref={props.strip.clone()} role="slider" tabindex="0" aria-label={words::CURSOR} data-testid="timeline" data-gesture={props.zoomable.then_some("timeline-gesture")}
                 aria-valuemin={format!("{:.3}", props.shown.0 / 1_000_000.0)} aria-valuemax={format!("{:.3}", props.shown.1 / 1_000_000.0)} aria-valuenow={format!("{:.3}", props.time / 1_000_000.0)}
                 aria-valuetext={texts::clock(props.time)}
                 onpointerdown={down} onpointermove={moved} onpointerup={up.clone()} onpointercancel={up}>
@@ -135,25 +149,48 @@ pub fn TimelineBar(props: &Props) -> Html {
                             <path d={format!("M0 0V{:.0}", height - 18.0)} /><g><rect x="-8" y="77" width="16" height="16" rx="4" /><text y="89.5">{ "≠" }</text></g>
                         </g>
                     }
-                    <g class="cursor" transform={format!("translate({x:.1} 0)")}>
-                        <path d={format!("M0 8V{:.0}", height - 18.0)} /><circle cy="8" r="5" />
-                    </g>
+                    if ruler.shows(props.time) {
+                        <g class="cursor" transform={format!("translate({x:.1} 0)")}>
+                            <path d={format!("M0 8V{:.0}", height - 18.0)} /><circle cy="8" r="5" />
+                        </g>
+                    }
                 </svg>
             </div>
-            <div class="clock">
+            <div class="clock with-menu">
                 <b data-testid="time">{ texts::clock(props.time) }</b>
-                <span data-testid="position">{ texts::position(props.position, props.marks.records) }</span>
-                <span class="zoom">
-                    { zoom(Icon::Plus, words::NARROWER, 0.5, &props.on) }
-                    { zoom(Icon::Minus, words::WIDER, 2.0, &props.on) }
-                </span>
+                <button class="square plain" popovertarget="time-menu" title={words::MENU} aria-label={words::MENU} data-testid="time-menu">
+                    <svg class="icon" viewBox="0 0 16 16" aria-hidden="true"><path d="M3 8h.01M8 8h.01M13 8h.01" /></svg>
+                </button>
+                <div id="time-menu" popover="auto">
+                    { part(props.on.clone(), menu_items) }
+                    <p class="quiet" data-testid="position">{ texts::position(props.position, props.marks.records) }</p>
+                </div>
             </div>
         </>
     }
 }
 
-fn zoom(icon: Icon, title: &'static str, factor: f64, on: &Callback<Action>) -> Html {
-    html! { <button class="square small" {title} aria-label={title} onclick={emits(on, Action::Zoom(factor))}>{ glyph(icon) }</button> }
+fn menu_items(on: &Callback<Action>) -> Html {
+    let zoom = |gesture| Action::Zoom(ZoomAction::Timeline(gesture));
+    let items = [
+        (words::PREVIOUS_MARK, "previous-mark", Action::PreviousMark),
+        (words::NEXT_MARK, "next-mark", Action::NextMark),
+        (words::WIDER, "zoom-out", zoom(Gesture::OUT)),
+        (words::NARROWER, "zoom-in", zoom(Gesture::IN)),
+        (words::EARLIER, "pan-earlier", zoom(Gesture::EARLIER)),
+        (words::LATER, "pan-later", zoom(Gesture::LATER)),
+        (words::WHOLE_RUN, "zoom-all", Action::Zoom(ZoomAction::WholeRun)),
+        (words::FIT, "zoom-fit", Action::Zoom(ZoomAction::Fit)),
+    ];
+    let button = |(text, test, action): (&'static str, &'static str, Action)| {
+        html! { <button data-testid={test} onclick={emits(on, action)}>{ text }</button> }
+    };
+    items.into_iter().map(button).collect()
+}
+
+/// An invisible SVG element that tells `gestures.js` between which x coordinates the time window lies.
+pub(super) fn gesture_axis(left: f64, right: f64) -> Html {
+    html! { <rect class="gesture-axis" x={px(left)} width={px(right - left)} height="1" fill="transparent" /> }
 }
 
 #[derive(PartialEq)]
@@ -168,7 +205,7 @@ fn controls(props: &ControlsProps) -> Html {
     let speeds: Vec<_> = Speed::all().map(|speed| texts::speed(speed.name(), speed.factor().is_none())).collect();
     html! {
         <div class="controls">
-            <shell-transport playing={props.playing.to_string()} speeds={speeds.join("|")} speed={props.speed.index().to_string()} />
+            <shell-transport slim="" playing={props.playing.to_string()} speeds={speeds.join("|")} speed={props.speed.index().to_string()} />
             if props.following == Some(false) {
                 { follow(&props.on) }
             }
@@ -183,7 +220,7 @@ fn follow(on: &Callback<Action>) -> Html {
 #[derive(PartialEq)]
 struct StripProps {
     marks: Shared<Marks>,
-    hits: Option<Shared<Vec<Hit>>>,
+    hits: Option<Shared<Vec<Time>>>,
     protocol: ProtocolName,
     from: Micros,
     to: Micros,
@@ -198,7 +235,7 @@ fn strip(props: &StripProps) -> Html {
     let ruler = Ruler::new(props.from, props.to, props.width);
     html! {
         <g transform={format!("translate(0 {:.0})", props.top)}>
-            { for props.marks.terms.iter().enumerate().filter_map(|(index, band)| band_of(band, props.protocol, index < props.begun, props.band, &ruler)) }
+            { for props.marks.terms.iter().enumerate().filter_map(|(index, band)| band_of(band, props.protocol, (index + 1).cmp(&props.begun), props.band, &ruler)) }
             { for props.marks.gaps.iter().filter_map(|(from, to)| ruler.span(from.0 as f64, to.0 as f64)).map(|(x, width)| html! {
                 <path class="missing" d={format!("M{x:.1} {:.1}h{width:.1}", BAND.0 + props.band - 2.0)} />
             }) }
@@ -210,21 +247,29 @@ fn strip(props: &StripProps) -> Html {
 
 /// Renders the time axis labels for the given time window, width and height.
 fn ticks(&((from, to), width, height): &((Micros, Micros), f64, f64)) -> Html {
+    /// The strip has as many ticks as fit into this many pixels, which is at most six.
+    const TICKED_WIDTH: f64 = 400.0;
     let ruler = Ruler::new(from, to, width);
-    let ticks = ruler.ticks();
-    let step = ticks.windows(2).map(|pair| pair[1] - pair[0]).next().unwrap_or(1_000_000.0);
-    html! {
-        <g>{ for ticks.iter().map(|tick| html! {
-            <g class="tick" key={format!("{tick:.0}")}><path d={format!("M{:.1} {:.0}v4", ruler.x(*tick), height - 18.0)} />
-            <text x={px(ruler.x(*tick))} y={px(height - 3.0)}>{ label(*tick, step) }</text></g>
-        }) }</g>
-    }
+    let ticks = Ruler::new(from, to, width.min(TICKED_WIDTH)).ticks();
+    let step = if let [first, second, ..] = ticks[..] { second - first } else { (to - from) / 2.0 };
+    let tick = |(index, time): (usize, &Micros)| {
+        let full = label(*time, step);
+        // Only the last label has the unit.
+        let text = if index + 1 == ticks.len() { &full } else { full.split(' ').next().unwrap_or_default() };
+        let half = text.len() as f64 * LETTER / 2.0;
+        let x = ruler.x(*time);
+        html! {
+            <g class="tick"><path d={format!("M{x:.1} {:.0}v4", height - 18.0)} />
+            <text x={px(x.max(half).min(width - half))} y={px(height - 3.0)}>{ text }</text></g>
+        }
+    };
+    html! { <g>{ gesture_axis(ruler.x(ruler.from), ruler.x(ruler.to)) }{ for ticks.iter().enumerate().map(tick) }</g> }
 }
 
 /// The pixel positions of the search hits, at most one for every two pixels.
-fn found(hits: &[Hit], ruler: &Ruler) -> Vec<i64> {
-    let shown = hits.iter().filter(|hit| ruler.shows(hit.at.0 as f64));
-    let mut places: Vec<i64> = shown.map(|hit| (ruler.x(hit.at.0 as f64) / 2.0) as i64 * 2).collect();
+fn found(hits: &[Time], ruler: &Ruler) -> Vec<i64> {
+    let shown = hits.iter().filter(|hit| ruler.shows(hit.0 as f64));
+    let mut places: Vec<i64> = shown.map(|hit| (ruler.x(hit.0 as f64) / 2.0) as i64 * 2).collect();
     places.dedup();
     places
 }
@@ -232,18 +277,27 @@ fn found(hits: &[Hit], ruler: &Ruler) -> Vec<i64> {
 /// The width of one character of a band's label, in pixels.
 const LETTER: f64 = 7.5;
 
-fn band_of(band: &TermBand, protocol: ProtocolName, begun: bool, height: f64, ruler: &Ruler) -> Option<Html> {
+/// The share of the strip that a past band needs for a label. This bounds the number of labels.
+const MIN_LABELLED_SHARE: f64 = 1.0 / 6.0;
+
+/// Renders a band. `order` compares it with the latest band at the cursor, which alone names its leader.
+fn band_of(band: &TermBand, protocol: ProtocolName, order: Ordering, height: f64, ruler: &Ruler) -> Option<Html> {
     let to = band.to.map_or(ruler.to, |to| to.0 as f64);
     let (x, width) = ruler.span(band.from.0 as f64, to)?;
-    let text = texts::band(protocol, band);
-    let short = texts::short_band(band.term);
-    let (text, fits) =
-        if width > (text.chars().count() as f64 * LETTER).max(130.0) { (text, true) } else { (short, width > 24.0) };
+    let full = texts::band(protocol, band);
+    let labels = [full.clone(), view_model::term(protocol, band.epoch, band.term), texts::short_band(band.term)];
+    let skipped = match order {
+        Ordering::Equal => 0,
+        Ordering::Less if width >= ruler.width * MIN_LABELLED_SHARE => 1,
+        Ordering::Less | Ordering::Greater => labels.len(),
+    };
+    let text = labels.into_iter().skip(skipped).find(|text| (text.chars().count() + 2) as f64 * LETTER < width);
     let class = classes!("band", band.term.0.is_multiple_of(2).then_some("even"));
     Some(html! {
         <g {class} data-hue={working_hue(band.term).to_string()} key={format!("{}-{}", band.term.0, band.from.0)}>
             <rect x={px(x)} y={px(BAND.0)} width={px((width - 1.5).max(1.0))} height={px(height)} rx="4" />
-            if fits && begun { <text x={px(x + 9.0)} y={px(BAND.0 + height / 2.0 + 4.0)}>{ text }</text> }
+            if order.is_le() { <title>{ full }</title> }
+            if let Some(text) = text { <text x={px(x + 9.0)} y={px(BAND.0 + height / 2.0 + 4.0)}>{ text }</text> }
         </g>
     })
 }
@@ -252,7 +306,7 @@ fn band_of(band: &TermBand, protocol: ProtocolName, begun: bool, height: f64, ru
 /// appears beside that mark, because neither implies the other. So does a snapshot transfer right after a restart.
 fn thinned<'a>(marks: &'a [Mark], ruler: &Ruler) -> Vec<(&'a Mark, f64)> {
     /// The minimum distance between two marks, in pixels.
-    const MARK_SPACING: f64 = 13.0;
+    const MARK_SPACING: f64 = 15.0;
     let mut shown: Vec<(&Mark, f64)> = Vec::new();
     for mark in marks.iter().filter(|mark| ruler.shows(mark.at.0 as f64)) {
         let x = ruler.x(mark.at.0 as f64);
@@ -322,7 +376,6 @@ fn mark_of(mark: &Mark, x: f64, Marks { words, leaderless, .. }: &Marks) -> Html
 #[cfg(test)]
 mod tests {
     use super::*;
-    use quorumscope_core::types::Time;
 
     #[test]
     fn thinning_keeps_epoch_beside_return_mark() {

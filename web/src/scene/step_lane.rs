@@ -1,7 +1,7 @@
 //! The layout of a scenario's steps above the timeline.
 //!
-//! Each step has a handle whose left edge marks its time. Handles never overlap: one that would is pushed to the right,
-//! and is left out if that takes it too far from its time. The number of handles is therefore bounded by the width.
+//! Each step has a handle whose left edge marks its time, in one of two rows. Handles never overlap: one that would is
+//! pushed to the right, and is left out if that takes it too far from its time. The width therefore bounds their number.
 
 use quorumscope_core::types::Time;
 
@@ -10,6 +10,11 @@ use super::ruler::Ruler;
 
 /// The minimum width of a handle in pixels, which is the minimum size of a touch target (WCAG 2.2, 2.5.8).
 const MIN_WIDTH: f64 = 24.0;
+/// The width in pixels that each handle gets if all steps fit. It holds the first word of any sentence.
+const READABLE_WIDTH: f64 = 90.0;
+/// The estimated width of a character, and the width of a handle's border and padding, in pixels.
+const LETTER: f64 = 6.6;
+const PADDING: f64 = 12.0;
 /// The maximum width of a handle in pixels. A longer sentence is cut off.
 const MAX_WIDTH: f64 = 260.0;
 /// The gap between two handles in pixels.
@@ -28,6 +33,27 @@ pub struct Handle {
     pub x: f64,
     /// The available width in pixels.
     pub width: f64,
+    /// The row: 0 is next to the timeline, and 1 is above.
+    pub row: usize,
+}
+
+impl Handle {
+    /// As many whole words of the step's `sentence` as fit, or else the step's number.
+    #[must_use]
+    pub fn label(self, sentence: &str) -> String {
+        let capacity = ((self.width - PADDING) / LETTER) as usize;
+        let mut text = sentence.trim_end_matches('.');
+        if text.chars().count() <= capacity {
+            return text.into();
+        }
+        while let Some((shorter, _)) = text.rsplit_once(' ') {
+            text = shorter.trim_end_matches([',', ':']);
+            if text.chars().count() + 2 <= capacity {
+                return format!("{text}…");
+            }
+        }
+        (self.index + 1).to_string()
+    }
 }
 
 /// Places the steps whose times are known and on the ruler. `times` has one item for each step of the scenario.
@@ -38,20 +64,28 @@ pub fn handles(times: impl Iterator<Item = Option<Time>>, ruler: &Ruler) -> Vec<
         if let Some(at) = at.filter(|at| ruler.shows(at.0 as f64)) {
             // A step that waits may run after later ones.
             let place = steps.partition_point(|other| other.at <= at);
-            steps.insert(place, Handle { index, at, x: ruler.x(at.0 as f64), width: MIN_WIDTH });
+            steps.insert(place, Handle { index, at, x: ruler.x(at.0 as f64), width: MIN_WIDTH, row: 0 });
         }
     }
+    let readable = arrange(&steps, READABLE_WIDTH, ruler.width);
+    if readable.len() == steps.len() { readable } else { arrange(&steps, MIN_WIDTH, ruler.width) }
+}
+
+/// Puts `steps` into alternating rows, with at least `min_width` pixels for each.
+fn arrange(steps: &[Handle], min_width: f64, lane_width: f64) -> Vec<Handle> {
     let mut placed: Vec<Handle> = Vec::new();
     for step in steps {
-        let free = placed.last().map_or(0.0, |last| last.x + MIN_WIDTH + GAP);
-        let x = step.x.min(ruler.width - MIN_WIDTH).max(free);
-        if x - step.x > MAX_PUSH || x + MIN_WIDTH > ruler.width {
+        let row = placed.len() % 2;
+        let previous = placed.iter_mut().rfind(|other| other.row == row);
+        let free = previous.as_ref().map_or(0.0, |previous| previous.x + min_width + GAP);
+        let x = step.x.min(lane_width - MIN_WIDTH).max(free);
+        if x - step.x > MAX_PUSH || x + MIN_WIDTH > lane_width {
             continue;
         }
-        if let Some(last) = placed.last_mut() {
-            last.width = (x - GAP - last.x).min(MAX_WIDTH);
+        if let Some(previous) = previous {
+            previous.width = (x - GAP - previous.x).min(MAX_WIDTH);
         }
-        placed.push(Handle { x, width: (ruler.width - x).min(MAX_WIDTH), ..step });
+        placed.push(Handle { x, width: (lane_width - x).min(MAX_WIDTH), row, ..*step });
     }
     placed
 }
@@ -73,7 +107,8 @@ mod tests {
     fn crowded_handles_neither_overlap_nor_stray() {
         let ruler = Ruler::new(0.0, 1_000_000.0, 370.0);
         let placed = handles((0..=500).map(|step| Some(Time(step * 2_000))), &ruler);
-        assert!(placed.len() >= 10 && placed.windows(2).all(|pair| pair[0].x + pair[0].width < pair[1].x));
+        assert!(placed.len() >= 10 && placed.windows(2).all(|pair| pair[0].row != pair[1].row));
+        assert!(placed.windows(3).all(|three| three[0].x + three[0].width < three[2].x));
         for Handle { at, x, width, .. } in placed {
             assert!(x - ruler.x(at.0 as f64) <= MAX_PUSH && width > MIN_WIDTH - 0.01 && x + width <= ruler.width);
         }
@@ -84,6 +119,16 @@ mod tests {
         let times = [Some(Time(700_000)), None, Some(Time(200_000)), Some(Time(9_000_000))];
         let placed = handles(times.into_iter(), &Ruler::new(0.0, 1_000_000.0, 900.0));
         assert_eq!(placed.iter().map(|handle| handle.index).collect::<Vec<_>>(), [2, 0]);
+    }
+
+    #[test]
+    fn simultaneous_steps_keep_whole_words() {
+        let labels = |count| -> Vec<String> {
+            let placed = handles((0..count).map(|_| Some(Time(0))), &Ruler::new(0.0, 1_000_000.0, 900.0));
+            placed.iter().map(|handle| handle.label("Partition the network.")).collect()
+        };
+        assert_eq!(labels(3), ["Partition…", "Partition the network", "Partition the network"]);
+        assert_eq!(labels(8)[..2], ["1", "2"]);
     }
 
     #[test]

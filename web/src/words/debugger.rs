@@ -3,6 +3,7 @@
 use quorumscope_core::types::NodeId;
 
 use crate::model::debugger::Column;
+use crate::model::event_list::ListView;
 
 /// Accessible name of the right panel's tabs.
 pub const TABS: &str = "Right panel";
@@ -18,16 +19,14 @@ pub const NODE: &str = "node";
 pub const NONE: &str = "–";
 /// Accessible name of the event list.
 pub const EVENTS: &str = "Events";
-/// Accessible name of the filter field.
-pub const FILTER: &str = "Filter events";
-/// The filter field's placeholder.
-pub const EXAMPLE: &str = "Filter: n3 vote";
+/// Accessible name of the search field.
+pub const FILTER: &str = "Search events";
+/// The search field's placeholder.
+pub const EXAMPLE: &str = "Search: n3 vote";
 /// Label of the checkbox that adds messages to the list.
 pub const MESSAGES: &str = "Messages";
-/// Button that shows the previous page of events.
-pub const EARLIER: &str = "Earlier";
-/// Button that shows the next page of events.
-pub const LATER: &str = "Later";
+/// Shown in place of the explanation while nothing is selected.
+pub const SELECT: &str = "Select an event to see why it happened.";
 
 /// The name of a variable. `era` is the protocol's word for a term.
 #[must_use]
@@ -61,12 +60,15 @@ pub fn message(from: NodeId, to: NodeId, name: &str) -> String {
     format!("{from} → {to}: {name}")
 }
 
-/// Says which rows the page shows. `first` counts from 0.
+/// The number of listed events, and which one is selected.
 #[must_use]
-pub fn range(first: usize, shown: usize, total: usize, is_truncated: bool) -> String {
-    let omitted = if is_truncated { "; the oldest events are omitted" } else { "" };
-    match total {
-        0 => format!("No matching event{omitted}"),
-        _ => format!("{}–{} of {total}{omitted}", first + 1, first + shown),
+pub fn count(list: &ListView, has_messages: bool) -> String {
+    let omitted = if list.is_truncated { "; older events are omitted" } else { "" };
+    match (list.selected, list.total) {
+        _ if list.unindexed > 0 => "Searching…".into(),
+        (_, 0) if has_messages => format!("Nothing found{omitted}"),
+        (_, 0) => format!("Nothing found; messages are not included{omitted}"),
+        (Some(row), total) => format!("{} of {total}{omitted}", row + 1),
+        (None, total) => format!("{total} found{omitted}"),
     }
 }

@@ -26,7 +26,7 @@ pub use bar_and_help::{bar, help, notice, share};
 pub use inspectors::{checks, insight, inspect, inspector};
 pub use lessons::{lesson, own};
 pub use stages::{hints, stage};
-pub use timeline::{marks, search, time};
+pub use timeline::{marks, time};
 
 /// The text that replaces a run while it is being computed.
 #[must_use]

@@ -10,6 +10,20 @@ pub mod time {
     pub const WIDER: &str = "Zoom out";
     /// Button that zooms in.
     pub const NARROWER: &str = "Zoom in";
+    /// Accessible name of the timeline's menu.
+    pub const MENU: &str = "Marks and zoom";
+    /// Button that jumps back.
+    pub const PREVIOUS_MARK: &str = "Previous mark";
+    /// Button that jumps forward.
+    pub const NEXT_MARK: &str = "Next mark";
+    /// Button that pans back.
+    pub const EARLIER: &str = "Pan left";
+    /// Button that pans forward.
+    pub const LATER: &str = "Pan right";
+    /// Button that fits the timeline to the marks.
+    pub const FIT: &str = "Fit activity";
+    /// Button that shows all known records.
+    pub const WHOLE_RUN: &str = "Show all";
     /// Button that resumes following the live cluster.
     pub const FOLLOW: &str = "Follow live";
 }
@@ -54,30 +68,5 @@ pub mod marks {
     #[must_use]
     pub fn speed(name: &str, fastest: bool) -> String {
         if fastest { super::time::FASTEST.into() } else { format!("{name} ×") }
-    }
-}
-
-/// The search.
-pub mod search {
-    /// Button that opens the search.
-    pub const OPEN: &str = "Search messages and events (/)";
-    /// Accessible name of the search field.
-    pub const LABEL: &str = "Search messages and events";
-    /// The field's placeholder.
-    pub const EXAMPLE: &str = "n3, heartbeat, crashed …";
-    /// Button that goes to the next hit.
-    pub const NEXT: &str = "Next (Enter, or N on the page)";
-    /// Button that goes to the previous hit.
-    pub const BEFORE: &str = "Previous (Shift Enter)";
-
-    /// The number of hits, and which one is selected.
-    #[must_use]
-    pub fn found(text: &str, place: Option<usize>, count: usize) -> String {
-        match (place, count) {
-            _ if text.trim().is_empty() => String::new(),
-            (_, 0) => "nothing found".into(),
-            (Some(place), _) => format!("{place} of {count}"),
-            (None, _) => format!("{count} found"),
-        }
     }
 }

@@ -11,6 +11,12 @@ const IDLE_MS = 400;
 
 const send = (name, value = "") => document.dispatchEvent(new CustomEvent("shell-command", { detail: { name, value } }));
 
+/** Resolves to the TOML tokens that the page's parser accepts between two texts. */
+async function complete(before, after) {
+  const { completions } = await import("./quorumscope_web.js");
+  return completions(before, after).split("\n").filter(Boolean);
+}
+
 let codeMirror;
 let attempts = 0;
 
@@ -61,7 +67,7 @@ class ScenarioEditor extends HTMLElement {
     // The attribute lacks the text that was typed since the last render.
     const text = plain.text();
     plain.destroy();
-    this.#field = module.createField(this, { ...options, text, caret });
+    this.#field = module.createField(this, { ...options, text, caret, complete });
     this.attributeChangedCallback("error");
   }
 

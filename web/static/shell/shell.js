@@ -11,7 +11,8 @@
 //     note     the shared link's note
 //     lecture  "true" or "false"; absent if the page has no lecture mode
 //     blank    "true" while any key must send "escape"
-//   <shell-transport playing speeds speed>
+//   <shell-transport playing speeds speed slim>
+//     slim     present if the page offers the jumps between marks elsewhere
 //     speeds   the speed labels, separated by "|"; `speed` is the selected index
 
 import { commandOf, keyOf, keysOf } from "./keys.js";
@@ -62,7 +63,8 @@ class Transport extends HTMLElement {
   connectedCallback() {
     const button = ([command, label]) =>
       `<button class="square ${command}" data-command="${command}" data-testid="${command}" aria-label="${label}">${icon(command)}</button>`;
-    this.innerHTML = `${Object.entries(TRANSPORT).map(button).join("")}
+    const commands = Object.entries(TRANSPORT).filter(([command]) => !(this.hasAttribute("slim") && command.endsWith("-mark")));
+    this.innerHTML = `${commands.map(button).join("")}
       <label class="speed"><span>${STRINGS.speed}</span><select data-testid="speed" aria-label="${STRINGS.speed}"></select></label>`;
     const list = this.querySelector("select");
     list.append(...this.getAttribute("speeds").split("|").map((label, index) => new Option(label, String(index))));

@@ -48,10 +48,11 @@ impl Names {
                     return Err(format!("\"{word}\" is not bound yet: a later step binds it"));
                 }
                 let keywords = Selector::WORDS.into_iter().map(|(name, _)| name);
+                let nodes: Vec<String> = self.nodes.iter().map(ToString::to_string).collect();
                 Err(unknown(
                     "selector",
                     word,
-                    keywords.chain(self.bound.iter().map(String::as_str)).collect::<Vec<_>>(),
+                    keywords.chain(self.bound.iter().chain(&nodes).map(String::as_str)).collect::<Vec<_>>(),
                 ))
             }
             selector => Ok(selector),

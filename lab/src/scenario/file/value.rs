@@ -12,7 +12,7 @@ use super::examples::with_example;
 use super::names::Names;
 use crate::scenario::{MAX_NODES, units};
 use crate::sim::MAX_RATE_PPM;
-use crate::suggest::unknown;
+use crate::suggest::{unknown, unknown_key};
 
 /// An error message, with its byte offset in the text.
 #[derive(Debug, thiserror::Error)]
@@ -75,9 +75,7 @@ impl<'a> Value<'a> {
     pub(crate) fn table(self, name: &'a str, keys: &[&str]) -> Result<Self> {
         let known: Vec<&str> = self.outer.iter().chain(keys).copied().filter(|key| *key != super::INLINE).collect();
         match self.entries()?.iter().find(|entry| !known.contains(&entry.name)) {
-            Some(entry) => {
-                Err(self.error_at(entry.name, &format!("{} (in {name})", unknown("key", entry.name, known))))
-            }
+            Some(entry) => Err(self.error_at(entry.name, &format!("{} (in {name})", unknown_key(entry.name, known)))),
             None => Ok(Self { name, ..self }),
         }
     }

@@ -2,11 +2,9 @@
 //!
 //! This module covers client messages. Each protocol covers its own in its module `messages`.
 
-use quorumscope_core::small_sort;
-
 use super::{MessageDisplay, MessageKind, peer};
 use crate::text::values;
-use crate::view::{Content, View};
+use crate::view::Content;
 
 /// Builds the display data for a message in flight.
 #[must_use]
@@ -23,10 +21,4 @@ pub fn message(content: &Content) -> MessageDisplay {
             MessageDisplay { glyph: Some(outcome.glyph), ..display }
         }
     }
-}
-
-/// The distinct kinds of the messages in flight, in legend order.
-#[must_use]
-pub fn legend(view: &View) -> Vec<MessageKind> {
-    small_sort::distinct(view.messages.values().map(|message| self::message(&message.content).kind))
 }

@@ -37,7 +37,7 @@ pub use contents::{
 pub(crate) use entries::shortened;
 pub use entries::{EntryClass, EntryDisplay, entry};
 pub use kinds::{ChunkRange, Glyph, MessageDisplay, MessageKind, MessageStyle, Shape};
-pub use messages::{legend, message};
+pub use messages::message;
 pub use nodes::{
     ByzantineVoters, RingStyle, RoleDisplay, attacks, byzantine_voters, marked, member_status_label, members, role,
     short_role, status_label, targeted, term, timer_label, victims,

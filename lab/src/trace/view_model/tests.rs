@@ -8,12 +8,12 @@ use quorumscope_core::machine::kv::{CommandResult, Operation};
 use quorumscope_core::machine::session::{Payload, SessionResponse};
 use quorumscope_core::protocol::Outcome;
 use quorumscope_core::protocols::raft::{AppendEntries, AppendEntriesReply, AppendOutcome, Message, RequestVoteReply};
-use quorumscope_core::record::{AnyMessage, Endpoint, Role};
-use quorumscope_core::types::{ClientId, LogIndex, NodeId, RecordId, RequestNumber, Term, Time, TimeDelta, WallTime};
+use quorumscope_core::record::{AnyMessage, Role};
+use quorumscope_core::types::{ClientId, LogIndex, NodeId, RequestNumber, Term, TimeDelta, WallTime};
 
 use super::*;
 use crate::protocols::ProtocolName;
-use crate::view::{Content, Liveness, MessageView, View};
+use crate::view::Liveness;
 
 fn an_entry(index: u64, kind: EntryKind, payload: Bytes) -> Entry {
     Entry {
@@ -145,23 +145,4 @@ fn outcome_signs_distinguish_success_failure_unknown() {
     assert_eq!(outcome(&Outcome::Unknown).glyph, Glyph::Question);
     let evicted = outcome(&Outcome::Applied { index: LogIndex(3), result: SessionResponse::NoSession.encode() });
     assert_eq!(evicted.glyph, Glyph::Minus, "nothing was executed");
-}
-
-#[test]
-fn legend_lists_in_flight_kinds_once() {
-    let mut view = View::default();
-    assert_eq!(legend(&view), []);
-    let reply = RequestVoteReply { term: Term(2), vote_granted: true };
-    for sequence in 0..2 {
-        let message = MessageView {
-            from: Endpoint::Node(NodeId(1)),
-            to: Endpoint::Node(NodeId(2)),
-            content: Content::Peer(AnyMessage::Raft(Message::PreVoteReply(reply.clone()))),
-            departed: Time(0),
-            arrives: None,
-            held: false,
-        };
-        view.messages.insert((RecordId { origin: NodeId(0), sequence }, 0), message);
-    }
-    assert_eq!(legend(&view), [MessageKind::PreVoteReply]);
 }

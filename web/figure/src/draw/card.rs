@@ -168,7 +168,7 @@ fn draw(
 }
 
 /// Draws a message's name in a pill, and returns the pill's size.
-fn pill(name: &str, display: &MessageDisplay, colour: Colour, letters: f64) -> (Vec<Shape>, (f64, f64)) {
+pub(super) fn pill(name: &str, display: &MessageDisplay, colour: Colour, letters: f64) -> (Vec<Shape>, (f64, f64)) {
     let (ground, ink) = if display.filled { (colour, BACKGROUND) } else { (BACKGROUND, colour) };
     let sign = match display.glyph {
         Some(Glyph::Plus) => "✓ ",

@@ -6,11 +6,11 @@
 use quorumscope_core::record::Endpoint;
 use quorumscope_core::types::{Term, Time};
 use quorumscope_lab::trace::lanes::{Flight, FlightEnd, Lanes, Round, StateInterval};
-use quorumscope_lab::trace::view_model::VoteTags;
+use quorumscope_lab::trace::view_model::{Glyph, MessageDisplay, MessageKind, VoteTags};
 use quorumscope_lab::view::{Liveness, View};
 
 use super::text_fit::{SMALL, label, shrunk, small};
-use super::{message, names, wording};
+use super::{card, names, wording};
 use crate::scene::geometry::Point;
 use crate::scene::lanes::{LanesLayout, MessageLine, ROW};
 use crate::scene::layout::Anchor;
@@ -18,12 +18,12 @@ use crate::scene::motion::Micros;
 use crate::scene::ring::working_hue;
 use crate::scene::{glyph, ruler};
 use crate::shape::colour::{ACCENT, BACKGROUND, BAD, FAINT, FOREGROUND, GOOD, LINE, MUTED, SOFT, SURFACE, TERMS};
-use crate::shape::{Colour, Layer, Motion, Paint, Selection, Shape, fill, font, stroke, tint};
+use crate::shape::{Bounds, Colour, Layer, Motion, Paint, Selection, Shape, extent, fill, font, stroke, tint};
 
-/// Above this number of messages, only their lines are drawn, without symbols.
-const WITH_SYMBOLS: usize = 260;
-/// The minimum distance between two symbols, in pixels.
-const APART: f64 = 24.0;
+/// Above this number of messages, only their lines are drawn, without names.
+const MAX_NAMED: usize = 260;
+/// The places for a message's name, as shares of its line, in order of preference.
+const NAME_PLACES: [f64; 5] = [0.5, 0.7, 0.3, 0.85, 0.15];
 /// The minimum width of a phase for its name to be shown, in pixels.
 const MIN_NAMED_WIDTH: f64 = 12.0;
 
@@ -59,24 +59,12 @@ pub fn static_layer(lanes: &Lanes, frame: &LanesLayout, selection: Option<Select
     ground.extend(axis(frame));
     ground.extend(lanes.intervals.iter().filter_map(|part| stretch(part, frame)));
     let is_chosen = |flight: &Flight| selection == Some(Selection::Message(flight.key.0, flight.key.1));
-    let subjects = VoteTags::of(lanes.flights.iter().map(|flight| &flight.display));
-    let (mut arrows, mut symbols, mut taken) = (Vec::new(), Vec::new(), Vec::<Point>::new());
+    let mut arrows = Vec::new();
     for flight in &lanes.flights {
         let Some(line) = frame.visible(flight) else { continue };
-        let (display, colour) = (&flight.display, flight.display.term.map_or(SOFT, colour));
-        arrows.push(arrow(flight, line, colour, is_chosen(flight)));
-        let is_free = |at: &Point| at.x > frame.gutter + 9.0 && taken.iter().all(|other| other.distance(*at) > APART);
-        let wanted = !display.letter.is_empty() && lanes.flights.len() <= WITH_SYMBOLS;
-        let mut places = [0.4, 0.65, 0.2].into_iter().map(|share| line.from.towards(line.to, share));
-        if let Some(at) = places.find(|at| wanted && is_free(at)) {
-            // Only label a vote with its subject if votes conflict.
-            let tag = subjects.tag(display).filter(|tag| tag.ends_with(char::is_uppercase));
-            let tag = tag.map(|tag| Shape::placed(at.moved(-4.0, -2.0), 1.0, vec![message::tag(tag)]));
-            let symbol = Shape::group([message::symbol(display, colour, at, 0.6)].into_iter().chain(tag).collect());
-            symbols.push(symbol.class("letter").selects(Selection::Message(flight.key.0, flight.key.1)));
-            taken.push(at);
-        }
+        arrows.push(arrow(flight, line, flight.display.term.map_or(SOFT, colour), is_chosen(flight)));
     }
+    let mut symbols = Vec::new();
     for (node, index, at) in &lanes.learned {
         let Some(y) = frame.y(Endpoint::Node(*node)) else { continue };
         let at = Point::new(x(frame, Some(*at)), y);
@@ -84,11 +72,64 @@ pub fn static_layer(lanes: &Lanes, frame: &LanesLayout, selection: Option<Select
         let mark = Shape::group(vec![Shape::circle(at, 5.3, fill(BACKGROUND).stroke(GOOD, 1.3)), sign]);
         symbols.push(mark.class("learned").title(wording::learned(*node, *index)));
     }
+    if lanes.flights.len() <= MAX_NAMED {
+        add_message_names(&lanes.flights, frame, &mut symbols);
+    }
     if lanes.omitted > 0 {
         let at = Point::new(frame.size.width - 12.0, frame.ends.1 - 3.0);
         symbols.push(Shape::text(at, wording::left_out(lanes.omitted), font(SOFT, 11.0).anchor(Anchor::End).halo()));
     }
     [ground, arrows, symbols].map(|shapes| Shape::group(shapes).on(Layer::Background)).into()
+}
+
+/// Adds the names of messages to `shapes`, wherever they cover none of those. A broadcast has one name, and a heartbeat
+/// has none.
+fn add_message_names(flights: &[Flight], frame: &LanesLayout, shapes: &mut Vec<Shape>) {
+    let tags = VoteTags::of(flights.iter().map(|flight| &flight.display));
+    let mut taken: Vec<Bounds> = shapes.chunks(1).filter_map(extent).collect();
+    let mut last_named = None;
+    for flight in flights.iter().filter(|flight| !flight.display.letter.is_empty()) {
+        let Some(line) = frame.visible(flight) else { continue };
+        let display = &flight.display;
+        let broadcast = Some((flight.from, flight.departed, &display.name, &display.vote_tag));
+        if broadcast == last_named {
+            continue;
+        }
+        // Only label a vote with its subject if votes conflict.
+        let tag = tags.tag(display).filter(|tag| tag.ends_with(char::is_uppercase));
+        let name = short_name(display);
+        let name = tag.map_or_else(|| name.into(), |tag| format!("{name} {tag}"));
+        let (pill, (width, height)) = card::pill(&name, display, display.term.map_or(SOFT, colour), SMALL);
+        let around =
+            |share| Bounds::new(line.from.towards(line.to, share).moved(-width / 2.0, -height / 2.0), width, height);
+        let is_free = |bounds: &Bounds| {
+            let is_inside = bounds.from.x > frame.gutter && bounds.to.x < frame.size.width;
+            is_inside && !taken.iter().any(|other| other.overlaps(bounds.grown(2.0)))
+        };
+        if let Some(bounds) = NAME_PLACES.into_iter().map(around).find(is_free) {
+            let selection = Selection::Message(flight.key.0, flight.key.1);
+            shapes.push(Shape::placed(bounds.center(), 1.0, pill).class("flight-name").selects(selection));
+            taken.push(bounds);
+            last_named = broadcast;
+        }
+    }
+}
+
+/// A message's name without its arguments.
+fn short_name(display: &MessageDisplay) -> &str {
+    let first_word = display.name.split([' ', ':']).next().unwrap_or_default();
+    let is_paper_name = first_word.bytes().skip(1).any(|letter| letter.is_ascii_uppercase());
+    if display.kind == MessageKind::ClientRequest {
+        "request"
+    } else if display.kind == MessageKind::ClientAnswer {
+        "response"
+    } else if display.kind.label() == "promise" && display.glyph == Some(Glyph::Minus) {
+        "rejection"
+    } else if display.kind.is_response() || !is_paper_name {
+        display.kind.label()
+    } else {
+        first_word
+    }
 }
 
 /// Draws the cursor and an overlay that dims everything after it.

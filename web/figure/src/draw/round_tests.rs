@@ -137,7 +137,7 @@ fn duelling_proposers_show_promises_and_rejections() {
     // Without space for the names, the legend explains the symbols.
     for (ms, legend) in [(115, "promise"), (134, "+ promise, − rejection"), (139, "rejection")] {
         let view = figure.view(Time(ms * 1_000));
-        let mut kinds = quorumscope_lab::trace::view_model::legend(view).into_iter();
+        let mut kinds = view.messages.values().map(|it| quorumscope_lab::trace::view_model::message(&it.content).kind);
         assert!(kinds.any(|kind| super::wording::kind(view, kind) == legend), "{legend} at {ms} ms");
     }
 }

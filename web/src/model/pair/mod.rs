@@ -291,7 +291,8 @@ impl Model {
         trade!(cursor, scenario, subscribed, expectations, insight, narrated, pending, skipped, crashed, last_command);
         trade!(requested_until, awaited, goal, finished, steps);
         (pair.inspected, pair.followed) = (side, Some((self.cursor.time, self.cursor.shown)));
-        (self.selection, self.search, self.leg) = (None, None, None);
+        self.selection = None;
+        self.leg = None;
         if let super::selection::Tool::Partition(chosen) = &mut self.tool {
             chosen.retain(|node| self.cursor.view.nodes.contains_key(node));
         }
@@ -430,6 +431,7 @@ impl Model {
     /// Copies the display settings to the other run.
     fn sync_display(&self, other: &mut Self) {
         (other.views, other.has_two, other.span) = (self.views, self.has_two, self.span);
+        other.zoom = self.zoom;
         (other.speed, other.pace, other.lecture) = (self.speed, self.pace, self.lecture);
     }
 }

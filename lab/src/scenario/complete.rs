@@ -1,0 +1,57 @@
+//! Completion of keys and values in a scenario file.
+//!
+//! There is no separate schema. The parser reads the text with a placeholder at the caret, and its error lists the
+//! names that it accepts there. An error that the parser meets first leaves nothing to complete.
+
+use super::{Scenario, ScenarioError};
+use crate::suggest::{QUERY, listed};
+
+/// Returns the keys or values, as TOML tokens, that can stand between the texts `before` and `after`.
+#[must_use]
+pub fn completions(before: &str, after: &str) -> Vec<String> {
+    let line = before.rsplit('\n').next().unwrap_or_default();
+    let line_number = before.split('\n').count() as u32;
+    let is_header = line.trim_start().starts_with('[') && !line.contains('=');
+    let closing = closing_brackets(line);
+    // Later lines may define names or close a list, but they may also have errors of their own.
+    for rest in [after.split_once('\n').map_or("", |(_, rest)| rest), ""] {
+        let error_with = |token: &str| Scenario::from_toml(&format!("{before}{token}{closing}\n{rest}")).err();
+        for assignment in [" = 0", ""] {
+            let Some(error) = error_with(&format!("\"{QUERY}\"{assignment}")) else { continue };
+            if error.line != Some(line_number) {
+                continue;
+            }
+            if error.message.contains("expected true or false") {
+                return vec!["true".into(), "false".into()];
+            }
+            let Some(mut names) = listed(&error.message) else { continue };
+            if is_header {
+                names.retain(|name| !error_with(name).is_some_and(|error| rejects_header(&error)));
+            }
+            let is_key = is_header || !assignment.is_empty();
+            let token = |name: &str| if is_key && !name.contains('.') { name.into() } else { format!("\"{name}\"") };
+            return names.into_iter().map(token).collect();
+        }
+    }
+    Vec::new()
+}
+
+/// Whether the error says that a key exists already, or has another type than its header gives it.
+fn rejects_header(error: &ScenarioError) -> bool {
+    error.message.contains("duplicate key") || error.message.contains(", found ")
+}
+
+/// The brackets and braces that close those left open in `line`.
+fn closing_brackets(line: &str) -> String {
+    let mut closing = String::new();
+    let outside_strings = line.split('"').step_by(2);
+    for character in outside_strings.flat_map(str::chars) {
+        match character {
+            '[' => closing.push(']'),
+            '{' => closing.push('}'),
+            ']' | '}' => closing.truncate(closing.len().saturating_sub(1)),
+            _ => {}
+        }
+    }
+    closing.chars().rev().collect()
+}

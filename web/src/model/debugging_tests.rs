@@ -1,0 +1,168 @@
+//! Tests of the event list, the time windows and the editor's completion, with the real engine.
+
+use quorumscope_core::record::Command;
+use quorumscope_core::types::{NodeId, Time};
+use quorumscope_lab::scenario::{Scenario, completions};
+
+use super::Action;
+use super::debugger::DebugAction;
+use super::event_list::{ListView, RENDERED_ROWS};
+use super::selection::Views;
+use super::tests::Page;
+use super::zoom::{Gesture, ZoomAction};
+use crate::scenarios;
+
+fn open(toml: &str) -> Page {
+    let mut page = Page::open();
+    page.run(Action::Open { scenario: toml.into(), at: None });
+    page
+}
+
+fn built_in(id: &str) -> Page {
+    open(scenarios::by_id(id).expect("a built-in scenario").toml)
+}
+
+fn debug(page: &mut Page, action: DebugAction) -> ListView {
+    page.run(Action::Debug(action));
+    page.model.debugger.list.as_ref().expect("the list is open").view.clone()
+}
+
+#[test]
+fn selected_event_is_explained_at_its_time() {
+    let mut page = Page::open();
+    let list = debug(&mut page, DebugAction::Filter("became leader".into()));
+    let [elected] = &list.rows[..] else { panic!("{:?}", list.rows) };
+    assert_eq!((list.passed, page.model.cursor.view.leader()), (0, None));
+    assert_eq!(*page.model.debugger.hits().expect("one hit"), [elected.at]);
+    let after = debug(&mut page, DebugAction::Go(elected.position));
+    assert_eq!((after.passed, after.selected, page.model.cursor.time), (1, Some(0), elected.at.0 as f64));
+    assert_eq!(page.model.insight.why[0].at, Some(elected.at));
+}
+
+#[test]
+fn moves_visit_simultaneous_messages() {
+    for (scenario, query) in [("leader-lost", "vote request"), ("pbft-normal-case", "prepare")] {
+        let mut page = built_in(scenario);
+        debug(&mut page, DebugAction::Messages(true));
+        let total = debug(&mut page, DebugAction::Filter(query.into())).total;
+        assert!(total > 3, "{scenario}");
+        debug(&mut page, DebugAction::Move(isize::MIN));
+        for row in 1..total {
+            assert_eq!(debug(&mut page, DebugAction::Move(1)).selected, Some(row));
+        }
+        assert_eq!(debug(&mut page, DebugAction::Move(-1)).selected, Some(total - 2));
+    }
+}
+
+#[test]
+fn long_list_is_complete_and_survives_dropped_records() {
+    let mut page = open("protocol = 'raft'\nnodes = 5\nuntil = '30s'");
+    page.seek(30_000_000.0);
+    let mut list = debug(&mut page, DebugAction::Messages(true));
+    assert!(list.unindexed > 0);
+    while list.unindexed > 0 {
+        list = debug(&mut page, DebugAction::Index);
+    }
+    assert_eq!((list.rows[0].at, list.rows.len(), list.passed), (Time(0), RENDERED_ROWS, list.total));
+
+    let before = debug(&mut page, DebugAction::Scroll(list.total / 2));
+    page.model.cursor.drop_oldest(1_000, 0.0);
+    let after = debug(&mut page, DebugAction::Go(before.rows[0].position));
+    assert!(after.is_truncated && !before.is_truncated);
+    assert_eq!(*after.rows, *before.rows);
+    assert_eq!((after.first + after.removed, after.selected), (before.first, Some(after.first)));
+}
+
+#[test]
+fn list_forgets_events_of_undone_edit() {
+    let mut page = Page::open();
+    debug(&mut page, DebugAction::Filter("crashed".into()));
+    page.run(Action::Act(Command::Crash(NodeId(2))));
+    assert_eq!(debug(&mut page, DebugAction::Index).rows[0].text, "n2 crashed");
+    page.run(Action::Undo);
+    let list = debug(&mut page, DebugAction::Index);
+    assert_eq!((list.total, list.rows.len()), (0, 0));
+}
+
+#[test]
+fn idle_client_lists_one_session_attempt() {
+    for protocol in ["raft", "paxos"] {
+        let mut page =
+            open(&format!("protocol = '{protocol}'\nnodes = 7\nprotocol-config.election_timeout = ['10s', '20s']"));
+        let list = debug(&mut page, DebugAction::Show(true));
+        assert_eq!(list.rows.iter().filter(|row| row.text.contains("c1")).count(), 1, "{:?}", list.rows);
+    }
+}
+
+#[test]
+fn timeline_fits_duel_and_grows_with_cursor() {
+    let mut page = built_in("paxos-duelling-proposers");
+    let fitted = page.model.shown();
+    let [first, .., last] = page.model.cursor.marks.marks[..] else { panic!("the duel has marks") };
+    assert!((last.at - first.at).0 as f64 > fitted.1 / 3.0 && (last.at.0 as f64) < fitted.1, "{fitted:?}");
+    page.run(Action::Seek(fitted.1));
+    assert_eq!(page.model.shown(), fitted);
+    page.run(Action::Seek(1_000_000.0));
+    page.run(Action::Seek(0.0));
+    assert!(page.model.shown().1 >= 1_000_000.0);
+    page.run(Action::Zoom(ZoomAction::Fit));
+    assert_eq!(page.model.shown(), fitted);
+}
+
+#[test]
+fn zoom_keeps_time_under_pointer() {
+    let mut page = built_in("leader-lost");
+    page.run(Action::Views(Views::Lanes));
+    let windows = |page: &Page| [page.model.shown(), page.model.cursor.window];
+    let before = windows(&page);
+    let gesture = Gesture::parse("100000 250000 0").expect("three numbers");
+    page.run(Action::Zoom(ZoomAction::Timeline(gesture)));
+    page.run(Action::Zoom(ZoomAction::Lanes(gesture)));
+    for ((from, to), (new_from, new_to)) in before.into_iter().zip(windows(&page)) {
+        assert!((10.0 * (new_to - new_from) - (to - from)).abs() < 1.0);
+        assert!((0.75 * (new_from - from) + 0.25 * (new_to - to)).abs() < 1.0);
+    }
+    page.run(Action::Seek(1_400_000.0));
+    assert!(windows(&page).iter().all(|(from, to)| (*from..*to).contains(&1_400_000.0)));
+}
+
+#[test]
+fn extreme_gestures_stay_within_run() {
+    let mut page = Page::open();
+    for text in ["0 0 0", "1000000 0 -2000000000", "1000000 0 2000000000", "-5 9000000 0", "2000000000 0 0"] {
+        page.run(Action::Zoom(ZoomAction::Timeline(Gesture::parse(text).expect("three numbers"))));
+        let (from, to) = page.model.shown();
+        assert!(0.0 <= from && from < to && to <= page.model.cursor.known, "{text}");
+    }
+}
+
+#[test]
+fn completion_depends_on_table_and_protocol() {
+    // The caret is at `|`.
+    for (protocol, text, offered, omitted) in [
+        ("raft", "|", "seed", "crash"),
+        ("raft", "[|]", "network", "step"),
+        ("raft", "[[|", "step", "seed"),
+        ("raft", "network.|", "latency", "seed"),
+        ("raft", "open_sessions = |", "true", "seed"),
+        ("raft", "[protocol-config]\n|\nbroken =", "heartbeat", "seed"),
+        ("pbft", "[node.n1]\n|", "disk", "heartbeat"),
+        ("raft", "[rules]\n|", "\"raft.up-to-date-check\"", "seed"),
+        ("raft", "[[step]]\n| = 'n1'", "crash", "seed"),
+        ("raft", "[[step]]\npartition = [['n1'], [|", "\"n4\"", "\"n5\""),
+        ("raft", "[[step]]\npropose = { set = { key = \"é{\", |", "value", "to"),
+        ("pbft", "[[step]]\nafter = { sent = | }", "\"prepare\"", "\"heartbeat\""),
+    ] {
+        let (before, after) = text.split_once('|').expect("a caret");
+        let found = completions(&format!("protocol = '{protocol}'\nnodes = 4\n{before}"), after);
+        assert!(found.contains(&offered.into()) && !found.contains(&omitted.into()), "{text}: {found:?}");
+    }
+    assert!(completions("protocol = ", "").contains(&"\"pbft\"".into()));
+    assert!(completions("# ", "").is_empty() && completions("about = 'a ", "'").is_empty());
+}
+
+#[test]
+fn unrelated_key_gets_one_suggestion() {
+    let error = Scenario::from_toml("protocol = 'raft'\nnodes = 3\n[[step]]\ncrash_the_node = 1").expect_err("unknown");
+    assert!(error.message.contains("the nearest is \"crash\"") && !error.message.contains("partition"), "{error}");
+}

@@ -1,0 +1,177 @@
+//! The index behind the event list.
+//!
+//! The list indexes matching records in chunks, so that a long run never blocks the page, and formats only the rows
+//! near the scroll position. Positions here count dropped records too, so they stay valid in an endless stream.
+
+use quorumscope_core::record::Body;
+use quorumscope_core::types::{RecordId, Time};
+use quorumscope_lab::trace::search::Query;
+use quorumscope_lab::trace::timeline::Timeline;
+use quorumscope_lab::trace::view_model;
+
+use super::insight::line;
+use crate::shared::Shared;
+use crate::words::debugger as words;
+
+/// The number of formatted rows: enough for a tall screen, and a margin for scrolling.
+pub const RENDERED_ROWS: usize = 64;
+/// The most rows in the list. Browsers limit the height of an element.
+const MAX_ROWS: usize = 100_000;
+/// The most records that one update examines.
+const CHUNK: u64 = 10_000;
+/// The most records of a live stream that wait to be indexed. Finding the cause of an older one is too slow.
+const LIVE_BACKLOG: u64 = 60_000;
+
+/// The records that match the search.
+#[derive(Default)]
+pub struct EventList {
+    /// The state that the component renders.
+    pub view: ListView,
+    /// The times of the matches, if there is a query.
+    pub(super) hits: Option<Shared<Vec<Time>>>,
+    /// The position and the time of each match, ascending.
+    matches: Vec<(u64, Time)>,
+    /// The position of the next record to examine.
+    indexed: u64,
+    /// The selected record and its position.
+    selected: Option<(RecordId, Option<u64>)>,
+}
+
+/// The rendered part of the list. Rows count from 0.
+#[derive(Clone, Default, PartialEq)]
+pub struct ListView {
+    /// The formatted rows.
+    pub rows: Shared<Vec<ListedEvent>>,
+    /// The row at which `rows` starts.
+    pub first: usize,
+    /// The number of rows.
+    pub total: usize,
+    /// The number of rows before the cursor.
+    pub passed: usize,
+    /// The number of rows that have been removed from the top.
+    pub removed: usize,
+    /// The selected row.
+    pub selected: Option<usize>,
+    /// The row to keep in view: the selected one or the last before the cursor, whichever changed last.
+    pub current: usize,
+    /// The number of records that have yet to be examined.
+    pub unindexed: u64,
+    /// Whether older events are missing.
+    pub is_truncated: bool,
+}
+
+/// One row of the event list.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ListedEvent {
+    /// The record's position.
+    pub position: u64,
+    /// The record's time.
+    pub at: Time,
+    /// A short description.
+    pub text: String,
+    /// Whether the event is a major one, such as a crash or an election.
+    pub is_headline: bool,
+}
+
+impl EventList {
+    /// Indexes the next chunk of records, and forgets those that were dropped or replaced.
+    pub(super) fn index(&mut self, timeline: &Timeline, filter: &str, has_messages: bool, is_live: bool) {
+        let dropped = timeline.dropped();
+        let end = dropped + timeline.len();
+        if end < self.indexed {
+            self.matches.truncate(self.rows_before(end));
+            self.view.is_truncated &= end > 0;
+            self.selected = None;
+        }
+        let oldest = if is_live { end.saturating_sub(LIVE_BACKLOG).max(dropped) } else { dropped };
+        let from = self.indexed.max(oldest);
+        self.view.is_truncated |= from > self.indexed;
+        self.indexed = end.min(from + CHUNK);
+        self.view.unindexed = end - self.indexed;
+
+        let query = Query::parse(filter);
+        let lookup = |id| timeline.record(timeline.find(id)?);
+        for position in from..self.indexed {
+            let Some(record) = timeline.record(position - dropped) else { break };
+            let is_message = matches!(record.body, Body::Sent { .. });
+            let is_listed = match &query {
+                _ if is_message && !has_messages => false,
+                Some(query) => query.matches(record, timeline.protocol(), lookup),
+                None => is_message || line(timeline, record).is_some(),
+            };
+            if is_listed {
+                self.matches.push((position, record.at));
+            }
+        }
+
+        let excess = self.rows_before(dropped).max(self.matches.len().saturating_sub(MAX_ROWS));
+        self.matches.drain(..excess);
+        if query.is_some() && (excess > 0 || self.matches.len() != self.view.total) {
+            self.hits = Some(Shared::new(self.matches.iter().map(|(_, at)| *at).collect()));
+        }
+        let view = &mut self.view;
+        for row in [&mut view.first, &mut view.passed, &mut view.current] {
+            *row = row.saturating_sub(excess);
+        }
+        view.removed += excess;
+        view.is_truncated |= excess > 0;
+        view.total = self.matches.len();
+    }
+
+    /// Finds the rows of the cursor and the selection, and formats the rendered rows if they have changed.
+    pub(super) fn follow(&mut self, timeline: &Timeline, cursor: u64, selected: Option<RecordId>) {
+        let passed = self.rows_before(timeline.dropped() + cursor);
+        if passed != self.view.passed {
+            self.view.passed = passed;
+            self.view.current = passed.saturating_sub(1);
+        }
+        let is_new_selection = selected != self.selected.map(|(id, _)| id);
+        if is_new_selection {
+            self.selected = selected.map(|id| (id, timeline.find(id).map(|found| found + timeline.dropped())));
+        }
+        self.view.selected = self.selected.and_then(|(_, position)| self.row_of(position?));
+        if is_new_selection && let Some(row) = self.view.selected {
+            self.view.current = row;
+        }
+        let wanted = self.matches.iter().skip(self.view.first).take(RENDERED_ROWS).map(|(position, _)| *position);
+        if !wanted.clone().eq(self.view.rows.iter().map(|row| row.position)) {
+            self.view.rows = Shared::new(wanted.filter_map(|position| row(timeline, position)).collect());
+        }
+    }
+
+    /// Makes the selected row current at the next update, even if it was selected before.
+    pub(super) fn reselect(&mut self) {
+        self.selected = None;
+    }
+
+    /// The position of the match that is `rows` away from the selected row, or from the cursor if that has moved since.
+    pub(super) fn neighbour(&self, rows: isize) -> Option<u64> {
+        let ListView { selected, current, passed, total, .. } = self.view;
+        let row = if selected == Some(current) {
+            current.saturating_add_signed(rows)
+        } else {
+            // The cursor lies between two rows.
+            passed.saturating_add_signed(if rows > 0 { rows - 1 } else { rows })
+        };
+        self.matches.get(row.min(total.checked_sub(1)?)).map(|(position, _)| *position)
+    }
+
+    fn rows_before(&self, position: u64) -> usize {
+        self.matches.partition_point(|(other, _)| *other < position)
+    }
+
+    fn row_of(&self, position: u64) -> Option<usize> {
+        let row = self.rows_before(position);
+        (self.matches.get(row)?.0 == position).then_some(row)
+    }
+}
+
+fn row(timeline: &Timeline, position: u64) -> Option<ListedEvent> {
+    let record = timeline.record(position.checked_sub(timeline.dropped())?)?;
+    if let Body::Sent { to, message, .. } = &record.body {
+        let text = words::message(record.node?, *to, &view_model::peer(message).name);
+        return Some(ListedEvent { position, at: record.at, text, is_headline: false });
+    }
+    let line = line(timeline, record)?;
+    Some(ListedEvent { position, at: record.at, text: line.text, is_headline: line.headline })
+}

@@ -1,0 +1,169 @@
+//! The time windows of the timeline and the lanes.
+//!
+//! The timeline fits the run's activity: it leaves out the idle time after the last mark or step until the cursor goes
+//! there. A window that the user has zoomed or panned stays in place until the cursor moves outside it.
+
+use super::Model;
+use crate::scene::lanes;
+use crate::scene::motion::Micros;
+
+/// The shortest window of the timeline.
+const MIN_WINDOW: Micros = 1_000.0;
+/// A shorter span of the lanes would show a single message, and a longer one would blur all messages.
+const MIN_SPAN: Micros = 3_750.0;
+const MAX_SPAN: Micros = 3_840_000.0;
+/// The ratio of a fitted timeline to the activity, which leaves space for the consequences of the last event.
+const FIT_MARGIN: f64 = 1.25;
+/// The shortest fitted timeline: a few round trips in the default network.
+const MIN_FIT: Micros = 200_000.0;
+
+/// A change of a time window.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub struct Gesture {
+    /// The ratio of the new duration to the old one.
+    pub factor: f64,
+    /// The point that stays in place, as a share of the window. `None` is the cursor if visible, or else the middle.
+    pub anchor: Option<f64>,
+    /// The move towards later times, as a share of the new window.
+    pub shift: f64,
+}
+
+impl Gesture {
+    /// Halves the window.
+    pub const IN: Self = Self { factor: 0.5, anchor: None, shift: 0.0 };
+    /// Doubles the window.
+    pub const OUT: Self = Self { factor: 2.0, ..Self::IN };
+    /// Pans back by half a window.
+    pub const EARLIER: Self = Self { factor: 1.0, anchor: None, shift: -0.5 };
+    /// Pans forward by half a window.
+    pub const LATER: Self = Self { shift: 0.5, ..Self::EARLIER };
+
+    /// Parses the factor, anchor and shift that `static/laboratory/gestures.js` sends, in millionths.
+    #[must_use]
+    pub fn parse(text: &str) -> Option<Self> {
+        let mut numbers = text.split(' ');
+        let mut next = || Some(f64::from(numbers.next()?.parse::<i32>().ok()?) / 1e6);
+        Some(Self { factor: next()?, anchor: Some(next()?), shift: next()? })
+    }
+
+    /// The new start of a window whose duration changes to `duration`.
+    fn start(self, (from, to): (Micros, Micros), duration: Micros, cursor: Micros) -> Micros {
+        let at_cursor = if (from..=to).contains(&cursor) { (cursor - from) / (to - from) } else { 0.5 };
+        from + self.anchor.unwrap_or(at_cursor) * (to - from - duration) + self.shift * duration
+    }
+}
+
+/// A request to zoom or pan.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub enum ZoomAction {
+    /// Change the timeline's window.
+    Timeline(Gesture),
+    /// Change the lanes' window.
+    Lanes(Gesture),
+    /// Fit the timeline to the activity.
+    Fit,
+    /// Show all known records on the timeline.
+    WholeRun,
+}
+
+/// The state of both windows.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Zoom {
+    /// The start of the timeline's window, if the user has placed it.
+    timeline_start: Option<Micros>,
+    /// The start of the lanes' window, if the user has placed it.
+    lanes_start: Option<Micros>,
+    /// The duration of the fitted timeline. It only grows, so that the scale holds during a drag or an edit.
+    fitted: Option<Micros>,
+}
+
+impl Model {
+    /// The part of the run that the timeline shows.
+    #[must_use]
+    pub fn shown(&self) -> (Micros, Micros) {
+        let (began, end) = self.known_range();
+        let Some(window) = self.window else {
+            let last_hit = self.debugger.hits().and_then(|hits| hits.last().copied()).map_or(0.0, |at| at.0 as f64);
+            return (began, self.zoom.fitted.map_or(end, |fitted| (began + fitted).max(last_hit).min(end)));
+        };
+        let from = self.zoom.timeline_start.unwrap_or(self.cursor.time - window * 0.6);
+        if from + window >= end {
+            return ((end - window).max(began), end);
+        }
+        let from = from.max(began);
+        (from, (from + window).min(end))
+    }
+
+    /// The part of the run that the lanes show.
+    pub(super) fn lanes_window(&self) -> (Micros, Micros) {
+        match self.zoom.lanes_start {
+            Some(from) => (from, from + self.span),
+            None => lanes::window(self.cursor.time, self.span, self.cursor.began),
+        }
+    }
+
+    fn known_range(&self) -> (Micros, Micros) {
+        let began = self.cursor.began;
+        (began, self.cursor.known.max(self.cursor.time).max(self.editor_horizon()).max(began + MIN_WINDOW))
+    }
+
+    pub(super) fn on_zoom(&mut self, action: ZoomAction) {
+        let (began, end) = self.known_range();
+        match action {
+            ZoomAction::Timeline(gesture) => {
+                let (from, to) = self.shown();
+                let duration = ((to - from) * gesture.factor).max(MIN_WINDOW);
+                if duration >= end - began {
+                    return self.on_zoom(ZoomAction::WholeRun);
+                }
+                let start = gesture.start((from, to), duration, self.cursor.time);
+                self.zoom.timeline_start = Some(start.min(end - duration));
+                self.window = Some(duration);
+            }
+            ZoomAction::Lanes(gesture) => {
+                let span = (self.span * gesture.factor).clamp(MIN_SPAN, MAX_SPAN);
+                let start = gesture.start(self.lanes_window(), span, self.cursor.time).min(end - span / 2.0).max(began);
+                self.zoom.lanes_start = gesture.anchor.is_some().then_some(start);
+                self.span = span;
+            }
+            ZoomAction::Fit | ZoomAction::WholeRun => {
+                self.window = None;
+                self.zoom.timeline_start = None;
+                self.zoom.fitted = (action == ZoomAction::WholeRun).then_some(Micros::INFINITY);
+            }
+        }
+    }
+
+    /// Fits the timeline to new activity, and brings the cursor into view if it has moved from the time `before`.
+    pub(super) fn follow_zoom(&mut self, before: Micros) {
+        // A live cluster has no idle future, and while a run opens the records may belong to the previous one.
+        if self.offers.past && self.opening.is_none() && self.awaited == 0 {
+            self.fit_activity();
+        }
+        let time = self.cursor.time;
+        if time == before {
+            return;
+        }
+        let (from, to) = self.shown();
+        if self.zoom.timeline_start.is_some() && !(from..=to).contains(&time) {
+            self.zoom.timeline_start = Some(time - (to - from) / 2.0);
+        }
+        let (from, to) = self.lanes_window();
+        if !(from..=to).contains(&time) {
+            self.zoom.lanes_start = None;
+        }
+    }
+
+    fn fit_activity(&mut self) {
+        let last_mark = |run: &Self| run.cursor.marks.marks.last().map(|mark| mark.at);
+        let Some(marked) = last_mark(self).max(self.pair.as_ref().and_then(|pair| last_mark(&pair.other))) else {
+            self.zoom.fitted.take_if(|fitted| self.cursor.began + *fitted < self.cursor.time);
+            return;
+        };
+        let last = self.steps.iter().filter_map(|step| step.at).fold(marked, Ord::max);
+        let activity = (last.0 as f64 - self.cursor.began) * FIT_MARGIN;
+        let fitted = self.zoom.fitted.unwrap_or(MIN_FIT).max(activity.ceil());
+        let elapsed = self.cursor.time - self.cursor.began;
+        self.zoom.fitted = Some(if elapsed > fitted { (2.0 * elapsed).ceil() } else { fitted });
+    }
+}

@@ -1,0 +1,195 @@
+//! The searchable event list.
+//!
+//! The list is virtualised: it has the height of all its rows, but only those near the scroll position exist. It is one
+//! tab stop, in which the arrow keys select events.
+
+use core::cmp::Ordering;
+
+use web_sys::Element;
+use yew::prelude::*;
+
+use super::part::{keyed_part, part};
+use crate::js;
+use crate::model::Action;
+use crate::model::debugger::DebugAction;
+use crate::model::event_list::{ListView, ListedEvent};
+use crate::parts::emits;
+use crate::words::debugger as words;
+use crate::words::inspector::at as clock;
+
+/// The selector of the search field.
+pub const SEARCH_FIELD: &str = "#event-search";
+
+/// The height of a row in pixels: two lines of text.
+const ROW_HEIGHT: usize = 34;
+/// The rendered rows start at a multiple of this, and at least as many rows above the visible ones.
+const OVERSCAN: usize = 8;
+/// The number of rows that Page Up and Page Down move by.
+const PAGE_ROWS: isize = 10;
+
+/// The props of the event list.
+#[derive(Properties, PartialEq)]
+pub struct Props {
+    /// The search text as typed.
+    pub filter: String,
+    /// Whether the list includes messages.
+    pub has_messages: bool,
+    /// The rows.
+    pub list: ListView,
+    /// Whether playback is running.
+    pub playing: bool,
+    /// Callback that dispatches actions to the model.
+    pub on: Callback<Action>,
+}
+
+/// The search field and the list.
+pub struct Events {
+    scroller: NodeRef,
+    /// The list at the last render. `None` if the search has changed since.
+    previous: Option<ListView>,
+}
+
+impl Component for Events {
+    /// The list has been scrolled.
+    type Message = ();
+    type Properties = Props;
+
+    fn create(_: &Context<Self>) -> Self {
+        Self { scroller: NodeRef::default(), previous: None }
+    }
+
+    fn update(&mut self, context: &Context<Self>, (): ()) -> bool {
+        self.request_visible_rows(context.props());
+        false
+    }
+
+    fn changed(&mut self, context: &Context<Self>, old: &Props) -> bool {
+        if context.props().filter != old.filter || context.props().has_messages != old.has_messages {
+            self.previous = None;
+        }
+        true
+    }
+
+    fn view(&self, context: &Context<Self>) -> Html {
+        let Props { filter, has_messages, list, on, .. } = context.props();
+        let item = |(row, event): (usize, &ListedEvent)| {
+            let state = ((row + 1).cmp(&list.passed), list.selected == Some(row));
+            keyed_part(Some(event.position.into()), (event.clone(), state, on.clone()), event_row)
+        };
+        let active = list.selected.and_then(|row| list.rows.get(row.checked_sub(list.first)?)).map(row_id);
+        let above = list.first.min(list.total) * ROW_HEIGHT;
+        let style = format!("--row:{ROW_HEIGHT}px;height:{}px;padding-top:{above}px", list.total * ROW_HEIGHT);
+        html! {
+            <section class="events">
+                { part((filter.clone(), *has_messages, on.clone()), search) }
+                <p class="quiet" data-testid="event-count">{ words::count(list, *has_messages) }</p>
+                <div ref={self.scroller.clone()} role="listbox" tabindex="0" aria-label={words::EVENTS} aria-activedescendant={active}
+                    data-testid="event-list" onscroll={context.link().callback(|_| ())} onkeydown={keys(on, true)}>
+                    <ol role="none" {style}>{ for (list.first..).zip(list.rows.iter()).map(item) }</ol>
+                </div>
+            </section>
+        }
+    }
+
+    fn rendered(&mut self, context: &Context<Self>, _first: bool) {
+        let props = context.props();
+        self.follow(props);
+        self.request_visible_rows(props);
+        self.previous = Some(props.list.clone());
+        // During playback, each frame indexes a chunk.
+        if props.list.unindexed > 0 && !props.playing {
+            let on = props.on.clone();
+            js::after(0, move || on.emit(Action::Debug(DebugAction::Index)));
+        }
+    }
+}
+
+impl Events {
+    /// Keeps the current row in view, unless the user has scrolled away from it during playback.
+    fn follow(&self, Props { list, playing, .. }: &Props) {
+        let Some(scroller) = self.scroller.cast::<Element>() else { return };
+        let pixels = |rows: usize| i32::try_from(rows * ROW_HEIGHT).unwrap_or(i32::MAX);
+        let spare = (scroller.client_height() - pixels(1)).max(0);
+        let offset = |row: usize| pixels(row) - scroller.scroll_top();
+        if let Some(previous) = &self.previous {
+            // If the list has shrunk, the browser may have scrolled it up to its new end.
+            let last_row = list.total.saturating_sub(1);
+            let was_in_view = (-pixels(1)..=spare + pixels(1)).contains(&offset(previous.current.min(last_row)));
+            let removed = list.removed.saturating_sub(previous.removed);
+            if removed > 0 {
+                scroller.set_scroll_top(scroller.scroll_top() - pixels(removed));
+            }
+            let is_new_selection = list.selected.is_some() && previous.selected.is_none();
+            let has_moved = list.current + removed != previous.current || is_new_selection;
+            if !has_moved || (*playing && !was_in_view) {
+                return;
+            }
+        }
+        if !(0..=spare).contains(&offset(list.current)) {
+            scroller.set_scroll_top(pixels(list.current) - spare / 2);
+        }
+    }
+
+    fn request_visible_rows(&self, props: &Props) {
+        let Some(scroller) = self.scroller.cast::<Element>() else { return };
+        let top_row = usize::try_from(scroller.scroll_top()).unwrap_or(0) / ROW_HEIGHT;
+        let first = (top_row / OVERSCAN).saturating_sub(1) * OVERSCAN;
+        if first != props.list.first {
+            props.on.emit(Action::Debug(DebugAction::Scroll(first)));
+        }
+    }
+}
+
+/// Handles the keys that select events, in the list or else in the search field.
+fn keys(on: &Callback<Action>, in_list: bool) -> Callback<KeyboardEvent> {
+    let on = on.clone();
+    Callback::from(move |event: KeyboardEvent| {
+        let rows = match event.key().as_str() {
+            _ if event.is_composing() => return,
+            "Enter" if event.shift_key() => -1,
+            "ArrowDown" | "Enter" => 1,
+            "ArrowUp" => -1,
+            "PageDown" => PAGE_ROWS,
+            "PageUp" => -PAGE_ROWS,
+            "End" if in_list => isize::MAX,
+            "Home" if in_list => isize::MIN,
+            _ => return,
+        };
+        event.prevent_default();
+        on.emit(Action::Debug(DebugAction::Move(rows)));
+    })
+}
+
+fn search((filter, has_messages, on): &(String, bool, Callback<Action>)) -> Html {
+    let typed = on.reform(|event: InputEvent| Action::Debug(DebugAction::Filter(js::field::target_value(&event))));
+    let toggled = on.reform(|event: Event| Action::Debug(DebugAction::Messages(js::field::is_target_checked(&event))));
+    html! {
+        <div class="filter" role="search">
+            <input id="event-search" type="text" aria-label={words::FILTER} placeholder={words::EXAMPLE} autocomplete="off" maxlength="80"
+                value={filter.clone()} oninput={typed} onkeydown={keys(on, false)} data-testid="event-filter" />
+            <label><input type="checkbox" data-keys="" checked={*has_messages} onchange={toggled} data-testid="event-messages" />{ words::MESSAGES }</label>
+        </div>
+    }
+}
+
+fn row_id(event: &ListedEvent) -> String {
+    format!("event-{}", event.position)
+}
+
+/// A row's order relative to the latest event before the cursor, and whether the row is selected.
+type RowState = (Ordering, bool);
+
+fn event_row((event, (order, is_selected), on): &(ListedEvent, RowState, Callback<Action>)) -> Html {
+    let class = classes!(
+        "event",
+        event.is_headline.then_some("headline"),
+        is_selected.then_some("selected"),
+        order.is_eq().then_some("latest"),
+        order.is_gt().then_some("ahead"),
+    );
+    html! {
+        <li {class} id={row_id(event)} role="option" aria-selected={is_selected.to_string()} onclick={emits(on, Action::Debug(DebugAction::Go(event.position)))}>
+            <time>{ clock(event.at) }</time><span>{ &event.text }</span>
+        </li>
+    }
+}
