@@ -263,7 +263,14 @@ fn ticks(&((from, to), width, height): &((Micros, Micros), f64, f64)) -> Html {
             <text x={px(x.max(half).min(width - half))} y={px(height - 3.0)}>{ text }</text></g>
         }
     };
-    html! { <g>{ gesture_axis(ruler.x(ruler.from), ruler.x(ruler.to)) }{ for ticks.iter().enumerate().map(tick) }</g> }
+    let [left, right] = [ruler.from, ruler.to].map(|time| ruler.x(time));
+    html! {
+        <g>
+            { gesture_axis(left, right) }
+            <g class="tick"><path d={format!("M{left:.1} {:.0}H{right:.1}", height - 18.0)} /></g>
+            { for ticks.iter().enumerate().map(tick) }
+        </g>
+    }
 }
 
 /// The pixel positions of the search hits, at most one for every two pixels.
