@@ -16,7 +16,6 @@ const TOOLS = {
   partition: "partition",
   rules: "open-rules",
   scenarios: "scenario",
-  search: "search",
   share: "share",
 };
 
@@ -29,6 +28,7 @@ const SECTIONS = {
   customRun: "own-run",
   diskFaults: "disk-faults",
   membership: "change-members",
+  nodeTable: "all-nodes",
   otherRuns: "pin-origin",
   reads: "read-modes",
   state: "state",
@@ -345,6 +345,8 @@ export class Laboratory {
   async seek(seconds) {
     const TOLERANCE_SECONDS = 0.01;
     await expect(async () => {
+      // The timeline leaves out the idle end of a run. A synthetic click keeps the focus where it is.
+      if ((await this.state()).end < seconds) await this.page.getByTestId("zoom-all").dispatchEvent("click");
       let { end } = await this.state();
       while (end < seconds) {
         // A step beyond the end requests more of the run.

@@ -5,10 +5,6 @@ use yew::prelude::*;
 /// The available icons.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Icon {
-    /// One event forward.
-    Forward,
-    /// One event back.
-    Back,
     /// An eye.
     Eye,
     /// A pencil.
@@ -51,13 +47,6 @@ impl Icon {
     fn path(self) -> (&'static str, bool) {
         match self {
             Self::Compare => ("M1.8 3.5h5v9h-5zM9.2 3.5h5v9h-5z", false),
-            Self::Forward => (
-                "M3 3.2v9.6c0 .4.4.6.7.4L10 8.5a.6.6 0 0 0 0-1L3.7 2.8c-.3-.2-.7 0-.7.4ZM11.6 2.8h1.8v10.4h-1.8z",
-                true,
-            ),
-            Self::Back => {
-                ("M13 3.2v9.6c0 .4-.4.6-.7.4L6 8.5a.6.6 0 0 1 0-1l6.3-4.7c.3-.2.7 0 .7.4ZM2.6 2.8h1.8v10.4H2.6z", true)
-            }
             Self::Eye => ("M1.5 8C4.500 2 11.500 2 14.500 8c-3 6-10 6-13 0ZM8 6.200a1.800 1.800 0 1 0 .01 0Z", false),
             Self::Pencil => ("m2.500 13.500.800-3.300L11 2.500 13.500 5l-7.700 7.700ZM9.500 4 12 6.500", false),
             Self::Dice => (
