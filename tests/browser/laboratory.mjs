@@ -17,7 +17,6 @@ const TOOLS = {
   editor: "tab-edit",
   inspector: "tab-inspector",
   lecture: "lecture",
-  partition: "partition",
   rules: "open-rules",
   scenarios: "scenario",
   search: "search",
@@ -26,9 +25,7 @@ const TOOLS = {
 
 /** The tools in a collapsible section, with the test ID of the section or of its summary. */
 const SECTIONS = {
-  attacks: "deceive",
   customRun: "own-run",
-  diskFaults: "disk-faults",
   membership: "change-members",
   reads: "read-modes",
   state: "state",
@@ -257,7 +254,7 @@ export class Laboratory {
   /** Presses Tab until the control with this test ID has the focus. */
   async tabTo(id) {
     const MAX_TAB_STOPS = 160;
-    await expect(this.page.getByTestId(id)).toBeAttached();
+    await expect(this.page.getByTestId(id).first()).toBeAttached();
     for (let stop = 0; stop < MAX_TAB_STOPS; stop++) {
       await this.page.keyboard.press("Tab");
       if ((await this.page.evaluate(() => window.rendered().then(() => document.activeElement.dataset.testid))) === id) return;
@@ -277,12 +274,16 @@ export class Laboratory {
     // The node's centre shows its term, which opens the glossary.
     await this.page.getByTestId(`node-${id}`).locator(".name").click();
     await settle(this.page);
+    if (this.isPhone && (await this.page.getByTestId("details").isVisible())) await this.click("details");
     await this.untilPanelsRest();
   }
 
-  /** Applies an action, such as "crash" or "restart", to the selected node. */
-  actOnNode(action) {
-    return this.inInspector(() => this.click(this.isPhone ? action : `menu-${action}`));
+  /** Presses an item of the selected node's menu, such as "crash", "attacks" or "disk-hang". */
+  async actOnNode(action) {
+    const MAIN_PAGE = ["crash", "restart", "timeout", "resume", "partition", "attacks"];
+    if (this.isPhone) await this.closeSheet();
+    if (!MAIN_PAGE.includes(action)) await this.click("menu-more");
+    await this.click(`menu-${action}`);
   }
 
   async crash(id) {

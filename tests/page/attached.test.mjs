@@ -42,12 +42,11 @@ test("a live leader with a hung disk is replaced", async ({ cluster, lab }) => {
   await lab.click("demo-client");
   const old = await lab.leader();
   await lab.selectNode(old.id);
-  await lab.openTool("diskFaults");
-  await lab.click("disk-hang");
+  await lab.actOnNode("disk-hang");
   await lab.propose("city", "Delft");
   await lab.leader(old.id);
   await lab.checkScreen("hung");
-  await lab.click("disk-normal");
+  await lab.actOnNode("disk-normal");
   await lab.untilCommitted("city = Delft", 3);
 });
 
@@ -75,10 +74,10 @@ test("a stopped cluster shows as offline, without actions", async ({ cluster, la
   await lab.open(cluster.live);
   await lab.leader();
   await lab.press("1");
-  await expect(page.getByTestId("crash")).toBeAttached();
+  await expect(page.getByTestId("menu-crash")).toBeAttached();
   await cluster.stop();
   await expect(page.getByTestId("live")).toContainText("offline");
-  await expect(page.getByTestId(/^(crash|pause-node|partition|propose-set)$/)).toHaveCount(0);
+  await expect(page.getByTestId(/^(menu-crash|menu-more|menu-partition|propose-set)$/)).toHaveCount(0);
   await expect(lab.hint).toHaveText(/^\s*The connection ended at /);
   await lab.checkScreen("offline");
 });

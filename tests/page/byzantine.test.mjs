@@ -5,7 +5,7 @@ import { DESKTOP, PHONE, expect, onScreens, test } from "../browser/fixtures.mjs
 test("the node menu makes a node Byzantine", async ({ lab, page }) => {
   await lab.openAt("pbft-silent-primary", 0.2);
   await lab.selectNode("n3");
-  await lab.openTool("attacks");
+  await lab.actOnNode("attacks");
   await lab.checkScreen("attacks");
   await lab.click("lie-withhold");
   await expect(page.locator(".mask")).toHaveAttribute("data-testid", "liar-n3");
@@ -17,8 +17,8 @@ test("the node menu makes a node Byzantine", async ({ lab, page }) => {
   // Raft assumes honest nodes, so it offers no attacks.
   await lab.openAt("leader-lost", 0.5);
   await lab.selectNode("n1");
-  await expect(page.getByTestId("crash")).toBeAttached();
-  await expect(page.getByTestId("deceive")).toHaveCount(0);
+  await expect(page.getByTestId("menu-crash")).toBeAttached();
+  await expect(page.getByTestId("menu-attacks")).toHaveCount(0);
 });
 
 test("too many Byzantine nodes void the guarantees", async ({ lab, page }) => {
@@ -26,11 +26,12 @@ test("too many Byzantine nodes void the guarantees", async ({ lab, page }) => {
   for (const [node, attack] of [["n1", "lie-twins"], ["n2", "together-twins"]]) {
     await lab.selectNode(node);
     await expect(lab.selectionHeading).toContainText(node);
-    await lab.openTool("attacks");
+    await lab.actOnNode("attacks");
     await lab.click(attack);
     await expect(page.getByTestId(`liar-${node}`)).toBeAttached();
   }
   await expect(lab.hint).toContainText("no guarantee holds");
+  await lab.actOnNode("attacks");
   await expect(page.getByTestId("liars")).toHaveText(/^n1, n2 are Byzantine, but only 1 of 4/);
   await lab.checkScreen("warning");
 });
@@ -105,14 +106,15 @@ onScreens([DESKTOP, PHONE], () => {
   test("the node menu selects attack targets", async ({ lab, page }) => {
     await lab.openAt("pbft-silent-primary", 0.2);
     await lab.selectNode("n2");
-    await lab.openTool("attacks");
+    await lab.actOnNode("attacks");
     for (const node of ["n3", "n4"]) await page.locator(`[data-victims=withhold] input[value=${node}]`).click();
     await lab.checkScreen("targets");
     await lab.click("lie-withhold");
-    await expect(page.getByTestId("lies")).toContainText("It targets n3, n4.");
+    await lab.inInspector(() => expect(page.getByTestId("lies")).toContainText("It targets n3, n4."));
+    await lab.actOnNode("attacks");
     await expect(page.locator("[data-victims=delay]"), "a delay affects all nodes").toHaveCount(0);
     // If no target is ticked, the seed chooses.
     await lab.click("lie-censor");
-    await expect(page.getByTestId("lies")).toContainText(/censor.*c1/);
+    await lab.inInspector(() => expect(page.getByTestId("lies")).toContainText(/censor.*c1/));
   });
 });

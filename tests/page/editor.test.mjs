@@ -111,10 +111,9 @@ onScreens([PHONE], () => {
     await page.waitForFunction(() => !document.querySelector("scenario-editor textarea").value.includes("1700ms"));
     await expect.poll(() => timeOf(heal)).toBeGreaterThan(1700);
 
-    // A phone has no space for the menu above the inspector, which therefore has the node's actions.
     await lab.closeSheet();
     await page.getByTestId("node-n3").locator(".name").tap();
-    await page.getByTestId("crash").waitFor();
+    await page.getByTestId("menu-crash").waitFor();
     await expect(page.getByRole("button", { name: "Crash", exact: true })).toHaveCount(1);
   });
 });
@@ -144,6 +143,6 @@ onScreens([light(DESKTOP)], () => {
     const [panel, progress] = await Promise.all([lab.selection.boundingBox(), page.getByTestId("progress").boundingBox()]);
     expect(progress.y + progress.height <= panel.y + panel.height, "the followers' progress needs no scrolling").toBeTruthy();
     await lab.showView("log");
-    await page.getByTestId("crash").waitFor();
+    await page.getByTestId("menu-crash").waitFor();
   });
 });

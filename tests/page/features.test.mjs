@@ -49,12 +49,12 @@ onScreens([light(DESKTOP)], () => {
     const { nodes, leader } = await lab.state();
     const successor = nodes.find(({ id }) => id !== leader.id).id;
     await lab.selectNode(successor);
-    await lab.edit(() => lab.click("transfer"));
+    await lab.edit(() => lab.actOnNode("transfer"));
     await lab.stepUntil(message(/^TimeoutNow$/));
     await lab.checkScreen("timeout now");
     await lab.stepUntil(lab.node(successor).and(page.locator("[data-role=leader]")));
 
-    await lab.edit(() => lab.click("snapshot"));
+    await lab.edit(() => lab.actOnNode("snapshot"));
     await lab.openTool("reads");
     await lab.edit(() => lab.click("read-lease"));
     await lab.stepUntil(lab.values.filter({ hasText: /snapshot\s*through entry/ }));

@@ -169,13 +169,13 @@ test("the keyboard adds a voter and makes a node Byzantine", async ({ lab, page 
 
   await lab.press("2");
   await expect(lab.selectionHeading).toContainText("n2");
-  await lab.tabTo("lie-menu");
+  await lab.tabTo("menu-attacks");
   await lab.press("Enter");
-  await expect(page.getByTestId("deceive")).toHaveAttribute("open");
   await lab.tabTo("lie-silent");
   await expect(page.getByTestId("lie-silent")).toHaveAccessibleDescription("it sends no messages");
   await lab.press("Enter");
   await expect(page.getByTestId("liar-n2")).toBeAttached();
+  await lab.actOnNode("attacks");
   await expect(page.getByTestId("lie-silent")).toHaveAttribute("aria-pressed", "true");
   await expect(page.getByTestId("lies")).not.toContainText("It targets");
 });

@@ -157,13 +157,17 @@ for (const [protocol, screen] of [["pbft", DESKTOP], ["hotstuff", DESKTOP], ["hy
 
       await lab.seek(0.6);
       await lab.selectNode("n5");
+      await lab.actOnNode("attacks");
       await expect(page.getByTestId("no-lies")).toContainText("a voter first");
-      await expect(page.getByTestId("deceive")).toHaveCount(0);
+      await expect(page.getByTestId("attack-form")).toHaveCount(0);
+      await lab.selectNode("n5");
       await expect(lab.selection).not.toContainText(/learner|observer/);
       await lab.edit(() => lab.click("promote"));
       await lab.seek(1.6);
       await lab.expectMembership(voters(5));
-      await expect(page.getByTestId("deceive")).toBeAttached();
+      await lab.actOnNode("attacks");
+      await expect(page.getByTestId("attack-form")).toBeAttached();
+      await lab.click("menu-back");
 
       await lab.selectNode("n1");
       await lab.openTool("membership");

@@ -54,8 +54,8 @@ test("the partition tool splits the selected nodes and heals", async ({ lab }) =
   await lab.play();
   const old = await lab.leader();
   const { nodes } = await lab.pause();
-  await lab.openTool("partition");
   await lab.selectNode(old.id);
+  await lab.actOnNode("partition");
   await lab.selectNode(nodes.find(({ id }) => id !== old.id).id);
   await lab.checkScreen("selecting");
   await lab.click("split");
@@ -71,7 +71,7 @@ test("the partition tool splits the selected nodes and heals", async ({ lab }) =
 test("the lasso selects the enclosed node", async ({ lab, page }) => {
   const MARGIN_PX = 20;
   await lab.open();
-  await lab.openTool("partition");
+  await lab.press("x");
   await untilStill(page);
   const { x, y, width } = await lab.node("n2").locator(".body").boundingBox();
   const side = width + 2 * MARGIN_PX;

@@ -38,7 +38,7 @@ test("a saved trace reopens and runs again", async ({ lab, page }) => {
   await lab.seek(0.7);
   await expect.poll(() => lab.state()).toMatchObject({ nodes, logs });
   await lab.selectNode("n2");
-  await expect(page.getByTestId("crash")).toHaveCount(0);
+  await expect(page.getByTestId("menu-crash")).toHaveCount(0);
   await lab.checkScreen("trace");
 
   await lab.click("run-again");

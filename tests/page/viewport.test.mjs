@@ -111,7 +111,7 @@ onScreens([reducedMotion(DESKTOP)], () => {
     await lab.openAt("pbft-two-liars", 0.7);
     await expectPictureSize(page, 860, 400);
     await lab.selectNode("n3");
-    await lab.actOnNode("partition");
+    await lab.actOnNode("isolate");
     await expect(page.getByTestId("quorum")).toHaveText(["3 of 4: a quorum", "1 of 4: no quorum"]);
     await lab.actOnNode("crash");
     await lab.expectStatus("n3", "crashed");

@@ -35,7 +35,7 @@ test("a tab helps replace a killed native leader and commit a write, and the liv
 
   const old = await until("a native leader", async () => (await ring(live)).find(({ role, node }) => role === "leader" && node !== "n3"));
   await click(live, `[data-node=${old.node}] .body`);
-  await click(live, "[data-testid=crash]");
+  await click(live, "[data-testid=menu-crash]");
   const next = await until("another leader", async () => (await ring(live)).find(({ role, node, status }) => role === "leader" && status === "up" && node !== old.node));
   const state = await untilState(tab, "the new term", ({ term, leader }) => term >= Number(next.term) && leader !== null);
   assert.equal(state.votedFor, state.leader, "two of three votes need the tab's");

@@ -58,20 +58,20 @@ for (const [protocol, count] of Object.entries({ raft: 3, pbft: 4 })) {
 
     const old = await leaderOtherThan(page);
     await select(page, old.node);
-    await press(page, "crash");
+    await press(page, "menu-crash");
     await cluster.said(new RegExp(`${old.node} stopped .*(SIGKILL)`));
     await untilStatus(page, old.node, "crashed");
     await write(page, old.node === "n3" ? "n2" : "n3", "two");
     const next = await leaderOtherThan(page, old.node);
     assert.ok(Number(next.term) > Number(old.term));
     await select(page, old.node);
-    await press(page, "restart");
+    await press(page, "menu-restart");
     await untilStatus(page, old.node, "up");
     await write(page, next.node, "back");
     await untilInLogs(page, "back", count);
 
-    await press(page, "partition");
     await select(page, old.node);
+    await press(page, "menu-partition");
     await press(page, "split");
     await page.waitForSelector("[data-testid=quorum]");
     await write(page, next.node, "three");

@@ -57,14 +57,14 @@ for (const engine of ENGINES) {
     await until("four replicas", async () => (await ring(live)).filter(({ status }) => status === "up").length === 4);
     const primary = `n${before.leader}`;
     await click(live, `.ring [data-node=${primary}] .body`);
-    await click(live, "[data-testid=crash]");
+    await click(live, "[data-testid=menu-crash]");
     await until("the crash", async () => (await ring(live)).some(({ status }) => status === "crashed"));
     await tab.type("#value", "Delft\n");
     await untilText(tab, "#answer", /^Committed: x = Delft/);
     assert.ok((await stateOf(tab)).term > before.term);
     await until("a new primary", async () => (await ring(live)).some(({ role, node }) => role === "leader" && node !== primary));
     await untilText(live, ".clients li.ok", /x = Delft/);
-    await click(live, "[data-testid=restart]");
+    await click(live, "[data-testid=menu-restart]");
     assert.deepEqual(host.room().pbft.convicted, []);
     await click(live, "[data-testid=tab-debug]");
     await click(live, "[data-testid=event-messages]");

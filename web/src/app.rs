@@ -273,7 +273,7 @@ impl Component for App {
                             </div>
                         }
                         if has_two || !shown.has_picture() { { self.table_of(model, &self.on) } }
-                        if !shown.has_picture() { { self.live_status() }{ self.search() }{ self.notice() } }
+                        if !shown.has_picture() { { self.docked_menu() }{ self.live_status() }{ self.search() }{ self.notice() } }
                     }
                     { self.rules_strip() }
                 </main>
@@ -351,10 +351,8 @@ impl App {
         if matches!(action, Action::Learn(LessonAction::Open(..) | LessonAction::Resume)) {
             self.leave_for_lesson();
         }
-        // If the inspector is a sheet, a tap on a node or a log entry opens it. Lecture mode keeps the stage in view.
-        let picture = self.model.shown_views().has_picture();
-        let wanted = matches!(action, Action::Select(Some(Selection::Node(_)))) && picture
-            || matches!(action, Action::Select(Some(Selection::Entry(..))));
+        // If the inspector is a sheet, a tap on a log entry opens it. Lecture mode keeps the stage in view.
+        let wanted = matches!(action, Action::Select(Some(Selection::Entry(..))));
         if wanted && self.viewport().is_narrow() && !self.model.lecture {
             self.model.sheet = Some(Sheet::Inspector);
         }

@@ -6,11 +6,11 @@ use std::collections::BTreeSet;
 
 use quorumscope_core::record::Command as World;
 use quorumscope_core::types::NodeId;
-use quorumscope_lab::view::Liveness;
 
 use crate::model::challenge::ChallengeAction;
 use crate::model::editor::EditAction;
 use crate::model::lesson::{LessonAction, LessonState, Phase};
+use crate::model::menu::MenuPage;
 use crate::model::selection::{Selection, Sheet, Tool, Views};
 use crate::model::speed::Speed;
 use crate::model::{Action, Model, Notice};
@@ -125,7 +125,10 @@ fn resolve(name: &str, value: &str, model: &Model) -> Option<Command> {
             Tool::Select => Action::Tool(Tool::Partition(BTreeSet::new())),
         },
         "heal" => Action::Act(World::Heal),
-        "crash" | "pause-node" | "time-out" => return on_selected(name, model).map(Command::Do),
+        "crash" => on_selected(&["menu-crash", "menu-restart"], model)?,
+        "pause-node" => on_selected(&["menu-pause", "menu-resume"], model)?,
+        "time-out" => on_selected(&["menu-timeout"], model)?,
+        "actions" => return Some(Command::Focus(crate::parts::menu::BUTTONS, None)),
         "number" if model.lecture && model.tool == Tool::Select => Action::Views(view(value, model)?),
         "number" => {
             let node = NodeId(value.parse().ok()?);
@@ -201,21 +204,14 @@ fn escape(model: &Model) -> Action {
     }
 }
 
-/// Crashes or restarts the selected node, pauses or resumes it, or makes it time out.
-fn on_selected(name: &str, model: &Model) -> Option<Action> {
+/// Returns the action in the selected node's menu that has one of these `ids`.
+fn on_selected(ids: &[&str], model: &Model) -> Option<Action> {
     let Some(id) = model.selection.and_then(Selection::node) else {
         return Some(notice_action(words::SELECT_FIRST));
     };
-    let liveness = model.cursor.view.nodes.get(&id)?.liveness;
-    let command = match (name, liveness) {
-        ("crash", Liveness::Up | Liveness::Paused) => World::Crash(id),
-        ("crash", Liveness::Down | Liveness::Crashed | Liveness::Broken) => World::Restart(id),
-        ("pause-node", Liveness::Up) => World::Pause(id),
-        ("pause-node", Liveness::Paused) => World::Resume(id),
-        ("time-out", Liveness::Up) => World::Timeout(id),
-        _ => return None,
-    };
-    Some(Action::Act(command))
+    let mut items = model.node_items(id, MenuPage::Main);
+    items.append(&mut model.node_items(id, MenuPage::More));
+    items.into_iter().find(|item| ids.contains(&item.id)).map(|item| item.action)
 }
 
 #[cfg(test)]

@@ -108,7 +108,8 @@ async function measure(page, protocol, write) {
   const leader = () => page.locator(".ring [data-role=leader][data-status=up]").first().getAttribute("data-node");
   const act = async (node, action) => {
     await page.locator(`.ring [data-node=${node}] .body`).dispatchEvent("click");
-    await page.getByTestId(action).dispatchEvent("click");
+    if (action === "snapshot") await page.getByTestId("menu-more").dispatchEvent("click");
+    await page.getByTestId(`menu-${action}`).dispatchEvent("click");
   };
   const report = (name, value, isMet) => {
     console.log(`${protocol}  ${isMet ? "ok    " : "MISSED"}  ${name}: ${value}`);

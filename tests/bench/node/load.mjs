@@ -30,8 +30,8 @@ async function watch() {
   const click = selector => document.querySelector(selector).dispatchEvent(new MouseEvent("click", { bubbles: true }));
   const times = { "first frame": await painted(".app"), "cluster drawn": await painted("[data-node]") };
   click("[data-node]");
-  await painted("[data-testid=crash]");
-  click("[data-testid=crash]");
+  await painted("[data-testid=menu-crash]");
+  click("[data-testid=menu-crash]");
   window.times = { ...times, interactive: await painted("[data-status=crashed]") };
 }
 

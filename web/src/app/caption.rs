@@ -58,7 +58,7 @@ impl App {
             offers: model.offered(),
             instead,
         };
-        html! { <div class="caption">{ self.note() }{ part(props, hint_line) }{ self.search() }{ self.notice() }</div> }
+        html! { <div class="caption">{ self.docked_menu() }{ self.note() }{ part(props, hint_line) }{ self.search() }{ self.notice() }</div> }
     }
 
     /// The speed of a live view, and the switch of its demo client.

@@ -67,7 +67,7 @@ impl App {
                     { part(DivergenceProps { difference, by_answers, on: self.on.clone() }, pair::divergence) }
                     { part(metrics::Props { tallies: pair.tallies, protocols: runs.map(|run| run.cursor.view.protocol_name()) }, metrics::metrics) }
                     <div class="caption">
-                        { self.note() }
+                        { self.docked_menu() }{ self.note() }
                         if let Some(computing) = self.model.computing() { <p class="rules-of-pair">{ all_words::computing(&computing) }</p> }
                         else { <p class="rules-of-pair">{ words::ACTIONS }{ " " }<button class="moment" data-testid="changes" onclick={list}>{ changes }</button></p> }
                         { self.search() }{ self.notice() }

@@ -11,7 +11,7 @@ use crate::model::selection::Views;
 use crate::model::{Action, Model};
 use crate::parts::part::part;
 use crate::parts::stage::Stage;
-use crate::parts::{board, lanes, table};
+use crate::parts::{board, lanes, menu, table};
 use crate::scene::sides::is_weakened;
 
 /// The minimum scale of the board in a side-by-side comparison.
@@ -59,12 +59,24 @@ impl App {
         }
         // A challenge has the layout of a lesson, but its nodes can be selected.
         let details = Details { controls: details.controls || self.model.challenges.game().is_some(), ..details };
+        let is_inspected = core::ptr::eq(run, &self.model);
+        let menu = if is_inspected { run.menu(self.viewport().is_narrow()) } else { None };
         html! {
             <Stage view={cursor.view.clone()} recent={cursor.recent.clone()} insight={run.insight.clone()}
-                {space} {details} weakened={scenario.parsed().is_some_and(is_weakened)}
+                {space} {details} {menu} weakened={scenario.parsed().is_some_and(is_weakened)}
                 time={cursor.time} linger={run.linger()} pace={run.pace} selection={run.selection} tool={run.tool.clone()}
                 offers={run.offered()} history={(run.can_undo(), run.can_redo())} on={on.clone()} />
         }
+    }
+
+    /// Renders the selection's menu as a row, if the stage has no cluster picture to place it in.
+    pub(super) fn docked_menu(&self) -> Html {
+        let model = &self.model;
+        if model.shows_cluster() || model.display().is_some() {
+            return Html::default();
+        }
+        let Some(menu) = model.menu(self.viewport().is_narrow()) else { return Html::default() };
+        part(menu::Props::new(menu, None, &model.cursor.view, &model.insight, &self.on), menu::menu)
     }
 
     fn lanes_of(&self, model: &Model, on: &Callback<Action>) -> Html {

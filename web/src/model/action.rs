@@ -5,6 +5,7 @@ use quorumscope_core::types::NodeId;
 
 use super::cursor::CursorPosition;
 use super::lesson::LessonAction;
+use super::menu::MenuPage;
 use super::selection::{Selection, Sheet, Tool, Views};
 use super::speed::Speed;
 use super::{Notice, breaking, challenge, debugger, editor, pair};
@@ -59,6 +60,8 @@ pub enum Action {
     },
     /// Set or clear the selection that the inspector shows.
     Select(Option<Selection>),
+    /// Open a page of the selected node's menu.
+    Menu(MenuPage),
     /// Choose the tool for clicks.
     Tool(Tool),
     /// Toggle a node's membership in the partition being selected.

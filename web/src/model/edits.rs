@@ -8,6 +8,7 @@ use quorumscope_core::record::Command;
 use quorumscope_core::types::NodeId;
 
 use super::cursor::{CursorPosition, instant};
+use super::menu::MenuPage;
 use super::playing::{AHEAD, BEFORE_MS, SeekTarget};
 use super::selection::{Tool, Views};
 use super::{Effect, Model};
@@ -29,6 +30,16 @@ pub(super) struct UndoState {
 }
 
 impl Model {
+    /// Sets the tool. If a partition starts with nodes already chosen, the button that confirms it gets the focus.
+    pub(super) fn set_tool(&mut self, tool: Tool) -> Vec<Effect> {
+        self.tool = tool;
+        if self.selected_nodes().is_empty() {
+            return Vec::new();
+        }
+        self.selection = None;
+        vec![Effect::Focus(".deciding .primary")]
+    }
+
     pub(super) fn choose(&mut self, node: NodeId) {
         if let Tool::Partition(chosen) = &mut self.tool
             && !chosen.remove(&node)
@@ -53,6 +64,7 @@ impl Model {
             return Vec::new();
         }
         self.goal = None;
+        self.menu_page = MenuPage::Main;
         self.acting = Some(self.now());
         if let Command::Propose { operation, .. } = &command
             && let Some(operation) = AnyCommand::decode(operation)

@@ -30,6 +30,7 @@ pub mod lesson;
 #[cfg(test)]
 mod lesson_tests;
 pub mod live;
+pub mod menu;
 #[cfg(test)]
 mod moment_tests;
 pub mod pair;
@@ -80,6 +81,8 @@ pub struct Model {
     pub following: bool,
     /// The selection, which the inspector shows.
     pub selection: Option<Selection>,
+    /// The open page of the selection's menu.
+    menu_page: menu::MenuPage,
     /// The explanations of the selection.
     pub insight: Shared<Insight>,
     /// The number of runs opened so far. Used as a key so that forms reset with each run.
@@ -205,6 +208,7 @@ impl Model {
             speed: if live { Speed::REAL } else { Speed::NORMAL },
             following: live,
             selection: None,
+            menu_page: menu::MenuPage::Main,
             insight: Shared::default(),
             run: 0,
             search: None,
@@ -339,8 +343,9 @@ impl Model {
             Action::Span(factor) => self.span = (self.span * factor).clamp(MIN_SPAN, MAX_SPAN),
             Action::Search(text) => self.search = text.map(|text| Search::new(text, &self.cursor.timeline)),
             Action::Hit { forward } => return self.go_to_hit(forward),
-            Action::Select(selection) => self.selection = selection,
-            Action::Tool(tool) => self.tool = tool,
+            Action::Select(selection) => self.select(selection),
+            Action::Menu(page) => self.open_menu_page(page),
+            Action::Tool(tool) => return self.set_tool(tool),
             Action::Choose(node) => self.choose(node),
             Action::Split => return self.split(),
             Action::Views(views) => {

@@ -31,12 +31,6 @@ pub enum Icon {
     Lens,
     /// Two pictures side by side.
     Compare,
-    /// Two disconnected nodes, for a partition.
-    Split,
-    /// Two connected nodes, for healing a partition.
-    Heal,
-    /// A stopwatch.
-    Timer,
     /// Two bars.
     Pause,
     /// A triangle.
@@ -71,14 +65,6 @@ impl Icon {
                 "M8 4.200C6.500 3 4.500 2.800 2.500 3v9.500c2-.2 4 0 5.500 1.200 1.500-1.200 3.500-1.400 5.500-1.200V3c-2-.2-4 0-5.500 1.200Zm0 0v9.400",
                 false,
             ),
-            Self::Split => (
-                "M8 2v2.500M8 6.800v2.400M8 11.500V14M3.500 6a2 2 0 1 0 0 4 2 2 0 0 0 0-4ZM12.500 6a2 2 0 1 0 0 4 2 2 0 0 0 0-4Z",
-                false,
-            ),
-            Self::Heal => {
-                ("M5.500 8h5M3.500 6a2 2 0 1 0 0 4 2 2 0 0 0 0-4ZM12.500 6a2 2 0 1 0 0 4 2 2 0 0 0 0-4Z", false)
-            }
-            Self::Timer => ("M8 4a5 5 0 1 0 0 10A5 5 0 0 0 8 4ZM8 6.500V9l1.800 1.200M6.500 1.800h3", false),
             Self::Pause => ("M5.500 3.500v9M10.500 3.500v9", false),
             Self::Resume => ("M5 3v10l7.500-5Z", false),
             Self::Facts => ("M2.500 4h2M7 4h6.500M2.500 8h2M7 8h6.500M2.500 12h2M7 12h6.500", false),

@@ -1,13 +1,13 @@
 //! The inspector, which describes and explains the selection.
 //!
-//! This is the right panel. It shows the selection with its values and actions, the answers to "why?", the recent
+//! This is the right panel. It shows the selection with its values, the answers to "why?", the recent
 //! events, the clients' operations and the checks, all at the cursor.
 
 use quorumscope_core::edge::Edge;
 use quorumscope_core::entry::EntryKind;
 use quorumscope_core::machine::any::MachineKind;
 use quorumscope_core::machine::range_of;
-use quorumscope_core::record::{Direction, Endpoint, Progress};
+use quorumscope_core::record::Progress;
 use quorumscope_core::types::{LogIndex, NodeId, RecordId};
 use quorumscope_lab::protocols::Feature;
 use quorumscope_lab::trace::members::ChangeMechanism;
@@ -19,7 +19,6 @@ use super::debugger;
 use super::glossary::explained;
 use super::icons::{Icon, glyph};
 use super::members::actions_of_member;
-use super::operations::{actions_of_disk, actions_of_link, actions_of_message, actions_of_node, byzantine_actions};
 use crate::model::Action;
 use crate::model::debugger::Column;
 use crate::model::insight::{AttackState, EventRow, Explained, Insight, UnsentReason};
@@ -132,7 +131,6 @@ fn of_node(id: NodeId, props: &Props) -> Html {
     let up = matches!(node.liveness, Liveness::Up | Liveness::Paused);
     let durable_log = node.durable.0.min(node.last_index().0);
     let (members, cluster) = (props.view.members_at(node), props.view.members());
-    let offers = props.offers.for_node(&props.view, id);
     let rounds = props.insight.rounds.as_ref();
     let verdict = view_model::verdict(&props.view, id);
     html! {
@@ -145,7 +143,7 @@ fn of_node(id: NodeId, props: &Props) -> Html {
                 <div>{ row(&words::debugger::column(*column, props.view.era()), debugger::value(*column, &props.view, id, None)) }</div>
             }) }</dl>
             if !status.progress.is_empty() { { progress(id, node, props) } }
-            { actions_of_node(id, node, cluster.is_voter(id), offers, &props.on) }{ why(props) }
+            { why(props) }
             <dl class="values">
                 if let Some(lies) = &props.insight.lies { { row(inspect::LIES, attack_rows(lies, props)) } }
                 if let Some(verdict) = verdict { { row(inspect::CONVICTED, html! { <span data-testid="verdict"><b>{ words::inspector::at(verdict.at) }</b>{ ": " }{ verdict.text }</span> }) } }
@@ -168,11 +166,7 @@ fn of_node(id: NodeId, props: &Props) -> Html {
                 if node.incarnation.0 > 1 { { row(inspect::RESTARTS, (node.incarnation.0 - 1).to_string()) } }
             </dl>
             if let Some((through, rows)) = &props.insight.state { { state(*through, rows) } }
-            if props.offers.past && props.offers.crash { { byzantine_actions(id, props.insight.lies.as_ref(), &props.view, &props.on) } }
             if props.offers.members { { actions_of_member(id, &props.view, subscribing(props), &props.on) } }
-            { in_flight(id, props) }
-            if props.offers.network { { links(id, props) } }
-            if offers.pause { { actions_of_disk(id, &props.on) } }
         </>
     }
 }
@@ -257,65 +251,12 @@ fn disk(node: &NodeView, durable: u64) -> String {
     }
 }
 
-/// Lists a node's in-flight messages as buttons, so that they are accessible by keyboard.
-fn in_flight(id: NodeId, props: &Props) -> Html {
-    let end = Endpoint::Node(id);
-    let messages = props.view.messages.iter().filter(|(_, message)| message.from == end || message.to == end);
-    let buttons: Vec<Html> = messages
-        .take(6)
-        .map(|((id, copy), message)| {
-            let (id, copy, on) = (*id, *copy, props.on.clone());
-            let look = view_model::message(&message.content);
-            let click =
-                Callback::from(move |_: MouseEvent| on.emit(Action::Select(Some(Selection::Message(id, copy)))));
-            html! {
-                <li key={format!("{id}/{copy}")}><button class="event" onclick={click}>
-                    <time>{ format!("{}→{}", message.from, message.to) }</time><span>{ look.name }</span>
-                </button></li>
-            }
-        })
-        .collect();
-    if buttons.is_empty() {
-        return Html::default();
-    }
-    html! { <details class="chain"><summary>{ words::inspector::in_flight(buttons.len()) }</summary><ol>{ for buttons }</ol></details> }
-}
-
-/// Renders a node's network links, with a toggle for each direction.
-fn links(id: NodeId, props: &Props) -> Html {
-    let switch = |from: NodeId, to: NodeId| {
-        let cut = is_cut(&props.view, from, to);
-        let (from_end, to_end) = (Endpoint::Node(from), Endpoint::Node(to));
-        let command = if cut {
-            quorumscope_core::record::Command::Mend(Direction { from: from_end, to: to_end })
-        } else {
-            quorumscope_core::record::Command::Cut(Direction { from: from_end, to: to_end })
-        };
-        html! {
-            <button class={classes!("link", cut.then_some("cut"))} aria-pressed={cut.to_string()}
-                title={words::inspector::link(from, to, cut)} aria-label={words::inspector::link(from, to, cut)}
-                onclick={emits(&props.on, Action::Act(command))}>
-                { if from == id { "→" } else { "←" } }
-            </button>
-        }
-    };
-    html! {
-        <details class="links">
-            <summary>{ inspect::LINKS }</summary>
-            <ul>{ for props.view.nodes.keys().filter(|other| **other != id).map(|other| html! {
-                <li key={other.0}>{ switch(id, *other) }<span>{ other.to_string() }</span>{ switch(*other, id) }</li>
-            }) }</ul>
-        </details>
-    }
-}
-
 fn of_link(from: NodeId, to: NodeId, props: &Props) -> Html {
     let cut = is_cut(&props.view, from, to);
     html! {
         <>
             <h2>{ words::inspector::link_title(from, to) }{ close(props) }</h2>{ why(props) }
             <p class="quiet">{ if cut { words::inspector::LINK_CUT } else { words::inspector::LINK_OPEN } }</p>
-            if props.offers.network { { actions_of_link(from, to, cut, &props.on) } }
         </>
     }
 }
@@ -342,7 +283,6 @@ fn of_message(id: RecordId, copy: u32, props: &Props) -> Html {
                 if message.held { { row(inspect::ARRIVES, inspect::HELD) } }
                 else if let Some(arrives) = message.arrives { { row(inspect::ARRIVES, words::inspector::at(arrives)) } }
             </dl>
-            if props.offers.messages { { actions_of_message(id, message.held, &props.on) } }
         </>
     }
 }

@@ -11,7 +11,7 @@ use yew::prelude::*;
 use super::canvas::{canvas, resting, selects};
 use super::icons::{Icon, glyph};
 use super::part::part;
-use super::stage::{LegendProps, legend, search};
+use super::stage::{LegendProps, legend};
 use super::table::view_box;
 use crate::model::Action;
 use crate::model::selection::{Selection, Views};
@@ -115,7 +115,6 @@ pub fn lanes(props: &Props) -> Html {
                     { zoom(Icon::Plus, words::NARROWER, 0.5, "lanes-narrower", on) }
                     { zoom(Icon::Minus, words::WIDER, 2.0, "lanes-wider", on) }
                 }
-                { search(on) }
                 <button class="axis" {title} data-testid="lanes-axis" onclick={emits(on, Action::Views(other))}>{ text }</button>
             </div>
             <p class="aloud" aria-live="polite" data-testid="lanes-told">{ props.chosen().map(wording::flight) }</p>

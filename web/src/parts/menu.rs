@@ -1,90 +1,101 @@
-//! The context menu of the selected node.
+//! The action menu of the selection. `model::menu` lists its items.
 //!
-//! It has the most common actions; the inspector has the others. If the labels do not fit, it becomes a row of icons.
+//! In the cluster picture it is next to its subject. The lanes, logs and boards have no free space, so it is a row
+//! below them.
 
-use quorumscope_core::record::Command;
-use quorumscope_core::types::NodeId;
-use quorumscope_figure::draw::cluster::ClusterPicture;
-use quorumscope_lab::view::{Liveness, View};
+use quorumscope_figure::shape::colour::FOREGROUND;
+use quorumscope_figure::shape::{Bounds, font};
+use quorumscope_lab::view::View;
 use yew::prelude::*;
 
-use super::icons::{Icon, glyph};
+use super::attacks::attacks;
+use super::canvas::px;
 use crate::model::Action;
+use crate::model::insight::Insight;
+use crate::model::menu::{Menu, MenuItem, MenuPage};
 use crate::parts::emits;
-use crate::scene::ring::groups;
+use crate::scene::layout::Size;
+use crate::scene::menu::{Surroundings, grid_sizes};
 use crate::shared::Shared;
-use crate::source::Capabilities;
-use crate::words::{act, stage as words};
+use crate::words::act;
+
+/// The selector of the menu's buttons.
+pub const BUTTONS: &str = ".action-menu button";
+
+/// The possible sizes of the attack form, which scrolls.
+const FORM_SIZES: [Size; 2] = [Size { width: 340.0, height: 300.0 }, Size { width: 240.0, height: 440.0 }];
 
 /// The props of the menu.
 #[derive(PartialEq)]
 pub struct Props {
-    /// The view at the cursor.
-    pub view: Shared<View>,
-    /// The cluster picture in which the menu is placed.
-    pub cluster: Shared<ClusterPicture>,
-    /// The selected node.
-    pub node: NodeId,
-    /// The source's capabilities.
-    pub offers: Capabilities,
-    /// Callback that dispatches actions to the model.
-    pub on: Callback<Action>,
+    menu: Menu,
+    around: Option<Surroundings>,
+    /// The inputs of the attack form. The other pages omit them, so that an event does not render them again.
+    form: Option<(Shared<View>, Shared<Insight>)>,
+    on: Callback<Action>,
 }
 
-/// A menu item: icon, label, test ID and command.
-type Item = (Icon, &'static str, &'static str, Command);
-
-/// Returns the size of a menu with `count` buttons, as a list and as a row of icons. `letters` is the font size.
-#[must_use]
-pub fn sizes(count: usize, letters: f64) -> [(f64, f64); 2] {
-    [(letters * 7.4 + 46.0, 28.0 * count as f64 + 8.0), (32.0 * count as f64 + 6.0, 38.0)]
+impl Props {
+    /// Without `around`, the menu is a row in the flow of the page.
+    #[must_use]
+    pub fn new(
+        menu: Menu,
+        around: Option<Surroundings>,
+        view: &Shared<View>,
+        insight: &Shared<Insight>,
+        on: &Callback<Action>,
+    ) -> Self {
+        let form = (menu.page == MenuPage::Attacks).then(|| (view.clone(), insight.clone()));
+        Self { menu, around, form, on: on.clone() }
+    }
 }
 
-/// Renders the menu, or nothing if the node has no actions.
-pub fn menu(Props { view, cluster, node, offers, on }: &Props) -> Html {
-    let (items, letters) = (items(view, *node, offers.for_node(view, *node)), cluster.layout.space.font_size);
-    let sizes = sizes(items.len(), letters);
-    let Some((form, bounds)) = cluster.menu(*node, &sizes).filter(|_| !items.is_empty()) else {
-        return Html::default();
-    };
-    let (at, (width, height)) = (bounds.from, sizes[form]);
-    let style =
-        format!("left:{:.0}px;top:{:.0}px;width:{width:.0}px;height:{height:.0}px;font-size:{letters}px", at.x, at.y);
-    // The key keeps the focus on a button that turns from Crash into Restart.
-    let button = |(index, (icon, text, test, command)): (usize, Item)| {
-        html! {
-            <button key={index} title={text} aria-label={text} data-testid={test} onclick={emits(on, Action::Act(command))}>{ glyph(icon) }<span>{ text }</span></button>
+/// Renders the menu.
+pub fn menu(Props { menu, around, form, on }: &Props) -> Html {
+    let has_no_messages = menu.page == MenuPage::Messages && menu.items.len() == 1;
+    let width = button_width(&menu.items);
+    let mut style = format!("--button:{}px", px(width));
+    if let Some(around) = around {
+        let grids = grid_sizes(menu.items.len() + usize::from(has_no_messages), width);
+        let Bounds { from, to } = around.place(if form.is_some() { &FORM_SIZES } else { &grids });
+        for (name, value) in [("left", from.x), ("top", from.y), ("width", to.x - from.x), ("height", to.y - from.y)] {
+            style.extend([";", name, ":", &px(value), "px"]);
         }
+    }
+    // The key keeps the focus on a button that turns from Crash into Restart.
+    let button = |(index, item): (usize, &MenuItem)| {
+        html! { <button key={index} data-testid={item.id} onclick={emits(on, item.action.clone())}>{ &item.label }</button> }
     };
     html! {
-        <div class={classes!("node-menu", (form > 0).then_some("icons"))} {style} role="group" aria-label={words::actions(*node)} data-testid="node-menu">
-            { for items.into_iter().enumerate().map(button) }
+        <div class={classes!("action-menu", around.is_none().then_some("docked"))} {style} role="group"
+            aria-label={act::menu(menu.subject)} data-testid="action-menu">
+            // The key resets the scroll position and the focus for each page.
+            <div key={menu.page as usize}>
+                <>{ for menu.items.iter().enumerate().map(button) }</>
+                if has_no_messages { <p class="quiet">{ act::NO_MESSAGES }</p> }
+                if let Some(((view, insight), node)) = form.as_ref().zip(menu.subject.node()) {
+                    { attacks(node, insight.lies.as_ref(), view, on) }
+                }
+            </div>
         </div>
     }
 }
 
-fn items(view: &View, id: NodeId, offers: Capabilities) -> Vec<Item> {
-    let crash = (offers.crash, (Icon::Close, act::CRASH, "menu-crash", Command::Crash(id)));
-    let mut items = match view.nodes.get(&id).map(|node| node.liveness) {
-        Some(Liveness::Up) => vec![
-            crash,
-            (offers.pause, (Icon::Pause, act::PAUSE, "menu-pause", Command::Pause(id))),
-            (offers.pause, (Icon::Timer, act::TIMEOUT, "menu-timeout", Command::Timeout(id))),
-        ],
-        Some(Liveness::Paused) => vec![crash, (true, (Icon::Resume, act::RESUME, "menu-resume", Command::Resume(id)))],
-        Some(Liveness::Down | Liveness::Crashed | Liveness::Broken) => {
-            vec![(offers.crash, (Icon::Redo, act::RESTART, "menu-restart", Command::Restart(id)))]
+/// Returns the width, in pixels, at which each label fits on two lines.
+fn button_width(items: &[MenuItem]) -> f64 {
+    const FONT_SIZE: f64 = 12.5;
+    const PADDING: f64 = 10.0;
+    const MIN_WIDTH: f64 = 68.0;
+    const MAX_WIDTH: f64 = 260.0;
+    let font = font(FOREGROUND, FONT_SIZE);
+    let mut widest: f64 = 0.0;
+    for MenuItem { label, .. } in items {
+        let mut narrowest = font.width(label);
+        for (index, _) in label.match_indices(' ') {
+            let (first, second) = label.split_at(index);
+            narrowest = narrowest.min(font.width(first).max(font.width(second)));
         }
-        None => return Vec::new(),
-    };
-    let mut sides = groups(view);
-    let is_alone = sides.contains(&vec![id]);
-    sides.iter_mut().for_each(|side| side.retain(|other| *other != id));
-    sides.push(vec![id]);
-    let network = match is_alone {
-        true => (Icon::Heal, act::HEAL, "menu-heal", Command::Heal),
-        false => (Icon::Split, act::PARTITION, "menu-partition", Command::Partition(sides)),
-    };
-    items.push((offers.network && view.nodes.len() > 1, network));
-    items.into_iter().filter(|(offered, _)| *offered).map(|(_, item)| item).collect()
+        widest = widest.max(narrowest);
+    }
+    (widest + PADDING).ceil().clamp(MIN_WIDTH, MAX_WIDTH)
 }

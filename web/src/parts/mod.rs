@@ -5,6 +5,7 @@
 //! present the scenario, and `help` renders the symbol legend.
 
 pub mod activity;
+pub mod attacks;
 pub mod bar;
 pub mod board;
 pub mod canvas;
@@ -26,7 +27,6 @@ pub mod live_status;
 pub mod members;
 pub mod menu;
 pub mod metrics;
-pub mod operations;
 pub mod pages;
 pub mod pair;
 pub mod part;

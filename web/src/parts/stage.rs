@@ -11,8 +11,8 @@ use quorumscope_core::types::{LogIndex, NodeId};
 use quorumscope_figure::draw::cluster::{ClusterPicture, Details, Highlights};
 use quorumscope_figure::draw::traffic::TrafficFrame;
 use quorumscope_figure::draw::{message, node, wording};
-use quorumscope_figure::shape::colour::{BAD, MUTED};
-use quorumscope_figure::shape::{Shape, stroke};
+use quorumscope_figure::shape::colour::{BAD, MUTED, WARN};
+use quorumscope_figure::shape::{Bounds, Shape, extent, stroke};
 use quorumscope_lab::trace::view_model::{self, MessageKind};
 use quorumscope_lab::view::View;
 use yew::prelude::*;
@@ -25,6 +25,7 @@ use super::part::part;
 use crate::js;
 use crate::model::cursor::Recent;
 use crate::model::insight::Insight;
+use crate::model::menu::Menu;
 use crate::model::selection::{Selection, Tool};
 use crate::model::{Action, hint};
 use crate::parts::emits;
@@ -32,11 +33,12 @@ use crate::scene::geometry::{Point, inside};
 use crate::scene::glide::{LayoutInputs, Transition};
 use crate::scene::glyph::cross;
 use crate::scene::layout::Space;
+use crate::scene::menu::Surroundings;
 use crate::scene::motion::{Micros, Pace, fade};
 use crate::scene::{ring, table};
 use crate::shared::Shared;
 use crate::source::Capabilities;
-use crate::words::{act, hints, regions, search as texts, stage as words};
+use crate::words::{act, hints, regions, stage as words};
 
 /// The props of the stage.
 #[derive(Properties, PartialEq)]
@@ -61,6 +63,9 @@ pub struct Props {
     pub pace: Pace,
     /// The current selection, if any.
     pub selection: Option<Selection>,
+    /// The actions for the selection.
+    #[prop_or_default]
+    pub menu: Option<Menu>,
     /// The tool for clicks.
     pub tool: Tool,
     /// The source's capabilities.
@@ -71,16 +76,19 @@ pub struct Props {
     pub on: Callback<Action>,
 }
 
-/// Below this width the tools have no text.
-const WORDY: f64 = 720.0;
-
 /// The ring with everything on it.
 #[component]
 pub fn Stage(props: &Props) -> Html {
-    let Props { view, space, details, weakened, selection, tool, offers, .. } = props;
+    let Props { view, space, details, weakened, selection, tool, .. } = props;
     let (lasso, glide, redraw) = (use_state(Vec::<Point>::new), use_mut_ref(Transition::default), use_force_update());
     let wanted = LayoutInputs { view: view.clone(), space: *space, details: *details, weakened: *weakened };
     let cluster = glide.borrow_mut().cluster(wanted, props.pace, js::now_ms());
+    let scroller = use_node_ref();
+    // The menu stays in the visible part of a picture that scrolls.
+    let onscroll = props.menu.is_some().then(|| {
+        let redraw = redraw.clone();
+        Callback::from(move |_: Event| redraw.force_update())
+    });
     let waiting = use_mut_ref(bool::default);
     if glide.borrow().is_moving() && !waiting.replace(true) {
         js::next_frame(move |_| {
@@ -104,42 +112,58 @@ pub fn Stage(props: &Props) -> Html {
         tool: tool.clone(),
         on: on.clone(),
     };
-    let acted = match selection {
-        Some(Selection::Node(node)) if details.actions && details.controls && !choosing => Some(*node),
-        Some(_) | None => None,
-    };
     let size = cluster.layout.space.size;
     let scrolls = size.height > space.size.height;
     let style = scrolls.then(|| format!("width:{}px;height:{}px", px(size.width), px(size.height)));
     let notice = Vec::from_iter(commit_notice(props, &cluster));
+    let traffic = traffic(props, &cluster, &notice);
+    let menu = action_menu(props, &cluster, &traffic, scrolls.then_some(&scroller));
     let class = classes!(
         "ring",
         "cluster",
         choosing.then_some("choosing"),
         scrolls.then_some("scrolls"),
-        (size.width < WORDY).then_some("flat"),
         (!details.controls).then_some("inert")
     );
     html! {
-        <div {class} tabindex={scrolls.then_some("0")}>
+        <div ref={scroller} {class} {onscroll} tabindex={scrolls.then_some("0")}>
             <svg {style} viewBox={format!("0 0 {:.0} {:.0}", size.width, size.height)} aria-label={regions::RING} role="group"
                 data-testid="ring" onpointerdown={down} onpointermove={moved} onpointerup={up}>
                 <rect class="ground" width={px(size.width)} height={px(size.height)} onclick={background} />
                 { part(rest(), ground) }
-                { traffic(props, &cluster, &notice, select) }
+                { canvas(&traffic, select) }
                 { part(rest(), nodes) }
                 { canvas(&Vec::from_iter(copies(props, &cluster).into_iter().chain(notice)), select) }
                 if !lasso.is_empty() {
                     <polygon class="lasso" points={lasso.iter().map(|p| format!("{:.0},{:.0} ", p.x, p.y)).collect::<String>()} />
                 }
             </svg>
-            if let Some(node) = acted {
-                { part(menu::Props { view: view.clone(), cluster: cluster.clone(), node, offers: *offers, on: on.clone() }, menu::menu) }
-            }
+            { menu.unwrap_or_default() }
             if details.legend { { part((view.clone(), !props.recent.losses.is_empty(), cluster.clone()), ring_legend) } }
             if details.controls && details.tools { { part(tools_props(props), tools) } }
         </div>
     }
+}
+
+/// Renders the menu next to its subject, if that is drawn. `scroller` is the picture's element if it scrolls.
+fn action_menu(props: &Props, cluster: &ClusterPicture, traffic: &[Shape], scroller: Option<&NodeRef>) -> Option<Html> {
+    /// The width of a thin scroll bar, in pixels.
+    const SCROLL_BAR: f64 = 10.0;
+    let Props { view, insight, space, on, .. } = props;
+    let menu = props.menu.clone()?;
+    let mut visible = Bounds::new(Point::default(), space.size.width, space.size.height);
+    if let Some(element) = scroller.and_then(NodeRef::cast::<web_sys::Element>) {
+        visible = visible.moved(0.0, f64::from(element.scroll_top()));
+        visible.to.x -= SCROLL_BAR;
+    }
+    let is_subject = |shape: &&Shape| shape.hooks.as_ref().is_some_and(|hooks| hooks.selects == Some(menu.subject));
+    let message = traffic.iter().flat_map(Shape::children).find(is_subject).map(core::slice::from_ref).and_then(extent);
+    let mut around = Surroundings::new(&cluster.layout, menu.subject, message, visible)?;
+    // Labels without a log change with each role, and would make the menu jump.
+    if cluster.details.entries {
+        around.shapes.extend_from_slice(cluster.routes.labels());
+    }
+    Some(part(menu::Props::new(menu, Some(around), view, insight, on), menu::menu))
 }
 
 type Pointer = Callback<PointerEvent>;
@@ -210,8 +234,8 @@ fn nodes(RestProps { cluster, view, selection, tool, on, .. }: &RestProps) -> Ht
     }
 }
 
-/// Renders the per-frame layers below the nodes. Each kind has its own group, so that messages keep their DOM elements.
-fn traffic(props: &Props, cluster: &ClusterPicture, overlay: &[Shape], on: &Callback<Selection>) -> Html {
+/// Draws the per-frame layers below the nodes. Each kind has its own group, so that messages keep their DOM elements.
+fn traffic(props: &Props, cluster: &ClusterPicture, overlay: &[Shape]) -> [Shape; 4] {
     let Props { view, recent, time, linger, pace, selection, .. } = props;
     let now = TrafficFrame { time: *time, pace: *pace, losses: &recent.losses, linger: *linger, selection: *selection };
     let quorum = fading_commit(props).and_then(|(_, strength)| cluster.commit_quorum(&recent.support.by, strength));
@@ -221,7 +245,7 @@ fn traffic(props: &Props, cluster: &ClusterPicture, overlay: &[Shape], on: &Call
         cluster.losses(now),
         cluster.messages(view, now, overlay),
     ];
-    canvas(&layers.map(Shape::group), on)
+    layers.map(Shape::group)
 }
 
 /// The entry that has just been committed, and the strength of its flash from 1 down to 0.
@@ -294,6 +318,9 @@ fn legend_of(LegendProps { view, losing, ring }: &LegendProps, details: Details,
     if *ring && !view.tabs.roster.tabs.is_empty() {
         signs.push((Shape::group(node::browser_tab()), crate::words::live::TAB));
     }
+    if *ring && view.messages.values().any(|message| message.held) {
+        signs.push((Shape::circle(Point::default(), 11.0, stroke(WARN, 3.5).dashed(4.0, 7.0)), words::HELD));
+    }
     signs.extend((!view.convicted.is_empty()).then(|| (Shape::group(node::seal()), words::CONVICTED)));
     signs.extend(losing.then(|| (Shape::path(cross(Point::default(), 7.5), stroke(BAD, 4.0)), words::LOST)));
     html! {
@@ -321,7 +348,7 @@ fn tools_props(Props { view, tool, offers, history, on, .. }: &Props) -> ToolsPr
     ToolsProps { tool: tool.clone(), nodes, is_cut, offers: *offers, history: *history, on: on.clone() }
 }
 
-/// The tools that act on the whole stage.
+/// The tools that act on the whole run. Each appears only while it applies.
 fn tools(props: &ToolsProps) -> Html {
     let send = |action: Action| emits(&props.on, action);
     if let Tool::Partition(chosen) = &props.tool {
@@ -336,25 +363,16 @@ fn tools(props: &ToolsProps) -> Html {
     }
     html! {
         <div class="tools">
-            { search(&props.on) }
-            if props.offers.past {
+            if props.offers.network && props.is_cut {
+                <button data-testid="heal" onclick={send(Action::Act(Command::Heal))}>{ act::HEAL }</button>
+            }
+            // A disabled button is invisible but keeps its space, so that the other does not move under the pointer.
+            if props.offers.past && (props.history.0 || props.history.1) {
                 <button class="square" title={act::UNDO} aria-label={act::UNDO} data-testid="undo" disabled={!props.history.0} onclick={send(Action::Undo)}>{ glyph(Icon::Undo) }</button>
                 <button class="square" title={act::REDO} aria-label={act::REDO} data-testid="redo" disabled={!props.history.1} onclick={send(Action::Redo)}>{ glyph(Icon::Redo) }</button>
             }
-            if props.offers.network {
-                <button title={act::PARTITION} data-testid="partition" onclick={send(Action::Tool(Tool::Partition(BTreeSet::new())))}>{ glyph(Icon::Split) }<span>{ act::PARTITION }</span></button>
-                if props.is_cut {
-                    <button title={act::HEAL} data-testid="heal" onclick={send(Action::Act(Command::Heal))}>{ glyph(Icon::Heal) }<span>{ act::HEAL }</span></button>
-                }
-            }
         </div>
     }
-}
-
-/// Opens the search.
-pub(super) fn search(on: &Callback<Action>) -> Html {
-    let click = emits(on, Action::Search(Some(String::new())));
-    html! { <button class="square" title={texts::OPEN} aria-label={texts::OPEN} data-testid="search" onclick={click}>{ glyph(Icon::Lens) }</button> }
 }
 
 /// The props of the hint line.

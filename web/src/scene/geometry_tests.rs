@@ -12,7 +12,7 @@ use quorumscope_figure::draw::traffic::TrafficFrame;
 use quorumscope_figure::draw::{lanes, round};
 use quorumscope_figure::lessons::{self, PageDisplay, Panels};
 use quorumscope_figure::scene::route::route;
-use quorumscope_figure::shape::{Bounds, Geometry, Shape, coverage, faults};
+use quorumscope_figure::shape::{Bounds, Geometry, Selection, Shape, coverage, faults};
 use quorumscope_figure::{Figure, Overrides, Script, names, pages};
 use quorumscope_lab::scenario::Run;
 use quorumscope_lab::trace::chart::{Chart, Charts};
@@ -23,10 +23,10 @@ use quorumscope_lab::view::{ClientView, Liveness, NodeView, View};
 use super::geometry::Point;
 use super::lanes::{LanesLayout, window};
 use super::layout::{Layout, RIM, Size, Space};
+use super::menu::{Surroundings, grid_sizes};
 use super::motion::{Pace, position};
 use super::viewport::Viewport;
 use crate::parts::lanes::drawing;
-use crate::parts::menu;
 use crate::sweep;
 
 /// A width and a height.
@@ -147,13 +147,12 @@ fn flaws(view: &View, time: Time, space: Space, details: Details) -> Vec<String>
             others.all(|(_, other)| other.distance(at) > 2.0 * (layout.radius + rim)),
             format!("{node} touches a node"),
         );
-        let is_clear = |(_, menu): (usize, Bounds)| {
-            menu.is_within(space.size) && layout.nodes().all(|(_, at)| menu.distance(at) >= layout.radius)
-        };
-        demand(
-            !details.actions || cluster.menu(node, &menu::sizes(4, space.font_size)).is_some_and(is_clear),
-            format!("{node} has no room for its menu"),
-        );
+        if details.actions {
+            let picture = Bounds::new(Point::default(), space.size.width, space.size.height);
+            let around = Surroundings::new(layout, Selection::Node(node), None, picture).expect("the node is drawn");
+            let menu = around.place(&grid_sizes(4, 68.0));
+            demand(layout.nodes().all(|(_, at)| menu.distance(at) > 0.0), format!("the menu of {node} hides a node"));
+        }
     }
     flaws
 }

@@ -5,6 +5,7 @@
 #[cfg(test)]
 pub mod geometry_tests;
 pub mod glide;
+pub mod menu;
 pub mod step_lane;
 pub mod viewport;
 

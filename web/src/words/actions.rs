@@ -2,14 +2,59 @@
 
 /// Labels and hints of actions.
 pub mod act {
+    use quorumscope_core::types::NodeId;
+    use quorumscope_figure::shape::Selection;
+    use quorumscope_lab::trace::view_model;
+    use quorumscope_lab::view::MessageView;
+
+    /// Opens the rare actions of a node.
+    pub const MORE: &str = "More…";
+    /// Returns to the common actions of a node.
+    pub const BACK: &str = "‹ Back";
+    /// Opens the inspector.
+    pub const DETAILS: &str = "Details";
+    /// Lists a node's links.
+    pub const LINKS: &str = "Links…";
+    /// Button that selects a link.
+    pub const LINK: &str = "Link";
+    /// Lists the messages in flight from or to a node.
+    pub const MESSAGES: &str = "Messages…";
+    /// Replaces an empty list of messages.
+    pub const NO_MESSAGES: &str = "None in flight";
+
+    /// The accessible name of the menu.
+    #[must_use]
+    pub fn menu(subject: Selection) -> String {
+        match subject {
+            Selection::Node(node) => format!("Actions for {node}"),
+            Selection::Link(..) => "Actions for the link".into(),
+            Selection::Message(..) => "Actions for the message".into(),
+            Selection::Entry(..) | Selection::Client(_) | Selection::Record(_) => "Actions".into(),
+        }
+    }
+
+    /// Button that selects a message.
+    #[must_use]
+    pub fn message(message: &MessageView) -> String {
+        let name = view_model::message(&message.content).name;
+        let state = if message.held { ", held" } else { "" };
+        format!("{name} {}→{}{state}", message.from, message.to)
+    }
+
+    /// The label `text`, followed by one direction of a link.
+    #[must_use]
+    pub fn on_link(text: &str, from: NodeId, to: NodeId) -> String {
+        format!("{text} {from}→{to}")
+    }
+
     /// Button that crashes a node.
     pub const CRASH: &str = "Crash";
     /// Button that restarts a node.
     pub const RESTART: &str = "Restart";
     /// Opens the attack menu for an honest node.
-    pub const LIE: &str = "Make Byzantine…";
+    pub const LIE: &str = "Make Byzantine";
     /// Opens the attack menu for a node that is already Byzantine.
-    pub const LIE_OTHERWISE: &str = "Change attack…";
+    pub const LIE_OTHERWISE: &str = "Change attack";
     /// Hint in the attack menu.
     pub const LIE_HINT: &str = "The node is Byzantine from now on. It can sign with the keys of all Byzantine nodes. If you select no target, the seed picks the targets. With more Byzantine nodes than the protocol tolerates, agreement may fail.";
     /// Replaces the attack menu for a non-voter.
@@ -28,15 +73,13 @@ pub mod act {
     /// Button that resumes a paused node.
     pub const RESUME: &str = "Resume";
     /// Button that fires a node's timer immediately.
-    pub const TIMEOUT: &str = "Time out now";
-    /// Heading of the disk fault buttons.
-    pub const DISK: &str = "Disk speed";
+    pub const TIMEOUT: &str = "Time out";
     /// Button that sets the disk latency to 100 ms.
-    pub const DISK_SLOW: &str = "Slow: 100 ms";
+    pub const DISK_SLOW: &str = "Slow disk (100 ms)";
     /// Button that stalls all disk writes.
-    pub const DISK_HANG: &str = "Hang";
+    pub const DISK_HANG: &str = "Hang disk";
     /// Button that restores normal disk latency.
-    pub const DISK_NORMAL: &str = "Normal";
+    pub const DISK_NORMAL: &str = "Normal disk";
     /// Button that makes a node take a snapshot.
     pub const SNAPSHOT: &str = "Snapshot";
     /// Button that transfers leadership to the selected node.
@@ -104,14 +147,16 @@ pub mod act {
     pub const HEAL: &str = "Heal";
     /// Button that cuts one direction of a link.
     pub const CUT: &str = "Cut";
-    /// Button that heals one direction of a link.
-    pub const HEAL_LINK: &str = "Heal link";
+    /// Button in a node's menu that heals all links.
+    pub const HEAL_ALL: &str = "Heal all links";
+    /// Button that cuts all links of a node.
+    pub const ISOLATE: &str = "Isolate";
     /// Button that drops a message.
     pub const DROP: &str = "Drop";
     /// Button that holds a message in the network.
     pub const HOLD: &str = "Hold";
     /// Button that delivers a message immediately.
-    pub const DELIVER: &str = "Deliver now";
+    pub const DELIVER: &str = "Deliver";
     /// Button that duplicates a message.
     pub const DUPLICATE: &str = "Duplicate";
     /// Button that undoes the last edit.
@@ -163,20 +208,20 @@ pub mod act {
 
     /// Button that makes a node collude with the existing Byzantine nodes.
     #[must_use]
-    pub fn together(others: &[quorumscope_core::types::NodeId]) -> String {
+    pub fn together(others: &[NodeId]) -> String {
         let names = crate::words::joined(others, ", ");
         format!("with {names}")
     }
 
     /// The accessible name of the `together` button.
     #[must_use]
-    pub fn together_in(trick: &str, others: &[quorumscope_core::types::NodeId]) -> String {
+    pub fn together_in(trick: &str, others: &[NodeId]) -> String {
         format!("{trick} {}", together(others))
     }
 
     /// Names the selected node as the target of a proposal.
     #[must_use]
-    pub fn to(node: quorumscope_core::types::NodeId) -> String {
+    pub fn to(node: NodeId) -> String {
         format!("to the selected node, {node}")
     }
 }

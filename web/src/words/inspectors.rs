@@ -34,8 +34,6 @@ pub mod inspect {
     pub const RESTARTS: &str = "restarts";
     /// Value shown for an empty list of nodes.
     pub const NOBODY: &str = "nobody";
-    /// Heading of a node's network links.
-    pub const LINKS: &str = "Links";
     /// The heading of a node's state machine.
     pub const STATE: &str = "State machine";
     /// Shown for an empty state machine.
@@ -167,12 +165,6 @@ pub mod inspector {
         format!("Link {from} → {to}")
     }
 
-    /// The label of the button that cuts or heals a link.
-    #[must_use]
-    pub fn link(from: NodeId, to: NodeId, cut: bool) -> String {
-        if cut { format!("heal {from} → {to}") } else { format!("cut {from} → {to}") }
-    }
-
     /// A short summary of a log.
     #[must_use]
     pub fn log(length: u64, base: LogIndex, commit: LogIndex, up: bool) -> String {
@@ -264,12 +256,6 @@ pub mod inspector {
     #[must_use]
     pub fn chain(length: usize) -> String {
         format!("{} ({length})", super::inspect::CHAIN)
-    }
-
-    /// Heading of a node's in-flight messages.
-    #[must_use]
-    pub fn in_flight(count: usize) -> String {
-        format!("Messages in flight ({count})")
     }
 
     /// Formats the time of the event that an explanation describes.

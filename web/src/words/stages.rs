@@ -18,17 +18,13 @@ pub mod stage {
     pub const CONVICTED: &str = "convicted";
     /// Legend label for the cross on a lost message.
     pub const LOST: &str = "lost";
+    /// Legend label for the outline of a held message.
+    pub const HELD: &str = "held";
 
     /// A term's or view's name.
     #[must_use]
     pub fn term(view: &View, term: Term) -> String {
         view_model::term(view.protocol_name(), view.epoch_of(term), term)
-    }
-
-    /// Accessible name of a node's context menu.
-    #[must_use]
-    pub fn actions(node: NodeId) -> String {
-        format!("Actions for {node}")
     }
 
     /// The notice that a value has been committed.
@@ -200,7 +196,9 @@ pub mod hints {
     pub fn leader_and_clients(node: NodeId, device: Device) -> String {
         let k = device.keys(" (K)");
         let x = device.keys(" (X)");
-        format!("{node} leads. Crash it{k}, or draw a [[partition]]{x} that leaves it with a minority.")
+        format!(
+            "{node} leads. Select it to crash it{k}, or to start a [[partition]]{x} that leaves it with a minority."
+        )
     }
 
     /// Hint for a cluster with a single voter.

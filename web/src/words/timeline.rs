@@ -59,8 +59,6 @@ pub mod marks {
 
 /// The search.
 pub mod search {
-    /// Button that opens the search.
-    pub const OPEN: &str = "Search messages and events (/)";
     /// Accessible name of the search field.
     pub const LABEL: &str = "Search messages and events";
     /// The field's placeholder.

@@ -29,6 +29,7 @@ export const KEYS = [
   [{ "→": "lead-on", Space: "lead-on" }, ["challenge"], "skip to the end of the turn"],
   [{ "←": "undo", "Ctrl Z": "undo" }, ["challenge"], "undo the last move"],
   [{ "1 … 9": "number" }, LABORATORY, "select a node; in lecture mode, select a view"],
+  [{ A: "actions" }, ["challenge", ...LABORATORY], "focus the actions of the selected node, link or message"],
   [{ K: "crash" }, LABORATORY, "crash or restart the selected node"],
   [{ Z: "pause-node" }, LABORATORY, "pause or resume the selected node"],
   [{ T: "time-out" }, LABORATORY, "time out the selected node"],

@@ -18,7 +18,7 @@ use super::text_fit::first_fit;
 use super::wording;
 use crate::scene::geometry::{Lane, Point};
 use crate::scene::layout::{Layout, RING_LIMIT};
-use crate::scene::route::route;
+use crate::scene::route::Routes;
 use crate::shape::colour::{BACKGROUND, SOFT};
 use crate::shape::{Bounds, Colour, Shape, extent, fill, font};
 
@@ -60,15 +60,15 @@ struct InFlight<'a> {
     label: MessageLabel,
 }
 
-/// Draws the messages in flight. Their routes avoid `labels`.
-pub(super) fn all(view: &View, layout: &Layout, labels: &[Bounds], details: Details) -> Vec<Card> {
+/// Draws the messages in flight.
+pub(super) fn all(view: &View, layout: &Layout, routes: &Routes, details: Details) -> Vec<Card> {
     let mut flights = Vec::new();
     for (key, message) in view.messages.iter().take(MAX_MESSAGES) {
         let shares_link = |other: &InFlight<'_>| (other.message.from, other.message.to) == (message.from, message.to);
         if is_congested(view) && flights.iter().any(shares_link) {
             continue;
         }
-        let Some(lane) = route(layout, labels, message.from, message.to) else { continue };
+        let Some(lane) = routes.between(layout, message.from, message.to) else { continue };
         let display = view_model::message(&message.content);
         let label = view_model::message_label(view, message, &display);
         if details.heartbeats || !label.name.is_empty() {
@@ -81,6 +81,7 @@ pub(super) fn all(view: &View, layout: &Layout, labels: &[Bounds], details: Deta
         let rank = |flight: &InFlight<'_>| ((flight.lane.to.x - flight.lane.from.x).abs() as u32, flight.key);
         let is_copy = |other: &&InFlight<'_>| {
             other.message.from == flight.message.from
+                && other.message.held == flight.message.held
                 && other.label.name == flight.label.name
                 && other.display.vote_tag == flight.display.vote_tag
                 && other.display.glyph == flight.display.glyph
@@ -112,7 +113,7 @@ fn draw(
     if label.name.is_empty() {
         let dot = Shape::circle(Point::default(), 4.2 * scale, fill(BACKGROUND).stroke(colour, 1.9 * scale));
         let kind = if display.letter.is_empty() { display.kind } else { MessageKind::Heartbeat };
-        return symbol(kind, dot.class("glyph"), None);
+        return symbol(kind, dot.class("glyph"), message.held.then_some(0.6));
     }
 
     let (letters, length) = ((layout.space.font_size * 0.9).max(10.0), lane.from.distance(lane.to));

@@ -16,9 +16,10 @@ use super::log_tail::LogTailRows;
 use super::{card, client, labels, node, node_set, violation};
 use crate::scene::geometry::Point;
 use crate::scene::glyph;
-use crate::scene::layout::{Layout, PartitionSide, RIM};
-use crate::scene::occupancy::{Occupancy, PlacementRequest};
+use crate::scene::layout::{Layout, PartitionSide};
+use crate::scene::occupancy::Occupancy;
 use crate::scene::ring::{self, LaneShape, LaneState, NodeShape};
+use crate::scene::route::Routes;
 use crate::scene::sides::{self, QuorumCheck};
 use crate::shape::colour::{ACCENT, BACKGROUND, BAD, FAINT, GOOD, LINE, MUTED};
 use crate::shape::{Bounds, Layer, Motion, Paint, Selection, Shape, fill, font, stroke, tint};
@@ -43,8 +44,8 @@ pub struct ClusterPicture {
     pub details: Details,
     pub(super) floor: Occupancy,
     pub(super) cards: Vec<Card>,
-    /// The boxes of the nodes' labels and logs, which routes avoid.
-    pub(super) labels: Vec<Bounds>,
+    /// The routes of messages, which avoid the nodes' labels and logs.
+    pub routes: Routes,
     nodes: Vec<(NodeShape, Vec<Shape>)>,
     /// Annotations below the messages, and above the nodes.
     below: Vec<Shape>,
@@ -91,10 +92,10 @@ impl ClusterPicture {
             .unwrap_or_else(|| arranged((false, false)));
         let violation = violation::draw(view, &layout, details, &mut floor);
         let sets = if details.quorums { node_set::draw(view, &layout, details, &mut floor) } else { Layers::default() };
-        let boxes: Vec<Bounds> = labels.iter().filter_map(|label| label.bounds).collect();
+        let routes = Routes::new(labels.iter().filter_map(|label| label.bounds).collect());
         Self {
-            cards: card::all(view, &layout, &boxes, details),
-            labels: boxes,
+            cards: card::all(view, &layout, &routes, details),
+            routes,
             nodes: shapes.into_iter().zip(labels.into_iter().map(|label| label.shapes)).collect(),
             verdicts: layout.sides.iter().map(|side| sides::verdict(view, &side.nodes, weakened)).collect(),
             captioned: details.commits || !weakened,
@@ -137,7 +138,7 @@ impl ClusterPicture {
         let is_drawn = |link: &LaneShape| match link.state {
             LaneState::Open | LaneState::Idle => selected == Some(link.from) || selected == Some(link.to),
             LaneState::Cut | LaneState::CutOneWay => true,
-            LaneState::Apart => false,
+            LaneState::Apart => selection == Some(Selection::Link(link.from, link.to)),
         };
         let links = ring::lanes(view, &self.layout).into_iter().filter(is_drawn);
         let links = links.map(|shape| link(&shape, selection == Some(Selection::Link(shape.from, shape.to))));
@@ -209,29 +210,6 @@ impl ClusterPicture {
             shapes.push(Shape::path(format!("M{at}m-7 0l5 6 9-12"), stroke(GOOD, 2.6)));
         }
         Some(Shape::group(shapes).class("decided").moving(Motion::Opacity(strength)))
-    }
-
-    /// Places a menu next to `node`. Returns the index and bounds of the first of `sizes` that covers no node and no
-    /// label. If there is none, falls back to the last size, which may then cover labels and the banner, but not nodes.
-    #[must_use]
-    pub fn menu(&self, node: NodeId, sizes: &[(f64, f64)]) -> Option<(usize, Bounds)> {
-        let Layout { area, space, radius, .. } = self.layout;
-        let (at, (_, middle)) = (self.layout.goal(node)?, self.layout.home(node));
-        let within = Bounds { from: Point::new(2.0, area.from.y), to: Point::new(space.size.width - 2.0, area.to.y) };
-        let request = |gap, inward| PlacementRequest { at, reach: radius + RIM + gap, middle, within, inward };
-        let near = [request(3.0, false), request(space.font_size * 1.3 + 6.0, false), request(3.0, true)];
-        let free = near.iter().find_map(|request| {
-            sizes.iter().enumerate().find_map(|(index, size)| Some((index, self.floor.beside(*request, *size)?)))
-        });
-        free.or_else(|| {
-            let boxes = self.floor.boxes[..self.layout.clients().count()].to_vec();
-            let within = Bounds { from: Point::new(2.0, space.reserved.0), ..within };
-            let discs = self.layout.nodes().map(|(_, at)| (at, radius + 2.0)).collect();
-            let (floor, size) = (Occupancy { discs, boxes }, *sizes.last()?);
-            // The search around a node at the edge can miss the gaps that a search around the middle finds.
-            let anywhere = || [at, middle].into_iter().find_map(|start| floor.near(start, size, within));
-            Some((sizes.len() - 1, floor.beside(request(-6.0, true), size).or_else(anywhere)?))
-        })
     }
 }
 

@@ -36,7 +36,7 @@ pub struct Details {
     pub client_names: bool,
     /// The legend.
     pub legend: bool,
-    /// The action menu of the selected node.
+    /// The links of the selected node.
     pub actions: bool,
     /// Click targets and tab stops.
     pub controls: bool,

@@ -75,14 +75,17 @@ impl ClusterPicture {
                 }),
             );
             let rim = match (selected, message.held) {
-                (true, _) => stroke(ACCENT, 1.5),
-                (false, true) => stroke(WARN, 1.6).dashed(2.0, 4.0),
-                (false, false) => Paint::default(),
+                (_, true) => Some(stroke(WARN, 2.0).dashed(2.0, 4.0)),
+                (true, false) => Some(stroke(ACCENT, 1.5)),
+                (false, false) => None,
             };
             let (width, height) = (card.size.0 + 9.0, card.size.1 + 9.0);
-            let reach = Shape::rect(Point::new(-width / 2.0, -height / 2.0), (width, height), height / 2.0, rim);
-            let parts = core::iter::once(reach.class("reach")).chain(card.shapes.iter().cloned());
-            let shape = Shape::group(parts.collect()).class("message").class_if(selected, "selected");
+            let outline =
+                |paint| Shape::rect(Point::new(-width / 2.0, -height / 2.0), (width, height), height / 2.0, paint);
+            let mut parts = vec![outline(Paint::default()).class("reach")];
+            parts.extend(rim.map(outline));
+            parts.extend_from_slice(&card.shapes);
+            let shape = Shape::group(parts).class("message").class_if(selected, "selected");
             let shape = shape.class_if(message.held, "held").test("message").key(key).selects(selection);
             let mut at = motion::position(message, &card.lane, now.time, now.pace);
             if let Some(label) = card.label
@@ -124,7 +127,7 @@ impl ClusterPicture {
     /// Draws a cross for each recently dropped message. The latest one is labelled with the reason if there is space.
     #[must_use]
     pub fn losses(&self, now: TrafficFrame<'_>) -> Vec<Shape> {
-        let marks = motion::losses(now.losses, &self.layout, &self.labels, now.time, now.linger);
+        let marks = motion::losses(now.losses, &self.layout, &self.routes, now.time, now.linger);
         let plain = font(BAD, self.layout.space.font_size * 0.95).anchor(Anchor::Start).halo();
         let mark = |(index, loss): (usize, &motion::LossMark)| {
             let mut shapes = vec![Shape::path(glyph::cross(loss.at, 6.0), stroke(BAD, 2.4))];

@@ -11,8 +11,7 @@ use quorumscope_lab::view::{ClockView, Liveness, MessageView, View};
 use super::arrange::GAP;
 use super::geometry::{Lane, Point};
 use super::layout::Layout;
-use super::route::route;
-use crate::shape::Bounds;
+use super::route::Routes;
 
 /// A cursor time in microseconds. Fractions matter at low playback speeds.
 pub type Micros = f64;
@@ -23,6 +22,9 @@ const USUAL_FLIGHT: Micros = 10_000.0;
 
 /// The maximum progress of a message whose arrival time is unknown.
 const STOPS_SHORT: f64 = 0.9;
+
+/// The progress of a held message, which waits halfway.
+const PARKED: f64 = 0.5;
 
 /// The minimum distance of a message from its sender and from its receiver, each in pixels and as a fraction of the
 /// lane. This keeps the messages of a broadcast from overlapping at the start.
@@ -53,6 +55,9 @@ pub fn position(message: &MessageView, lane: &Lane, time: Micros, pace: Pace) ->
 /// The fraction of its flight that `message` has completed at `time`, from 0 to 1.
 #[must_use]
 pub fn progress(message: &MessageView, time: Micros, pace: Pace) -> f64 {
+    if message.held {
+        return PARKED;
+    }
     let departed = message.departed.0 as f64;
     let share = match message.arrives {
         Some(arrives) if arrives > message.departed => (time - departed) / (arrives.0 as f64 - departed),
@@ -140,14 +145,14 @@ pub struct LossMark {
     pub reason: DropReason,
 }
 
-/// Returns markers for the messages dropped less than `linger` before `time`. Their routes avoid `labels`.
+/// Returns markers for the messages dropped less than `linger` before `time`.
 #[must_use]
-pub fn losses(recent: &[Loss], layout: &Layout, labels: &[Bounds], time: Micros, linger: Micros) -> Vec<LossMark> {
+pub fn losses(recent: &[Loss], layout: &Layout, routes: &Routes, time: Micros, linger: Micros) -> Vec<LossMark> {
     let mut marks = Vec::new();
     for loss in recent {
         let strength = fade(loss.at, time, linger);
         if strength > 0.0
-            && let Some(lane) = route(layout, labels, loss.from, loss.to)
+            && let Some(lane) = routes.between(layout, loss.from, loss.to)
         {
             let share = match loss.reason {
                 DropReason::SenderCrashed => 0.15,
@@ -261,8 +266,9 @@ mod tests {
     fn drop_marker_fades_out() {
         let loss =
             Loss { from: Endpoint::Node(NodeId(1)), to: Endpoint::Node(NodeId(2)), at: 100.0, reason: DropReason::Cut };
-        let strength =
-            |time| losses(std::slice::from_ref(&loss), &layout(), &[], time, 100.0).first().map(|m| m.strength);
+        let strength = |time| {
+            losses(std::slice::from_ref(&loss), &layout(), &Routes::default(), time, 100.0).first().map(|m| m.strength)
+        };
         assert_eq!(strength(99.0), None);
         assert_eq!(strength(150.0), Some(0.5));
         assert_eq!(strength(200.0), None);

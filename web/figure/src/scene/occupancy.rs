@@ -1,4 +1,4 @@
-//! Collision-free placement of labels and menus: each takes the first candidate position that overlaps nothing.
+//! Collision-free placement of labels: each takes the first candidate position that overlaps nothing.
 
 use core::f64::consts::FRAC_1_SQRT_2;
 

@@ -1,5 +1,7 @@
 //! Routes messages around nodes and their labels, and keeps moving labels clear of other shapes.
 
+use core::cell::RefCell;
+
 use quorumscope_core::record::Endpoint;
 
 use super::geometry::{BEND, Lane, Point};
@@ -12,6 +14,40 @@ const BENDS: [f64; 11] = [BEND, 0.02, 0.14, -0.06, 0.24, -0.15, 0.34, -0.24, -0.
 
 /// The number of segments into which a route is divided to test it.
 const SEGMENTS: u8 = 14;
+
+/// The routes of one picture. Each is computed once, however many messages and frames use it.
+#[derive(Clone, Debug, Default)]
+pub struct Routes {
+    labels: Vec<Bounds>,
+    /// Sender, receiver and route. It has at most one element for each pair of endpoints in the layout.
+    known: RefCell<Vec<(Endpoint, Endpoint, Lane)>>,
+}
+
+impl Routes {
+    /// Creates routes that avoid `labels`.
+    #[must_use]
+    pub fn new(labels: Vec<Bounds>) -> Self {
+        Self { labels, known: RefCell::default() }
+    }
+
+    /// The boxes that the routes avoid.
+    #[must_use]
+    pub fn labels(&self) -> &[Bounds] {
+        &self.labels
+    }
+
+    /// Returns the result of [`route`]. `layout` must be the same in every call.
+    #[must_use]
+    pub fn between(&self, layout: &Layout, from: Endpoint, to: Endpoint) -> Option<Lane> {
+        let mut known = self.known.borrow_mut();
+        if let Some((.., lane)) = known.iter().find(|(sender, receiver, _)| *sender == from && *receiver == to) {
+            return Some(*lane);
+        }
+        let lane = route(layout, &self.labels, from, to)?;
+        known.push((from, to, lane));
+        Some(lane)
+    }
+}
 
 /// Returns the curve from `from` to `to` that best avoids the other nodes and `labels`, and stays in the picture or
 /// on its side of a partition. Returns `None` if an endpoint is not in the layout.

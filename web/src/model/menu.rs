@@ -1,0 +1,282 @@
+//! The actions that are available for the selected node, link or message.
+//!
+//! The menu and the shortcuts both read this list, which has only what the source and the protocol support. In a
+//! challenge it has the permitted moves. `scene::menu` places the menu, and `parts::menu` renders it.
+
+use quorumscope_core::record::{Command, Direction, Endpoint};
+use quorumscope_core::small_sort;
+use quorumscope_core::types::{NodeId, RecordId, TimeDelta};
+use quorumscope_figure::challenges::Move;
+use quorumscope_lab::sim::HUNG_LATENCY;
+use quorumscope_lab::trace::view_model;
+use quorumscope_lab::view::{Liveness, MessageView, NodeView};
+
+use super::challenge::{ChallengeAction, Game};
+use super::selection::{Selection, Sheet, Tool, Views};
+use super::{Action, Model};
+use crate::scene::ring::{groups, is_cut};
+use crate::words::act;
+
+/// The most messages that a node's menu lists. The oldest come first, so held messages stay in the list.
+const MAX_LISTED_MESSAGES: usize = 40;
+/// The latency of a slow disk, and the range of a normal one.
+const SLOW_DISK: TimeDelta = TimeDelta::from_millis(100);
+const NORMAL_DISK: (TimeDelta, TimeDelta) = (TimeDelta(500), TimeDelta(2_000));
+
+/// A page of a node's menu. Links and messages have only `Main`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum MenuPage {
+    /// The common actions.
+    Main,
+    /// The rare actions.
+    More,
+    /// The node's links, to select one.
+    Links,
+    /// The messages in flight from or to the node, to select one.
+    Messages,
+    /// The form that makes the node Byzantine.
+    Attacks,
+}
+
+/// One button of the menu.
+#[derive(Clone, Debug, PartialEq)]
+pub struct MenuItem {
+    /// Identifies the item for shortcuts, styles and tests.
+    pub id: &'static str,
+    /// The button's text.
+    pub label: String,
+    /// The action that the button dispatches.
+    pub action: Action,
+}
+
+/// The open menu.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Menu {
+    /// The node, link or message that the menu belongs to.
+    pub subject: Selection,
+    /// The open page.
+    pub page: MenuPage,
+    /// The buttons of that page. Never empty.
+    pub items: Vec<MenuItem>,
+}
+
+fn item(id: &'static str, label: &str, action: Action) -> MenuItem {
+    MenuItem { id, label: label.into(), action }
+}
+
+fn command(id: &'static str, label: &str, command: Command) -> MenuItem {
+    item(id, label, Action::Act(command))
+}
+
+impl Model {
+    /// Returns the menu of the selection, if it has any action. `has_details` adds an item that opens the inspector.
+    #[must_use]
+    pub fn menu(&self, has_details: bool) -> Option<Menu> {
+        if let Some(game) = self.challenges.game() {
+            return self.challenge_menu(game);
+        }
+        if self.learning.is_some() || self.tool != Tool::Select {
+            return None;
+        }
+        let subject = self.selection?;
+        let page = if matches!(subject, Selection::Node(_)) { self.menu_page } else { MenuPage::Main };
+        let mut items = match subject {
+            Selection::Node(node) => self.node_items(node, page),
+            Selection::Link(from, to) => self.link_items(from, to),
+            Selection::Message(id, copy) => match self.cursor.view.messages.get(&(id, copy)) {
+                // A menu that follows a moving message could not be used.
+                Some(message) if self.playing && !message.held => return None,
+                Some(message) => self.message_items(id, message),
+                None => Vec::new(),
+            },
+            Selection::Entry(..) | Selection::Client(_) | Selection::Record(_) => return None,
+        };
+        if has_details && page == MenuPage::Main {
+            items.push(item("details", act::DETAILS, Action::Sheet(Some(Sheet::Inspector))));
+        }
+        (!items.is_empty()).then_some(Menu { subject, page, items })
+    }
+
+    /// Whether the stage shows the cluster picture.
+    #[must_use]
+    pub fn shows_cluster(&self) -> bool {
+        matches!(self.shown_views(), Views::Both | Views::Ring)
+    }
+
+    /// Sets the selection. Playback pauses for a message that can be acted on, which would otherwise arrive first.
+    pub(super) fn select(&mut self, selection: Option<Selection>) {
+        self.selection = selection;
+        self.menu_page = MenuPage::Main;
+        if let Some(Selection::Message(id, copy)) = selection
+            && self.offers.messages
+            && self.learning.is_none()
+            && self.cursor.view.messages.get(&(id, copy)).is_some_and(|message| !message.held)
+        {
+            self.playing = false;
+        }
+    }
+
+    /// Opens a page of the menu. Playback pauses for the list of messages, so that the list holds still.
+    pub(super) fn open_menu_page(&mut self, page: MenuPage) {
+        self.menu_page = page;
+        if page == MenuPage::Messages {
+            self.playing = false;
+        }
+    }
+
+    /// Returns one page of a node's menu. Empty if the node does not exist at the cursor.
+    #[must_use]
+    pub fn node_items(&self, id: NodeId, page: MenuPage) -> Vec<MenuItem> {
+        let view = &self.cursor.view;
+        let Some(node) = view.nodes.get(&id) else { return Vec::new() };
+        let mut items = vec![item("menu-back", act::BACK, Action::Menu(MenuPage::Main))];
+        match page {
+            MenuPage::Main => return self.common_items(id, node),
+            MenuPage::More => items.append(&mut self.rare_items(id, node)),
+            MenuPage::Links => {
+                for other in view.nodes.keys().filter(|other| **other != id) {
+                    let select = Action::Select(Some(Selection::Link(id, *other)));
+                    items.push(item("menu-link", &act::on_link(act::LINK, id, *other), select));
+                }
+            }
+            MenuPage::Messages => {
+                let end = Endpoint::Node(id);
+                let own = view.messages.iter().filter(|(_, message)| message.from == end || message.to == end);
+                for ((record, copy), message) in own.take(MAX_LISTED_MESSAGES) {
+                    let select = Action::Select(Some(Selection::Message(*record, *copy)));
+                    items.push(item("menu-message", &act::message(message), select));
+                }
+            }
+            MenuPage::Attacks => {}
+        }
+        items
+    }
+
+    fn common_items(&self, id: NodeId, node: &NodeView) -> Vec<MenuItem> {
+        let view = &self.cursor.view;
+        let offers = self.offered().for_node(view, id);
+        let mut items = Vec::new();
+        if offers.crash {
+            items.push(match node.liveness {
+                Liveness::Up | Liveness::Paused => command("menu-crash", act::CRASH, Command::Crash(id)),
+                Liveness::Down | Liveness::Crashed | Liveness::Broken => {
+                    command("menu-restart", act::RESTART, Command::Restart(id))
+                }
+            });
+        }
+        if offers.pause && node.liveness == Liveness::Up {
+            items.push(command("menu-timeout", act::TIMEOUT, Command::Timeout(id)));
+        }
+        if offers.pause && node.liveness == Liveness::Paused {
+            items.push(command("menu-resume", act::RESUME, Command::Resume(id)));
+        }
+        // The other nodes of the side are chosen in the cluster picture.
+        if offers.network && view.nodes.len() > 1 && self.shows_cluster() {
+            items.push(item("menu-partition", act::PARTITION, Action::Tool(Tool::Partition(small_sort::set([id])))));
+        }
+        if offers.past && offers.crash && !view_model::attacks(view).is_empty() {
+            let label = if node.is_byzantine { act::LIE_OTHERWISE } else { act::LIE };
+            items.push(item("menu-attacks", label, Action::Menu(MenuPage::Attacks)));
+        }
+        if items.is_empty() {
+            return self.rare_items(id, node);
+        }
+        items.push(item("menu-more", act::MORE, Action::Menu(MenuPage::More)));
+        items
+    }
+
+    fn rare_items(&self, id: NodeId, node: &NodeView) -> Vec<MenuItem> {
+        let view = &self.cursor.view;
+        let offers = self.offered().for_node(view, id);
+        let mut items = vec![item("menu-messages", act::MESSAGES, Action::Menu(MenuPage::Messages))];
+        if offers.network && view.nodes.len() > 1 {
+            items.push(item("menu-links", act::LINKS, Action::Menu(MenuPage::Links)));
+            let mut sides = groups(view);
+            if !sides.contains(&vec![id]) {
+                for side in &mut sides {
+                    side.retain(|other| *other != id);
+                }
+                sides.push(vec![id]);
+                items.push(command("menu-isolate", act::ISOLATE, Command::Partition(sides)));
+            }
+            if !view.cut.is_empty() {
+                items.push(command("menu-heal", act::HEAL_ALL, Command::Heal));
+            }
+        }
+        if node.liveness == Liveness::Up {
+            if offers.pause {
+                items.push(command("menu-pause", act::PAUSE, Command::Pause(id)));
+            }
+            if offers.snapshot {
+                items.push(command("menu-snapshot", act::SNAPSHOT, Command::Snapshot(id)));
+            }
+            if let Some(from) = node.status.leader
+                && from != id
+                && offers.transfer
+                && view.members().is_voter(id)
+            {
+                items.push(command("menu-transfer", act::TRANSFER, Command::Transfer { from, to: id }));
+            }
+        }
+        if offers.pause {
+            let disk = |latency| Command::Disk { node: id, latency };
+            items.push(command("menu-disk-slow", act::DISK_SLOW, disk((SLOW_DISK, SLOW_DISK))));
+            items.push(command("menu-disk-hang", act::DISK_HANG, disk((HUNG_LATENCY, HUNG_LATENCY))));
+            items.push(command("menu-disk-normal", act::DISK_NORMAL, disk(NORMAL_DISK)));
+        }
+        items
+    }
+
+    /// Offers both directions, which lie too close together for a finger to choose between them.
+    fn link_items(&self, from: NodeId, to: NodeId) -> Vec<MenuItem> {
+        if !self.offers.network {
+            return Vec::new();
+        }
+        let toggle = |from, to| {
+            let direction = Direction { from: Endpoint::Node(from), to: Endpoint::Node(to) };
+            if is_cut(&self.cursor.view, from, to) {
+                command("menu-heal-link", &act::on_link(act::HEAL, from, to), Command::Mend(direction))
+            } else {
+                command("menu-cut", &act::on_link(act::CUT, from, to), Command::Cut(direction))
+            }
+        };
+        vec![toggle(from, to), toggle(to, from)]
+    }
+
+    fn message_items(&self, id: RecordId, message: &MessageView) -> Vec<MenuItem> {
+        if !self.offers.messages {
+            return Vec::new();
+        }
+        let mut items = vec![command("menu-drop", act::DROP, Command::Drop(id))];
+        if !message.held {
+            items.push(command("menu-hold", act::HOLD, Command::Hold(id)));
+        }
+        let can_receive = match message.to {
+            Endpoint::Node(to) => self.cursor.view.nodes.get(&to).is_some_and(|node| node.liveness == Liveness::Up),
+            Endpoint::Client(_) => true,
+        };
+        if can_receive {
+            items.push(command("menu-deliver", act::DELIVER, Command::Deliver(id)));
+        }
+        items.push(command("menu-duplicate", act::DUPLICATE, Command::Duplicate(id)));
+        items
+    }
+
+    fn challenge_menu(&self, game: &Game) -> Option<Menu> {
+        let nodes = self.selected_nodes();
+        let subject = Selection::Node(*nodes.first()?);
+        let mut items = Vec::new();
+        for kind in 0..game.challenge.file.moves.len() {
+            let next = Move { kind, nodes: nodes.clone() };
+            if game.challenge.allows(&game.attempt.moves, &next).is_ok() {
+                let action = Action::Challenge(ChallengeAction::Move(kind));
+                items.push(item("menu-move", &game.challenge.label(&next), action));
+            }
+        }
+        (!items.is_empty()).then_some(Menu { subject, page: MenuPage::Main, items })
+    }
+}
+
+#[cfg(test)]
+#[path = "menu_tests.rs"]
+mod tests;

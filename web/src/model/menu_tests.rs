@@ -1,0 +1,133 @@
+//! Tests of the menu's actions, with the real engine.
+
+use quorumscope_figure::challenges::by_id;
+
+use super::*;
+use crate::model::tests::Page;
+use crate::scene::motion::{Pace, progress};
+use crate::source::Capabilities;
+
+const PROTOCOLS: [&str; 5] = ["raft", "paxos", "pbft", "hotstuff", "hybrid"];
+const NODE: NodeId = NodeId(2);
+
+/// Opens a run at its first message between nodes, and returns that message's key.
+fn open(protocol: &str) -> (Page, (RecordId, u32)) {
+    let mut page = Page::open();
+    let scenario = format!("protocol = '{protocol}'\nnodes = 4\nuntil = '600ms'\n[[client]]");
+    page.run(Action::Open { scenario: scenario.as_str().into(), at: Some(0.0) });
+    for time_ms in 1..500 {
+        page.seek(f64::from(time_ms) * 1_000.0);
+        let is_between_nodes =
+            |message: &MessageView| matches!((message.from, message.to), (Endpoint::Node(_), Endpoint::Node(_)));
+        if let Some((&key, _)) = page.model.cursor.view.messages.iter().find(|(_, message)| is_between_nodes(message)) {
+            return (page, key);
+        }
+    }
+    panic!("{protocol} sends no message");
+}
+
+fn items(page: &Page) -> Vec<MenuItem> {
+    page.model.menu(false).map(|menu| menu.items).unwrap_or_default()
+}
+
+fn ids(page: &Page) -> Vec<&'static str> {
+    items(page).iter().map(|item| item.id).collect()
+}
+
+fn press(page: &mut Page, id: &str) {
+    page.run(items(page).into_iter().find(|item| item.id == id).expect(id).action);
+}
+
+#[test]
+fn simulator_accepts_every_offered_command() {
+    for protocol in PROTOCOLS {
+        let (mut page, (id, copy)) = open(protocol);
+        let mut offered = page.model.node_items(NODE, MenuPage::More);
+        for selection in [Selection::Node(NODE), Selection::Link(NODE, NodeId(3)), Selection::Message(id, copy)] {
+            page.run(Action::Select(Some(selection)));
+            offered.extend(items(&page));
+        }
+        let has_attacks = offered.iter().any(|item| item.id == "menu-attacks");
+        assert_eq!(has_attacks, !["raft", "paxos"].contains(&protocol), "{protocol}");
+        offered.retain(|item| matches!(item.action, Action::Act(_)));
+        assert!(offered.len() >= 13, "{protocol}: {offered:?}");
+        for item in offered {
+            let before = page.model.scenario.clone();
+            page.run(item.action);
+            assert_ne!(page.model.scenario, before, "{protocol}, {}: {:?}", item.id, page.model.notice);
+            page.run(Action::Undo);
+        }
+    }
+}
+
+/// The hold also survives rewinding, undo, and opening the scenario's text as a link does.
+#[test]
+fn held_message_stays_parked_until_released() {
+    for protocol in PROTOCOLS {
+        let (mut page, key) = open(protocol);
+        let parked = |page: &Page| {
+            let message = page.model.cursor.view.messages.get(&key)?;
+            message.held.then(|| progress(message, page.model.cursor.time, Pace::Smooth))
+        };
+        let select = Action::Select(Some(Selection::Message(key.0, key.1)));
+        page.run(Action::TogglePlay);
+        page.run(select.clone());
+        press(&mut page, "menu-hold");
+        let position = parked(&page).expect(protocol);
+        let later = page.model.cursor.time + 80_000.0;
+        page.seek(0.0);
+        assert_eq!(parked(&page), None, "{protocol}");
+        page.seek(later);
+        assert_eq!(parked(&page), Some(position), "{protocol}");
+
+        page.run(Action::Open { scenario: page.model.scenario.text().into(), at: Some(later) });
+        page.run(select);
+        for release in ["menu-deliver", "menu-drop"] {
+            assert_eq!(parked(&page), Some(position), "{protocol}");
+            assert_eq!(ids(&page), ["menu-drop", "menu-deliver", "menu-duplicate"]);
+            press(&mut page, release);
+            assert!(!page.model.cursor.view.messages.contains_key(&key), "{protocol}, {release}");
+            page.run(Action::Undo);
+        }
+    }
+}
+
+#[test]
+fn paused_receiver_is_offered_no_delivery() {
+    let (mut page, key) = open("raft");
+    let Endpoint::Node(receiver) = page.model.cursor.view.messages[&key].to else { panic!("not a node") };
+    page.run(Action::Act(Command::Pause(receiver)));
+    page.run(Action::Select(Some(Selection::Message(key.0, key.1))));
+    assert_eq!(ids(&page), ["menu-drop", "menu-hold", "menu-duplicate"]);
+}
+
+#[test]
+fn menu_is_limited_to_source_capabilities() {
+    let (mut page, (id, copy)) = open("pbft");
+    page.run(Action::Act(Command::Pause(NODE)));
+    let daemons = Capabilities { crash: true, ..Capabilities::LIVE };
+    for (offers, of_node) in [(Capabilities::RECORDED, &["menu-messages"][..]), (daemons, &["menu-crash", "menu-more"])]
+    {
+        page.model.offers = offers;
+        page.model.select(Some(Selection::Node(NODE)));
+        assert_eq!(ids(&page), of_node);
+        for selection in [Selection::Link(NODE, NodeId(3)), Selection::Message(id, copy)] {
+            page.model.select(Some(selection));
+            assert_eq!(page.model.menu(false), None);
+        }
+    }
+}
+
+#[test]
+fn challenge_menu_has_only_permitted_moves() {
+    let mut page = Page::open();
+    page.run(Action::Challenge(ChallengeAction::Open(by_id("two-leaders").expect("built in"), String::new())));
+    assert_eq!(items(&page), []);
+    page.run(Action::Choose(NODE));
+    let has_timeout = |page: &Page| items(page).iter().any(|item| item.label.starts_with("Time out n2"));
+    assert!(has_timeout(&page), "{:?}", items(&page));
+    page.run(Action::Choose(NodeId(3)));
+    assert!(!has_timeout(&page), "a timeout takes one node");
+    press(&mut page, "menu-move");
+    assert_eq!(page.model.challenges.game().expect("open").attempt.moves[0].nodes, [NODE, NodeId(3)]);
+}

@@ -1,0 +1,196 @@
+//! Places the action menu in the cluster picture.
+//!
+//! The menu is a grid of equal buttons. Each number of columns is tried at positions around the subject, and the
+//! cheapest wins. In a small picture the menu scrolls or covers other nodes, but its buttons never shrink.
+
+use quorumscope_core::record::Endpoint;
+use quorumscope_core::types::NodeId;
+use quorumscope_figure::shape::{Bounds, Selection};
+
+use super::geometry::Point;
+use super::layout::{Layout, RIM, RING_LIMIT, Size};
+
+/// The height of a button, in pixels. `menu.css` has the same value.
+const BUTTON_HEIGHT: f64 = 44.0;
+/// The width of two opposite borders, in pixels.
+const BORDERS: f64 = 2.0;
+const MAX_COLUMNS: usize = 6;
+/// The distance from the subject, in pixels.
+const GAP: f64 = 3.0;
+/// The distance from a selected message to the outside of its outline, in pixels.
+const MESSAGE_OUTLINE: f64 = 6.0;
+/// The number of positions between centred on the subject and beside it.
+const STEPS: i8 = 5;
+
+/// Costs, in pixels of distance from the subject: of covering the subject, of covering a node to its centre, of
+/// covering another shape, of covering a part of the subject's links, and of hiding all buttons behind a scroll bar.
+const SUBJECT_COST: f64 = 1e6;
+const NODE_COST: f64 = 900.0;
+const SHAPE_COST: f64 = 100.0;
+const LINK_COST: f64 = 15.0;
+const SCROLL_COST: f64 = 20_000.0;
+
+/// The parts of a picture that determine the menu's position, in pixels.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Surroundings {
+    /// The region that the menu stays in.
+    within: Bounds,
+    /// The box that the menu is next to.
+    anchor: Bounds,
+    /// The boxes that make up the subject.
+    subject: Vec<Bounds>,
+    /// Boxes along the links of a selected node.
+    links: Vec<Bounds>,
+    nodes: Vec<Point>,
+    radius: f64,
+    /// Other shapes that should stay visible.
+    pub shapes: Vec<Bounds>,
+}
+
+fn square(centre: Point, half_side: f64) -> Bounds {
+    Bounds::new(centre, 0.0, 0.0).grown(half_side)
+}
+
+/// Returns boxes along a link, which divide it into `segments`.
+fn along_link(layout: &Layout, from: NodeId, to: NodeId, segments: u8) -> Vec<Bounds> {
+    const HALF_WIDTH: f64 = 8.0;
+    let Some(lane) = layout.lane(Endpoint::Node(from), Endpoint::Node(to)) else { return Vec::new() };
+    (1..segments).map(|step| square(lane.at(f64::from(step) / f64::from(segments)), HALF_WIDTH)).collect()
+}
+
+impl Surroundings {
+    /// Returns `None` if `selection` is not drawn. `message` is the box of the selected message, and `visible` is the
+    /// part of the picture that is scrolled into view.
+    #[must_use]
+    pub fn new(layout: &Layout, selection: Selection, message: Option<Bounds>, visible: Bounds) -> Option<Self> {
+        let mut shapes = Vec::from_iter(layout.banner);
+        for (_, at) in layout.clients() {
+            shapes.push(square(at, layout.client));
+        }
+        for side in &layout.sides {
+            shapes.push(Bounds { to: Point::new(side.bounds.to.x, side.inside.from.y), ..side.bounds });
+        }
+        let mut links = Vec::new();
+        let subject = match selection {
+            Selection::Node(node) => {
+                for (other, _) in layout.nodes().filter(|(other, _)| *other != node).take(RING_LIMIT) {
+                    links.append(&mut along_link(layout, node, other, 4));
+                }
+                vec![square(layout.goal(node)?, layout.radius + RIM)]
+            }
+            Selection::Link(from, to) => along_link(layout, from, to, 16),
+            Selection::Message(..) => {
+                let message = message?.grown(MESSAGE_OUTLINE);
+                vec![message.with(square(message.center(), BUTTON_HEIGHT / 2.0))]
+            }
+            Selection::Entry(..) | Selection::Client(_) | Selection::Record(_) => return None,
+        };
+        let anchor = subject.get(subject.len() / 2)?.grown(GAP);
+        let mut within = visible.grown(-BORDERS);
+        within.from.y = within.from.y.max(layout.space.reserved.0);
+        let nodes = layout.nodes().filter_map(|(node, _)| layout.goal(node)).collect();
+        Some(Self { within, anchor, subject, links, nodes, radius: layout.radius, shapes })
+    }
+
+    /// Returns the best box for a menu that can have any of `sizes`. A box that is lower than its size scrolls.
+    #[must_use]
+    pub fn place(&self, sizes: &[Size]) -> Bounds {
+        let Self { within, anchor, .. } = *self;
+        let whole_height = within.to.y - within.from.y;
+        let above_or_below = (anchor.from.y - within.from.y).max(within.to.y - anchor.to.y).min(whole_height);
+        let centre = anchor.center();
+        let mut best = within;
+        let mut least = f64::INFINITY;
+        for max_height in [whole_height, above_or_below] {
+            for size in sizes.iter().filter(|size| size.width <= within.to.x - within.from.x) {
+                let width = size.width;
+                let height = size.height.min(max_height).max(BUTTON_HEIGHT + BORDERS);
+                // Of two sizes that fit equally well, the smaller area wins.
+                let size_cost = SCROLL_COST * (1.0 - height / size.height) + (width * size.height).sqrt();
+                let step_x = (anchor.to.x - centre.x + width / 2.0) / f64::from(STEPS);
+                let step_y = (anchor.to.y - centre.y + height / 2.0) / f64::from(STEPS);
+                for row in -2 * STEPS..=2 * STEPS {
+                    let top = centre.y - height / 2.0 + step_y * f64::from(row);
+                    let top = top.min(within.to.y - height).max(within.from.y);
+                    for column in -2 * STEPS..=2 * STEPS {
+                        let left = centre.x - width / 2.0 + step_x * f64::from(column);
+                        let left = left.min(within.to.x - width).max(within.from.x);
+                        let bounds = Bounds::new(Point::new(left, top), width, height);
+                        let mut cost = size_cost + bounds.distance(centre) + 0.2 * bounds.center().distance(centre);
+                        if cost < least {
+                            cost += self.covering_cost(bounds);
+                        }
+                        if cost < least {
+                            least = cost;
+                            best = bounds;
+                        }
+                    }
+                }
+            }
+        }
+        best
+    }
+
+    fn covering_cost(&self, menu: Bounds) -> f64 {
+        let covered = |boxes: &[Bounds]| boxes.iter().filter(|other| other.overlaps(menu)).count() as f64;
+        let mut cost = SUBJECT_COST * covered(&self.subject) + SHAPE_COST * covered(&self.shapes);
+        cost += LINK_COST * covered(&self.links);
+        for node in &self.nodes {
+            let depth = (1.0 - menu.distance(*node) / (self.radius + RIM)).max(0.0);
+            cost += NODE_COST * depth * depth;
+        }
+        cost
+    }
+}
+
+/// Returns the sizes of the grids that hold `count` buttons, each `button_width` pixels wide.
+#[must_use]
+pub fn grid_sizes(count: usize, button_width: f64) -> Vec<Size> {
+    let size = |columns: usize| Size {
+        width: button_width * columns as f64 + BORDERS,
+        height: BUTTON_HEIGHT * count.div_ceil(columns) as f64 + BORDERS,
+    };
+    (1..=count.min(MAX_COLUMNS)).map(size).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+    use quorumscope_core::types::{ClientId, RecordId};
+
+    use super::*;
+    use crate::scene::layout::{Participants, Space};
+
+    proptest! {
+        #[test]
+        fn menu_stays_in_view_and_off_its_subject(
+            width in prop_oneof![360.0..420.0, 420.0..2560.0],
+            height in prop_oneof![200.0..320.0, 320.0..1300.0],
+            nodes in 2..=7_u32,
+            first_side in 0..7_u32,
+            index in 0..7_u32,
+            buttons in 1..=12_usize,
+            scrolled in 0.0..=1.0,
+        ) {
+            let (one, other): (Vec<_>, Vec<_>) = (1..=nodes).map(NodeId).partition(|node| node.0 <= first_side);
+            let groups = [one, other].into_iter().filter(|side| !side.is_empty()).collect();
+            let cast = Participants { groups, clients: vec![ClientId(1)], lines: 1, has_banner: false };
+            let space = Space { size: Size { width, height }, reserved: (0.0, 0.0), font_size: 12.0 };
+            let layout = Layout::scrollable(space, &cast);
+            let visible = Bounds::new(Point::new(0.0, scrolled * (layout.space.size.height - height)), width, height);
+            let node = NodeId(index % nodes + 1);
+            let peer = NodeId((index + nodes / 2) % nodes + 1);
+            let message = along_link(&layout, node, peer, 2)[0].grown(20.0);
+            for (selection, count) in [
+                (Selection::Node(node), buttons),
+                (Selection::Link(node, peer), 3),
+                (Selection::Message(RecordId::default(), 0), 5),
+            ] {
+                let around = Surroundings::new(&layout, selection, Some(message), visible).expect("it is drawn");
+                let menu = around.place(&grid_sizes(count, 84.0));
+                prop_assert_eq!(visible.with(menu), visible);
+                prop_assert!(around.subject.iter().all(|part| !part.overlaps(menu)), "{selection:?}: {menu:?}");
+            }
+        }
+    }
+}
