@@ -261,7 +261,7 @@ impl Component for App {
                             </div>
                         }
                         if has_two || !shown.has_picture() { { self.table_of(model, &self.on) } }
-                        if !shown.has_picture() { { self.live_status() }{ self.notice() } }
+                        if !shown.has_picture() { { self.docked_menu() }{ self.live_status() }{ self.notice() } }
                     }
                 </main>
                 <div class="status" {inert}>{ self.rules_strip() }</div>

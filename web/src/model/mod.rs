@@ -33,6 +33,7 @@ pub mod lesson;
 #[cfg(test)]
 mod lesson_tests;
 pub mod live;
+pub mod menu;
 #[cfg(test)]
 mod moment_tests;
 pub mod pair;
@@ -85,6 +86,8 @@ pub struct Model {
     pub following: bool,
     /// The selection, which the inspector shows.
     pub selection: Option<Selection>,
+    /// The open page of the selection's menu.
+    menu_page: menu::MenuPage,
     /// The explanations of the selection.
     pub insight: Shared<Insight>,
     /// The number of runs opened so far. Used as a key so that forms reset with each run.
@@ -209,6 +212,7 @@ impl Model {
             speed: if live { Speed::REAL } else { Speed::NORMAL },
             following: live,
             selection: None,
+            menu_page: menu::MenuPage::Main,
             insight: Shared::default(),
             run: 0,
             narration: String::new(),
@@ -338,8 +342,9 @@ impl Model {
             Action::ToggleDemoClient => self.toggle_demo_client(),
             Action::Speed(speed) => self.speed = speed,
             Action::Zoom(action) => self.on_zoom(action),
-            Action::Select(selection) => self.selection = selection,
-            Action::Tool(tool) => self.tool = tool,
+            Action::Select(selection) => self.select(selection),
+            Action::Menu(page) => self.open_menu_page(page),
+            Action::Tool(tool) => return self.set_tool(tool),
             Action::Choose(node) => self.choose(node),
             Action::Split => return self.split(),
             Action::Views(views) => {
