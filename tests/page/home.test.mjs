@@ -2,7 +2,7 @@
 
 import { DESKTOP, axe, expect, onScreens, reducedMotion, test } from "../browser/fixtures.mjs";
 
-const PHONE = { viewport: { width: 390, height: 844 }, colorScheme: "light", hasTouch: true, isMobile: true };
+const PHONE = { viewport: { width: 390, height: 664 }, colorScheme: "light", hasTouch: true, isMobile: true };
 const LEADER = '[data-role="leader"][data-status="up"]';
 
 test.beforeEach(async ({ lab, page }) => {
@@ -25,18 +25,20 @@ test("a write commits without input, and one key press brings a new leader", asy
 });
 
 onScreens([PHONE], () => {
-  test("a phone can crash a node, cut the network and switch protocol", async ({ page }) => {
+  test("a phone can crash a node, switch protocol, make a node lie and cut the network", async ({ page }) => {
     await page.getByTestId("node-n2").locator(".body").tap({ force: true });
     await page.locator("[data-node=n2][data-status=crashed]").waitFor();
     await page.getByTestId("protocol-pbft").tap();
     await page.getByRole("heading", { name: "Four servers." }).waitFor();
+    await page.getByTestId("lie").tap();
+    await expect(page.getByTestId("lie")).toHaveText("Make another lie");
     await page.getByTestId("cut-network").tap();
     await page.getByTestId("quorum").filter({ hasText: "no quorum" }).waitFor();
     await page.getByTestId("play").tap();
     expect(await axe(page)).toEqual([]);
-    for (const control of await page.locator(".home button, .home a").all()) {
+    for (const control of await page.locator(".home :is(button, a, select, [role=slider]):visible").all()) {
       const { x, y, width, height } = await control.boundingBox();
-      expect(x >= 0 && x + width <= 390 && y + height <= 844, await control.textContent()).toBeTruthy();
+      expect(x >= 0 && x + width <= 390 && y + height <= 664, await control.textContent()).toBeTruthy();
     }
   });
 });
@@ -55,13 +57,51 @@ onScreens([reducedMotion(DESKTOP)], () => {
   });
 });
 
-test("a damaged link opens a run, and the Laboratory keeps its edits across the first screen", async ({ page }) => {
+test("a damaged link leads to the Laboratory, whose faults remain on the first screen and back", async ({ page }) => {
   await page.evaluate(() => (location.hash = "#v1.damaged"));
   await page.getByTestId("notice").waitFor();
   await page.getByTestId("node-n2").locator(".name").click();
   await page.getByTestId("menu-crash").click();
   await page.locator("[data-status=crashed]").waitFor();
   await page.evaluate(() => (location.hash = ""));
+  await page.locator(".home [data-node=n2][data-status=crashed]").waitFor();
   await page.locator(".home").getByRole("link", { name: "Laboratory" }).click();
   await page.locator(".stage [data-node=n2][data-status=crashed]").waitFor();
+});
+
+test("the visitor's run can be sped up, shared, rewound and continued in the Laboratory", async ({ lab, page }) => {
+  const moment = async () => {
+    const { nodes, seconds } = await lab.state();
+    return { nodes, seconds };
+  };
+  await lab.open("index.html");
+  await lab.click("crash-leader");
+  await lab.speedUp();
+  await lab.leader("n1");
+  const link = await lab.share();
+  const shared = await moment();
+
+  await page.getByTestId("timeline").click({ position: { x: 13, y: 20 } });
+  await lab.expectStatus("n1", "up");
+  const rewound = await moment();
+  await lab.followHeaderLink("#laboratory");
+  await lab.untilShown(".stage [data-node]");
+  expect(await moment()).toEqual(rewound);
+  await lab.press("End");
+  await lab.expectStatus("n1", "crashed");
+
+  await lab.open(link);
+  expect(await moment()).toEqual(shared);
+});
+
+test("the still image stays until the worker has opened the run", async ({ lab, page }) => {
+  let release;
+  const released = new Promise((resolve) => (release = resolve));
+  await page.route("**/laboratory/worker.js", (route) => released.then(() => route.continue()));
+  await lab.visit("");
+  await page.locator(".app.starting").waitFor();
+  await expect(page.locator("#still .picture")).toBeVisible();
+  release();
+  await page.locator(LEADER).waitFor();
+  await expect(page.locator("#still")).toHaveCount(0);
 });

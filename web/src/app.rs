@@ -51,12 +51,12 @@ fn pace(still: bool) -> Pace {
 /// The root component.
 pub struct App {
     model: Model,
-    /// Whether the first screen is shown in place of the model's run.
-    is_home: bool,
     source: Box<dyn Source>,
     on: Callback<Action>,
     /// The action callbacks of the two runs in a side-by-side comparison.
     sides: [Callback<Action>; 2],
+    /// The action callback of the first screen's picture and timeline.
+    on_home: Callback<Action>,
     reseed: Callback<Option<u64>>,
     files: Callback<web_sys::File>,
     /// Identifies the file that is being read.
@@ -147,12 +147,12 @@ impl Component for App {
         };
         let mut app = Self {
             model: Model::new(source.offers(), pace),
-            is_home: false,
             source,
             reseed: context.link().callback(Message::Reseed),
             files: context.link().callback(Message::File),
             read_id: (0, 0),
             sides: pair::receivers(context.link()),
+            on_home: crate::home::receiver(on.clone()),
             on,
             ring: NodeRef::default(),
             strip: NodeRef::default(),
@@ -227,8 +227,8 @@ impl Component for App {
         if self.model.is_outside() {
             return self.connect_page();
         }
-        if self.is_home {
-            return self.home_page();
+        if let Some(home) = &self.model.home {
+            return self.home_page(home);
         }
         let model = &self.model;
         if model.challenges.screen.is_some() {

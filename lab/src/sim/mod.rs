@@ -33,6 +33,7 @@ mod snapshot;
 mod tests;
 mod time;
 mod transit;
+mod turns;
 mod watch;
 mod workload;
 mod world;

@@ -17,6 +17,7 @@ use super::network::{Flight, Packet};
 use super::protocol::{Routing, SimProtocol};
 use super::queue::Event;
 use super::recorder::Stamp;
+use super::turns;
 use super::world::{World, number};
 use crate::view::OperationView;
 
@@ -311,6 +312,7 @@ impl<P: SimProtocol> World<P> {
 
     /// Schedules the workload's next operation after a think time.
     fn think(&mut self, index: usize) {
+        let Some(index) = turns::next_client(&self.clients, index) else { return };
         let Some(client) = self.clients.get_mut(index) else { return };
         let Some(workload) = client.setup.workload.filter(|_| client.left > 0) else { return };
         let span = client.rng.duration(workload.think);
@@ -319,11 +321,15 @@ impl<P: SimProtocol> World<P> {
 
     /// Issues the workload's next operation when the think time has elapsed.
     pub(crate) fn on_think(&mut self, index: usize) {
+        let write_in_turn = turns::next_write(&self.clients, index);
         let Some(client) = self.clients.get_mut(index) else { return };
         let Some(workload) = client.setup.workload.filter(|_| client.left > 0) else { return };
         client.left -= 1;
         client.think = 0;
-        let operation = client.generate_command(self.setup.machine.kind, &workload);
+        let operation = match write_in_turn {
+            Some(write) => write.into(),
+            None => client.generate_command(self.setup.machine.kind, &workload),
+        };
         let consistency = workload
             .reads
             .filter(|_| matches!(operation, AnyCommand::Kv(Operation::Get { .. } | Operation::Read { .. })));

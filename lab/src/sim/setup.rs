@@ -172,6 +172,9 @@ pub struct Workload {
     pub value_bytes: u32,
     /// Whether the load never stops. The simulator then checks that the cluster makes progress under it.
     pub endless: bool,
+    /// Whether the client only sets its own key to one digit, and takes turns with the other clients that do. One of
+    /// these writes is outstanding at a time, so a viewer can follow it.
+    pub takes_turns: bool,
 }
 
 impl Workload {
@@ -192,6 +195,7 @@ impl Workload {
             swaps: false,
             value_bytes: 0,
             endless: false,
+            takes_turns: false,
         }
     }
 

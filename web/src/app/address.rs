@@ -52,10 +52,10 @@ impl Address {
         }
     }
 
-    /// Returns the link to the previous run if `fragment` navigates back to the laboratory from a lesson, a
-    /// challenge or the first screen.
-    fn way_back(&self, fragment: &str, model: &Model, is_home: bool) -> Option<String> {
-        let is_away = is_home || model.learning.is_some() || model.challenges.screen.is_some();
+    /// Returns the link to the previous run if `fragment` navigates back to the laboratory from a lesson or a
+    /// challenge.
+    fn way_back(&self, fragment: &str, model: &Model) -> Option<String> {
+        let is_away = model.learning.is_some() || model.challenges.screen.is_some();
         self.left.clone().filter(|_| fragment == link::LABORATORY && is_away)
     }
 }
@@ -93,7 +93,7 @@ impl App {
     /// Opens the run or the lesson in the URL, or else the first screen.
     pub(super) fn open_from_url(&mut self, context: &Context<Self>) {
         let fragment = js::fragment();
-        if self.show_home(&fragment) {
+        if self.show_home(context, &fragment) {
             return;
         }
         if challenge::is_addressed(&fragment) {
@@ -143,24 +143,39 @@ impl App {
             js::reload();
             return;
         }
+        if self.model.leave_home() {
+            if fragment == link::LABORATORY {
+                return self.continue_in_laboratory();
+            }
+            self.model.playing = false;
+        }
         self.leave_for_lesson();
         if challenge::is_addressed(&fragment) {
             return self.show_challenge(context, &fragment);
         }
-        if let Some(left) = self.address.way_back(&fragment, &self.model, self.is_home) {
+        if let Some(left) = self.address.way_back(&fragment, &self.model) {
             js::set_fragment(&left, false);
             fragment = left;
         }
         self.model.notice = None;
-        if self.show_home(&fragment) {
+        if self.show_home(context, &fragment) {
             return;
         }
         match link::open(&fragment).filter(|_| !learn::is_addressed(&fragment)) {
             Some(Ok(opened)) => self.show(context, opened),
-            // The first screen has no run that could stay open.
+            // No run has opened yet that could stay open.
             Some(Err(_)) if self.model.scenario.is_empty() => self.open_from_url(context),
             Some(Err(reason)) => self.notify(notice::and(&reason, notice::GOES_ON), true),
             None => self.show_lesson(context, &fragment),
+        }
+    }
+
+    /// Gives the first screen's run, which stays open, its link.
+    fn continue_in_laboratory(&mut self) {
+        self.address.opening = None;
+        self.address.written = None;
+        if self.is_addressed() {
+            self.write_url(false);
         }
     }
 
@@ -186,7 +201,7 @@ impl App {
         }
     }
 
-    /// Remembers the open run, so that the header's link returns to it from a lesson, a challenge or the first screen.
+    /// Remembers the open run, so that the header's link returns to it from a lesson or a challenge.
     pub(super) fn leave_for_lesson(&mut self) {
         if self.is_addressed() {
             self.address.leave(&self.model);
@@ -227,7 +242,7 @@ impl App {
     /// Whether the current run can be encoded in the URL.
     fn is_addressed(&self) -> bool {
         let is_open = self.model.computing().is_none() && self.model.pair.as_ref().is_none_or(|pair| pair.is_open());
-        !self.is_home && self.model.offers.past && is_open && !self.model.cursor.view.nodes.is_empty()
+        self.model.home.is_none() && self.model.offers.past && is_open && !self.model.cursor.view.nodes.is_empty()
     }
 
     fn write_url(&mut self, as_another: bool) {
@@ -290,16 +305,12 @@ mod tests {
         page.run(CRASH);
         let left = (page.model.scenario.clone(), Some(page.model.cursor.place()));
         address.leave(&page.model);
-        assert_eq!(
-            address.way_back(link::LABORATORY, &page.model, false),
-            None,
-            "Back to the first scenario opens that"
-        );
+        assert_eq!(address.way_back(link::LABORATORY, &page.model), None, "Back to the first scenario opens that");
         page.run(Action::Learn(LessonAction::Resume));
         address.leave(&page.model);
-        assert_eq!(address.way_back("#learn", &page.model, false), None);
-        assert_eq!(Address::default().way_back(link::LABORATORY, &page.model, false), None);
-        let link = address.way_back(link::LABORATORY, &page.model, false).expect("a run was left");
+        assert_eq!(address.way_back("#learn", &page.model), None);
+        assert_eq!(Address::default().way_back(link::LABORATORY, &page.model), None);
+        let link = address.way_back(link::LABORATORY, &page.model).expect("a run was left");
         let opened = link::open(&link).expect("a link").expect("it opens");
         assert_eq!(opened.scenario, left.0);
         assert_eq!(opened.cursor.map(|place| place.position), left.1.map(|place| place.position));

@@ -1,43 +1,59 @@
-//! Switches between the first screen and the rest of the page.
+//! Connects the first screen to the model, and switches between it and the rest of the page.
 
 use yew::prelude::*;
 
 use super::App;
-use crate::home::Home;
+use crate::home::{self, Controls};
 use crate::model::Action;
+use crate::model::home::{Home, HomeAction};
 use crate::parts::help;
 use crate::parts::part::part;
+use crate::parts::timeline::TimelineBar;
+use crate::words::regions;
 
 impl App {
-    /// Shows the first screen if the URL has no fragment, and returns whether it does. An open run is paused.
-    pub(super) fn show_home(&mut self, fragment: &str) -> bool {
-        self.set_home(matches!(fragment, "" | "#"));
-        self.model.playing &= !self.is_home;
-        self.is_home
+    /// Shows the first screen if the URL has no fragment, and returns whether it does.
+    pub(super) fn show_home(&mut self, context: &Context<Self>, fragment: &str) -> bool {
+        let is_home = matches!(fragment, "" | "#");
+        if is_home {
+            self.dispatch(context, Action::Home(HomeAction::Enter));
+        }
+        is_home
     }
 
     /// Leaves the first screen if `action` opens something, such as a dropped file.
     pub(super) fn leave_home_for(&mut self, action: &Action) {
         if matches!(action, Action::Open { .. } | Action::Trace(_) | Action::Learn(_) | Action::Challenge(_)) {
-            self.set_home(false);
+            self.model.leave_home();
         }
     }
 
-    fn set_home(&mut self, is_home: bool) {
-        if core::mem::replace(&mut self.is_home, is_home) != is_home {
-            // The next render creates new elements, whose sizes must be observed.
-            self.staged = None;
-        }
-    }
-
-    pub(super) fn home_page(&self) -> Html {
+    pub(super) fn home_page(&self, home: &Home) -> Html {
+        let model = &self.model;
+        let has_run = !home.view.nodes.is_empty();
+        // `static/laboratory/start.js` shows the still image for as long as the page is starting.
+        let is_starting = !has_run && model.computing().is_some();
+        let is_slowed = model.speed.factor().is_some_and(|factor| factor < 1.0);
         html! {
-            <div key="home" class="app at-home">
+            <div key="home" class={classes!("app", "at-home", is_starting.then_some("starting"), model.playing.then_some("playing"))}>
                 <div class="top">
-                    <shell-header page="home" />
+                    <shell-header page="home" link="run" offers="save-trace embed" note={model.note.clone()} />
                     if let Some(place) = &self.help { { create_portal(part((), |()| help::signs()), place.clone()) } }
                 </div>
-                <Home pace={self.model.pace} frames={self.frames.clone()} />
+                if has_run {
+                    <main ref={self.stage.clone()} class="home" data-testid="home">
+                        { part((home.view.clone(), is_slowed), home::pitch) }
+                        <div class="picture" ref={self.ring.clone()}>{ home::picture(model, home, self.ring_size, &self.on_home) }</div>
+                        <p class="narration" data-testid="narration">{ home.narration() }</p>
+                        { part(Controls { view: home.view.clone(), committed: home.committed, on: self.on.clone() }, home::controls) }
+                        <section class="time" aria-label={regions::TIMELINE}>
+                            <TimelineBar second={None} marks={model.cursor.marks.clone()} hits={None} protocol={home.view.protocol_name()}
+                                time={model.cursor.time} position={model.cursor.position} shown={home.span()} width={self.strip_width}
+                                playing={model.playing} following={None} speed={model.speed} strip={self.strip.clone()} on={self.on_home.clone()} />
+                        </section>
+                        { part((), |()| home::links()) }
+                    </main>
+                }
                 { self.notice() }
             </div>
         }

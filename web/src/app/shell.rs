@@ -12,7 +12,7 @@ use crate::model::Action;
 use crate::model::cursor::instant;
 use crate::model::selection::Views;
 use crate::parts::part::part;
-use crate::parts::{bar, help};
+use crate::parts::{bar, extensions, help};
 use crate::words::regions;
 
 impl App {
@@ -63,10 +63,16 @@ impl App {
     fn tools(&self) -> Html {
         html! {
             <>
+                { self.extension_switches() }
                 { self.rules_button() }
                 { self.compare_button() }
             </>
         }
+    }
+
+    /// Renders the switches for Pre-Vote and CheckQuorum if the run is a Raft scenario.
+    pub(super) fn extension_switches(&self) -> Html {
+        part(self.switches(), extensions::extension_switches)
     }
 
     /// Executes a command from a keyboard shortcut or a shell button.
@@ -75,8 +81,9 @@ impl App {
         if name == "class" {
             return self.dispatch(context, Action::PresentClass);
         }
-        if self.is_home && name != "help" {
-            return;
+        // The first screen plays by itself, and would move on from the moment that the visitor wants to share.
+        if name == "share" && self.model.home.is_some() {
+            self.model.playing = false;
         }
         match keys::command(name, value, &self.model) {
             Some(Command::Do(action)) => self.dispatch(context, action),

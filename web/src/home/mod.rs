@@ -1,71 +1,25 @@
 //! The first screen: a running cluster, one sentence on what it is, and an invitation to crash its leader.
 //!
-//! `demo` runs the cluster and `narration` describes it. This module renders both, with the Laboratory's stage.
+//! This module renders the parts, with the Laboratory's stage. `model::home` plays and describes the run.
 
-mod demo;
-mod narration;
 #[cfg(test)]
 mod tests;
 
 use quorumscope_figure::draw::cluster::Details;
 use quorumscope_lab::view::View;
-use web_sys::Element;
 use yew::prelude::*;
 
-use crate::js::{self, FrameTimes, SizeWatch};
-use crate::model::Action;
-use crate::model::insight::Insight;
+use crate::js;
+use crate::model::home::{Fault, Home, HomeAction, PROTOCOLS};
 use crate::model::selection::{Selection, Tool};
-use crate::parts::icons::{Icon, glyph};
-use crate::parts::part::part;
+use crate::model::{Action, Model};
+use crate::parts::emits;
 use crate::parts::stage::Stage;
 use crate::scene::layout::{Size, Space};
 use crate::scene::motion::Pace;
 use crate::shared::Shared;
 use crate::source::Capabilities;
 use crate::words::home as words;
-use demo::{Demo, Fault, LINGER, PROTOCOLS};
-
-/// The props of the first screen.
-#[derive(Properties, PartialEq)]
-pub struct Props {
-    /// Whether animations are smooth or move in steps. With steps, the cluster starts paused.
-    pub pace: Pace,
-    /// Receives the script time of each frame.
-    pub frames: Shared<FrameTimes>,
-}
-
-/// The first screen.
-pub struct Home {
-    /// The cluster, or the reason why it could not start.
-    demo: Result<Demo, String>,
-    is_playing: bool,
-    /// The timestamp of the previous frame, while playing.
-    last_frame: Option<f64>,
-    is_frame_requested: bool,
-    picture: NodeRef,
-    /// The size of the picture, once the browser has reported it.
-    size: Option<Size>,
-    watch: Option<SizeWatch>,
-    on: Callback<Message>,
-    on_stage: Callback<Action>,
-    insight: Shared<Insight>,
-}
-
-/// An input of the first screen.
-#[derive(Clone, Copy)]
-pub enum Message {
-    /// An animation frame, with its timestamp in milliseconds.
-    Frame(f64),
-    /// The picture was resized.
-    Size(Size),
-    /// The visitor injects or repairs a fault.
-    Fault(Fault),
-    /// The visitor selects this position of [`PROTOCOLS`].
-    Protocol(usize),
-    /// The visitor plays or pauses.
-    TogglePlay,
-}
 
 /// The elements of the picture.
 fn details(pace: Pace) -> Details {
@@ -84,151 +38,87 @@ fn space(size: Size) -> Space {
     Space { size, reserved: (0.0, 0.0), font_size: (size.width / 52.0).min(size.height / 42.0).clamp(11.5, 24.0) }
 }
 
-fn start(protocol: usize) -> Result<Demo, String> {
-    Demo::new(protocol).map_err(|error| error.to_string())
+/// Adapts `on` for the picture and the timeline: selecting a node crashes or restarts it, and the timeline only seeks.
+pub fn receiver(on: Callback<Action>) -> Callback<Action> {
+    Callback::from(move |action| {
+        if let Action::Select(Some(Selection::Node(node))) = action {
+            on.emit(Action::Home(HomeAction::Inject(Fault::Toggle(node))));
+        } else if matches!(action, Action::Seek(_)) {
+            on.emit(action);
+        }
+    })
 }
 
-impl Component for Home {
-    type Message = Message;
-    type Properties = Props;
-
-    fn create(context: &Context<Self>) -> Self {
-        let on = context.link().callback(core::convert::identity);
-        let on_stage = on.filter_reform(|action| match action {
-            Action::Select(Some(Selection::Node(node))) => Some(Message::Fault(Fault::Toggle(node))),
-            _ => None,
-        });
-        Self {
-            demo: start(0),
-            is_playing: context.props().pace == Pace::Smooth,
-            last_frame: None,
-            is_frame_requested: false,
-            picture: NodeRef::default(),
-            size: None,
-            watch: None,
-            on,
-            on_stage: Callback::from(move |action| _ = on_stage.emit(action)),
-            insight: Shared::default(),
-        }
-    }
-
-    fn update(&mut self, _: &Context<Self>, message: Message) -> bool {
-        match (message, &mut self.demo) {
-            (Message::Size(size), _) => self.size = Some(size),
-            (Message::Protocol(protocol), _) => self.demo = start(protocol),
-            (Message::TogglePlay, _) => self.is_playing = !self.is_playing,
-            (Message::Fault(fault), Ok(demo)) => {
-                demo.inject(fault);
-                self.is_playing = true;
-            }
-            (Message::Frame(now), Ok(demo)) => {
-                self.is_frame_requested = false;
-                if let Some(last) = self.last_frame.filter(|_| self.is_playing) {
-                    demo.advance(now - last);
-                }
-                self.last_frame = self.is_playing.then_some(now);
-            }
-            (Message::Fault(_) | Message::Frame(_), Err(_)) => {}
-        }
-        true
-    }
-
-    fn view(&self, context: &Context<Self>) -> Html {
-        let demo = match &self.demo {
-            Ok(demo) => demo,
-            Err(reason) => return html! { <main class="home"><p class="narration" role="alert">{ reason }</p></main> },
-        };
-        let (pace, view) = (context.props().pace, demo.view.clone());
-        let controls = Controls {
-            view: view.clone(),
-            protocol: demo.protocol,
-            has_crashed: demo.crashed().next().is_some(),
-            committed: demo.committed,
-            is_playing: self.is_playing,
-            on: self.on.clone(),
-        };
-        html! {
-            <main class="home" data-testid="home">
-                { part(view.clone(), pitch) }
-                <div class="picture" ref={self.picture.clone()}>
-                    if let Some(size) = self.size {
-                        <Stage key={demo.protocol} {view} recent={demo.recent.clone()} insight={self.insight.clone()} space={space(size)}
-                            details={details(pace)} weakened=false time={demo.time} linger={LINGER} {pace}
-                            selection={None} tool={Tool::Select} offers={Capabilities::LIVE} history={(false, false)} on={self.on_stage.clone()} />
-                    }
-                </div>
-                <p class="narration" data-testid="narration">{ narration::describe(demo) }</p>
-                { part(controls, self::controls) }
-            </main>
-        }
-    }
-
-    fn rendered(&mut self, context: &Context<Self>, is_first: bool) {
-        if is_first {
-            let on = self.on.clone();
-            self.watch = self
-                .picture
-                .cast::<Element>()
-                .and_then(|picture| SizeWatch::new(picture, move |size| on.emit(Message::Size(size))));
-        }
-        if self.is_playing && !core::mem::replace(&mut self.is_frame_requested, true) {
-            let (on, frames) = (self.on.clone(), context.props().frames.clone());
-            js::next_frame(move |now| frames.measure(|| on.emit(Message::Frame(now))));
-        }
+/// Renders the cluster.
+pub fn picture(model: &Model, home: &Home, size: Size, on: &Callback<Action>) -> Html {
+    html! {
+        <Stage key={home.view.protocol_name().name()} view={home.view.clone()} recent={home.recent.clone()} insight={model.insight.clone()} space={space(size)}
+            details={details(model.pace)} weakened=false time={model.cursor.time} linger={model.linger()} pace={model.pace}
+            selection={None} tool={Tool::Select} offers={Capabilities::LIVE} history={(false, false)} on={on.clone()} />
     }
 }
 
-fn pitch(view: &Shared<View>) -> Html {
+/// Renders the headline.
+pub fn pitch((view, is_slowed): &(Shared<View>, bool)) -> Html {
     let [first, second, third] = words::headline(view);
     html! {
         <div class="pitch">
             <h1><span>{ first }</span>{ " " }<span>{ second }</span>{ " " }<span>{ third }</span></h1>
-            <p>{ words::pitch(view) }</p>
+            <p>{ words::pitch(view, *is_slowed) }</p>
         </div>
     }
 }
 
+/// The props of [`controls`].
 #[derive(PartialEq)]
-struct Controls {
-    view: Shared<View>,
-    protocol: usize,
-    has_crashed: bool,
-    committed: u64,
-    is_playing: bool,
-    on: Callback<Message>,
+pub struct Controls {
+    /// The view at the cursor.
+    pub view: Shared<View>,
+    /// The number of committed writes.
+    pub committed: u64,
+    /// Callback that dispatches actions to the model.
+    pub on: Callback<Action>,
 }
 
-fn controls(Controls { view, protocol, has_crashed, committed, is_playing, on }: &Controls) -> Html {
-    let send = |message: Message| on.reform(move |_: MouseEvent| message);
-    let protocols = PROTOCOLS.iter().enumerate().map(|(position, (name, _))| {
+/// Renders the fault buttons, the protocols and the score.
+pub fn controls(Controls { view, committed, on }: &Controls) -> Html {
+    let protocols = PROTOCOLS.iter().map(|(name, _)| {
         html! {
-            <button aria-pressed={(position == *protocol).to_string()} data-testid={format!("protocol-{}", name.name())} onclick={send(Message::Protocol(position))}>
+            <button aria-pressed={(*name == view.protocol_name()).to_string()} data-testid={format!("protocol-{}", name.name())} onclick={emits(on, Action::Home(HomeAction::Start(*name)))}>
                 { name.presentation().title }
             </button>
         }
     });
-    let links = words::LINKS
-        .iter()
-        .map(|(href, title, about)| html! { <a href={*href}><b>{ *title }</b><span>{ *about }</span></a> });
-    let (play, icon) = if *is_playing { (words::PAUSE, Icon::Pause) } else { (words::PLAY, Icon::Resume) };
     // A disabled button would lose the focus, so the buttons that cannot act right now only say so.
+    let button = |fault: Fault, test: &'static str, label: &str| {
+        html! {
+            <button class={(fault == Fault::CrashLeader).then_some("primary")} data-testid={test} aria-disabled={fault.commands(view).is_empty().to_string()}
+                onclick={emits(on, Action::Home(HomeAction::Inject(fault)))}>{ label }</button>
+        }
+    };
+    let has_byzantine = view.nodes.values().any(|node| node.is_byzantine);
     html! {
         <>
             <div class="faults">
-                <button class="primary" data-testid="crash-leader" aria-disabled={view.leader().is_none().to_string()} onclick={send(Message::Fault(Fault::CrashLeader))}>
-                    { words::crash_leader(view) }
-                </button>
-                <button data-testid="cut-network" onclick={send(Message::Fault(Fault::TogglePartition))}>{ if view.cut.is_empty() { words::CUT } else { words::HEAL } }</button>
-                <button data-testid="restart-all" aria-disabled={(!has_crashed).to_string()} onclick={send(Message::Fault(Fault::RestartAll))}>{ words::RESTART }</button>
+                { button(Fault::CrashLeader, "crash-leader", &words::crash_leader(view)) }
+                { button(Fault::TogglePartition, "cut-network", if view.cut.is_empty() { words::CUT } else { words::HEAL }) }
+                { button(Fault::RestartAll, "restart-all", words::RESTART) }
+                if view.is_bft() { { button(Fault::Lie, "lie", if has_byzantine { words::LIE_AGAIN } else { words::LIE }) } }
                 <p>{ if js::media("(hover: none)") { words::TAP } else { words::CLICK } }</p>
             </div>
             <div class="status">
                 <div class="segments" role="group" aria-label={words::PROTOCOL}>{ for protocols }</div>
                 <p data-testid="score">{ words::score(*committed, view.violations.len()) }</p>
-                <button class="square" data-testid="play" title={play} aria-label={play} onclick={send(Message::TogglePlay)}>{ glyph(icon) }</button>
                 <p class="aloud" role="status">{ if view.presentation().rotates { String::new() } else { words::status(view) } }</p>
             </div>
-            <nav class="next" aria-label={words::NEXT_STEPS}>{ for links }</nav>
         </>
     }
+}
+
+/// Renders the links to the rest of the site.
+pub fn links() -> Html {
+    let links = words::LINKS
+        .iter()
+        .map(|(href, title, about)| html! { <a href={*href}><b>{ *title }</b><span>{ *about }</span></a> });
+    html! { <nav class="next" aria-label={words::NEXT_STEPS}>{ for links }</nav> }
 }

@@ -2,53 +2,83 @@
 
 use std::path::Path;
 
-use quorumscope_core::types::{NodeId, Time};
+use quorumscope_core::record::Command;
+use quorumscope_core::types::NodeId;
 use quorumscope_figure::draw::cluster::{ClusterPicture, Highlights};
 use quorumscope_figure::draw::still_image;
 use quorumscope_figure::shape::{Shape, faults};
 use quorumscope_figure::{FrameOptions, Theme};
+use quorumscope_lab::scenario::Scenario;
 use quorumscope_lab::trace::view_model::{self, LogSlot};
+use quorumscope_lab::view::View;
 
-use super::demo::{Demo, Fault, MAX_AGE, PROTOCOLS};
-use super::{details, narration, space};
+use super::{details, space};
+use crate::model::Action;
+use crate::model::home::{Fault, Home, HomeAction, MAX_AGE, PROTOCOLS};
+use crate::model::speed::Speed;
+use crate::model::tests::Page;
 use crate::scene::geometry_tests::LabelCoverage;
 use crate::scene::layout::{Layout, Size};
 use crate::scene::motion::Pace;
-use crate::sweep;
+use crate::{link, sweep};
 
 const FRAME_MS: f64 = 50.0;
 
 /// The picture's size in windows of 1440×900, 1280×720 and 390×844.
 const PICTURES: [Size; 3] =
-    [Size { width: 1022.0, height: 744.0 }, Size { width: 909.0, height: 564.0 }, Size { width: 390.0, height: 452.0 }];
+    [Size { width: 1022.0, height: 700.0 }, Size { width: 909.0, height: 520.0 }, Size { width: 390.0, height: 452.0 }];
 
-fn demo(protocol: usize) -> Demo {
-    Demo::new(protocol).expect("the scenario is valid")
+/// A page that shows the first screen with `PROTOCOLS[protocol]`.
+fn visit(protocol: usize) -> Page {
+    let mut page = Page::open();
+    page.run(Action::Home(HomeAction::Enter));
+    if protocol > 0 {
+        page.run(Action::Home(HomeAction::Start(PROTOCOLS[protocol].0)));
+    }
+    page
 }
 
-/// Plays until `holds` is true, and returns the milliseconds played. Panics after a minute.
-fn play_until(demo: &mut Demo, holds: impl Fn(&Demo) -> bool) -> f64 {
+impl Page {
+    fn home(&self) -> &Home {
+        self.model.home.as_ref().expect("the first screen is shown")
+    }
+
+    fn inject(&mut self, fault: Fault) {
+        self.run(Action::Home(HomeAction::Inject(fault)));
+    }
+}
+
+/// Plays until `holds` is true, and returns the milliseconds played. Panics after a minute, or if the score
+/// differs from the acknowledged writes by more than the outstanding one.
+fn play_until(page: &mut Page, holds: impl Fn(&Page) -> bool) -> f64 {
     let mut played = 0.0;
-    while !holds(demo) {
-        demo.advance(FRAME_MS);
+    while !holds(page) {
+        page.run(Action::Frame(FRAME_MS));
         played += FRAME_MS;
-        assert!(played < 60_000.0, "{}: {}", demo.view.name, narration::describe(demo));
+        let Home { view, committed, .. } = page.home();
+        let is_counted = matches!(committed.checked_sub(acknowledged(view)), Some(0 | 1));
+        assert!(is_counted || !view.violations.is_empty(), "{}: {committed} writes", view.name);
+        assert!(played < 60_000.0, "{}: {}", page.home().view.name, page.home().narration());
     }
     played
 }
 
-fn picture(demo: &Demo, size: Size) -> Vec<Shape> {
+fn picture(page: &Page, size: Size) -> Vec<Shape> {
     let details = details(Pace::Smooth);
-    let cluster =
-        ClusterPicture::new(&demo.view, Layout::scrollable(space(size), &details.cast(&demo.view)), details, false);
-    [cluster.background(&demo.view, None), cluster.nodes(&Highlights::default())].concat()
+    let cluster = ClusterPicture::new(
+        &page.home().view,
+        Layout::scrollable(space(size), &details.cast(&page.home().view)),
+        details,
+        false,
+    );
+    [cluster.background(&page.home().view, None), cluster.nodes(&Highlights::default())].concat()
 }
 
 #[test]
 fn write_commits_within_four_seconds() {
-    let mut demo = demo(0);
-    assert!(!demo.view.messages.is_empty() && demo.committed == 2, "the third write is in flight");
-    assert!(play_until(&mut demo, |demo| demo.committed == 3) < 4_000.0);
+    let mut page = visit(0);
+    assert!(!page.home().view.messages.is_empty() && page.home().committed == 2, "the third write is in flight");
+    assert!(play_until(&mut page, |page| page.home().committed == 3) < 4_000.0);
 }
 
 /// The time depends on the moment of the click, so this tries one every 250 ms.
@@ -56,11 +86,12 @@ fn write_commits_within_four_seconds() {
 fn crashed_leader_is_replaced_within_eight_seconds() {
     let mut slowest: f64 = 0.0;
     for click in (0..120).step_by(sweep::stride()) {
-        let mut demo = demo(0);
-        (0..click * 5).for_each(|_| demo.advance(FRAME_MS));
-        let old = demo.view.leader().expect("a healthy cluster has a leader");
-        demo.inject(Fault::CrashLeader);
-        slowest = slowest.max(play_until(&mut demo, |demo| demo.view.leader().is_some_and(|leader| leader != old)));
+        let mut page = visit(0);
+        (0..click * 5).for_each(|_| page.run(Action::Frame(FRAME_MS)));
+        let old = page.home().view.leader().expect("a healthy cluster has a leader");
+        page.inject(Fault::CrashLeader);
+        slowest =
+            slowest.max(play_until(&mut page, |page| page.home().view.leader().is_some_and(|leader| leader != old)));
     }
     assert!(slowest < 7_500.0, "{slowest} ms");
 }
@@ -68,25 +99,30 @@ fn crashed_leader_is_replaced_within_eight_seconds() {
 #[test]
 fn every_protocol_commits_through_each_fault() {
     for protocol in 0..PROTOCOLS.len() {
-        let mut demo = demo(protocol);
+        let mut page = visit(protocol);
         for fault in [Fault::CrashLeader, Fault::RestartAll, Fault::TogglePartition, Fault::TogglePartition] {
-            play_until(&mut demo, |demo| demo.view.leader().is_some());
-            demo.inject(fault);
-            let before = demo.committed;
-            play_until(&mut demo, |demo| demo.committed > before);
-            play_until(&mut demo, |demo| demo.committed > before + 1);
+            play_until(&mut page, |page| page.home().view.leader().is_some());
+            page.inject(fault);
+            let before = page.home().committed;
+            play_until(&mut page, |page| page.home().committed > before);
+            play_until(&mut page, |page| page.home().committed > before + 1);
             for size in PICTURES {
-                let shapes = picture(&demo, size);
-                assert_eq!(faults(&shapes, size, &[]), [""; 0], "{} after {fault:?} in {size:?}", demo.view.name);
+                let shapes = picture(&page, size);
+                assert_eq!(
+                    faults(&shapes, size, &[]),
+                    [""; 0],
+                    "{} after {fault:?} in {size:?}",
+                    page.home().view.name
+                );
                 assert_eq!(
                     count_logs(&shapes),
-                    demo.view.nodes.len(),
+                    page.home().view.nodes.len(),
                     "{} after {fault:?} in {size:?}",
-                    demo.view.name
+                    page.home().view.name
                 );
             }
         }
-        assert_eq!(demo.view.violations, []);
+        assert_eq!(page.home().view.violations, []);
     }
 }
 
@@ -99,19 +135,19 @@ fn count_logs(shapes: &[Shape]) -> usize {
 fn moving_labels_are_rarely_covered() {
     for protocol in (0..PROTOCOLS.len()).step_by(sweep::stride()) {
         for is_cut in [false, true] {
-            let mut demo = demo(protocol);
+            let mut page = visit(protocol);
             if is_cut {
-                demo.inject(Fault::TogglePartition);
+                page.inject(Fault::TogglePartition);
             }
             let mut counts = PICTURES.map(|size| LabelCoverage::new(space(size), details(Pace::Smooth)));
             for _ in 0..200 {
-                demo.advance(100.0);
+                page.run(Action::Frame(100.0));
                 for count in &mut counts {
-                    count.add_frame(&demo.view, demo.time);
+                    count.add_frame(&page.home().view, page.model.cursor.time);
                 }
             }
             for count in counts {
-                count.assert_rare(&format!("{}, cut: {is_cut}", demo.view.name));
+                count.assert_rare(&format!("{}, cut: {is_cut}", page.home().view.name));
             }
         }
     }
@@ -119,63 +155,164 @@ fn moving_labels_are_rarely_covered() {
 
 #[test]
 fn two_leaders_and_their_resolution_are_narrated() {
-    let says = |text: &'static str| move |demo: &Demo| narration::describe(demo).contains(text);
+    let says = |text: &'static str| move |page: &Page| page.home().narration().contains(text);
     // After 20 writes, the old leader needs a snapshot.
     for (protocol, writes) in [(0, 1), (0, 20), (1, 1), (2, 1)] {
-        let mut demo = demo(protocol);
-        demo.inject(Fault::TogglePartition);
-        play_until(&mut demo, says(if protocol == 0 { "both act as leader. n1 has missed term" } else { "writes" }));
+        let mut page = visit(protocol);
+        page.inject(Fault::TogglePartition);
+        play_until(&mut page, says(if protocol == 0 { "both act as leader. n1 has missed term" } else { "writes" }));
         for _ in 0..writes {
-            let before = demo.committed;
-            play_until(&mut demo, |demo| demo.committed > before);
+            let before = page.home().committed;
+            play_until(&mut page, |page| page.home().committed > before);
         }
-        let had_two_leaders = says("both act as")(&demo);
-        demo.inject(Fault::TogglePartition);
+        let had_two_leaders = says("both act as")(&page);
+        page.inject(Fault::TogglePartition);
         if had_two_leaders {
-            play_until(&mut demo, says("has stepped down"));
+            play_until(&mut page, says("has stepped down"));
         }
         if protocol == 0 {
             assert!(had_two_leaders);
-            play_until(&mut demo, says("x=3 from term 1 was never committed"));
+            play_until(&mut page, says("x=3 from term 1 was never committed"));
         }
-        play_until(&mut demo, says("knows it"));
+        play_until(&mut page, says("knows it"));
     }
 }
 
 #[test]
 fn minority_commits_nothing_and_says_why() {
-    let mut demo = demo(0);
-    (1..=3).for_each(|node| demo.inject(Fault::Toggle(NodeId(node))));
-    (0..400).for_each(|_| demo.advance(FRAME_MS));
-    assert_eq!(demo.committed, 2);
-    assert!(narration::describe(&demo).starts_with("A commit needs 3 of 5"));
-    demo.inject(Fault::Toggle(NodeId(2)));
-    play_until(&mut demo, |demo| demo.committed == 3);
+    let mut page = visit(0);
+    (1..=3).for_each(|node| page.inject(Fault::Toggle(NodeId(node))));
+    (0..400).for_each(|_| page.run(Action::Frame(FRAME_MS)));
+    assert_eq!(page.home().committed, 2);
+    assert!(page.home().narration().starts_with("A commit needs 3 of 5"));
+    page.inject(Fault::Toggle(NodeId(2)));
+    play_until(&mut page, |page| page.home().committed == 3);
 }
 
 #[test]
-fn cluster_is_renewed_with_its_faults_and_stays_small() {
-    let mut demo = demo(0);
-    demo.inject(Fault::Toggle(NodeId(2)));
-    let mut previous = 0.0;
-    while demo.time >= previous {
-        previous = demo.time;
-        demo.advance(100.0);
-        let logs = demo.view.nodes.values().map(|node| node.log.len());
-        assert!(logs.max() < Some(64) && demo.view.decided.len() <= 64 && Time(demo.time as u64) < MAX_AGE);
+fn old_run_is_replaced_with_its_faults() {
+    for (protocol, fault) in [(0, Fault::Toggle(NodeId(2))), (1, Fault::TogglePartition), (2, Fault::Lie)] {
+        let faults = |view: &View| {
+            let nodes: Vec<_> = view.nodes.values().map(|node| (node.liveness, node.is_byzantine)).collect();
+            (nodes, view.cut.clone())
+        };
+        let mut page = visit(protocol);
+        page.inject(fault);
+        assert_eq!(page.model.notice, None);
+        let injected = faults(&page.home().view);
+        page.run(Action::Speed(Speed::REAL));
+        play_until(&mut page, |page| page.model.cursor.time >= MAX_AGE);
+        let records = page.model.cursor.marks.records;
+        assert!(page.home().committed > 50 && records < 100_000, "{} writes, {records} records", page.home().committed);
+        page.run(Action::Frame(FRAME_MS));
+        assert!(page.model.cursor.marks.records < records / 5);
+        assert_eq!(faults(&page.home().view), injected);
+        assert_eq!(page.model.speed, Speed::REAL);
+        play_until(&mut page, |page| page.home().committed > 3);
     }
-    assert!(demo.committed > 500 && demo.crashed().eq([NodeId(2)]), "{} writes", demo.committed);
-    let before = demo.committed;
-    play_until(&mut demo, |demo| demo.committed > before);
+}
+
+fn acknowledged(view: &View) -> u64 {
+    let operations = view.clients.values().flat_map(|client| &client.operations);
+    operations.filter(|operation| operation.completion.is_some()).count() as u64
+}
+
+#[test]
+fn rewinding_restores_score_and_narration() {
+    let mut page = visit(0);
+    let time = page.model.cursor.time;
+    page.inject(Fault::TogglePartition);
+    play_until(&mut page, |page| page.home().committed > 3);
+    page.inject(Fault::TogglePartition);
+    play_until(&mut page, |page| page.home().narration().contains("stepped down"));
+    let reached = page.model.cursor.place();
+    page.run(Action::Seek(time - 1.0));
+    assert!(page.home().view.cut.is_empty());
+    assert_eq!(page.home().committed, 2);
+    assert!(page.home().narration().contains("y=2 is committed"));
+    page.run(Action::Seek(MAX_AGE));
+    assert_eq!(page.model.cursor.place(), reached);
+}
+
+#[test]
+fn link_and_laboratory_continue_the_run() {
+    for protocol in 0..PROTOCOLS.len() {
+        let mut page = visit(protocol);
+        for fault in [Fault::Toggle(NodeId(2)), Fault::Toggle(NodeId(3)), Fault::RestartAll, Fault::Lie] {
+            page.run(Action::Frame(FRAME_MS));
+            page.inject(fault);
+        }
+        play_until(&mut page, |page| page.home().committed > 3);
+        assert_eq!(page.model.notice, None);
+        let view = page.home().view.clone();
+        let link = link::make(&page.model, false).expect("the run has a scenario");
+        let content = link::open(&link).expect("a link").expect("it opens");
+        let mut shared = Page::open();
+        shared.run(Action::Return { scenario: content.scenario, place: content.cursor.expect("a moment") });
+        page.model.leave_home();
+        for mut laboratory in [page, shared] {
+            assert!(*laboratory.model.cursor.view == *view && laboratory.model.is_editable(), "{}", view.name);
+            laboratory.run(Action::Seek(laboratory.model.cursor.time + 2_000_000.0));
+            assert!(acknowledged(&laboratory.model.cursor.view) > acknowledged(&view) + 1, "{}", view.name);
+        }
+    }
+}
+
+#[test]
+fn first_screen_resumes_only_its_own_run() {
+    for (command, is_resumed) in [(Command::Crash(NodeId(2)), true), (Command::Pause(NodeId(2)), false)] {
+        let mut page = visit(2);
+        page.model.leave_home();
+        page.run(Action::Act(command));
+        let scenario = page.model.scenario.clone();
+        page.run(Action::Home(HomeAction::Enter));
+        assert_eq!(page.model.scenario == scenario, is_resumed);
+        assert_eq!(page.home().view.is_bft(), is_resumed);
+    }
+}
+
+#[test]
+fn one_liar_is_tolerated_and_two_are_not() {
+    assert_eq!(Fault::Lie.commands(&visit(0).home().view), []);
+    for protocol in [2, 3] {
+        let mut page = visit(protocol);
+        page.inject(Fault::Lie);
+        assert!(page.home().narration().contains("two-faced"));
+        page.run(Action::Speed(Speed::NORMAL.faster().faster()));
+        play_until(&mut page, |page| page.home().committed > 6);
+        assert_eq!(page.home().view.violations, []);
+        page.inject(Fault::Lie);
+        assert_eq!(Fault::Lie.commands(&page.home().view), []);
+        play_until(&mut page, |page| !page.home().view.violations.is_empty());
+    }
+}
+
+/// Sessions open at different times here, and one client runs out of operations first.
+#[test]
+fn clients_take_turns_until_each_has_finished() {
+    let toml = |operations: &str| {
+        format!(
+            "protocol = 'raft'\nnodes = 3\n\
+             client = [{{ operations = {operations}, takes_turns = true }}, {{ operations = 3, takes_turns = true }}]"
+        )
+    };
+    let mut page = Page::open();
+    page.run(Action::Open { scenario: toml("1").as_str().into(), at: Some(5_000_000.0) });
+    let writes = page.model.cursor.view.clients.values().flat_map(|client| &client.operations[1..]);
+    let labels: Vec<_> = writes.map(|write| view_model::request_status(write).request).collect();
+    assert_eq!(labels, ["x=1", "y=2", "y=3", "y=4"]);
+    for operations in ["'endless'", "1, swaps = true"] {
+        assert!(Scenario::from_toml(&toml(operations)).is_err_and(|error| error.message.contains("takes_turns")));
+    }
 }
 
 #[test]
 fn opening_logs_hold_a_write_of_each_client() {
     for protocol in 0..PROTOCOLS.len() {
-        let demo = demo(protocol);
-        for (node, slots) in view_model::log_tails(&demo.view, 3) {
+        let page = visit(protocol);
+        for (node, slots) in view_model::log_tails(&page.home().view, 3) {
             let labels: Vec<_> = slots.iter().filter_map(LogSlot::value).map(|value| value.label.as_str()).collect();
-            assert!(labels.ends_with(&["x=1", "y=2"]), "{} {node}: {labels:?}", demo.view.name);
+            assert!(labels.ends_with(&["x=1", "y=2"]), "{} {node}: {labels:?}", page.home().view.name);
         }
     }
 }
@@ -190,7 +327,7 @@ fn still_images_are_up_to_date() {
             theme: Theme::Auto,
             ..FrameOptions::default()
         };
-        let svg = still_image(picture(&demo(0), size), &options, "A Raft cluster of five servers, and two clients");
+        let svg = still_image(picture(&visit(0), size), &options, "A Raft cluster of five servers, and two clients");
         let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("still").join(file);
         if std::env::var_os("BLESS").is_some() {
             std::fs::write(&path, &svg).expect(file);

@@ -7,7 +7,7 @@ use super::cursor::CursorPosition;
 use super::lesson::LessonAction;
 use super::selection::{Selection, Sheet, Tool, Views};
 use super::speed::Speed;
-use super::{Notice, breaking, challenge, debugger, editor, pair};
+use super::{Notice, breaking, challenge, debugger, editor, extensions, home, pair};
 use crate::document::Document;
 use crate::scene::motion::Micros;
 use crate::source::file::Trace;
@@ -101,6 +101,10 @@ pub enum Action {
         /// The cursor's time and position.
         place: CursorPosition,
     },
+    /// Enter or use the first screen.
+    Home(home::HomeAction),
+    /// Run the scenario again with an extension of Raft on or off.
+    Extension(extensions::Extension, bool),
     /// Open or navigate a lesson.
     Learn(LessonAction),
     /// Open or play a challenge.

@@ -220,12 +220,15 @@ impl Model {
         Vec::new()
     }
 
-    /// Reruns the scenario with one rule toggled and returns to the same time. A comparison ends and keeps its
-    /// inspected run.
     fn switch(&mut self, rule: Rule, on: bool) -> Vec<Effect> {
-        let Some(scenario) = self.scenario.with_rule(rule, on).filter(|_| self.computing().is_none()) else {
+        self.scenario.with_rule(rule, on).map(|scenario| self.rerun(scenario)).unwrap_or_default()
+    }
+
+    /// Runs a variant of the scenario and returns to the same time. A comparison ends and keeps its inspected run.
+    pub(super) fn rerun(&mut self, scenario: Document) -> Vec<Effect> {
+        if self.computing().is_some() {
             return Vec::new();
-        };
+        }
         self.end_pair();
         self.push_undo(self.now());
         let place = CursorPosition { time: self.cursor.time, position: None };

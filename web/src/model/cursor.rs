@@ -338,7 +338,7 @@ impl Cursor {
         let mut view = self.timeline.view_at(position).clone();
         self.fill_arrivals(&mut view);
         self.view = Shared::new(view);
-        self.recent = Shared::new(self.recent_at(position, linger));
+        self.recent = Shared::new(self.recent_where(linger, &|_| true));
         let mut lines = insight::lines(&self.timeline, position);
         for line in lines.iter_mut().filter(|_| !self.view.tabs.roster.tabs.is_empty()) {
             line.text = self.view.tabs.with_names(&line.text, str::to_owned);
@@ -367,7 +367,46 @@ impl Cursor {
         insight::about(&self.timeline, &self.written, &self.view, self.position, selection, by_hand)
     }
 
-    fn recent_at(&self, position: u64, linger: Micros) -> Recent {
+    /// The indexes of the client requests that are committed at the cursor, without the copies that retries have added.
+    /// Assumes that each client has one request outstanding at a time.
+    pub(super) fn committed_requests(&self) -> Vec<LogIndex> {
+        let mut newest_numbers = vec![0; self.view.clients.len()];
+        let mut indexes = Vec::new();
+        for (index, term) in self.view.decided.iter() {
+            if let Some(entry) = self.written.get(&(*index, *term))
+                && let Ok(client) = self.view.clients.find_index(&entry.client)
+                && let Some(newest) = newest_numbers.get_mut(client)
+                && entry.number.0 > *newest
+            {
+                *newest = entry.number.0;
+                indexes.push(*index);
+            }
+        }
+        indexes
+    }
+
+    /// The time at which clients send their operation with this 1-based `ordinal`, if the known records include it.
+    pub(super) fn operation_sent(&self, ordinal: usize) -> Option<Micros> {
+        let mut previous = None;
+        let mut count = 0;
+        for record in (0..self.timeline.len()).filter_map(|position| self.timeline.record(position)) {
+            // A broadcast has one record for each recipient.
+            if let Body::Asked { client, number, attempt: 1, .. } = record.body
+                && previous != Some((client, number))
+            {
+                previous = Some((client, number));
+                count += 1;
+                if count == ordinal {
+                    return Some(record.at.0 as f64);
+                }
+            }
+        }
+        None
+    }
+
+    /// The events of the last `linger` microseconds. A commit is among them only if its index `is_shown`.
+    pub(super) fn recent_where(&self, linger: Micros, is_shown: &dyn Fn(LogIndex) -> bool) -> Recent {
+        let position = self.position;
         let mut recent = Recent::default();
         for back in position.saturating_sub(RECENT_LIMIT)..position {
             let Some(record) = self.timeline.record(back) else { continue };
@@ -375,7 +414,9 @@ impl Cursor {
             if at + linger < self.time {
                 continue;
             }
-            if let Body::Decided { index, term } = record.body {
+            if let Body::Decided { index, term } = record.body
+                && is_shown(index)
+            {
                 recent.decided.push((index, term, at));
             }
             recent.losses.extend(Loss::of(record, &self.timeline));

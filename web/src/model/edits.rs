@@ -163,6 +163,8 @@ impl Model {
         self.goal = Some(goal);
         self.requested_until = until;
         self.awaited += 1;
+        // The response to a command in flight will be ignored as stale.
+        self.acting = None;
         let choices = self.questions();
         vec![Effect::Send(Request::Open { scenario: scenario.text().into(), until: instant(until), choices })]
     }

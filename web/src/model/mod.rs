@@ -24,7 +24,9 @@ pub mod cursor;
 pub mod debugger;
 pub mod editor;
 mod edits;
+pub mod extensions;
 pub mod hint;
+pub mod home;
 pub mod insight;
 pub mod lesson;
 #[cfg(test)]
@@ -118,6 +120,8 @@ pub struct Model {
     pub progress: String,
     /// The scenario list's filter text and highlighted index. `None` while the list is closed.
     pub list: Option<(String, usize)>,
+    /// The first screen, while it presents the run.
+    pub home: Option<home::Home>,
     /// The open lesson. Without one the page is the laboratory.
     pub learning: Option<LessonState>,
     /// The open challenge or their list, and the solved ones.
@@ -224,6 +228,7 @@ impl Model {
             disconnected: false,
             progress: String::new(),
             list: None,
+            home: None,
             learning: None,
             challenges: challenge::Challenges::default(),
             pair: None,
@@ -257,6 +262,7 @@ impl Model {
         self.reveal_inspector(&action);
         effects.extend(self.reduce_both(action));
         effects.extend(self.after_action());
+        effects.extend(self.follow_home());
         effects.extend(self.reveal());
         effects.extend(self.announce_result());
         if let Some(search) = &mut self.search {
@@ -361,6 +367,8 @@ impl Model {
                 return self.open(scenario, at.map(|time| CursorPosition { time, position: None }));
             }
             Action::RunAgain => return self.open(self.scenario.prolonged(), Some(self.cursor.place())),
+            Action::Home(action) => return self.on_home_action(action),
+            Action::Extension(extension, is_on) => return self.switch_extension(extension, is_on),
             Action::Learn(learn) => return self.learn(learn),
             Action::Challenge(action) => return self.on_challenge_action(action),
             Action::List(list) => self.list = list,

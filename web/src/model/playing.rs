@@ -28,6 +28,8 @@ const LONGEST_FRAME_MS: f64 = 100.0;
 pub(super) enum SeekTarget {
     /// Just before the first timer runs out.
     FirstDeadline,
+    /// The moment at which clients send their operation with this 1-based ordinal.
+    Operation(usize),
     /// A specific time and position.
     Place(CursorPosition),
     /// One event further.
@@ -44,6 +46,9 @@ impl Model {
         }
         let elapsed = elapsed_ms.clamp(0.0, LONGEST_FRAME_MS);
         self.silent_ms += elapsed;
+        if self.home.is_some() {
+            return self.home_frame(elapsed);
+        }
         if self.following {
             return self.follow_stream(elapsed_ms);
         }
@@ -109,6 +114,7 @@ impl Model {
 
     /// Seeks to a time, and requests more of the run if necessary.
     pub(super) fn seek(&mut self, time: Micros) -> Vec<Effect> {
+        let time = self.home.as_ref().map_or(time, |home| home.limit(time));
         self.following = false;
         self.leg = None;
         self.cursor.seek(time, self.linger());
@@ -237,6 +243,13 @@ impl Model {
                     self.key = Some(self.cursor.time);
                 } else {
                     self.cursor.seek(0.0, self.linger());
+                }
+            }
+            Some(SeekTarget::Operation(ordinal)) => {
+                if let Some(time) = self.cursor.operation_sent(ordinal) {
+                    self.goal = None;
+                    self.opening = None;
+                    self.cursor.seek(time, self.linger());
                 }
             }
             Some(SeekTarget::Step) => {

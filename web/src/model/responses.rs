@@ -114,7 +114,8 @@ impl Model {
         self.pending.retain(|(asked, _)| *asked <= at);
         if let Some(past) = self.acting.take() {
             let marks = Shared::clone(&self.cursor.marks);
-            if marks.marks.iter().any(|mark| mark.at > at) {
+            // The first screen always has a computed future, which the visitor has not seen.
+            if self.home.is_none() && marks.marks.iter().any(|mark| mark.at > at) {
                 self.notice = Some(Notice { text: words::notice::FUTURE_REPLACED.into(), bad: false, undo: true });
             }
             self.push_undo(past);

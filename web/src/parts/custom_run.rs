@@ -42,7 +42,8 @@ fn usual(protocol: ProtocolName) -> (u32, u32) {
 }
 
 impl RunSettings {
-    /// The scenario. The WAN profile also gets slow links, and a client with a longer timeout.
+    /// The scenario. Raft is that of the paper. The WAN profile also gets slow links, and a client with a longer
+    /// timeout.
     fn toml(self) -> String {
         let Self { protocol, machine, profile, voters, spare } = self;
         let rest = match profile {
@@ -52,8 +53,10 @@ impl RunSettings {
                 .into(),
             Profile::Lan | Profile::Throughput => format!("[protocol-config]\nprofile = \"{}\"\n", profile.name()),
         };
+        // Raft has profiles, so `rest` ends in its `[protocol-config]`.
+        let extensions = if protocol == ProtocolName::Raft { "pre_vote = false\ncheck_quorum = false\n" } else { "" };
         format!(
-            "name = \"{}\"\nabout = \"{}\"\nprotocol = \"{}\"\nmachine = \"{}\"\nnodes = {}\nvoters = {voters}\nuntil = \"600s\"\n{rest}",
+            "name = \"{}\"\nabout = \"{}\"\nprotocol = \"{}\"\nmachine = \"{}\"\nnodes = {}\nvoters = {voters}\nuntil = \"600s\"\n{rest}{extensions}",
             words::NAME,
             words::TEXT,
             protocol.name(),
@@ -140,6 +143,8 @@ mod tests {
                         let choice = RunSettings { protocol, machine, profile, voters, spare };
                         let scenario = Scenario::from_toml(&choice.toml()).expect("it can be read");
                         assert_eq!((scenario.protocol, scenario.machine.kind), (protocol, machine));
+                        let raft = &scenario.settings.raft.config;
+                        assert!(protocol != ProtocolName::Raft || !(raft.pre_vote || raft.check_quorum));
                         assert!(!has_profiles(protocol) || scenario.settings.profile(protocol) == Some(profile));
                         assert_eq!(
                             (scenario.voters.len(), scenario.nodes.len()),

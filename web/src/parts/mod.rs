@@ -14,6 +14,7 @@ pub mod connect;
 pub mod custom_run;
 pub mod debugger;
 pub mod editor;
+pub mod extensions;
 pub mod forms;
 pub mod glossary;
 pub mod help;

@@ -12,6 +12,7 @@ use crate::document::Document;
 use crate::js;
 use crate::model::Action;
 use crate::model::breaking::{PinOrigin, PinnedViolation, Search, SearchAction, witnessed};
+use crate::model::extensions::Extension;
 use crate::model::pair::{CompareWith, PairAction};
 use crate::source::captions::CaptionKind;
 use crate::words::{inspect, rules as words};
@@ -44,6 +45,8 @@ impl Switches {
     fn switch(&self, rule: Rule, cited: bool) -> Html {
         let (is_on, (sentence, section)) = (!self.scenario.off().contains(&rule), words::description(rule));
         let onclick = emits(&self.on, Action::Break(SearchAction::Switch(rule, !is_on)));
+        let is_unused = matches!(rule, Rule::CheckQuorum | Rule::VoteLease)
+            && self.scenario.parsed().and_then(|scenario| Extension::CheckQuorum.nodes_using(scenario)) == Some(0);
         html! {
             <button key={rule.name()} class="rule" role="switch" aria-checked={is_on.to_string()} disabled={!self.movable} data-rule={rule.name()} title={rule.name()} {onclick}>
                 <i></i>
@@ -52,6 +55,7 @@ impl Switches {
                     { sentence }
                     if cited && !section.is_empty() { { " " }<cite>{ section }</cite> }
                     if rule.kind() == RuleKind::Liveness { { " " }<em>{ words::LIVENESS }</em> }
+                    if is_unused { { " " }<em>{ words::NEEDS_CHECK_QUORUM }</em> }
                 </span>
             </button>
         }

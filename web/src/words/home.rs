@@ -12,8 +12,9 @@ pub const TAP: &str = "Tap any server to crash or restart it.";
 pub const CUT: &str = "Cut the network";
 pub const HEAL: &str = "Heal the network";
 pub const RESTART: &str = "Restart all";
-pub const PLAY: &str = "Play";
-pub const PAUSE: &str = "Pause";
+pub const LIE: &str = "Make a server lie";
+pub const LIE_AGAIN: &str = "Make another lie";
+pub const RENEWED: &str = "A new run has started, to free memory. Any faults remain.";
 pub const PROTOCOL: &str = "Protocol";
 pub const NEXT_STEPS: &str = "Next steps";
 
@@ -21,7 +22,7 @@ pub const NEXT_STEPS: &str = "Next steps";
 pub const LINKS: [(&str, &str, &str); 4] = [
     ("#learn", "Learn", "how it works, step by step"),
     ("#challenges", "Challenges", "be the network, or the traitor"),
-    ("#laboratory", "Laboratory", "rewind, inspect and edit any run"),
+    ("#laboratory", "Laboratory", "inspect and edit this run"),
     ("docs/explanation/raft.html", "How Raft works", "an article with live figures"),
 ];
 
@@ -31,8 +32,9 @@ pub fn headline(view: &View) -> [&'static str; 3] {
 }
 
 /// Says what the picture is.
-pub fn pitch(view: &View) -> String {
-    format!("This is a real {} cluster, running in slow motion in your browser.", view.presentation().title)
+pub fn pitch(view: &View, is_slowed: bool) -> String {
+    let pace = if is_slowed { " in slow motion" } else { "" };
+    format!("This is a real {} cluster, running{pace} in your browser.", view.presentation().title)
 }
 
 /// The protocol's word for its leader.
@@ -66,6 +68,10 @@ pub fn status(view: &View) -> String {
 
 pub fn violated(property: &str) -> String {
     format!("{property} is violated.")
+}
+
+pub fn lies(node: NodeId, victim: NodeId) -> String {
+    format!("{node} is now two-faced: one copy of it talks to {victim}, and another to the other servers.")
 }
 
 pub fn no_quorum(view: &View) -> String {

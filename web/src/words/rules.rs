@@ -13,6 +13,20 @@ mod catalogue;
 
 pub use catalogue::{RuleText, TOPICS, main};
 
+/// The label and the tooltip of the Pre-Vote switch.
+pub const PRE_VOTE: (&str, &str) =
+    ("Pre-Vote", "If on, a node asks whether it could win before it raises its term (thesis §9.6)");
+/// The label and the tooltip of the CheckQuorum switch.
+pub const CHECK_QUORUM: (&str, &str) =
+    ("CheckQuorum", "If on, a leader that does not hear from a quorum steps down (thesis §6.2)");
+/// The tag of a rule that has no effect in the open run.
+pub const NEEDS_CHECK_QUORUM: &str = "needs CheckQuorum";
+
+/// The label of an extension's switch, with a count if only some of the nodes use it.
+pub fn extension(label: &str, using: usize, nodes: usize) -> String {
+    if using == 0 || using == nodes { label.into() } else { format!("{label} ({using} of {nodes})") }
+}
+
 /// The button that opens the list.
 pub const RULES: &str = "Rules";
 /// Accessible name of the status bar below the stage.

@@ -55,10 +55,22 @@ function openPresenter() {
   if (token && window === top) import("./presenter.js").then(presenter => presenter.open(token), () => {});
 }
 
+/** Starting the page clears the body. Puts the still image back until the worker has opened the first screen's run. */
+function keepUntilRunning(still) {
+  const observer = new MutationObserver(() => {
+    if (!document.querySelector(".app:not(.starting)")) return;
+    still.remove();
+    observer.disconnect();
+  });
+  observer.observe(document.body, { childList: true, subtree: true });
+  document.body.append(still);
+}
+
 /** Starts the page. Rejects if the browser cannot load or run it. */
 export default async function () {
+  const still = document.getElementById("still");
   // The placeholder only matches the first screen.
-  if (location.hash.length > 1) document.getElementById("still")?.classList.add("elsewhere");
+  if (location.hash.length > 1) still?.classList.add("elsewhere");
   let worker = startWorker();
   worker?.addEventListener("error", () => (worker = undefined));
   const module = await compile(await fetch(sibling("quorumscope_web_bg.wasm")));
@@ -66,6 +78,7 @@ export default async function () {
   // No `await` between these calls: the page must listen before the worker responds.
   worker?.postMessage(module);
   start(worker);
+  if (still) keepUntilRunning(still);
   openPresenter();
   watchFiles();
 }

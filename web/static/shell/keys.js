@@ -3,6 +3,7 @@
 const LABORATORY = ["laboratory", "live"];
 const LECTURES = ["learn", "challenge", ...LABORATORY];
 const PLAYERS = [...LABORATORY, "analysis", "map"];
+const TIMELINES = ["home", ...PLAYERS];
 const EVERYWHERE = ["home", "learn", "challenge", ...PLAYERS, "docs", "other"];
 
 /**
@@ -12,13 +13,13 @@ const EVERYWHERE = ["home", "learn", "challenge", ...PLAYERS, "docs", "other"];
  * @type {[Record<string, string | null>, string[], string][]}
  */
 export const KEYS = [
-  [{ Space: "play" }, ["learn", ...PLAYERS], "play, pause"],
-  [{ "←": "step-back", "→": "step-forward" }, PLAYERS, "previous or next event"],
+  [{ Space: "play" }, ["learn", ...TIMELINES], "play, pause"],
+  [{ "←": "step-back", "→": "step-forward" }, TIMELINES, "previous or next event"],
   [{ "Shift ←": "previous-mark", "Shift →": "next-mark" }, PLAYERS, "previous or next mark"],
   [{ PageDown: "lead-on" }, PLAYERS, "play to the next mark; press again to jump to it"],
   [{ PageUp: "lead-back" }, PLAYERS, "previous mark"],
   [{ Home: "start", End: "end" }, PLAYERS, "jump to the start or the end"],
-  [{ "−": "slower", "+": "faster" }, PLAYERS, "slower, faster"],
+  [{ "−": "slower", "+": "faster" }, TIMELINES, "slower, faster"],
   [{ "[": "more-time", "]": "less-time" }, [...LABORATORY, "analysis"], "zoom the lanes out or in"],
   [{ 0: "all-time" }, ["analysis"], "zoom the lanes to fit"],
   [{ "→": "lead-on", PageDown: "lead-on" }, ["learn"], "next step: question, run, answer, next page"],

@@ -151,6 +151,11 @@ function onClick(event) {
   // Following the link to the laboratory from within it would discard the run.
   const isPlain = !(event.ctrlKey || event.metaKey || event.shiftKey);
   if (isPlain && target.matches?.('.places [data-page="laboratory"][aria-current]')) event.preventDefault();
+  // The first screen's run continues there, so the page must not load again, as it would from `index.html`.
+  if (isPlain && target.matches?.('[page="home"] [data-page="laboratory"]')) {
+    event.preventDefault();
+    location.hash = target.hash;
+  }
   // A focused link would keep the dropdown open in lecture mode.
   if (detail > 0) target.closest?.(".places a")?.blur();
   const button = target.closest?.("[data-command]");

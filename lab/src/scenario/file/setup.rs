@@ -46,7 +46,7 @@ pub(crate) const KEYS: [&str; 21] = [
 ];
 
 /// The keys of `[[client]]`.
-pub(crate) const CLIENT: [&str; 13] = [
+pub(crate) const CLIENT: [&str; 14] = [
     "id",
     "operations",
     "keys",
@@ -60,6 +60,7 @@ pub(crate) const CLIENT: [&str; 13] = [
     "attempts",
     "class",
     "byzantine",
+    "takes_turns",
 ];
 
 /// The keys of `[network]`.
@@ -333,6 +334,19 @@ fn client(table: Value<'_>, others: &[ClientSetup]) -> Result<ClientSetup> {
                 return Err(value.error("\"swaps\" requires machine = \"kv\": remove this line"));
             }
             ("swaps", Some(workload)) => workload.swaps = bool::deserialize(value)?,
+            // This key is read last, so the rest of the workload is known.
+            ("takes_turns", Some(workload)) => {
+                let is_plain = *workload == Workload::of(workload.operations, 3, workload.think)
+                    && client.attacks.is_empty()
+                    && table.names.machine == MachineKind::Kv;
+                workload.takes_turns = bool::deserialize(value)?;
+                if workload.takes_turns && !is_plain {
+                    return Err(value.error(
+                        "\"takes_turns\" requires machine = \"kv\", a number of \"operations\", and no other workload \
+                         key except \"think\"",
+                    ));
+                }
+            }
             ("byzantine", Some(_)) => client.attacks = client_attacks(value)?,
             ("reads", Some(workload)) => {
                 let index = value.one_of("read mode", vec!["log", "index", "lease", "stale"])?;

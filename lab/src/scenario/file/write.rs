@@ -118,7 +118,8 @@ impl File {
         self.put("id", quote(&client.id.to_string()));
         if let Some(workload) = client.workload {
             self.put("operations", if workload.endless { quote(ENDLESS) } else { line(&workload.operations) });
-            self.put("keys", line(&workload.keys));
+            self.put_if(workload.takes_turns, "takes_turns", line(&true));
+            self.put_if(!workload.takes_turns, "keys", line(&workload.keys));
             self.put_if(workload.value_bytes > 0, "value_bytes", line(&workload.value_bytes));
             self.put_if(workload.think != DEFAULT_THINK, "think", range(workload.think));
             self.put("reads", line(&workload.reads));

@@ -1,12 +1,11 @@
 //! The sentence below the first screen's picture. It is chosen from the cluster's state.
 
-use quorumscope_core::record::Role;
-use quorumscope_core::types::LogIndex;
+use quorumscope_core::record::{Command, Endpoint, Role};
+use quorumscope_core::types::{ClientId, LogIndex};
 use quorumscope_lab::protocols::ProtocolName;
 use quorumscope_lab::trace::view_model;
-use quorumscope_lab::view::{Liveness, NodeView, View};
+use quorumscope_lab::view::{Liveness, NodeView, OperationView, View};
 
-use super::demo::Demo;
 use crate::scene::{ring, sides};
 use crate::words::home as words;
 
@@ -25,6 +24,18 @@ pub struct Announcements {
 }
 
 impl Announcements {
+    /// Explains the lie among the visitor's `commands`, if there is one. The other faults are plain to see.
+    pub fn of(commands: &[Command]) -> Self {
+        let mut announcements = Self::default();
+        if let Some(Command::Byzantine { nodes, against, .. }) = commands.last()
+            && let Some(liar) = nodes.last()
+            && let [Endpoint::Node(victim)] = against[..]
+        {
+            announcements.queue.push(words::lies(*liar, victim));
+        }
+        announcements
+    }
+
     /// Announces the leaders that have stepped down and the entries that were replaced between two views.
     pub fn observe(&mut self, before: &View, after: &View) {
         if after.presentation().rotates {
@@ -69,14 +80,24 @@ fn is_leader(node: &NodeView) -> bool {
     node.liveness == Liveness::Up && node.status.role == Role::Leader
 }
 
-/// Describes what the cluster is doing now.
-pub fn describe(demo: &Demo) -> String {
-    let view = &*demo.view;
+/// The latest write and its client. Only one is outstanding at a time.
+pub fn latest_write(view: &View) -> Option<(ClientId, &OperationView)> {
+    let latest = view.clients.iter().filter_map(|(id, client)| Some((*id, client.operations.last()?)));
+    latest.max_by_key(|(_, write)| write.invoked_at)
+}
+
+/// Describes what the cluster is doing in `view`.
+pub fn describe(view: &View, announcements: &Announcements) -> String {
     if let Some(violation) = view.violations.first() {
         return words::violated(&violation.property);
     }
-    if let Some(announcement) = demo.announcements.queue.first() {
+    if let Some(announcement) = announcements.queue.first() {
         return announcement.clone();
+    }
+    if let Some(byzantine) = view_model::byzantine_voters(view)
+        && byzantine.too_many
+    {
+        return byzantine.text;
     }
     let groups = ring::groups(view);
     let has_quorum = |side: &Vec<_>| sides::verdict(view, side, false).has_quorum;
@@ -101,9 +122,9 @@ pub fn describe(demo: &Demo) -> String {
     {
         return words::two_leaders(view, *old, leader, new.status.term);
     }
-    let Some((client, write)) = demo.latest_write() else { return String::new() };
-    let (name, value) =
-        (view_model::client_name(client).unwrap_or_default(), view_model::request_status(write).request);
+    let Some((client, write)) = latest_write(view) else { return words::status(view) };
+    let name = view_model::client_name(client).unwrap_or_default();
+    let value = view_model::request_status(write).request;
     match write.completion {
         Some(_) => words::acknowledged(name, &value),
         None if write.attempts > 1 => words::retries(view, name, &value, leader),

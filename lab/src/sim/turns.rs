@@ -1,0 +1,48 @@
+//! The workload of clients that take turns: `x=1`, `y=2`, `x=3`, with one write outstanding at a time.
+
+use quorumscope_core::machine::kv::Operation;
+
+use super::client::Client;
+
+/// The keys, in the order of the clients. Further clients share them.
+const KEYS: [&str; 3] = ["x", "y", "z"];
+
+/// Values count up to this one and start again at 1, so that they fit a small log cell.
+const MAX_VALUE: u64 = 9;
+
+/// The number of writes that `client` has issued, or `None` if it does not take turns.
+fn turns_taken(client: &Client) -> Option<u32> {
+    let workload = client.setup.workload?;
+    workload.takes_turns.then(|| workload.operations.saturating_sub(client.left))
+}
+
+/// The index of the client whose operation to schedule once the client at `idle` has none. That is `idle` itself,
+/// unless it takes turns. Returns `None` during another client's turn, and after the last turn.
+pub(super) fn next_client(clients: &[Client], idle: usize) -> Option<usize> {
+    if turns_taken(clients.get(idle)?).is_none() {
+        return Some(idle);
+    }
+    let mut next = None;
+    let mut fewest_turns = u32::MAX;
+    for (index, client) in clients.iter().enumerate() {
+        let Some(turns) = turns_taken(client) else { continue };
+        let has_turn = client.think != 0
+            || client.outstanding.iter().any(|request| request.from_workload)
+            || client.queued.iter().any(|request| request.from_workload);
+        if has_turn {
+            return None;
+        }
+        if client.left > 0 && turns < fewest_turns {
+            next = Some(index);
+            fewest_turns = turns;
+        }
+    }
+    next
+}
+
+/// The next write of the client at `index`, or `None` if it does not take turns.
+pub(super) fn next_write(clients: &[Client], index: usize) -> Option<Operation> {
+    turns_taken(clients.get(index)?)?;
+    let issued: u64 = clients.iter().filter_map(turns_taken).map(u64::from).sum();
+    Some(Operation::Set { key: KEYS[index % KEYS.len()].into(), value: (issued % MAX_VALUE + 1).to_string() })
+}

@@ -1,0 +1,139 @@
+//! The switches for Pre-Vote and CheckQuorum, which Ongaro's thesis adds to the Raft of the paper.
+
+use quorumscope_lab::protocols::{ProtocolName, Settings};
+use quorumscope_lab::scenario::Scenario;
+
+use super::{Effect, Model, Notice};
+use crate::words::editor as words;
+
+/// An optional extension of Raft.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Extension {
+    /// Thesis §9.6.
+    PreVote,
+    /// Thesis §6.2.
+    CheckQuorum,
+}
+
+impl Extension {
+    /// The number of nodes that use the extension, or `None` if the protocol is not Raft. A node's own settings
+    /// override the cluster's.
+    pub fn nodes_using(self, scenario: &Scenario) -> Option<usize> {
+        if scenario.protocol != ProtocolName::Raft {
+            return None;
+        }
+        let using = scenario.nodes.iter().filter(|node| {
+            let own = scenario.own.iter().find(|own| own.node == **node).and_then(|own| own.settings.as_ref());
+            let config = &own.unwrap_or(&scenario.settings).raft.config;
+            match self {
+                Self::PreVote => config.pre_vote,
+                Self::CheckQuorum => config.check_quorum,
+            }
+        });
+        Some(using.count())
+    }
+
+    fn set(self, settings: &mut Settings, is_on: bool) {
+        match self {
+            Self::PreVote => settings.raft.config.pre_vote = is_on,
+            Self::CheckQuorum => settings.raft.config.check_quorum = is_on,
+        }
+    }
+}
+
+impl Model {
+    /// Reruns the scenario with `extension` on or off at every node. If that scenario is invalid, as with lease reads
+    /// without CheckQuorum, a notice gives the reason.
+    pub(super) fn switch_extension(&mut self, extension: Extension, is_on: bool) -> Vec<Effect> {
+        let Some(mut scenario) = self.scenario.parsed().cloned() else { return Vec::new() };
+        if !self.has_switches() {
+            return Vec::new();
+        }
+        extension.set(&mut scenario.settings, is_on);
+        for settings in scenario.own.iter_mut().filter_map(|own| own.settings.as_mut()) {
+            extension.set(settings, is_on);
+        }
+        match Scenario::from_toml(&scenario.to_toml()) {
+            Ok(scenario) => self.rerun(scenario.into()),
+            Err(error) => {
+                self.notice = Some(Notice { text: words::rejected(words::NOT_SET, &error), bad: true, undo: false });
+                Vec::new()
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use quorumscope_core::record::{Command, Role};
+    use quorumscope_core::types::NodeId;
+
+    use super::*;
+    use crate::link;
+    use crate::model::Action;
+    use crate::model::tests::Page;
+
+    /// The Laboratory's opening run, two seconds after `node` was cut off. n4 leads term 1 at the cut.
+    fn isolating(node: NodeId) -> Page {
+        let mut page = Page::open();
+        page.seek(500_000.0);
+        page.run(Action::Act(Command::Partition(vec![vec![node]])));
+        page.seek(2_500_000.0);
+        page
+    }
+
+    fn open(toml: &str) -> Page {
+        let mut page = Page::open();
+        page.run(Action::Open { scenario: toml.into(), at: None });
+        page
+    }
+
+    fn nodes_using(page: &Page, extension: Extension) -> Option<usize> {
+        extension.nodes_using(page.model.scenario.parsed().expect("the scenario is valid"))
+    }
+
+    #[test]
+    fn partitioned_follower_raises_term_only_without_pre_vote() {
+        let term = |page: &Page| page.model.cursor.view.nodes[&NodeId(1)].status.term.0;
+        let mut page = isolating(NodeId(1));
+        let raised = term(&page);
+        assert!(raised > 5 && page.model.scenario.text().contains("pre_vote = false"));
+        page.run(Action::Extension(Extension::PreVote, true));
+        assert_eq!(term(&page), 1);
+        assert!(!page.model.cursor.view.cut.is_empty());
+        let link = link::make(&page.model, false).expect("the run has a scenario");
+        let shared = open(link::open(&link).expect("a link").expect("it opens").scenario.text());
+        assert_eq!(nodes_using(&shared, Extension::PreVote), Some(5));
+        assert_eq!(nodes_using(&shared, Extension::CheckQuorum), Some(0));
+        page.run(Action::Undo);
+        assert_eq!(term(&page), raised);
+    }
+
+    #[test]
+    fn partitioned_leader_steps_down_only_with_check_quorum() {
+        let role = |page: &Page| page.model.cursor.view.nodes[&NodeId(4)].status.role;
+        let mut page = isolating(NodeId(4));
+        assert_eq!(role(&page), Role::Leader);
+        page.run(Action::Extension(Extension::CheckQuorum, true));
+        assert_ne!(role(&page), Role::Leader);
+    }
+
+    #[test]
+    fn switch_counts_and_changes_node_overrides() {
+        let mut page = open("protocol = 'raft'\nnodes = 3\nnode.n2.pre_vote = false\nnode.n3.heartbeat = '20ms'");
+        assert_eq!(nodes_using(&page, Extension::PreVote), Some(2));
+        for (is_on, nodes) in [(true, 3), (false, 0)] {
+            page.run(Action::Extension(Extension::PreVote, is_on));
+            assert_eq!(nodes_using(&page, Extension::PreVote), Some(nodes));
+        }
+        assert_eq!(nodes_using(&open("protocol = 'pbft'\nnodes = 4"), Extension::PreVote), None);
+    }
+
+    #[test]
+    fn lease_reads_keep_check_quorum_on() {
+        let mut page = open("protocol = 'raft'\nnodes = 3\n[[client]]\noperations = 3\nreads = 'lease'");
+        page.run(Action::Extension(Extension::CheckQuorum, false));
+        assert_eq!(nodes_using(&page, Extension::CheckQuorum), Some(3));
+        assert!(page.model.notice.is_some_and(|notice| notice.text.contains("lease reads")));
+    }
+}

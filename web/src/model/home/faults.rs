@@ -1,0 +1,96 @@
+//! Translates the first screen's buttons into commands.
+
+use quorumscope_core::record::{Command, Endpoint};
+use quorumscope_core::types::NodeId;
+use quorumscope_lab::adversary::Attack;
+use quorumscope_lab::view::{Liveness, View};
+
+use crate::scene::ring;
+
+/// The most Byzantine nodes: one more than four nodes tolerate.
+const MAX_BYZANTINE: usize = 2;
+
+/// A fault that the visitor can inject or repair.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Fault {
+    /// Crash the leader.
+    CrashLeader,
+    /// Crash a running node, or restart a crashed one.
+    Toggle(NodeId),
+    /// Restart all crashed nodes.
+    RestartAll,
+    /// Put the leader on the minority side of a partition, or heal the partition.
+    TogglePartition,
+    /// Make one more node equivocate, the leader if it is still honest.
+    Lie,
+}
+
+impl Fault {
+    /// The commands for the cluster in `view`. There are none if the fault does not apply.
+    pub fn commands(self, view: &View) -> Vec<Command> {
+        match self {
+            Self::CrashLeader => view.leader().map(Command::Crash).into_iter().collect(),
+            Self::Toggle(node) if crashed(view).any(|crashed| crashed == node) => vec![Command::Restart(node)],
+            Self::Toggle(node) => vec![Command::Crash(node)],
+            Self::RestartAll => crashed(view).map(Command::Restart).collect(),
+            Self::TogglePartition if view.cut.is_empty() => vec![Command::Partition(sides(view))],
+            Self::TogglePartition => vec![Command::Heal],
+            Self::Lie => add_byzantine(view).into_iter().collect(),
+        }
+    }
+}
+
+/// The commands that give a healthy cluster the faults of the one in `view`.
+pub fn reproduce(view: &View) -> Vec<Command> {
+    let mut commands: Vec<Command> = crashed(view).map(Command::Crash).collect();
+    if !view.cut.is_empty() {
+        commands.push(Command::Partition(ring::groups(view)));
+    }
+    commands.extend(equivocate(view, byzantine(view)));
+    commands
+}
+
+fn crashed(view: &View) -> impl Iterator<Item = NodeId> {
+    view.nodes.iter().filter(|(_, node)| node.liveness != Liveness::Up).map(|(id, _)| *id)
+}
+
+fn byzantine(view: &View) -> Vec<NodeId> {
+    view.nodes.iter().filter(|(_, node)| node.is_byzantine).map(|(id, _)| *id).collect()
+}
+
+fn add_byzantine(view: &View) -> Option<Command> {
+    let mut nodes = byzantine(view);
+    if !view.is_bft() || nodes.len() >= MAX_BYZANTINE {
+        return None;
+    }
+    let can_lie =
+        |id: &NodeId| view.nodes.get(id).is_some_and(|node| node.liveness == Liveness::Up && !node.is_byzantine);
+    nodes.push(view.leader().into_iter().chain(view.nodes.keys().copied()).find(can_lie)?);
+    equivocate(view, nodes)
+}
+
+/// Gives each of `nodes` a twin, which talks to the last honest node.
+fn equivocate(view: &View, nodes: Vec<NodeId>) -> Option<Command> {
+    if nodes.is_empty() {
+        return None;
+    }
+    let victim = view.nodes.keys().rfind(|node| !nodes.contains(node))?;
+    let against = vec![Endpoint::Node(*victim)];
+    Some(Command::Byzantine { nodes, tricks: vec![Attack::Twins.name().into()], against })
+}
+
+/// Splits off the leader with as many nodes as the others can do without. Crashed nodes join the leader first.
+fn sides(view: &View) -> Vec<Vec<NodeId>> {
+    let tolerated = view.nodes.len().saturating_sub(1) / if view.is_bft() { 3 } else { 2 };
+    let mut minority: Vec<NodeId> = Vec::new();
+    // A client that times out tries the next node, which must not redirect it to the leader that is cut off.
+    let leader = view.leader();
+    let (before, after): (Vec<NodeId>, Vec<NodeId>) = view.nodes.keys().rev().partition(|node| Some(**node) < leader);
+    for node in leader.into_iter().chain(crashed(view)).chain(before).chain(after) {
+        if minority.len() < tolerated && !minority.contains(&node) {
+            minority.push(node);
+        }
+    }
+    let majority = view.nodes.keys().copied().filter(|node| !minority.contains(node)).collect();
+    vec![minority, majority]
+}

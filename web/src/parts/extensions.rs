@@ -1,0 +1,28 @@
+//! The toolbar's switches for Pre-Vote and CheckQuorum.
+
+use yew::prelude::*;
+
+use super::emits;
+use super::rules::Switches;
+use crate::model::Action;
+use crate::model::extensions::Extension;
+use crate::words::rules as words;
+
+/// Renders both switches, or nothing if the run is not a Raft scenario.
+pub fn extension_switches(Switches { scenario, movable, on }: &Switches) -> Html {
+    let switch = |extension: Extension, test: &'static str, (label, title): (&'static str, &'static str)| {
+        let scenario = scenario.parsed()?;
+        let using = extension.nodes_using(scenario)?;
+        let is_on = using > 0;
+        Some(html! {
+            <button class="rule extension" role="switch" aria-checked={is_on.to_string()} disabled={!movable} {title} data-testid={test}
+                onclick={emits(on, Action::Extension(extension, !is_on))}><i></i>{ words::extension(label, using, scenario.nodes.len()) }</button>
+        })
+    };
+    html! {
+        <>
+            { switch(Extension::PreVote, "pre-vote", words::PRE_VOTE) }
+            { switch(Extension::CheckQuorum, "check-quorum", words::CHECK_QUORUM) }
+        </>
+    }
+}
