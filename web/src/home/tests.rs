@@ -277,13 +277,15 @@ fn one_liar_is_tolerated_and_two_are_not() {
     for protocol in [2, 3] {
         let mut page = visit(protocol);
         page.inject(Fault::Lie);
-        assert!(page.home().narration().contains("two-faced"));
+        assert!(page.home().narration().contains("now lies"));
         page.run(Action::Speed(Speed::NORMAL.faster().faster()));
         play_until(&mut page, |page| page.home().committed > 6);
         assert_eq!(page.home().view.violations, []);
         page.inject(Fault::Lie);
         assert_eq!(Fault::Lie.commands(&page.home().view), []);
-        play_until(&mut page, |page| !page.home().view.violations.is_empty());
+        // Whether HotStuff forks depends on the order of its leaders.
+        let outcomes = if protocol == 2 { &["is violated"][..] } else { &["is violated", "no guarantee holds"] };
+        play_until(&mut page, |page| outcomes.iter().any(|text| page.home().narration().contains(text)));
     }
 }
 

@@ -201,7 +201,9 @@ fn election_playback_takes_about_four_seconds() {
             page.run(Action::Frame(FRAME_MS));
             watched += FRAME_MS;
         }
-        assert!((2_500.0..7_000.0).contains(&watched), "{id}: {watched} ms");
+        // The first scenario has no pre-vote, which saves a round trip.
+        let least_ms = if id == "first-election" { 2_000.0 } else { 2_500.0 };
+        assert!((least_ms..7_000.0).contains(&watched), "{id}: {watched} ms");
     }
 }
 

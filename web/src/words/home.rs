@@ -71,7 +71,11 @@ pub fn violated(property: &str) -> String {
 }
 
 pub fn lies(node: NodeId, victim: NodeId) -> String {
-    format!("{node} is now two-faced: one copy of it talks to {victim}, and another to the other servers.")
+    format!("{node} now lies: it sends clients false replies, and runs a second copy of itself for {victim}.")
+}
+
+pub fn too_many_liars(liars: usize, nodes: usize) -> String {
+    format!("{liars} of {nodes} servers lie. That is too many, so no guarantee holds.")
 }
 
 pub fn no_quorum(view: &View) -> String {

@@ -21,7 +21,7 @@ pub enum Fault {
     RestartAll,
     /// Put the leader on the minority side of a partition, or heal the partition.
     TogglePartition,
-    /// Make one more node equivocate, the leader if it is still honest.
+    /// Make one more node Byzantine, the leader if it is still honest.
     Lie,
 }
 
@@ -46,7 +46,7 @@ pub fn reproduce(view: &View) -> Vec<Command> {
     if !view.cut.is_empty() {
         commands.push(Command::Partition(ring::groups(view)));
     }
-    commands.extend(equivocate(view, byzantine(view)));
+    commands.extend(attack(view, byzantine(view)));
     commands
 }
 
@@ -66,17 +66,22 @@ fn add_byzantine(view: &View) -> Option<Command> {
     let can_lie =
         |id: &NodeId| view.nodes.get(id).is_some_and(|node| node.liveness == Liveness::Up && !node.is_byzantine);
     nodes.push(view.leader().into_iter().chain(view.nodes.keys().copied()).find(can_lie)?);
-    equivocate(view, nodes)
+    attack(view, nodes)
 }
 
-/// Gives each of `nodes` a twin, which talks to the last honest node.
-fn equivocate(view: &View, nodes: Vec<NodeId>) -> Option<Command> {
+/// Gives each of `nodes` a twin, which talks to the last honest node. Twins that receive the same requests may
+/// agree, so the nodes also falsify their replies.
+fn attack(view: &View, nodes: Vec<NodeId>) -> Option<Command> {
     if nodes.is_empty() {
         return None;
     }
     let victim = view.nodes.keys().rfind(|node| !nodes.contains(node))?;
     let against = vec![Endpoint::Node(*victim)];
-    Some(Command::Byzantine { nodes, tricks: vec![Attack::Twins.name().into()], against })
+    Some(Command::Byzantine {
+        nodes,
+        tricks: vec![Attack::Twins.name().into(), Attack::FalseReply.name().into()],
+        against,
+    })
 }
 
 /// Splits off the leader with as many nodes as the others can do without. Crashed nodes join the leader first.

@@ -97,7 +97,7 @@ pub fn describe(view: &View, announcements: &Announcements) -> String {
     if let Some(byzantine) = view_model::byzantine_voters(view)
         && byzantine.too_many
     {
-        return byzantine.text;
+        return words::too_many_liars(byzantine.nodes.len(), view.nodes.len());
     }
     let groups = ring::groups(view);
     let has_quorum = |side: &Vec<_>| sides::verdict(view, side, false).has_quorum;
