@@ -31,8 +31,10 @@ impl App {
     pub(super) fn home_page(&self, home: &Home) -> Html {
         let model = &self.model;
         let has_run = !home.view.nodes.is_empty();
+        // Before the picture is measured, its nodes would appear in the wrong places.
+        let is_measured = self.ring_watch.is_some();
         // `static/laboratory/start.js` shows the still image for as long as the page is starting.
-        let is_starting = !has_run && model.computing().is_some();
+        let is_starting = if has_run { !is_measured } else { model.computing().is_some() };
         let is_slowed = model.speed.factor().is_some_and(|factor| factor < 1.0);
         html! {
             <div key="home" class={classes!("app", "at-home", is_starting.then_some("starting"), model.playing.then_some("playing"))}>
@@ -43,7 +45,7 @@ impl App {
                 if has_run {
                     <main ref={self.stage.clone()} class="home" data-testid="home">
                         { part((home.view.clone(), is_slowed), home::pitch) }
-                        <div class="picture" ref={self.ring.clone()}>{ home::picture(model, home, self.ring_size, &self.on_home) }</div>
+                        <div class="picture" ref={self.ring.clone()}>if is_measured { { home::picture(model, home, self.ring_size, &self.on_home) } }</div>
                         <p class="narration" data-testid="narration">{ home.narration() }</p>
                         { part(Controls { view: home.view.clone(), committed: home.committed, on: self.on.clone() }, home::controls) }
                         <section class="time" aria-label={regions::TIMELINE}>
