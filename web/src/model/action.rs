@@ -8,7 +8,7 @@ use super::lesson::LessonAction;
 use super::menu::MenuPage;
 use super::selection::{Selection, Sheet, Tool, Views};
 use super::speed::Speed;
-use super::{Notice, breaking, challenge, debugger, editor, pair, zoom};
+use super::{Notice, breaking, challenge, debugger, editor, extensions, home, pair, zoom};
 use crate::document::Document;
 use crate::scene::motion::Micros;
 use crate::source::file::Trace;
@@ -95,6 +95,10 @@ pub enum Action {
         /// The cursor's time and position.
         place: CursorPosition,
     },
+    /// Enter or use the first screen.
+    Home(home::HomeAction),
+    /// Run the scenario again with an extension of Raft on or off.
+    Extension(extensions::Extension, bool),
     /// Open or navigate a lesson.
     Learn(LessonAction),
     /// Open or play a challenge.

@@ -27,7 +27,9 @@ pub mod editor;
 mod edits;
 mod failures;
 pub mod event_list;
+pub mod extensions;
 pub mod hint;
+pub mod home;
 pub mod insight;
 pub mod lesson;
 #[cfg(test)]
@@ -128,6 +130,8 @@ pub struct Model {
     pub progress: String,
     /// The scenario list's filter text and highlighted index. `None` while the list is closed.
     pub list: Option<(String, usize)>,
+    /// The first screen, while it presents the run.
+    pub home: Option<home::Home>,
     /// The open lesson. Without one the page is the laboratory.
     pub learning: Option<LessonState>,
     /// The open challenge or their list, and the solved ones.
@@ -233,6 +237,7 @@ impl Model {
             disconnected: false,
             progress: String::new(),
             list: None,
+            home: None,
             learning: None,
             challenges: challenge::Challenges::default(),
             pair: None,
@@ -266,6 +271,7 @@ impl Model {
         self.choose_panel(&action);
         effects.extend(self.reduce_both(action));
         effects.extend(self.after_action());
+        effects.extend(self.follow_home());
         effects.extend(self.reveal());
         effects.extend(self.announce_result());
         self.explain_turn();
@@ -365,6 +371,8 @@ impl Model {
                 return self.open(scenario, at.map(|time| CursorPosition { time, position: None }));
             }
             Action::RunAgain => return self.open(self.scenario.prolonged(), Some(self.cursor.place())),
+            Action::Home(action) => return self.on_home_action(action),
+            Action::Extension(extension, is_on) => return self.switch_extension(extension, is_on),
             Action::Learn(learn) => return self.learn(learn),
             Action::Challenge(action) => return self.on_challenge_action(action),
             Action::List(list) => self.list = list,

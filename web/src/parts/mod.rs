@@ -16,6 +16,7 @@ pub mod custom_run;
 pub mod debugger;
 pub mod editor;
 pub mod event_list;
+pub mod extensions;
 pub mod forms;
 pub mod glossary;
 pub mod help;
