@@ -94,7 +94,7 @@ export class Laboratory {
     this.selection = this.inspector.locator(".upper");
     this.selectionHeading = this.inspector.locator("h2").first();
     this.values = this.selection.locator(".values").first();
-    this.events = this.inspector.locator(".lines");
+    this.events = page.locator(".events");
   }
 
   get isPhone() {
@@ -157,7 +157,7 @@ export class Laboratory {
   async openTool(name) {
     if (name in PANELS) return this.openPanel(PANELS[name]);
     if (name in TOOLS) return this.clickTool(TOOLS[name]);
-    if (name !== "otherRuns") await this.openPanel(name === "customRun" ? "about" : "inspector");
+    if (name !== "otherRuns") await this.openPanel({ customRun: "about", nodeTable: "events" }[name] ?? "inspector");
     const id = SECTIONS[name];
     const summary = this.page.locator(`[data-testid=${id}] > summary, summary[data-testid=${id}]`);
     if (!(await summary.evaluate(({ parentElement }) => parentElement.open))) await this.click(summary);
@@ -426,6 +426,13 @@ export class Laboratory {
   /** The element that has the accessible name of a node, in the cluster or in the lanes. */
   nodeButton(id) {
     return this.page.locator(`[data-node=${id}], [data-testid=lane-${id}]`).locator("[role=button]").first();
+  }
+
+  /** Searches the event list, and expects an event with this text. */
+  async expectEvent(text) {
+    await this.openTool("debugger");
+    await this.events.locator(".filter > input").fill(text);
+    await expect(this.events.getByRole("option").filter({ hasText: text }).first()).toBeVisible();
   }
 
   /** The first client operation with this text. */

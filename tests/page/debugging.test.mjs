@@ -16,7 +16,6 @@ onScreens([DESKTOP, TOUCH], () => {
     const field = page.getByTestId("event-filter");
     const count = page.getByTestId("event-count");
     await lab.openAt("leader-lost", 1.2);
-    if (lab.isPhone) await lab.openSheet("inspector");
     await lab.press("/");
     await expect(field).toBeFocused();
     await page.getByTestId("event-messages").check();

@@ -24,9 +24,9 @@ test("a leader change is explained and stays listed", async ({ lab }) => {
   const reason = `Why did the leader change?${old.id} crashed; ${next.id} heard nothing for `;
   await expect(lab.reasons.first()).toContainText(reason);
   await expect(lab.reasons.first()).toContainText(" and asked for votes.");
-  for (const event of [`^${old.id} crashed`, `^${next.id} became leader in term`]) {
-    await expect(lab.events.locator(".event span:first-of-type")).toContainText([new RegExp(event)]);
-  }
+  await lab.expectEvent(`${old.id} crashed`);
+  await lab.expectEvent(`${next.id} became leader in term`);
+  await lab.openTool("inspector");
   await lab.checkScreen("reason");
   await lab.selectNode(next.id);
   await expect(lab.selectionHeading).toContainText(next.id);

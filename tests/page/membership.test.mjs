@@ -121,8 +121,7 @@ onScreens([DESKTOP, PHONE], () => {
     await lab.expectMembership([...voters(4), "spare"]);
     await expect(lab.nodeButton("n5")).toHaveAttribute("aria-label", /^n5, standby, no vote/);
     await lab.selectNode("n2");
-    await lab.openTool("inspector");
-    await expect(lab.events.first()).toContainText("a membership change waits for two-round mode");
+    await lab.expectEvent("a membership change waits for two-round mode");
     await lab.checkScreen("waiting");
     await lab.closeSheet();
 

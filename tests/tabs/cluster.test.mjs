@@ -15,6 +15,7 @@ const click = (page, selector) => until(`a click on ${selector}`, () => page.$ev
 test("a tab helps replace a killed native leader and commit a write, and the live view shows it", async ({ site }) => {
   const [host, browser] = [await site.serve(["--nodes", 2, "--profile", "wan"]), await site.browser("chromium")];
   const live = await site.open(browser, host.live, WIDE);
+  await click(live, "[data-testid=open-about]");
   const link = await (await live.waitForSelector("tab-room a[name=join]")).evaluate((link) => link.href);
   const tab = await site.open(browser, link);
   await untilText(tab, "#role", /Learner/);

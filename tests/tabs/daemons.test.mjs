@@ -18,6 +18,7 @@ const leaderOtherThan = (page, old) => until("a leader", async () => (await ring
 /** Sets x through the form, and waits for the result. */
 async function write(page, through, value) {
   await select(page, through);
+  await page.waitForSelector("[data-testid=propose-value]");
   await page.$eval("[data-testid=propose-value]", (field, value) => Object.assign(field, { value }).dispatchEvent(new InputEvent("input", { bubbles: true })), value);
   await press(page, "propose-set");
   await untilText(page, ".clients li.ok", new RegExp(`x = ${value}`));
@@ -91,7 +92,7 @@ for (const [protocol, count] of Object.entries({ raft: 3, pbft: 4 })) {
     await write(page, next.node, "four");
     await untilInLogs(page, "four", count);
 
-    await press(page, "tab-debug");
+    await press(page, "open-events");
     const events = ["x = one", `${old.node} left the relay`, "x = two", "x = three", "healed", `${old.node} install`];
     const times = [];
     for (const text of events) times.push(await timeOf(page, text));

@@ -63,7 +63,7 @@ for (const engine of ENGINES) {
     await untilText(live, ".clients li.ok", /x = Delft/);
     await click(live, "[data-testid=menu-restart]");
     assert.deepEqual(host.room().pbft.convicted, []);
-    await click(live, "[data-testid=tab-debug]");
+    await click(live, "[data-testid=open-events]");
     await click(live, "[data-testid=event-messages]");
     for (const kind of ["Commit", "Prepare", "View-change"]) await replay(live, kind);
     await screenshot(live, `pbft-${engine}-view-change`);

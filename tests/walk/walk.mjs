@@ -49,7 +49,7 @@ const STEPS = {
 
   async crash(tab) {
     await tab.click('shell-header a[href$="#laboratory"]');
-    await tab.until("the laboratory", text, id("views-lanes"));
+    await tab.until("the laboratory", text, id("views"));
     await tab.until("its nodes", nodes);
     await tab.press("End");
     const old = await tab.until("a leader", leader);

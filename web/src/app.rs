@@ -411,11 +411,9 @@ impl App {
 
     fn inspector(&self) -> Html {
         let Model { cursor, insight, selection, .. } = &self.model;
-        let (view, lines) = (cursor.view.clone(), cursor.lines.clone());
+        let view = cursor.view.clone();
         let props = inspector::Props {
             view,
-            lines,
-            shows_lines: self.model.debugger.list.is_none(),
             insight: insight.clone(),
             selection: *selection,
             offers: self.model.offered(),

@@ -28,8 +28,6 @@ pub enum Command {
     Do(Action),
     /// Opens the sheet, if any, and focuses the element that matches this selector.
     Focus(&'static str, Option<Sheet>),
-    /// Opens the event list, and focuses its search field.
-    Search,
     /// Adds the symbol legend to the help dialog.
     Help,
     /// Opens the list of rules.
@@ -109,7 +107,7 @@ fn resolve(name: &str, value: &str, model: &Model) -> Option<Command> {
         "rules" => return Some(Command::Rules),
         "help" => return Some(Command::Help),
         "confirm" if matches!(model.tool, Tool::Partition(_)) => Action::Split,
-        "search" => return Some(Command::Search),
+        "search" => return Some(Command::Focus(crate::parts::event_list::SEARCH_FIELD, Some(Sheet::Events))),
         "propose" => return Some(Command::Focus("#propose-key", Some(Sheet::Inspector))),
         "views" => Action::Views(model.shown_views().next(model.board_kind().is_some(), model.has_both())),
         "phases" => Action::Views(model.shown_views().other_axis()),

@@ -57,7 +57,7 @@ async function linkAfter(page, change) {
 
 const choose = (scenario, view) => (page) =>
   linkAfter(page, async () => {
-    await page.getByTestId(`views-${view}`).click();
+    await page.getByTestId(`views-${view}`).dispatchEvent("click");
     await page.getByRole("combobox", { name: "Scenario" }).fill(scenario);
     await page.getByRole("option").filter({ hasText: scenario }).first().click();
   });

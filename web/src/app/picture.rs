@@ -76,7 +76,7 @@ impl App {
         // A challenge has the layout of a lesson, but its nodes can be selected.
         let details = Details { controls: details.controls || self.model.challenges.game().is_some(), ..details };
         let is_inspected = core::ptr::eq(run, &self.model);
-        let menu = if is_inspected { run.menu(self.viewport().is_narrow()) } else { None };
+        let menu = if is_inspected { run.menu(!self.model.shows_selection()) } else { None };
         html! {
             <Stage view={cursor.view.clone()} recent={cursor.recent.clone()} insight={run.insight.clone()}
                 {space} {details} {menu} weakened={scenario.parsed().is_some_and(is_weakened)}
@@ -91,7 +91,7 @@ impl App {
         if model.shows_cluster() || model.display().is_some() {
             return Html::default();
         }
-        let Some(menu) = model.menu(self.viewport().is_narrow()) else { return Html::default() };
+        let Some(menu) = model.menu(!model.shows_selection()) else { return Html::default() };
         part(menu::Props::new(menu, None, &model.cursor.view, &model.insight, &self.on), menu::menu)
     }
 

@@ -10,7 +10,6 @@ use crate::js;
 use crate::keys::{self, Command};
 use crate::model::Action;
 use crate::model::cursor::instant;
-use crate::model::debugger::DebugAction;
 use crate::model::selection::Views;
 use crate::parts::part::part;
 use crate::parts::{bar, extensions, help};
@@ -73,26 +72,11 @@ impl App {
                 if has_alert { { part(self.on.clone(), bar::failed_check) } }
                 if is_menu { { part((), |()| bar::menu_button()) } }
                 <div id={bar::TOOLBOX} popover={is_menu.then_some("auto")}>
-                    { part(views, bar::views) }{ part(panels, bar::panels) }{ self.tools() }
+                    { self.extension_switches() }
+                    { part(views, bar::views) }{ part(panels, bar::panels) }{ self.rules_button() }{ self.compare_button() }
                 </div>
             </>
         }
-    }
-
-    /// Renders the toolbar buttons that change or compare the whole run.
-    fn tools(&self) -> Html {
-        html! {
-            <>
-                { self.extension_switches() }
-                { self.rules_button() }
-                { self.compare_button() }
-            </>
-        }
-    }
-
-    /// Renders the switches for Pre-Vote and CheckQuorum if the run is a Raft scenario.
-    pub(super) fn extension_switches(&self) -> Html {
-        part(self.switches(), extensions::extension_switches)
     }
 
     /// Executes a command from a keyboard shortcut or a shell button.
@@ -112,10 +96,6 @@ impl App {
                     self.dispatch(context, Action::Sheet(sheet));
                 }
                 self.pending_focus = Some(selector);
-            }
-            Some(Command::Search) => {
-                self.dispatch(context, Action::Debug(DebugAction::Show(true)));
-                self.pending_focus = Some(crate::parts::event_list::SEARCH_FIELD);
             }
             Some(Command::Rules) => js::dialog::open(crate::parts::rules::LIST),
             Some(Command::Help) => self.help = js::shell::legend_container(),

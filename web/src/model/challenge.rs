@@ -346,7 +346,7 @@ impl Model {
             return;
         }
         let now = self.cursor.time;
-        let last = self.cursor.lines.first().map_or(0.0, |line| line.at.0 as f64);
+        let last = self.cursor.latest.at.0 as f64;
         let next = self.cursor.next_line();
         let next = if next < end { next } else { Micros::INFINITY };
         let time = match self.speed.idle_until(now, (last, next), true) {
@@ -387,7 +387,7 @@ impl Model {
     /// Says why the current move has failed, or else names its latest main event.
     #[must_use]
     pub fn turn_outcome(&self) -> Option<String> {
-        let Cursor { view, lines, marks, .. } = &self.cursor;
+        let Cursor { view, timeline, position, marks, .. } = &self.cursor;
         let start = self.turn_start()?;
         if !self.has_arrived() {
             return None;
@@ -397,12 +397,16 @@ impl Model {
         }
         // The picture's banner already reports a violation.
         let is_violation = |at: Time| view.violations.iter().any(|violation| violation.at == at);
-        let mut events = lines.iter().filter(|line| line.at > start && !is_violation(line.at));
-        let latest = events.clone().find(|line| line.headline).or_else(|| events.next())?;
+        let events = || {
+            let of_turn = super::insight::events_before(timeline, *position).take_while(|line| line.at > start);
+            of_turn.filter(|line| !is_violation(line.at))
+        };
+        let latest = events().find(|line| line.headline).or_else(|| events().next())?;
+        let text = crate::words::captions::with_client_name(&latest.text);
         let is_election = |mark: &&Mark| mark.kind == MarkKind::Leader && start < mark.at && mark.at < latest.at;
         Some(match marks.marks.iter().rfind(is_election).and_then(|mark| mark.node) {
-            Some(winner) if !view.is_bft() => words::after_election(winner, view.era(), &latest.text),
-            Some(_) | None => latest.text.clone(),
+            Some(winner) if !view.is_bft() => words::after_election(winner, view.era(), &text),
+            Some(_) | None => text,
         })
     }
 

@@ -16,7 +16,7 @@ use quorumscope_lab::trace::timeline::{Mark, MarkKind, TermBand, Timeline};
 use quorumscope_lab::trace::view_model::RingStyle;
 use quorumscope_lab::view::View;
 
-use super::insight::{self, EventRow, Insight, WrittenEntries};
+use super::insight::{self, Insight, LatestEvents, WrittenEntries};
 use super::selection::Selection;
 use crate::scene::motion::{Loss, Micros};
 use crate::shared::Shared;
@@ -30,7 +30,7 @@ pub struct Cursor {
     /// Recent events that are still drawn.
     pub recent: Shared<Recent>,
     /// The latest events, as text.
-    pub lines: Shared<Vec<EventRow>>,
+    pub latest: LatestEvents,
     /// The events in the lanes' time window, if the lanes are shown.
     pub lanes: Shared<Lanes>,
     /// The start and end of the lanes' time window.
@@ -107,7 +107,7 @@ impl Default for Cursor {
             written: WrittenEntries::default(),
             view: Shared::default(),
             recent: Shared::default(),
-            lines: Shared::default(),
+            latest: LatestEvents::default(),
             lanes: Shared::default(),
             window: (0.0, 0.0),
             laid: Shared::default(),
@@ -340,11 +340,10 @@ impl Cursor {
         view.failures = super::failures::recent(&self.timeline, position, &view);
         self.view = Shared::new(view);
         self.recent = Shared::new(self.recent_where(linger, &|_| true));
-        let mut lines = insight::lines(&self.timeline, position);
-        for line in lines.iter_mut().filter(|_| !self.view.tabs.roster.tabs.is_empty()) {
-            line.text = self.view.tabs.with_names(&line.text, str::to_owned);
+        self.latest = insight::latest_events(&self.timeline, position);
+        if let Some(headline) = &mut self.latest.headline {
+            *headline = self.view.tabs.with_names(headline, str::to_owned);
         }
-        self.lines = Shared::new(lines);
         self.shown += 1;
     }
 

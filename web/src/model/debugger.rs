@@ -11,14 +11,12 @@ use quorumscope_lab::view::{Liveness, NodeView, View};
 pub use super::event_list::EventList;
 use super::pair::Side;
 use super::selection::{Selection, Sheet};
-use super::{Action, Effect, Model};
+use super::{Effect, Model};
 use crate::shared::Shared;
 
 /// An input from the debugging views.
 #[derive(Clone, Debug, PartialEq)]
 pub enum DebugAction {
-    /// Show the debugging views in place of the inspector, or the inspector again.
-    Show(bool),
     /// Set the search text.
     Filter(String),
     /// Choose whether the list includes messages between nodes.
@@ -58,7 +56,6 @@ impl Model {
     pub(super) fn debug(&mut self, action: DebugAction) -> Vec<Effect> {
         let debugger = &mut self.debugger;
         match action {
-            DebugAction::Show(is_open) => self.sheet = is_open.then_some(Sheet::Events),
             DebugAction::Filter(filter) => (debugger.filter, debugger.list) = (filter, Some(EventList::default())),
             DebugAction::Messages(on) => (debugger.has_messages, debugger.list) = (on, Some(EventList::default())),
             DebugAction::Scroll(first) => {

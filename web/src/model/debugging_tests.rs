@@ -89,7 +89,8 @@ fn idle_client_lists_one_session_attempt() {
     for protocol in ["raft", "paxos"] {
         let mut page =
             open(&format!("protocol = '{protocol}'\nnodes = 7\nprotocol-config.election_timeout = ['10s', '20s']"));
-        let list = debug(&mut page, DebugAction::Show(true));
+        page.run(Action::Sheet(Some(super::selection::Sheet::Events)));
+        let list = page.model.debugger.list.as_ref().expect("the list is open");
         assert_eq!(list.rows.iter().filter(|row| row.text.contains("c1")).count(), 1, "{:?}", list.rows);
     }
 }

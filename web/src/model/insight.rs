@@ -88,18 +88,10 @@ pub struct EventRow {
     pub text: String,
     /// Whether the event is important enough to be announced to screen readers.
     pub headline: bool,
-    /// How many earlier events have the same text, and the time of the first of them.
-    pub repeats: Option<(u32, Time)>,
 }
 
 /// The maximum number of records to search backwards. Older records no longer explain the current state.
 const SEARCHED: u64 = 6_000;
-/// At most this many lines are listed.
-const LINES: usize = 9;
-/// The number of lines reserved for major events: crashes, elections and partitions.
-const MAJOR_LINES: usize = 4;
-/// At most this many events are folded into those lines.
-const FOLDED: usize = 48;
 /// A live node records each heartbeat, so its state is considered stale after this many microseconds without a record.
 const SILENT_US: u64 = 2_000_000;
 /// The maximum number of causes listed for an event.
@@ -298,78 +290,49 @@ fn lies(timeline: &Timeline, position: u64, node: NodeId) -> Option<AttackState>
     told
 }
 
-/// Returns the latest events before `position`, newest first. Major events stay in the list until newer ones replace
-/// them, however many heartbeats have passed since.
+/// The latest events before a position.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct LatestEvents {
+    /// The time of the latest event that has a description, or zero.
+    pub at: Time,
+    /// The description of the latest major event, however many heartbeats have passed since.
+    pub headline: Option<String>,
+}
+
+/// Returns the latest events before `position`.
 #[must_use]
-pub fn lines(timeline: &Timeline, position: u64) -> Vec<EventRow> {
-    let newest = (position.saturating_sub(SEARCHED / 10)..position).rev();
-    let told = |at: u64| Some((at, line(timeline, timeline.record(at)?)?));
-    let mut lines: Vec<(u64, EventRow)> = Vec::new();
-    for (at, line) in newest.filter_map(told).take(FOLDED) {
-        // Repeated faults are never collapsed into one line.
-        let folds = !line.headline || timeline.record(at).is_some_and(|record| matches!(record.body, Body::Noted(_)));
-        match lines.iter().position(|(_, later)| folds && later.text == line.text) {
-            Some(same) => {
-                let repeats = &mut lines[same].1.repeats;
-                *repeats = Some((repeats.map_or(1, |(count, _)| count + 1), line.at));
-            }
-            None if lines.len() == LINES => break,
-            None => lines.push((at, line)),
-        }
-    }
-    let before = timeline.marks().partition_point(|mark| mark.position <= position);
-    let turns = timeline.marks().get(..before).unwrap_or_default().iter().rev();
-    let turns = turns.filter(|mark| !matches!(mark.kind, MarkKind::Commit | MarkKind::Gap | MarkKind::SnapshotTaken));
-    let mut turns: Vec<(u64, EventRow)> = turns.filter_map(|mark| turn(timeline, mark)).take(MAJOR_LINES).collect();
-    let oldest = turns.last().map_or(0, |(at, _)| *at);
-    turns.extend(stepped_down(timeline, position).filter(|(at, _)| *at > oldest));
-    let is_turn = |at: u64| turns.iter().any(|(turn, _)| *turn == at);
-    let kept = LINES - turns.iter().filter(|(turn, _)| !lines.iter().any(|(at, _)| at == turn)).count();
-    while lines.len() > kept {
-        let Some(last) = lines.iter().rposition(|(at, _)| !is_turn(*at)) else { break };
-        lines.remove(last);
-    }
-    lines.extend(turns);
-    lines.sort_by_key(|(at, _)| core::cmp::Reverse(*at));
-    lines.dedup_by_key(|(at, _)| *at);
-    lines.into_iter().map(|(_, line)| line).collect()
+pub fn latest_events(timeline: &Timeline, position: u64) -> LatestEvents {
+    let mut lines = events_before(timeline, position).peekable();
+    let at = lines.peek().map_or(Time(0), |line| line.at);
+    LatestEvents { at, headline: lines.find(|line| line.headline).map(|line| line.text) }
+}
+
+/// The recent events before `position`, newest first, followed by those that have a mark on the timeline.
+pub(super) fn events_before(timeline: &Timeline, position: u64) -> impl Iterator<Item = EventRow> {
+    let recent = (position.saturating_sub(SEARCHED / 10)..position).rev();
+    let recent = recent.filter_map(|at| line(timeline, timeline.record(at)?));
+    let passed = timeline.marks().partition_point(|mark| mark.position <= position);
+    let marks = timeline.marks().get(..passed).unwrap_or_default().iter().rev();
+    let marks = marks.filter(|mark| !matches!(mark.kind, MarkKind::Commit | MarkKind::Gap | MarkKind::SnapshotTaken));
+    recent.chain(marks.filter_map(|mark| turn(timeline, mark)))
 }
 
 /// The line that describes a mark: that of its own record, or of a note by its node in the same event.
-fn turn(timeline: &Timeline, mark: &Mark) -> Option<(u64, EventRow)> {
+fn turn(timeline: &Timeline, mark: &Mark) -> Option<EventRow> {
     /// An upper bound on the notes that a node emits in one event before its status record.
     const NOTES: u64 = 64;
     let own = timeline.record(mark.position.checked_sub(1)?)?;
     let event = (mark.position.saturating_sub(NOTES)..mark.position).rev();
-    let event = event.filter_map(|at| Some((at, timeline.record(at)?)));
-    let event = event.take_while(|(_, record)| record.at == own.at);
-    let mut told =
-        event.filter(|(_, record)| record.id == own.id || record.node == own.node && record.cause == own.cause);
-    told.find_map(|(at, record)| Some((at, line(timeline, record).filter(|line| line.headline)?)))
-}
-
-/// The line of the last leader that stepped down before a position. The timeline does not mark it.
-fn stepped_down(timeline: &Timeline, position: u64) -> Option<(u64, EventRow)> {
-    let now = timeline.record(position.checked_sub(1)?)?.at;
-    let mut bands = timeline.terms().iter().rev().filter(|_| !timeline.protocol().presentation().rotates);
-    let (leader, end) = bands.find_map(|band| Some((band.leader, band.to.filter(|to| *to <= now)?)))?;
-    let event = (0..timeline.position_at(end).min(position)).rev().filter_map(|at| Some((at, timeline.record(at)?)));
-    let own = event.take_while(|(_, record)| record.at == end).filter(|(_, record)| record.node == Some(leader));
-    let mut notes = own.filter(|(_, record)| matches!(record.body, Body::Noted(_)));
-    notes.find_map(|(at, record)| Some((at, line(timeline, record)?)))
+    let event = event.filter_map(|at| timeline.record(at)).take_while(|record| record.at == own.at);
+    let related = event.filter(|record| record.id == own.id || record.node == own.node && record.cause == own.cause);
+    related.filter_map(|record| line(timeline, record)).find(|line| line.headline)
 }
 
 /// Returns the event list line for a record, if it has one.
 pub(super) fn line(timeline: &Timeline, record: &Record) -> Option<EventRow> {
     let lookup = |id: RecordId| timeline.find(id).and_then(|found| timeline.record(found));
     let line = narrate::line(record, timeline.protocol(), lookup)?;
-    Some(EventRow {
-        id: record.id,
-        at: record.at,
-        text: line.text,
-        headline: line.importance == Importance::Headline,
-        repeats: None,
-    })
+    Some(EventRow { id: record.id, at: record.at, text: line.text, headline: line.importance == Importance::Headline })
 }
 
 #[cfg(test)]
@@ -385,33 +348,18 @@ mod tests {
         timeline
     }
 
-    /// Major events stay listed after thousands of heartbeats.
     #[test]
-    fn event_list_keeps_crash_and_election() {
-        let timeline = run(
-            "name = \"turns\"\nprotocol = \"raft\"\nnodes = 5\nseed = 4\nuntil = \"20s\"\n[[step]]\nat = \"1s\"\ncrash = \"leader\"\n",
-        );
-        let lines = lines(&timeline, timeline.len());
-        let told = |what: &str| lines.iter().any(|line| line.text.contains(what));
-        assert!(told(" crashed") && told(" became candidate in term") && told(" became leader in term"), "{lines:?}");
-        assert!(lines.len() <= LINES && lines.is_sorted_by(|newer, older| newer.at >= older.at), "{lines:?}");
-        let earlier = super::lines(&timeline, timeline.position_at(Time(900_000)));
-        assert!(!earlier.iter().any(|line| line.text.contains("crashed")), "what comes later is not told");
+    fn headline_outlasts_thousands_of_heartbeats() {
+        let timeline = of_five("20s", &[("1s", "crash = \"leader\"")]);
+        let headline = |at| latest_events(&timeline, timeline.position_at(Time(at))).headline.unwrap_or_default();
+        assert!(!headline(900_000).contains(" crashed"));
+        assert!(headline(1_001_000).contains(" crashed"));
+        assert!(headline(20_000_000).contains(" became leader in term"));
     }
 
     fn of_five(until: &str, steps: &[(&str, &str)]) -> Timeline {
         let steps: Vec<_> = steps.iter().map(|(at, step)| format!("[[step]]\nat = \"{at}\"\n{step}\n")).collect();
         run(&format!("protocol = \"raft\"\nnodes = 5\nseed = 4\nuntil = \"{until}\"\n{}", steps.concat()))
-    }
-
-    #[test]
-    fn event_list_collapses_pre_votes_and_keeps_step_down() {
-        let timeline = of_five("6s", &[("1s", "partition = [[\"leader\"]]")]);
-        let lines = lines(&timeline, timeline.len());
-        let with = |words: &str| lines.iter().filter(|line| line.text.contains(words)).collect::<Vec<_>>();
-        let [asks] = with("starts a pre-vote")[..] else { panic!("{lines:?}") };
-        assert!(asks.repeats.is_some_and(|(count, first)| count > 0 && first < asks.at), "{asks:?}");
-        assert_eq!((with("stopped leading").len(), with("Network partition").len()), (1, 1), "{lines:?}");
     }
 
     #[test]

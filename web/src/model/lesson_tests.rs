@@ -224,7 +224,7 @@ fn playback_fast_forwards_only_idle_periods() {
         let passed = page.model.cursor.time - before;
         if page.model.is_fast_forwarding() {
             quick += passed;
-            let lines = page.model.cursor.lines.first().expect("much has happened").at.0 as f64;
+            let lines = page.model.cursor.latest.at.0 as f64;
             assert!(lines <= before, "nothing happens while time hurries: {before}");
         } else {
             assert!(passed <= page.model.speed.span(FRAME_MS) * 1.01);

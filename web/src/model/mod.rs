@@ -25,9 +25,9 @@ pub mod debugger;
 mod debugging_tests;
 pub mod editor;
 mod edits;
-mod failures;
 pub mod event_list;
 pub mod extensions;
+mod failures;
 pub mod hint;
 pub mod home;
 pub mod insight;
@@ -304,13 +304,12 @@ impl Model {
         }
         self.narrated = now;
         self.insight = Shared::new(self.cursor.about(self.selection, &self.crashed));
-        let line = self.cursor.lines.iter().find(|line| line.headline);
         // Rate-limit announcements during playback so that each can be heard.
-        if let Some(line) = line
+        if let Some(headline) = &self.cursor.latest.headline
             && (!self.playing || self.silent_ms >= NARRATION_MS)
-            && self.narration != line.text
+            && self.narration != *headline
         {
-            self.narration = line.text.clone();
+            self.narration.clone_from(headline);
             self.silent_ms = 0.0;
         }
     }

@@ -28,21 +28,24 @@ impl Model {
         if self.lecture || self.sheet == Some(Sheet::Events) {
             return false;
         }
-        let views = self.shown_views();
         let has_menu = match selection {
-            Selection::Node(_) | Selection::Link(..) | Selection::Message(..) => {
-                views.has_picture() && !views.has_lanes()
-            }
+            Selection::Node(_) | Selection::Link(..) | Selection::Message(..) => true,
             Selection::Entry(..) | Selection::Client(_) | Selection::Record(_) => false,
         };
         // A user who wants an action from the menu must not lose the editor, or half of a small picture.
         !has_menu || (self.is_wide && !self.is_editing())
     }
 
+    /// Whether the side panel explains the selection.
+    #[must_use]
+    pub fn shows_selection(&self) -> bool {
+        matches!(self.sheet, Some(Sheet::Inspector | Sheet::Events))
+    }
+
     /// Closes a panel that the open run does not have.
     pub(super) fn close_unavailable_panel(&mut self) {
         let has_lost_editor = self.sheet == Some(Sheet::Editor) && !self.is_editable();
-        if has_lost_editor || self.display().is_some() {
+        if has_lost_editor || self.display().is_some() || self.home.is_some() {
             self.sheet = None;
         }
     }

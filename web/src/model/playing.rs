@@ -71,7 +71,7 @@ impl Model {
         if self.speed.span(1.0) >= Speed::REAL.span(1.0) {
             return None;
         }
-        let told = self.cursor.lines.first().map_or(0.0, |line| line.at.0 as f64);
+        let told = self.cursor.latest.at.0 as f64;
         let next = self.cursor.next_line();
         let (told, next) = self.silent_in_both((told, next));
         // After the last step there may be no further event to fast-forward to.

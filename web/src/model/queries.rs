@@ -53,7 +53,7 @@ impl Model {
     /// In lecture mode, the latest event as one sentence.
     #[must_use]
     pub fn sentence(&self) -> Option<String> {
-        let line = self.cursor.lines.iter().find(|line| line.headline).map(|line| &line.text);
+        let line = self.cursor.latest.headline.as_ref();
         let told = if self.playing { Some(&self.narration) } else { line };
         told.filter(|told| self.lecture && !told.is_empty()).cloned()
     }

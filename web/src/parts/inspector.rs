@@ -1,7 +1,6 @@
 //! The inspector, which describes and explains the selection.
 //!
-//! It shows the selection with its values, the answers to "why?", the recent
-//! events, the clients' operations and the checks, all at the cursor.
+//! It shows the selection with its values, and the answers to "why?", at the cursor.
 
 use quorumscope_core::edge::Edge;
 use quorumscope_core::entry::EntryKind;
@@ -21,13 +20,13 @@ use super::icons::{Icon, glyph};
 use super::members::actions_of_member;
 use crate::model::Action;
 use crate::model::debugger::Column;
-use crate::model::insight::{AttackState, EventRow, Explained, Insight, UnsentReason};
+use crate::model::insight::{AttackState, Explained, Insight, UnsentReason};
 use crate::model::selection::Selection;
 use crate::parts::emits;
 use crate::scene::ring::{self, hue_in, is_cut};
 use crate::shared::Shared;
 use crate::source::Capabilities;
-use crate::words::{self, insight as texts, inspect};
+use crate::words::{self, inspect};
 
 /// The props of the inspector.
 #[derive(PartialEq)]
@@ -36,10 +35,6 @@ pub struct Props {
     pub view: Shared<View>,
     /// The explanations of the selection.
     pub insight: Shared<Insight>,
-    /// The recent events.
-    pub lines: Shared<Vec<EventRow>>,
-    /// Whether to list the recent events, which the full event list makes redundant.
-    pub shows_lines: bool,
     /// The current selection, if any.
     pub selection: Option<Selection>,
     /// The source's capabilities.
@@ -54,7 +49,7 @@ pub struct Props {
     pub on: Callback<Action>,
 }
 
-/// Draws the selection, the answers and the recent events.
+/// Draws the selection and the answers.
 pub fn inspector(props: &Props) -> Html {
     let about = match props.selection {
         Some(Selection::Node(node)) => of_node(node, props),
@@ -74,20 +69,9 @@ pub fn inspector(props: &Props) -> Html {
                 <details class="chain">
                     <summary>{ words::inspector::chain(props.insight.chain.len()) }</summary>
                     <ol>{ for props.insight.chain.iter().map(|link| {
-                        event_button(link.id, words::inspector::at(link.at), link.explanation.sentence.clone(), false, props)
+                        event_button(link.id, words::inspector::at(link.at), link.explanation.sentence.clone(), props)
                     }) }</ol>
                 </details>
-            }
-            if props.shows_lines && props.lines.is_empty() && !props.view.nodes.is_empty() {
-                <section class="lines"><h2>{ texts::LINES }</h2><p class="quiet">{ texts::QUIET }</p></section>
-            }
-            if props.shows_lines && !props.lines.is_empty() {
-                <section class="lines">
-                    <h2>{ texts::LINES }</h2>
-                    <ol>{ for props.lines.iter().map(|line| {
-                        event_button(line.id, words::inspector::at(line.at), words::inspector::line(&line.text, line.repeats), line.headline, props)
-                    }) }</ol>
-                </section>
             }
         </>
     }
@@ -109,10 +93,10 @@ fn why(props: &Props) -> Html {
     props.insight.why.iter().map(answer).collect()
 }
 
-fn event_button(id: RecordId, at: String, text: String, headline: bool, props: &Props) -> Html {
+fn event_button(id: RecordId, at: String, text: String, props: &Props) -> Html {
     let click = emits(&props.on, Action::Select(Some(Selection::Record(id))));
     let selected = props.selection == Some(Selection::Record(id));
-    let class = classes!("event", headline.then_some("headline"), selected.then_some("selected"));
+    let class = classes!("event", selected.then_some("selected"));
     html! { <li key={id.to_string()}><button {class} onclick={click}><time>{ at }</time><span>{ text }</span></button></li> }
 }
 

@@ -212,3 +212,12 @@ pub fn vote_against_lock(node: NodeId, view: Term, parent: Term, lock: Term) -> 
         lock.0, view.0, parent.0
     )
 }
+
+/// Replaces the client ID at the start of an event's description with the name that the picture shows.
+#[must_use]
+pub fn with_client_name(text: &str) -> String {
+    let (subject, rest) = text.split_at(text.find([' ', ':', '\'']).unwrap_or(0));
+    let id = subject.strip_prefix('c').and_then(|number| number.parse().ok());
+    let name = id.and_then(|id| view_model::client_name(ClientId(id)));
+    format!("{}{rest}", name.unwrap_or(subject))
+}

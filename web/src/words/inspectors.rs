@@ -264,13 +264,6 @@ pub mod inspector {
         format!("at {}", at(time))
     }
 
-    /// A line of the list of events, with the number of earlier equal ones and the time of the first.
-    #[must_use]
-    pub fn line(text: &str, repeats: Option<(u32, Time)>) -> String {
-        repeats
-            .map_or_else(|| text.into(), |(count, first)| format!("{text} ({} times since {})", count + 1, at(first)))
-    }
-
     /// Warns that a live node has not reported for a while.
     #[must_use]
     pub fn silent(node: NodeId, since: Time) -> String {
@@ -294,12 +287,8 @@ pub mod insight {
 
     /// The question about a selected event.
     pub const HAPPENED: &str = "What happened?";
-    /// Heading of the recent events.
-    pub const LINES: &str = "What just happened";
     /// The question about a change of leader.
     pub const LEADER_CHANGED: &str = "Why did the leader change?";
-    /// Shown if there are no notable recent events.
-    pub const QUIET: &str = "Only heartbeats.";
 
     /// The question about a node's role.
     #[must_use]

@@ -46,7 +46,8 @@ pub(super) fn draw(
     } else if let Some(violation) = main_violation(view) {
         let title = format!("Violated: {}", violation.property);
         if height > letters * 3.0 {
-            let detail = conflict.as_ref().map_or_else(|| violation.detail.clone(), |it| disagreement(view, it, details));
+            let detail =
+                conflict.as_ref().map_or_else(|| violation.detail.clone(), |it| disagreement(view, it, details));
             above.push(line(&title, font(BACKGROUND, letters * 1.35).bold(), letters * 1.7));
             above.push(line(&detail, font(BACKGROUND, letters), letters * 3.25));
         } else {

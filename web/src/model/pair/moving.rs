@@ -141,7 +141,7 @@ impl Model {
     /// run.
     pub(in crate::model) fn silent_in_both(&mut self, (told, next): (Micros, Micros)) -> (Micros, Micros) {
         let Some(other) = self.pair.as_mut().map(|pair| &mut pair.other.cursor) else { return (told, next) };
-        (other.lines.first().map_or(told, |line| told.max(line.at.0 as f64)), next.min(other.next_line()))
+        (told.max(other.latest.at.0 as f64), next.min(other.next_line()))
     }
 }
 
