@@ -72,7 +72,7 @@ impl App {
                 if has_alert { { part(self.on.clone(), bar::failed_check) } }
                 if is_menu { { part((), |()| bar::menu_button()) } }
                 <div id={bar::TOOLBOX} popover={is_menu.then_some("auto")}>
-                    { self.extension_switches() }
+                    { part(self.switches(), extensions::extension_switches) }
                     { part(views, bar::views) }{ part(panels, bar::panels) }{ self.rules_button() }{ self.compare_button() }
                 </div>
             </>

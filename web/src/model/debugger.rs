@@ -192,6 +192,7 @@ mod tests {
     use quorumscope_core::record::Command;
 
     use super::*;
+    use crate::model::Action;
     use crate::model::tests::Page;
 
     #[test]

@@ -90,7 +90,7 @@ fn idle_client_lists_one_session_attempt() {
         let mut page =
             open(&format!("protocol = '{protocol}'\nnodes = 7\nprotocol-config.election_timeout = ['10s', '20s']"));
         page.run(Action::Sheet(Some(super::selection::Sheet::Events)));
-        let list = page.model.debugger.list.as_ref().expect("the list is open");
+        let list = &page.model.debugger.list.as_ref().expect("the list is open").view;
         assert_eq!(list.rows.iter().filter(|row| row.text.contains("c1")).count(), 1, "{:?}", list.rows);
     }
 }
