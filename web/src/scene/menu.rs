@@ -174,7 +174,7 @@ mod tests {
         ) {
             let (one, other): (Vec<_>, Vec<_>) = (1..=nodes).map(NodeId).partition(|node| node.0 <= first_side);
             let groups = [one, other].into_iter().filter(|side| !side.is_empty()).collect();
-            let cast = Participants { groups, clients: vec![ClientId(1)], lines: 1, has_banner: false };
+            let cast = Participants { groups, clients: vec![ClientId(1)], lines: 1, banner: None };
             let space = Space { size: Size { width, height }, reserved: (0.0, 0.0), font_size: 12.0 };
             let layout = Layout::scrollable(space, &cast);
             let visible = Bounds::new(Point::new(0.0, scrolled * (layout.space.size.height - height)), width, height);
