@@ -77,6 +77,26 @@ function clickTimeline(seconds) {
   }
 }
 
+/** Runs in the page. Requests more of the run until the timeline includes `seconds`, for a limited number of polls. */
+async function extendTimeline(seconds) {
+  const MAX_POLLS = 200;
+  const POLL_MS = 10;
+  const end = () => window.rendered().then(() => Number(document.querySelector("[data-testid=timeline]").ariaValueMax));
+  // The timeline leaves out the idle end of a run.
+  if ((await end()) < seconds) document.querySelector("[data-testid=zoom-all]").click();
+  let requested;
+  for (let poll = 0; poll < MAX_POLLS; poll++) {
+    const known = await end();
+    if (known >= seconds) return;
+    if (known !== requested) {
+      // A step beyond the end requests more of the run.
+      for (const name of ["end", "step-forward"]) document.dispatchEvent(new CustomEvent("shell-command", { detail: { name, value: "" } }));
+      requested = known;
+    }
+    await new Promise((resolve) => setTimeout(resolve, POLL_MS));
+  }
+}
+
 export class Laboratory {
   constructor(page, url, hasTouch) {
     this.page = page;
@@ -346,14 +366,7 @@ export class Laboratory {
   async seek(seconds) {
     const TOLERANCE_SECONDS = 0.01;
     await expect(async () => {
-      // The timeline leaves out the idle end of a run. A synthetic click keeps the focus where it is.
-      if ((await this.state()).end < seconds) await this.page.getByTestId("zoom-all").dispatchEvent("click");
-      let { end } = await this.state();
-      while (end < seconds) {
-        // A step beyond the end requests more of the run.
-        await this.press("End", "ArrowRight");
-        ({ end } = await this.until((state) => state.end > end));
-      }
+      await this.page.evaluate(extendTimeline, seconds);
       await this.page.evaluate(clickTimeline, seconds);
       expect(Math.abs((await this.state()).seconds - seconds)).toBeLessThan(TOLERANCE_SECONDS);
     }).toPass(OFTEN);
@@ -394,7 +407,8 @@ export class Laboratory {
 
   /** Waits for a state that meets `condition`, and returns it. A failure prints the last state. */
   async until(condition) {
-    let state;
+    let state = await this.state();
+    if (condition(state)) return state;
     const check = async () => {
       state = await this.state();
       return condition(state) ? "met" : state;
@@ -433,6 +447,7 @@ export class Laboratory {
     await this.openTool("debugger");
     await this.events.locator(".filter > input").fill(text);
     await expect(this.events.getByRole("option").filter({ hasText: text }).first()).toBeVisible();
+    await this.events.locator(".filter > input").blur();
   }
 
   /** The first client operation with this text. */

@@ -36,7 +36,7 @@ test("a leader change is explained and stays listed", async ({ lab }) => {
 test("vote messages name their batch", async ({ lab, page }) => {
   await lab.openAt("pbft-two-liars", 1.02);
   await lab.showLanesByTime();
-  for (const batch of [/A$/, /B$/]) await expect(page.locator(".tag")).toContainText([batch]);
+  for (const batch of [/A$/, /B$/]) await expect(page.locator(".flight-name")).toContainText([batch]);
   await lab.checkScreen("tags");
 });
 

@@ -105,3 +105,20 @@ test("the still image stays until the worker has opened the run", async ({ lab, 
   await page.locator(LEADER).waitFor();
   await expect(page.locator("#still")).toHaveCount(0);
 });
+
+test("a look at the first screen does not replace the Laboratory's run", async ({ lab, page }) => {
+  await lab.open("#scenario=three");
+  await lab.crash("n2");
+  await page.evaluate(() => (location.hash = ""));
+  await page.locator(".home [data-node=n5]").waitFor();
+  await lab.followHeaderLink("#laboratory");
+  await lab.untilScenario("three");
+  await lab.expectStatus("n2", "crashed");
+});
+
+test("the first screen's URL drops a shared moment once the run moves on", async ({ lab, page }) => {
+  await lab.open("index.html");
+  expect(await lab.share()).toContain("#v1.");
+  await lab.click("crash-leader");
+  await expect(page).not.toHaveURL(/#v1/);
+});

@@ -16,7 +16,7 @@ onScreens([DESKTOP, reducedMotion(PHONE)], () => {
     const selected = page.locator(".flight.selected title");
     await expect(selected).toHaveText(/ to /);
     await expect(page.getByTestId("lanes-told")).toHaveText(await selected.textContent());
-    await expect(lab.reasons).not.toHaveCount(0);
+    await lab.inInspector(() => expect(lab.reasons).not.toHaveCount(0));
 
     await lab.seek(1.02);
     await expect(page.locator("[data-testid=stretch][data-of=n1][data-state=down]")).not.toHaveCount(0);
@@ -61,6 +61,7 @@ test("the lanes support keyboard navigation and links", async ({ lab, page }) =>
 test("the lanes follow the cursor during playback", async ({ lab, page }) => {
   await lab.openAt("pbft-silent-primary", 0.5);
   await lab.showLanesByTime();
+  await lab.speedUp();
   await lab.play();
   await lab.until(({ seconds }) => seconds > 0.6);
   await lab.pause();

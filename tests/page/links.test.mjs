@@ -1,6 +1,7 @@
 // Tests that a share link restores the view, and how the page handles an invalid link.
 
 import { expect, test } from "../browser/fixtures.mjs";
+import { untilLaidOut } from "../browser/layout.mjs";
 import { decodeLink } from "../browser/link.mjs";
 
 /** Commits a write and crashes the leader during playback. Pauses shortly afterwards, and returns the state. */
@@ -142,4 +143,20 @@ test("a link distinguishes simultaneous records", async ({ lab }) => {
   await lab.until(({ position }) => position === first.position);
   await lab.open(await lab.share());
   await expect.poll(() => lab.state()).toMatchObject({ time: first.time, position: first.position });
+});
+
+test("a link that is followed while the page starts is not overwritten", async ({ lab, page }) => {
+  await page.addInitScript(() => {
+    // The page has read its fragment when it first observes a size. The event is held back until after its next update.
+    const { observe } = ResizeObserver.prototype;
+    ResizeObserver.prototype.observe = function (...values) {
+      if (location.hash === "#challenges" && document.querySelector(".app.challenges")) history.replaceState(null, "", "#challenge=split-vote");
+      observe.apply(this, values);
+    };
+  });
+  await lab.visit("#challenges");
+  await page.getByTestId("solved-count").waitFor();
+  await untilLaidOut(page);
+  await page.evaluate(() => dispatchEvent(new Event("hashchange")));
+  await expect(page.getByTestId("challenge")).toHaveAttribute("data-challenge", "split-vote");
 });

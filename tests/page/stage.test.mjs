@@ -22,7 +22,8 @@ async function countPositions() {
   let frames = 0;
   while (frames < 120) {
     await new Promise(requestAnimationFrame);
-    const messages = document.querySelectorAll("[data-testid=message] .reach");
+    // A label also moves to make way for another one.
+    const messages = document.querySelectorAll("[data-testid=message]:not(:has(text)) .reach");
     if (messages.length > 0) frames++;
     for (const { parentNode: message } of messages) {
       if (!positions.has(message)) positions.set(message, new Set());

@@ -27,6 +27,8 @@ const WRITE_DELAY_MS: i32 = 700;
 #[derive(Default)]
 pub(super) struct Address {
     written: Option<UrlState>,
+    /// The fragment that the page last read or wrote.
+    known: String,
     /// The origin of the run that is being opened.
     opening: Option<OpenedFrom>,
     /// If an update is scheduled, the URL's fragment at that time.
@@ -35,9 +37,24 @@ pub(super) struct Address {
     left: Option<String>,
     /// The last fragment written for a challenge.
     challenge: String,
+    /// The last shared fragment. The first screen keeps it in the URL only until its run moves on.
+    shared: Option<String>,
 }
 
 impl Address {
+    fn read(&mut self) -> String {
+        self.known = js::fragment();
+        self.known.clone()
+    }
+
+    /// Sets the fragment, unless a followed link has changed it and its `hashchange` event has not arrived yet.
+    fn write(&mut self, fragment: &str, as_another: bool) {
+        if js::fragment() == self.known {
+            js::set_fragment(fragment, as_another);
+            self.read();
+        }
+    }
+
     /// Whether the URL is out of date in more than the cursor position. An edit counts once its run has reached the
     /// cursor.
     fn lacks_edit(&self, model: &Model) -> bool {
@@ -52,11 +69,11 @@ impl Address {
         }
     }
 
-    /// Returns the link to the previous run if `fragment` navigates back to the laboratory from a lesson or a
-    /// challenge.
-    fn way_back(&self, fragment: &str, model: &Model) -> Option<String> {
-        let is_away = model.learning.is_some() || model.challenges.screen.is_some();
-        self.left.clone().filter(|_| fragment == link::LABORATORY && is_away)
+    /// Returns the link to the previous run if `fragment` navigates back to the laboratory from a lesson, a
+    /// challenge or the first screen.
+    fn way_back(&self, fragment: &str, model: &Model, was_home: bool) -> Option<String> {
+        let is_away = was_home || model.learning.is_some() || model.challenges.screen.is_some();
+        if fragment == link::LABORATORY && is_away { self.left.clone() } else { None }
     }
 }
 
@@ -92,7 +109,7 @@ enum OpenedFrom {
 impl App {
     /// Opens the run or the lesson in the URL, or else the first screen.
     pub(super) fn open_from_url(&mut self, context: &Context<Self>) {
-        let fragment = js::fragment();
+        let fragment = self.address.read();
         if self.show_home(context, &fragment) {
             return;
         }
@@ -129,7 +146,7 @@ impl App {
         let Some(fragment) = link::make(&self.model, self.model.lecture) else { return };
         let opening = self.address.opening.take();
         if opening.is_some() || fragment != self.address.challenge {
-            js::set_fragment(&fragment, opening == Some(OpenedFrom::Page));
+            self.address.write(&fragment, opening == Some(OpenedFrom::Page));
             self.address.challenge = fragment;
         }
     }
@@ -138,29 +155,36 @@ impl App {
     pub(super) fn on_url_change(&mut self, context: &Context<Self>) {
         // Back can restore the fragment at which an update was scheduled. The update would then overwrite that entry.
         self.address.scheduled_at = None;
-        let mut fragment = js::fragment();
+        let mut fragment = self.address.read();
         let live = !self.model.offers.past || live::Attachment::from_fragment(&fragment).is_some();
         if live {
             // A live cluster needs another source, and the page chooses its source only when it loads.
             js::reload();
             return;
         }
-        if self.model.leave_home() {
-            if fragment == link::LABORATORY {
-                return self.continue_in_laboratory();
-            }
-            self.model.playing = false;
+        let was_home = self.model.leave_home();
+        // A run that the visitor has only watched must not replace one that they have worked on.
+        let keeps_earlier_run = was_home && self.model.scenario.steps().is_empty() && self.address.left.is_some();
+        if was_home && fragment == link::LABORATORY && !keeps_earlier_run {
+            return self.continue_in_laboratory();
         }
-        self.leave_for_lesson();
+        self.model.playing &= !was_home;
+        if !keeps_earlier_run {
+            self.leave_for_lesson();
+        }
         if challenge::is_addressed(&fragment) {
             return self.show_challenge(context, &fragment);
         }
-        if let Some(left) = self.address.way_back(&fragment, &self.model) {
-            js::set_fragment(&left, false);
+        if let Some(left) = self.address.way_back(&fragment, &self.model, was_home) {
+            self.address.write(&left, false);
             fragment = left;
         }
         self.model.notice = None;
         if self.show_home(context, &fragment) {
+            // The first screen has taken over the Laboratory's run, so there is no other one to return to.
+            if self.model.computing().is_none() {
+                self.address.left = None;
+            }
             return;
         }
         match link::open(&fragment).filter(|_| !learn::is_addressed(&fragment)) {
@@ -185,8 +209,9 @@ impl App {
     pub(super) fn share(&mut self, context: &Context<Self>, lecture: bool) {
         // The dialog offers no link for a run without a scenario.
         let Some(fragment) = link::make(&self.model, lecture) else { return };
-        js::set_fragment(&fragment, false);
+        self.address.write(&fragment, false);
         self.address.written = Some(UrlState::of(&self.model));
+        self.address.shared = Some(fragment);
         let link = context.link().clone();
         js::copy(js::address(), move |copied| {
             let text = if copied { notice::COPIED } else { notice::NOT_COPIED };
@@ -214,6 +239,13 @@ impl App {
     pub(super) fn sync_url(&mut self, context: &Context<Self>) {
         if self.model.challenges.screen.is_some() {
             return self.sync_challenge_url();
+        }
+        if self.model.playing
+            && let Some(shared) = self.address.shared.take()
+            && self.model.home.is_some()
+            && shared == js::fragment()
+        {
+            self.address.write("#", false);
         }
         if !self.is_addressed() {
             return;
@@ -253,7 +285,7 @@ impl App {
             self.address.written = state;
             // A trace without a scenario has no link, so the URL stays unchanged.
             if let Some(fragment) = link::make(&self.model, self.model.lecture) {
-                js::set_fragment(&fragment, as_another);
+                self.address.write(&fragment, as_another);
             }
         }
     }
@@ -307,12 +339,16 @@ mod tests {
         page.run(CRASH);
         let left = (page.model.scenario.clone(), Some(page.model.cursor.place()));
         address.leave(&page.model);
-        assert_eq!(address.way_back(link::LABORATORY, &page.model), None, "Back to the first scenario opens that");
+        assert_eq!(
+            address.way_back(link::LABORATORY, &page.model, false),
+            None,
+            "Back to the first scenario opens that"
+        );
         page.run(Action::Learn(LessonAction::Resume));
         address.leave(&page.model);
-        assert_eq!(address.way_back("#learn", &page.model), None);
-        assert_eq!(Address::default().way_back(link::LABORATORY, &page.model), None);
-        let link = address.way_back(link::LABORATORY, &page.model).expect("a run was left");
+        assert_eq!(address.way_back("#learn", &page.model, false), None);
+        assert_eq!(Address::default().way_back(link::LABORATORY, &page.model, false), None);
+        let link = address.way_back(link::LABORATORY, &page.model, false).expect("a run was left");
         let opened = link::open(&link).expect("a link").expect("it opens");
         assert_eq!(opened.scenario, left.0);
         assert_eq!(opened.cursor.map(|place| place.position), left.1.map(|place| place.position));

@@ -56,8 +56,14 @@ impl Model {
     pub(super) fn debug(&mut self, action: DebugAction) -> Vec<Effect> {
         let debugger = &mut self.debugger;
         match action {
-            DebugAction::Filter(filter) => (debugger.filter, debugger.list) = (filter, Some(EventList::default())),
-            DebugAction::Messages(on) => (debugger.has_messages, debugger.list) = (on, Some(EventList::default())),
+            DebugAction::Filter(filter) => {
+                debugger.filter = filter;
+                debugger.list = Some(EventList::default());
+            }
+            DebugAction::Messages(on) => {
+                debugger.has_messages = on;
+                debugger.list = Some(EventList::default());
+            }
             DebugAction::Scroll(first) => {
                 if let Some(list) = &mut debugger.list {
                     list.view.first = first;

@@ -7,7 +7,7 @@ use quorumscope_lab::scenario::{Scenario, completions};
 use super::Action;
 use super::debugger::DebugAction;
 use super::event_list::{ListView, RENDERED_ROWS};
-use super::selection::Views;
+use super::selection::{Sheet, Views};
 use super::tests::Page;
 use super::zoom::{Gesture, ZoomAction};
 use crate::scenarios;
@@ -23,6 +23,7 @@ fn built_in(id: &str) -> Page {
 }
 
 fn debug(page: &mut Page, action: DebugAction) -> ListView {
+    page.run(Action::Sheet(Some(Sheet::Events)));
     page.run(Action::Debug(action));
     page.model.debugger.list.as_ref().expect("the list is open").view.clone()
 }
@@ -89,7 +90,7 @@ fn idle_client_lists_one_session_attempt() {
     for protocol in ["raft", "paxos"] {
         let mut page =
             open(&format!("protocol = '{protocol}'\nnodes = 7\nprotocol-config.election_timeout = ['10s', '20s']"));
-        page.run(Action::Sheet(Some(super::selection::Sheet::Events)));
+        page.run(Action::Sheet(Some(Sheet::Events)));
         let list = &page.model.debugger.list.as_ref().expect("the list is open").view;
         assert_eq!(list.rows.iter().filter(|row| row.text.contains("c1")).count(), 1, "{:?}", list.rows);
     }

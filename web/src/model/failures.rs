@@ -112,7 +112,9 @@ fn rejection(record: &Record, view: &View) -> Option<Failure> {
 
 /// A Raft vote that `voter` denied, unless the candidate has since won, found a leader or started another election.
 fn rejected_vote(event: &raft::Event, voter: NodeId, view: &View) -> Option<Failure> {
-    let raft::Event::VoteDecided { term, candidate, own_last: (index, last_term), refusal: Some(reason), .. } = *event
+    let raft::Event::VoteDecided {
+        term, candidate, own_last: (index, last_term), refusal: Some(reason), pre_vote, ..
+    } = *event
     else {
         return None;
     };
@@ -124,7 +126,8 @@ fn rejected_vote(event: &raft::Event, voter: NodeId, view: &View) -> Option<Fail
     let last_entry = view.nodes.get(&voter)?.entry(index).filter(|entry| entry.term == last_term);
     let text = words::vote(reason, candidate, &words::entry(index, last_term, last_entry.map(|entry| &**entry)));
     let entry = (reason == VoteRejection::LogBehind && last_entry.is_some()).then_some(index);
-    Some(Failure { sender: Some(Endpoint::Node(candidate)), entry, ..failure(words::VOTED_NO, &text) })
+    let predicate = if pre_vote { words::WOULD_VOTE_NO } else { words::VOTED_NO };
+    Some(Failure { sender: Some(Endpoint::Node(candidate)), entry, ..failure(predicate, &text) })
 }
 
 /// A request at a node that does not lead. Outside a challenge this is routine, because clients retry.

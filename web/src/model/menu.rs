@@ -86,7 +86,7 @@ impl Model {
             Selection::Message(id, copy) => match self.cursor.view.messages.get(&(id, copy)) {
                 // A menu that follows a moving message could not be used.
                 Some(message) if self.playing && !message.held => return None,
-                Some(message) => self.message_items(id, message),
+                Some(message) => self.message_items(id, copy, message),
                 None => Vec::new(),
             },
             Selection::Entry(..) | Selection::Client(_) | Selection::Record(_) => return None,
@@ -192,7 +192,12 @@ impl Model {
         if offers.network && view.nodes.len() > 1 {
             items.push(item("menu-links", act::LINKS, Action::Menu(MenuPage::Links)));
             let mut sides = groups(view);
-            if !sides.contains(&vec![id]) {
+            // A partition replaces all cuts, so it would heal a cut link within a side.
+            let heals_link = sides.iter().any(|side| {
+                let others = || side.iter().copied().filter(|other| *other != id);
+                others().any(|from| others().any(|to| is_cut(view, from, to)))
+            });
+            if !sides.contains(&vec![id]) && !heals_link {
                 for side in &mut sides {
                     side.retain(|other| *other != id);
                 }
@@ -243,9 +248,14 @@ impl Model {
         vec![toggle(from, to), toggle(to, from)]
     }
 
-    fn message_items(&self, id: RecordId, message: &MessageView) -> Vec<MenuItem> {
+    fn message_items(&self, id: RecordId, copy: u32, message: &MessageView) -> Vec<MenuItem> {
         if !self.offers.messages {
             return Vec::new();
+        }
+        if let Some(first) = self.first_copy(id)
+            && first != copy
+        {
+            return vec![item("menu-first-copy", act::FIRST_COPY, Action::Select(Some(Selection::Message(id, first))))];
         }
         let mut items = vec![command("menu-drop", act::DROP, Command::Drop(id))];
         if !message.held {
@@ -260,6 +270,18 @@ impl Model {
         }
         items.push(command("menu-duplicate", act::DUPLICATE, Command::Duplicate(id)));
         items
+    }
+
+    /// The copy of a duplicated message to which the simulator applies a command: one that is due, or else one that is
+    /// held, or else the next to arrive.
+    fn first_copy(&self, id: RecordId) -> Option<u32> {
+        let now = super::cursor::instant(self.cursor.time).0;
+        let rank = |message: &MessageView| {
+            let arrives = message.arrives.map_or(u64::MAX, |at| at.0);
+            (if message.held { now } else { arrives }, message.held)
+        };
+        let copies = self.cursor.view.messages.iter().filter(|((other, _), _)| *other == id);
+        copies.min_by_key(|(_, message)| rank(message)).map(|((_, copy), _)| *copy)
     }
 
     fn challenge_menu(&self, game: &Game) -> Option<Menu> {

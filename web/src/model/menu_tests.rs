@@ -131,3 +131,33 @@ fn challenge_menu_has_only_permitted_moves() {
     press(&mut page, "menu-move");
     assert_eq!(page.model.challenges.game().expect("open").attempt.moves[0].nodes, [NODE, NodeId(3)]);
 }
+
+#[test]
+fn drop_removes_only_the_selected_copy() {
+    for is_held in [false, true] {
+        let (mut page, (id, _)) = open("raft");
+        if is_held {
+            page.run(Action::Act(Command::Hold(id)));
+        }
+        page.run(Action::Act(Command::Duplicate(id)));
+        let copies = |page: &Page| {
+            Vec::from_iter(page.model.cursor.view.messages.keys().filter(|key| key.0 == id).map(|key| key.1))
+        };
+        let later =
+            copies(&page).into_iter().find(|copy| Some(*copy) != page.model.first_copy(id)).expect("two copies");
+        page.run(Action::Select(Some(Selection::Message(id, later))));
+        assert_eq!(ids(&page), ["menu-first-copy"]);
+        press(&mut page, "menu-first-copy");
+        press(&mut page, "menu-drop");
+        assert_eq!(copies(&page), [later], "held: {is_held}");
+    }
+}
+
+#[test]
+fn isolate_is_not_offered_if_it_would_heal_a_link() {
+    let (mut page, _) = open("raft");
+    page.run(Action::Act(Command::Cut(Direction { from: Endpoint::Node(NODE), to: Endpoint::Node(NodeId(1)) })));
+    let is_offered = |node| page.model.node_items(node, MenuPage::More).iter().any(|item| item.id == "menu-isolate");
+    assert!(is_offered(NODE));
+    assert!(!is_offered(NodeId(4)));
+}

@@ -324,6 +324,8 @@ impl Model {
                 self.playing = !self.playing;
                 self.leg = None;
             }
+            // A step would cancel the first screen's seek to the start of its new run.
+            Action::StepForward | Action::StepBack if self.home.is_some() && self.opening.is_some() => {}
             Action::StepForward => return self.step_forward(),
             Action::StepBack => {
                 self.halt();

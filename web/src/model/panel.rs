@@ -6,15 +6,18 @@ use super::selection::{Selection, Sheet};
 use super::{Action, Model};
 
 impl Model {
-    /// Opens the inspector for a new selection. Closes the panel for a comparison or a counterexample, which need its
-    /// space.
+    /// Opens the inspector for a new selection. Closes the panel for a comparison, a counterexample or a lecture,
+    /// which need its space.
     pub(super) fn choose_panel(&mut self, action: &Action) {
         if let Action::Select(Some(selection)) = action
             && self.opens_inspector(*selection)
         {
             self.sheet = Some(Sheet::Inspector);
         }
-        if matches!(action, Action::Pair(PairAction::Open(_)) | Action::Break(SearchAction::Find)) {
+        if matches!(
+            action,
+            Action::Pair(PairAction::Open(_)) | Action::Break(SearchAction::Find) | Action::Lecture(true)
+        ) {
             self.sheet = None;
         }
         // The description names the file, and says why its run accepts no actions.

@@ -31,10 +31,6 @@ pub enum Icon {
     Lens,
     /// Two pictures side by side.
     Compare,
-    /// Two bars.
-    Pause,
-    /// A triangle.
-    Resume,
 }
 
 impl Icon {
@@ -60,8 +56,6 @@ impl Icon {
                 "M8 4.200C6.500 3 4.500 2.800 2.500 3v9.500c2-.2 4 0 5.500 1.200 1.500-1.200 3.500-1.400 5.500-1.200V3c-2-.2-4 0-5.500 1.200Zm0 0v9.400",
                 false,
             ),
-            Self::Pause => ("M5.500 3.500v9M10.500 3.500v9", false),
-            Self::Resume => ("M5 3v10l7.500-5Z", false),
             Self::Facts => ("M2.500 4h2M7 4h6.500M2.500 8h2M7 8h6.500M2.500 12h2M7 12h6.500", false),
             Self::Lens => ("M7 2.500a4.500 4.500 0 1 0 0 9 4.500 4.500 0 0 0 0-9ZM10.300 10.300l3.400 3.400", false),
         }

@@ -57,7 +57,12 @@ pub fn lesson(props: &Props) -> Html {
         }
         None => about(props),
     };
-    html! { <>{ about }<OwnRun on={props.on.clone()} />{ open_file(props) }</> }
+    // The field stays while a new seed is computed, so that it keeps the focus.
+    let seed = match &props.file {
+        Some(file) => recorded(file, props),
+        None => bar_part::seed_field(&props.scenario, &props.reseed, &props.on),
+    };
+    html! { <>{ seed }<div>{ about }</div><OwnRun on={props.on.clone()} />{ open_file(props) }</> }
 }
 
 /// Renders the file input for traces, which can also be dropped anywhere. `laboratory/start.js` sends other files to
@@ -83,14 +88,10 @@ fn recorded(file: &str, props: &Props) -> Html {
 
 /// The description of the shown run.
 fn about(props: &Props) -> Html {
-    let seed = match &props.file {
-        Some(file) => recorded(file, props),
-        None => bar_part::seed_field(&props.scenario, &props.reseed, &props.on),
-    };
     match scenarios::by_name(&props.name) {
         Some(built) => html! {
             <>
-                <h2>{ words::scenario(built.protocol()) }</h2><h3>{ built.title }</h3>{ seed }
+                <h2>{ words::scenario(built.protocol()) }</h2><h3>{ built.title }</h3>
                 // A scenario from an older link has no description, so use the built-in one.
                 <p>{ with_moments(&Some(props.scenario.about().to_owned()).filter(|about| !about.is_empty()).unwrap_or_else(|| Document::from(built.toml).about().to_owned()), &props.on) }</p>
                 { tries(built.tries, &props.on) }{ steps(&props.steps, &props.on) }
@@ -98,7 +99,7 @@ fn about(props: &Props) -> Html {
         },
         None => html! {
             <>
-                <h2>{ words::SCENARIO }</h2><h3>{ &props.name }</h3>{ seed }
+                <h2>{ words::SCENARIO }</h2><h3>{ &props.name }</h3>
                 <p>{ explained(props.scenario.about()) }</p>
                 if props.file.is_none() && props.scenario.about().is_empty() { <p>{ words::OWN }</p> }
                 { tries(&words::OWN_TRIES, &props.on) }{ steps(&props.steps, &props.on) }

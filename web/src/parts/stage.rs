@@ -11,7 +11,7 @@ use quorumscope_core::types::{LogIndex, NodeId};
 use quorumscope_figure::draw::cluster::{ClusterPicture, Details, Highlights};
 use quorumscope_figure::draw::traffic::TrafficFrame;
 use quorumscope_figure::draw::{message, node, wording};
-use quorumscope_figure::shape::colour::{BAD, MUTED, WARN};
+use quorumscope_figure::shape::colour::{BAD, FOREGROUND, MUTED};
 use quorumscope_figure::shape::{Bounds, Shape, extent, stroke};
 use quorumscope_lab::trace::view_model::{self, MessageKind};
 use quorumscope_lab::view::View;
@@ -319,7 +319,7 @@ fn legend_of(LegendProps { view, losing, ring }: &LegendProps, details: Details,
         signs.push((Shape::group(node::browser_tab()), crate::words::live::TAB));
     }
     if *ring && view.messages.values().any(|message| message.held) {
-        signs.push((Shape::circle(Point::default(), 11.0, stroke(WARN, 3.5).dashed(4.0, 7.0)), words::HELD));
+        signs.push((Shape::circle(Point::default(), 11.0, stroke(FOREGROUND, 3.5).dashed(4.0, 7.0)), words::HELD));
     }
     signs.extend((!view.convicted.is_empty()).then(|| (Shape::group(node::seal()), words::CONVICTED)));
     signs.extend(losing.then(|| (Shape::path(cross(Point::default(), 7.5), stroke(BAD, 4.0)), words::LOST)));

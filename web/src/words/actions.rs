@@ -159,6 +159,8 @@ pub mod act {
     pub const DELIVER: &str = "Deliver";
     /// Button that duplicates a message.
     pub const DUPLICATE: &str = "Duplicate";
+    /// Selects the copy of a duplicated message that actions apply to.
+    pub const FIRST_COPY: &str = "Select first copy";
     /// Button that undoes the last edit.
     pub const UNDO: &str = "Undo";
     /// Button that redoes the last undone edit.

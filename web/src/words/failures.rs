@@ -14,6 +14,8 @@ use quorumscope_lab::view::Failure;
 
 /// Predicate of voters that rejected a candidate.
 pub const VOTED_NO: &str = "voted no";
+/// Predicate of voters that rejected a pre-vote.
+pub const WOULD_VOTE_NO: &str = "would vote no";
 /// Predicate of replicas that rejected a batch or a block.
 pub const REJECTED_PROPOSAL: &str = "rejected a proposal";
 /// Predicate of replicas that rejected a new-view message.

@@ -1,6 +1,6 @@
 //! Text for the About panel.
 
-/// The panel at the left.
+/// The About panel.
 pub mod lesson {
     use quorumscope_lab::scenario::ProtocolName;
 

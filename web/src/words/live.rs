@@ -95,7 +95,7 @@ pub fn episode(episode: &Episode, protocol: ProtocolName) -> String {
 }
 
 /// Suggestion for a cluster that accepts requests from the page.
-pub const TRY_WRITE: &str = "Set a key, then read it back through another node.";
+pub const TRY_WRITE: &str = "Set a key in the Inspector, then read it back through another node.";
 /// Suggestion for a cluster whose links the page can cut.
 pub const TRY_PARTITION: &str = "Select a node to start a [[partition]], write again, and then heal it.";
 /// Suggestion for a cluster that the page only watches.

@@ -9,7 +9,7 @@ use crate::scene::geometry::Point;
 use crate::scene::layout::{Layout, NARROW};
 use crate::scene::occupancy::Occupancy;
 use crate::scene::stale_read::StaleRead;
-use crate::shape::colour::{ACCENT, BACKGROUND, BAD, FOREGROUND, GOOD, SOFT, WARN};
+use crate::shape::colour::{ACCENT, BACKGROUND, BAD, FOREGROUND, GOOD, SOFT};
 use crate::shape::{Bounds, Font, Selection, Shape, fill, font, tint};
 
 /// A head and shoulders. The shoulders end on the x axis and are 20 units wide.
@@ -89,7 +89,7 @@ fn bubble(status: &RequestStatus, client: Bounds, layout: &Layout, floor: &mut O
         Some(Glyph::Plus) if status.state != "ok" => ("", FOREGROUND),
         Some(Glyph::Plus) => ("✓ ", GOOD),
         Some(Glyph::Minus) => ("✕ ", BAD),
-        Some(Glyph::Question) => ("? ", WARN),
+        Some(Glyph::Question) => ("? ", FOREGROUND),
         None => ("", SOFT),
     };
     let waits = if status.glyph.is_none() { "…" } else { "" };

@@ -11,7 +11,7 @@ use crate::scene::geometry::Point;
 use crate::scene::glyph;
 use crate::scene::layout::{Layout, MIN_RADIUS, RIM};
 use crate::scene::ring::{NodeShape, VoteDot, status_name};
-use crate::shape::colour::{ACCENT, BACKGROUND, BAD, FAINT, FOREGROUND, MUTED, SOFT, SURFACE, TERMS, WARN};
+use crate::shape::colour::{ACCENT, BACKGROUND, BAD, FAINT, FOREGROUND, MUTED, SOFT, SURFACE, TERMS};
 use crate::shape::{Colour, Font, Layer, Motion, Paint, Selection, Shape, fill, font, stroke, tint};
 
 const CENTER: Point = Point::new(0.0, 0.0);
@@ -276,7 +276,7 @@ pub fn browser_tab() -> Vec<Shape> {
 /// Draws a threat level as ascending bars around the origin, of which `step` are filled.
 #[must_use]
 pub fn meter(step: u8) -> Vec<Shape> {
-    let colour = if step > view_model::STEPS / 2 { BAD } else { WARN };
+    let colour = if step > view_model::STEPS / 2 { BAD } else { FOREGROUND };
     let bar = |place: u8| {
         let (x, height) = (f64::from(place) * 5.0 - 9.0, 4.0 + 3.0 * f64::from(place));
         let paint = if place < step { fill(colour).stroke(colour, 1.0) } else { fill(BACKGROUND).stroke(FAINT, 1.0) };

@@ -13,7 +13,7 @@ use crate::scene::layout::Anchor;
 use crate::scene::motion::{self, Loss, Micros, Pace};
 use crate::scene::occupancy::Occupancy;
 use crate::scene::route::displace;
-use crate::shape::colour::{ACCENT, BAD, WARN};
+use crate::shape::colour::{ACCENT, BAD, FOREGROUND};
 use crate::shape::{Bounds, Colour, Layer, Motion, Paint, Selection, Shape, extent, fill, font, stroke};
 
 /// The most labels that are moved apart in one frame. More would find no space.
@@ -69,7 +69,7 @@ impl ClusterPicture {
                 }),
             );
             let rim = match (selected, message.held) {
-                (_, true) => Some(stroke(WARN, 2.0).dashed(2.0, 4.0)),
+                (_, true) => Some(stroke(FOREGROUND, 2.0).dashed(2.0, 4.0)),
                 (true, false) => Some(stroke(ACCENT, 1.5)),
                 (false, false) => None,
             };

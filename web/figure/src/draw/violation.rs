@@ -34,7 +34,8 @@ pub(super) fn draw(
         Shape::text(Point::new(banner.center().x, banner.from.y + y), font.fit(text, width - 16.0), font).label()
     };
     let heading = |text: &str| line(text, font(BACKGROUND, letters * 1.15).bold(), letters * 1.35);
-    let mut above = vec![Shape::rect(banner.from, (width, height), 7.0, fill(BAD))];
+    let tone = if stale.is_some_and(|stale| stale.is_allowed) { SOFT } else { BAD };
+    let mut above = vec![Shape::rect(banner.from, (width, height), 7.0, fill(tone))];
     if let Some(stale) = stale {
         above.push(heading(if stale.is_allowed {
             "Stale read: this read mode allows it"
@@ -56,7 +57,7 @@ pub(super) fn draw(
     }
 
     let frame = (width - 2.0, layout.space.size.height - layout.space.reserved.1 - banner.from.y - 4.0);
-    let mut below = vec![Shape::rect(banner.from.moved(1.0, 1.0), frame, 7.0, stroke(BAD, 2.0))];
+    let mut below = vec![Shape::rect(banner.from.moved(1.0, 1.0), frame, 7.0, stroke(tone, 2.0))];
     if let Some((one, other)) = conflict.and_then(|conflict| closest_pair(&conflict, layout)) {
         let radius = (layout.radius * 0.42).max(11.0);
         let sign = floor.near(one.towards(other, 0.5), (2.0 * radius, 2.0 * radius), layout.area);
@@ -93,9 +94,13 @@ fn intervals(stale: &StaleRead<'_>, panel: Bounds, letters: f64) -> Vec<Shape> {
         label(left.moved(length / 2.0, letters), "time", small),
     ];
     let name = |of: &Interval<'_>| view_model::client_name(of.client).map_or_else(|| of.client.to_string(), Into::into);
-    let written = view_model::request_status(write.operation).request;
+    let change = if write.operation.operation.starts_with("delete ") {
+        format!("deleted {key}")
+    } else {
+        format!("wrote {}", view_model::request_status(write.operation).request)
+    };
     for (interval, text, colour, edge, anchor) in [
-        (write, format!("{} wrote {written} ✓", name(write)), GOOD, left, Anchor::Start),
+        (write, format!("{} {change} ✓", name(write)), GOOD, left, Anchor::Start),
         (read, format!("then {} read {key}={value}", name(read)), BAD, right, Anchor::End),
     ] {
         let start = interval.operation.invoked_at.0 as f64;

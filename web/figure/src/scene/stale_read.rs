@@ -108,8 +108,11 @@ fn parse(operation: &OperationView) -> Option<(&str, &str, &str)> {
     let (verb, arguments) = operation.operation.split_once(' ')?;
     let (key, rest) = arguments.split_once(' ').unwrap_or((arguments, ""));
     // Anything else is the rest of a key that contains a space.
-    let is_whole_key =
-        rest.is_empty() || ["= ", "(", "if ", "unless ", "for "].iter().any(|start| rest.starts_with(start));
+    let is_whole_key = match verb {
+        "get" | "read" => ["", "(lease)", "(stale)", "(read index)"].contains(&rest),
+        "set" => rest.starts_with("= "),
+        _ => rest.is_empty() || ["if ", "unless ", "for "].iter().any(|start| rest.starts_with(start)),
+    };
     is_whole_key.then_some((verb, key, rest))
 }
 
@@ -169,12 +172,14 @@ mod tests {
             ("set x = 2", 2, 6, "nothing"),
             ("set x = 2", 4, 0, ""),
             ("set y = 2", 4, 6, "nothing"),
+            ("set x (old) = 2", 4, 6, "nothing"),
             ("set x y = 2", 4, 6, "nothing"),
             ("set x = 2 if absent", 4, 6, "refused: it exists"),
             ("renew x for 5 ms", 4, 6, "revision 4"),
         ] {
             assert!(!is_stale(&[old, write, read]), "{write:?}");
         }
+        assert!(!is_stale(&[old, ("get x for Bob", 7, 9, "nothing")]));
         assert!(!is_stale(&[old, new, ("set x = 1", 2, 0, ""), read]));
         assert!(!is_stale(&[old, ("delete x", 8, 0, ""), absent]));
         assert!(!is_stale(&[("set x = 1 for 1 ms", 1, 3, "nothing"), absent]));

@@ -257,7 +257,7 @@ mod tests {
         };
         let controlled = Capabilities { past: false, ..Capabilities::SIMULATION };
         for protocol in ["raft", "paxos", "pbft", "hotstuff", "hybrid"] {
-            assert_eq!(text(protocol, controlled).contains("elect"), protocol == "raft");
+            assert_eq!(text(protocol, controlled).contains(" elect"), protocol == "raft");
             for action in ["Crash", "Set a key", "partition"] {
                 assert!(text(protocol, controlled).contains(action), "{protocol}: {action}");
                 assert!(!text(protocol, Capabilities::LIVE).contains(action), "{protocol}: {action}");
