@@ -205,3 +205,16 @@ test("the lessons lead to the challenges", async ({ lab, page }) => {
   await page.getByTestId("challenge-figure-8").click();
   await waitFor(page, '[data-challenge="figure-8"]');
 });
+
+test("a low phone shows the stale value, the result's heading and a lagging log", async ({ lab, page }) => {
+  await page.setViewportSize({ width: 390, height: 664 });
+  await lab.open("#challenge=stale-read");
+  await pictureShown(page);
+  expect(await play(page, PLAYERS.mouse(page), CHALLENGES.find(({ id }) => id === "stale-read").solution)).toBe("solved");
+  await expect(lab.node("n1")).toContainText("x = old");
+  await expect(page.locator(".result > :first-child")).toBeInViewport({ ratio: 0.9 });
+  await page.reload();
+  await expect(page.locator(".result > :first-child")).toBeInViewport({ ratio: 0.9 });
+  await open(page, "figure-8");
+  await expect(lab.node("n4")).toContainText("lags 2");
+});

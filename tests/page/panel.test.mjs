@@ -1,7 +1,7 @@
 // Tests that the page opens with little besides the cluster, and that its tools share one side panel.
 
 import { DESKTOP, PHONE, axe, expect, onScreens, test } from "../browser/fixtures.mjs";
-import { expectClusterVisible, readDensity, untilLaidOut } from "../browser/layout.mjs";
+import { expectClusterVisible, readDensity, resize, untilLaidOut } from "../browser/layout.mjs";
 
 const MAX_WORDS = 200;
 const MAX_CONTROLS = 35;
@@ -85,4 +85,20 @@ test("the panel gives way to a comparison on a projector", async ({ lab, page })
   await expect(page.locator(".side .node .term")).toHaveCount(10);
   await expect(page.locator(".side-panel, .side .ring.scrolls")).toHaveCount(0);
   await lab.checkScreen("comparison");
+});
+
+test("a comparison shows all nodes at any window size", async ({ lab, page }) => {
+  await lab.openAt("cut-off-leader", 1.2);
+  await lab.openTool("compare");
+  await lab.click("compare-pbft");
+  await expect(page.locator(".side .node")).toHaveCount(10);
+  await lab.untilComputed();
+  for (const [width, height] of [[1024, 768], [1366, 768], [390, 664], [1280, 720]]) {
+    await resize(page, width, height);
+    await expect(page.locator(".side .ring.scrolls"), `${width}x${height}`).toHaveCount(0);
+    await expect(page.locator(".side .log-tail").first()).toBeVisible();
+  }
+  await lab.press("l");
+  await untilLaidOut(page);
+  for (const body of await page.locator(".side .node .body").all()) await expect(body).toBeInViewport({ ratio: 0.9 });
 });

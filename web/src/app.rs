@@ -156,7 +156,7 @@ impl Component for App {
             ring: NodeRef::default(),
             strip: NodeRef::default(),
             stage: NodeRef::default(),
-            window: Size { width: 1440.0, height: 900.0 },
+            window: window_size(),
             ring_size: Size::default(),
             strip_width: 800.0,
             stage_width: 860.0,
@@ -293,6 +293,8 @@ impl Component for App {
         }
         if let Some(wanted) = self.pending_focus.take() {
             js::focus(wanted);
+            // A browser centres a focused element, which hides the heading of a tall result.
+            js::scroll_into_view(".result:focus > :first-child");
         }
         if core::mem::take(&mut self.reveal_answer) {
             js::scroll_into_view(".verdict");
@@ -309,6 +311,12 @@ impl Component for App {
             self.ring_watch = ring.zip(watch(&self.ring, move |size| link.send_message(Message::RingSize(size))));
         }
     }
+}
+
+/// The size of the window. The first render needs it, because it may already scroll to a result.
+fn window_size() -> Size {
+    let size = |body: Element| Size { width: f64::from(body.client_width()), height: f64::from(body.client_height()) };
+    js::body().map(size).unwrap_or_default()
 }
 
 fn watch(node: &NodeRef, callback: impl Fn(Size) + 'static) -> Option<SizeWatch> {

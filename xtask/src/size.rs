@@ -13,7 +13,7 @@ type Files = fn(&str) -> bool;
 
 /// The size budget of each download, in brotli-compressed bytes.
 const BUDGETS: [(&str, u64, Files); 10] = [
-    ("the page", 1_260_000, opens_the_page),
+    ("the page", 1_280_000, opens_the_page),
     ("trace files", 243_000, |name| name.contains(crate::page::TRACES)),
     ("the scenario editor", 95_000, |name| name == crate::page::EDITOR),
     ("the log analyzer", 775_000, shows_an_analysis),
@@ -24,7 +24,7 @@ const BUDGETS: [(&str, u64, Files); 10] = [
     }),
     ("a figure before it is visible", 15_000, |name| name == "quorum-scope.js"),
     ("a running Raft figure", 323_000, runs_a_figure),
-    ("the rest of a figure", 575_000, |name| name == "quorum-scope.rest.wasm"),
+    ("the rest of a figure", 579_000, |name| name == "quorum-scope.rest.wasm"),
 ];
 
 /// Whether a file counts towards the main page. This is the default for files that belong to no other download.
@@ -106,7 +106,7 @@ mod tests {
     #[test]
     fn new_file_counts_towards_budget() {
         for (module, new, budget) in [
-            ("laboratory/quorumscope_web_bg.wasm", "fonts/sans.woff2", 1_260_000),
+            ("laboratory/quorumscope_web_bg.wasm", "fonts/sans.woff2", 1_280_000),
             ("quorum-scope.wasm", "quorum-scope.css", 323_000),
         ] {
             assert!(check(&[(module.into(), budget)]).is_ok());

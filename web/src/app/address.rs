@@ -164,7 +164,7 @@ impl App {
         }
         let was_home = self.model.leave_home();
         // A run that the visitor has only watched must not replace one that they have worked on.
-        let keeps_earlier_run = was_home && self.model.scenario.steps().is_empty() && self.address.left.is_some();
+        let keeps_earlier_run = was_home && !self.model.has_visitor_faults() && self.address.left.is_some();
         if was_home && fragment == link::LABORATORY && !keeps_earlier_run {
             return self.continue_in_laboratory();
         }

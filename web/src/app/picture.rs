@@ -32,7 +32,7 @@ impl App {
         if self.model.is_projector() {
             // The writes are next to the nodes and in a list below them.
             let plain = Details { legend: false, disks: false, clients: false, ..Details::default() };
-            return Details { entries: true, client_names: false, ..plain };
+            return Details { entries: true, ..plain };
         }
         let Some(show) = self.model.display() else {
             // A small picture needs all its space for the nodes.
@@ -44,9 +44,9 @@ impl App {
                 legend: roomy && !self.model.shows_counterexample(),
                 client_ids: self.model.sheet.is_some(),
                 disks: roomy,
+                clients: !(self.model.lecture && self.model.pair.is_some()),
                 // Without the table, the logs are next to their nodes, as on the first screen.
-                entries: fits_logs && self.model.pair.is_none() && self.model.shown_views() == Views::Ring,
-                client_names: self.model.offers.past && self.model.file.is_none(),
+                entries: fits_logs && self.model.shown_views() == Views::Ring,
                 ..Details::default()
             };
         };

@@ -396,6 +396,9 @@ impl Model {
             return Some(crate::words::failures::sentences(&view.failures));
         }
         // The picture's banner already reports a violation.
+        if !view.violations.is_empty() && self.challenges.game()?.attempt.turns.last()?.status == Status::Solved {
+            return None;
+        }
         let is_violation = |at: Time| view.violations.iter().any(|violation| violation.at == at);
         let events = || {
             let of_turn = super::insight::events_before(timeline, *position).take_while(|line| line.at > start);

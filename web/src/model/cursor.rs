@@ -342,7 +342,7 @@ impl Cursor {
         self.recent = Shared::new(self.recent_where(linger, &|_| true));
         self.latest = insight::latest_events(&self.timeline, position);
         if let Some(headline) = &mut self.latest.headline {
-            *headline = self.view.tabs.with_names(headline, str::to_owned);
+            *headline = crate::words::captions::with_client_name(&self.view.tabs.with_names(headline, str::to_owned));
         }
         self.shown += 1;
     }

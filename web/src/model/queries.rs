@@ -55,7 +55,11 @@ impl Model {
     pub fn sentence(&self) -> Option<String> {
         let line = self.cursor.latest.headline.as_ref();
         let told = if self.playing { Some(&self.narration) } else { line };
-        told.filter(|told| self.lecture && !told.is_empty()).cloned()
+        // The hint describes a violation in the terms of the picture.
+        if !self.lecture || !self.cursor.view.violations.is_empty() {
+            return None;
+        }
+        told.filter(|told| !told.is_empty()).cloned()
     }
 
     /// The capabilities that apply to the current view.

@@ -23,7 +23,7 @@ use crate::words::act;
 pub const BUTTONS: &str = ".action-menu button";
 
 /// The possible sizes of the attack form, which scrolls.
-const FORM_SIZES: [Size; 2] = [Size { width: 340.0, height: 300.0 }, Size { width: 240.0, height: 440.0 }];
+const FORM_SIZES: [Size; 2] = [Size { width: 340.0, height: 300.0 }, Size { width: 320.0, height: 440.0 }];
 
 /// The props of the menu.
 #[derive(PartialEq)]

@@ -12,6 +12,7 @@ use super::icons::{Icon, glyph};
 use crate::model::Action;
 use crate::model::pair::{CompareWith, Difference, PairAction, ScenarioChange, ScenarioDiff, Side};
 use crate::shared::Shared;
+use crate::words::captions::with_client_name;
 use crate::words::marks::clock;
 use crate::words::{notice, pair as words, rules};
 
@@ -115,7 +116,7 @@ pub fn divergence(props: &DivergenceProps) -> Html {
         Err(none) => return html! { <p class="parting none" data-testid="no-difference">{ none }</p> },
     };
     let said = |side: Side| {
-        html! { <p data-testid="difference">{ badge(side) }<span>{ &difference.sentences[side.index()] }</span></p> }
+        html! { <p data-testid="difference">{ badge(side) }<span>{ with_client_name(&difference.sentences[side.index()]) }</span></p> }
     };
     html! {
         <div class="parting">

@@ -21,6 +21,8 @@ const SNUG: f64 = 1180.0;
 const NARROW: f64 = 900.0;
 /// Up to this width, the page uses the phone layout, with bottom sheets.
 const PHONE: f64 = 560.0;
+/// From this height, a comparison has tables below its pictures.
+const TALL: f64 = 1_000.0;
 /// Up to this height, the bars are more compact.
 const LOW: f64 = 760.0;
 /// Up to this height, only one view fits on the stage.
@@ -71,7 +73,7 @@ impl Viewport {
     /// Whether the logs fit below the pictures of two runs.
     #[must_use]
     pub fn has_two_in_pair(self) -> bool {
-        self.size.height > LOW && !self.is_phone()
+        self.size.height >= TALL && !self.is_phone()
     }
 
     fn is_roomy(self) -> bool {

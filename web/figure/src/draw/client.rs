@@ -21,7 +21,7 @@ const TEXT_WIDTH: (f64, f64) = (5.6, 12.0);
 /// The name below a client, with its baseline.
 fn name(id: ClientId, at: Point, layout: &Layout, details: Details) -> (Point, String, Font) {
     let has_both = details.client_ids && layout.space.size.width >= NARROW;
-    let text = match view_model::client_name(id).filter(|_| details.client_names) {
+    let text = match view_model::client_name(id) {
         Some(name) if has_both => format!("{name} ({id})"),
         Some(name) => name.into(),
         None => id.to_string(),

@@ -33,8 +33,6 @@ pub struct Details {
     pub entries: bool,
     /// The nodes that back a value or a leader, as sets with their overlap.
     pub quorums: bool,
-    /// Names such as Ann and Bob for the clients. The clients of a live cluster keep their ids.
-    pub client_names: bool,
     /// A client's ID after its name, for reading the picture beside events or a scenario, which use IDs.
     pub client_ids: bool,
     /// Stale reads. A live cluster can have writers that the view lacks, so its reads cannot be judged.
@@ -62,7 +60,6 @@ impl Default for Details {
             commits: true,
             entries: false,
             quorums: false,
-            client_names: true,
             client_ids: false,
             stale_reads: true,
             legend: true,

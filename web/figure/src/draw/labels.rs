@@ -11,7 +11,7 @@ use super::cluster::Details;
 use super::log_tail::LogTailRows;
 use super::node;
 use crate::scene::geometry::Point;
-use crate::scene::layout::{Anchor, Layout, PartitionSide, RIM};
+use crate::scene::layout::{Anchor, Layout, NARROW, PartitionSide, RIM, Space};
 use crate::scene::occupancy::{Occupancy, PlacementRequest};
 use crate::scene::ring::NodeShape;
 use crate::scene::sides::QuorumCheck;
@@ -51,7 +51,7 @@ pub(super) fn of_node(
     (details, notes, logs): (Details, bool, Option<&LogTailRows>),
     floor: &mut Occupancy,
 ) -> NodeLabel {
-    let mut lines = lines(view, shape, layout.space.font_size, details);
+    let mut lines = lines(view, shape, layout.space, details);
     lines.retain(|line| line.class != "role" || !node::has_role_inside(shape, layout, details));
     let named = |name: &str| LabelLine {
         text: name.into(),
@@ -119,7 +119,9 @@ pub(super) fn of_node(
     NodeLabel { shapes, bounds: Some(bounds), is_complete }
 }
 
-fn lines(view: &View, shape: &NodeShape, letters: f64, details: Details) -> Vec<LabelLine> {
+fn lines(view: &View, shape: &NodeShape, space: Space, details: Details) -> Vec<LabelLine> {
+    let letters = space.font_size;
+    let value_scale = if space.size.width < NARROW { 1.1 } else { 1.5 };
     let mut lines = Vec::new();
     let mut add = |text, font, class| lines.push(LabelLine { text, font, class });
     let down = shape.role_display.ring == RingStyle::Crossed;
@@ -141,7 +143,7 @@ fn lines(view: &View, shape: &NodeShape, letters: f64, details: Details) -> Vec<
     }
     let state = details.values.then(|| state_of(view, shape.id, |_| None)).flatten();
     for (name, value) in state.iter().flat_map(|(_, rows)| rows).take(VALUES) {
-        let font = font(FOREGROUND, letters * 1.5).bold();
+        let font = font(FOREGROUND, letters * value_scale).bold();
         add(font.fit(&format!("{name} = {value}"), letters * 11.0), font, "role value");
     }
     lines

@@ -12,8 +12,8 @@ use super::cluster::Details;
 use super::{failure, wording};
 use crate::scene::geometry::Point;
 use crate::scene::ring::find_conflict;
-use crate::shape::colour::{CONFLICT, LINE};
-use crate::shape::{Colour, Shape, stroke};
+use crate::shape::colour::{CONFLICT, LINE, SOFT};
+use crate::shape::{Colour, Shape, font, stroke};
 
 /// The maximum number of cells in a row.
 const CELLS: usize = 3;
@@ -36,6 +36,8 @@ pub(super) struct LogTailRows {
     fork: Option<(usize, [ShownValue; 2])>,
     /// The nodes whose last entry is the reason for a failure.
     highlighted: Vec<NodeId>,
+    /// The nodes whose last entry is older than its column, with the number of entries by which they lag.
+    lagging: Vec<(NodeId, u64)>,
 }
 
 impl LogTailRows {
@@ -63,8 +65,23 @@ impl LogTailRows {
                 highlighted.push(*id);
             }
         }
+        let lengths = || view.nodes.iter().map(|(id, node)| (*id, node.last_index().0));
+        let longest = lengths().fold(0, |longest, (_, length)| length.max(longest));
+        let mut lagging = Vec::new();
+        for (id, length) in lengths() {
+            if length > 0 && longest - length >= columns.len() as u64 {
+                lagging.push((id, longest - length));
+            }
+        }
         let row = |((id, slots), node)| (id, slots, view.snapshots.of_node(node).cloned());
-        Self { rows: tails.into_iter().zip(view.nodes.values()).map(row).collect(), columns, era, fork, highlighted }
+        Self {
+            rows: tails.into_iter().zip(view.nodes.values()).map(row).collect(),
+            columns,
+            era,
+            fork,
+            highlighted,
+            lagging,
+        }
     }
 
     /// The width and height of a row, if node labels have the font size `letters`.
@@ -95,6 +112,14 @@ impl LogTailRows {
                 LogSlot::Accepted(value) => style.entry(value, Stage::Uncommitted, block),
                 LogSlot::Committed(value) => style.entry_in(self.colour(column, value), value, Stage::Committed, block),
             });
+            if let Some((_, lag)) = self.lagging.iter().find(|(id, _)| *id == node)
+                && matches!(run[0], LogSlot::Empty)
+                && widths.len() == 0
+            {
+                let text = if *lag < 100 { format!("lags {lag}") } else { "lags".into() };
+                let centre = corner.moved(block.1.0 / 2.0, block.1.1 / 2.0 + style.letters * 0.33);
+                cells.push(Shape::text(centre, text, font(SOFT, style.letters * 0.9)));
+            }
             if run[0].value().is_some() {
                 last_entry = Some(block);
             }

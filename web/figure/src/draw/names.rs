@@ -25,8 +25,10 @@ pub fn names(view: &View, frame: &LanesLayout, selected: Option<NodeId>) -> Vec<
             Endpoint::Node(id) => node(view, (id, view.nodes.get(&id)?), frame, at, selected == Some(id)),
             Endpoint::Client(id) => {
                 let font = font(SOFT, frame.pitch().min(12.0)).bold().anchor(Anchor::End);
-                let back = back(frame, at, Paint::default()).button(Selection::Client(id), id.to_string(), false);
-                Shape::group(vec![back, label(at, id.to_string(), font).class("name").aria_hidden()])
+                let fitting = view_model::client_name(id).filter(|name| font.width(name) <= frame.gutter - 9.0);
+                let name = fitting.map_or_else(|| id.to_string(), String::from);
+                let back = back(frame, at, Paint::default()).button(Selection::Client(id), name.clone(), false);
+                Shape::group(vec![back, label(at, name, font).class("name").aria_hidden()])
                     .selects(Selection::Client(id))
             }
         };

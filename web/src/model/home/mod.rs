@@ -115,6 +115,11 @@ impl Model {
         self.home.take().is_some()
     }
 
+    /// Whether the first screen's run has more steps than it began with.
+    pub fn has_visitor_faults(&self) -> bool {
+        self.scenario.parsed().is_some_and(|run| run.steps.len() > scenario_of(run.protocol).steps().len())
+    }
+
     /// Whether the open run is one of [`PROTOCOLS`] with only such faults as the narration can describe.
     fn has_home_run(&self) -> bool {
         let Some(scenario) = self.scenario.parsed() else { return false };

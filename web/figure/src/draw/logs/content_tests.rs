@@ -113,7 +113,7 @@ fn tails_keep_committed_entries_during_retries() {
     let view = timeline.view_at(u64::MAX);
     let rows = LogTailRows::new(view, Details::default());
     let tail = |node| texts(&[rows.draw(NodeId(node), Point::default(), 12.0)]).join(" ");
-    assert_eq!([1, 2].map(tail), ["t1 y=2 t1 x=3 t1 retries", "t1 y=2"]);
+    assert_eq!([1, 2].map(tail), ["t1 y=2 t1 x=3 t1 retries", "t1 y=2 lags 16"]);
     let table = texts(&draw(view, STAGE, None, None));
     assert_eq!(table.iter().filter(|text| *text == "x=3").count(), 1, "{table:?}");
     assert!(table.contains(&"retry".into()));
