@@ -53,7 +53,9 @@ for (const [protocol, count] of Object.entries({ raft: 3, pbft: 4 })) {
     const first = await leaderOtherThan(page);
     await write(page, first.node, "one");
     await untilInLogs(page, "one", count);
-    assert.equal(/elect/.test(await textOf(page, ".tries")), protocol === "raft");
+    await press(page, "open-about");
+    await page.waitForSelector(".tries");
+    assert.equal(/ elect/.test(await textOf(page, ".tries")), protocol === "raft");
 
     const old = await leaderOtherThan(page);
     await select(page, old.node);

@@ -38,8 +38,11 @@ impl App {
             // A small picture needs all its space for the nodes.
             let roomy = self.model.has_two || self.model.pair.is_none() && self.model.shown_views() != Views::Both;
             let is_cramped = self.model.lecture || self.viewport().is_narrow() && self.model.sheet.is_some();
-            let fits_logs =
-                self.model.shows_counterexample() || (self.stage_height >= MIN_HEIGHT_FOR_LOGS && !is_cramped);
+            // Logs would take the place of the promises and accepted values of single-decree Paxos.
+            let view = &self.model.cursor.view;
+            let has_notes = view.nodes.values().any(|node| !view.notes(node).is_empty());
+            let fits_logs = self.model.shows_counterexample()
+                || (self.stage_height >= MIN_HEIGHT_FOR_LOGS && !is_cramped && !has_notes);
             return Details {
                 legend: roomy && !self.model.shows_counterexample(),
                 client_ids: self.model.sheet.is_some(),

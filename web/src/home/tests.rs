@@ -139,7 +139,10 @@ fn moving_labels_are_rarely_covered() {
             if is_cut {
                 page.inject(Fault::TogglePartition);
             }
-            let mut counts = PICTURES.map(|size| LabelCoverage::new(space(size), details(Pace::Smooth)));
+            let [wide, laptop, phone] = PICTURES;
+            let low_phone = Size { height: 340.0, ..phone };
+            let mut counts =
+                [wide, laptop, phone, low_phone].map(|size| LabelCoverage::new(space(size), details(Pace::Smooth)));
             for _ in 0..200 {
                 page.run(Action::Frame(100.0));
                 for count in &mut counts {

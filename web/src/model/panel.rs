@@ -59,10 +59,10 @@ impl Model {
         self.pin().is_some() && self.pair.is_none() && self.display().is_none()
     }
 
-    /// Whether a check or an expectation has failed by the time of the cursor.
+    /// Whether a check or an expectation has failed by the time of the cursor. A live cluster has no checks.
     #[must_use]
     pub fn has_failed_check(&self) -> bool {
         let has_failed = !self.cursor.view.violations.is_empty() || self.verdicts().contains(&Some(false));
-        has_failed && self.computing().is_none()
+        has_failed && self.offers.past && self.computing().is_none()
     }
 }

@@ -187,7 +187,7 @@ pub mod hints {
         let p = device.keys(" (P)");
         let k = device.keys(" (K)");
         format!(
-            "{node} leads. Send a request{p} and follow it into the [[logs|log]], or select {node} and crash it{k}."
+            "{node} leads. Send a request from the Inspector{p} and follow it into the [[logs|log]], or select {node} and crash it{k}."
         )
     }
 
@@ -292,7 +292,7 @@ pub mod hints {
             return format!("{property} is violated. {}", literal(&differ));
         }
         if now {
-            return format!("A property was just violated: {property}. Select the latest event to see why.");
+            return format!("A property was just violated: {property}. Open Events to see why.");
         }
         format!("A property is violated: {property}. Jump back to the red triangle{back} to see why.")
     }

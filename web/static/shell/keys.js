@@ -40,7 +40,7 @@ export const KEYS = [
   [{ H: "heal" }, LABORATORY, "heal all links"],
   [{ P: "propose" }, LABORATORY, "send a client request"],
   [{ F: "rules" }, ["laboratory"], "disable rules and search for a failing run"],
-  [{ V: "views" }, LABORATORY, "switch views: both, ring, lanes, log, votes or blocks"],
+  [{ V: "views" }, LABORATORY, "switch views: ring and table, ring, lanes, log, votes or blocks"],
   [{ R: "phases" }, LABORATORY, "show the lanes by phase or by time"],
   [{ "↑": null, "↓": null }, LABORATORY, "previous or next message, log entry or underlined term"],
   [{ Tab: null, Enter: null }, ["map"], "focus and select a zone, node or agent; the arrow keys move between nodes"],

@@ -57,6 +57,7 @@ impl ClusterPicture {
         let size = self.layout.space.size;
         let picture =
             Bounds { from: Point::new(0.0, self.layout.area.from.y), to: Point::new(size.width, size.height) };
+        let mut displaced = 0;
         for card in &self.cards {
             let Some(message) = view.messages.get(&card.key) else { continue };
             let (id, copy) = card.key;
@@ -78,18 +79,30 @@ impl ClusterPicture {
                 |paint| Shape::rect(Point::new(-width / 2.0, -height / 2.0), (width, height), height / 2.0, paint);
             let mut parts = vec![outline(Paint::default()).class("reach")];
             parts.extend(rim.map(outline));
-            parts.extend_from_slice(&card.shapes);
+            let mut at = motion::position(message, &card.lane, now.time, now.pace);
+            let mut is_crowded_out = false;
+            if let Some(label) = card.label
+                && displaced < MAX_DISPLACED
+            {
+                displaced += 1;
+                let wanted = label.moved(at.x, at.y);
+                let free = displace(wanted, &taken, picture);
+                // A label without space becomes a dot, unless it is the only one or the user has chosen its message.
+                is_crowded_out = free.is_none() && !cards.is_empty() && !selected && !message.held;
+                if !is_crowded_out {
+                    let placed = free.unwrap_or(wanted);
+                    taken.boxes.push(placed);
+                    at = placed.from.moved(-label.from.x, -label.from.y);
+                }
+            }
+            if is_crowded_out {
+                parts.push(Shape::circle(Point::default(), self.layout.space.font_size / 2.0, fill(card.colour)));
+            } else {
+                parts.extend_from_slice(&card.shapes);
+            }
             let shape = Shape::group(parts).class("message").class_if(selected, "selected");
             let shape = shape.class_if(message.held, "held").test("message").key(key).selects(selection);
-            let mut at = motion::position(message, &card.lane, now.time, now.pace);
-            if let Some(label) = card.label
-                && cards.len() < MAX_DISPLACED
-            {
-                let placed = displace(label.moved(at.x, at.y), &taken, picture);
-                taken.boxes.push(placed);
-                at = placed.from.moved(-label.from.x, -label.from.y);
-            }
-            let layer = if card.label.is_some() { &mut cards } else { &mut symbols };
+            let layer = if card.label.is_some() && !is_crowded_out { &mut cards } else { &mut symbols };
             layer.push(shape.moving(Motion::At(at)).on(Layer::Background).beneath());
         }
         arrows.extend(symbols);

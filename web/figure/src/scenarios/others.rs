@@ -78,7 +78,7 @@ pub static OTHERS: [BuiltInScenario; 36] = [
         2_000,
         &[
             "A leadership transfer is about to start. Follow TimeoutNow: the target requests votes immediately, without waiting for a timeout.",
-            "Select a follower and transfer leadership to it.",
+            "Select a follower and, under More, transfer leadership to it.",
         ],
         include_str!("../../../../tests/scenarios/transfer.toml"),
     ),
@@ -199,7 +199,7 @@ pub static OTHERS: [BuiltInScenario; 36] = [
         2_000,
         &[
             "An update is retried, then a different one is sent with the same version. What is each client told?",
-            "Send “update case c1 v5 done”, then the same with v6. Which one succeeds?",
+            "In the Inspector, send “update case c1 v5 done”, then the same with v6. Which one succeeds?",
         ],
         include_str!("../../../../tests/scenarios/workflow.toml"),
     ),
@@ -210,7 +210,7 @@ pub static OTHERS: [BuiltInScenario; 36] = [
         2_600,
         &[
             "The controller of epoch 1 is about to kill an agent, but epoch 2 has begun. What response does it get?",
-            "Send “epoch 1 leave node a” at the end. Why is it rejected?",
+            "In the Inspector, send “epoch 1 leave node a” at the end. Why is it rejected?",
         ],
         include_str!("../../../../tests/scenarios/cluster-state.toml"),
     ),

@@ -94,12 +94,12 @@ pub fn route(layout: &Layout, labels: &[Bounds], from: Endpoint, to: Endpoint) -
     Some(best)
 }
 
-/// Moves `label` a short way, so that it lies in `picture` and overlaps nothing in `taken`. Returns `label` itself if
+/// Moves `label` a short way, so that it lies in `picture` and overlaps nothing in `taken`. Returns `None` if
 /// there is no space nearby.
 ///
 /// Obstacles push the label away, so it slides along them as its message moves. Only if it is stuck does it jump.
 #[must_use]
-pub fn displace(label: Bounds, taken: &Occupancy, picture: Bounds) -> Bounds {
+pub fn displace(label: Bounds, taken: &Occupancy, picture: Bounds) -> Option<Bounds> {
     const ROUNDS: usize = 4;
     /// The gap that a push leaves, and the length of the longest jump, in pixels.
     const GAP: f64 = 2.5;
@@ -127,7 +127,7 @@ pub fn displace(label: Bounds, taken: &Occupancy, picture: Bounds) -> Bounds {
         pushed = pushed.moved((picture.from.x - pushed.from.x).max(0.0), (picture.from.y - pushed.from.y).max(0.0));
         pushed = pushed.moved((picture.to.x - pushed.to.x).min(0.0), (picture.to.y - pushed.to.y).min(0.0));
         if taken.is_free(pushed, picture) {
-            return pushed;
+            return Some(pushed);
         }
     }
     // If the whole label fits nowhere, it is enough that its text does.
@@ -136,10 +136,10 @@ pub fn displace(label: Bounds, taken: &Occupancy, picture: Bounds) -> Bounds {
         if let Some(free) = taken.near(inner.center(), size, picture)
             && free.from.distance(inner.from) <= MAX_JUMP
         {
-            return label.moved(free.from.x - inner.from.x, free.from.y - inner.from.y);
+            return Some(label.moved(free.from.x - inner.from.x, free.from.y - inner.from.y));
         }
     }
-    label
+    None
 }
 
 fn shorter(one: f64, other: f64) -> f64 {
@@ -176,7 +176,9 @@ mod tests {
     fn label_slides_past_a_node() {
         let taken = Occupancy { discs: vec![(Point::new(200.0, 200.0), 40.0)], boxes: Vec::new() };
         let picture = Bounds::new(Point::default(), 400.0, 400.0);
-        let at = |x: u16| displace(Bounds::new(Point::new(f64::from(x), 160.0), 60.0, 20.0), &taken, picture);
+        let at = |x: u16| {
+            displace(Bounds::new(Point::new(f64::from(x), 160.0), 60.0, 20.0), &taken, picture).expect("there is space")
+        };
         for x in 0..300 {
             assert!(taken.is_free(at(x), picture) && at(x).from.distance(at(x + 1).from) < 6.0, "at {x}");
         }
