@@ -38,6 +38,8 @@ pub mod marks {
     /// Formats a time in milliseconds, or in seconds from 10 s on.
     #[must_use]
     pub fn clock(micros: f64) -> String {
+        // A link stores whole microseconds, and must show the same time.
+        let micros = micros.trunc();
         if micros < 10_000_000.0 {
             format!("{:.1} ms", micros / 1_000.0)
         } else {
@@ -68,5 +70,15 @@ pub mod marks {
     #[must_use]
     pub fn speed(name: &str, fastest: bool) -> String {
         if fastest { super::time::FASTEST.into() } else { format!("{name} ×") }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::marks::clock;
+
+    #[test]
+    fn clock_ignores_fractions_of_a_microsecond() {
+        assert_eq!(clock(728_650.4), clock(728_650.0));
     }
 }
