@@ -179,3 +179,14 @@ test("the keyboard adds a voter and makes a node Byzantine", async ({ lab, page 
   await expect(page.getByTestId("lie-silent")).toHaveAttribute("aria-pressed", "true");
   await expect(page.getByTestId("lies")).not.toContainText("It targets");
 });
+
+test("a focused menu item keeps its action when the run adds another", async ({ lab, page }) => {
+  await lab.open();
+  await lab.selectNode("n2");
+  await lab.click("menu-more");
+  await page.getByTestId("menu-disk-normal").focus();
+  await expect(page.getByTestId("menu-transfer")).toHaveCount(0);
+  await page.evaluate(() => document.dispatchEvent(new CustomEvent("shell-command", { detail: { name: "end", value: "" } })));
+  await expect(page.getByTestId("menu-transfer")).toBeVisible();
+  await expect(page.getByTestId("menu-disk-normal")).toBeFocused();
+});

@@ -62,9 +62,10 @@ pub fn menu(Props { menu, around, form, on }: &Props) -> Html {
             style.extend([";", name, ":", &px(value), "px"]);
         }
     }
-    // The key keeps the focus on a button that turns from Crash into Restart.
     let button = |(index, item): (usize, &MenuItem)| {
-        html! { <button key={index} data-testid={item.id} onclick={emits(on, item.action.clone())}>{ &item.label }</button> }
+        // The run adds and removes items. The key keeps a focused button from turning into an unrelated action.
+        let earlier = menu.items[..index].iter().filter(|other| identity(other) == identity(item)).count();
+        html! { <button key={format!("{}/{earlier}", identity(item))} data-testid={item.id} onclick={emits(on, item.action.clone())}>{ &item.label }</button> }
     };
     html! {
         <div class={classes!("action-menu", around.is_none().then_some("docked"))} {style} role="group"
@@ -78,6 +79,15 @@ pub fn menu(Props { menu, around, form, on }: &Props) -> Html {
                 }
             </div>
         </div>
+    }
+}
+
+/// Identifies an item's button. An action and its opposite share one, which keeps the focus.
+fn identity(item: &MenuItem) -> &'static str {
+    match item.id {
+        "menu-restart" => "menu-crash",
+        "menu-heal-link" => "menu-cut",
+        id => id,
     }
 }
 
