@@ -73,5 +73,5 @@ pub mod wire;
 #[doc(inline)]
 pub use quorumscope_base::{
     client, clocks, conviction, crypto, digest, edge, entry, log, machine, membership, paged, protocol, quorum,
-    readable, replica, rng, rules, sim, small_sort, snapshot, storage, tree, types,
+    readable, replica, rng, rules, sim, small_sort, snapshot, storage, tree, types, usage,
 };

@@ -33,3 +33,4 @@ pub mod storage;
 pub mod testing;
 pub mod tree;
 pub mod types;
+pub mod usage;

@@ -36,6 +36,7 @@ use crate::storage::{DiskImage, Hard, Write};
 use crate::types::{
     ClientId, Digest, LogIndex, MonoTime, NodeId, Now, RequestNumber, Term, TimeDelta, WallTime, WriteId,
 };
+use crate::usage::BufferUsage;
 
 /// An effect of protocol `P`.
 pub type EffectOf<P> = Effect<<P as Protocol>::Message, <P as Protocol>::Hard, <P as Protocol>::Event>;
@@ -128,6 +129,11 @@ pub trait Protocol: Clone {
     /// needs. Cheap enough to call after every step.
     fn status_summary(&self) -> Status<Self::Detail> {
         self.status()
+    }
+
+    /// Lists the size of each queue and cache, in time proportional to their number of items.
+    fn buffers(&self, usage: &mut Vec<BufferUsage>) {
+        let _ = usage;
     }
 
     /// Lists the signatures that the executor must verify before it delivers a message, including those inside
