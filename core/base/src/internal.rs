@@ -2,6 +2,7 @@
 //!
 //! `quorumscope-core` does not re-export this module, and its contents may change in any release.
 
+pub use crate::replica::budget::ResponseBudget;
 pub use crate::replica::evidence::accuser::Accuser;
 pub use crate::replica::kernel::*;
 pub use crate::replica::persist::Persist;

@@ -22,7 +22,16 @@ pub trait Hard: Clone + Default {
     fn merge(&mut self, later: Self) {
         *self = later;
     }
+
+    /// Calls `visit` with the payloads that may become log entries, preferably in log order. A store can then write an
+    /// entry as a reference to its payload. Equal states must yield equal sequences.
+    fn visit_payloads(&self, visit: PayloadVisitor<'_>) {
+        let _ = visit;
+    }
 }
+
+/// The callback of [`Hard::visit_payloads`].
+pub type PayloadVisitor<'a> = &'a mut dyn FnMut(&bytes::Bytes);
 
 /// An atomic write to a node's store. Its parts apply in this order: hard state, snapshot, compaction, truncation,
 /// append.

@@ -4,6 +4,8 @@
 //! checkpoint (PBFT §4.3; the HotStuff paper does not specify checkpoints). A quorum of signatures makes the checkpoint
 //! stable. The replica then drops the blocks up to the checkpoint, and may replace the log with the snapshot.
 //!
+//! A checkpoint is also due after `checkpoint_bytes` of payloads (`kernel::schedule`).
+//!
 //! A replica retransmits its latest vote until the checkpoint is stable. Commits do not wait for checkpoints, but a
 //! lagging replica needs one once its peers have pruned their blocks.
 //!
@@ -12,12 +14,13 @@
 
 use std::sync::Arc;
 
+use quorumscope_base::client::request::request_bytes;
 use quorumscope_base::crypto::Hash256;
 use quorumscope_base::internal::{Checkpointed, Execution};
 use quorumscope_base::replica::{Checkpoint, StableCheckpoint};
 use quorumscope_base::rules::Rules;
 use quorumscope_base::snapshot::{Snapshot, TakenSnapshot};
-use quorumscope_base::types::{MonoTime, NodeId, Now, Sequence};
+use quorumscope_base::types::{LogIndex, MonoTime, NodeId, Now, Sequence};
 
 use super::message::{Message, SignedCheckpoint};
 use super::persist::PersistExt as _;
@@ -32,7 +35,7 @@ const MAX_PENDING_SNAPSHOTS: usize = 2;
 
 impl<R: Rules> HotStuff<R> {
     /// The sequence number of the stable checkpoint.
-    fn low(&self) -> Sequence {
+    pub(super) fn low(&self) -> Sequence {
         self.stable.as_ref().map_or(Sequence(0), |stable| stable.checkpoint.sequence)
     }
 
@@ -45,6 +48,26 @@ impl<R: Rules> HotStuff<R> {
             None => {
                 let Checkpoint { sequence, index, .. } = checkpoint;
                 self.due.push_back(Execution { sequence, last: index, hash: Hash256::ZERO });
+            }
+        }
+    }
+
+    /// After a restart, counts the bytes of the blocks that were pruned after the stable checkpoint. The log still has
+    /// their entries, and each block has a term of its own.
+    pub(super) fn count_pruned_blocks(&mut self) {
+        let low = self.low();
+        let mut sequence = low;
+        let mut index = self.stable.as_ref().map_or(LogIndex::ZERO, |stable| stable.checkpoint.index).next();
+        let mut bytes = 0;
+        while !self.held
+            && index <= self.root.index
+            && let Some(entry) = self.kernel.log.get(index)
+        {
+            bytes += request_bytes(entry.payload, entry.tags);
+            index = index.next();
+            if self.kernel.log.term_at(index) != Some(entry.term) {
+                sequence = sequence.next();
+                self.snapshots.count_batch(sequence, std::mem::take(&mut bytes), low);
             }
         }
     }
@@ -123,7 +146,9 @@ impl<R: Rules> HotStuff<R> {
         let highest = proven.max(self.committed.sequence).0 + MAX_CHECKPOINTS_AHEAD * interval;
         let newer_snapshots = self.snapshots.pending.iter().filter(|taken| taken.checkpoint.sequence > sequence);
         let is_abandoned = newer_snapshots.count() >= MAX_PENDING_SNAPSHOTS;
-        if self.snapshots.is_checkpoint(sequence) && sequence.0 <= highest && !is_abandoned {
+        // Only a replica that has committed a block knows whether a checkpoint is due by bytes.
+        let may_be_due = sequence > self.committed.sequence || self.snapshots.is_checkpoint(sequence);
+        if may_be_due && sequence.0 <= highest && !is_abandoned {
             self.count_checkpoint(from, signed, out);
         }
     }

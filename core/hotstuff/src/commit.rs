@@ -124,6 +124,7 @@ impl<R: Rules> HotStuff<R> {
     fn await_application(&mut self, after: LogIndex, at: CommitPoint, block: &Block) {
         let execution = Execution { sequence: at.sequence, last: at.index, hash: block.hash() };
         self.kernel.awaiting_reply.push_back((after, execution));
+        self.snapshots.count_batch(at.sequence, block.batch().bytes(), self.low());
         if self.snapshots.is_checkpoint(at.sequence) || self.is_end(at.sequence) {
             self.due.push_back(execution);
         }
@@ -186,6 +187,7 @@ impl<R: Rules> HotStuff<R> {
 
     /// After a restart, finds the committed blocks of the entries that must be applied again.
     pub(super) fn recover_executing(&mut self) {
+        self.count_pruned_blocks();
         let Some(last) = self.committed.block else { return };
         let chain: Vec<_> = self.tree.chain(last).cloned().collect();
         let mut at: CommitPoint = self.root;

@@ -30,6 +30,8 @@ pub struct Settings {
     pub max_batch_bytes: u32,
     /// The number of non-empty blocks between checkpoints; 0 disables checkpoints.
     pub checkpoint_interval: u32,
+    /// A checkpoint is also due once this many payload bytes are executed since the previous one.
+    pub checkpoint_bytes: u32,
     /// The maximum number of blocks kept since the last checkpoint.
     pub max_blocks: u32,
     /// The maximum number of blocks in one fetch response.
@@ -58,6 +60,7 @@ impl Default for Settings {
             max_batch_requests: 512,
             max_batch_bytes: 1 << 20,
             checkpoint_interval: 128,
+            checkpoint_bytes: 16 << 20,
             max_blocks: 1_024,
             max_blocks_per_answer: 64,
             chunk_bytes: 64 << 10,
@@ -127,6 +130,7 @@ impl Settings {
     pub(super) fn for_checkpoints(&self) -> CheckpointSettings {
         CheckpointSettings {
             interval: self.checkpoint_interval,
+            interval_bytes: self.checkpoint_bytes,
             max_bytes: self.max_snapshot_bytes,
             log_bytes: self.snapshot_log_bytes,
             transfer: TransferSettings { chunk_bytes: self.chunk_bytes, retry: self.fetch_retry, verifies: true },
@@ -147,6 +151,8 @@ impl Settings {
             ("max_batch_requests", u64::from(self.max_batch_requests)),
             ("max_batch_bytes", u64::from(self.max_batch_bytes)),
             ("max_blocks_per_answer", u64::from(self.max_blocks_per_answer)),
+            ("checkpoint_bytes", u64::from(self.checkpoint_bytes)),
+            ("response_bytes", u64::from(self.pool.response_bytes)),
             ("chunk_bytes", u64::from(self.chunk_bytes)),
             ("max_snapshot_bytes", u64::from(self.max_snapshot_bytes)),
         ];

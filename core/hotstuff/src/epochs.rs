@@ -23,6 +23,7 @@ impl<R: Rules> Instance for HotStuff<R> {
             pause: config.settings.view_timeout,
             idle: config.settings.max_view_timeout,
             chunk_bytes: config.settings.chunk_bytes,
+            response_bytes: config.settings.pool.response_bytes,
         }
     }
 

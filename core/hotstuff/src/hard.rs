@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use quorumscope_base::crypto::{Domain, Hash256};
 use quorumscope_base::replica::{Checkpoint, StableCheckpoint, epoch};
-use quorumscope_base::storage::Hard;
+use quorumscope_base::storage::{Hard, PayloadVisitor};
 use quorumscope_base::types::{LogIndex, Sequence, Term, WallTime};
 use serde::{Deserialize, Serialize};
 
@@ -100,5 +100,11 @@ impl Hard for HardState {
         self.stable = stable.or(self.stable.take());
         self.blocks.extend(blocks);
         self.blocks.retain(|block| block.view() > root.view && !dropped.contains(&block.hash()));
+    }
+
+    fn visit_payloads(&self, visit: PayloadVisitor<'_>) {
+        for block in &self.blocks {
+            block.batch().visit_payloads(visit);
+        }
     }
 }

@@ -55,8 +55,8 @@ impl<R: Rules> HotStuff<R> {
     }
 
     /// Responds with the requested parts. If this replica lacks that state, also sends its checkpoint certificate.
-    pub(super) fn on_fetch_chunk(&mut self, from: NodeId, fetch: &FetchChunk, out: &mut Effects) {
-        let chunk = self.snapshots.chunk(from, fetch);
+    pub(super) fn on_fetch_chunk(&mut self, now: Now, from: NodeId, fetch: &FetchChunk, out: &mut Effects) {
+        let Some(chunk) = self.snapshots.chunk(now, from, fetch, &mut self.kernel.budget) else { return };
         if let Some(stable) = self.stable.as_ref().filter(|_| chunk.data.is_empty()) {
             out.send(from, Message::Stable(Box::new((**stable).clone())), None);
         }
@@ -112,7 +112,7 @@ impl<R: Rules> HotStuff<R> {
         if !is_behind && (kept.is_empty() || self.tree.connects(block)) {
             return kept.clear();
         }
-        self.sync.keep(block, self.config.settings.max_blocks);
+        self.sync.keep(block, self.keep_limits());
     }
 
     /// Restores the state from a fetched snapshot once it is durable, then fetches the later blocks.

@@ -34,6 +34,7 @@
 mod accuse;
 mod block;
 mod block_tree;
+mod buffers;
 mod checkpoints;
 mod commit;
 mod config;
@@ -85,6 +86,7 @@ use quorumscope_base::small_sort;
 use quorumscope_base::snapshot::LogBase;
 use quorumscope_base::storage::DiskImage;
 use quorumscope_base::types::{MonoTime, NodeId, Now, Term, WriteId};
+use quorumscope_base::usage::BufferUsage;
 pub use safety::VotingState;
 pub use status::{BlockStatus, ReplicaStatus};
 use sync::SyncState;
@@ -274,6 +276,16 @@ impl<R: Rules> Protocol for HotStuff<R> {
 
     fn status_summary(&self) -> protocol::Status<ReplicaStatus> {
         self.node_status(self.summary())
+    }
+
+    fn buffers(&self, usage: &mut Vec<BufferUsage>) {
+        self.kernel.pool.buffers(usage);
+        usage.push(BufferUsage {
+            name: "blocks kept for catch-up",
+            bytes: self.sync.kept_bytes(),
+            limit_bytes: self.keep_limits().bytes,
+        });
+        usage.push(self.accuser.usage());
     }
 
     fn claims(&self, from: NodeId, message: &Message, claims: &mut Vec<SignatureCheck>) {

@@ -84,7 +84,8 @@ impl<R: Rules> HotStuff<R> {
         let settings = &self.config.settings;
         // Hold requests back while there are too many uncommitted blocks. After the instance's final block, propose
         // only empty blocks to drain the pipeline.
-        if length > settings.max_blocks / 2 || (ends && self.on(Rule::EpochEndsAtChange)) {
+        let is_large = self.uncommitted_bytes(self.high.block) > self.max_uncommitted_bytes() / 2;
+        if length > settings.max_blocks / 2 || is_large || (ends && self.on(Rule::EpochEndsAtChange)) {
             return Batch::null();
         }
         let bundles = self.kernel.pool.take(settings.max_batch_requests, settings.max_batch_bytes);
@@ -106,7 +107,7 @@ impl<R: Rules> HotStuff<R> {
         if self.tree.insert(block) {
             self.kernel.persist.block(block);
             self.set_root_hash();
-            if self.tree.len() > self.config.settings.max_blocks as usize {
+            if self.is_tree_oversized() {
                 self.drop_forks();
             }
         }
@@ -171,7 +172,9 @@ impl<R: Rules> HotStuff<R> {
         let committed = self.committed.view;
         let before = self.tree.chain(block.parent()).take_while(|block| block.view() > committed).count();
         let too_long = (!block.batch().is_null() || self.held) && before > self.config.settings.max_blocks as usize;
-        too_long.then_some(VoteRejection::TooLong)
+        let too_large =
+            !block.batch().is_null() && self.uncommitted_bytes(block.parent()) > self.max_uncommitted_bytes();
+        (too_long || too_large).then_some(VoteRejection::TooLong)
     }
 
     /// Rejects a timestamp outside the tolerance. The first timestamp in the log is checked only against the clock.

@@ -44,6 +44,13 @@ pub(super) struct SyncState {
     pub(super) root_unavailable: bool,
 }
 
+/// The limits on the blocks that a replica keeps while it catches up.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct KeepLimits {
+    pub(super) blocks: u32,
+    pub(super) bytes: u64,
+}
+
 /// A chain of blocks that is being fetched.
 #[derive(Clone, Debug)]
 struct ChainFetch {
@@ -67,30 +74,35 @@ impl SyncState {
         self.fetching.is_some()
     }
 
-    /// Keeps a block that a fetch may need later. Beyond `limit` blocks, drops the oldest.
-    pub(super) fn keep(&mut self, block: &Arc<Block>, limit: u32) {
+    /// The payload bytes of the kept blocks.
+    pub(super) fn kept_bytes(&self) -> u64 {
+        self.kept.iter().map(|block| block.batch().bytes()).sum()
+    }
+
+    /// Keeps a block that a fetch may need later. Beyond the `limits`, drops the oldest.
+    pub(super) fn keep(&mut self, block: &Arc<Block>, limits: KeepLimits) {
         if let Err(position) = self.kept.binary_search_by_key(&block.view(), |known| known.view()) {
             self.kept.insert(position, Arc::clone(block));
         }
-        if self.kept.len() > limit as usize {
+        while self.kept.len() > limits.blocks as usize || self.kept_bytes() > limits.bytes {
             self.kept.remove(0);
         }
     }
 
     /// Ends the current fetch. Keeps its blocks, and remembers its request in case the response is only late.
-    fn abandon(&mut self, limit: u32) {
+    fn abandon(&mut self, limits: KeepLimits) {
         let Some(fetch) = self.fetching.take() else { return };
         for block in &fetch.chain {
-            self.keep(block, limit);
+            self.keep(block, limits);
         }
         self.overdue.push(fetch.missing);
-        if self.overdue.len() > limit as usize {
+        if self.overdue.len() > limits.blocks as usize {
             self.overdue.remove(0);
         }
     }
 
     /// Keeps the chain of blocks that responds to an overdue request.
-    fn keep_if_overdue(&mut self, blocks: &[Arc<Block>], limit: u32) {
+    fn keep_if_overdue(&mut self, blocks: &[Arc<Block>], limits: KeepLimits) {
         let first = blocks.first().map(|first| first.hash());
         let Some(mut expected) = first.filter(|hash| self.overdue.contains(hash)) else { return };
         self.overdue.retain(|hash| *hash != expected);
@@ -99,7 +111,7 @@ impl SyncState {
                 return;
             }
             expected = block.parent();
-            self.keep(block, limit);
+            self.keep(block, limits);
         }
     }
 
@@ -193,7 +205,7 @@ impl<R: Rules> HotStuff<R> {
         self.sync.is_retrying = true;
         // Prefer a later target: all peers may have dropped a block of an abandoned branch.
         if self.sync.next.is_some() || fetching.target.view <= self.high.view {
-            self.sync.abandon(self.config.settings.max_blocks);
+            self.sync.abandon(self.keep_limits());
             return self.fetch_next(now, peer, out);
         }
         if let Some(fetching) = &mut self.sync.fetching {
@@ -208,7 +220,10 @@ impl<R: Rules> HotStuff<R> {
     }
 
     /// Responds with the requested block and its ancestors in the tree, up to the size limit.
-    pub(super) fn on_fetch(&mut self, from: NodeId, fetch: &Fetch, out: &mut Effects) {
+    pub(super) fn on_fetch(&mut self, now: Now, from: NodeId, fetch: &Fetch, out: &mut Effects) {
+        if !self.kernel.budget.admit(now.mono, from) {
+            return;
+        }
         let settings = &self.config.settings;
         let (mut bytes, mut requests) = (0, 0);
         let fits = |block: &&Arc<Block>| {
@@ -226,7 +241,7 @@ impl<R: Rules> HotStuff<R> {
             }
             let bytes = blocks.iter().map(|block| block.batch().wire_bytes()).sum();
             let response = Retransmission::of(Stream::Bodies, 0, bytes, Message::Blocks(blocks));
-            self.kernel.retransmitter.send(from, response, None, out);
+            self.kernel.respond(from, response, None, out);
         } else if let Some(stable) = &self.stable
             && self.view_of(stable.checkpoint.term) > fetch.above
         {
@@ -237,7 +252,7 @@ impl<R: Rules> HotStuff<R> {
     /// Handles a response to the current request or to an overdue one.
     pub(super) fn on_fetched(&mut self, now: Now, from: NodeId, blocks: &[Arc<Block>], out: &mut Effects) {
         if self.sync.is_fetching() {
-            self.sync.keep_if_overdue(blocks, self.config.settings.max_blocks);
+            self.sync.keep_if_overdue(blocks, self.keep_limits());
         }
         let skipped = blocks.iter().take_while(|block| !self.sync.is_next_missing(block)).count();
         self.sync.is_retrying &= skipped == blocks.len();

@@ -15,6 +15,8 @@ impl TestProtocol for HotStuff<Switches> {
     fn config(settings: TestSettings, rules: Switches) -> Self::Config {
         let mut config = Config::new(CLUSTER, settings.voters, Arc::new(TestKeys), rules);
         config.settings.checkpoint_interval = settings.checkpoint_interval;
+        config.settings.checkpoint_bytes = settings.checkpoint_bytes;
+        config.settings.pool = settings.limits;
         config.settings.chunk_bytes = settings.chunk_bytes;
         config.settings.snapshot_log_bytes = settings.snapshot_log_bytes;
         config.settings.fetch_retry = settings.retransmit;

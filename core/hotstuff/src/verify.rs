@@ -117,11 +117,11 @@ impl<R: Rules> HotStuff<R> {
             Message::Certificate(certificate) => self.on_certificate(now, &certificate, from, out),
             Message::Timeout(timeout) => self.on_timeout(now, from, *timeout, out),
             Message::TimeoutCertificate(proof) => self.learn_timeout_certificate(now, &proof, out),
-            Message::Fetch(fetch) => self.on_fetch(from, &fetch, out),
+            Message::Fetch(fetch) => self.on_fetch(now, from, &fetch, out),
             Message::Blocks(blocks) => self.on_fetched(now, from, &blocks, out),
             Message::Checkpoint(signed) => self.on_checkpoint(from, &signed, out),
             Message::Stable(proof) => self.on_stable(from, *proof, out),
-            Message::FetchChunk(fetch) => self.on_fetch_chunk(from, &fetch, out),
+            Message::FetchChunk(fetch) => self.on_fetch_chunk(now, from, &fetch, out),
             Message::Chunk(chunk) => self.on_chunk(now, from, &chunk, out),
             Message::Evidence(evidence) => drop(self.accuser.on_evidence(from, evidence, out)),
             Message::Probe(probe) => self.on_probe(now, from, probe, out),
@@ -196,11 +196,8 @@ impl<R: Rules> HotStuff<R> {
 
     /// Whether the batch is well formed and within the size limits.
     fn is_batch(&self, block: &Block) -> bool {
-        let (batch, settings) = (block.batch(), &self.config.settings);
-        let alone = batch.bundles().len() <= 1;
-        let small = block.requests() <= u64::from(settings.max_batch_requests)
-            && batch.bytes() <= u64::from(settings.max_batch_bytes);
-        batch.is_well_formed() && (alone || small)
+        let settings = &self.config.settings;
+        block.batch().is_valid(settings.max_batch_requests, settings.max_batch_bytes)
     }
 
     /// Whether the certificates prove that the view before `view` has ended.

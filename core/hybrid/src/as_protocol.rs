@@ -8,6 +8,7 @@ use quorumscope_base::replica::{Bundle, ReplicaEvent};
 use quorumscope_base::rules::Rules;
 use quorumscope_base::storage::DiskImage;
 use quorumscope_base::types::{MonoTime, NodeId, Now};
+use quorumscope_base::usage::BufferUsage;
 
 use super::{Config, Effects, HardState, Hybrid, Message, PartEvent, ReplicaStatus};
 
@@ -36,6 +37,14 @@ impl<R: Rules> Protocol for Hybrid<R> {
 
     fn status_summary(&self) -> protocol::Status<ReplicaStatus> {
         self.node_status(self.summary())
+    }
+
+    fn buffers(&self, usage: &mut Vec<BufferUsage>) {
+        self.rounds.buffers(usage);
+        for instance in self.opening.iter().chain(&self.bft) {
+            instance.buffers(usage);
+        }
+        usage.push(self.accuser.usage());
     }
 
     fn claims(&self, from: NodeId, message: &Message, claims: &mut Vec<SignatureCheck>) {

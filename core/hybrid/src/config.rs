@@ -23,6 +23,10 @@ use super::threat;
 /// certificates, even with 100 voters.
 const MAX_OPENING_BYTES: u32 = 1 << 26;
 
+/// The opening decides one value and never reaches a checkpoint. Its window bounds the slots that a Byzantine peer's
+/// votes can allocate.
+const OPENING_WINDOW: u32 = 128;
+
 /// The two-round protocol, the opening and PBFT.
 const INSTANCES_PER_ERA: u64 = 3;
 
@@ -90,8 +94,9 @@ impl<R: Rules> Config<R> {
             instance: instance(era, 1),
             max_batch_requests: 1,
             pipeline: 1,
-            checkpoint_interval: 1 << 20,
-            window: 1 << 21,
+            checkpoint_interval: OPENING_WINDOW / 2,
+            checkpoint_bytes: u32::MAX,
+            window: OPENING_WINDOW,
             limits,
             ..self.settings.bft.clone()
         })

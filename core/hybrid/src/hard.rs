@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use quorumscope_base::replica::epoch;
-use quorumscope_base::storage::Hard;
+use quorumscope_base::storage::{Hard, PayloadVisitor};
 use quorumscope_base::types::{NodeId, Sequence};
 use quorumscope_pbft as pbft;
 use serde::{Deserialize, Serialize};
@@ -57,6 +57,15 @@ impl Hard for HardState {
         merge(&mut self.bft, bft);
         self.opened = opened.or(self.opened.take());
         (self.begun, self.held) = (begun, held);
+    }
+
+    fn visit_payloads(&self, visit: PayloadVisitor<'_>) {
+        if let Some(rounds) = &self.rounds {
+            rounds.visit_payloads(visit);
+        }
+        if let Some(bft) = &self.bft {
+            bft.visit_payloads(visit);
+        }
     }
 }
 

@@ -320,7 +320,7 @@ impl<R: Rules> Hybrid<R> {
     pub(super) fn step_opening(&mut self, now: Now, input: Input<pbft::Message>, out: &mut Effects) {
         let Some(opening) = &mut self.opening else { return };
         let mut inner = out.empty_like();
-        opening.step(now, input, &mut inner);
+        self.rounds.with_budget(opening, |opening| opening.step(now, input, &mut inner));
         let store = |hard: &mut super::HardState, inner| hard.opening = Some(Box::new(inner));
         self.relay(Part::Opening, inner, false, (Message::Opening, PartEvent::Opening), store, out);
     }
@@ -328,7 +328,7 @@ impl<R: Rules> Hybrid<R> {
     pub(super) fn step_bft(&mut self, now: Now, input: Input<pbft::Message>, out: &mut Effects) {
         let Some(bft) = &mut self.bft else { return };
         let mut inner = out.empty_like();
-        bft.step(now, input, &mut inner);
+        self.rounds.with_budget(bft, |bft| bft.step(now, input, &mut inner));
         self.held = self.held && bft.executed() == Sequence(0);
         let store = |hard: &mut super::HardState, inner| hard.bft = Some(Box::new(inner));
         self.relay(Part::Bft, inner, true, (Message::Bft, PartEvent::Bft), store, out);

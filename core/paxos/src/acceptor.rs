@@ -36,6 +36,9 @@ impl<R: Rules> Paxos<R> {
             return;
         }
         if self.hard.vote(instance) != Some(&vote) {
+            if !self.has_space_for(&vote) {
+                return;
+            }
             self.persist.hard().accepted.push(vote.clone());
             self.hard.accept(vote);
             out.note(|| Event::Accepted(ballot, instance));

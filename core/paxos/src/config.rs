@@ -28,6 +28,12 @@ pub struct Settings {
     /// Maximum number of queued commands at a proposer, and separately of queued reads. Further requests are rejected
     /// as overloaded.
     pub max_queued: u32,
+    /// Maximum total size of the queued commands in bytes, and separately of the queued reads. A single larger request
+    /// is still queued.
+    pub max_queued_bytes: u32,
+    /// Maximum total size of the commands that a leader has proposed and not executed, in bytes. A single larger command
+    /// is still proposed. An acceptor holds twice as much, which bounds the size of its Promise.
+    pub max_bytes_in_flight: u32,
     /// Maximum size of a command, in bytes. Larger commands are permanently rejected.
     pub max_entry_bytes: u32,
     /// Number of executed instances between snapshots. Zero disables automatic snapshots.
@@ -52,6 +58,8 @@ impl Default for Settings {
             heartbeat: TimeDelta::from_millis(50),
             window: 8,
             max_queued: 1_024,
+            max_queued_bytes: 32 << 20,
+            max_bytes_in_flight: 3 << 20,
             max_entry_bytes: 1 << 20,
             snapshot_threshold: 0,
             retained_entries: 64,

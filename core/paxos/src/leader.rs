@@ -9,6 +9,7 @@ use quorumscope_base::protocol::{Outcome, ReadConsistency, ReadRequest, TimerKin
 use quorumscope_base::rules::{Rule, Rules};
 use quorumscope_base::types::{LogIndex, MonoTime, NodeId};
 
+use super::buffers::fits;
 use super::{Ballot, Body, Effects, Event, Paxos, StepDownReason, ValueOrigin};
 
 /// A pending read at the leader.
@@ -127,7 +128,11 @@ impl<R: Rules> Paxos<R> {
         let rejection = match &mut self.proposer {
             None => Outcome::NotLeader { leader: self.leader },
             Some(proposer) if proposer.reads.len() >= self.settings.max_queued as usize => Outcome::Overloaded,
+            Some(proposer) if !fits(proposer.read_bytes, request.query.len(), self.settings.max_queued_bytes) => {
+                Outcome::Overloaded
+            }
             Some(proposer) => {
+                proposer.read_bytes += request.query.len() as u64;
                 return proposer.reads.push(PendingRead { request, beat: proposer.beat + 1, index: None });
             }
         };
@@ -162,6 +167,7 @@ impl<R: Rules> Paxos<R> {
             self.send_heartbeats(out);
         }
         if let Some(proposer) = &mut self.proposer {
+            proposer.read_bytes = waiting.iter().map(|read| read.request.query.len() as u64).sum();
             proposer.reads = waiting;
         }
     }

@@ -22,6 +22,7 @@
 #![warn(clippy::unwrap_used)]
 
 mod acceptor;
+mod buffers;
 mod catch_up;
 mod config;
 mod event;
@@ -50,6 +51,7 @@ use quorumscope_base::rng::Rng;
 use quorumscope_base::rules::{AllOn, Rule, Rules};
 use quorumscope_base::storage::DiskImage;
 use quorumscope_base::types::{LogIndex, MonoTime, NodeId, Now, Term, TimeDelta, WallTime, WriteId};
+use quorumscope_base::usage::BufferUsage;
 use serve::Fetcher;
 
 type Effects = protocol::Effects<Message, HardState, Event>;
@@ -67,6 +69,8 @@ pub struct Paxos<R: Rules = AllOn> {
     /// The time of the current step.
     now: Now,
     hard: HardState,
+    /// The limit on the payload bytes of the votes after the next instance.
+    max_vote_bytes: u64,
     log: Log,
     members: Members,
     /// Proposer state, present while this node is running its own ballot.
@@ -114,6 +118,7 @@ impl<R: Rules> Protocol for Paxos<R> {
             rules: config.rules.clone(),
             now,
             hard: image.hard.clone(),
+            max_vote_bytes: buffers::max_vote_bytes(&config.settings, &image.hard),
             log: Log::after(image.base, &image.log),
             members,
             proposer: None,
@@ -192,6 +197,10 @@ impl<R: Rules> Protocol for Paxos<R> {
             progress: Vec::new(),
             detail: Some(Box::new(ReplicaStatus { members: self.membership().clone(), ahead })),
         }
+    }
+
+    fn buffers(&self, usage: &mut Vec<BufferUsage>) {
+        self.list_buffers(usage);
     }
 }
 

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use quorumscope_base::entry::{Entries, Entry};
 use quorumscope_base::snapshot::SnapshotMeta;
-use quorumscope_base::storage::Hard;
+use quorumscope_base::storage::{Hard, PayloadVisitor};
 use quorumscope_base::types::{LogIndex, NodeId, Term};
 use serde::{Deserialize, Serialize};
 
@@ -129,5 +129,11 @@ impl Hard for HardState {
         self.promised = later.promised;
         self.trim(later.chosen);
         later.accepted.into_iter().for_each(|vote| self.accept(vote));
+    }
+
+    fn visit_payloads(&self, visit: PayloadVisitor<'_>) {
+        for vote in &self.accepted {
+            visit(&vote.value.payload);
+        }
     }
 }

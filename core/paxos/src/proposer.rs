@@ -13,6 +13,7 @@ use quorumscope_base::rules::{Rule, Rules};
 use quorumscope_base::small_sort;
 use quorumscope_base::types::{ClientId, LogIndex, NodeId, RequestNumber};
 
+use super::buffers::fits;
 use super::leader::{PendingRead, ProgressCheck};
 use super::members::{is_quorum, reject_change};
 use super::{Ballot, Body, ChangeStage, Effects, Event, Paxos, StepDownReason, ValueOrigin, Vote};
@@ -28,9 +29,13 @@ pub(super) struct Proposer {
     pub slots: Vec<Slot>,
     /// Commands that wait for an instance.
     pub queue: Vec<Proposal>,
+    /// The payload bytes in `queue`.
+    pub queued_bytes: u64,
     /// A membership change waiting for a free instance.
     pub queued_change: Option<MembershipChange>,
     pub reads: Vec<PendingRead>,
+    /// The bytes of the queries in `reads`.
+    pub read_bytes: u64,
     /// The number of the last heartbeat.
     pub beat: u64,
     pub check: ProgressCheck,
@@ -198,7 +203,13 @@ impl<R: Rules> Paxos<R> {
             return Some((leap, ValueOrigin::Free));
         }
         let proposer = self.proposer.as_mut()?;
-        let proposal = (!proposer.queue.is_empty()).then(|| proposer.queue.remove(0))?;
+        let bytes = proposer.queue.first()?.payload.len();
+        let in_flight = proposer.slots.iter().map(|slot| slot.value.payload.len() as u64).sum();
+        if !fits(in_flight, bytes, self.settings.max_bytes_in_flight) {
+            return None;
+        }
+        proposer.queued_bytes -= bytes as u64;
+        let proposal = proposer.queue.remove(0);
         Some((self.value(instance, EntryKind::Command, proposal), ValueOrigin::Free))
     }
 
@@ -243,7 +254,13 @@ impl<R: Rules> Paxos<R> {
             None => Outcome::NotLeader { leader: self.leader },
             Some(_) if bytes > u64::from(limit) => Outcome::TooLarge { bytes, limit },
             Some(proposer) if proposer.queue.len() >= self.settings.max_queued as usize => Outcome::Overloaded,
-            Some(proposer) => return proposer.queue.push(proposal),
+            Some(proposer) if !fits(proposer.queued_bytes, proposal.payload.len(), self.settings.max_queued_bytes) => {
+                Outcome::Overloaded
+            }
+            Some(proposer) => {
+                proposer.queued_bytes += bytes;
+                return proposer.queue.push(proposal);
+            }
         };
         out.respond(proposal.client, proposal.number, rejection);
     }

@@ -265,3 +265,23 @@ fn log_time_catches_up_after_long_idle() {
     assert_eq!(cluster.log(2), "x-yz");
     assert!(cluster.node(2).log().iter().skip(1).all(|entry| entry.log_time == cluster.now.wall));
 }
+
+#[test]
+fn leader_limits_bytes_in_flight_and_queued() {
+    let mut cluster = Cluster::led(3);
+    cluster.config.settings.max_bytes_in_flight = 1;
+    cluster.config.settings.max_queued_bytes = 2;
+    cluster.restart(1).timeout(1).run(ALL);
+    cluster.propose(1, "a").propose(1, "b").propose(1, "cd");
+    assert_eq!(cluster.answers, [Outcome::Overloaded]);
+    cluster.run(ALL).propose(1, "ef").run(ALL);
+    assert_eq!(cluster.log(2), "abcef");
+}
+
+#[test]
+fn acceptor_limits_bytes_of_votes() {
+    let mut cluster = Cluster::led(3);
+    cluster.config.settings.max_bytes_in_flight = 0;
+    cluster.restart(2).propose(1, "abc").run(&[2]);
+    assert_eq!(cluster.node(2).hard.accepted.len(), 1, "only the next instance is exempt");
+}

@@ -14,7 +14,7 @@ use std::sync::Arc;
 use quorumscope_base::crypto::Hash256;
 use quorumscope_base::internal::Retransmission;
 use quorumscope_base::replica::Bundle;
-use quorumscope_base::replica::batch::{SIGNED_BYTES, wire_bytes};
+use quorumscope_base::replica::batch::SIGNED_BYTES;
 use quorumscope_base::replica::probe::Stream;
 use quorumscope_base::rules::Rules;
 use quorumscope_base::types::{NodeId, Now, Sequence, Term, TimeDelta};
@@ -80,7 +80,7 @@ impl<R: Rules> Pbft<R> {
     }
 
     fn retransmit(&mut self, to: NodeId, messages: Retransmission<Message>, out: &mut Effects) {
-        self.kernel.retransmitter.send(to, messages, self.kernel.persist.barrier(), out);
+        self.kernel.respond(to, messages, self.kernel.persist.barrier(), out);
     }
 
     fn resend_view_change(&mut self, to: NodeId, out: &mut Effects) {
@@ -118,22 +118,16 @@ impl<R: Rules> Pbft<R> {
     /// goes back.
     fn relay_again(&mut self, out: &mut Effects) {
         let reorder = self.timers.rounds >= STALLED_POLLS;
-        let bundles = self.kernel.pool.to_forward(reorder);
-        let Some(primary) = self.relay_target().filter(|_| !bundles.is_empty()) else { return };
-        let event = Event::RequestsRelayed { primary, bundles: bundles.len() as u64 };
-        let bytes = bundles.iter().map(|bundle| wire_bytes(bundle)).sum();
-        let message = Message::Requests(Relayed { bundles, reorder, executed: self.executed });
-        if self.kernel.retransmitter.send(primary, Retransmission::of(Stream::Requests, 0, bytes, message), None, out) {
-            out.note(|| event.into());
-        }
+        let Some(primary) = self.relay_target() else { return };
+        let wrap = |bundles| Message::Requests(Relayed { bundles, reorder, executed: self.executed });
+        self.kernel.forward_again(primary, reorder, wrap, out);
     }
 
     /// Forwards new requests to the primary (§4.1).
     pub(super) fn relay(&self, bundles: Vec<Arc<Bundle>>, out: &mut Effects) {
-        if let Some(primary) = self.relay_target().filter(|_| !bundles.is_empty()) {
-            out.note(|| Event::RequestsRelayed { primary, bundles: bundles.len() as u64 }.into());
-            out.send(primary, Message::Requests(Relayed { bundles, reorder: false, executed: self.executed }), None);
-        }
+        let Some(primary) = self.relay_target() else { return };
+        let wrap = |bundles| Message::Requests(Relayed { bundles, reorder: false, executed: self.executed });
+        self.kernel.forward(primary, bundles, wrap, out);
     }
 
     /// The primary, unless this replica is the primary or is changing views.
@@ -172,6 +166,7 @@ impl<R: Rules> Pbft<R> {
         let turn = ((own + voters - index) as u64 + round % voters.max(1) as u64) % voters.max(1) as u64;
         let mine = voters <= ALL_RESPOND_MAX || turn < u64::from(self.quorum.one_honest()) + 1;
         mine && self.response_limiter.allow(index, voters, now, self.pause())
+            && self.kernel.budget.admit(now.mono, from)
     }
 
     fn pause(&self) -> TimeDelta {
@@ -225,6 +220,7 @@ impl<R: Rules> Pbft<R> {
             let (Some(value), Some(decided)) = (slot.decided(), &slot.hard.decided) else { return };
             let committed = Committed { value: Arc::clone(value), decided: Arc::clone(decided) };
             out.send(to, Message::Committed(Box::new(committed)), None);
+            self.kernel.budget.charge(to, value.batch().wire_bytes());
             if sequence <= high {
                 *sent = sequence;
             }
@@ -282,15 +278,15 @@ impl<R: Rules> Pbft<R> {
                 out.send(to, Message::Commit(vote), after);
             }
         }
-        self.kernel.retransmitter.send(to, commits, None, out);
+        self.kernel.respond(to, commits, None, out);
         self.retransmit(to, proposals, out);
     }
 
     /// Handles a batch with a commit certificate. The batch is final, whatever its view.
     pub(super) fn on_committed(&mut self, from: NodeId, committed: &Committed, out: &mut Effects) {
         let Committed { value, decided } = committed;
-        let (sequence, high) = (decided.subject.sequence, self.low().0.saturating_add(self.window()));
-        if sequence <= self.executed || sequence.0 > high {
+        let sequence = decided.subject.sequence;
+        if sequence <= self.executed || sequence > self.watermarks().high {
             return self.ignore(from, IgnoreReason::NotNeeded, out);
         }
         if !decided.certificate.is_quorum(&self.quorum) || decided.subject.hash != value.hash() {
@@ -326,7 +322,8 @@ impl<R: Rules> Pbft<R> {
         out: &mut Effects,
     ) {
         let (index, voters, pause) = (self.index_of(from), self.quorum.voters().len(), self.pause());
-        if !index.is_some_and(|index| self.bodies.allow(index, voters, now, pause)) {
+        let is_due = index.is_some_and(|index| self.bodies.allow(index, voters, now, pause));
+        if !is_due || !self.kernel.budget.admit(now.mono, from) {
             return self.ignore(from, IgnoreReason::NotNeeded, out);
         }
         let mut bodies = Retransmission::new(Stream::Bodies, 0);
@@ -335,7 +332,7 @@ impl<R: Rules> Pbft<R> {
                 bodies.push(0, value.batch().wire_bytes(), Message::Body(*sequence, Arc::clone(value)));
             }
         }
-        self.kernel.retransmitter.send(from, bodies, None, out);
+        self.kernel.respond(from, bodies, None, out);
     }
 
     pub(super) fn on_body(&mut self, from: NodeId, sequence: Sequence, value: &Arc<super::Value>, out: &mut Effects) {

@@ -5,6 +5,8 @@
 //! and may replace the log up to the checkpoint with the snapshot. The snapshot includes the client sessions and their
 //! cached results.
 //!
+//! A checkpoint is also due after `checkpoint_bytes` of payloads, which extends the paper (`kernel::schedule`).
+//!
 //! Implementation choices that the paper leaves open: the checkpoint state is the executor's snapshot, and only one
 //! snapshot is taken at a time. Committed batches from the last interval before the stable checkpoint stay in memory,
 //! so that slightly lagging replicas can catch up without a state transfer.
@@ -17,7 +19,7 @@ use quorumscope_base::rules::Rules;
 use quorumscope_base::snapshot::{Snapshot, TakenSnapshot};
 use quorumscope_base::types::{NodeId, Now, Sequence};
 
-use super::event::{Event, IgnoreReason};
+use super::event::IgnoreReason;
 use super::message::Message;
 use super::persist::PersistExt as _;
 use super::{Effects, Pbft};
@@ -30,14 +32,11 @@ impl<R: Rules> Pbft<R> {
     }
 
     pub(super) fn on_snapshot_taken(&mut self, now: Now, taken: TakenSnapshot, out: &mut Effects) {
-        let (low, end) = (self.low(), self.ended.zip(self.successors.as_ref()));
-        let Some(made) = self.snapshots.taken(&self.kernel, low, end, taken) else { return };
-        let checkpoint @ Checkpoint { sequence, index, .. } = made.checkpoint;
-        out.note(|| Event::CheckpointTaken { sequence, index, snapshot: checkpoint.snapshot }.into());
-        if sequence == self.low() {
-            let proven = self.stable.as_ref().map(|stable| stable.checkpoint);
-            return self.snapshots.store_own(&mut self.kernel, made, proven, out);
-        }
+        let stable = self.stable.as_ref().map(|stable| stable.checkpoint);
+        let end = self.ended.zip(self.successors.as_ref());
+        let Some(made) = self.snapshots.on_taken(&mut self.kernel, stable, end, taken, out) else { return };
+        let checkpoint = made.checkpoint;
+        let sequence = checkpoint.sequence;
         self.snapshots.pending.push(made);
         // Do not sign a checkpoint at the last sequence number of the instance. A node that fetched this state without
         // the final value would not know that the instance has ended, and would execute batches ordered after the end.
@@ -89,7 +88,8 @@ impl<R: Rules> Pbft<R> {
             self.timers.poll_soon(now);
             return self.ignore(from, IgnoreReason::OutsideWindow, out);
         }
-        if !self.snapshots.is_checkpoint(sequence) {
+        // Only a replica that has executed a batch knows whether a checkpoint is due by bytes.
+        if sequence <= self.executed && !self.snapshots.is_checkpoint(sequence) {
             return self.ignore(from, IgnoreReason::Malformed, out);
         }
         self.count_checkpoint(now, from, checkpoint, signature, out);
@@ -116,15 +116,11 @@ impl<R: Rules> Pbft<R> {
         }
         self.stable = Some(Arc::clone(proof));
         self.kernel.persist.stable(Arc::clone(proof));
-        let made = self.snapshots.stabilize(sequence);
-        let by = || proof.certificate.voters().collect();
-        out.note(|| Event::CheckpointStable { sequence, by: by(), held: made.is_some() }.into());
-        if let Some(made) = made {
-            self.snapshots.store_own(&mut self.kernel, made, Some(proof.checkpoint), out);
-        }
-        // A replica that is further behind than any peer retains batches needs a later state, and not these slots.
-        let unneeded = self.snapshots.oldest_retained(self.snapshots.oldest_retained(sequence));
-        self.slots.drop_through(self.snapshots.retained_after(self.executed.min(sequence)).max(unneeded));
+        self.snapshots.on_stable(&mut self.kernel, proof, out);
+        let batch_bytes = |at| self.slots.bytes_at(at);
+        let unneeded = self.snapshots.unneeded_through(&proof.checkpoint, &batch_bytes);
+        let retained_after = self.snapshots.retained_after(self.executed.min(sequence), &batch_bytes);
+        self.slots.drop_through(retained_after.max(unneeded));
         if self.executed < sequence {
             self.timers.poll_soon(now);
         }

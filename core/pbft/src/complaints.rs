@@ -27,11 +27,8 @@ impl<R: Rules> Pbft<R> {
         if self.changing || self.is_over() || !self.on(Rule::PbftReplaceSlowPrimary) {
             return;
         }
-        if self.kernel.pool.is_empty() {
-            self.monitor.on_idle();
-        }
-        let (timeout, period) = (self.config.settings.request_timeout.0, self.timers.timeout.after(0));
-        if let Some(delay) = self.monitor.evaluate(now, primary, &self.quorum, timeout, period) {
+        if let Some(delay) = self.monitor.evaluate(now, primary, &self.quorum, &self.kernel.pool, &self.timers.timeout)
+        {
             if !self.has_complained() {
                 out.note(|| Event::Complained { view: self.view, primary, delay }.into());
             }

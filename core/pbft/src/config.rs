@@ -30,6 +30,8 @@ pub struct Settings {
     pub pipeline: u32,
     /// The number of sequence numbers between checkpoints (K in §4.3).
     pub checkpoint_interval: u32,
+    /// A checkpoint is also due once this many payload bytes are executed since the previous one.
+    pub checkpoint_bytes: u32,
     /// The number of usable sequence numbers after the stable checkpoint (L in §4.3). Must be at least twice
     /// `checkpoint_interval`.
     pub window: u32,
@@ -69,6 +71,7 @@ impl Settings {
             max_batch_bytes: 1 << 20,
             pipeline: 8,
             checkpoint_interval: 128,
+            checkpoint_bytes: 16 << 20,
             window: 512,
             request_timeout: (TimeDelta::from_millis(500), TimeDelta::from_secs(8)),
             retransmit: TimeDelta::from_millis(100),
@@ -105,6 +108,8 @@ impl Settings {
             ("max_batch_bytes", self.max_batch_bytes),
             ("pipeline", self.pipeline),
             ("checkpoint_interval", self.checkpoint_interval),
+            ("checkpoint_bytes", self.checkpoint_bytes),
+            ("response_bytes", self.limits.response_bytes),
             ("chunk_bytes", self.chunk_bytes),
             ("max_snapshot_bytes", self.max_snapshot_bytes),
         ];

@@ -4,6 +4,7 @@
 //! discarding them does not affect the protocol.
 
 use quorumscope_base::crypto::Hash256;
+use quorumscope_base::replica::KernelEvent;
 use quorumscope_base::types::{LogIndex, NodeId, Sequence, Term, TimeDelta};
 use serde::{Deserialize, Serialize};
 
@@ -21,13 +22,8 @@ pub enum Event {
         /// The last executed sequence number.
         executed: Sequence,
     },
-    /// A backup forwarded client requests to the primary (§4.1).
-    RequestsRelayed {
-        /// The primary.
-        primary: NodeId,
-        /// The number of bundles forwarded.
-        bundles: u64,
-    },
+    /// An event about forwarding, checkpoints or state transfer.
+    Kernel(KernelEvent),
     /// The primary assigned a sequence number to a batch (§4.2).
     Proposed {
         /// The view of the proposal.
@@ -97,24 +93,6 @@ pub enum Event {
         /// The sender.
         from: NodeId,
     },
-    /// The replica took a snapshot for a checkpoint and hashed it (§4.3).
-    CheckpointTaken {
-        /// The sequence number.
-        sequence: Sequence,
-        /// The index of the last entry in the snapshot.
-        index: LogIndex,
-        /// The hash of the snapshot.
-        snapshot: Hash256,
-    },
-    /// A quorum has signed a checkpoint, so the log up to it can be discarded (§4.3).
-    CheckpointStable {
-        /// The sequence number.
-        sequence: Sequence,
-        /// The signers.
-        by: Vec<NodeId>,
-        /// Whether this replica has its own snapshot of the checkpoint.
-        held: bool,
-    },
     /// The request timer was started (§4.5.2).
     RequestTimerSet {
         /// The duration of the timer.
@@ -180,29 +158,6 @@ pub enum Event {
         /// The number of those values whose bodies the replica still has to fetch.
         missing: u64,
     },
-    /// The replica started a state transfer.
-    TransferBegan {
-        /// The checkpoint's sequence number.
-        sequence: Sequence,
-        /// The peer that announced the checkpoint. All peers serve it.
-        from: NodeId,
-        /// The size of the snapshot, in bytes.
-        bytes: u64,
-    },
-    /// A part of the fetched state did not match the certified hash and was discarded.
-    TransferSpoilt {
-        /// The checkpoint's sequence number.
-        sequence: Sequence,
-        /// The sender.
-        by: NodeId,
-    },
-    /// A fetched snapshot replaced the replica's state.
-    Transferred {
-        /// The checkpoint's sequence number.
-        sequence: Sequence,
-        /// The index of the last entry in the snapshot.
-        index: LogIndex,
-    },
     /// The replica is waiting for messages and requested retransmission with a status report.
     AskedForMissing {
         /// The replica's last executed sequence number.
@@ -220,6 +175,12 @@ pub enum Event {
         /// The reason for ignoring the message.
         reason: IgnoreReason,
     },
+}
+
+impl From<KernelEvent> for Event {
+    fn from(event: KernelEvent) -> Self {
+        Self::Kernel(event)
+    }
 }
 
 /// The reason for rejecting a pre-prepare.

@@ -32,6 +32,7 @@ impl<R: Rules> Pbft<R> {
             let last = self.kernel.log.last_index();
             self.executed = sequence;
             self.check_end(sequence, &value, out);
+            self.snapshots.count_batch(sequence, value.batch().bytes(), self.low());
             let execution = Execution { sequence, last, hash: value.hash() };
             self.snapshots.executed(&mut self.kernel, execution, (!value.batch().is_empty()).then_some(before));
             self.persist_executed(sequence, last, &value);

@@ -27,6 +27,7 @@ impl<R: Rules> Pbft<R> {
         let sequence = pre_prepare.sequence;
         if sequence > self.executed
             && self.retains(sequence)
+            && self.has_space_for(&pre_prepare)
             && self.may_be_proposed(&pre_prepare)
             && let Some(slot) = self.slots.at(sequence)
             && slot.early.as_ref().is_none_or(|early| early.view < pre_prepare.view)

@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use quorumscope_base::crypto::{Hash256, Signature};
 use quorumscope_base::replica::{StableCheckpoint, epoch};
-use quorumscope_base::storage::Hard;
+use quorumscope_base::storage::{Hard, PayloadVisitor};
 use quorumscope_base::types::{LogIndex, Sequence, Term};
 use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
@@ -124,6 +124,12 @@ impl Hard for HardState {
             self.stable = stable;
             let low = self.low();
             self.slots.retain(|(sequence, _)| *sequence > low);
+        }
+    }
+
+    fn visit_payloads(&self, visit: PayloadVisitor<'_>) {
+        for value in self.slots.iter().flat_map(|(_, slot)| &slot.values) {
+            value.batch().visit_payloads(visit);
         }
     }
 }

@@ -5,7 +5,7 @@
 use std::sync::Arc;
 
 use quorumscope_base::crypto::Domain;
-use quorumscope_base::internal::{AdaptiveTimeout, CheckpointSettings, TransferSettings};
+use quorumscope_base::internal::{AdaptiveTimeout, CheckpointSettings, ResponseBudget, TransferSettings};
 use quorumscope_base::protocol::Status;
 use quorumscope_base::replica::Signers;
 use quorumscope_base::replica::epoch::EpochSettings;
@@ -24,6 +24,11 @@ pub fn inherit_timeout<R: Rules>(replica: &mut Pbft<R>, timeout: AdaptiveTimeout
     replica.timers.timeout = timeout;
 }
 
+/// Returns the response budget of `replica`, which the hybrid shares among its instances.
+pub fn budget<R: Rules>(replica: &mut Pbft<R>) -> &mut ResponseBudget {
+    &mut replica.kernel.budget
+}
+
 /// Returns the status of `replica`, with the outer protocol's `detail`.
 pub fn node_status<R: Rules, D>(replica: &Pbft<R>, detail: D) -> Status<D> {
     replica.node_status(detail)
@@ -33,6 +38,7 @@ pub fn node_status<R: Rules, D>(replica: &Pbft<R>, detail: D) -> Status<D> {
 pub fn checkpoint_settings(settings: &Settings, verifies: bool) -> CheckpointSettings {
     CheckpointSettings {
         interval: settings.checkpoint_interval,
+        interval_bytes: settings.checkpoint_bytes,
         max_bytes: settings.max_snapshot_bytes,
         log_bytes: settings.snapshot_log_bytes,
         transfer: TransferSettings { chunk_bytes: settings.chunk_bytes, retry: settings.retransmit, verifies },
@@ -42,5 +48,12 @@ pub fn checkpoint_settings(settings: &Settings, verifies: bool) -> CheckpointSet
 /// Extracts the settings for the epoch layer, with the given signature domain.
 pub fn epoch_settings(settings: &Settings, domain: Domain, signers: &Arc<dyn Signers>) -> EpochSettings {
     let Settings { retransmit, idle_status, chunk_bytes, .. } = *settings;
-    EpochSettings { domain, signers: Arc::clone(signers), pause: retransmit, idle: idle_status, chunk_bytes }
+    EpochSettings {
+        domain,
+        signers: Arc::clone(signers),
+        pause: retransmit,
+        idle: idle_status,
+        chunk_bytes,
+        response_bytes: settings.limits.response_bytes,
+    }
 }

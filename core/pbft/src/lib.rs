@@ -34,6 +34,7 @@
 #![warn(clippy::unwrap_used)]
 
 mod accuse;
+mod buffers;
 mod catch_up;
 mod checkpoint;
 mod complaints;
@@ -70,7 +71,9 @@ pub use inner::EndPredicate;
 pub use message::{CommitCertificate, Committed, Message, PrePrepare, Relayed, Stable, Stage, StatusReport, Vote};
 use normal_case::AcceptedPrefix;
 use quorumscope_base::crypto::SignatureCheck;
-use quorumscope_base::internal::{Accuser, Kernel, LeaderMonitor, RateLimiter, Snapshots, Timers, reject_unsigned};
+use quorumscope_base::internal::{
+    Accuser, Kernel, LeaderMonitor, RateLimiter, Snapshots, Timers, Watermarks, reject_unsigned,
+};
 use quorumscope_base::log::Log;
 use quorumscope_base::membership::Membership;
 use quorumscope_base::protocol::{self, Input, Protocol};
@@ -82,6 +85,7 @@ use quorumscope_base::replica::{Bundle, ReplicaEvent, StableCheckpoint};
 use quorumscope_base::rules::{AllOn, Rule, Rules};
 use quorumscope_base::storage::DiskImage;
 use quorumscope_base::types::{MonoTime, NodeId, Now, Sequence, Term, WriteId};
+use quorumscope_base::usage::BufferUsage;
 use slots::Slots;
 pub use status::{Phase, ReplicaStatus, SlotStatus};
 use view_change::ViewChanges;
@@ -238,6 +242,12 @@ impl<R: Rules> Protocol for Pbft<R> {
         self.node_status(self.summary())
     }
 
+    fn buffers(&self, usage: &mut Vec<BufferUsage>) {
+        self.kernel.pool.buffers(usage);
+        usage.push(self.early_usage());
+        usage.push(self.accuser.usage());
+    }
+
     fn claims(&self, from: NodeId, message: &Message, claims: &mut Vec<SignatureCheck>) {
         if !self.is_obsolete(message) {
             message.claims(&self.kernel.domain, &self.quorum, from, claims);
@@ -316,17 +326,20 @@ impl<R: Rules> Pbft<R> {
         u64::from(self.config.settings.window)
     }
 
+    fn watermarks(&self) -> Watermarks {
+        Watermarks::new(self.low(), self.window())
+    }
+
     /// Whether `sequence` lies between the watermarks h and H (§4.2).
     fn is_in_window(&self, sequence: Sequence) -> bool {
-        let low = self.low();
-        low < sequence && sequence.0 - low.0 <= self.window() && sequence < Sequence::MAX
+        self.watermarks().contains(sequence)
     }
 
     /// Whether messages for `sequence` are retained. The range extends one checkpoint interval beyond the window,
     /// because peers may already consider the next checkpoint stable.
     fn retains(&self, sequence: Sequence) -> bool {
         let interval = u64::from(self.config.settings.checkpoint_interval);
-        self.low() < sequence && sequence.0 - self.low().0 <= self.window() + interval && sequence < Sequence::MAX
+        Watermarks::new(self.low(), self.window() + interval).contains(sequence)
     }
 
     fn index_of(&self, voter: NodeId) -> Option<usize> {

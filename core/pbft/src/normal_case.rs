@@ -50,7 +50,7 @@ impl<R: Rules> Pbft<R> {
         }
         loop {
             let next = self.order.through.next();
-            let in_window = self.is_in_window(next);
+            let in_window = self.is_in_window(next) && !self.snapshots.is_window_full();
             let Some(slot) = self.slots.get_mut(next) else { break };
             if let Some(value) = slot.settled_in(self.view) {
                 self.order.through = next;
@@ -86,7 +86,8 @@ impl<R: Rules> Pbft<R> {
         let next = self.order.through.next();
         let flying = self.order.through.0.saturating_sub(self.executed.0);
         let free = self.slots.get(next).is_none_or(|slot| slot.accepted_in(self.view).is_none());
-        flying < u64::from(self.config.settings.pipeline) && self.is_in_window(next) && free
+        let in_window = self.is_in_window(next) && !self.snapshots.is_window_full();
+        flying < u64::from(self.config.settings.pipeline) && in_window && free
     }
 
     /// Proposes `bundles` as one batch at the next sequence number. The pre-prepare is persisted before it is sent;
@@ -119,7 +120,7 @@ impl<R: Rules> Pbft<R> {
             // The sender is either ahead or Byzantine. Poll the peers to find out.
             self.timers.poll_soon(now);
         }
-        if !self.retains(sequence) || view > Term::MAX {
+        if !self.retains(sequence) || view > Term::MAX || !self.has_space_for(&pre_prepare) {
             return self.ignore(from, IgnoreReason::OutsideWindow, out);
         }
         if self.quorum.primary_of(view) == Some(self.kernel.id) {
@@ -164,11 +165,9 @@ impl<R: Rules> Pbft<R> {
     /// Checks the batch without regard to the replica's state. Values proposed again by a new view originate in an
     /// older view, and may be null.
     pub(super) fn may_be_proposed(&self, pre_prepare: &PrePrepare) -> bool {
-        let (batch, settings) = (pre_prepare.value.batch(), &self.config.settings);
-        let fits = batch.bundles().len() <= 1
-            || (batch.len() as u64 <= u64::from(settings.max_batch_requests)
-                && batch.bytes() <= u64::from(settings.max_batch_bytes));
-        pre_prepare.value.origin() <= pre_prepare.view && batch.is_well_formed() && fits
+        let settings = &self.config.settings;
+        let is_valid = pre_prepare.value.batch().is_valid(settings.max_batch_requests, settings.max_batch_bytes);
+        pre_prepare.value.origin() <= pre_prepare.view && is_valid
     }
 
     /// Validates the next pre-prepare in order. Returns whether it was accepted.

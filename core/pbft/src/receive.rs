@@ -24,10 +24,7 @@ impl<R: Rules> Pbft<R> {
         if self.leads() || self.changing {
             return self.kernel.pool.admit_requests(now.mono, bundles, out);
         }
-        let is_new = |bundle: &&Arc<Bundle>| self.kernel.pool.get(&bundle.hash()).is_none();
-        let mut new: Vec<Arc<Bundle>> = bundles.iter().filter(is_new).cloned().collect();
-        self.kernel.pool.admit_requests(now.mono, bundles, out);
-        new.retain(|bundle| self.kernel.pool.get(&bundle.hash()).is_some());
+        let mut new = self.kernel.admit_new(now, bundles, out);
         new.retain(|bundle| !self.is_ordered_after(self.executed, bundle));
         if !new.is_empty() && self.order.through <= self.executed {
             self.monitor.on_forwarded(now);
@@ -81,7 +78,7 @@ impl<R: Rules> Pbft<R> {
             Message::Stable(stable) => self.on_stable(now, from, &stable, out),
             Message::FetchValues(wanted) => self.on_fetch_values(now, from, &wanted, out),
             Message::Body(sequence, value) => self.on_body(from, sequence, &value, out),
-            Message::FetchChunk(fetch) => self.on_fetch_chunk(from, &fetch, out),
+            Message::FetchChunk(fetch) => self.on_fetch_chunk(now, from, &fetch, out),
             Message::Chunk(chunk) => self.on_chunk(now, from, &chunk, out),
             Message::Evidence(evidence) => drop(self.accuser.on_evidence(from, evidence, out)),
             Message::Probe(probe) => self.on_probe(now, from, probe, out),

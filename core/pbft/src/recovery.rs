@@ -37,8 +37,10 @@ impl<R: Rules> Pbft<R> {
                 // The log may begin with entries from an earlier instance, so derive the batch's first index from its
                 // length.
                 let hash = decided.subject.hash;
+                let bytes = hard.value(hash).map_or(0, |value| value.batch().bytes());
                 let before = hard.value(hash).map(|value| LogIndex(last.0.saturating_sub(value.batch().len() as u64)));
                 self.snapshots.executed(&mut self.kernel, Execution { sequence: *sequence, last, hash }, before);
+                self.snapshots.count_batch(*sequence, bytes, low);
             }
             if let Some(slot) = self.slots.at(*sequence) {
                 slot.hard = hard.clone();

@@ -112,6 +112,16 @@ impl Slot {
         let silent = self.prepares.is_empty() && self.commits.is_empty();
         accepted.is_none() && decided.is_none() && self.early.is_none() && silent
     }
+
+    /// The payload bytes of the accepted, prepared and committed values.
+    pub(super) fn value_bytes(&self) -> u64 {
+        self.hard.values.iter().map(|value| value.batch().bytes()).sum()
+    }
+
+    /// The payload bytes of the buffered pre-prepare.
+    pub(super) fn early_bytes(&self) -> u64 {
+        self.early.as_ref().map_or(0, |early| early.value.batch().bytes())
+    }
 }
 
 /// The slots of a contiguous range of sequence numbers.
@@ -139,6 +149,11 @@ impl Slots {
     pub(super) fn get_mut(&mut self, sequence: Sequence) -> Option<&mut Slot> {
         let index = self.position(sequence)?;
         self.row.get_mut(index)
+    }
+
+    /// The payload bytes in the slot at `sequence`.
+    pub(super) fn bytes_at(&self, sequence: Sequence) -> u64 {
+        self.get(sequence).map_or(0, |slot| slot.value_bytes() + slot.early_bytes())
     }
 
     /// Returns the slot, creating it if necessary, or `None` if `sequence` precedes the first slot. The caller must

@@ -6,12 +6,12 @@
 
 use std::sync::Arc;
 
-use quorumscope_base::internal::{ChunkOutcome, Target};
-use quorumscope_base::replica::{Checkpoint, Chunk, FetchChunk, StableCheckpoint};
+use quorumscope_base::internal::Target;
+use quorumscope_base::replica::{Chunk, FetchChunk, StableCheckpoint};
 use quorumscope_base::rules::Rules;
 use quorumscope_base::types::{NodeId, Now};
 
-use super::event::{Event, IgnoreReason};
+use super::event::IgnoreReason;
 use super::message::{Message, Stable};
 use super::{Effects, Pbft};
 
@@ -30,9 +30,12 @@ impl<R: Rules> Pbft<R> {
 
     /// Sends the transfer's next requests, or installs its result.
     pub(super) fn continue_transfer(&mut self, now: Now, out: &mut Effects) {
-        self.snapshots.cancel_transfer_through(self.executed);
-        self.snapshots.poll_transfer(now, &self.kernel, Message::FetchChunk, out);
-        self.install_ready(out);
+        let installed =
+            self.snapshots.continue_transfer(now, &mut self.kernel, self.executed, Message::FetchChunk, out);
+        let Some((sequence, _)) = installed else { return };
+        self.executed = sequence;
+        self.suspended = false;
+        self.slots.drop_through(self.snapshots.retained_after(sequence, &|at| self.slots.bytes_at(at)));
     }
 
     /// Fetches the epoch's root from a signer of the epoch proof, if this replica lacks that state.
@@ -51,34 +54,20 @@ impl<R: Rules> Pbft<R> {
 
     /// Starts a transfer, or tells the current one about a newer checkpoint.
     fn begin_transfer(&mut self, from: NodeId, proof: &Arc<StableCheckpoint>, out: &mut Effects) {
-        let Checkpoint { sequence, bytes, .. } = proof.checkpoint;
         let target = Target::new(Arc::clone(proof), self.config.root(), self.quorum.voters(), self.kernel.id);
-        if self.snapshots.fetch(target, &self.kernel.members) {
-            out.note(|| Event::TransferBegan { sequence, from, bytes }.into());
-        }
+        self.snapshots.begin_transfer(&self.kernel, from, target, out);
     }
 
-    pub(super) fn on_fetch_chunk(&mut self, from: NodeId, fetch: &FetchChunk, out: &mut Effects) {
-        out.send(from, Message::Chunk(Box::new(self.snapshots.chunk(from, fetch))), None);
+    pub(super) fn on_fetch_chunk(&mut self, now: Now, from: NodeId, fetch: &FetchChunk, out: &mut Effects) {
+        match self.snapshots.chunk(now, from, fetch, &mut self.kernel.budget) {
+            Some(chunk) => out.send(from, Message::Chunk(Box::new(chunk)), None),
+            None => self.ignore(from, IgnoreReason::NotNeeded, out),
+        }
     }
 
     pub(super) fn on_chunk(&mut self, now: Now, from: NodeId, chunk: &Chunk, out: &mut Effects) {
-        match self.snapshots.on_chunk(now, from, chunk) {
-            ChunkOutcome::Ignored => self.ignore(from, IgnoreReason::NotNeeded, out),
-            ChunkOutcome::Accepted => {}
-            ChunkOutcome::Forged => {
-                let sequence = self.snapshots.fetching().unwrap_or_default();
-                out.note(|| Event::TransferSpoilt { sequence, by: from }.into());
-            }
+        if !self.snapshots.receive_chunk(now, from, chunk, out) {
+            self.ignore(from, IgnoreReason::NotNeeded, out);
         }
-    }
-
-    /// Continues from a fetched snapshot, once the kernel has installed it.
-    fn install_ready(&mut self, out: &mut Effects) {
-        let installed = self.snapshots.install_ready(&mut self.kernel, self.executed);
-        let Some((Checkpoint { sequence, index, .. }, _)) = installed else { return };
-        out.note(|| Event::Transferred { sequence, index }.into());
-        (self.executed, self.suspended) = (sequence, false);
-        self.slots.drop_through(self.snapshots.retained_after(sequence));
     }
 }

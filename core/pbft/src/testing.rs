@@ -14,6 +14,8 @@ use super::{Config, Event, Message, Pbft, Settings};
 pub fn pbft_settings(test: TestSettings) -> Settings {
     Settings {
         checkpoint_interval: test.checkpoint_interval,
+        checkpoint_bytes: test.checkpoint_bytes,
+        limits: test.limits,
         window: 16,
         pipeline: 4,
         chunk_bytes: test.chunk_bytes,

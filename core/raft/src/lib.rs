@@ -80,6 +80,7 @@ pub use quorumscope_base::rules::{AllOn, Rule, RuleKind, Rules, Switches};
 use quorumscope_base::snapshot::LogBase;
 use quorumscope_base::storage::DiskImage;
 use quorumscope_base::types::{Digest, Incarnation, LogIndex, MonoTime, NodeId, Now, Term, TimeDelta, WallTime};
+use quorumscope_base::usage::BufferUsage;
 use reads::Reads;
 pub use reason::{CommitReason, FollowerReason, IgnoreReason, Limit, SnapshotReason, TimerReason, VoteRejection};
 use role::Role;
@@ -240,6 +241,11 @@ impl<R: Rules, Q: QuorumSystem> Protocol for Raft<R, Q> {
             progress: self.progress_status(),
             detail: None,
         }
+    }
+
+    fn buffers(&self, usage: &mut Vec<BufferUsage>) {
+        usage.push(self.read_usage());
+        usage.extend(self.uncommitted_usage());
     }
 }
 

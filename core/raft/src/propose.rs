@@ -8,6 +8,7 @@ use quorumscope_base::protocol::Outcome;
 use quorumscope_base::quorum::QuorumSystem;
 use quorumscope_base::rules::Rules;
 use quorumscope_base::types::{ClientId, Now};
+use quorumscope_base::usage::BufferUsage;
 
 use super::role::{PendingProposal, Role};
 use super::{Effects, Event, Limit, Raft};
@@ -73,6 +74,16 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
             }
         }
         None
+    }
+
+    /// On a leader, the size of the uncommitted commands that it has accepted. Inherited entries are not limited.
+    pub(super) fn uncommitted_usage(&self) -> Option<BufferUsage> {
+        let Role::Leader(leader) = &self.role else { return None };
+        let uncommitted = leader.waiting.iter().filter(|waiting| waiting.index > self.commit_index);
+        let entries = uncommitted.filter_map(|waiting| self.log.get(waiting.index));
+        let commands = entries.filter(|entry| entry.kind == EntryKind::Command);
+        let bytes = commands.map(|entry| entry.payload.len() as u64).sum();
+        Some(BufferUsage { name: "uncommitted commands", bytes, limit_bytes: self.config.max_uncommitted_bytes.into() })
     }
 
     /// Appends entries of the current term to the leader's log. The write runs in parallel with replication (thesis

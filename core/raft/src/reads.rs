@@ -21,6 +21,7 @@ use quorumscope_base::protocol::{Outcome, ReadConsistency, ReadRequest};
 use quorumscope_base::quorum::QuorumSystem;
 use quorumscope_base::rules::{Rule, Rules};
 use quorumscope_base::types::{Incarnation, LogIndex, MonoTime, NodeId, Now};
+use quorumscope_base::usage::BufferUsage;
 
 use super::message::{Message, ReadIndex, ReadIndexReply, ReadToken};
 use super::role::Role;
@@ -28,6 +29,9 @@ use super::{Effects, Event, IgnoreReason, Raft};
 
 /// Maximum number of pending reads per node. Further reads are rejected as overloaded.
 const MAX_WAITING: usize = 16_384;
+
+/// Maximum total size of the queries of pending reads, in bytes.
+const MAX_WAITING_BYTES: usize = 32 << 20;
 
 /// Maximum number of batches awaiting confirmation. Further reads stay queued for a later round.
 const MAX_BATCHES: usize = 64;
@@ -91,11 +95,13 @@ pub(super) struct Reads {
     ready: Vec<ReadyRead>,
     /// Total number of pending client reads on this node, across all queues.
     waiting: usize,
+    /// Total size of their queries.
+    waiting_bytes: usize,
 }
 
 impl Reads {
     pub(super) fn new(incarnation: Incarnation) -> Self {
-        Self { incarnation, tokens: 0, forwarded: VecDeque::new(), ready: Vec::new(), waiting: 0 }
+        Self { incarnation, tokens: 0, forwarded: VecDeque::new(), ready: Vec::new(), waiting: 0, waiting_bytes: 0 }
     }
 }
 
@@ -108,11 +114,12 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
     pub(super) fn on_read(&mut self, now: Now, requests: Vec<ReadRequest>, out: &mut Effects) {
         let mut to_forward = Vec::new();
         for request in requests {
-            if self.reads.waiting >= MAX_WAITING {
+            if self.reads.waiting >= MAX_WAITING || self.reads.waiting_bytes + request.query.len() > MAX_WAITING_BYTES {
                 out.respond(request.client, request.number, Outcome::Overloaded);
                 continue;
             }
             self.reads.waiting += 1;
+            self.reads.waiting_bytes += request.query.len();
             match (&mut self.role, request.how) {
                 (_, ReadConsistency::Stale) => self.ready(request, self.last_applied, ReadConsistency::Stale),
                 (Role::Leader(leader), ReadConsistency::Index) => leader.reads.unsent.push(Requester::Client(request)),
@@ -210,6 +217,22 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         asked || !self.reads.forwarded.is_empty() || !self.reads.ready.is_empty()
     }
 
+    /// The size of the queries in all queues.
+    pub(super) fn read_usage(&self) -> BufferUsage {
+        let forwarded = self.reads.forwarded.iter().flat_map(|forwarded| &forwarded.requests);
+        let ready = self.reads.ready.iter().map(|ready| &ready.request);
+        let mut bytes = forwarded.chain(ready).map(|request| request.query.len() as u64).sum();
+        if let Role::Leader(leader) = &self.role {
+            for requester in leader.reads.batches.iter().flat_map(|batch| &batch.requesters).chain(&leader.reads.unsent)
+            {
+                if let Requester::Client(request) = requester {
+                    bytes += request.query.len() as u64;
+                }
+            }
+        }
+        BufferUsage { name: "pending reads", bytes, limit_bytes: MAX_WAITING_BYTES as u64 }
+    }
+
     /// Advances pending reads at the end of a step: starts a round for the next batch, completes confirmed batches, and
     /// serves reads whose index has been applied.
     #[inline(never)]
@@ -234,6 +257,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
                     continue;
                 }
                 self.reads.waiting -= 1;
+                self.reads.waiting_bytes -= ready.request.query.len();
                 out.note(|| Event::ReadServed { index: ready.index, how: ready.consistency });
                 out.read(ready.request, ready.index, ready.consistency);
             }
@@ -319,6 +343,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         self.reads.waiting -= requests.len();
         out.note(|| Event::ReadsRefused { reads: count(requests.len()), leader });
         for request in requests {
+            self.reads.waiting_bytes -= request.query.len();
             out.respond(request.client, request.number, Outcome::NotLeader { leader });
         }
     }

@@ -72,6 +72,9 @@ macro_rules! under_each_protocol {
     };
 }
 
+// Declared after the macro, which it uses.
+mod bytes;
+
 /// Submits one bundle that sets a key for each request number.
 fn submit<S: TestProtocol>(cluster: &mut Cluster<S>, numbers: Range<u64>) {
     let (client, acknowledged) = (ClientId(1), RequestNumber(numbers.start.saturating_sub(4)));

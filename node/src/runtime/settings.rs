@@ -125,6 +125,7 @@ pub fn paxos(config: &NodeConfig) -> Result<paxos::Config<AllOn>, NodeError> {
         chunks_in_flight: snapshots.chunks_in_flight,
         catch_up_bytes: snapshots.catch_up_bytes,
         max_snapshot_bytes: snapshots.max_bytes,
+        ..paxos::Settings::default()
     };
     settings.validate().map_err(NodeError::input)?;
     Ok(paxos::Config { voters, settings, rules: AllOn })

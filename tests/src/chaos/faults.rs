@@ -18,7 +18,7 @@ const STORM: usize = 6;
 /// The disk format version before the upgrade.
 pub const OLD_FORMAT: u64 = 8;
 /// The disk format version after the upgrade.
-const FORMAT: u64 = 9;
+const FORMAT: u64 = 10;
 
 /// A kind of fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

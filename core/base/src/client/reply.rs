@@ -13,6 +13,9 @@ use crate::types::{ClientId, LogIndex, NodeId, RequestNumber, Term};
 /// The statement tag of a reply in the session domain.
 const REPLY: u8 = 2;
 
+/// The encoding of [`SessionResponse::Closed`](crate::machine::session::SessionResponse::Closed).
+const SESSION_CLOSED: &[u8] = &[1];
+
 /// A replica's signed reply to one request.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Reply {
@@ -65,6 +68,11 @@ impl Reply {
     pub fn agrees_with(&self, other: &Self) -> bool {
         let of = |reply: &Self| (reply.client, reply.number, reply.index, reply.batch);
         of(self) == of(other) && self.result == other.result
+    }
+
+    /// Whether the request closed its client's session, so that the client needs no earlier reply.
+    pub(crate) fn closes_session(&self) -> bool {
+        self.result == SESSION_CLOSED
     }
 }
 

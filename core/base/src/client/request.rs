@@ -44,6 +44,14 @@ pub fn is_node(client: ClientId) -> bool {
     matches!(identity(client), Identity::Node(_))
 }
 
+/// The bytes that a request counts against size limits: its payload, and its tags after the first, which is stored
+/// inline. A Byzantine client could otherwise send any amount of data as tags.
+#[must_use]
+pub fn request_bytes(payload: &[u8], tags: &[u64]) -> u64 {
+    let further_tags = tags.len().saturating_sub(1);
+    (payload.len() + further_tags * size_of::<u64>()) as u64
+}
+
 /// A batch of requests from one client, with a single signature.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(from = "BundleWire", into = "BundleWire")]
@@ -122,10 +130,10 @@ impl Bundle {
         self.hash
     }
 
-    /// The total payload size in bytes.
+    /// The total size of the requests in bytes, as [`request_bytes`] counts it.
     #[must_use]
     pub fn bytes(&self) -> u64 {
-        self.proposals.iter().map(|proposal| proposal.payload.len() as u64).sum()
+        self.proposals.iter().map(|proposal| request_bytes(&proposal.payload, &proposal.tags)).sum()
     }
 
     /// Whether the bundle has 1 to `MAX_REQUESTS` requests, all from the same non-zero client id and with strictly

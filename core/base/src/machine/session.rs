@@ -53,6 +53,12 @@ pub const MAX_SESSIONS: usize = 4_096;
 /// The maximum number of unacknowledged results per session, which limits a client's outstanding requests.
 pub const MAX_RESULTS: usize = 1_024;
 
+/// An owned session rejects new commands while its unacknowledged results have this many bytes.
+///
+/// Other sessions have no such limit: a node's internal session acknowledges its results by itself, and an edge does not
+/// know their sizes. A cluster with edges must therefore keep owned sessions below this size.
+pub const MAX_RESULT_BYTES: usize = 32 << 20;
+
 /// The default idle timeout of a session, in log time.
 pub const SESSION_IDLE_LIMIT: TimeDelta = TimeDelta::from_secs(600);
 
@@ -456,7 +462,8 @@ impl<S: RawStateMachine> Sessions<S> {
             if number <= session.acknowledged {
                 return SessionResponse::Forgotten;
             }
-            if session.results.len() >= MAX_RESULTS {
+            let stored_bytes = || session.results.iter().map(|(_, result)| result.len()).sum::<usize>();
+            if session.results.len() >= MAX_RESULTS || (is_bound && stored_bytes() >= MAX_RESULT_BYTES) {
                 return SessionResponse::TooManyOutstanding;
             }
         }

@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 use super::Bundle;
 use crate::crypto::{Hash256, Hasher256, SignatureCheck};
 use crate::entry::{DurabilityClass, Entries, Entry, EntryKind, Proposal, Tags};
+use crate::storage::PayloadVisitor;
 use crate::types::{ClientId, LogIndex, RequestNumber, Term, WallTime};
 
 /// The approximate size of a signature with the numbers and the hash that it covers, in bytes.
@@ -39,6 +40,7 @@ pub struct Batch {
     log_time: Option<WallTime>,
     bundles: Vec<Arc<Bundle>>,
     hash: Hash256,
+    bytes: u64,
 }
 
 /// The serialized form of a `Batch`. The receiver recomputes the hash.
@@ -71,7 +73,8 @@ impl Batch {
             hasher.update(&bundle.hash().0);
         }
         let hash = hasher.finish();
-        Self { log_time, bundles, hash }
+        let bytes = bundles.iter().map(|bundle| bundle.bytes()).sum();
+        Self { log_time, bundles, hash, bytes }
     }
 
     /// The null batch, which executes nothing.
@@ -118,7 +121,7 @@ impl Batch {
     /// The total payload size, in bytes.
     #[must_use]
     pub fn bytes(&self) -> u64 {
-        self.bundles.iter().map(|bundle| bundle.bytes()).sum()
+        self.bytes
     }
 
     /// An estimate of the bytes that the batch takes on a link, with its signatures and its proposer's votes.
@@ -137,6 +140,20 @@ impl Batch {
     pub fn is_well_formed(&self) -> bool {
         (self.log_time.is_some() || self.bundles.is_empty())
             && self.bundles.iter().all(|bundle| bundle.is_well_formed())
+    }
+
+    /// Whether the batch is well formed and within the size limits. A single bundle may exceed them.
+    #[must_use]
+    pub fn is_valid(&self, max_requests: u32, max_bytes: u32) -> bool {
+        let is_small = self.len() as u64 <= u64::from(max_requests) && self.bytes <= u64::from(max_bytes);
+        self.is_well_formed() && (self.bundles.len() <= 1 || is_small)
+    }
+
+    /// Calls `visit` with the payload of each request, in order.
+    pub fn visit_payloads(&self, visit: PayloadVisitor<'_>) {
+        for proposal in self.proposals() {
+            visit(&proposal.payload);
+        }
     }
 
     /// Appends the signatures to verify: each bundle's signature and those in any embedded evidence.

@@ -11,6 +11,7 @@
 //! Start with `batch` and `pool`, then read `kernel`. `evidence` handles proofs of Byzantine behaviour.
 
 pub mod batch;
+pub(crate) mod budget;
 pub mod certificate;
 pub mod checkpoint;
 pub mod epoch;
@@ -36,7 +37,7 @@ pub use batch::Batch;
 pub use certificate::Certificate;
 pub use checkpoint::{Checkpoint, CheckpointVotes, StableCheckpoint};
 pub use log_time::Tolerance;
-pub use note::ReplicaEvent;
+pub use note::{KernelEvent, ReplicaEvent};
 pub use pool::Pool;
 pub use probe::Probe;
 pub use reply::{Reply, ReplyQuorum};

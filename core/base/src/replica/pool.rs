@@ -20,13 +20,14 @@ use super::{Bundle, Reply};
 use crate::crypto::Hash256;
 use crate::protocol::{Effects, Outcome};
 use crate::types::{ClientId, MonoTime, RequestNumber};
+use crate::usage::BufferUsage;
 
 /// The limits on the bundles that one poll forwards again. They share a link with the backup's votes, and its timer
 /// needs only the oldest.
 const MAX_FORWARDED_BUNDLES: usize = 16;
 const MAX_FORWARDED_BYTES: u64 = 2 << 10;
 
-/// Size limits for the request pool and the reply cache.
+/// Size limits for the request pool, the reply cache and the responses to peers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Limits {
     /// Maximum number of pending requests. A single client can use at most half.
@@ -39,11 +40,23 @@ pub struct Limits {
     pub replies: u32,
     /// Maximum number of clients with cached replies. The client with the least recent reply is evicted first.
     pub clients: u32,
+    /// Maximum total size of the results in cached replies, in bytes. A larger result is not cached.
+    pub reply_bytes: u32,
+    /// The bytes per second with which a replica responds to one peer's requests for batches and state.
+    pub response_bytes: u32,
 }
 
 impl Default for Limits {
     fn default() -> Self {
-        Self { requests: 16_384, bytes: 32 << 20, request_bytes: 1 << 20, replies: 64, clients: 1_024 }
+        Self {
+            requests: 16_384,
+            bytes: 32 << 20,
+            request_bytes: 1 << 20,
+            replies: 64,
+            clients: 1_024,
+            reply_bytes: 16 << 20,
+            response_bytes: 64 << 20,
+        }
     }
 }
 
@@ -109,6 +122,8 @@ pub struct Pool {
     /// The number of clients with cached replies. `reply_count` counts all replies ever cached.
     cached_clients: u32,
     reply_count: u64,
+    /// The total size of the cached results.
+    reply_bytes: u64,
 }
 
 impl Pool {
@@ -126,6 +141,7 @@ impl Pool {
             bytes: 0,
             cached_clients: 0,
             reply_count: 0,
+            reply_bytes: 0,
         }
     }
 
@@ -293,39 +309,66 @@ impl Pool {
         }
     }
 
-    /// Caches the reply to an executed request, and evicts older replies beyond the limits.
+    /// Caches the reply to an executed request, and evicts older replies beyond the limits. The reply that closes a
+    /// session replaces all others of its client.
     pub fn cache_reply(&mut self, reply: Reply) {
-        if self.limits.replies == 0 || self.limits.clients == 0 {
+        let id = reply.client;
+        if reply.closes_session() {
+            self.evict_client(id);
+        }
+        let max_bytes = u64::from(self.limits.reply_bytes);
+        if self.limits.replies == 0 || self.limits.clients == 0 || result_bytes(&reply) > max_bytes {
             return;
         }
-        let (limit, name) = (self.limits.replies as usize, reply.client);
         self.reply_count += 1;
-        let responses = self.reply_count;
-        let client = self.client(name);
-        let is_new = client.replies.is_empty();
-        client.last_reply = responses;
-        client.replies.retain(|known| known.number != reply.number);
-        client.replies.push_back(reply);
-        while client.replies.len() > limit {
-            client.replies.pop_front();
+        self.reply_bytes += result_bytes(&reply);
+        let client = self.clients.entry(id).or_default();
+        self.cached_clients += u32::from(client.replies.is_empty());
+        client.last_reply = self.reply_count;
+        let duplicate = client.replies.iter().position(|known| known.number == reply.number);
+        if let Some(replaced) = duplicate.and_then(|at| client.replies.remove(at)) {
+            self.reply_bytes -= result_bytes(&replaced);
         }
-        self.cached_clients += u32::from(is_new);
-        if self.cached_clients > self.limits.clients {
-            self.evict_client();
+        client.replies.push_back(reply);
+        if client.replies.len() > self.limits.replies as usize {
+            self.evict_oldest_reply(id);
+        }
+        while self.cached_clients > self.limits.clients || self.reply_bytes > max_bytes {
+            let cached = self.clients.iter().filter(|(_, client)| !client.replies.is_empty());
+            let Some((&idlest, _)) = cached.min_by_key(|(_, client)| client.last_reply) else { return };
+            if idlest == id {
+                self.evict_oldest_reply(id);
+            } else {
+                self.evict_client(idlest);
+            }
         }
     }
 
-    /// Evicts the cached replies of the client with the least recent reply.
-    fn evict_client(&mut self) {
-        let answered = self.clients.iter().filter(|(_, client)| !client.replies.is_empty());
-        let Some(oldest) = answered.min_by_key(|(_, client)| client.last_reply).map(|(name, _)| *name) else { return };
-        self.cached_clients -= 1;
-        if let Some(client) = self.clients.get_mut(&oldest) {
-            client.replies.clear();
+    /// Evicts all cached replies of a client.
+    fn evict_client(&mut self, id: ClientId) {
+        while self.clients.get(&id).is_some_and(|client| !client.replies.is_empty()) {
+            self.evict_oldest_reply(id);
+        }
+    }
+
+    fn evict_oldest_reply(&mut self, id: ClientId) {
+        let Some(client) = self.clients.get_mut(&id) else { return };
+        let Some(evicted) = client.replies.pop_front() else { return };
+        self.reply_bytes -= result_bytes(&evicted);
+        if client.replies.is_empty() {
+            self.cached_clients -= 1;
             if client.requests == 0 {
-                self.clients.remove(&oldest);
+                self.clients.remove(&id);
             }
         }
+    }
+
+    /// Lists the sizes of the pending requests and of the reply cache.
+    pub fn buffers(&self, usage: &mut Vec<BufferUsage>) {
+        let pending = self.waiting().map(|bundle| bundle.bytes()).sum();
+        usage.push(BufferUsage { name: "request pool", bytes: pending, limit_bytes: self.limits.bytes.into() });
+        let cached = self.clients.iter().flat_map(|(_, client)| &client.replies).map(result_bytes).sum();
+        usage.push(BufferUsage { name: "reply cache", bytes: cached, limit_bytes: self.limits.reply_bytes.into() });
     }
 
     /// The cached reply to this request.
@@ -401,6 +444,10 @@ impl Pool {
     fn client(&mut self, client: ClientId) -> &mut ClientState {
         self.clients.entry(client).or_default()
     }
+}
+
+fn result_bytes(reply: &Reply) -> u64 {
+    reply.result.len() as u64
 }
 
 #[cfg(test)]

@@ -5,6 +5,7 @@ use std::fmt::Debug;
 use crate::crypto::Hash256;
 use crate::protocol::Protocol;
 use crate::replica::ReplicaEvent;
+use crate::replica::pool::Limits;
 use crate::rules::Switches;
 use crate::types::{NodeId, TimeDelta};
 
@@ -39,6 +40,8 @@ pub trait TestProtocol: Protocol<Event = ReplicaEvent<Self::OwnEvent>> {
 pub struct TestSettings {
     pub voters: Vec<NodeId>,
     pub checkpoint_interval: u32,
+    pub checkpoint_bytes: u32,
+    pub limits: Limits,
     pub chunk_bytes: u32,
     pub snapshot_log_bytes: u32,
     pub retransmit: TimeDelta,
@@ -51,6 +54,8 @@ pub fn settings(nodes: u32) -> TestSettings {
     TestSettings {
         voters: (1..=nodes).map(NodeId).collect(),
         checkpoint_interval: 4,
+        checkpoint_bytes: 16 << 20,
+        limits: Limits::default(),
         chunk_bytes: 64,
         snapshot_log_bytes: 0,
         retransmit: TimeDelta::from_millis(60),

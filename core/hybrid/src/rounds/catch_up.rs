@@ -9,8 +9,8 @@ use std::sync::Arc;
 
 use quorumscope_base::crypto::Hash256;
 use quorumscope_base::internal::Retransmission;
+use quorumscope_base::replica::Bundle;
 use quorumscope_base::replica::probe::Stream;
-use quorumscope_base::replica::{Bundle, batch};
 use quorumscope_base::rules::Rules;
 use quorumscope_base::types::{NodeId, Now, Sequence, TimeDelta};
 
@@ -58,22 +58,15 @@ impl<R: Rules> Rounds<R> {
 
     /// Forwards new requests to the leader.
     pub(super) fn relay(&self, bundles: Vec<Arc<Bundle>>, out: &mut Effects) {
-        if let Some(leader) = self.relay_target().filter(|_| !bundles.is_empty()) {
-            out.note(|| Event::RequestsRelayed { leader, bundles: bundles.len() as u64 }.into());
-            out.send(leader, Message::Requests(bundles, self.committed), None);
-        }
+        let Some(leader) = self.relay_target() else { return };
+        self.kernel.forward(leader, bundles, |bundles| Message::Requests(bundles, self.committed), out);
     }
 
     /// Forwards the oldest pending requests that the leader has not proposed.
     fn relay_again(&mut self, out: &mut Effects) {
-        let bundles = self.kernel.pool.to_forward(self.chain.last() <= self.committed);
-        let Some(leader) = self.relay_target().filter(|_| !bundles.is_empty()) else { return };
-        let event = Event::RequestsRelayed { leader, bundles: bundles.len() as u64 };
-        let bytes = bundles.iter().map(|bundle| batch::wire_bytes(bundle)).sum();
-        let message = Message::Requests(bundles, self.committed);
-        if self.kernel.retransmitter.send(leader, Retransmission::of(Stream::Requests, 0, bytes, message), None, out) {
-            out.note(|| event.into());
-        }
+        let Some(leader) = self.relay_target() else { return };
+        let is_idle = self.chain.last() <= self.committed;
+        self.kernel.forward_again(leader, is_idle, |bundles| Message::Requests(bundles, self.committed), out);
     }
 
     /// The leader, if this replica is one of its active followers.
@@ -94,7 +87,8 @@ impl<R: Rules> Rounds<R> {
             self.timers.poll_soon(now);
         }
         let (index, voters, pause) = (self.index_of(from), self.quorum.voters().len(), self.pause());
-        if !index.is_some_and(|index| self.response_limiter.allow(index, voters, now, pause)) {
+        let is_due = index.is_some_and(|index| self.response_limiter.allow(index, voters, now, pause));
+        if !is_due || !self.kernel.budget.admit(now.mono, from) {
             return self.ignore(from, IgnoreReason::NotNeeded, out);
         }
         if term < self.term && !self.active {
@@ -143,14 +137,13 @@ impl<R: Rules> Rounds<R> {
             let committed = Arc::clone(committed);
             commits.push(position, wire_bytes(&links), Message::Decided(Box::new(Decided { links, committed })));
         }
-        self.kernel.retransmitter.send(to, commits, None, out);
+        self.kernel.respond(to, commits, None, out);
     }
 
     /// Handles links with a commit certificate. They replace any conflicting links of this replica.
     pub(super) fn on_decided(&mut self, now: Now, from: NodeId, decided: Decided, out: &mut Effects) {
         let Decided { links, committed } = decided;
-        let high = self.low().0.saturating_add(self.window());
-        if committed.mark.sequence <= self.committed || committed.mark.sequence.0 > high {
+        if committed.mark.sequence <= self.committed || committed.mark.sequence > self.watermarks().high {
             return self.ignore(from, IgnoreReason::NotNeeded, out);
         }
         let own_term = self.on(quorumscope_base::rules::Rule::HybridCommitOwnTerm);
@@ -174,12 +167,13 @@ impl<R: Rules> Rounds<R> {
 
     pub(super) fn on_fetch_links(&mut self, now: Now, from: NodeId, hash: Hash256, after: Sequence, out: &mut Effects) {
         let (index, voters, pause) = (self.index_of(from), self.quorum.voters().len(), self.pause());
-        if !index.is_some_and(|index| self.bodies.allow(index, voters, now, pause)) {
+        let is_due = index.is_some_and(|index| self.bodies.allow(index, voters, now, pause));
+        if !is_due || !self.kernel.budget.admit(now.mono, from) {
             return self.ignore(from, IgnoreReason::NotNeeded, out);
         }
         if let Some(path) = self.chain.path(hash, after) {
             let links = Retransmission::of(Stream::Bodies, 0, wire_bytes(&path), Message::Links(path));
-            self.kernel.retransmitter.send(from, links, None, out);
+            self.kernel.respond(from, links, None, out);
         }
     }
 }

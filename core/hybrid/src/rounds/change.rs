@@ -27,7 +27,7 @@ use quorumscope_base::types::{NodeId, Sequence, WallTime};
 
 use super::link::ChainLink;
 use super::message::Stable;
-use super::{Effects, Event, Rounds};
+use super::{Effects, Rounds};
 use crate::config::{MAX_ERA, era_of};
 
 impl<R: Rules> Rounds<R> {
@@ -132,12 +132,9 @@ impl<R: Rules> Rounds<R> {
 
     /// Starts a state transfer, or tells the current one about a newer checkpoint.
     pub(super) fn begin_transfer(&mut self, from: NodeId, stable: &Stable, out: &mut Effects) {
-        let Checkpoint { sequence, bytes, .. } = stable.proof.checkpoint;
         let proof = Arc::new(stable.proof.clone());
         let target = Target::new(proof, self.config.root(), self.quorum.voters(), self.kernel.id);
-        if self.snapshots.fetch(Target { chain: stable.chain, ..target }, &self.kernel.members) {
-            out.note(|| Event::TransferBegan { sequence, from, bytes }.into());
-        }
+        self.snapshots.begin_transfer(&self.kernel, from, Target { chain: stable.chain, ..target }, out);
     }
 
     /// After a restart, looks for the epoch's end among the committed links after the stable checkpoint.

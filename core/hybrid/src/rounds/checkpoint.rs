@@ -8,13 +8,13 @@
 use std::sync::Arc;
 
 use quorumscope_base::crypto::{Hash256, Signature};
-use quorumscope_base::internal::{Checkpointed, ChunkOutcome};
-use quorumscope_base::replica::{Checkpoint, Chunk, FetchChunk};
+use quorumscope_base::internal::Checkpointed;
+use quorumscope_base::replica::{Chunk, FetchChunk};
 use quorumscope_base::rules::Rules;
 use quorumscope_base::snapshot::TakenSnapshot;
 use quorumscope_base::types::{NodeId, Now, Sequence};
 
-use super::event::{Event, IgnoreReason};
+use super::event::IgnoreReason;
 use super::message::{ChainCheckpoint, Message, Stable};
 use super::{Effects, Rounds};
 
@@ -26,14 +26,11 @@ impl<R: Rules> Rounds<R> {
     }
 
     pub(super) fn on_snapshot_taken(&mut self, now: Now, taken: TakenSnapshot, out: &mut Effects) {
-        let (low, end) = (self.low(), self.ended.as_ref().map(|(end, next)| (*end, next)));
-        let Some(made) = self.snapshots.taken(&self.kernel, low, end, taken) else { return };
-        let (sealed, Checkpoint { sequence, index, .. }) = (seal(&made), made.checkpoint);
-        out.note(|| Event::CheckpointTaken { sequence, index, snapshot: sealed.checkpoint.snapshot }.into());
-        if sequence == self.low() {
-            let proven = self.stable.as_ref().map(|stable| stable.proof.checkpoint);
-            return self.snapshots.store_own(&mut self.kernel, made, proven, out);
-        }
+        let stable = self.stable.as_ref().map(|stable| stable.proof.checkpoint);
+        let end = self.ended.as_ref().map(|(end, next)| (*end, next));
+        let Some(made) = self.snapshots.on_taken(&mut self.kernel, stable, end, taken, out) else { return };
+        let sealed = seal(&made);
+        let sequence = made.checkpoint.sequence;
         if self.is_end(sequence) {
             // The final state is not a checkpoint: a node that installed it would not know that the epoch has ended.
             self.snapshots.end = Some(made);
@@ -71,7 +68,8 @@ impl<R: Rules> Rounds<R> {
         out: &mut Effects,
     ) {
         let sequence = sealed.checkpoint.sequence;
-        if sequence <= self.low() || !self.snapshots.is_checkpoint(sequence) {
+        // Only a replica that has executed a link knows whether a checkpoint is due by bytes.
+        if sequence <= self.low() || (sequence <= self.committed && !self.snapshots.is_checkpoint(sequence)) {
             return self.ignore(from, IgnoreReason::NotNeeded, out);
         }
         if sequence > self.committed {
@@ -108,13 +106,8 @@ impl<R: Rules> Rounds<R> {
         }
         self.stable = Some(Arc::clone(stable));
         self.kernel.persist.hard().stable = Some(Arc::clone(stable));
-        let made = self.snapshots.stabilize(sequence);
+        self.snapshots.on_stable(&mut self.kernel, &stable.proof, out);
         self.early_checkpoints.retain(|(_, sealed, _)| sealed.checkpoint.sequence > sequence);
-        let by = || stable.proof.certificate.voters().collect();
-        out.note(|| Event::CheckpointStable { sequence, by: by(), held: made.is_some() }.into());
-        if let Some(made) = made {
-            self.snapshots.store_own(&mut self.kernel, made, Some(stable.proof.checkpoint), out);
-        }
         self.prune_links();
         if self.committed < sequence {
             self.timers.poll_soon(now);
@@ -124,7 +117,8 @@ impl<R: Rules> Rounds<R> {
     /// Discards old links, but keeps one checkpoint interval before the stable checkpoint for slightly lagging
     /// replicas.
     fn prune_links(&mut self) {
-        let through = self.snapshots.retained_after(self.committed.min(self.low()));
+        let batch_bytes = |at| self.chain.get(at).map_or(0, |link| link.batch().bytes());
+        let through = self.snapshots.retained_after(self.committed.min(self.low()), &batch_bytes);
         if let Some(hash) = self.chain.hash_at(through) {
             self.chain.drop_through(through, hash);
         }
@@ -159,34 +153,25 @@ impl<R: Rules> Rounds<R> {
 
     /// Sends the transfer's next requests, or installs its result.
     pub(super) fn continue_transfer(&mut self, now: Now, out: &mut Effects) {
-        self.snapshots.cancel_transfer_through(self.committed);
-        self.snapshots.poll_transfer(now, &self.kernel, Message::FetchChunk, out);
-        self.install_ready(now, out);
-    }
-
-    pub(super) fn on_fetch_chunk(&mut self, from: NodeId, fetch: &FetchChunk, out: &mut Effects) {
-        out.send(from, Message::Chunk(Box::new(self.snapshots.chunk(from, fetch))), None);
-    }
-
-    pub(super) fn on_chunk(&mut self, now: Now, from: NodeId, chunk: &Chunk, out: &mut Effects) {
-        match self.snapshots.on_chunk(now, from, chunk) {
-            ChunkOutcome::Ignored => self.ignore(from, IgnoreReason::NotNeeded, out),
-            ChunkOutcome::Accepted => {}
-            ChunkOutcome::Forged => {
-                let sequence = self.snapshots.fetching().unwrap_or_default();
-                out.note(|| Event::TransferSpoilt { sequence, by: from }.into());
-            }
-        }
-    }
-
-    /// Continues from a fetched snapshot, once the kernel has installed it.
-    fn install_ready(&mut self, now: Now, out: &mut Effects) {
-        let installed = self.snapshots.install_ready(&mut self.kernel, self.committed);
-        let Some((Checkpoint { sequence, index, .. }, chain)) = installed else { return };
-        out.note(|| Event::Transferred { sequence, index }.into());
+        let installed =
+            self.snapshots.continue_transfer(now, &mut self.kernel, self.committed, Message::FetchChunk, out);
+        let Some((sequence, chain)) = installed else { return };
         self.reset_chain(sequence, chain);
         self.committed = sequence;
         self.root(now, out);
+    }
+
+    pub(super) fn on_fetch_chunk(&mut self, now: Now, from: NodeId, fetch: &FetchChunk, out: &mut Effects) {
+        match self.snapshots.chunk(now, from, fetch, &mut self.kernel.budget) {
+            Some(chunk) => out.send(from, Message::Chunk(Box::new(chunk)), None),
+            None => self.ignore(from, IgnoreReason::NotNeeded, out),
+        }
+    }
+
+    pub(super) fn on_chunk(&mut self, now: Now, from: NodeId, chunk: &Chunk, out: &mut Effects) {
+        if !self.snapshots.receive_chunk(now, from, chunk, out) {
+            self.ignore(from, IgnoreReason::NotNeeded, out);
+        }
     }
 
     /// Resets the chain to start at an installed checkpoint. If the local history did not contain the checkpoint, the

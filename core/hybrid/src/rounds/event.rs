@@ -4,6 +4,7 @@
 //! behaviour.
 
 use quorumscope_base::crypto::Hash256;
+use quorumscope_base::replica::KernelEvent;
 use quorumscope_base::types::{LogIndex, NodeId, Sequence, Term, TimeDelta};
 use serde::{Deserialize, Serialize};
 
@@ -17,13 +18,8 @@ pub enum Event {
         /// The last executed sequence number.
         committed: Sequence,
     },
-    /// A follower forwarded client requests to the leader.
-    RequestsRelayed {
-        /// The leader to which the requests were sent.
-        leader: NodeId,
-        /// The number of forwarded bundles.
-        bundles: u64,
-    },
+    /// An event about forwarding, checkpoints or state transfer.
+    Kernel(KernelEvent),
     /// The leader appended a batch to its history.
     Proposed {
         /// The leader's term.
@@ -127,47 +123,6 @@ pub enum Event {
         /// continues from there.
         goes_on: Option<(Term, Sequence)>,
     },
-    /// The state at a checkpoint was hashed and signed.
-    CheckpointTaken {
-        /// The checkpoint's sequence number.
-        sequence: Sequence,
-        /// The last log index that the checkpoint covers.
-        index: LogIndex,
-        /// The hash of the snapshot.
-        snapshot: Hash256,
-    },
-    /// A quorum has signed a checkpoint.
-    CheckpointStable {
-        /// The checkpoint's sequence number.
-        sequence: Sequence,
-        /// The replicas that signed the checkpoint.
-        by: Vec<NodeId>,
-        /// Whether this replica has the checkpoint's snapshot.
-        held: bool,
-    },
-    /// The replica started to fetch a checkpoint's snapshot.
-    TransferBegan {
-        /// The checkpoint's sequence number.
-        sequence: Sequence,
-        /// The peer that announced the checkpoint. All peers serve it.
-        from: NodeId,
-        /// The snapshot's size in bytes.
-        bytes: u64,
-    },
-    /// A part of the fetched state did not match the checkpoint's hash and was discarded.
-    TransferSpoilt {
-        /// The checkpoint's sequence number.
-        sequence: Sequence,
-        /// The sender.
-        by: NodeId,
-    },
-    /// A fetched snapshot replaced the replica's state.
-    Transferred {
-        /// The checkpoint's sequence number.
-        sequence: Sequence,
-        /// The last log index that the snapshot covers.
-        index: LogIndex,
-    },
     /// The replica is waiting for its peers, and broadcast a status report to request missing messages.
     AskedForMissing {
         /// The last executed sequence number.
@@ -190,6 +145,12 @@ pub enum Event {
         /// Why the message was ignored.
         reason: IgnoreReason,
     },
+}
+
+impl From<KernelEvent> for Event {
+    fn from(event: KernelEvent) -> Self {
+        Self::Kernel(event)
+    }
 }
 
 /// Why a replica requests a new term.

@@ -34,6 +34,7 @@ impl<R: Rules> Rounds<R> {
             self.committed = sequence;
             self.execute_change(&link, out);
             let last = self.kernel.log.last_index();
+            self.snapshots.count_batch(sequence, link.batch().bytes(), self.low());
             self.snapshots.executed(&mut self.kernel, Execution { sequence, last, hash: link.hash() }, Some(before));
             out.note(|| Event::Executed { sequence, entries: count, last }.into());
         }

@@ -7,7 +7,7 @@
 use std::sync::Arc;
 
 use quorumscope_base::crypto::Hash256;
-use quorumscope_base::storage::Hard;
+use quorumscope_base::storage::{Hard, PayloadVisitor};
 use quorumscope_base::types::{Sequence, Term};
 use serde::{Deserialize, Serialize};
 
@@ -75,6 +75,12 @@ impl Hard for HardState {
         let old = self.low().min(committed);
         self.links.retain(|link| link.sequence() > old);
         self.kept.retain(|link| link.sequence() > committed);
+    }
+
+    fn visit_payloads(&self, visit: PayloadVisitor<'_>) {
+        for link in &self.links {
+            link.batch().visit_payloads(visit);
+        }
     }
 }
 

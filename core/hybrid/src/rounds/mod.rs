@@ -20,6 +20,7 @@
 //!
 //! Not supported: reads that bypass the log, leases, relaxed commands. Membership changes between epochs (`change`).
 
+mod buffers;
 mod catch_up;
 mod chain;
 mod change;
@@ -53,7 +54,7 @@ pub use message::{
     vote_statement,
 };
 use quorumscope_base::crypto::{Domain, Family, Hash256, Signature, SignatureCheck};
-use quorumscope_base::internal::{Kernel, LeaderMonitor, RateLimiter, Snapshots, Timers, reject_unsigned};
+use quorumscope_base::internal::{Kernel, LeaderMonitor, RateLimiter, Snapshots, Timers, Watermarks, reject_unsigned};
 use quorumscope_base::log::Log;
 use quorumscope_base::membership::Membership;
 use quorumscope_base::protocol::{self, Input};
@@ -252,9 +253,12 @@ impl<R: Rules> Rounds<R> {
         u64::from(self.config.settings.window)
     }
 
+    fn watermarks(&self) -> Watermarks {
+        Watermarks::new(self.low(), self.window())
+    }
+
     fn is_in_window(&self, sequence: Sequence) -> bool {
-        let low = self.low();
-        low < sequence && sequence.0 - low.0 <= self.window() && sequence < Sequence::MAX
+        self.watermarks().contains(sequence)
     }
 
     fn index_of(&self, voter: NodeId) -> Option<usize> {
@@ -279,10 +283,7 @@ impl<R: Rules> Rounds<R> {
     /// Handles client requests. A follower forwards them to the leader, because the client has had no response from the
     /// leader.
     fn on_requests(&mut self, now: Now, bundles: Vec<Arc<Bundle>>, out: &mut Effects) {
-        let is_new = |bundle: &&Arc<Bundle>| self.kernel.pool.get(&bundle.hash()).is_none();
-        let mut new: Vec<Arc<Bundle>> = bundles.iter().filter(is_new).cloned().collect();
-        self.kernel.pool.admit_requests(now.mono, bundles, out);
-        new.retain(|bundle| self.kernel.pool.get(&bundle.hash()).is_some());
+        let mut new = self.kernel.admit_new(now, bundles, out);
         new.retain(|bundle| !self.is_ordered_after(self.committed, bundle));
         // A leader may defer a membership change.
         if self.active && self.chain.last() <= self.committed && new.iter().any(|bundle| !has_change(bundle)) {
@@ -329,7 +330,7 @@ impl<R: Rules> Rounds<R> {
             Message::Stable(stable) => self.on_stable(now, from, &stable, out),
             Message::FetchLinks { hash, after } => self.on_fetch_links(now, from, hash, after, out),
             Message::Links(links) => self.on_links(now, from, &links, out),
-            Message::FetchChunk(fetch) => self.on_fetch_chunk(from, &fetch, out),
+            Message::FetchChunk(fetch) => self.on_fetch_chunk(now, from, &fetch, out),
             Message::Chunk(chunk) => self.on_chunk(now, from, &chunk, out),
         }
     }

@@ -113,6 +113,7 @@ impl<R: Rules> Rounds<R> {
         for link in self.chain.following(low).take_while(|link| link.sequence() <= committed) {
             let before = last;
             last = LogIndex(before.0 + link.entries());
+            self.snapshots.count_batch(link.sequence(), link.batch().bytes(), low);
             let execution = Execution { sequence: link.sequence(), last, hash: link.hash() };
             self.snapshots.executed(&mut self.kernel, execution, Some(before));
         }

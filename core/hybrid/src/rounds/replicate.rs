@@ -102,6 +102,7 @@ impl<R: Rules> Rounds<R> {
         !self.is_over()
             && flying < u64::from(self.config.settings.pipeline)
             && self.is_in_window(self.chain.last().next())
+            && !self.snapshots.is_window_full()
     }
 
     fn tip(&self) -> Mark {
@@ -185,13 +186,13 @@ impl<R: Rules> Rounds<R> {
         };
         let after = self.barrier_for(Rule::HybridPersistBeforeAck);
         let Some((to, last)) = to else { return self.broadcast(&append(Vec::new()), after, out) };
-        let links: Vec<_> = self.chain.following(last).take(super::MAX_LINKS_PER_RESPONSE).cloned().collect();
+        let links = self.links_to_resend(last);
         if links.is_empty() {
             return out.send(to, append(links), after);
         }
         let mut proposals = Retransmission::new(Stream::Proposals, self.chain.last().0);
         proposals.push(last.next().0, wire_bytes(&links), append(links));
-        self.kernel.retransmitter.send(to, proposals, after, out);
+        self.kernel.respond(to, proposals, after, out);
     }
 
     /// Signs an acknowledgement of a prefix of the history, unless this replica has acknowledged a conflicting one in
@@ -261,10 +262,19 @@ impl<R: Rules> Rounds<R> {
         if !self.is_early(&append) || !append.links.iter().all(|link| self.is_valid_batch(link.batch())) {
             return;
         }
+        let voters = self.quorum.voters().len();
+        let has_oversized_certificate = append.prepared.as_ref().is_some_and(|prepared| prepared.acks.len() > voters)
+            || append.committed.as_ref().is_some_and(|committed| committed.acks.len() > voters);
+        if has_oversized_certificate {
+            return;
+        }
         self.early_appends.push_back(append);
         let links = |early: &VecDeque<Append>| early.iter().map(|append| append.links.len()).sum::<usize>();
         let max_links = 2 * self.config.settings.pipeline as usize;
-        while self.early_appends.len() > MAX_EARLY_APPENDS || links(&self.early_appends) > max_links {
+        while self.early_appends.len() > MAX_EARLY_APPENDS
+            || links(&self.early_appends) > max_links
+            || self.early_bytes() > self.max_early_bytes()
+        {
             self.early_appends.pop_front();
         }
     }
@@ -313,7 +323,7 @@ impl<R: Rules> Rounds<R> {
         }
         let reason = match link.batch().log_time() {
             _ if link.origin() != self.term || !self.is_valid_batch(link.batch()) => Some(LinkRejection::Malformed),
-            _ if !self.is_in_window(sequence) => Some(LinkRejection::OutsideWindow),
+            _ if !self.is_in_window(sequence) || !self.has_space_for(link) => Some(LinkRejection::OutsideWindow),
             Some(stamp) if !self.accepts_timestamp(now.wall, stamp) => Some(LinkRejection::LogTime),
             Some(_) => None,
             None => Some(LinkRejection::Malformed),
@@ -331,9 +341,7 @@ impl<R: Rules> Rounds<R> {
     /// Whether the batch is well formed and within the size limits.
     fn is_valid_batch(&self, batch: &Batch) -> bool {
         let settings = &self.config.settings;
-        let is_small = batch.len() as u64 <= u64::from(settings.max_batch_requests)
-            && batch.bytes() <= u64::from(settings.max_batch_bytes);
-        batch.is_well_formed() && (batch.bundles().len() <= 1 || is_small)
+        batch.is_valid(settings.max_batch_requests, settings.max_batch_bytes)
     }
 
     /// Whether `stamp` is an acceptable timestamp for the next link. The first timestamp in the log is checked only

@@ -124,11 +124,7 @@ impl<R: Rules> Rounds<R> {
         if self.is_over() || !self.on(Rule::HybridReplaceSlowLeader) {
             return;
         }
-        if self.kernel.pool.is_empty() {
-            self.monitor.on_idle();
-        }
-        let (timeout, period) = (self.config.settings.request_timeout.0, self.timers.timeout.after(0));
-        if let Some(delay) = self.monitor.evaluate(now, leader, &self.quorum, timeout, period) {
+        if let Some(delay) = self.monitor.evaluate(now, leader, &self.quorum, &self.kernel.pool, &self.timers.timeout) {
             self.wish(now, WishReason::LeaderSlow(delay), out);
         }
         self.monitor.probe_if_due(now, self.kernel.id, leader, &self.quorum, out);

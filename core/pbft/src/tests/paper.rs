@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use quorumscope_base::crypto::{Identity, Signature, Signer, Statement};
 use quorumscope_base::executor::{Executor, Output};
 use quorumscope_base::protocol::{Input, Outcome, Protocol as _};
-use quorumscope_base::replica::Signers;
+use quorumscope_base::replica::{KernelEvent, Signers};
 use quorumscope_base::testing::executor::RecordingMachine;
 use quorumscope_base::testing::{TestSigner, bundle};
 use quorumscope_base::types::{LogIndex, NodeId};
@@ -138,7 +138,7 @@ fn lagging_replica_fetches_stable_checkpoint() {
     cluster.wait_for(1_000, Cluster::all_done);
     cluster.restart(4);
     cluster.settle(2_000);
-    assert!(cluster.noted(4, |event| matches!(event, Event::Transferred { .. })));
+    assert!(cluster.noted(4, |event| matches!(event, Event::Kernel(KernelEvent::Transferred { .. }))));
     assert_eq!(cluster.executed(4), cluster.executed(1));
     assert_eq!(cluster.replica(4).replica().phase, Phase::Normal);
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use quorumscope_base::crypto::{Domain, Hash256};
-use quorumscope_base::replica::Batch;
+use quorumscope_base::replica::{Batch, KernelEvent};
 use quorumscope_base::rules::Rule;
 use quorumscope_base::testing::{properties, sign};
 use quorumscope_base::types::{NodeId, Sequence, Term, TimeDelta, WallTime};
@@ -290,7 +290,7 @@ fn forged_snapshot_is_discarded() {
         }));
         cluster.restart(4);
         cluster.run(3_000);
-        assert_eq!(cluster.noted(4, |event| matches!(event, Event::TransferSpoilt { .. })), on);
+        assert_eq!(cluster.noted(4, |event| matches!(event, Event::Kernel(KernelEvent::TransferSpoilt { .. }))), on);
         assert_eq!((cluster.has_one_state(), cluster.agrees()), (on, on));
     }
 }

@@ -241,3 +241,15 @@ fn read_costs_one_round_and_keeps_heartbeat_schedule() {
     cluster.deliver();
     assert_eq!(cluster.node(1).protocol().next_deadline(), before, "a read round does not shift heartbeats");
 }
+
+#[test]
+fn pending_reads_are_limited_in_bytes() {
+    let mut cluster = led();
+    let query = bytes::Bytes::from(vec![0; 12 << 20]);
+    let read = |number| ReadRequest::linearizable(ClientId(1), RequestNumber(number), query.clone());
+    cluster.step(n(1), Input::Read((1..=3).map(read).collect()));
+    assert_eq!(cluster.responses(1), [(RequestNumber(3), Outcome::Overloaded)]);
+    cluster.deliver();
+    cluster.step(n(1), Input::Read(vec![read(4)]));
+    assert_eq!(cluster.node(1).read_usage().bytes, 12 << 20, "served reads no longer count");
+}

@@ -1,13 +1,13 @@
 //! Settings, counters and fault plans for sweeps of HotStuff.
 
 use quorumscope_core::rules::Rule;
-use quorumscope_core::types::TimeDelta;
+use quorumscope_core::types::{NodeId, TimeDelta};
 
 use super::setup::Settings;
 use crate::adversary::Attack;
 use crate::explore::targeted_search::{cuts, slow_disk_crashes, with_attacks};
 use crate::scenario::profile::{FaultPlan, Profile};
-use crate::scenario::sweep::{Explore, Pace, RequiredCoverage, SustainedSettings};
+use crate::scenario::sweep::{Explore, Limits, Pace, RequiredCoverage, SustainedSettings, Variation};
 
 const COVERS: RequiredCoverage = [
     &["results believed by equal replies", "batches proposed", "certificates formed", "checkpoints stable"],
@@ -44,6 +44,13 @@ impl Explore for Settings {
     fn pace(&mut self, pace: Pace) {
         self.view_timeout = pace.scale(self.view_timeout);
         self.max_view_timeout = pace.scale(self.max_view_timeout);
+    }
+
+    fn vary(&mut self, plan: &FaultPlan, drawn: &Variation, _voters: &[NodeId]) {
+        if plan.varied && drawn.limits == Limits::Bytes {
+            self.checkpoint_bytes = 4_096;
+            self.pool.reply_bytes = 4_096;
+        }
     }
 
     fn sustain(&mut self, settings: SustainedSettings) {

@@ -4,6 +4,7 @@ use quorumscope_core::log::Log;
 use quorumscope_core::protocols::hybrid::{Event, Hybrid, Message, rounds, threat};
 use quorumscope_core::protocols::pbft;
 use quorumscope_core::record::Role;
+use quorumscope_core::replica::KernelEvent;
 use quorumscope_core::replica::epoch::Epochs;
 use quorumscope_core::rules::Switches;
 use quorumscope_core::types::{Term, TimeDelta};
@@ -44,7 +45,7 @@ impl Replica for Hybrid<Switches> {
 pub(crate) fn count_rounds(event: &rounds::Event, coverage: &mut Coverage) {
     let is = |yes: bool| u64::from(yes);
     coverage.terms_entered += is(matches!(event, rounds::Event::TermEntered { .. }));
-    coverage.stable_checkpoints += is(matches!(event, rounds::Event::CheckpointStable { .. }));
+    coverage.stable_checkpoints += is(matches!(event, rounds::Event::Kernel(KernelEvent::CheckpointStable { .. })));
     coverage.caught_up += is(matches!(event, rounds::Event::CaughtUp { .. }));
     if let rounds::Event::Proposed { requests, .. } = event {
         coverage.proposals += 1;

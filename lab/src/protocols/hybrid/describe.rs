@@ -3,6 +3,7 @@
 use quorumscope_core::protocols::hybrid::threat::Level;
 use quorumscope_core::protocols::hybrid::{Event, StopReason, WaitCondition, rounds};
 use quorumscope_core::protocols::pbft::Event as PbftEvent;
+use quorumscope_core::replica::KernelEvent;
 use quorumscope_core::rules::Rule;
 use quorumscope_core::types::{Sequence, Term};
 
@@ -176,7 +177,7 @@ pub(crate) fn rounds(event: &rounds::Event, out: &mut Description) {
         Event::Recovered { term, committed } => with!(out, term, committed)
             .set_sentence("{node} starts in term {term}. It has committed up to sequence number {committed}.")
             .recovers(&PRESENTATION),
-        Event::RequestsRelayed { leader, bundles } => with!(out, leader, bundles = Requests(*bundles))
+        Event::Kernel(KernelEvent::RequestsRelayed { leader, bundles }) => with!(out, leader, bundles = Requests(*bundles))
             .set_sentence("{node} forwarded {bundles} to {leader}, the leader.")
             .because(RETRY),
         Event::Proposed { term, sequence, requests, .. } => with!(out, term, sequence, requests = Requests(*requests))
@@ -250,20 +251,20 @@ pub(crate) fn rounds(event: &rounds::Event, out: &mut Description) {
                 false => out.detail("{node} entered term {term}, led by {leader}"),
             }
         }
-        Event::CheckpointTaken { sequence, index, .. } => with!(out, sequence, index)
+        Event::Kernel(KernelEvent::CheckpointTaken { sequence, index, .. }) => with!(out, sequence, index)
             .set_sentence("{node} signed its state after sequence number {sequence} (index {index} of its log).")
             .because(CHECKPOINT),
-        Event::CheckpointStable { sequence, by, .. } => with!(out, sequence, by)
+        Event::Kernel(KernelEvent::CheckpointStable { sequence, by, .. }) => with!(out, sequence, by)
             .set_sentence("The checkpoint at sequence number {sequence} is stable at {node}: {by} have signed it.")
             .detail("{node}: checkpoint {sequence} is stable")
             .because(CHECKPOINT),
-        Event::TransferBegan { sequence, from, .. } => with!(out, sequence, from)
+        Event::Kernel(KernelEvent::TransferBegan { sequence, from, .. }) => with!(out, sequence, from)
             .set_sentence("{node} learned of checkpoint {sequence} from {from}, and fetches what it lacks of that state.")
             .headline("{node} fetches checkpoint {sequence}")
             .mark(MarkKind::SnapshotSent)
             .because(CHECKPOINT),
-        Event::TransferSpoilt { sequence, by } => bad_state(*by, out).because(CHECKPOINT).shows("n", sequence),
-        Event::Transferred { sequence, index } => with!(out, sequence, index)
+        Event::Kernel(KernelEvent::TransferSpoilt { sequence, by }) => bad_state(*by, out).because(CHECKPOINT).shows("n", sequence),
+        Event::Kernel(KernelEvent::Transferred { sequence, index }) => with!(out, sequence, index)
             .set_sentence("{node} installed the state at sequence number {sequence} and continues after index {index}.")
             .headline("{node} installed checkpoint {sequence}")
             .mark(MarkKind::SnapshotInstalled)

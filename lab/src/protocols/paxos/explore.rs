@@ -45,6 +45,10 @@ impl Explore for Settings {
                 Limits::Entries => (1, 2),
                 Limits::Append => (self.window, self.max_queued),
             };
+            if drawn.limits == Limits::Append {
+                self.max_queued_bytes = 2_048;
+                self.max_bytes_in_flight = 2_048;
+            }
         }
     }
 

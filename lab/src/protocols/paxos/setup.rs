@@ -61,6 +61,8 @@ impl Configure for Settings {
             ("heartbeat", SettingField::Duration(&mut self.heartbeat)),
             ("window", SettingField::Count(&mut self.window)),
             ("max_queued", SettingField::Count(&mut self.max_queued)),
+            ("max_queued_bytes", SettingField::Count(&mut self.max_queued_bytes)),
+            ("max_bytes_in_flight", SettingField::Count(&mut self.max_bytes_in_flight)),
             ("max_entry_bytes", SettingField::Count(&mut self.max_entry_bytes)),
             ("snapshot_threshold", SettingField::Count(&mut self.snapshot_threshold)),
             ("retained_entries", SettingField::Count(&mut self.retained_entries)),

@@ -3,6 +3,7 @@
 use quorumscope_core::log::Log;
 use quorumscope_core::protocols::pbft::{Event, Message, Pbft};
 use quorumscope_core::record::Role;
+use quorumscope_core::replica::KernelEvent;
 use quorumscope_core::replica::epoch::Epochs;
 use quorumscope_core::rules::Switches;
 use quorumscope_core::types::{Term, TimeDelta};
@@ -39,7 +40,7 @@ pub(crate) fn count(event: &Event, coverage: &mut Coverage) {
     let is = |yes: bool| u64::from(yes);
     coverage.view_changes += is(matches!(event, Event::ViewChangeBegan { .. }));
     coverage.new_views += is(matches!(event, Event::NewViewMade { .. }));
-    coverage.stable_checkpoints += is(matches!(event, Event::CheckpointStable { .. }));
+    coverage.stable_checkpoints += is(matches!(event, Event::Kernel(KernelEvent::CheckpointStable { .. })));
     coverage.caught_up += is(matches!(event, Event::CaughtUp { .. }));
     if let Event::Proposed { requests, .. } = event {
         coverage.proposals += 1;

@@ -1,6 +1,7 @@
 //! Descriptions of PBFT's events.
 
 use quorumscope_core::protocols::pbft::{Event, IgnoreReason, NewViewRejection, PrePrepareRejection, ViewChangeReason};
+use quorumscope_core::replica::KernelEvent;
 use quorumscope_core::rules::Rule;
 use quorumscope_core::types::{LogIndex, NodeId, Sequence};
 
@@ -65,7 +66,7 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
             .clause("state", if *changing { "during the change to view {view}" } else { "in view {view}" })
             .set_sentence("{node} starts {state}. It has executed up to sequence number {executed}; its stable checkpoint is {stable}.")
             .recovers(&PRESENTATION),
-        Event::RequestsRelayed { primary, bundles } => with!(out, primary, bundles = Requests(*bundles))
+        Event::Kernel(KernelEvent::RequestsRelayed { leader: primary, bundles }) => with!(out, primary, bundles = Requests(*bundles))
             .set_sentence("{node} forwarded {bundles} to {primary}, the primary.")
             .because(RELAY),
         Event::Proposed { view, sequence, hash, requests } => {
@@ -124,25 +125,25 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
         Event::CaughtUp { sequence, from } => {
             caught_up(*sequence, *from, out).because(COMMITTED).by(&[Rule::PbftQuorum, Rule::PbftCommitAfterPrepared])
         }
-        Event::CheckpointTaken { sequence, index, snapshot } => with!(out, sequence, index)
+        Event::Kernel(KernelEvent::CheckpointTaken { sequence, index, snapshot }) => with!(out, sequence, index)
             .set_sentence("{node} signed its state after sequence number {sequence} (index {index} of its log).")
             .because(CHECKPOINT)
             .shows("snapshot", snapshot),
-        Event::CheckpointStable { sequence, by, held } => with!(out, sequence, by)
+        Event::Kernel(KernelEvent::CheckpointStable { sequence, by, held }) => with!(out, sequence, by)
             .clause("lacks", if *held { "" } else { ", which does not have that state yet" })
             .set_sentence("The checkpoint at sequence number {sequence} is stable at {node}{lacks}: {by} have signed it.")
             .detail("{node}: checkpoint {sequence} is stable")
             .because(CHECKPOINT),
-        Event::TransferBegan { sequence, from, bytes } => with!(out, sequence, from, bytes = Bytes(*bytes))
+        Event::Kernel(KernelEvent::TransferBegan { sequence, from, bytes }) => with!(out, sequence, from, bytes = Bytes(*bytes))
             .set_sentence("{node} learned of checkpoint {sequence} from {from}, and fetches what it lacks of that state's {bytes}.")
             .headline("{node} fetches checkpoint {sequence}")
             .mark(MarkKind::SnapshotSent)
             .because(TRANSFER)
             .by(&[Rule::PbftSnapshotMatchesProof]),
-        Event::TransferSpoilt { sequence, by } => {
+        Event::Kernel(KernelEvent::TransferSpoilt { sequence, by }) => {
             bad_state(*by, out).because(TRANSFER).by(&[Rule::PbftSnapshotMatchesProof]).shows("n", sequence)
         }
-        Event::Transferred { sequence, index } => with!(out, sequence, index)
+        Event::Kernel(KernelEvent::Transferred { sequence, index }) => with!(out, sequence, index)
             .set_sentence("{node} installed the checkpoint at sequence number {sequence} (index {index} of its log).")
             .headline("{node} installed checkpoint {sequence}")
             .mark(MarkKind::SnapshotInstalled)

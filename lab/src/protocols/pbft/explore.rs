@@ -1,13 +1,13 @@
 //! Settings, counters and fault plans for sweeps of PBFT.
 
 use quorumscope_core::rules::Rule;
-use quorumscope_core::types::TimeDelta;
+use quorumscope_core::types::{NodeId, TimeDelta};
 
 use super::setup::Settings;
 use crate::adversary::Attack;
 use crate::explore::targeted_search::{cuts, lossy, slow_disk_crashes, with_attacks};
 use crate::scenario::profile::{FaultPlan, Profile};
-use crate::scenario::sweep::{Explore, Pace, RequiredCoverage, SustainedSettings};
+use crate::scenario::sweep::{Explore, Limits, Pace, RequiredCoverage, SustainedSettings, Variation};
 
 const COVERS: RequiredCoverage = [
     &["results believed by equal replies", "batches proposed", "checkpoints stable"],
@@ -41,6 +41,13 @@ impl Explore for Settings {
 
     fn pace(&mut self, pace: Pace) {
         self.request_timeout = pace.range(self.request_timeout);
+    }
+
+    fn vary(&mut self, plan: &FaultPlan, drawn: &Variation, _voters: &[NodeId]) {
+        if plan.varied && drawn.limits == Limits::Bytes {
+            self.checkpoint_bytes = 4_096;
+            self.limits.reply_bytes = 4_096;
+        }
     }
 
     fn sustain(&mut self, settings: SustainedSettings) {

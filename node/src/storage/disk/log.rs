@@ -14,6 +14,7 @@ use quorumscope_core::types::LogIndex;
 use super::directory::File;
 use super::files::{Files, LOG, SNAPSHOT, Segment, name};
 use super::frame::{Frame, Position, Seed};
+use super::payloads::{REFERENCES_FORMAT, WrittenPayloads};
 use super::repair::as_raft;
 use super::{IoContext, SYNCING, StorableState, is_full};
 use crate::os::lock;
@@ -58,6 +59,7 @@ pub(super) struct Log<H> {
     unsaved: (VecDeque<(LogIndex, u64)>, u64),
     /// The size of the full hard state in the segment's first frame.
     opening: u64,
+    payloads: WrittenPayloads,
 }
 
 impl<H: StorableState> Log<H> {
@@ -74,8 +76,20 @@ impl<H: StorableState> Log<H> {
         let file = files.dir.open(&name, false).context("opening", &name)?;
         let hard = image.hard.clone();
         let (chores, terms, buffer, unsaved, opening) = Default::default();
-        let mut log =
-            Self { files, needs_maintenance: chores, file, secret, end, hard, terms, buffer, unsaved, opening };
+        let payloads = WrittenPayloads::default();
+        let mut log = Self {
+            files,
+            needs_maintenance: chores,
+            file,
+            secret,
+            end,
+            hard,
+            terms,
+            buffer,
+            unsaved,
+            opening,
+            payloads,
+        };
         let position = &mut log.end.position;
         (position.incarnation, position.base, position.last) = (image.incarnation, image.base, image.base);
         log.extend(&image.log.iter().cloned().collect())?;
@@ -149,8 +163,14 @@ impl<H: StorableState> Log<H> {
             Some(changes) => (None, changes),
             None => (Some(self.hard.clone()), Vec::new()),
         };
-        let frame = Frame { follows, position: position.clone(), hard, changes, entries };
-        let bytes = Seed::new(self.secret, segment.number).seal(&frame, std::mem::take(&mut self.buffer))?;
+        let payload_bytes = entries.iter().map(|entry| entry.payload.len() as u64).sum();
+        let mut frame = Frame { follows, position: position.clone(), hard, changes, entries };
+        let allows_references = self.files.gauges.format.load(Relaxed) >= REFERENCES_FORMAT;
+        let references = if allows_references { self.payloads.deduplicate(&mut frame) } else { Vec::new() };
+        let seed = Seed::new(self.secret, segment.number);
+        let buffer = std::mem::take(&mut self.buffer);
+        let bytes =
+            if references.is_empty() { seed.seal(&frame, buffer)? } else { seed.seal(&(&frame, references), buffer)? };
         let failed = |doing, error| super::io_error(doing, &name(LOG, segment.number), &error);
         let write = || self.files.write(&*self.file, *offset, &bytes).map_err(|error| failed("writing", error));
         self.files.retry_while_full(write)?;
@@ -160,7 +180,7 @@ impl<H: StorableState> Log<H> {
         if bytes.capacity() <= BUFFER_BYTES {
             self.buffer = bytes;
         }
-        self.release_obsolete(frame.entries.iter().map(|entry| entry.payload.len() as u64).sum());
+        self.release_obsolete(payload_bytes);
         Ok(())
     }
 

@@ -3,6 +3,7 @@
 //! `docs/explanation/storage.md` describes the layout and recovery.
 //!
 //! - `frame` encodes a batch, `log` appends it, and `recover` reads it back.
+//! - `payloads` avoids writing a command both in the hard state and in its entry.
 //! - `slots` holds the store's identity and the last frame known to be synced.
 //! - `files` prepares segments and writes snapshots. Its background thread is called the keeper.
 //! - `spool` writes a snapshot that a peer is sending, and `stored` reads a large snapshot in parts.
@@ -18,6 +19,7 @@ mod files;
 mod frame;
 mod gauges;
 mod log;
+mod payloads;
 mod read_ahead;
 mod recover;
 mod repair;
@@ -59,8 +61,9 @@ use slots::{SLOTS, SlotData, Slots, UNFINISHED};
 /// The oldest on-disk format that this release reads. Formats 1 to 7 were used only before the first release.
 pub const OLDEST_FORMAT: u8 = 8;
 
-/// The newest on-disk format that this release supports. Format 9 adds snapshot compression.
-pub const NEWEST_FORMAT: u8 = 9;
+/// The newest on-disk format that this release supports. Format 9 adds snapshot compression, and format 10 references
+/// to payloads.
+pub const NEWEST_FORMAT: u8 = 10;
 
 const SYNCING: &str = "syncing";
 

@@ -11,7 +11,7 @@ use std::collections::VecDeque;
 use std::io::ErrorKind;
 use std::sync::Arc;
 
-use quorumscope_core::entry::Entry;
+use quorumscope_core::entry::{Entries, Entry};
 use quorumscope_core::snapshot::{Blob, Snapshot};
 use quorumscope_core::storage::{DiskImage, StoreIdentity};
 use quorumscope_core::types::LogIndex;
@@ -20,6 +20,7 @@ use super::directory::{BLOCK, Directory, aligned};
 use super::files::{LOG, SNAPSHOT, Segment, name, numbered};
 use super::frame::{Frame, Position, Seed, SnapshotFile};
 use super::log::LogEnd;
+use super::payloads::{RecoveredPayloads, Reference};
 use super::repair::{Damage, as_raft};
 use super::slots::SlotData;
 use super::stored::StoredSnapshot;
@@ -119,12 +120,13 @@ impl<H: StorableState> Replay<H> {
             }
         }
         let (mut offset, mut behind_last, mut highest) = (0, 0, LogIndex::ZERO);
+        let mut payloads = RecoveredPayloads::default();
         while let Some(rest) = bytes.get(offset..).filter(|rest| !rest.is_empty()) {
             let Some((body, blocks)) = seed.unseal(rest) else {
                 offset += BLOCK;
                 continue;
             };
-            let frame: Frame<H> = postcard::from_bytes(body).map_err(|_| {
+            let (mut frame, references) = decode::<H>(body).map_err(|_| {
                 StoreError::Unusable(format!("{name} contains a frame of an unknown kind at byte {offset}"))
             })?;
             if frame.follows > self.position.number {
@@ -133,6 +135,11 @@ impl<H: StorableState> Replay<H> {
                 self.log.clear();
             }
             highest = frame.entries.iter().map(|entry| entry.index).fold(highest, Ord::max);
+            if !payloads.resolve(&mut frame, &references) {
+                // A payload was in a hole, so these entries are lost too.
+                frame.entries = Entries::new();
+                self.log.clear();
+            }
             self.apply(frame);
             offset += blocks;
             (behind_last, self.end, self.unreadable) = (offset, Some((number, offset as u64)), None);
@@ -216,6 +223,13 @@ impl<H: StorableState> Replay<H> {
         let format = Some(Arc::new(StoreIdentity { cluster, node, members: label.members.clone() }));
         Ok(DiskImage { format, incarnation, hard, log: self.log.into(), base, snapshot })
     }
+}
+
+/// Decodes a frame, and the references after it if there are any.
+fn decode<H: StorableState>(body: &[u8]) -> postcard::Result<(Frame<H>, Vec<Reference>)> {
+    let (frame, rest) = postcard::take_from_bytes(body)?;
+    let references = if rest.is_empty() { Vec::new() } else { postcard::from_bytes(rest)? };
+    Ok((frame, references))
 }
 
 /// Loads a snapshot. The inner error describes a missing or corrupt file.

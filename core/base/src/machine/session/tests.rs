@@ -209,6 +209,19 @@ fn session_bounds_unacknowledged_results() {
     ));
 }
 
+#[test]
+fn owned_session_bounds_bytes_of_results() {
+    let mut sessions = Sessions::<KeyValue>::default();
+    sessions.apply(LogIndex(1), WallTime(0), CLIENT, RequestNumber(1), &Payload::OpenFor { owner: Owner(1) }.encode());
+    let session = sessions.sessions.get_mut(&CLIENT).unwrap();
+    session.results.push((RequestNumber(2), vec![0; MAX_RESULT_BYTES].into()));
+    let mut apply = |index, acknowledged| {
+        sessions.apply(LogIndex(index), WallTime(0), CLIENT, RequestNumber(3), &set("1", acknowledged))
+    };
+    assert_eq!(apply(3, 0), SessionResponse::TooManyOutstanding);
+    assert!(matches!(apply(4, 2), SessionResponse::Bound { .. }));
+}
+
 fn get(operation: &Operation) -> Bytes {
     Payload::Command { session: LogIndex(1), acknowledged: RequestNumber(2), command: operation.encode() }.encode()
 }

@@ -195,9 +195,12 @@ impl<P: Instance> Epochs<P> {
     }
 
     /// Serves a snapshot chunk from a retired replica.
-    pub(super) fn serve(&self, to: NodeId, fetch: &FetchChunk, out: &mut EffectsOf<P>) {
+    pub(super) fn serve(&mut self, now: Now, to: NodeId, fetch: &FetchChunk, out: &mut EffectsOf<P>) {
+        if !self.budget.admit(now.mono, to) {
+            return;
+        }
         let tree = self.instance.newest_state().and_then(|state| state.data.tree().ok());
-        let chunk = fetch.respond(tree.as_ref(), self.settings.chunk_bytes);
+        let chunk = self.budget.serve_chunk(to, fetch, tree.as_ref(), self.settings.chunk_bytes);
         out.send(to, P::later(self.epoch(), self.instance.chunk(chunk)), None);
     }
 }

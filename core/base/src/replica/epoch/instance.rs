@@ -31,6 +31,8 @@ pub struct EpochSettings {
     pub idle: TimeDelta,
     /// Maximum size of a snapshot chunk, in bytes.
     pub chunk_bytes: u32,
+    /// The bytes per second with which a retired replica responds to one peer.
+    pub response_bytes: u32,
 }
 
 impl EpochSettings {

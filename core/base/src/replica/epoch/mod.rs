@@ -53,9 +53,11 @@ use crate::membership::Membership;
 use crate::protocol::{Effect, EffectsOf, Input, Protocol, Status};
 use crate::quorum::ByzantineQuorum;
 use crate::replica::Bundle;
+use crate::replica::budget::ResponseBudget;
 use crate::rules::Rule;
 use crate::storage::{DiskImage, StoreIdentity};
 use crate::types::{Incarnation, MonoTime, NodeId, Now, WriteId};
+use crate::usage::BufferUsage;
 
 /// The maximum epoch number. Replicas reject higher epochs. The limit is unreachable in practice, and small enough that
 /// the epoch's terms still fit in a `Term`.
@@ -90,6 +92,8 @@ pub struct Epochs<P: Instance> {
     epoch_write: Option<WriteId>,
     proof_limiter: RateLimiter,
     request_limiter: RateLimiter,
+    /// Limits the state that this replica serves once it is retired. Until then, the instance responds.
+    budget: ResponseBudget,
 }
 
 impl<P: Instance> Protocol for Epochs<P> {
@@ -118,6 +122,7 @@ impl<P: Instance> Protocol for Epochs<P> {
             votes: vec![None; members.voters.len()],
             announcer: Announcer::new(&members, node, !proofs.is_empty() && format.is_some(), now.mono),
             config: Arc::new(config.clone()),
+            budget: ResponseBudget::new(setting.response_bytes),
             settings: setting,
             format,
             incarnation: image.incarnation,
@@ -167,6 +172,10 @@ impl<P: Instance> Protocol for Epochs<P> {
 
     fn status_summary(&self) -> Status<P::Detail> {
         self.instance.status_summary()
+    }
+
+    fn buffers(&self, usage: &mut Vec<BufferUsage>) {
+        self.instance.buffers(usage);
     }
 
     fn claims(&self, from: NodeId, message: &P::Message, claims: &mut Vec<SignatureCheck>) {
@@ -245,7 +254,7 @@ impl<P: Instance> Epochs<P> {
             Ordering::Equal => {
                 self.announcer.confirm(from);
                 match P::as_fetch(&message).filter(|_| !self.quorum.is_voter(self.id)) {
-                    Some(fetch) => self.serve(from, fetch, out),
+                    Some(fetch) => self.serve(now, from, fetch, out),
                     None => self.step_instance(now, Input::Receive { from, message }, out),
                 }
             }

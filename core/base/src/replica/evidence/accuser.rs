@@ -25,6 +25,7 @@ use crate::protocol::Effects;
 use crate::replica::Bundle;
 use crate::replica::signed::hotstuff::Header;
 use crate::types::{MonoTime, NodeId, TimeDelta};
+use crate::usage::BufferUsage;
 
 /// The number of attestations that a watch keeps per peer, enough for several full pipelines.
 const WATCH_CAPACITY: usize = 256;
@@ -187,6 +188,12 @@ impl Accuser {
     /// The time of the next broadcast.
     pub fn deadline(&self) -> Option<MonoTime> {
         self.broadcast_at
+    }
+
+    /// The size of the largest pending piece of evidence. There is one piece per voter at most.
+    pub fn usage(&self) -> BufferUsage {
+        let bytes = self.held.iter().map(|held| held.evidence.encode().len() as u64).max().unwrap_or(0);
+        BufferUsage { name: "evidence against one voter", bytes, limit_bytes: self.max_request_bytes.into() }
     }
 
     /// The convictions that the pending evidence would produce.

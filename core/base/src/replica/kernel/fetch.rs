@@ -8,7 +8,7 @@
 
 use std::sync::Arc;
 
-use super::{Checkpointed, Kernel, Snapshots};
+use super::{Checkpointed, Kernel, ResponseBudget, Snapshots};
 use crate::crypto::Hash256;
 use crate::membership::Membership;
 use crate::protocol::{Effects, TransferProgress};
@@ -19,7 +19,7 @@ use crate::snapshot::Snapshot;
 use crate::types::{MonoTime, NodeId, Now, Sequence};
 
 /// A pin ends after this many stable checkpoints without a request. It retains at most this many intervals of batches.
-const PIN_INTERVALS: u64 = 8;
+pub(super) const PIN_INTERVALS: u64 = 8;
 
 /// The checkpoint that a peer is fetching. There is one pin per peer at most.
 #[derive(Clone, Debug)]
@@ -122,8 +122,11 @@ impl Snapshots {
         self.transfer.as_mut().map_or(ChunkOutcome::Ignored, |transfer| transfer.on_chunk(now.mono, from, chunk))
     }
 
-    /// Responds to a peer's request, and pins the checkpoint for it.
-    pub fn chunk(&mut self, peer: NodeId, fetch: &FetchChunk) -> Chunk {
+    /// Responds to a peer's request, and pins the checkpoint for it. Returns `None` if the peer has used up its budget.
+    pub fn chunk(&mut self, now: Now, peer: NodeId, fetch: &FetchChunk, budget: &mut ResponseBudget) -> Option<Chunk> {
+        if !budget.admit(now.mono, peer) {
+            return None;
+        }
         let mut states = self.served.iter().chain(&self.pending).chain(self.pins.iter().map(|pin| &pin.state));
         let state = states.rfind(|state| state.checkpoint.snapshot == fetch.snapshot).cloned();
         let tree = state.as_ref().and_then(|state| state.snapshot.data.tree().ok());
@@ -131,7 +134,7 @@ impl Snapshots {
             self.pins.retain(|pin| pin.peer != peer);
             self.pins.push(Pin { peer, state, age: 0 });
         }
-        fetch.respond(tree.as_ref(), self.settings.transfer.chunk_bytes)
+        Some(budget.serve_chunk(peer, fetch, tree.as_ref(), self.settings.transfer.chunk_bytes))
     }
 
     /// Called for each new stable checkpoint.
@@ -142,16 +145,8 @@ impl Snapshots {
         });
     }
 
-    /// Returns the sequence number after which batches stay in memory for lagging peers: one checkpoint interval before
-    /// `sequence`, or a pinned checkpoint.
-    pub fn retained_after(&self, sequence: Sequence) -> Sequence {
-        let usual = Sequence(sequence.0.saturating_sub(self.settings.interval.into()));
-        let pinned = self.pins.iter().map(|pin| pin.state.checkpoint.sequence);
-        pinned.fold(usual, Sequence::min).max(self.oldest_retained(sequence))
-    }
-
-    /// The lowest result of [`Self::retained_after`] on any replica.
-    pub fn oldest_retained(&self, sequence: Sequence) -> Sequence {
-        Sequence(sequence.0.saturating_sub(PIN_INTERVALS * u64::from(self.settings.interval)))
+    /// The oldest checkpoint that a peer is fetching.
+    pub(super) fn oldest_pin(&self) -> Option<&Checkpoint> {
+        self.pins.iter().map(|pin| &pin.state.checkpoint).min_by_key(|checkpoint| checkpoint.sequence)
     }
 }

@@ -13,10 +13,11 @@
 //! request until its client retries at all replicas. It can also avoid the second measure by proposing only large
 //! batches. The request timeout still bounds its delay.
 
+use super::AdaptiveTimeout;
 use super::prober::{ProbeRound, Prober, negligible};
 use crate::protocol::Effects;
 use crate::quorum::ByzantineQuorum;
-use crate::replica::{Batch, Probe};
+use crate::replica::{Batch, Pool, Probe};
 use crate::types::{MonoTime, NodeId, Now, TimeDelta};
 
 /// The number of proposals between probes of a healthy leader. Bounds the overhead under light load.
@@ -66,11 +67,6 @@ impl LeaderMonitor {
         self.waiting_since.get_or_insert(now.mono);
     }
 
-    /// Records that the backup has no pending request, so that it waits for no proposal.
-    pub fn on_idle(&mut self) {
-        self.waiting_since = None;
-    }
-
     /// Records that the backup accepted a new proposal of `leader`, while it had `pending_bytes` of requests.
     pub fn on_proposal(&mut self, now: Now, leader: Option<NodeId>, batch: &Batch, pending_bytes: u64) {
         self.proposals = self.proposals.saturating_add(1);
@@ -98,16 +94,22 @@ impl LeaderMonitor {
         *self = Self { prober, slow_leaders: self.slow_leaders, tolerated: self.tolerated, ..Self::default() };
     }
 
-    /// Evaluates the round once it has lasted for `period`. Returns the leader's delay if the leader should be
-    /// replaced. `timeout` is the initial request timeout.
+    /// Evaluates the round once it has lasted for one request timeout. Returns the leader's delay if the leader should
+    /// be replaced.
     pub fn evaluate(
         &mut self,
         now: Now,
         leader: NodeId,
         quorum: &ByzantineQuorum,
-        timeout: TimeDelta,
-        period: TimeDelta,
+        pool: &Pool,
+        request_timeout: &AdaptiveTimeout,
     ) -> Option<TimeDelta> {
+        if pool.is_empty() {
+            // Without a pending request, the backup waits for no proposal.
+            self.waiting_since = None;
+        }
+        let timeout = request_timeout.initial();
+        let period = request_timeout.after(0);
         let round = self.prober.finish(now, period, timeout)?;
         let delay = self.take_delay(&round, leader, now);
         // The leader's links may share one uplink. The factor for a slow peer covers three of its 3f copies.

@@ -8,13 +8,17 @@
 //! also share [`Timers`]. HotStuff uses a pacemaker instead, and skips a checkpoint rather than wait for a snapshot.
 
 mod fetch;
+mod forward;
+mod handlers;
 mod leader_monitor;
 mod prober;
 mod retransmit;
+mod schedule;
 mod snapshots;
 mod store;
 mod timeout;
 mod timers;
+mod watermarks;
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -25,17 +29,19 @@ pub use retransmit::{Retransmission, Retransmitter};
 pub use snapshots::{CheckpointSettings, Checkpointed, Snapshots};
 pub use timeout::AdaptiveTimeout;
 pub use timers::{RateLimiter, Timers};
+pub use watermarks::Watermarks;
 
+use super::budget::ResponseBudget;
 use super::epoch::change::{self, InvalidChange};
 use super::persist::Persist;
 use super::pool::Limits;
-use super::{Batch, Pool, Reply};
+use super::{Batch, Pool, Probe, Reply};
 use crate::crypto::{Domain, Hash256, Signature, Signer};
 use crate::log::Log;
 use crate::membership::Membership;
 use crate::protocol::{ApplyResult, Effects, Input, Outcome};
 use crate::storage::DiskImage;
-use crate::types::{LogIndex, NodeId, Sequence, Term, TimeDelta, WallTime};
+use crate::types::{LogIndex, NodeId, Sequence, Term, TimeDelta, WallTime, WriteId};
 
 /// A batch whose entries are in the log.
 #[derive(Clone, Copy, Debug)]
@@ -62,6 +68,7 @@ pub struct Kernel<H> {
     /// Pending requests, and the latest replies to each client.
     pub pool: Pool,
     pub retransmitter: Retransmitter,
+    pub budget: ResponseBudget,
     /// The last index that the executor was asked to apply.
     pub apply_requested: LogIndex,
     pub applied: LogIndex,
@@ -94,6 +101,7 @@ impl<H: Default> Kernel<H> {
             log,
             pool: Pool::new(limits),
             retransmitter: Retransmitter::default(),
+            budget: ResponseBudget::new(limits.response_bytes),
             apply_requested: applied,
             applied,
             expiry: None,
@@ -128,6 +136,19 @@ impl<H: Default> Kernel<H> {
             out.apply(self.apply_requested.next(), through);
             self.apply_requested = through;
         }
+    }
+
+    /// Retransmits `messages` as [`Retransmitter::send`] does, and counts them against the budget of the peer `to`.
+    pub fn respond<M: From<Probe>, E>(
+        &mut self,
+        to: NodeId,
+        messages: Retransmission<M>,
+        after: Option<WriteId>,
+        out: &mut Effects<M, H, E>,
+    ) {
+        let before = self.retransmitter.sent_bytes(to);
+        self.retransmitter.send(to, messages, after, out);
+        self.budget.charge(to, self.retransmitter.sent_bytes(to) - before);
     }
 
     /// Signs and sends a reply for each applied request. A client waits for f+1 matching replies.

@@ -128,7 +128,8 @@ impl Prober {
                     let reply =
                         |bytes| Probe::Reply { sent, write_time: self.write_time, padding: vec![0; bytes].into() };
                     out.send(from, reply(0).into(), after);
-                    if padding > 0 {
+                    if padding > 0 && kernel.budget.admit(now.mono, from) {
+                        kernel.budget.charge(from, padding.min(MAX_PADDING_BYTES));
                         out.send(from, reply(padding.min(MAX_PADDING_BYTES) as usize).into(), after);
                     }
                 }

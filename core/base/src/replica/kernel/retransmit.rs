@@ -124,6 +124,12 @@ impl Retransmitter {
         self.on_echo(peer, Marker { stream, bytes: u64::MAX, position: 0 });
     }
 
+    /// All bytes retransmitted to `peer` so far.
+    pub(super) fn sent_bytes(&self, peer: NodeId) -> u64 {
+        let flows = self.0.iter().find(|(known, _)| *known == peer);
+        flows.map_or(0, |(_, flows)| flows.iter().map(|flow| flow.sent).sum())
+    }
+
     fn flow(&mut self, peer: NodeId, stream: Stream) -> Option<&mut Flow> {
         self.0.iter_mut().find(|(known, _)| *known == peer)?.1.get_mut(stream as usize)
     }

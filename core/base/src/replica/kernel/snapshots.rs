@@ -8,6 +8,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use super::fetch::Pin;
+use super::schedule::Schedule;
 use super::store::DeferredStore;
 use super::{Execution, Kernel};
 use crate::crypto::Hash256;
@@ -23,6 +24,8 @@ use crate::types::{LogIndex, Sequence, WallTime, WriteId};
 pub struct CheckpointSettings {
     /// The number of batches between checkpoints.
     pub interval: u32,
+    /// The payload bytes after which a checkpoint is due before the end of `interval`.
+    pub interval_bytes: u32,
     /// The size of the largest state that the replica fetches, in bytes.
     pub max_bytes: u32,
     /// The log size below which no stable checkpoint is stored, in bytes. With 0, each is stored at once.
@@ -51,6 +54,7 @@ pub struct Installing {
 #[derive(Clone, Debug, Default)]
 pub struct Snapshots {
     pub(super) settings: CheckpointSettings,
+    pub(super) schedule: Schedule,
     /// The log time of the last compacted entry.
     pub(super) base_time: Option<WallTime>,
     /// Batches that are not applied yet, in order.
@@ -81,10 +85,6 @@ impl Snapshots {
         drop(stored.map(|snapshot| snapshot.data.tree()));
         let base_time = stored.map(|snapshot| snapshot.meta.log_time);
         Self { settings, base_time, ..Self::default() }
-    }
-
-    pub fn is_checkpoint(&self, sequence: Sequence) -> bool {
-        sequence.0.is_multiple_of(self.settings.interval.into())
     }
 
     /// The newest stable snapshot. It may not be stored.
@@ -148,7 +148,8 @@ impl Snapshots {
     }
 
     fn wants(&self, sequence: Sequence, low: Sequence, end: Option<Sequence>) -> bool {
-        (self.is_checkpoint(sequence) || end == Some(sequence)) && sequence >= low && self.get(sequence).is_none()
+        let is_due = self.is_checkpoint(sequence) || sequence == low || end == Some(sequence);
+        is_due && sequence >= low && self.get(sequence).is_none()
     }
 
     /// Builds a checkpoint from the executor's snapshot, unless the snapshot is obsolete. The checkpoint at the `end`
@@ -180,6 +181,7 @@ impl Snapshots {
     /// them.
     pub fn stabilize(&mut self, sequence: Sequence) -> Option<Checkpointed> {
         self.votes.drop_through(sequence);
+        self.schedule.unstable.retain(|due| *due > sequence);
         let own = self.pending.iter().find(|state| state.checkpoint.sequence == sequence).cloned();
         self.pending.retain(|state| state.checkpoint.sequence > sequence);
         own
@@ -187,7 +189,7 @@ impl Snapshots {
 
     /// Replaces the log with a fetched snapshot once no entries are being applied. Discards a snapshot that is not
     /// ahead of `executed`. Returns the installed checkpoint and its chain hash.
-    pub fn install_ready<H: Default>(
+    pub(super) fn install_ready<H: Default>(
         &mut self,
         kernel: &mut Kernel<H>,
         executed: Sequence,
@@ -196,6 +198,7 @@ impl Snapshots {
         let (state, _) = self.arrived.take_if(|_| idle).filter(|(state, _)| state.checkpoint.sequence > executed)?;
         let Checkpointed { checkpoint, chain, .. } = state;
         self.unapplied.clear();
+        self.schedule = Schedule::default();
         kernel.awaiting_reply.clear();
         kernel.log_time = Some(checkpoint.log_time);
         self.installing =

@@ -95,7 +95,7 @@ impl Snapshots {
     pub fn stage_if_due<M, H, E>(&mut self, kernel: &Kernel<H>, out: &mut Effects<M, H, E>) {
         let (log, deferred) = (&kernel.log, &mut self.deferred);
         let Some(state) = self.served.last().filter(|state| state.checkpoint.index > log.base().index) else { return };
-        // A payload is written twice: in its batch, and in its entry.
+        // A payload may be written twice: in its batch, and in its entry.
         let entries = log.last_index().0 - log.base().index.0;
         let log_bytes = 2 * log.bytes() + entries * ENTRY_BYTES + deferred.batches * BATCH_BYTES;
         let is_long = log_bytes >= state.checkpoint.bytes.max(self.settings.log_bytes.into());

@@ -32,6 +32,11 @@ impl AdaptiveTimeout {
         Self { base, cap, kept: 0, quick: 0 }
     }
 
+    /// The timeout without any doubling.
+    pub fn initial(&self) -> TimeDelta {
+        self.base
+    }
+
     /// The timeout after `doublings` further doublings, up to the cap.
     pub fn after(&self, doublings: u32) -> TimeDelta {
         let doublings = self.kept.saturating_add(doublings).min(40);

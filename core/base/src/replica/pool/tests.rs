@@ -13,7 +13,7 @@ use crate::testing::bundle;
 use crate::types::{ClientId, LogIndex, MonoTime, NodeId, RequestNumber, Term};
 
 fn pool(requests: u32, bytes: u32) -> Pool {
-    Pool::new(Limits { requests, bytes, request_bytes: bytes, replies: 3, clients: 2 })
+    Pool::new(Limits { requests, bytes, request_bytes: bytes, replies: 3, clients: 2, ..Limits::default() })
 }
 
 fn reply(client: u64, number: u64) -> Reply {
@@ -110,6 +110,21 @@ fn reply_cache_evicts_oldest_client_and_request() {
     assert!(known(&pool, 1, 5) && !known(&pool, 2, 1) && known(&pool, 3, 1), "client 2 is the least recently served");
 }
 
+fn is_cached(pool: &Pool, client: u64, number: u64) -> bool {
+    pool.reply(ClientId(client), RequestNumber(number)).is_some()
+}
+
+#[test]
+fn reply_cache_evicts_by_bytes() {
+    let mut pool = Pool::new(Limits { reply_bytes: 100, ..Limits::default() });
+    for (client, number, bytes) in [(1, 1, 50), (2, 1, 50), (2, 2, 50), (2, 3, 50), (2, 3, 50), (3, 1, 101)] {
+        pool.cache_reply(Reply { result: vec![0; bytes].into(), ..reply(client, number) });
+    }
+    assert!(is_cached(&pool, 2, 2) && is_cached(&pool, 2, 3), "a duplicate counts once");
+    assert!(!is_cached(&pool, 1, 1) && !is_cached(&pool, 2, 1));
+    assert!(!is_cached(&pool, 3, 1), "the result exceeds the whole cache");
+}
+
 #[test]
 fn greedy_clients_leave_capacity_for_others() {
     let mut pool = pool(64, 1 << 20);
@@ -130,7 +145,8 @@ fn greedy_clients_leave_capacity_for_others() {
 
 #[test]
 fn admit_enforces_total_and_per_request_byte_limits() {
-    let mut pool = Pool::new(Limits { requests: 100, bytes: 100, request_bytes: 40, replies: 1, clients: 1 });
+    let mut pool =
+        Pool::new(Limits { requests: 100, bytes: 100, request_bytes: 40, replies: 1, clients: 1, ..Limits::default() });
     let rejection = Admission::TooLarge { number: RequestNumber(1), bytes: 41 };
     assert_eq!(pool.admit(MonoTime(0), bundle(1, &[1], 41)), rejection);
     assert_eq!(pool.admit(MonoTime(0), bundle(1, &[1], 40)), Admission::Pooled);
@@ -245,7 +261,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(crate::testing::sweep::cases(256)))]
     #[test]
     fn pool_matches_reference_model(changes in prop::collection::vec(change(), 0..80)) {
-        let limits = Limits { requests: 24, bytes: 400, request_bytes: 50, replies: 3, clients: 2 };
+        let limits = Limits { requests: 24, bytes: 400, request_bytes: 50, replies: 3, clients: 2, ..Limits::default() };
         let (mut pool, mut plain) = (Pool::new(limits), ModelPool::default());
         for (at, change) in changes.into_iter().enumerate() {
             let hash = |plain: &ModelPool, at: usize| plain.list.get(at).map_or(Hash256::ZERO, |(bundle, ..)| bundle.hash());

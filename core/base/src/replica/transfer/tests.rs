@@ -222,7 +222,8 @@ fn unsolicited_and_repeated_chunks_are_ignored() {
 fn transfer_rejects_oversized_snapshot_or_wrong_membership() {
     let tree = state(1);
     let begins = |max_bytes, members: &Membership| {
-        let settings = CheckpointSettings { interval: 1, max_bytes, log_bytes: 0, transfer: SETTINGS };
+        let settings =
+            CheckpointSettings { interval: 1, interval_bytes: 1, max_bytes, log_bytes: 0, transfer: SETTINGS };
         Snapshots::new(settings, None).fetch(target(1, &tree), members)
     };
     let bytes = tree.bytes() as u32;

@@ -16,6 +16,15 @@ impl<S: TestProtocol> Cluster<S> {
         }
     }
 
+    /// Asserts that each queue and cache of a replica is within its limit.
+    pub fn assert_bounded(&self, node: u32) {
+        let mut usage = Vec::new();
+        self.replica(node).buffers(&mut usage);
+        for buffer in usage {
+            assert!(buffer.bytes <= buffer.limit_bytes, "seed {}: n{node} has {buffer:?}", self.seed);
+        }
+    }
+
     /// Checks that a message does not conflict with any earlier one from its sender, including those before a restart.
     pub(super) fn check_promise(&mut self, from: NodeId, message: &S::Message) {
         let promise = S::promise(message).or_else(|| S::leaders_promise(message, from, &self.settings.voters));
@@ -99,7 +108,7 @@ impl<S: TestProtocol> Cluster<S> {
                 ReplicaEvent::Own(event) => format!("{event:?}"),
                 event => format!("{event:?}"),
             };
-            text.split([' ', '{']).next().unwrap_or_default().to_owned()
+            text.trim_start_matches("Kernel(").split([' ', '{']).next().unwrap_or_default().to_owned()
         };
         self.nodes.values().flat_map(|node| &node.hook.events).chain(&self.past_events).map(name).collect()
     }

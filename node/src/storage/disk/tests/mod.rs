@@ -3,6 +3,7 @@
 mod damage;
 mod full;
 mod large;
+mod payloads;
 mod power_cut;
 mod real;
 mod repair;

@@ -1,0 +1,98 @@
+//! The handlers of checkpoints and state transfer that PBFT and the hybrid's two-round protocol share.
+//!
+//! The protocols keep what differs: the signed statement, the stored certificate, and the batches to discard.
+
+use super::{Checkpointed, Kernel, Snapshots};
+use crate::crypto::Hash256;
+use crate::membership::Membership;
+use crate::protocol::Effects;
+use crate::replica::transfer::{ChunkOutcome, Target};
+use crate::replica::{Checkpoint, Chunk, FetchChunk, KernelEvent, StableCheckpoint};
+use crate::snapshot::TakenSnapshot;
+use crate::types::{NodeId, Now, Sequence};
+
+impl Snapshots {
+    /// Handles the executor's snapshot. Returns its checkpoint if that is after the `stable` one, and so needs votes.
+    /// `end` is the last sequence number of the epoch, with the next members.
+    pub fn on_taken<M, H: Default, E: From<KernelEvent>>(
+        &mut self,
+        kernel: &mut Kernel<H>,
+        stable: Option<Checkpoint>,
+        end: Option<(Sequence, &Membership)>,
+        taken: TakenSnapshot,
+        out: &mut Effects<M, H, E>,
+    ) -> Option<Checkpointed> {
+        let low = stable.map_or(Sequence(0), |stable| stable.sequence);
+        let state = self.taken(kernel, low, end, taken)?;
+        let Checkpoint { sequence, index, snapshot, .. } = state.checkpoint;
+        out.note(|| KernelEvent::CheckpointTaken { sequence, index, snapshot }.into());
+        if sequence == low {
+            self.store_own(kernel, state, stable, out);
+            return None;
+        }
+        Some(state)
+    }
+
+    /// Handles a newer stable checkpoint, and keeps the replica's own state at it if there is one (PBFT §4.3).
+    pub fn on_stable<M, H: Default, E: From<KernelEvent>>(
+        &mut self,
+        kernel: &mut Kernel<H>,
+        proof: &StableCheckpoint,
+        out: &mut Effects<M, H, E>,
+    ) {
+        let sequence = proof.checkpoint.sequence;
+        let own = self.stabilize(sequence);
+        let by = || proof.certificate.voters().collect();
+        out.note(|| KernelEvent::CheckpointStable { sequence, by: by(), held: own.is_some() }.into());
+        if let Some(own) = own {
+            self.store_own(kernel, own, Some(proof.checkpoint), out);
+        }
+    }
+
+    /// Starts a transfer of the checkpoint that `from` has announced, or tells the current transfer about it.
+    pub fn begin_transfer<M, H, E: From<KernelEvent>>(
+        &mut self,
+        kernel: &Kernel<H>,
+        from: NodeId,
+        target: Target,
+        out: &mut Effects<M, H, E>,
+    ) {
+        let Checkpoint { sequence, bytes, .. } = target.proof.checkpoint;
+        if self.fetch(target, &kernel.members) {
+            out.note(|| KernelEvent::TransferBegan { sequence, from, bytes }.into());
+        }
+    }
+
+    /// Handles a chunk. Returns false if it responds to no request.
+    pub fn receive_chunk<M, H, E: From<KernelEvent>>(
+        &mut self,
+        now: Now,
+        from: NodeId,
+        chunk: &Chunk,
+        out: &mut Effects<M, H, E>,
+    ) -> bool {
+        let outcome = self.on_chunk(now, from, chunk);
+        if outcome == ChunkOutcome::Forged {
+            let sequence = self.fetching().unwrap_or_default();
+            out.note(|| KernelEvent::TransferSpoilt { sequence, by: from }.into());
+        }
+        outcome != ChunkOutcome::Ignored
+    }
+
+    /// Sends the transfer's next requests, or installs its result if that is ahead of `executed`. Returns the sequence
+    /// number and the chain hash of an installed checkpoint.
+    pub fn continue_transfer<M, H: Default, E: From<KernelEvent>>(
+        &mut self,
+        now: Now,
+        kernel: &mut Kernel<H>,
+        executed: Sequence,
+        wrap: fn(FetchChunk) -> M,
+        out: &mut Effects<M, H, E>,
+    ) -> Option<(Sequence, Hash256)> {
+        self.cancel_transfer_through(executed);
+        self.poll_transfer(now, kernel, wrap, out);
+        let (Checkpoint { sequence, index, .. }, chain) = self.install_ready(kernel, executed)?;
+        out.note(|| KernelEvent::Transferred { sequence, index }.into());
+        Some((sequence, chain))
+    }
+}
