@@ -1,17 +1,19 @@
 //! Consensus protocols as deterministic state machines.
 //!
-//! This crate does no I/O and reads no clock. Your program, the *executor*, passes each input to a node and carries out
+//! This crate does no I/O and reads no clock. An *executor* passes each input to a node and carries out
 //! the effects that the node returns. Start with [`protocol`], then read [`protocols::raft`].
 //!
 //! # Example
 //!
-//! A Raft cluster of one node elects itself and commits a command. This example is its own executor.
-//! [`executor`] has a ready-made one, and `examples/three_nodes.rs` uses it.
+//! A Raft cluster of one node elects itself and commits a command. The loop stands in for a disk.
+//! `examples/three_nodes.rs` runs a cluster in memory.
 //!
 //! ```
 //! use quorumscope_core::entry::Proposal;
+//! use quorumscope_core::executor::DurableExecutor;
+//! use quorumscope_core::machine::{kv::KeyValue, session::Sessions};
 //! use quorumscope_core::membership::Membership;
-//! use quorumscope_core::protocol::{Effect, Effects, Input, Protocol, Role};
+//! use quorumscope_core::protocol::{Input, Outcome, Role};
 //! use quorumscope_core::protocols::raft::{AllOn, Config, Raft};
 //! use quorumscope_core::storage::DiskImage;
 //! use quorumscope_core::types::{ClientId, NodeId, Now, RequestNumber};
@@ -19,27 +21,26 @@
 //! let (id, seed, mut now) = (NodeId(1), 7, Now::default());
 //! let mut disk = DiskImage::formatted(1, id, Membership::of(vec![id]));
 //! disk.incarnation.0 += 1;
-//! let mut node = Raft::recover(&Config::new(vec![id], AllOn), id, &disk, seed, now)?;
+//! let config = Config::new(vec![id], AllOn);
+//! let machine = Sessions::<KeyValue>::default();
+//! let mut node = DurableExecutor::<Raft, _>::recover(&config, id, &disk, machine, (), seed, now);
 //!
 //! // Time is an input: jump to the election timeout.
 //! now.mono = node.next_deadline().expect("a voter has an election timer");
 //! let command = Proposal::open_session(ClientId(1), RequestNumber(1));
 //!
-//! // This executor finishes all effects before the next step, so it need not report them.
-//! let (mut effects, mut applied) = (Effects::immediate(), Vec::new());
 //! for input in [Input::DeadlineReached, Input::Propose(vec![command])] {
-//!     node.step(now, input, &mut effects);
-//!     for effect in effects.drain() {
-//!         match effect {
-//!             Effect::Write(write) => disk.apply(&write)?,
-//!             Effect::Apply { from, through } => applied.extend_from_slice(disk.entries(from, through)),
-//!             other => panic!("unexpected effect: {other:?}"),
+//!     node.step(now, input);
+//!     while let Some(last) = node.writing() {
+//!         for write in node.outbox.writes.drain(..) {
+//!             disk.apply(&write)?;
 //!         }
+//!         node.step(now, Input::Written(last));
 //!     }
 //! }
 //!
-//! assert_eq!(node.role(), Role::Leader);
-//! assert_eq!(applied.last().map(|entry| entry.client), Some(ClientId(1)));
+//! assert_eq!(node.protocol().role(), Role::Leader);
+//! assert!(matches!(node.outbox.responses[0].outcome, Outcome::Applied { .. }));
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 //!

@@ -151,9 +151,9 @@ pub enum Body {
     Noted(Event),
     /// The node's status changed.
     Status(NodeStatus),
-    /// The node stopped because an internal invariant was violated.
+    /// The node stopped on a fatal error.
     Broke {
-        /// The violated invariant.
+        /// The [fault](crate::executor::StopReason::fault).
         fact: String,
     },
     /// A node's complete state, sent after telemetry was dropped or to an observer that joined late.

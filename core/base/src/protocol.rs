@@ -48,8 +48,7 @@ pub type EffectsOf<P> = Effects<<P as Protocol>::Message, <P as Protocol>::Hard,
 ///
 /// An *executor* runs the protocol: it starts a node with [`recover`](Self::recover), calls [`step`](Self::step) for
 /// each input in turn, and executes the resulting effects in order. A step may produce no effects.
-/// [`Executor`](crate::executor::Executor) does this in memory, and
-/// [`DurableExecutor`](crate::executor::DurableExecutor) on a real disk.
+/// [`DurableExecutor`](crate::executor::DurableExecutor) is that executor in nodes, tabs and the simulator.
 ///
 /// # Storage
 /// - Give a new node [`DiskImage::formatted`] with the cluster's initial members, even if it joins later. It then waits
@@ -64,7 +63,7 @@ pub type EffectsOf<P> = Effects<<P as Protocol>::Message, <P as Protocol>::Hard,
 ///    covers all earlier writes.
 /// 2. A message with `after: Some(t)` is sent only after write `t` is durable.
 /// 3. Entries are applied in log order, and each [`Effect::Apply`] is reported with [`Input::Applied`] in the same
-///    order. One report may cover several effects.
+///    order. One report may cover several effects, and other inputs may precede it.
 /// 4. The report's `results` are those of the applied commands, in log order. A client whose result is missing gets no
 ///    response. `results` may be empty if no command was applied, or on a non-leader, which does not respond to
 ///    clients.
@@ -114,12 +113,6 @@ pub trait Protocol: Clone {
     /// skipped time did not really elapse and must not count as waiting time.
     fn clock_skipped(&mut self, time: TimeDelta) {
         let _ = time;
-    }
-
-    /// Returns the node's in-memory log if, after every step, it equals the stored log with all issued writes applied.
-    /// An in-memory executor then does not need its own copy.
-    fn written_log(&self) -> Option<&crate::log::Log> {
-        None
     }
 
     /// The node's current status, for observers.

@@ -22,6 +22,11 @@ pub trait Hard: Clone + Default {
     fn merge(&mut self, later: Self) {
         *self = later;
     }
+
+    /// The size of the client payloads that this state contains, in bytes.
+    fn payload_bytes(&self) -> u64 {
+        0
+    }
 }
 
 /// An atomic write to a node's store. Its parts apply in this order: hard state, snapshot, compaction, truncation,

@@ -59,8 +59,8 @@ impl<R: Rules> Instance for HotStuff<R> {
         self.pacemaker.timeout = before.pacemaker.timeout;
     }
 
-    fn issue(&mut self, is_done: bool) -> WriteId {
-        self.kernel.persist.issue(is_done)
+    fn issue(&mut self) -> WriteId {
+        self.kernel.persist.issue()
     }
 
     fn ended(&self) -> Option<(Sequence, &Membership)> {

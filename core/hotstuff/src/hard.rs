@@ -88,6 +88,10 @@ pub struct HardState {
 }
 
 impl Hard for HardState {
+    fn payload_bytes(&self) -> u64 {
+        self.blocks.iter().map(|block| block.batch().bytes()).sum()
+    }
+
     fn merge(&mut self, later: Self) {
         if self.epoch.ends_with(&later.epoch) {
             *self = Self { epoch: std::mem::take(&mut self.epoch), ..Self::default() };

@@ -344,34 +344,20 @@ impl<R: Rules> HotStuff<R> {
     }
 
     /// Runs at the end of every step: counts this replica's durable votes, proposes, updates the timer and issues the
-    /// step's write. If the executor completes writes synchronously, repeats until nothing is left to write.
+    /// step's write.
     fn follow_up(&mut self, now: Now, out: &mut Effects) {
         self.leaders.prober.time_write(now, &self.kernel);
         self.accuse(now, out);
-        loop {
-            self.broadcast_end(now, out);
-            self.continue_transfer(now, out);
-            self.restore_if_durable(now, out);
-            self.snapshots.stage_if_due(&self.kernel, out);
-            self.count_own(now, out);
-            self.propose_if_due(now, out);
-            self.update_timer(now);
-            self.skip_if_due(now, out);
-            let written = self.flush(out);
-            if !out.is_immediate() {
-                return self.apply_ready(out);
-            }
-            if let Some(write_id) = written {
-                self.kernel.persist.complete(write_id);
-            }
-            self.apply_ready(out);
-            if self.sync.installing.is_none() {
-                self.kernel.applied = self.kernel.applied.max(self.kernel.apply_requested);
-            }
-            if written.is_none() {
-                return;
-            }
-        }
+        self.broadcast_end(now, out);
+        self.continue_transfer(now, out);
+        self.restore_if_durable(now, out);
+        self.snapshots.stage_if_due(&self.kernel, out);
+        self.count_own(now, out);
+        self.propose_if_due(now, out);
+        self.update_timer(now);
+        self.skip_if_due(now, out);
+        self.flush(out);
+        self.apply_ready(out);
     }
 }
 

@@ -61,9 +61,9 @@ impl<R: Rules> HotStuff<R> {
     }
 
     /// Issues the step's pending write, if any. Omits the QC and the TC if they have already been written.
-    pub(super) fn flush(&mut self, out: &mut Effects) -> Option<WriteId> {
+    pub(super) fn flush(&mut self, out: &mut Effects) {
         if !self.kernel.persist.is_open() {
-            return None;
+            return;
         }
         let mut state = self.hard_state();
         let entered = self.entered_by.as_ref().map_or(Term(0), |proof| proof.view);
@@ -75,7 +75,7 @@ impl<R: Rules> HotStuff<R> {
             let (blocks, dropped) = (std::mem::take(&mut hard.blocks), std::mem::take(&mut hard.dropped));
             *hard = HardState { blocks, dropped, stable: hard.stable.take(), ..state };
         };
-        self.kernel.persist.flush(whole, last, out)
+        self.kernel.persist.flush(whole, last, out);
     }
 
     /// Counts this replica's own votes and timeouts once they are durable.

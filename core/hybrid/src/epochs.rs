@@ -81,12 +81,8 @@ impl<R: Rules> Instance for Hybrid<R> {
         self.accuser.succeed(&before.accuser);
     }
 
-    fn issue(&mut self, is_done: bool) -> WriteId {
-        let write_id = self.writes.issue();
-        if is_done {
-            self.writes.complete(write_id);
-        }
-        write_id
+    fn issue(&mut self) -> WriteId {
+        self.writes.issue()
     }
 
     fn ended(&self) -> Option<(Sequence, &Membership)> {

@@ -164,7 +164,7 @@ impl<R: Rules> Hybrid<R> {
     /// Starts the new era atomically: one write stores the checkpoint and the snapshot that replaces the log. The last
     /// log index `end` is beyond the snapshot only if `Rule::HybridLeaveEndsInstance` is disabled.
     fn write_era(&mut self, hard: rounds::HardState, state: Option<Arc<Snapshot>>, end: LogIndex, out: &mut Effects) {
-        let write_id = self.issue(out);
+        let write_id = self.writes.issue();
         let hard = Some(super::HardState { rounds: Some(Box::new(hard)), ..self.numbers() });
         let compact = state.as_ref().map(|state| state.meta.base());
         let truncate = compact.filter(|base| base.index < end).map(|base| base.index.next());

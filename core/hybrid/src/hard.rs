@@ -45,6 +45,13 @@ fn merge<H: Hard>(known: &mut Option<Box<H>>, later: Option<Box<H>>) {
 }
 
 impl Hard for HardState {
+    fn payload_bytes(&self) -> u64 {
+        let rounds = self.rounds.as_deref().map_or(0, Hard::payload_bytes);
+        let opening = self.opening.as_deref().map_or(0, Hard::payload_bytes);
+        let bft = self.bft.as_deref().map_or(0, Hard::payload_bytes);
+        rounds + opening + bft
+    }
+
     fn merge(&mut self, later: Self) {
         if later.era > self.era || self.epoch.ends_with(&later.epoch) {
             *self = Self { epoch: std::mem::take(&mut self.epoch), ..Self::default() };

@@ -143,24 +143,11 @@ impl<R: Rules> Hybrid<R> {
                 | Effect::Read { .. } => {}
             }
         }
-        if out.is_immediate() {
-            let all = self.writes.write_id(self.writes.issued);
-            self.writes.complete(all);
-        }
-    }
-
-    /// Issues a ticket for a write that belongs to no inner protocol.
-    pub(super) fn issue(&mut self, out: &Effects) -> WriteId {
-        let write_id = self.writes.issue();
-        if out.is_immediate() {
-            self.writes.complete(write_id);
-        }
-        write_id
     }
 
     /// Persists the era, the phase and the convictions.
     pub(super) fn write_numbers(&mut self, out: &mut Effects) {
-        let write_id = self.issue(out);
+        let write_id = self.writes.issue();
         let hard = HardState { opened: self.opened.clone(), ..self.numbers() };
         let append = Default::default();
         out.write(|| Write {

@@ -115,8 +115,7 @@ impl<R: Rules> Paxos<R> {
         self.applied = self.applied.max(through);
         let Some(proposer) = &mut self.proposer else { return };
         for ApplyResult { index, client, number, result } in results {
-            // An immediate executor reports results after their slots are gone.
-            if proposer.slot(index).is_some() || out.is_immediate() {
+            if proposer.slot(index).is_some() {
                 out.respond(client, number, Outcome::Applied { index, result });
             }
         }

@@ -161,13 +161,6 @@ impl<R: Rules> Protocol for Paxos<R> {
             | Input::TransferLeadership { .. } => {}
         }
         self.settle(out);
-        while out.is_immediate() && (self.persist.barrier().is_some() || self.applied < self.apply_requested) {
-            if let Some(write_id) = self.persist.barrier() {
-                self.on_written(write_id);
-            }
-            self.on_applied(self.apply_requested, Vec::new(), out);
-            self.settle(out);
-        }
     }
 
     fn next_deadline(&self) -> Option<MonoTime> {

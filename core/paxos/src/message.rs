@@ -125,6 +125,10 @@ impl HardState {
 }
 
 impl Hard for HardState {
+    fn payload_bytes(&self) -> u64 {
+        self.accepted.iter().map(|vote| vote.value.payload.len() as u64).sum()
+    }
+
     fn merge(&mut self, later: Self) {
         self.promised = later.promised;
         self.trim(later.chosen);

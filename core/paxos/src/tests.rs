@@ -66,7 +66,7 @@ impl Cluster {
         let mut next = Some(input);
         while let Some(input) = next {
             node.step(self.now, input);
-            assert_eq!(node.fatal_error(), None);
+            assert_eq!(node.stop_reason(), None);
             self.answers.extend(node.outbox.responses.drain(..).map(|response| response.outcome));
             self.mail.extend(node.outbox.messages.drain(..).map(|sent| (NodeId(id), sent.to, sent.message)));
             let taken = node.outbox.snapshots.pop().map(|frozen| frozen.make(RecordingMachine::default()).unwrap());
@@ -243,17 +243,6 @@ fn node_with_lost_store_stays_silent() {
     cluster.nodes[1].hook.disk = DiskImage::empty();
     cluster.restart(2).timeout(3).run(&[2, 3]);
     assert_eq!((cluster.node(3).role(), cluster.node(2).next_deadline()), (Role::Candidate, None));
-}
-
-#[test]
-fn immediate_executor_reports_only_results() {
-    let (mut node, mut out) = (Cluster::led(1).node(1).clone(), Effects::immediate());
-    let (client, number, index) = (ClientId(1), RequestNumber(1), LogIndex(5));
-    node.step(node.now, Input::Propose(vec![Proposal::new(client, number, "x"); 5]), &mut out);
-    assert_eq!(node.applied, index);
-    let results = vec![ApplyResult { index, client, number, result: Bytes::new() }];
-    node.step(node.now, Input::Applied { through: index, results }, &mut out);
-    assert!(matches!(out.as_slice().last(), Some(Effect::Respond { outcome: Outcome::Applied { .. }, .. })));
 }
 
 #[test]

@@ -68,8 +68,8 @@ impl<R: Rules> Instance for Pbft<R> {
         self.accuser.succeed(&before.accuser);
     }
 
-    fn issue(&mut self, is_done: bool) -> WriteId {
-        self.kernel.persist.issue(is_done)
+    fn issue(&mut self) -> WriteId {
+        self.kernel.persist.issue()
     }
 
     fn ended(&self) -> Option<(Sequence, &Membership)> {

@@ -106,6 +106,11 @@ impl HardState {
 }
 
 impl Hard for HardState {
+    fn payload_bytes(&self) -> u64 {
+        let values = self.slots.iter().flat_map(|(_, slot)| &slot.values);
+        values.map(|value| value.batch().bytes()).sum()
+    }
+
     fn merge(&mut self, later: Self) {
         if self.epoch.ends_with(&later.epoch) {
             *self = Self { epoch: std::mem::take(&mut self.epoch), ..Self::default() };

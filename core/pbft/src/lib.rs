@@ -344,35 +344,29 @@ impl<R: Rules> Pbft<R> {
         out.note(|| Event::Ignored { from, reason }.into());
     }
 
-    /// Runs at the end of every step to order, execute, apply and persist whatever is ready. With an immediate
-    /// executor, completed work can enable more, so this loops until nothing is left.
+    /// Runs at the end of every step to order, execute, apply and persist whatever is ready.
     fn follow_up(&mut self, now: Now, out: &mut Effects) {
         self.accuse(now, out);
         self.monitor_primary(now, out);
-        loop {
-            self.snapshots.restore_ready(&mut self.kernel, out);
-            self.count_own_commits(out);
-            self.follow_commits(out);
-            self.execute_ready(out);
-            self.order_ready(now, out);
-            // In a single-replica cluster, a proposal commits immediately.
-            self.execute_ready(out);
-            self.continue_transfer(now, out);
-            self.snapshots.stage_if_due(&self.kernel, out);
-            let low = self.low();
-            self.snapshots.apply_ready(&mut self.kernel, low, self.ended, out);
-            let (view, changing, executed) = (self.view, self.changing, self.executed);
-            let numbers = |hard: &mut HardState| (hard.view, hard.changing, hard.executed) = (view, changing, executed);
-            let ended = self.ended_with();
-            let hard = |hard: &mut HardState| {
-                numbers(hard);
-                hard.epoch.ended = ended;
-            };
-            let written = self.kernel.persist.flush(hard, self.kernel.log.last_index(), out);
-            if !out.is_immediate() || !self.snapshots.mark_complete(&mut self.kernel, written) {
-                break;
-            }
-        }
+        self.snapshots.restore_ready(&mut self.kernel, out);
+        self.count_own_commits(out);
+        self.follow_commits(out);
+        self.execute_ready(out);
+        self.order_ready(now, out);
+        // In a single-replica cluster, a proposal commits immediately.
+        self.execute_ready(out);
+        self.continue_transfer(now, out);
+        self.snapshots.stage_if_due(&self.kernel, out);
+        let low = self.low();
+        self.snapshots.apply_ready(&mut self.kernel, low, self.ended, out);
+        let (view, changing, executed) = (self.view, self.changing, self.executed);
+        let numbers = |hard: &mut HardState| (hard.view, hard.changing, hard.executed) = (view, changing, executed);
+        let ended = self.ended_with();
+        let hard = |hard: &mut HardState| {
+            numbers(hard);
+            hard.epoch.ended = ended;
+        };
+        self.kernel.persist.flush(hard, self.kernel.log.last_index(), out);
         self.update_timers(now, out);
     }
 }

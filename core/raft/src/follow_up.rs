@@ -1,8 +1,7 @@
 //! Follow-up work that runs at the end of every step.
 //!
 //! At the end of each step a node checks everything that the step may have triggered: members, observers, snapshots,
-//! reads, the step's write and entries to apply. Normally the executor's reports trigger the remaining work. If the
-//! executor completes everything at once (`Effects::immediate`), that work happens here.
+//! reads, the step's write and entries to apply. The executor's reports trigger the remaining work.
 //!
 //! Read `persist` next.
 
@@ -18,23 +17,16 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
     /// Runs the work that this step has triggered. In the common case, each kind of work costs a single check.
     #[inline]
     pub(super) fn follow_up(&mut self, now: Now, out: &mut Effects) {
-        loop {
-            if self.unsettled {
-                self.advance_membership(now, out);
-            }
-            self.feed_observers(out);
-            self.snapshot_ready(now, out);
-            if self.has_reads() {
-                self.advance_reads(now, out);
-            }
-            let is_durable = self.persist.flush(now.mono, &self.hard, &self.log, out);
-            if !out.is_immediate() {
-                return self.apply_ready(out);
-            }
-            if !self.mark_complete(now, is_durable, out) {
-                return;
-            }
+        if self.unsettled {
+            self.advance_membership(now, out);
         }
+        self.feed_observers(out);
+        self.snapshot_ready(now, out);
+        if self.has_reads() {
+            self.advance_reads(now, out);
+        }
+        self.persist.flush(now.mono, &self.hard, &self.log, out);
+        self.apply_ready(out);
     }
 
     /// Handles a completed write, after which the node's own vote or its copy of the entries may count towards a
@@ -42,12 +34,6 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
     pub(super) fn on_written(&mut self, now: Now, write_id: WriteId, out: &mut Effects) {
         let names_entry = self.on(Rule::WrittenNamesEntry);
         self.persist.complete(now.mono, write_id, self.hard.current_term, &self.log, names_entry);
-        self.on_durable(now, out);
-    }
-
-    /// Runs the work that was waiting for a write to become durable.
-    #[inline]
-    fn on_durable(&mut self, now: Now, out: &mut Effects) {
         self.restore_ready(out);
         match &self.role {
             Role::Candidate { own_vote, .. } if self.persist.is_complete(*own_vote) => self.count_own_vote(now, out),
@@ -57,23 +43,6 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
             }
             Role::Follower { .. } | Role::PreCandidate { .. } | Role::Candidate { .. } => {}
         }
-    }
-
-    /// Marks this step's write and apply requests as complete, for an immediate executor. Returns whether `follow_up`
-    /// needs another iteration.
-    #[inline]
-    fn mark_complete(&mut self, now: Now, is_durable: bool, out: &mut Effects) -> bool {
-        let commit_index = self.commit_index;
-        if is_durable {
-            self.on_durable(now, out);
-        }
-        self.apply_ready(out);
-        let applied = self.last_applied < self.apply_requested && !self.snapshots.is_installing();
-        if applied {
-            self.last_applied = self.apply_requested;
-            self.snapshot_ready(now, out);
-        }
-        self.commit_index > commit_index || self.persist.is_open() || applied && self.has_reads()
     }
 
     /// Asks the executor to apply the entries that are both committed and durable locally.

@@ -217,11 +217,6 @@ impl<R: Rules, Q: QuorumSystem> Protocol for Raft<R, Q> {
         self.is_timer_active().then_some(self.timer.deadline)
     }
 
-    #[inline]
-    fn written_log(&self) -> Option<&Log> {
-        Some(&self.log)
-    }
-
     fn clock_skipped(&mut self, time: TimeDelta) {
         self.discount_clock_jump(time);
     }

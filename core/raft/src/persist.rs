@@ -145,19 +145,12 @@ impl Persist {
         self.since = self.since + time;
     }
 
-    /// Whether the current step has anything to write.
-    pub(super) fn is_open(&self) -> bool {
-        self.is_open
-    }
-
-    /// Issues this step's write, if there is one. Returns whether it completed immediately.
+    /// Issues this step's write, if there is one.
     #[inline]
-    pub(super) fn flush(&mut self, now: MonoTime, hard: &HardState, log: &Log, out: &mut Effects) -> bool {
-        let writes = self.is_open;
-        if writes {
+    pub(super) fn flush(&mut self, now: MonoTime, hard: &HardState, log: &Log, out: &mut Effects) {
+        if self.is_open {
             self.write_out(now, hard, log, out);
         }
-        writes && out.is_immediate()
     }
 
     fn write_out(&mut self, now: MonoTime, hard: &HardState, log: &Log, out: &mut Effects) {
@@ -168,16 +161,12 @@ impl Persist {
         if std::mem::take(&mut self.with_hard) {
             self.open.hard = Some(hard.clone());
         }
-        if out.is_immediate() {
-            (self.completed, self.durable) = (self.issued, log.last_index());
-        } else {
-            self.outstanding.push_back(PendingWrite {
-                sequence: self.issued,
-                node_term: hard.current_term,
-                last_index: log.last_index(),
-                last_term: log.last_term(),
-            });
-        }
+        self.outstanding.push_back(PendingWrite {
+            sequence: self.issued,
+            node_term: hard.current_term,
+            last_index: log.last_index(),
+            last_term: log.last_term(),
+        });
         // Take the fields one by one: building a replacement `Write` to swap in costs more than moving them.
         let Write { ticket: write_id, hard, truncate, append, snapshot, compact } = &mut self.open;
         let write_id = *write_id;

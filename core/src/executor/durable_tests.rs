@@ -71,7 +71,7 @@ fn invalid_effect_halts_node_immediately() {
             effect(effects);
             effects.respond(ClientId(1), RequestNumber(1), Outcome::Unknown);
         });
-        assert!(node.fatal_error().is_some_and(|fact| fact.contains(word)), "{:?}", node.fatal_error());
+        assert!(node.stop_reason().is_some_and(|reason| reason.fault().contains(word)), "{:?}", node.stop_reason());
         assert!(node.outbox.responses.is_empty() && node.outbox.writes.is_empty() && node.next_deadline().is_none());
     };
     let (first, read) = (LogIndex(1), ReadRequest::linearizable(ClientId(1), RequestNumber(1), ""));

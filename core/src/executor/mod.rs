@@ -1,10 +1,9 @@
-//! Ready-made executors for running a node.
+//! The executor that runs a node, and its wrappers.
 //!
-//! - [`Executor`] holds one node of any protocol, with its store and state machine in memory. It executes each effect
-//!   synchronously. A [`MemoryCluster`] connects several of them in one process.
-//! - [`DurableExecutor`] runs a node on a real disk. It passes each write to the caller, and holds a message until the
-//!   write that it depends on is durable.
-//! - [`RecordingExecutor`] is a durable node that also publishes records.
+//! - [`DurableExecutor`] carries out a protocol's effects. It passes each write to the caller, and holds a message until
+//!   the write that it depends on is durable.
+//! - [`Executor`] wraps it with a store in memory. A [`MemoryCluster`] connects several of them in one process.
+//! - [`RecordingExecutor`] wraps it with records, a clock and signature verification.
 
 #[cfg(test)]
 mod durable_tests;

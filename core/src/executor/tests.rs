@@ -6,7 +6,7 @@ use quorumscope_base::testing::adapters::{TestProtocol, settings};
 use quorumscope_base::testing::executor::RecordingMachine;
 use quorumscope_base::testing::{CLUSTER, TestKeys, bundle, request};
 
-use super::{Executor, Fatal, MemoryCluster, Output};
+use super::{Executor, MemoryCluster, Output, StopReason};
 use crate::machine::kv::KeyValue;
 use crate::machine::session::Sessions;
 use crate::protocol::{Input, Outcome, Protocol};
@@ -44,7 +44,7 @@ fn runs<P: Protocol>(config: &P::Config, signed: bool) {
 
     let (image, foreign, now) = (first.image().clone(), Sessions::<KeyValue>::default(), Now::default());
     let mut node = Executor::<P, _>::recover(config, VOTERS[0], image, foreign, 1, now);
-    let stopped = Err(Fatal("the stored snapshot can be decoded"));
+    let stopped = Err(StopReason::InvalidSnapshot);
     assert_eq!((node.step(now, Input::DeadlineReached, drop), node.next_deadline()), (stopped, None));
 }
 

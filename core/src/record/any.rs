@@ -78,6 +78,13 @@ macro_rules! any_hard {
         }
 
         impl Hard for AnyHard {
+            fn payload_bytes(&self) -> u64 {
+                match self {
+                    Self::Raft(hard) => hard.payload_bytes(),
+                    $(Self::$variant(hard) => hard.payload_bytes(),)+
+                }
+            }
+
             /// A Raft write, or a write from a different protocol than before, replaces the whole state.
             fn merge(&mut self, later: Self) {
                 match (self, later) {

@@ -218,8 +218,6 @@ pub(crate) struct ByzantineNode<P: Protocol> {
     memory: VecDeque<(NodeId, P::Message)>,
     /// A twin's second copy; `None` if the node is down or is not a twin.
     pub(crate) copy: Option<TwinCopy<P>>,
-    /// Whether the node violated one of its own invariants. It then sends nothing.
-    pub(crate) broken: bool,
 }
 
 /// A received message after the adversary has filtered it.
@@ -234,7 +232,7 @@ pub(crate) struct Incoming<M> {
 
 impl<P: Attackable> ByzantineNode<P> {
     pub(crate) fn new(plan: Arc<AttackPlan>, me: NodeId, rng: Rng) -> Self {
-        Self { plan, me, rng, memory: VecDeque::new(), copy: None, broken: false }
+        Self { plan, me, rng, memory: VecDeque::new(), copy: None }
     }
 
     /// Updates the voters used in forged certificates.

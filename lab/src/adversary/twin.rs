@@ -10,7 +10,7 @@ use std::sync::Arc;
 use quorumscope_core::executor::{Executor, Output};
 use quorumscope_core::machine::any::AnyMachine;
 use quorumscope_core::machine::session::Sessions;
-use quorumscope_core::protocol::{Effects, Input, Protocol};
+use quorumscope_core::protocol::{Input, Protocol};
 use quorumscope_core::storage::DiskImage;
 use quorumscope_core::types::{MonoTime, NodeId, Now, TimeDelta, WallTime};
 
@@ -32,7 +32,7 @@ impl<P: Protocol> TwinCopy<P> {
         now: Now,
     ) -> Self {
         let executor = Executor::recover(config, node, image.clone(), blank, seed, ahead(now));
-        Self(Arc::new(executor.with_effects(Effects::new())))
+        Self(Arc::new(executor))
     }
 
     pub(crate) fn protocol(&self) -> &P {

@@ -49,6 +49,9 @@ pub const VIEWS_STABILIZE: &str = "Views stabilize";
 /// In a Byzantine protocol, a slow or dead leader does not set the pace of an honest cluster for long.
 pub const LATENCY_UNDER_LOAD: &str = "Latency under load";
 
+/// Every queue and cache of an honest node stays within its limit in bytes. The simulator checks this itself.
+pub const BOUNDED_MEMORY: &str = "Bounded memory";
+
 /// The properties that are checked only if a client's workload is endless.
 pub const UNDER_LOAD: [&str; 4] = [COMMITS_UNDER_LOAD, REPLICAS_CONVERGE, VIEWS_STABILIZE, LATENCY_UNDER_LOAD];
 

@@ -9,7 +9,8 @@ use crate::check::property;
 pub const ANY: &str = "any";
 
 /// The simulator's own checks.
-const WORLD: [&str; 3] = ["writes continue the log", "a promise waits for its write", "broken invariant"];
+const WORLD: [&str; 4] =
+    ["writes continue the log", "a promise waits for its write", "broken invariant", property::BOUNDED_MEMORY];
 
 /// All properties, as violations name them.
 pub fn all() -> impl Iterator<Item = &'static str> {

@@ -18,6 +18,7 @@ use quorumscope_core::rng::Rng;
 use quorumscope_core::rules::Switches;
 use quorumscope_core::storage::{DiskImage, Hard, Write};
 use quorumscope_core::types::{ClientId, LogIndex, MonoTime, NodeId, Now, Term, TimeDelta};
+use quorumscope_core::usage::BufferUsage;
 
 use super::coverage::Coverage;
 use super::protocol::{Routing, SimProtocol};
@@ -156,6 +157,12 @@ macro_rules! one_of {
             fn clock_skipped(&mut self, time: TimeDelta) {
                 match self {
                     $(Self::$name(protocol) => protocol.clock_skipped(time),)+
+                }
+            }
+
+            fn buffers(&self, usage: &mut Vec<BufferUsage>) {
+                match self {
+                    $(Self::$name(protocol) => protocol.buffers(usage),)+
                 }
             }
 

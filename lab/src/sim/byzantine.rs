@@ -23,16 +23,10 @@ use crate::adversary::{Attack, ByzantineNode, MessageInspector, Outgoing, TwinCo
 impl<P: SimProtocol> SimNode<P> {
     /// The node's next deadline; for a twin, the earlier one of its two copies.
     pub(super) fn wanted_deadline(&self) -> Option<MonoTime> {
-        let own = self.protocol.as_ref().and_then(|protocol| protocol.next_deadline());
+        let own = self.running().and_then(|executor| executor.next_deadline());
         let Some(adversary) = &self.adversary else { return own };
-        let own = own.filter(|_| !adversary.broken);
         let second = adversary.copy.as_ref().and_then(TwinCopy::deadline);
         own.into_iter().chain(second).min()
-    }
-
-    /// Returns whether this is a Byzantine node that violated an invariant and is no longer stepped.
-    pub(super) fn is_broken_byzantine(&self) -> bool {
-        self.adversary.as_ref().is_some_and(|adversary| adversary.broken)
     }
 }
 
@@ -62,17 +56,10 @@ impl<P: SimProtocol> World<P> {
         let Some(adversary) = &mut node.adversary else { return };
         let seed =
             Rng::new(self.setup.seed, concern::BYZANTINE + u64::from(node.id.0)).bits() ^ u64::from(node.incarnation.0);
-        adversary.broken = false;
         adversary.copy = adversary
             .plan
             .has(Attack::Twins)
             .then(|| TwinCopy::recover(self.config.as_ref(), node.id, &node.disk.image, blank, seed, now));
-    }
-
-    /// Silences a Byzantine node after an invariant violation, which is not an error. Returns false for an honest node.
-    pub(crate) fn silence(&mut self, index: usize) -> bool {
-        let adversary = self.nodes.get_mut(index).and_then(|node| node.adversary.as_mut());
-        adversary.map(|adversary| adversary.broken = true).is_some()
     }
 
     /// Applies a Byzantine node's attacks to an outgoing message and sends the resulting messages.
@@ -89,7 +76,7 @@ impl<P: SimProtocol> World<P> {
         // The adversary leaves its node for a moment, so that it can consult the recipient's protocol.
         let Some(mut adversary) = self.nodes[index].adversary.take() else { return };
         let from = self.nodes[index].id;
-        let recipient = self.position(to).and_then(|recipient| self.nodes[recipient].protocol.as_ref());
+        let recipient = self.position(to).and_then(|recipient| self.nodes[recipient].protocol());
         let claims = |message: &P::Message| {
             let mut claims = Vec::new();
             if let Some(recipient) = recipient {
@@ -166,7 +153,7 @@ impl<P: SimProtocol> World<P> {
                 Output::Send(to, message) => self.send_byzantine(index, first, to, message, true),
                 Output::Response(client, ..) if is_operator(client) => {}
                 Output::Response(client, request, outcome) => self.respond(index, first, client, request, outcome),
-                Output::Operator(_) | Output::Note(_) => {}
+                Output::Operator(_) => {}
             }
         }
         if let Some(node) = self.nodes.get_mut(index) {

@@ -2,14 +2,16 @@
 //!
 //! Counting does not affect the run. `coverage` lists the counters.
 
+use bytes::Bytes;
 use quorumscope_core::entry::{Entry, EntryKind};
 use quorumscope_core::event::Event;
 use quorumscope_core::machine::RawStateMachine as _;
-use quorumscope_core::machine::any::MachineKind;
-use quorumscope_core::machine::session::SessionResponse;
+use quorumscope_core::machine::any::{AnyMachine, MachineKind};
+use quorumscope_core::machine::session::{SessionResponse, Sessions};
 use quorumscope_core::membership::Membership;
 use quorumscope_core::record::Role;
 use quorumscope_core::replica::{epoch, evidence};
+use quorumscope_core::types::WallTime;
 
 use super::coverage::Coverage;
 use super::protocol::SimProtocol;
@@ -40,29 +42,36 @@ impl Coverage {
     }
 }
 
-impl<P: SimProtocol> World<P> {
-    /// Returns whether node `index` is the first to apply `entry`. Edge nodes never count, as their state is partial.
-    pub(crate) fn is_first_applied(&self, index: usize, entry: &Entry) -> bool {
-        let whole = self.nodes.get(index).is_some_and(|node| node.machine.subscription().is_none());
-        whole && entry.index > self.counted
-    }
+/// The effects of an entry on the first node that applied it.
+#[derive(Clone, Debug, Default)]
+pub(super) struct FirstExecution {
+    expires_value: bool,
+    expired_sessions: u64,
+    /// The encoded response, if the entry is a command.
+    pub(super) response: Option<Bytes>,
+}
 
-    /// Counts the values and sessions that an entry expires, just before the first node applies it.
-    pub(crate) fn count_expiries(&mut self, index: usize, entry: &Entry) {
-        let Some(node) = self.nodes.get(index) else { return };
-        let due = |at: Option<_>| at.is_some_and(|at| at <= entry.log_time);
+impl FirstExecution {
+    /// Counts the values and sessions that an entry with this log time is about to expire.
+    pub(super) fn before(state: &Sessions<AnyMachine>, log_time: WallTime) -> Self {
+        let is_due = |at: Option<WallTime>| at.is_some_and(|at| at <= log_time);
         // A clone of an application's machine shares its state, so advancing it would change the node.
-        if due(node.machine.next_expiry()) && self.factory.is_none() {
-            self.coverage.values_expired += u64::from(due(node.machine.machine().next_expiry()));
-            let mut later = (*node.machine).clone();
-            later.advance(entry.log_time);
-            self.coverage.sessions_expired += node.machine.open_count() - later.open_count();
+        if !is_due(state.next_expiry()) || matches!(state.machine(), AnyMachine::User(_)) {
+            return Self::default();
         }
+        let mut later = state.clone();
+        later.advance(log_time);
+        let expired_sessions = state.open_count() - later.open_count();
+        Self { expires_value: is_due(state.machine().next_expiry()), expired_sessions, response: None }
     }
+}
 
-    /// Counts an entry that was applied for the first time. `response` is the result if the entry is a command.
-    pub(crate) fn count_entry(&mut self, entry: &Entry, response: Option<&SessionResponse>) {
+impl<P: SimProtocol> World<P> {
+    /// Counts an entry that was applied for the first time.
+    pub(super) fn count_entry(&mut self, entry: &Entry, execution: &FirstExecution) {
         self.counted = entry.index;
+        self.coverage.values_expired += u64::from(execution.expires_value);
+        self.coverage.sessions_expired += execution.expired_sessions;
         match entry.kind {
             EntryKind::Command => match self.setup.machine.kind {
                 MachineKind::Kv => {}
@@ -73,7 +82,7 @@ impl<P: SimProtocol> World<P> {
             EntryKind::Tick => self.coverage.ticks += 1,
             EntryKind::NoOp | EntryKind::Elided => {}
         }
-        if let Some(SessionResponse::Result(_)) = response {
+        if let Some(SessionResponse::Result(_)) = execution.response.as_deref().and_then(SessionResponse::decode) {
             let known = self.history.executed(entry.client, entry.number, entry.log_time);
             self.coverage.duplicates += u64::from(known == Some(true));
         }

@@ -27,7 +27,7 @@ impl<P: SimProtocol> World<P> {
     /// Updates the current voters after a step, if node `index` is the first honest node in a new epoch.
     pub(crate) fn watch_epoch(&mut self, index: usize) {
         let Some(node) = self.nodes.get(index).filter(|node| node.adversary.is_none()) else { return };
-        let Some(protocol) = &node.protocol else { return };
+        let Some(protocol) = node.protocol() else { return };
         let Some(epoch) = protocol.epoch().filter(|epoch| *epoch > self.epoch) else { return };
         let Some(members) = protocol.members() else { return };
         self.coverage.epochs += epoch - self.epoch;

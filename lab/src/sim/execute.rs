@@ -1,34 +1,32 @@
-//! The simulator's executor.
+//! Connects each node's executor to the simulated disk and network.
 //!
-//! Implements the executor side of the contract in `core::protocol`: a message is sent only after the write it depends
-//! on is durable, writes complete in order, entries are applied from the node's own disk, and a node is not stepped
-//! again after an invariant violation.
+//! A simulated node runs the same `DurableExecutor` as a native one. The simulator passes it one effect at a time, and
+//! records, hashes and checks what goes in and what comes out. In particular, it checks against the simulated disk that
+//! nothing is sent or applied before it is durable.
 
-use std::hash::{Hash, Hasher as _};
-use std::sync::Arc;
+use std::hash::Hash;
 
-use quorumscope_core::digest::DigestChain;
-use quorumscope_core::edge::Edge;
 use quorumscope_core::entry::EntryKind;
-use quorumscope_core::machine::RawStateMachine as _;
-use quorumscope_core::protocol::{
-    ApplyResult, Effect, Effects, EffectsOf, Input, Outcome, ReadConsistency, ReadRequest,
-};
-use quorumscope_core::record::{Body, Endpoint, Role};
-use quorumscope_core::snapshot::TakenSnapshot;
-use quorumscope_core::storage::{Hard as _, Write};
-use quorumscope_core::tree::StateTree;
-use quorumscope_core::types::{ClientId, Digest, LogIndex, NodeId, RecordId, RequestNumber, Term, TimeDelta, WriteId};
+use quorumscope_core::executor::{Outgoing, StopReason};
+use quorumscope_core::protocol::{Effect, EffectOf, Effects, EffectsOf, Input, Outcome, ReadConsistency};
+use quorumscope_core::record::{Body, DropReason, Endpoint, Role};
+use quorumscope_core::storage::Write;
+use quorumscope_core::types::{ClientId, LogIndex, NodeId, RecordId, RequestNumber, Term, WriteId};
 
+use super::background::Job;
+use super::count::FirstExecution;
 use super::epochs::is_operator;
+use super::hook::{Observation, SimExecutor};
 use super::network::Packet;
 use super::protocol::SimProtocol;
 use super::queue::Event;
-use super::world::{HeldMessage, PendingSnapshot, World, number};
+use super::world::{World, number};
 use crate::view::Liveness;
 
-/// The virtual time that a background snapshot takes.
-pub(super) const SNAPSHOT_TIME: TimeDelta = TimeDelta::from_millis(10);
+/// The number of events between two checks of the buffers. It is prime, so that a periodic run samples every node.
+const BUFFER_CHECK_INTERVAL: u64 = 251;
+
+const APPLIED_FROM_DISK: StopReason = StopReason::Invariant("only locally durable entries are applied, in order");
 
 /// Tags that distinguish the kinds of item hashed into the run's digest.
 pub(crate) mod tag {
@@ -71,37 +69,20 @@ impl<P: SimProtocol> World<P> {
             Ok(completed) => completed,
             Err(gap) => {
                 let last = self.recorder.last();
-                return self.halt(index, last, &gap.to_string());
+                return self.halt(index, last, StopReason::Storage(gap.to_string()));
             }
         };
         let write_id = completed.write_id;
         (tag::WRITTEN, number(index), write_id).hash(&mut self.chain);
         let first = self.recorder.emit(self.stamp(index, Some(completed.began)), || Body::Written { ticket: write_id });
         self.watch_durable(index, completed.from);
-        self.release(index, write_id, first);
         self.step_node(index, first, Input::Written(write_id));
     }
 
-    /// Sends the messages that were waiting for writes up to `durable`.
-    fn release(&mut self, index: usize, durable: WriteId, cause: RecordId) {
-        while let Some(node) = self.nodes.get_mut(index)
-            && let Some(position) = node.waiting.iter().position(|waiting| waiting.after <= durable)
-            && let Some(waiting) = node.waiting.remove(position)
-        {
-            self.transmit(index, waiting.id, waiting.to, waiting.message, Some(waiting.after), cause);
-        }
-    }
-
     /// Sends a message. Reports a violation if the write that it depends on is not durable.
-    fn transmit(
-        &mut self,
-        index: usize,
-        id: RecordId,
-        to: NodeId,
-        message: P::Message,
-        after: Option<WriteId>,
-        cause: RecordId,
-    ) {
+    #[inline]
+    fn transmit(&mut self, index: usize, outgoing: Outgoing<P::Message>, cause: RecordId) {
+        let Outgoing { id, to, message, after, .. } = outgoing;
         let Some(node) = self.nodes.get(index) else { return };
         let from = Endpoint::Node(node.id);
         if let Some(after) = after
@@ -117,86 +98,127 @@ impl<P: SimProtocol> World<P> {
     pub(crate) fn step_node(&mut self, index: usize, first: RecordId, input: Input<P::Message>) {
         let mut effects = self.effects.take().unwrap_or_else(|| Box::new(Effects::listening()));
         self.update_agreed_time(index);
-        let mut next = self.react(index, first, input, &mut effects);
-        while let Some(input) = next {
-            next = self.react(index, first, input, &mut effects);
+        self.step_once(index, first, input, &mut effects);
+        while let Some(report) = self.next_report(index, first) {
+            self.step_once(index, first, report, &mut effects);
         }
         self.effects = Some(effects);
         self.after_step(index, first);
     }
 
-    /// Steps a node once and executes the effects. Returns the follow-up input, if any.
-    fn react(
-        &mut self,
-        index: usize,
-        first: RecordId,
-        input: Input<P::Message>,
-        effects: &mut EffectsOf<P>,
-    ) -> Option<Input<P::Message>> {
-        let node =
-            self.nodes.get_mut(index).filter(|node| node.liveness == Liveness::Up && !node.is_broken_byzantine())?;
-        let now = node.agreed_time(self.now);
-        node.protocol.as_mut()?.step(now, input, effects);
-        self.watch_role(index);
-        if let Some((through, results)) = self.execute(index, first, effects) {
-            return Some(Input::Applied { through, results });
-        }
-        self.machine_update(index, first)
+    /// The executor of a node that is up.
+    #[inline]
+    pub(super) fn executor_mut(&mut self, index: usize) -> Option<&mut SimExecutor<P>> {
+        self.nodes.get_mut(index).filter(|node| node.liveness == Liveness::Up)?.executor.as_deref_mut()
     }
 
-    /// Executes effects in order. If entries were applied, returns the last index and the results.
-    fn execute(
-        &mut self,
-        index: usize,
-        first: RecordId,
-        effects: &mut EffectsOf<P>,
-    ) -> Option<(LogIndex, Vec<ApplyResult>)> {
-        let mut reported: Option<(LogIndex, Vec<ApplyResult>)> = None;
+    /// The next report from the node's state machine to its protocol.
+    #[inline]
+    pub(super) fn next_report(&mut self, index: usize, first: RecordId) -> Option<Input<P::Message>> {
+        let report = self.executor_mut(index)?.next_report()?;
+        if let Input::Convicted(all) = &report {
+            self.watch_convictions(index, first, all);
+        }
+        // A projection is the executor's last report.
+        if let Input::Projected { .. } = report {
+            self.start_job(index, Job::Report(report), first);
+            return None;
+        }
+        Some(report)
+    }
+
+    fn step_once(&mut self, index: usize, first: RecordId, input: Input<P::Message>, effects: &mut EffectsOf<P>) {
+        let Some(now) = self.nodes.get(index).map(|node| node.agreed_time(self.now)) else { return };
+        let counted = self.counted;
+        let Some(executor) = self.executor_mut(index) else { return };
+        executor.hook.counted = counted;
+        executor.begin_step(now, input, effects);
+        let mut is_running = self.take_outputs(index, first);
+        self.watch_role(index);
+        let is_byzantine = self.is_byzantine(index);
         for effect in effects.drain() {
-            match effect {
-                Effect::Send { to, message, after } => self.send(index, first, to, message, after),
-                Effect::Write(write) => self.write(index, first, write),
-                Effect::Apply { from, through } => {
-                    let results = &mut reported.get_or_insert_with(|| (through, Vec::new())).1;
-                    if !self.apply(index, first, (from, through), results) {
-                        return None;
-                    }
-                    if let Some((last, _)) = &mut reported {
-                        *last = through;
-                    }
-                }
-                Effect::Snapshot { .. } => self.begin_snapshot(index, first, None),
-                Effect::Checkpoint { .. } => self.begin_checkpoint(index, first),
-                Effect::Stage(snapshot) => self.begin_staging(index, first, snapshot.meta.index),
-                Effect::Project { edge, .. } => self.begin_projection(index, first, edge),
-                Effect::Restore { index: through } => {
-                    if !self.restore(index, first) {
-                        return None;
-                    }
-                    self.coverage.snapshots_installed += 1;
-                    reported.get_or_insert_with(|| (through, Vec::new())).0 = through;
-                }
-                // The operator is not a simulated client: it observes the results of its changes directly.
-                Effect::Respond { client, .. } if is_operator(client) => {}
-                Effect::RespondToOperator(_) => {}
-                Effect::Respond { client, number, outcome } => self.respond(index, first, client, number, outcome),
-                Effect::Read { request, index: wanted, consistency } => {
-                    if !self.read(index, first, request, wanted, consistency) {
-                        return None;
-                    }
-                }
-                Effect::Fatal(fact) => {
-                    self.halt(index, first, fact);
-                    return None;
-                }
-                Effect::Note(event) => {
-                    let event = event.into();
-                    self.coverage.count_event(&event);
-                    self.recorder.emit(self.stamp(index, Some(first)), || Body::Noted(event));
-                }
+            if !is_running {
+                return;
+            }
+            if let Effect::Note(event) = effect {
+                let event = event.into();
+                self.coverage.count_event(&event);
+                self.recorder.emit(self.stamp(index, Some(first)), || Body::Noted(event));
+            } else if is_byzantine && let Effect::Send { to, message, .. } = effect {
+                self.send_byzantine(index, first, to, message, false);
+            } else {
+                self.watch_effect(index, first, &effect);
+                let Some(executor) = self.executor_mut(index) else { return };
+                executor.execute(effect);
+                is_running = self.take_outputs(index, first);
             }
         }
-        reported
+    }
+
+    /// Records and checks an effect before the executor receives it.
+    #[inline]
+    fn watch_effect(&mut self, index: usize, first: RecordId, effect: &EffectOf<P>) {
+        let Some(node) = self.nodes.get_mut(index) else { return };
+        match effect {
+            Effect::Send { to, message, after } => self.record_send(index, first, *to, message, *after),
+            Effect::Apply { from, through } => match node.disk.image.entries(*from, *through) {
+                [] => self.halt(index, first, APPLIED_FROM_DISK),
+                entries => node.unapplied.extend(entries.iter().cloned()),
+            },
+            Effect::Restore { index: through } => {
+                if node.disk.image.snapshot.as_ref().is_none_or(|snapshot| snapshot.meta.index != *through) {
+                    self.halt(index, first, StopReason::Invariant("state is restored only from a durable snapshot"));
+                }
+                self.coverage.snapshots_installed += 1;
+            }
+            Effect::Read { index: wanted, consistency, .. } => {
+                (tag::READ, number(index), wanted, consistency).hash(&mut self.chain);
+                match consistency {
+                    ReadConsistency::Index => {
+                        self.coverage.index_reads += 1;
+                        self.coverage.observer_reads += u64::from(node.role_and_term.0 == Role::Observer);
+                    }
+                    ReadConsistency::Lease => self.coverage.lease_reads += 1,
+                    ReadConsistency::Stale => self.coverage.stale_reads += 1,
+                }
+            }
+            Effect::Write(_)
+            | Effect::Snapshot { .. }
+            | Effect::Checkpoint { .. }
+            | Effect::Stage(_)
+            | Effect::Project { .. }
+            | Effect::Respond { .. }
+            | Effect::RespondToOperator(_)
+            | Effect::Fatal(_)
+            | Effect::Note(_) => {}
+        }
+    }
+
+    /// Passes the contents of the executor's outbox to the network, the disk and the checkers. Returns false if the
+    /// node has halted.
+    pub(super) fn take_outputs(&mut self, index: usize, first: RecordId) -> bool {
+        while let Some(executor) = self.executor_mut(index) {
+            let outbox = &mut executor.outbox;
+            if !outbox.messages.is_empty() {
+                let outgoing = outbox.messages.remove(0);
+                self.transmit(index, outgoing, first);
+            } else if let Some(write) = outbox.writes.pop() {
+                self.start_write(index, first, write);
+            } else if let Some(observation) = executor.hook.observations.pop_front() {
+                self.on_observation(index, first, observation);
+            } else if let Some(response) = outbox.responses.pop() {
+                if !is_operator(response.client) {
+                    self.respond(index, first, response.client, response.number, response.outcome);
+                }
+            } else if outbox.snapshots.len() + outbox.checkpoints.len() + outbox.staging.len() > 0 {
+                self.start_jobs(index, first);
+            } else {
+                // The operator is not a simulated client: it observes the results of its changes directly.
+                outbox.operator.clear();
+                return executor.stop_reason().is_none();
+            }
+        }
+        false
     }
 
     pub(super) fn respond(
@@ -238,228 +260,115 @@ impl<P: SimProtocol> World<P> {
         }
     }
 
-    /// Queries the state machine, which must have applied `wanted`. Returns false if the node halted.
-    fn read(
-        &mut self,
-        index: usize,
-        first: RecordId,
-        request: ReadRequest,
-        wanted: LogIndex,
-        consistency: ReadConsistency,
-    ) -> bool {
-        (tag::READ, number(index), wanted).hash(&mut self.chain);
-        consistency.hash(&mut self.chain);
-        let Some(node) = self.nodes.get(index) else { return false };
-        if node.applied < wanted {
-            self.halt(index, first, "a read is served only after its index is applied");
-            return false;
-        }
-        let observes = node.role_and_term.0 == Role::Observer;
-        match consistency {
-            ReadConsistency::Index => {
-                self.coverage.index_reads += 1;
-                self.coverage.observer_reads += u64::from(observes);
-            }
-            ReadConsistency::Lease => self.coverage.lease_reads += 1,
-            ReadConsistency::Stale => self.coverage.stale_reads += 1,
-        }
-        let result = node.machine.read(&request.query).encode();
-        let outcome = Outcome::Read { index: node.applied, how: consistency, result };
-        self.respond(index, first, request.client, request.number, outcome);
-        true
-    }
-
-    fn send(&mut self, index: usize, first: RecordId, to: NodeId, message: P::Message, after: Option<WriteId>) {
-        if self.is_byzantine(index) {
-            return self.send_byzantine(index, first, to, message, false);
-        }
+    fn record_send(&mut self, index: usize, first: RecordId, to: NodeId, message: &P::Message, after: Option<WriteId>) {
         (tag::SEND, number(index), to, after).hash(&mut self.chain);
         message.hash(&mut self.chain);
-        if let Some(protocol) = self.nodes.get(index).and_then(|node| node.protocol.as_ref()) {
-            protocol.count_sent(&message, &self.config, &mut self.coverage);
+        if let Some(protocol) = self.nodes.get(index).and_then(|node| node.protocol()) {
+            protocol.count_sent(message, &self.config, &mut self.coverage);
         }
-        let said = &message;
         let id = self.recorder.emit(self.stamp(index, Some(first)), || Body::Sent {
             to,
-            message: said.clone().into(),
+            message: message.clone().into(),
             after,
         });
-        let Some(node) = self.nodes.get_mut(index) else { return };
-        match after {
-            Some(write_id) if node.disk.durable.is_none_or(|durable| durable < write_id) => {
-                node.waiting.push_back(HeldMessage { id, to, message, after: write_id });
-            }
-            after => self.transmit(index, id, to, message, after, first),
+        if let Some(executor) = self.executor_mut(index) {
+            executor.hook.next_message = id;
         }
     }
 
-    fn write(&mut self, index: usize, first: RecordId, write: Write<P::Hard>) {
+    fn start_write(&mut self, index: usize, first: RecordId, write: Write<P::Hard>) {
         (tag::WRITE, number(index)).hash(&mut self.chain);
         write.hash(&mut self.chain);
         let said = &write;
         let began = self.recorder.emit(self.stamp(index, Some(first)), || Body::WriteBegan(said.recorded()));
         self.watch_log(index, &write);
         let Some(node) = self.nodes.get_mut(index) else { return };
-        if let Some(hard) = &write.hard {
-            node.hard.get_or_insert_default().merge(hard.clone());
-        }
         node.disk.write(write, began);
     }
 
-    /// Applies entries from the node's own disk. Returns false if the node halted.
-    fn apply(
+    fn on_observation(&mut self, index: usize, cause: RecordId, observation: Observation) {
+        match observation {
+            Observation::Entry { index: applied, term, first } => {
+                self.on_entry_applied(index, cause, (applied, term), first);
+            }
+            Observation::Applied { through, results } => {
+                (tag::APPLIED, number(index), through, results).hash(&mut self.chain);
+                self.record_applied(index, cause, through);
+            }
+            Observation::Restored(through) => {
+                let Some(state) = self.nodes.get(index).map(|node| node.machine().digest()) else { return };
+                (tag::RESTORED, number(index), through, state).hash(&mut self.chain);
+                self.watch_state(index, through, state);
+                self.record_applied(index, cause, through);
+            }
+            Observation::Dropped(message) => {
+                let number = self.links.next_number();
+                self.lose(message, number, DropReason::Loss, cause);
+            }
+            Observation::Halted(reason) => self.on_halted(index, cause, &reason),
+        }
+    }
+
+    fn on_entry_applied(
         &mut self,
         index: usize,
         cause: RecordId,
-        (from, through): (LogIndex, LogIndex),
-        results: &mut Vec<ApplyResult>,
-    ) -> bool {
-        let Some(node) = self.nodes.get(index) else { return false };
-        if from != node.applied.next() || through > node.disk.image.last_index() || from > through {
-            self.halt(index, cause, "only locally durable entries are applied, in order");
-            return false;
-        }
-        let image = Arc::clone(&node.disk.image);
-        let observes = node.role_and_term.0 == Role::Observer;
-        let partial = node.machine.subscription().is_some();
-        let mut digest = DigestChain::new();
-        for entry in image.entries(from, through) {
-            let first = self.is_first_applied(index, entry);
-            if first {
-                self.count_expiries(index, entry);
-            }
-            let mut said = None;
-            let Some(node) = self.nodes.get_mut(index) else { return false };
-            node.changed = true;
-            let machine = Arc::make_mut(&mut node.machine);
-            if entry.kind == EntryKind::Elided {
-                machine.skip(entry.index, entry.log_time, entry.client, entry.number, &entry.payload);
-                self.coverage.bodies_left_out += 1;
-            } else if entry.kind != EntryKind::Command {
-                machine.advance(entry.log_time);
-            } else {
-                let told = machine.apply(entry.index, entry.log_time, entry.client, entry.number, &entry.payload);
-                let response = told.encode();
-                response.hash(&mut digest);
-                said = Some(told);
-                let (client, number) = (entry.client, entry.number);
-                results.push(ApplyResult { index: entry.index, client, number, result: response });
-            }
-            if let Some(failure) = machine.machine().failure().map(str::to_owned) {
-                self.halt(index, cause, &failure);
-                return false;
-            }
-            node.applied = entry.index;
-            self.coverage.applied += 1;
-            self.coverage.observer_entries += u64::from(observes);
-            self.coverage.edge_entries += u64::from(partial);
-            if first {
-                self.count_entry(entry, said.as_ref());
-            }
-            self.watch_applied(index, entry);
-        }
-        (tag::APPLIED, number(index), through, digest.finish()).hash(&mut self.chain);
-        let stamp = self.stamp(index, Some(cause));
-        let machine = self.nodes.get(index).map(|node| &node.machine);
-        self.recorder.emit(stamp, || Body::AppliedThrough {
-            through,
-            state: machine.map_or(Digest(0), |machine| machine.digest()),
-        });
-        self.watch_edge(index);
-        true
-    }
-
-    /// Starts a background snapshot of the current state.
-    pub(super) fn begin_snapshot(&mut self, index: usize, first: RecordId, tree: Option<StateTree>) {
+        position: (LogIndex, Term),
+        first: Option<FirstExecution>,
+    ) {
         let Some(node) = self.nodes.get_mut(index) else { return };
-        node.pending_snapshot =
-            Some(PendingSnapshot { index: node.applied, machine: node.frozen(), tree, cause: first });
-        let event = Event::SnapshotMade { node: number(index), incarnation: node.incarnation };
-        self.queue.push(self.now + SNAPSHOT_TIME, event);
-    }
-
-    /// Completes a background snapshot and passes it to the protocol.
-    pub(crate) fn on_snapshot_made(&mut self, index: usize) {
-        let Some(PendingSnapshot { index: through, machine, tree, cause }) =
-            self.nodes.get_mut(index).and_then(|node| node.pending_snapshot.take())
-        else {
-            return;
+        let Some(entry) = node.unapplied.pop_front_if(|entry| (entry.index, entry.term) == position) else {
+            return self.halt(index, cause, APPLIED_FROM_DISK);
         };
-        let taken = match tree {
-            Some(tree) => TakenSnapshot::of_tree(through, tree),
-            None => {
-                TakenSnapshot { index: through, digest: machine.snapshot_digest(), data: machine.snapshot().into() }
-            }
-        };
-        let (digest, bytes) = (taken.digest, taken.data.len() as u64);
-        self.coverage.snapshots_taken += 1;
-        (tag::SNAPSHOT, number(index), through, digest, bytes).hash(&mut self.chain);
-        let stamp = self.stamp(index, Some(cause));
-        let first = self.recorder.emit(stamp, || Body::SnapshotTaken { index: through, bytes });
-        self.watch_state(index, through, machine.digest());
-        self.step_node(index, first, Input::SnapshotTaken(Box::new(taken)));
-    }
-
-    /// Starts building a partial snapshot (projection) for an edge node in the background.
-    fn begin_projection(&mut self, index: usize, first: RecordId, edge: Arc<Edge>) {
-        let Some(node) = self.nodes.get_mut(index) else { return };
-        let making = PendingSnapshot { index: node.applied, machine: node.frozen(), tree: None, cause: first };
-        node.pending_projection = Some((making, edge));
-        let event = Event::ProjectionMade { node: number(index), incarnation: node.incarnation };
-        self.queue.push(self.now + SNAPSHOT_TIME, event);
-    }
-
-    /// Completes a background projection and passes it to the protocol.
-    pub(crate) fn on_projection_made(&mut self, index: usize) {
-        let made = self.nodes.get_mut(index).and_then(|node| node.pending_projection.take());
-        let Some((PendingSnapshot { index: through, machine, cause, .. }, edge)) = made else { return };
-        let part = machine.project(&edge.ranges);
-        let (data, digest) = (part.snapshot(), part.snapshot_digest());
-        let bytes = data.len() as u64;
-        self.coverage.projections += 1;
-        (tag::PROJECTED, number(index), through, digest, bytes).hash(&mut self.chain);
-        let stamp = self.stamp(index, Some(cause));
-        let first = self.recorder.emit(stamp, || Body::SnapshotTaken { index: through, bytes });
-        self.step_node(index, first, Input::Projected { index: through, digest, data });
-    }
-
-    /// Replaces the node's state with the snapshot on its disk. Returns false if the node halted.
-    #[cold]
-    pub(crate) fn restore(&mut self, index: usize, first: RecordId) -> bool {
-        let mut machine = self.initial_machine(index);
-        let Some(node) = self.nodes.get_mut(index) else { return false };
-        let Some(snapshot) = node.disk.image.snapshot.clone() else {
-            self.halt(index, first, "state is restored only from a durable snapshot");
-            return false;
-        };
-        if quorumscope_core::executor::LogApplier::install(&mut machine, &snapshot).is_err() {
-            self.halt(index, first, "a restored state matches its snapshot's digest");
-            return false;
+        self.coverage.applied += 1;
+        self.coverage.bodies_left_out += u64::from(entry.kind == EntryKind::Elided);
+        self.coverage.observer_entries += u64::from(node.role_and_term.0 == Role::Observer);
+        self.coverage.edge_entries += u64::from(node.machine().subscription().is_some());
+        if let Some(execution) = first {
+            self.count_entry(&entry, &execution);
         }
-        let (through, state) = (snapshot.meta.index, machine.digest());
-        (node.machine, node.changed) = (Arc::new(machine), true);
-        node.applied = through;
-        (tag::RESTORED, number(index), through, state).hash(&mut self.chain);
-        self.recorder.emit(self.stamp(index, Some(first)), || Body::AppliedThrough { through, state });
-        self.watch_state(index, through, state);
-        self.watch_edge(index);
-        true
+        self.watch_applied(index, &entry);
     }
 
-    /// Halts a node after an invariant violation. A Byzantine node only goes silent.
+    fn record_applied(&mut self, index: usize, cause: RecordId, through: LogIndex) {
+        let Some(node) = self.nodes.get(index) else { return };
+        let stamp = self.stamp(index, Some(cause));
+        self.recorder.emit(stamp, || Body::AppliedThrough { through, state: node.machine().digest() });
+        self.watch_edge(index);
+    }
+
+    /// Stops a node because of a fault that the simulator has detected.
     #[cold]
-    fn halt(&mut self, index: usize, cause: RecordId, fact: &str) {
-        if self.silence(index) {
+    pub(super) fn halt(&mut self, index: usize, cause: RecordId, reason: StopReason) {
+        if let Some(executor) = self.executor_mut(index) {
+            executor.halt(reason);
+            self.take_outputs(index, cause);
+        }
+    }
+
+    /// Reports a halted node as a violation. A Byzantine node only goes silent.
+    #[cold]
+    fn on_halted(&mut self, index: usize, cause: RecordId, reason: &StopReason) {
+        let Some(node) = self.nodes.get_mut(index).filter(|node| node.adversary.is_none()) else { return };
+        node.liveness = Liveness::Broken;
+        node.armed = None;
+        let detail = if let StopReason::Invariant(invariant) = reason { (*invariant).into() } else { reason.fault() };
+        (tag::BROKEN, number(index), &detail).hash(&mut self.chain);
+        let halted = self.recorder.emit(self.stamp(index, Some(cause)), || Body::Broke { fact: reason.fault() });
+        self.violate(Some(index), Some(halted), "broken invariant", detail);
+    }
+
+    /// Records that the node begins or ceases to drop its input.
+    fn record_backlog(&mut self, index: usize, cause: RecordId) {
+        let Some(node) = self.nodes.get_mut(index) else { return };
+        let is_backlogged = node.running().is_some_and(SimExecutor::is_backlogged);
+        if is_backlogged == node.is_backlogged {
             return;
         }
-        (tag::BROKEN, number(index)).hash(&mut self.chain);
-        fact.hash(&mut self.chain);
-        let broke = self.recorder.emit(self.stamp(index, Some(cause)), || Body::Broke { fact: fact.into() });
-        if let Some(node) = self.nodes.get_mut(index) {
-            node.liveness = Liveness::Broken;
-            node.armed = None;
-        }
-        self.violate(Some(index), Some(broke), "broken invariant", fact.into());
+        node.is_backlogged = is_backlogged;
+        let change = if is_backlogged { "ignores messages: its backlog is full" } else { "accepts messages again" };
+        let text = format!("{} {change}", node.id);
+        self.recorder.emit(self.stamp(index, Some(cause)), || Body::ConditionChanged { text });
     }
 
     /// Finishes a step: starts a disk sync, arms the timer, collects the checkers' findings and records the status.
@@ -472,6 +381,11 @@ impl<P: SimProtocol> World<P> {
             }
             node.armed_by = first;
             self.arm(index);
+            self.start_tasks(index, first);
+            self.record_backlog(index, first);
+        }
+        if self.events.is_multiple_of(BUFFER_CHECK_INTERVAL) {
+            self.watch_buffers(index, first);
         }
         self.watch_findings(first);
         self.record_status(index, first);
@@ -484,7 +398,7 @@ impl<P: SimProtocol> World<P> {
         }
         let stamp = self.stamp(index, Some(first));
         let Some(node) = self.nodes.get_mut(index) else { return };
-        let status = node.protocol.as_ref().map(|protocol| protocol.node_status());
+        let status = node.protocol().map(|protocol| protocol.node_status());
         let changed = status.is_some() && status != node.recorded;
         let recorder = &mut self.recorder;
         match status {

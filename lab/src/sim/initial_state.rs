@@ -203,7 +203,7 @@ impl<P: SimProtocol> World<P> {
         let log: Vec<_> = (1..).zip(terms).map(|(index, term)| entry(index, *term)).collect();
         let image = Arc::make_mut(&mut node.disk.image);
         (image.log, image.hard) = (log.clone(), hard.clone());
-        (node.disk.has_hard, node.hard) = (true, Some(hard.clone()));
+        node.disk.has_hard = true;
         (tag::INITIAL, &log, &hard).hash(&mut self.chain);
         let (incarnation, hard) = (node.incarnation, hard.into());
         let stamp = self.stamp(index, Some(before));

@@ -2,18 +2,26 @@
 
 use std::sync::Arc;
 
+use bytes::Bytes;
+use quorumscope_core::conviction::Conviction;
+use quorumscope_core::entry::EntryRef;
+use quorumscope_core::executor::LogApplier;
+use quorumscope_core::machine::InvalidSnapshot;
 use quorumscope_core::machine::any::{AnyMachine, MachineKind};
 use quorumscope_core::machine::session::Sessions;
-use quorumscope_core::types::NodeId;
+use quorumscope_core::protocol::ApplyResult;
+use quorumscope_core::snapshot::Snapshot;
+use quorumscope_core::tree::StateTree;
+use quorumscope_core::types::{Digest, NodeId, WallTime};
 
 use super::protocol::{SimProtocol, with_rules};
-use super::world::{SimNode, World};
+use super::world::World;
 
 /// Creates a node's instance of an application's state machine, in its initial state.
 pub(crate) type MachineFactory = Arc<dyn Fn(NodeId) -> AnyMachine + Send + Sync>;
 
 impl<P: SimProtocol> World<P> {
-    /// The state machine that a node starts with, or restores a snapshot into.
+    /// The state machine that a node starts with.
     pub(super) fn initial_machine(&self, index: usize) -> Sessions<AnyMachine> {
         let setup = self.setup.machine;
         match (&self.factory, self.nodes.get(index)) {
@@ -28,9 +36,47 @@ impl<P: SimProtocol> World<P> {
     }
 }
 
-impl<P: SimProtocol> SimNode<P> {
-    /// The node's current state, which later entries do not change. A built-in machine is copied on the next write.
-    pub(super) fn frozen(&self) -> Arc<Sessions<AnyMachine>> {
-        self.machine.freeze().map_or_else(|| Arc::clone(&self.machine), Arc::new)
+/// A simulated node's state machine. Forks of a run and snapshots in progress share it until the next write.
+#[derive(Clone, Debug)]
+pub(crate) struct SimMachine(pub(crate) Arc<Sessions<AnyMachine>>);
+
+impl LogApplier for SimMachine {
+    fn apply(&mut self, entry: EntryRef<'_>) -> Option<ApplyResult> {
+        Arc::make_mut(&mut self.0).apply_entry(entry)
+    }
+
+    fn read(&self, query: &[u8]) -> Bytes {
+        LogApplier::read(&*self.0, query)
+    }
+
+    fn snapshot(&self, ranges: Option<&[u64]>) -> (Digest, Bytes) {
+        LogApplier::snapshot(&*self.0, ranges)
+    }
+
+    /// Clones of an application's machine share its state, so that needs a real copy.
+    fn freeze(&self) -> Option<Self> {
+        Some(self.0.freeze().map_or_else(|| self.clone(), |copy| Self(Arc::new(copy))))
+    }
+
+    fn checkpoint(&mut self) -> Option<StateTree> {
+        Arc::make_mut(&mut self.0).checkpoint()
+    }
+
+    /// Checks the restored state against the snapshot's digest, as a native node does.
+    fn restore(&mut self, snapshot: &Snapshot) -> Result<(), InvalidSnapshot> {
+        Arc::make_mut(&mut self.0).install(snapshot)
+    }
+
+    fn next_expiry(&self) -> Option<WallTime> {
+        self.0.next_expiry()
+    }
+
+    fn convicted(&self) -> &[Conviction] {
+        self.0.convicted()
+    }
+
+    #[inline]
+    fn failure(&self) -> Option<&str> {
+        self.0.failure()
     }
 }

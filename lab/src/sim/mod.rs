@@ -7,15 +7,16 @@
 
 mod active_faults;
 mod any_protocol;
+mod background;
 mod byzantine;
 mod byzantine_client;
-mod checkpoints;
 pub(crate) mod client;
 mod count;
 mod coverage;
 mod epochs;
 mod execute;
 mod fault;
+mod hook;
 mod initial_state;
 mod machine;
 mod network;

@@ -26,22 +26,15 @@ pub(crate) enum Event {
         /// A sync of an earlier incarnation is ignored.
         incarnation: Incarnation,
     },
-    /// A node's background snapshot completes.
-    SnapshotMade {
+    /// A node finishes its oldest background job.
+    JobFinished {
         /// The node's index.
         node: u32,
-        /// A snapshot of an earlier incarnation is ignored.
+        /// The work of an earlier incarnation is ignored.
         incarnation: Incarnation,
     },
-    /// A node's background projection for an edge node completes.
-    ProjectionMade {
-        /// The node's index.
-        node: u32,
-        /// A projection of an earlier incarnation is ignored.
-        incarnation: Incarnation,
-    },
-    /// A node has prepared the file of a stable checkpoint in the background.
-    SnapshotStaged {
+    /// A node's state machine finishes a batch of deferred tasks.
+    TasksFinished {
         /// The node's index.
         node: u32,
         /// The work of an earlier incarnation is ignored.

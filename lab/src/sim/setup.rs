@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use quorumscope_core::entry::DurabilityClass;
 use quorumscope_core::machine::any::{AnyMachine, MachineKind};
+use quorumscope_core::machine::kv::KeyValue;
 use quorumscope_core::machine::session::{Payload, Sessions};
 use quorumscope_core::protocol::ReadConsistency;
 use quorumscope_core::replica::Signers;
@@ -82,7 +83,7 @@ impl NodeSetup {
     }
 }
 
-/// The settings of the replicated state machine.
+/// The settings of the replicated state machine and its executor.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct MachineSetup {
     /// The kind of state machine.
@@ -91,11 +92,20 @@ pub struct MachineSetup {
     pub session_timeout: Option<TimeDelta>,
     /// Clients with an id up to this one start with an open session, without a log entry.
     pub open_sessions: Option<ClientId>,
+    /// Whether the key-value store keeps the history of changes for watchers, as on a native node.
+    pub change_history: bool,
+    /// The range of the time that the state machine takes for a batch of work; `None` if it completes within the step.
+    pub apply_latency: Option<(TimeDelta, TimeDelta)>,
+    /// The size of the pending writes and applies above which a node drops its input; `None` uses the default.
+    pub max_backlog_bytes: Option<u32>,
 }
 
 impl MachineSetup {
     /// Builds the initial state machine.
     pub(crate) fn empty(self) -> Sessions<AnyMachine> {
+        if self.change_history && self.kind == MachineKind::Kv {
+            return self.with_sessions(AnyMachine::Kv(KeyValue::default()));
+        }
         self.with_sessions(AnyMachine::new(self.kind))
     }
 
@@ -311,6 +321,7 @@ impl Setup {
         for disk in self.own.iter().filter_map(|own| own.disk).chain([self.disk]) {
             check_range("disk latency", disk)?;
         }
+        check_range("apply latency", self.machine.apply_latency.unwrap_or_default())?;
         for (what, ppm) in [("loss", self.network.drop_ppm), ("duplication", self.network.duplicate_ppm)] {
             if ppm > 1_000_000 {
                 return Err(SetupError::Rate { what });

@@ -143,7 +143,7 @@ impl<P: SimProtocol> World<P> {
     pub(super) fn receive_verified(&mut self, index: usize, from: NodeId, message: P::Message, first: RecordId) {
         let mut claims = std::mem::take(&mut self.claims);
         claims.clear();
-        if let Some(protocol) = self.nodes.get(index).and_then(|node| node.protocol.as_ref()) {
+        if let Some(protocol) = self.nodes.get(index).and_then(|node| node.protocol()) {
             protocol.claims(from, &message, &mut claims);
         }
         let input = if self.verify(index, &claims) { Input::Receive { from, message } } else { Input::Forged { from } };
@@ -154,7 +154,7 @@ impl<P: SimProtocol> World<P> {
     /// Delivers a client's requests to the node if their signature is valid.
     pub(super) fn receive_signed(&mut self, index: usize, from: Endpoint, bundle: Arc<Bundle>, first: RecordId) {
         let mut claims = Vec::new();
-        if let Some(protocol) = self.nodes.get(index).and_then(|node| node.protocol.as_ref()) {
+        if let Some(protocol) = self.nodes.get(index).and_then(|node| node.protocol()) {
             protocol.request_claims(&bundle, &mut claims);
         }
         let number = bundle.proposals().first().map_or(RequestNumber(0), |proposal| proposal.number);

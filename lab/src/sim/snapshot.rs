@@ -41,7 +41,7 @@ impl<P: SimProtocol> World<P> {
     /// Returns a read-only view of a node, for scenario expectations.
     pub(crate) fn node_ref(&self, node: NodeId) -> Option<NodeRef<'_>> {
         let node = self.nodes.get(self.position(node)?)?;
-        let (protocol, image) = (node.protocol.as_ref(), &node.disk.image);
+        let (protocol, image) = (node.protocol(), &node.disk.image);
         Some(NodeRef {
             liveness: node.liveness,
             is_byzantine: node.adversary.is_some(),
@@ -51,8 +51,8 @@ impl<P: SimProtocol> World<P> {
             log: protocol.map(SimProtocol::log),
             members: protocol.and_then(SimProtocol::members),
             commit: protocol.map_or(LogIndex::ZERO, SimProtocol::commit),
-            applied: node.applied,
-            machine: &node.machine,
+            applied: node.applied(),
+            machine: node.machine(),
             stored: &image.log,
             snapshot: image.snapshot.as_ref().map_or(LogIndex::ZERO, |snapshot| snapshot.meta.index),
         })
@@ -87,7 +87,7 @@ fn view_of<M: Clone + Into<AnyMessage>>(flight: &Flight<M>) -> MessageView {
 fn view_of_node<P: SimProtocol>(node: &SimNode<P>) -> NodeView {
     let disk = &node.disk;
     let writing = disk.pending.iter().map(|pending| pending.write.recorded());
-    let (base, log) = match &node.protocol {
+    let (base, log) = match node.protocol() {
         Some(protocol) => (protocol.log().base(), protocol.log().shared()),
         None => (disk.image.base, disk.image.log.clone()),
     };
@@ -96,9 +96,9 @@ fn view_of_node<P: SimProtocol>(node: &SimNode<P>) -> NodeView {
     let newer = disk.pending.iter().rev().find_map(|pending| pending.write.snapshot.as_ref());
     let snapshot = newer.map(|snapshot| snapshot.meta.clone()).or(stored_snapshot.clone());
     let untouched = disk.pending.iter().filter_map(|pending| lowest_changed(&pending.write)).min();
-    let waiting = node.waiting.iter().map(|waiting| {
+    let waiting = node.held_messages().map(|waiting| {
         let message = waiting.message.clone().into();
-        (waiting.id, WaitingMessage { to: waiting.to, message, after: Some(waiting.after) })
+        (waiting.id, WaitingMessage { to: waiting.to, message, after: waiting.after })
     });
     NodeView {
         liveness: node.liveness,
@@ -106,7 +106,7 @@ fn view_of_node<P: SimProtocol>(node: &SimNode<P>) -> NodeView {
         incarnation: node.incarnation,
         new_disk: disk.image.format.is_none(),
         clock: ClockView { at: node.clock.at, mono: node.clock.mono, rate_ppm: node.clock.rate_ppm },
-        status: node.protocol.as_ref().map(|protocol| protocol.node_status()).unwrap_or_default(),
+        status: node.protocol().map(|protocol| protocol.node_status()).unwrap_or_default(),
         durable: untouched.map_or(LogIndex(u64::MAX), LogIndex::previous).min(disk.image.last_index()).min(last),
         base,
         log,
@@ -114,12 +114,12 @@ fn view_of_node<P: SimProtocol>(node: &SimNode<P>) -> NodeView {
         stored_base: disk.image.base,
         stored: disk.image.log.clone(),
         stored_snapshot,
-        hard: node.hard.clone().map(Into::into),
+        hard: node.hard_state().cloned().map(Into::into),
         durable_hard: disk.has_hard.then(|| disk.image.hard.clone().into()),
         writing: writing.collect(),
         writing_since: disk.pending_since(),
         waiting: small_sort::map(waiting),
-        state: (node.applied > LogIndex::ZERO && node.liveness != Liveness::Crashed)
-            .then(|| (node.applied, node.machine.digest())),
+        state: (node.applied() > LogIndex::ZERO && node.liveness != Liveness::Crashed)
+            .then(|| (node.applied(), node.machine().digest())),
     }
 }

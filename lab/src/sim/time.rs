@@ -62,7 +62,8 @@ impl<P: SimProtocol> World<P> {
         let Some(node) = self.nodes.get_mut(index) else { return };
         let now = node.own_time(node.clock.read(self.now).wall);
         if node.clocks.is_due(now) {
-            let voters = &node.protocol.as_ref().and_then(SimProtocol::members).unwrap_or(&self.members).voters;
+            let protocol = node.executor.as_ref().map(|executor| executor.protocol());
+            let voters = &protocol.and_then(SimProtocol::members).unwrap_or(&self.members).voters;
             node.clocks.review(now, voters);
             self.time_bound.voters(voters.len());
         }

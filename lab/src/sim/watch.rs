@@ -5,22 +5,23 @@
 
 use std::sync::Arc;
 
+use quorumscope_core::conviction::Conviction;
 use quorumscope_core::entry::{Entry, Proposal};
 use quorumscope_core::machine::any::AnyCommand;
 use quorumscope_core::machine::kv::CommandResult;
-use quorumscope_core::protocol::Input;
 use quorumscope_core::record::{Body, EarlyAckOutcome, Role, Verdict};
 use quorumscope_core::storage::Write;
 use quorumscope_core::types::{ClientId, Digest, LogIndex, NodeId, RecordId, RequestNumber, Term, WallTime};
+use quorumscope_core::usage::BufferUsage;
 use smallvec::SmallVec;
 
 use super::protocol::SimProtocol;
 use super::recorder::Stamp;
 use super::world::{SimNode, World};
 use crate::check::early::{EarlyOutcome, RequestKey};
-use crate::check::property::NO_HONEST_CONVICTED;
+use crate::check::property::{BOUNDED_MEMORY, NO_HONEST_CONVICTED};
 use crate::check::{AfterStep, StoredLog, honest_conviction};
-use crate::view::{ConvictedView, Liveness, Violation};
+use crate::view::{ConvictedView, Violation};
 
 /// The maximum number of violations stored per run. Further ones add no information.
 pub(crate) const MAX_VIOLATIONS: usize = 256;
@@ -32,7 +33,7 @@ impl<P: SimProtocol> World<P> {
             return;
         }
         let Some(node) = watched(&self.nodes, index, self.checking) else { return };
-        let Some(protocol) = &node.protocol else { return };
+        let Some(protocol) = node.protocol() else { return };
         let ((role, term), log) = (protocol.role_and_term(), protocol.log());
         let leads = role == Role::Leader;
         let seen = AfterStep { at: self.now, node: node.id, leads, term, log, members: protocol.members() };
@@ -58,7 +59,7 @@ impl<P: SimProtocol> World<P> {
     /// Reports a node's initial disk to the checkers. Its entries count as appended in term 0, so they commit nothing.
     pub(crate) fn watch_store(&mut self, index: usize) {
         let Some(node) = watched(&self.nodes, index, self.checking) else { return };
-        let Some(protocol) = &node.protocol else { return };
+        let Some(protocol) = node.protocol() else { return };
         let (term, log, image) = (Term(0), protocol.log(), &node.disk.image);
         let seen = AfterStep { at: self.now, node: node.id, leads: false, term, log, members: None };
         self.checks.log_changed(&seen, None, &image.log);
@@ -74,7 +75,7 @@ impl<P: SimProtocol> World<P> {
 
     /// Compares a node's state with that of other nodes after it took or installed a snapshot.
     pub(crate) fn watch_state(&mut self, index: usize, through: LogIndex, state: Digest) {
-        let whole = |node: &&SimNode<P>| node.machine.subscription().is_none();
+        let whole = |node: &&SimNode<P>| node.machine().subscription().is_none();
         if let Some(node) = watched(&self.nodes, index, self.checking).filter(whole) {
             self.checks.state(self.now, node.id, through, state);
         }
@@ -83,15 +84,15 @@ impl<P: SimProtocol> World<P> {
     /// Checks an edge node's state after it applied entries or restored a snapshot.
     pub(crate) fn watch_edge(&mut self, index: usize) {
         let Some(node) = watched(&self.nodes, index, self.checking) else { return };
-        if node.machine.subscription().is_some() {
+        if node.machine().subscription().is_some() {
             let empty = || P::machine(&self.config, self.setup.machine);
-            self.checks.edge(self.now, node.id, node.applied, &node.machine, &empty);
+            self.checks.edge(self.now, node.id, node.applied(), node.machine(), &empty);
         }
     }
 
     /// Returns whether the node's active configuration includes an edge node.
     pub(crate) fn has_edges(&self, index: usize) -> bool {
-        let protocol = self.nodes.get(index).and_then(|node| node.protocol.as_ref());
+        let protocol = self.nodes.get(index).and_then(|node| node.protocol());
         protocol.and_then(SimProtocol::members).is_some_and(|members| !members.edges.is_empty())
     }
 
@@ -99,7 +100,7 @@ impl<P: SimProtocol> World<P> {
     pub(crate) fn watch_role(&mut self, index: usize) {
         self.watch_epoch(index);
         let Some(node) = self.nodes.get_mut(index) else { return };
-        let Some(protocol) = &node.protocol else { return };
+        let Some(protocol) = node.executor.as_ref().map(|executor| executor.protocol()) else { return };
         let (role_and_term, commit) = (protocol.role_and_term(), protocol.commit());
         let looks = self.checking && node.adversary.is_none();
         if role_and_term != node.role_and_term {
@@ -128,51 +129,41 @@ impl<P: SimProtocol> World<P> {
         }
     }
 
-    /// The next input that informs the protocol of a change in its state machine, if any.
-    pub(crate) fn machine_update(&mut self, index: usize, first: RecordId) -> Option<Input<P::Message>> {
-        if !self.nodes.get(index)?.changed {
-            return None;
-        }
-        let news = self.expiry_update(index).or_else(|| self.conviction_update(index, first));
-        self.nodes.get_mut(index)?.changed = news.is_some();
-        news
-    }
-
-    /// The input that reports the machine's next expiry, if it changed.
-    fn expiry_update(&mut self, index: usize) -> Option<Input<P::Message>> {
-        let node = self.nodes.get_mut(index)?;
-        let next = node.machine.next_expiry();
-        if next == node.expiry {
-            return None;
-        }
-        node.expiry = next;
-        Some(Input::ExpiryAt(next))
-    }
-
-    /// Returns the input that reports new convictions, if any. Also checks that no honest node is convicted.
-    fn conviction_update(&mut self, index: usize, first: RecordId) -> Option<Input<P::Message>> {
-        let node = self.nodes.get_mut(index)?;
-        let all = node.machine.convicted();
-        let new = all.get(node.convicted..).filter(|new| !new.is_empty())?.to_vec();
-        let all = all.to_vec();
+    /// Records the convictions that a node has newly applied, and checks that no honest node is convicted.
+    pub(crate) fn watch_convictions(&mut self, index: usize, first: RecordId, all: &[Conviction]) {
+        let Some(node) = self.nodes.get_mut(index) else { return };
+        let new = all.get(node.convicted..).unwrap_or_default();
         node.convicted = all.len();
-        let (id, judges) = (node.id, node.adversary.is_none());
-        // A node that stops in this step reports no conviction.
-        let tells = judges && node.liveness == Liveness::Up;
-        for conviction in new.iter().filter(|_| tells) {
+        if node.adversary.is_some() {
+            return;
+        }
+        let id = node.id;
+        for conviction in new {
             if self.nodes.iter().any(|node| node.id == conviction.culprit) {
                 let seen = ConvictedView { conviction: *conviction, at: self.now, by: id };
                 self.convicted.entry(conviction.culprit).or_insert(seen);
             }
-        }
-        for conviction in new.iter().filter(|_| judges) {
             let is_honest = |name: NodeId| self.nodes.iter().any(|node| node.id == name && node.adversary.is_none());
             if let Some(detail) = honest_conviction(id, conviction, is_honest) {
                 self.violate(Some(index), Some(first), NO_HONEST_CONVICTED, detail);
             }
         }
-        self.coverage.convictions += u64::from(judges) * new.len() as u64;
-        Some(Input::Convicted(all))
+        self.coverage.convictions += new.len() as u64;
+    }
+
+    /// Checks that each of the node's queues and caches is within its limit. Reports only the first violation of a run.
+    pub(crate) fn watch_buffers(&mut self, index: usize, cause: RecordId) {
+        let Some(executor) = watched(&self.nodes, index, self.checking).and_then(SimNode::running) else { return };
+        let mut usage = Vec::new();
+        executor.buffers(&mut usage);
+        let Some(BufferUsage { name, bytes, limit_bytes }) = usage.iter().find(|used| used.bytes > used.limit_bytes)
+        else {
+            return;
+        };
+        if self.violations.iter().all(|violation| violation.property != BOUNDED_MEMORY) {
+            let detail = format!("the {name} holds {bytes} bytes, but its limit is {limit_bytes}");
+            self.violate(Some(index), Some(cause), BOUNDED_MEMORY, detail);
+        }
     }
 
     /// Reports a node's disk contents after a crash to the checkers.

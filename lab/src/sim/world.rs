@@ -1,11 +1,12 @@
 //! The simulator's state and event loop.
 //!
-//! The loop pops one event at a time, builds the protocol's input, steps the protocol and executes the effects in
-//! order. Idle nodes cost nothing: each node has one timer event, and a postponed timer is rescheduled only when that
+//! The loop pops one event at a time, builds the protocol's input and passes it to the node's executor.
+//! Idle nodes cost nothing: each node has one timer event, and a postponed timer is rescheduled only when that
 //! event comes due. See `execute` for effects, `transit` for messages, `serve` for clients and `fault` for commands.
 
 use quorumscope_core::clocks::Clocks;
-use quorumscope_core::edge::Edge;
+use quorumscope_core::entry::Entry;
+use quorumscope_core::executor::Outgoing;
 use quorumscope_core::sim::{Clock, Disk};
 use quorumscope_core::small_sort;
 use std::collections::VecDeque;
@@ -21,12 +22,13 @@ use quorumscope_core::protocol::EffectsOf;
 use quorumscope_core::record::{AnyMessage, Body, NodeStatus, Role, StreamStart};
 use quorumscope_core::rng::Rng;
 use quorumscope_core::storage::DiskImage;
-use quorumscope_core::tree::StateTree;
-use quorumscope_core::types::{Digest, Incarnation, LogIndex, NodeId, RecordId, Term, Time, WallTime, WriteId};
+use quorumscope_core::types::{Digest, Incarnation, LogIndex, NodeId, RecordId, Term, Time};
 
+use super::background::Job;
 use super::client::Client;
 use super::coverage::Coverage;
-use super::machine::MachineFactory;
+use super::hook::{SimExecutor, SimHook};
+use super::machine::{MachineFactory, SimMachine};
 use super::network::Links;
 use super::progress::ProgressWatch;
 use super::protocol::SimProtocol;
@@ -59,25 +61,6 @@ pub(crate) mod concern {
     pub(crate) const BYZANTINE: u64 = 0x_11A2_0000;
 }
 
-/// A snapshot in progress: the captured state, and the record of the step that requested it.
-#[derive(Clone, Debug)]
-pub(crate) struct PendingSnapshot {
-    pub(crate) index: LogIndex,
-    pub(crate) machine: Arc<Sessions<AnyMachine>>,
-    /// The machine's tree, if this is a checkpoint and the machine has one.
-    pub(crate) tree: Option<StateTree>,
-    pub(crate) cause: RecordId,
-}
-
-/// An outgoing message that is held until the write `after` is durable.
-#[derive(Clone, Debug)]
-pub(crate) struct HeldMessage<M> {
-    pub(crate) id: RecordId,
-    pub(crate) to: NodeId,
-    pub(crate) message: M,
-    pub(crate) after: WriteId,
-}
-
 /// A simulated node.
 #[derive(Clone)]
 pub(crate) struct SimNode<P: SimProtocol> {
@@ -90,23 +73,19 @@ pub(crate) struct SimNode<P: SimProtocol> {
     /// The net offset from wall clock jumps, in microseconds.
     pub(crate) jumped_us: i64,
     pub(crate) clocks: Clocks,
-    /// `None` while the node is down.
-    pub(crate) protocol: Option<P>,
-    /// The last hard state written, which may not be durable yet.
-    pub(crate) hard: Option<P::Hard>,
+    /// The executor of the latest incarnation. After a crash it only shows the last applied state.
+    pub(crate) executor: Option<Box<SimExecutor<P>>>,
     pub(crate) disk: Disk<P::Hard>,
-    pub(crate) machine: Arc<Sessions<AnyMachine>>,
-    pub(crate) applied: LogIndex,
-    /// The snapshot in progress.
-    pub(crate) pending_snapshot: Option<PendingSnapshot>,
-    /// The index of the snapshot that is being staged, and the record that caused it.
-    pub(crate) staging: Option<(LogIndex, RecordId)>,
-    /// The projection in progress, and the edge node that it is for.
-    pub(crate) pending_projection: Option<(PendingSnapshot, Arc<Edge>)>,
-    /// Whether the machine has changed since the protocol last received its expiry and convictions.
-    pub(crate) changed: bool,
-    /// The state machine's next expiry, as last reported to the protocol.
-    pub(crate) expiry: Option<WallTime>,
+    /// The state before the first entry.
+    pub(crate) blank: SimMachine,
+    /// The background jobs, oldest first, each with the record that caused it.
+    pub(crate) jobs: Vec<(Job<P::Message>, RecordId)>,
+    /// The number of deferred tasks that the state machine is working on, and the record that started them.
+    pub(crate) running_tasks: Option<(usize, RecordId)>,
+    /// The entries that the protocol has asked to apply, as the disk holds them. The executor must apply these next.
+    pub(crate) unapplied: VecDeque<Arc<Entry>>,
+    /// Whether the executor was backlogged after the last step.
+    pub(crate) is_backlogged: bool,
     /// The number of convictions already reported to the protocol.
     pub(crate) convicted: usize,
     /// The commit index after the last step.
@@ -115,7 +94,6 @@ pub(crate) struct SimNode<P: SimProtocol> {
     pub(crate) role_and_term: (Role, Term),
     /// The status that was last recorded.
     pub(crate) recorded: Option<NodeStatus>,
-    pub(crate) waiting: VecDeque<HeldMessage<P::Message>>,
     /// The time and queue stamp of the current timer event.
     pub(crate) armed: Option<(Time, u64)>,
     /// The record of the step that set the deadline.
@@ -126,6 +104,42 @@ pub(crate) struct SimNode<P: SimProtocol> {
     pub(crate) verified: SignatureCache,
     /// The adversary, if this node is Byzantine.
     pub(crate) adversary: Option<Box<ByzantineNode<P>>>,
+}
+
+impl<P: SimProtocol> SimNode<P> {
+    /// The executor; `None` while the node is down.
+    #[inline]
+    pub(crate) fn running(&self) -> Option<&SimExecutor<P>> {
+        if self.liveness == Liveness::Crashed { None } else { self.executor.as_deref() }
+    }
+
+    /// The protocol; `None` while the node is down.
+    #[inline]
+    pub(crate) fn protocol(&self) -> Option<&P> {
+        self.running().map(SimExecutor::protocol)
+    }
+
+    /// The state machine. A crashed node shows its last state.
+    #[inline]
+    pub(crate) fn machine(&self) -> &Sessions<AnyMachine> {
+        &self.executor.as_deref().map_or(&self.blank, SimExecutor::machine).0
+    }
+
+    /// The index of the last entry that `machine` has applied.
+    pub(crate) fn applied(&self) -> LogIndex {
+        self.executor.as_deref().map_or(LogIndex::ZERO, SimExecutor::applied)
+    }
+
+    /// The last hard state written, which may not be durable yet.
+    pub(crate) fn hard_state(&self) -> Option<&P::Hard> {
+        let is_written = self.disk.has_hard || self.disk.pending.iter().any(|pending| pending.write.hard.is_some());
+        is_written.then(|| self.running().map_or(&self.disk.image.hard, SimExecutor::hard_state))
+    }
+
+    /// The messages that are waiting for a write.
+    pub(crate) fn held_messages(&self) -> impl Iterator<Item = &Outgoing<P::Message>> {
+        self.running().into_iter().flat_map(SimExecutor::held_messages)
+    }
 }
 
 /// A simulated cluster with its clients.
@@ -209,21 +223,17 @@ where
             clock: own(*id).map_or_else(Clock::default, |own| Clock::of(own.skew, own.rate_ppm)),
             jumped_us: 0,
             clocks: Clocks::new(*id, false, &setup.rules, Default::default()),
-            protocol: None,
-            hard: None,
+            executor: None,
             disk: disk(*id),
-            machine: Arc::new(P::machine(&config, setup.machine)),
-            applied: LogIndex::ZERO,
-            pending_snapshot: None,
-            staging: None,
-            pending_projection: None,
-            changed: false,
-            expiry: None,
+            blank: SimMachine(Arc::new(P::machine(&config, setup.machine))),
+            jobs: Vec::new(),
+            running_tasks: None,
+            unapplied: VecDeque::new(),
+            is_backlogged: false,
             convicted: 0,
             commit: LogIndex::ZERO,
             role_and_term: (Role::Follower, Term(0)),
             recorded: None,
-            waiting: VecDeque::new(),
             armed: None,
             armed_by: RecordId::default(),
             deferred: Vec::new(),
@@ -312,15 +322,18 @@ where
         node.disk.durable = None;
         let now = node.agreed_time(self.now);
         let config = node.config.as_ref().unwrap_or(&self.config);
-        let protocol = P::recover(config, node.id, &node.disk.image, seed, now);
-        node.role_and_term = protocol.role_and_term();
-        node.protocol = Some(protocol);
-        (node.machine, node.changed) = (Arc::new(machine), true);
-        node.applied = LogIndex::ZERO;
-        node.pending_snapshot = None;
-        node.staging = None;
-        node.pending_projection = None;
-        node.expiry = None;
+        let machine = SimMachine(Arc::new(machine));
+        let mut executor =
+            SimExecutor::<P>::recover(config, node.id, &node.disk.image, machine, SimHook::default(), seed, now);
+        if let Some(bytes) = self.setup.machine.max_backlog_bytes {
+            executor.set_backlog_limit(bytes.into());
+        }
+        if self.setup.machine.apply_latency.is_some() {
+            executor.defer_tasks();
+        }
+        node.role_and_term = executor.protocol().role_and_term();
+        node.executor = Some(Box::new(executor));
+        node.is_backlogged = false;
         node.convicted = 0;
         node.verified = self.signing.as_ref().map_or_else(|| SignatureCache::new(0), Signing::new_cache);
         node.liveness = Liveness::Up;
@@ -333,9 +346,7 @@ where
             // Rebase the clock to match the record: it reads `mono` at this instant.
             node.clock.drift(self.now, clock.rate_ppm);
         }
-        if self.nodes.get(index).is_some_and(|node| node.disk.image.snapshot.is_some()) {
-            self.restore(index, started);
-        }
+        self.take_outputs(index, started);
         self.start_adversary(index);
         self.after_step(index, started);
     }
@@ -364,9 +375,8 @@ where
             Event::Deadline { node } => self.on_deadline(node as usize),
             Event::Arrive { slot } => self.arrive(slot),
             Event::Synced { node, .. } => self.on_synced(node as usize),
-            Event::SnapshotMade { node, .. } => self.on_snapshot_made(node as usize),
-            Event::SnapshotStaged { node, .. } => self.on_snapshot_staged(node as usize),
-            Event::ProjectionMade { node, .. } => self.on_projection_made(node as usize),
+            Event::JobFinished { node, .. } => self.on_job_finished(node as usize),
+            Event::TasksFinished { node, .. } => self.on_tasks_finished(node as usize),
             Event::Request { client, number } => self.on_request_timer(client as usize, number),
             Event::Think { client } => self.on_think(client as usize),
         }
@@ -419,9 +429,8 @@ where
                 .get(slot)
                 .is_some_and(|flight| flight.stamp == due.stamp && !flight.held && !self.is_paused(flight.to)),
             Event::Synced { node, incarnation }
-            | Event::SnapshotMade { node, incarnation }
-            | Event::SnapshotStaged { node, incarnation }
-            | Event::ProjectionMade { node, incarnation } => {
+            | Event::JobFinished { node, incarnation }
+            | Event::TasksFinished { node, incarnation } => {
                 up(node).is_some_and(|node| node.incarnation == incarnation)
             }
             Event::Request { client, number } => self.clients.get(client as usize).is_some_and(|client| {
@@ -462,9 +471,8 @@ where
                 }
             }
             Event::Synced { node, incarnation }
-            | Event::SnapshotMade { node, incarnation }
-            | Event::SnapshotStaged { node, incarnation }
-            | Event::ProjectionMade { node, incarnation } => {
+            | Event::JobFinished { node, incarnation }
+            | Event::TasksFinished { node, incarnation } => {
                 if let Some(node) = self.nodes.get_mut(node as usize)
                     && node.incarnation == incarnation
                     && node.liveness == Liveness::Paused

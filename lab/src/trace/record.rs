@@ -91,9 +91,9 @@ pub(super) fn describe(
             with!(out, role, era = protocol.era, term, commit = status.commit)
                 .set_sentence("{node} has the role {role} in {era} {term}. Its commit index is {commit}.")
         }
-        Body::Broke { fact } => with!(out, fact)
-            .set_sentence("{node} halted on a violated invariant: {fact}.")
-            .headline("{node} halted, invariant violated: {fact}"),
+        Body::Broke { fact } => {
+            with!(out, fact).set_sentence("{node} halted: {fact}.").headline("{node} halted: {fact}")
+        }
         Body::NodeState(_) => out.set_sentence("{node} reported its full state."),
         Body::Departed { message, duplicate, .. } => {
             name_message(*message, lookup, out);

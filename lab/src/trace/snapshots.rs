@@ -135,7 +135,7 @@ impl View {
             // Only simulated clients start with a session, and their ids are small.
             let last_client = self.clients.keys().copied().filter(|client| client.0 <= MAX_OPEN_SESSIONS).max();
             for open_sessions in [None, last_client] {
-                if let Some(rebuilt) = verify(MachineSetup { kind, session_timeout: None, open_sessions }.empty()) {
+                if let Some(rebuilt) = verify(MachineSetup { kind, open_sessions, ..MachineSetup::default() }.empty()) {
                     return Some(rebuilt);
                 }
             }

@@ -35,7 +35,7 @@ pub fn state_of(
     let (machine, was_open) = first_command(&entries)?;
     // A session without an opening entry has been open since the start of the run. A signed read has no session.
     let open_sessions = if was_open { view.clients.keys().copied().max() } else { None };
-    let mut sessions = MachineSetup { kind: machine.kind()?, session_timeout: None, open_sessions }.empty();
+    let mut sessions = MachineSetup { kind: machine.kind()?, open_sessions, ..MachineSetup::default() }.empty();
     replay(&mut sessions, &entries);
     if let Some(edge) = view.members_at(node).edge(id) {
         sessions = sessions.project(&edge.ranges);

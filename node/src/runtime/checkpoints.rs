@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use quorumscope_core::executor::FrozenState;
+use quorumscope_core::executor::{FrozenState, StopReason};
 use quorumscope_core::snapshot::{Snapshot, TakenSnapshot};
 use quorumscope_core::types::{LogIndex, MonoTime};
 use tokio::sync::mpsc;
@@ -28,8 +28,8 @@ enum Finished {
 /// transfer and stages one snapshot at a time. An error is fatal to the node.
 #[derive(Debug)]
 pub(super) struct CheckpointState {
-    sender: mpsc::UnboundedSender<Result<Finished, String>>,
-    receiver: mpsc::UnboundedReceiver<Result<Finished, String>>,
+    sender: mpsc::UnboundedSender<Result<Finished, StopReason>>,
+    receiver: mpsc::UnboundedReceiver<Result<Finished, StopReason>>,
     /// The size of the latest checkpoint in bytes, or 0 if there has been none since the start.
     pub(super) bytes: u64,
     /// The index of the latest checkpoint, or 0 if there has been none since the start.
@@ -62,7 +62,7 @@ impl<P: NativeProtocol> Replica<P> {
         }
     }
 
-    fn spawn_checkpoint_work(&self, work: Box<dyn FnOnce() -> Result<Finished, String> + Send>) {
+    fn spawn_checkpoint_work(&self, work: Box<dyn FnOnce() -> Result<Finished, StopReason> + Send>) {
         let (sender, wakeup) = (self.work.checkpoints.sender.clone(), Arc::clone(&self.wakeup));
         tokio::task::spawn_blocking(move || {
             // The node may have stopped by now.
@@ -91,7 +91,7 @@ impl<P: NativeProtocol> Replica<P> {
                     }
                     self.executor.on_snapshot_staged(snapshot.meta.index, fits);
                 }
-                Err(fact) => self.halt(&fact),
+                Err(reason) => self.halt(reason),
             }
         }
     }
@@ -99,10 +99,9 @@ impl<P: NativeProtocol> Replica<P> {
 
 /// Hashes the state, which would otherwise block the event loop. Also stages it if `disk` is given. If it does not fit,
 /// the write that stores it waits for space.
-fn build(state: FrozenState<Machine>, blank: Machine, disk: Option<&Disk>) -> Result<TakenSnapshot, String> {
-    let undecodable = |_| "the latest snapshot can be decoded";
-    let taken = state.make(blank).map_err(undecodable)?;
-    let _ = taken.data.tree().map_err(undecodable)?.root();
+fn build(state: FrozenState<Machine>, blank: Machine, disk: Option<&Disk>) -> Result<TakenSnapshot, StopReason> {
+    let taken = state.make(blank)?;
+    let _ = taken.data.tree()?.root();
     if let Some(disk) = disk {
         stage_checkpoint(taken.index, taken.digest, &taken.data, disk)?;
     }

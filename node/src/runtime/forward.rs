@@ -41,7 +41,7 @@ impl<P: NativeProtocol> Replica<P> {
         let Some(peers) = self.peers.as_ref().filter(|_| self.forwards && gateway_of(client) == Some(from)) else {
             return;
         };
-        let rejection = if self.is_draining() || self.executor.fatal_error().is_some() {
+        let rejection = if self.is_draining() || self.executor.stop_reason().is_some() {
             let outcome = Outcome::NotLeader { leader: self.other_leader() };
             Packet::<()>::Response { client, number, outcome, term: None }
         } else if self.is_stalled() || adds_data && !self.admits(proposal.payload.len(), pressure) {

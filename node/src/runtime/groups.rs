@@ -10,6 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use quorumscope_core::executor::StopReason;
 use quorumscope_core::protocol::Input;
 use quorumscope_core::protocols::raft::{self, Raft};
 use quorumscope_core::types::{Incarnation, NodeId};
@@ -195,7 +196,7 @@ impl Groups {
             Input::Read(reads) => reads.into_iter().for_each(|read| replica.gateway.read_for_extension(now, read)),
             Input::Reconfigure(change) => _ = replica.executor.on_change_request(*change),
             Input::TransferLeadership { to } => _ = replica.transfer_leadership(to),
-            _ => replica.halt("an extension submits only requests"),
+            _ => replica.halt(StopReason::Invariant("an extension submits only requests")),
         }
     }
 

@@ -75,7 +75,7 @@ impl Observation {
             disk_wait,
             full_peers: Vec::new(),
             rejected_peers: Vec::new(),
-            fatal: node.fatal_error().map(str::to_owned),
+            fatal: node.stop_reason().map(ToString::to_string),
             counters,
             epoch: None,
             peers_have_leader: false,

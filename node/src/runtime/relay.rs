@@ -69,7 +69,7 @@ impl<P: NativeProtocol> Replica<P> {
 
     fn on_frame(&mut self, frame: Frame) {
         match frame {
-            _ if self.executor.fatal_error().is_some() => {}
+            _ if self.executor.stop_reason().is_some() => {}
             Frame::Peer(envelope) => match decode_message(&envelope.message).ok().and_then(P::unwrap_message) {
                 Some(message) => self.executor.on_message(envelope.from, envelope.id, message),
                 // The sender runs another version or protocol. Treat the message as lost.
@@ -94,7 +94,7 @@ impl<P: NativeProtocol> Replica<P> {
         }
     }
 
-    pub(super) fn send_by_relay(&mut self, Outgoing { to, id, cause, message }: Outgoing<P::Message>) -> bool {
+    pub(super) fn send_by_relay(&mut self, Outgoing { to, id, cause, message, .. }: Outgoing<P::Message>) -> bool {
         let message = encode_message(&message.into());
         self.push(&Frame::Peer(Envelope { from: self.node, to, id, cause: Some(cause), message }))
     }

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quorumscope_core::crypto::Signer;
-use quorumscope_core::executor::RecordingExecutor;
+use quorumscope_core::executor::{RecordingExecutor, StopReason};
 use quorumscope_core::protocol::OperatorResponse;
 use quorumscope_core::protocols::raft;
 use quorumscope_core::record::{Body, Role};
@@ -46,7 +46,7 @@ use crate::storage::store::{Store, StoreError};
 use crate::storage::writer::{WriteProgress, Writer, make_snapshot};
 
 /// The result of building a snapshot, with the time it was requested. `Ok(None)` means not enough disk space.
-type SnapshotResult = Result<Option<(MonoTime, TakenSnapshot)>, String>;
+type SnapshotResult = Result<Option<(MonoTime, TakenSnapshot)>, StopReason>;
 
 /// The settings of one replica. `C` is the protocol's configuration.
 pub(super) struct ReplicaSettings<C> {
@@ -230,15 +230,9 @@ impl<P: NativeProtocol> Replica<P> {
         self.relay.is_some() || self.tabs.is_some()
     }
 
-    pub(super) fn halt(&mut self, fact: &str) {
+    pub(super) fn halt(&mut self, reason: StopReason) {
         self.has_input = true;
-        self.executor.halt(fact);
-    }
-
-    /// Why the replica has stopped, if it has.
-    pub(super) fn fatal_reason(&self) -> Option<String> {
-        let fact = self.executor.fatal_error()?;
-        Some(self.group.map_or_else(|| fact.into(), |group| format!("group {}: {fact}", group.0)))
+        self.executor.halt(reason);
     }
 
     /// The error returned to clients after a fatal error.
@@ -249,7 +243,7 @@ impl<P: NativeProtocol> Replica<P> {
     /// Whether a requested shutdown can complete: the replica is paused or has failed, or it is leaving and its writes
     /// are finished or blocked by a full disk.
     pub(super) fn may_stop(&self) -> bool {
-        let is_stuck = self.work.paused || self.executor.fatal_error().is_some();
+        let is_stuck = self.work.paused || self.executor.stop_reason().is_some();
         self.work.stop_deadline.is_some() && is_stuck
             || self.is_draining() && (self.writer.is_idle() || self.disk.is_stalled())
     }
@@ -277,7 +271,7 @@ impl<P: NativeProtocol> Replica<P> {
 
     /// Handles finished writes, a finished snapshot and the protocol's timer. `shared` is the shared log's progress.
     pub(super) fn poll(&mut self, now: MonoTime, shared: Option<&WriteProgress>) {
-        if self.executor.fatal_error().is_some() {
+        if self.executor.stop_reason().is_some() {
             return;
         }
         self.poll_writes(shared);
@@ -309,10 +303,10 @@ impl<P: NativeProtocol> Replica<P> {
             self.executor.on_written(write_id);
         }
         if let Some(error) = failed {
-            self.halt(&format!("the store failed: {error}"));
+            self.halt(StopReason::Storage(error.to_string()));
             self.work.failed = Some(error);
         } else if changed.is_err() {
-            self.halt("the writer thread is running");
+            self.halt(StopReason::WriterExited);
         }
     }
 
@@ -328,7 +322,7 @@ impl<P: NativeProtocol> Replica<P> {
                 self.monitor.on_snapshot(true, (since, self.clock.now().mono), made.index, made.data.len() as u64);
                 self.executor.on_snapshot_made(made);
             }
-            Err(fact) => self.halt(&fact),
+            Err(reason) => self.halt(reason),
         }
     }
 
@@ -339,9 +333,7 @@ impl<P: NativeProtocol> Replica<P> {
         if let Some((shared, writes)) = shared.zip(P::raft_writes(writes)) {
             *writes = shared.route(&mut self.lane, writes, &self.disk);
         }
-        if let Err(fact) = self.writer.queue(writes) {
-            self.halt(fact);
-        }
+        self.writer.queue(writes);
     }
 
     /// Executes the rest of the executor's output. Records are published before messages are sent, so that a receive is
@@ -390,7 +382,7 @@ impl<P: NativeProtocol> Replica<P> {
         if self.applied.send_if_modified(|known| std::mem::replace(known, applied) != applied) {
             events.extend(self.group.map(Event::Applied));
         }
-        if self.executor.fatal_error().is_some() {
+        if self.executor.stop_reason().is_some() {
             let reason = self.fatal_error();
             self.gateway.fail_pending(&reason);
         }

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quorumscope_core::executor::LogApplier as _;
+use quorumscope_core::executor::StopReason;
 use quorumscope_core::storage::DiskImage;
 use quorumscope_core::types::{MonoTime, NodeId, TimeDelta};
 use tokio::sync::{Notify, mpsc, watch};
@@ -112,9 +113,18 @@ impl<P: NativeProtocol> Replicas<P> {
     }
 
     /// Stops all replicas with a fatal error.
-    pub fn fail(&mut self, reason: &str) {
-        self.fatal.send_if_modified(|fatal| fatal.is_none() && fatal.replace(reason.into()).is_none());
-        self.all.iter_mut().for_each(|replica| replica.halt(reason));
+    pub fn fail(&mut self, reason: &StopReason) {
+        if !self.has_failed() {
+            let halted = self.all.iter().find(|replica| replica.executor.stop_reason() == Some(reason));
+            let message = match halted.and_then(|replica| replica.group) {
+                Some(group) => format!("group {}: {reason}", group.0),
+                None => reason.to_string(),
+            };
+            self.fatal.send_replace(Some(message));
+        }
+        for replica in &mut self.all {
+            replica.halt(reason.clone());
+        }
     }
 
     pub(super) fn position(&self, id: GroupId) -> Option<usize> {
@@ -243,8 +253,8 @@ impl<P: NativeProtocol> Replicas<P> {
             replica.start_writes(now, self.shared_log.as_mut());
         }
         let needed = self.all.iter().filter_map(|replica| replica.lane.needs()).min();
-        if let Some(Err(fact)) = self.shared_log.as_mut().map(|log| log.end_turn(now, needed)) {
-            self.fail(fact);
+        if let Some(log) = &mut self.shared_log {
+            log.end_turn(now, needed);
         }
         for replica in &mut self.all {
             if std::mem::take(&mut replica.has_input) {
@@ -253,7 +263,7 @@ impl<P: NativeProtocol> Replicas<P> {
         }
         self.follow_format();
         if !self.has_failed()
-            && let Some(reason) = self.all.iter().find_map(Replica::fatal_reason)
+            && let Some(reason) = self.all.iter().find_map(|replica| replica.executor.stop_reason().cloned())
         {
             self.fail(&reason);
         }

@@ -105,7 +105,7 @@ impl<P: NativeProtocol> Replica<P> {
 
     /// Returns the error to reject new requests with, or `None` if the node accepts them.
     pub(super) fn rejection(&self) -> Option<ProposeError> {
-        match self.executor.fatal_error() {
+        match self.executor.stop_reason() {
             Some(_) => Some(self.fatal_error()),
             None if self.is_draining() => Some(ProposeError::NotLeader { leader: self.other_leader() }),
             None if self.is_non_voter(self.node) => Some(ProposeError::NoVote),

@@ -56,7 +56,7 @@ impl SharedWriter {
     }
 
     /// Starts one write for all groups. `needed` is the first entry that any of them needs.
-    pub(super) fn end_turn(&mut self, now: MonoTime, needed: Option<LogIndex>) -> Result<(), &'static str> {
-        self.writer.write(now, &mut Vec::from_iter(self.router.end_turn(needed, self.written.through, self.is_tight)))
+    pub(super) fn end_turn(&mut self, now: MonoTime, needed: Option<LogIndex>) {
+        self.writer.write(now, &mut Vec::from_iter(self.router.end_turn(needed, self.written.through, self.is_tight)));
     }
 }

@@ -2,12 +2,13 @@
 //!
 //! The thread batches all writes that arrived while the store was busy, so one sync covers them (group commit). A hung
 //! or full disk blocks only this thread. It exits after an error, because a failed sync is never retried.
+//! The executor's backlog limit bounds the queue.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Condvar, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use quorumscope_core::executor::{FrozenState, LogApplier};
+use quorumscope_core::executor::{FrozenState, LogApplier, StopReason};
 use quorumscope_core::machine::stream::Stream;
 use quorumscope_core::snapshot::{Blob, TakenSnapshot};
 use quorumscope_core::storage::Write;
@@ -26,9 +27,6 @@ const SLOW_SYNC: Duration = Duration::from_millis(100);
 
 /// The disk counts as slow once a write has waited this long.
 pub const SLOW_DISK: Duration = Duration::from_secs(1);
-
-/// The node stops if more writes than this are queued. The protocols' windows keep a healthy disk far below the limit.
-const MAX_QUEUED_WRITES: usize = 65_536;
 
 /// A batch is closed once its entries reach this many bytes.
 const BATCH_BYTES: usize = 4 << 20;
@@ -87,10 +85,10 @@ impl<H: Send + 'static> Writer<H> {
 }
 
 impl<H> Writer<H> {
-    /// Queues writes. On overflow, returns the violated invariant.
-    pub(crate) fn write(&mut self, now: MonoTime, writes: &mut Vec<Write<H>>) -> Result<(), &'static str> {
+    /// Queues writes.
+    pub(crate) fn write(&mut self, now: MonoTime, writes: &mut Vec<Write<H>>) {
         self.track(now, writes);
-        self.queue(writes)
+        self.queue(writes);
     }
 
     /// Starts tracking writes as pending, whichever store they are routed to.
@@ -98,15 +96,11 @@ impl<H> Writer<H> {
         self.unwritten.extend(writes.last().map(|last| (last.ticket, now)));
     }
 
-    /// Queues writes that `track` already tracks. On overflow, returns the violated invariant.
-    pub(crate) fn queue(&self, writes: &mut Vec<Write<H>>) -> Result<(), &'static str> {
-        if writes.is_empty() {
-            return Ok(());
+    /// Queues writes that `track` already tracks.
+    pub(crate) fn queue(&self, writes: &mut Vec<Write<H>>) {
+        if !writes.is_empty() {
+            self.change(|queue| queue.writes.append(writes));
         }
-        self.change(|queue| {
-            queue.writes.append(writes);
-            if queue.writes.len() > MAX_QUEUED_WRITES { Err("the disk finishes its writes") } else { Ok(()) }
-        })
     }
 
     /// Marks all writes up to `write_id` as durable.
@@ -207,13 +201,12 @@ pub(crate) fn make_snapshot<M: LogApplier>(
     state: FrozenState<M>,
     blank: M,
     disk: &Disk,
-) -> Result<Option<TakenSnapshot>, String> {
-    let staged = state.stream(blank, |index, digest, write| stage_snapshot(index, digest, &write, disk));
-    staged.map_err(|_| "the latest snapshot can be decoded")?
+) -> Result<Option<TakenSnapshot>, StopReason> {
+    state.stream(blank, |index, digest, write| stage_snapshot(index, digest, &write, disk))?
 }
 
 /// Like [`make_snapshot`], for a Byzantine replica's checkpoint in memory. Returns whether the file fits.
-pub(crate) fn stage_checkpoint(index: LogIndex, digest: Digest, data: &Blob, disk: &Disk) -> Result<bool, String> {
+pub(crate) fn stage_checkpoint(index: LogIndex, digest: Digest, data: &Blob, disk: &Disk) -> Result<bool, StopReason> {
     let write: Stream<'_> = Box::new(|out| data.write_to(out));
     Ok(stage_snapshot(index, digest, &write, disk)?.is_some())
 }
@@ -223,11 +216,11 @@ fn stage_snapshot(
     digest: Digest,
     write: &Stream<'_>,
     disk: &Disk,
-) -> Result<Option<TakenSnapshot>, String> {
+) -> Result<Option<TakenSnapshot>, StopReason> {
     match disk.stage_snapshot(index, digest, write) {
         Ok(data) => return Ok(Some(TakenSnapshot { index, digest, data })),
         Err(StoreError::Full(error)) => tracing::debug!(error, "a snapshot waits for room"),
-        Err(error) => return Err(format!("the store failed: {error}")),
+        Err(error) => return Err(StopReason::Storage(error.to_string())),
     }
     let began = Instant::now();
     while began.elapsed() < SNAPSHOT_RETRY_DELAY && !disk.is_abandoned() {

@@ -42,6 +42,13 @@ impl Entries {
         self.0.is_empty()
     }
 
+    /// The total size of the payloads, in bytes.
+    #[inline]
+    #[must_use]
+    pub fn payload_bytes(&self) -> u64 {
+        self.runs().iter().map(EntryRun::all_bytes).sum()
+    }
+
     /// The first entry.
     #[inline]
     #[must_use]

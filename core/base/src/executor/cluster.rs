@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use super::{Executor, Fatal, LogApplier, Output};
+use super::{Executor, LogApplier, Output, StopReason};
 use crate::membership::Membership;
 use crate::protocol::{Input, Protocol};
 use crate::storage::DiskImage;
@@ -43,13 +43,13 @@ impl<P: Protocol, M: LogApplier + Clone> MemoryCluster<P, M> {
     ///
     /// # Errors
     /// Fails if a node has stopped.
-    pub fn step(&mut self, mut id: NodeId, mut input: Input<P::Message>) -> Result<Vec<Output<P>>, Fatal> {
+    pub fn step(&mut self, mut id: NodeId, mut input: Input<P::Message>) -> Result<Vec<Output<P>>, StopReason> {
         let mut outputs = Vec::new();
         loop {
             if let Some((_, node)) = self.ids.iter().zip(&mut self.nodes).find(|(known, _)| **known == id) {
                 node.step(self.now, input, |output| match output {
                     Output::Send(to, message) => self.network.push_back((id, to, message)),
-                    Output::Response(..) | Output::Operator(_) | Output::Note(_) => outputs.push(output),
+                    Output::Response(..) | Output::Operator(_) => outputs.push(output),
                 })?;
             }
             let Some((from, to, message)) = self.network.pop_front() else { return Ok(outputs) };
@@ -61,7 +61,7 @@ impl<P: Protocol, M: LogApplier + Clone> MemoryCluster<P, M> {
     ///
     /// # Errors
     /// Fails if a node has stopped.
-    pub fn tick(&mut self) -> Result<Vec<Output<P>>, Fatal> {
+    pub fn tick(&mut self) -> Result<Vec<Output<P>>, StopReason> {
         let deadlines = self.nodes.iter().zip(&self.ids).filter_map(|(node, id)| Some((node.next_deadline()?, *id)));
         let Some((deadline, id)) = deadlines.min() else { return Ok(Vec::new()) };
         let wait = deadline.max(self.now.mono) - self.now.mono;

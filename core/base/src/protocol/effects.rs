@@ -16,12 +16,11 @@ use crate::types::{ClientId, LogIndex, NodeId, RequestNumber, WriteId};
 pub struct Effects<M, H, E> {
     list: Vec<Effect<M, H, E>>,
     listening: bool,
-    immediate: bool,
 }
 
 impl<M, H, E> Default for Effects<M, H, E> {
     fn default() -> Self {
-        Self { list: Vec::new(), listening: false, immediate: false }
+        Self { list: Vec::new(), listening: false }
     }
 }
 
@@ -38,27 +37,10 @@ impl<M, H, E> Effects<M, H, E> {
         Self { listening: true, ..Self::default() }
     }
 
-    /// Creates an empty buffer for a synchronous executor.
-    ///
-    /// Such an executor completes a step's writes, applies and restores before it sends a message, responds to a client
-    /// or steps again. The protocol treats them as complete when the step ends. The executor reports only the results
-    /// that clients are waiting for, with [`Input::Applied`](super::Input::Applied).
-    #[must_use]
-    pub fn immediate() -> Self {
-        Self { immediate: true, ..Self::default() }
-    }
-
     /// Creates an empty buffer with the same settings, for a protocol that is nested in another.
     #[must_use]
     pub fn empty_like<N, I, F>(&self) -> Effects<N, I, F> {
-        Effects { list: Vec::new(), listening: self.listening, immediate: self.immediate }
-    }
-
-    /// Whether a step's effects count as complete when the step ends.
-    #[inline]
-    #[must_use]
-    pub fn is_immediate(&self) -> bool {
-        self.immediate
+        Effects { list: Vec::new(), listening: self.listening }
     }
 
     /// Reserves capacity first, so that the effect is constructed in place. `Vec::push` would copy it, and the copy

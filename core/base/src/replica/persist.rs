@@ -88,30 +88,20 @@ impl<H: Default> Persist<H> {
         write_id.incarnation == self.incarnation && write_id.sequence <= self.completed
     }
 
-    /// Issues the current step's write, if any, and returns its ticket. The `numbers` callback sets the hard state
+    /// Issues the current step's write, if any. The `numbers` callback sets the hard state
     /// fields that every write includes.
-    pub fn flush<M, E>(
-        &mut self,
-        numbers: impl FnOnce(&mut H),
-        last: LogIndex,
-        out: &mut Effects<M, H, E>,
-    ) -> Option<WriteId> {
-        let mut write = self.open.take()?;
+    pub fn flush<M, E>(&mut self, numbers: impl FnOnce(&mut H), last: LogIndex, out: &mut Effects<M, H, E>) {
+        let Some(mut write) = self.open.take() else { return };
         numbers(write.hard.get_or_insert_default());
         let write_id = write.ticket;
         self.outstanding.push_back((write_id.sequence, last));
         out.write(|| *write);
-        Some(write_id)
     }
 
-    /// Allocates a ticket for a write without entries that the caller issues itself. If `is_done` is true, as with an
-    /// immediate executor, the write is marked complete at once.
-    pub fn issue(&mut self, is_done: bool) -> WriteId {
+    /// Allocates a ticket for a write without entries that the caller issues itself.
+    pub fn issue(&mut self) -> WriteId {
         self.issued += 1;
         self.outstanding.push_back((self.issued, LogIndex::ZERO));
-        if is_done {
-            self.complete(self.write_id(self.issued));
-        }
         self.write_id(self.issued)
     }
 

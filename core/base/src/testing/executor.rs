@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use crate::entry::{Entry, EntryRef};
-use crate::executor::{DurableExecutor, Hook, LogApplier};
+use crate::executor::{DurableExecutor, Hook, LogApplier, StopReason};
 use crate::machine::InvalidSnapshot;
 use crate::protocol::{ApplyResult, Effect, EffectOf, Protocol, ReadConsistency};
 use crate::snapshot::Snapshot;
@@ -53,8 +53,8 @@ impl<P: Protocol, M: LogApplier> Hook<P, M> for Probe<P> {
         RecordId::default()
     }
 
-    fn on_halted(&mut self, fact: &str) {
-        assert!(self.may_halt, "the protocol breaks the executor's contract: {fact}");
+    fn on_halted(&mut self, reason: &StopReason) {
+        assert!(self.may_halt, "the protocol breaks the executor's contract: {reason}");
     }
 }
 

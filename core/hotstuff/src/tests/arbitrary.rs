@@ -169,7 +169,7 @@ fn arbitrary_messages_never_panic_or_exhaust_memory() {
             assert!(replica.sync.len() <= 24 + 64, "the fetched chain is bounded: {}", replica.sync.len());
             assert!(replica.own.len() <= 16 && replica.snapshots.votes.len() <= 4 * 4);
         }
-        whole += u32::from(cluster.node(1).fatal_error().is_none());
+        whole += u32::from(cluster.node(1).stop_reason().is_none());
     }
     assert!(whole > 100 || !sweep::is_whole(), "only {whole} runs ended without a halt");
 }

@@ -57,6 +57,10 @@ impl HardState {
 }
 
 impl Hard for HardState {
+    fn payload_bytes(&self) -> u64 {
+        self.links.iter().chain(&self.kept).map(|link| link.batch().bytes()).sum()
+    }
+
     fn merge(&mut self, later: Self) {
         let Self { term, rooted, stopped, accepted, committed, committed_hash, .. } = later;
         let Self { statement, lead, prepared, commit, stable, cut, links, kept, .. } = later;

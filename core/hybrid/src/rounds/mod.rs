@@ -334,29 +334,24 @@ impl<R: Rules> Rounds<R> {
         }
     }
 
-    /// Runs at the end of every step. If the executor completes work synchronously, repeats until no work is left.
+    /// Runs at the end of every step to propose, apply and persist whatever is ready.
     fn follow_up(&mut self, now: Now, out: &mut Effects) {
         self.accept_early(now, out);
         self.monitor_leader(now, out);
-        loop {
-            self.snapshots.restore_ready(&mut self.kernel, out);
-            self.count_own_acks(out);
-            self.propose_ready(now, out);
-            if !self.retired {
-                self.continue_transfer(now, out);
-                self.stage_if_due(out);
-                let (low, end) = (self.low(), self.ended().map(|(end, _)| end));
-                self.snapshots.apply_ready(&mut self.kernel, low, end, out);
-            }
-            let written = self.flush(out);
-            if !out.is_immediate() || !self.snapshots.mark_complete(&mut self.kernel, written) {
-                break;
-            }
+        self.snapshots.restore_ready(&mut self.kernel, out);
+        self.count_own_acks(out);
+        self.propose_ready(now, out);
+        if !self.retired {
+            self.continue_transfer(now, out);
+            self.stage_if_due(out);
+            let (low, end) = (self.low(), self.ended().map(|(end, _)| end));
+            self.snapshots.apply_ready(&mut self.kernel, low, end, out);
         }
+        self.flush(out);
         self.update_timers(now);
     }
 
-    fn flush(&mut self, out: &mut Effects) -> Option<WriteId> {
+    fn flush(&mut self, out: &mut Effects) {
         let (term, rooted, stopped) = (self.term, self.rooted, self.stopped);
         let (accepted, committed) = (self.accepted, self.committed);
         let committed_hash = self.chain.hash_at(committed).unwrap_or(Hash256::ZERO);
@@ -364,7 +359,7 @@ impl<R: Rules> Rounds<R> {
             (hard.term, hard.rooted, hard.stopped) = (term, rooted, stopped);
             (hard.accepted, hard.committed, hard.committed_hash) = (accepted, committed, committed_hash);
         };
-        self.kernel.persist.flush(numbers, self.kernel.log.last_index(), out)
+        self.kernel.persist.flush(numbers, self.kernel.log.last_index(), out);
     }
 
     /// Returns the last log index known to be applied.

@@ -169,7 +169,7 @@ impl Member {
 
     pub(crate) fn send_all<C: Clock, M: LogApplier>(&mut self, now: MonoTime, node: &mut RaftNode<C, M>) {
         self.send_outbox(now, node, Message::Raft);
-        if self.admission.is_some() && node.fatal_error().is_none() {
+        if self.admission.is_some() && node.stop_reason().is_none() {
             let raft = node.protocol();
             let members = raft.membership();
             let members = (raft.role() == Role::Leader).then(|| (members.clone(), members == node.members()));

@@ -116,7 +116,7 @@ impl ReplicaLink {
         }
         let keys = self.keys.all().len();
         member.send_outbox(now, node, |record, message| Packet::Peer { keys, record, message }.wrap());
-        if node.fatal_error().is_some() {
+        if node.stop_reason().is_some() {
             return;
         }
         let replica = node.protocol().instance();

@@ -243,7 +243,11 @@ impl<P: TabProtocol> Tab<P> {
     /// Halts the node, as a checkpoint does to the victim of a fork.
     #[cfg(test)]
     pub(crate) fn halt(&mut self) {
-        self.running.as_mut().expect("the tab is a node").node.halt("the test lets it run");
+        self.running
+            .as_mut()
+            .expect("the tab is a node")
+            .node
+            .halt(quorumscope_core::executor::StopReason::InvalidSnapshot);
     }
 
     /// Queues an input for the next turn.
@@ -411,7 +415,7 @@ impl<P: TabProtocol> Tab<P> {
     fn on_wake(&mut self) {
         let now = self.clock.mono;
         self.member.on_wake(now);
-        if self.running.as_ref().is_some_and(|running| running.node.fatal_error().is_some()) {
+        if self.running.as_ref().is_some_and(|running| running.node.stop_reason().is_some()) {
             self.member.on_halted(now);
         }
         self.resend_pending();

@@ -67,7 +67,7 @@ impl TabProtocol for Raft {
         for state in core::mem::take(&mut node.outbox().snapshots) {
             match state.make(Sessions::default()) {
                 Ok(taken) => node.on_snapshot_made(taken),
-                Err(_) => node.halt("the latest snapshot can be decoded"),
+                Err(error) => node.halt(error.into()),
             }
         }
     }

@@ -201,7 +201,7 @@ impl<P: TabProtocol> Tab<P> {
     fn problem(&self) -> Option<Problem> {
         let is_silent = self.clock.mono - self.admission.last_contact >= GONE_AFTER;
         match self.admission.rejection {
-            _ if self.running.as_ref().is_some_and(|it| it.node.fatal_error().is_some()) => Some(Problem::Broken),
+            _ if self.running.as_ref().is_some_and(|it| it.node.stop_reason().is_some()) => Some(Problem::Broken),
             Some(Problem::Full | Problem::ClassFull | Problem::NoLeader) | None
                 if is_silent && !self.member.endpoint.is_registered() =>
             {

@@ -143,9 +143,9 @@ fn lagging_replica_fetches_stable_checkpoint() {
     assert_eq!(cluster.replica(4).replica().phase, Phase::Normal);
 }
 
-/// An immediate executor reports only results and snapshots. The replica can restart from its writes.
+/// A single replica is its own quorum.
 #[test]
-fn immediate_executor_needs_no_reports() {
+fn single_replica_checkpoints_and_restarts() {
     let cluster = Cluster::new(1, 1);
     let (disk, now) = (cluster.node(1).disk().clone(), cluster.clock(0));
     let mut node = Executor::<Pbft<_>, _>::recover(&cluster.config, n(1), disk, RecordingMachine::default(), 0, now);

@@ -173,7 +173,7 @@ fn arbitrary_messages_never_panic_or_leave_log_gap() {
             }
             assert!(cluster.network.len() <= 3 * 4 * 64, "seed {seed}: one input has few effects");
             cluster.network.clear();
-            if cluster.node(1).fatal_error().is_some() {
+            if cluster.node(1).stop_reason().is_some() {
                 halted += 1;
                 break;
             }

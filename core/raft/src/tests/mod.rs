@@ -12,7 +12,6 @@ mod edges;
 mod election;
 mod feeders;
 mod flow;
-mod immediate;
 mod joint;
 mod lease;
 mod members;

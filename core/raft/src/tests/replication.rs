@@ -287,5 +287,5 @@ fn malformed_appends_are_ignored() {
         cluster.hand(1, 2, append(2, (1, 1), entries, 0));
         assert_eq!(cluster.terms(2), [1]);
     }
-    assert!(cluster.network.is_empty() && cluster.node(2).fatal_error().is_none());
+    assert!(cluster.network.is_empty() && cluster.node(2).stop_reason().is_none());
 }

@@ -166,7 +166,7 @@ fn recovery_discards_log_superseded_by_snapshot() {
     cluster.propose(1);
     heartbeats(&mut cluster, 3);
     assert_eq!(cluster.node(3).disk().base, LogBase { index: LogIndex(5), term: Term(1) });
-    assert_eq!((cluster.node(3).disk().log.len(), cluster.node(3).fatal_error()), (1, None));
+    assert_eq!((cluster.node(3).disk().log.len(), cluster.node(3).stop_reason()), (1, None));
 }
 
 /// Recovery keeps the log if it contains the snapshot's last entry.
@@ -371,7 +371,7 @@ fn append_below_snapshot_acks_known_index() {
     heartbeats(&mut cluster, 2);
     cluster.snapshot(2);
     cluster.hand(1, 2, late);
-    assert_eq!((cluster.extent(2), cluster.node(2).fatal_error()), ((3, 3), None));
+    assert_eq!((cluster.extent(2), cluster.node(2).stop_reason()), ((3, 3), None));
     let reply = cluster.network.pop_back().expect("an answer").message;
     assert!(matches!(reply, Message::AppendEntriesReply(reply) if reply.outcome
         == crate::AppendOutcome::Matched(LogIndex(3))));
@@ -406,7 +406,7 @@ fn transfer_completes_after_network_heals() {
             cluster.network.clear();
         }
         heartbeats(&mut cluster, 60);
-        assert!((1..=3).all(|node| cluster.node(node).fatal_error().is_none()), "seed {seed}");
+        assert!((1..=3).all(|node| cluster.node(node).stop_reason().is_none()), "seed {seed}");
         let last = cluster.extent(1).1;
         assert!((1..=3).all(|node| cluster.commit(node) == last), "seed {seed}");
         transfers += cluster.node(3).hook.restored.len();

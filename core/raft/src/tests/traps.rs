@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use quorumscope_base::executor::StopReason;
 use quorumscope_base::protocol::{Protocol as _, Role};
 use quorumscope_base::rng::Rng;
 use quorumscope_base::testing::entries::entry;
@@ -147,7 +148,7 @@ fn node_halts_instead_of_replacing_committed_entry() {
         round: 0,
     };
     cluster.hand(3, 2, Message::AppendEntries(forged));
-    assert_eq!(cluster.node(2).fatal_error(), Some("a committed entry is never replaced"));
+    assert_eq!(cluster.node(2).stop_reason(), Some(&StopReason::Invariant("a committed entry is never replaced")));
 }
 
 /// A follower that lost appends in the middle of the window catches up again.

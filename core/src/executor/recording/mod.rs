@@ -14,7 +14,7 @@ use std::sync::Arc;
 pub use recorder::Recorder;
 use recorder::has_edges;
 
-use super::{DurableExecutor, LogApplier, Outbox};
+use super::{DurableExecutor, LogApplier, Outbox, StopReason};
 use crate::client::request::Bundle;
 use crate::crypto::{SignatureCache, SignatureCheck, Verifier};
 use crate::entry::{Entries, Entry, Proposal};
@@ -345,10 +345,10 @@ impl<P: Recordable, C: Clock, M: LogApplier> RecordingExecutor<P, C, M> {
         self.begin(Some(message), Body::Dropped { message, reason });
     }
 
-    /// Stops the node because `fact`, an assumption about its environment, is violated.
-    pub fn halt(&mut self, fact: &str) {
+    /// Stops the node because of a fault in its environment.
+    pub fn halt(&mut self, reason: StopReason) {
         self.node.hook.cause = None;
-        self.node.halt(fact);
+        self.node.halt(reason);
     }
 
     /// Records the node's complete state, for observers that missed records. Set `gap` if records were lost.
@@ -364,7 +364,7 @@ impl<P: Recordable, C: Clock, M: LogApplier> RecordingExecutor<P, C, M> {
             shown.partition(|entry| writing.is_none() || entry.index <= status.durable);
         let state = NodeState {
             incarnation: image.incarnation,
-            up: self.fatal_error().is_none(),
+            up: self.stop_reason().is_none(),
             status,
             hard: image.hard.into(),
             log,

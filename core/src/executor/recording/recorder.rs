@@ -2,9 +2,10 @@
 
 use super::Clock;
 use crate::entry::{EntryKind, EntryRef};
-use crate::executor::{Hook, LogApplier};
+use crate::executor::{Hook, LogApplier, StopReason};
+use crate::machine::InvalidSnapshot;
 use crate::membership::Membership;
-use crate::protocol::{Effect, EffectOf};
+use crate::protocol::{ApplyResult, Effect, EffectOf};
 use crate::record::{Body, DropReason, Record, Recordable};
 use crate::snapshot::{LogBase, Snapshot};
 use crate::types::{LogIndex, MonoTime, NodeId, Now, RecordId, TimeDelta};
@@ -107,17 +108,20 @@ impl<P: Recordable, C: Clock, M: LogApplier> Hook<P, M> for Recorder<C> {
         self.record_effect(|| applied(through, machine));
     }
 
-    fn on_halted(&mut self, fact: &str) {
-        self.record_effect(|| Body::Broke { fact: fact.into() });
+    fn on_halted(&mut self, reason: &StopReason) {
+        self.record_effect(|| Body::Broke { fact: reason.fault() });
     }
 
-    fn needs_result(&self, _: &P, entry: EntryRef<'_>) -> bool {
-        entry.index > self.replayed.index || entry.term > self.replayed.term
+    /// Discards the results of the entries that are replayed at startup, which could be larger than the log.
+    fn apply(&mut self, machine: &mut M, entry: EntryRef<'_>) -> Option<ApplyResult> {
+        let result = machine.apply(entry);
+        let is_new = entry.index > self.replayed.index || entry.term > self.replayed.term;
+        if is_new { result } else { None }
     }
 
-    fn restore(&mut self, machine: &mut M, snapshot: &Snapshot) -> Result<(), &'static str> {
+    fn restore(&mut self, machine: &mut M, snapshot: &Snapshot) -> Result<(), InvalidSnapshot> {
         let began = self.clock.now().mono;
-        machine.install(snapshot).map_err(|_| "a restored state matches its snapshot's digest")?;
+        machine.install(snapshot)?;
         self.restoring = Some((began, self.clock.now().mono));
         self.record_effect(|| applied(snapshot.meta.index, machine));
         Ok(())

@@ -185,7 +185,7 @@ fn snapshots_bound_log_and_survive_restart() {
     let before = node.report().state;
     let node = Node::start(&config, N1, (&image, Values::default()), 8, Ticking::default(), None, true);
     assert_eq!(node.report().state.0, image.snapshot.as_ref().expect("a snapshot").meta.index);
-    assert!(node.report().state.0 <= before.0 && node.fatal_error().is_none());
+    assert!(node.report().state.0 <= before.0 && node.stop_reason().is_none());
 }
 
 #[test]
@@ -231,11 +231,11 @@ fn restart_continues_sequence_and_replays_log() {
 #[test]
 fn halted_node_ignores_inputs() {
     let mut node = start(&[N1], &formatted(&[N1]));
-    node.halt("a fact");
+    node.halt(StopReason::WriterExited);
     take(&mut node);
     node.on_timeout_request();
     node.on_wake();
-    assert!(node.fatal_error().is_some());
+    assert!(node.stop_reason().is_some());
     assert_eq!(node.next_wake(), None);
     assert!(take(&mut node).0.writes.is_empty());
 }

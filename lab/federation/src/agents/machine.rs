@@ -266,7 +266,7 @@ impl HostStep<'_> {
                 Executed::Response(client, number, outcome) => {
                     self.run_process(Input::Response(client, number, outcome), Some(group));
                 }
-                Executed::Operator(_) | Executed::Note(_) => {}
+                Executed::Operator(_) => {}
             }
         }
         if self.host().applied(group) > applied {

@@ -179,7 +179,7 @@ impl World {
                         self.send(node, home, Due::Response(id, number, outcome));
                     }
                 }
-                Output::Operator(_) | Output::Note(_) => {}
+                Output::Operator(_) => {}
             }
         }
     }

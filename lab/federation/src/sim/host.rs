@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use quorumscope_core::entry::EntryRef;
-use quorumscope_core::executor::{DurableExecutor, LogApplier, Output};
+use quorumscope_core::executor::{DurableExecutor, LogApplier, Output, StopReason};
 use quorumscope_core::machine::InvalidSnapshot;
 use quorumscope_core::membership::Membership;
 use quorumscope_core::protocol::{ApplyResult, Input, Protocol, Role};
@@ -99,16 +99,16 @@ impl Replica {
         loop {
             executor.outbox.writes.drain(..).for_each(|write| store.write(now.mono, write));
             let report = match store.advance(time, drive) {
-                Some(written) => written.map(Input::Written).map_err(|_| "writes leave no gap in the log"),
+                Some(written) => written.map(Input::Written).map_err(|gap| StopReason::Storage(gap.to_string())),
                 None => {
                     let Some(state) = executor.outbox.snapshots.pop() else { return };
-                    let taken = state.make(blank.clone()).map_err(|_| "the latest snapshot can be decoded");
+                    let taken = state.make(blank.clone()).map_err(StopReason::from);
                     taken.map(|taken| Input::SnapshotTaken(Box::new(taken)))
                 }
             };
             match report {
                 Ok(input) => executor.step(now, input),
-                Err(fact) => executor.halt(fact),
+                Err(reason) => executor.halt(reason),
             }
         }
     }
@@ -226,7 +226,7 @@ impl<G: Copy + Ord> ReplicaHost<G> {
         let sent = outbox.messages.drain(..).map(|it| Output::Send(it.to, it.message));
         let answers = outbox.responses.drain(..).map(|it| Output::Response(it.client, it.number, it.outcome));
         let outputs = sent.chain(answers).chain(outbox.operator.drain(..).map(Output::Operator)).collect();
-        (outputs, replica.executor.fatal_error().map(str::to_owned))
+        (outputs, replica.executor.stop_reason().map(StopReason::fault))
     }
 }
 

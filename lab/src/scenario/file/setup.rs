@@ -21,7 +21,7 @@ use crate::sim::{ClientSetup, Network, NodeSetup, SetupError, Workload, ZoneLate
 /// The maximum length of a run: one hour of virtual time.
 const MAX_UNTIL: TimeDelta = TimeDelta::from_secs(3_600);
 
-pub(crate) const KEYS: [&str; 21] = [
+pub(crate) const KEYS: [&str; 24] = [
     "name",
     "about",
     "protocol",
@@ -36,6 +36,9 @@ pub(crate) const KEYS: [&str; 21] = [
     "machine",
     "session_timeout",
     "open_sessions",
+    "change_history",
+    "apply_latency",
+    "max_backlog_bytes",
     "protocol-config",
     "logs",
     "node",
@@ -109,6 +112,9 @@ pub(super) fn read(document: Value<'_>, scenario: &mut Scenario) -> Result<()> {
                 scenario.machine.kind = MachineKind::ALL[index];
             }
             "session_timeout" => scenario.machine.session_timeout = Some(value.duration()?),
+            "change_history" => scenario.machine.change_history = value.flag()?,
+            "apply_latency" => scenario.machine.apply_latency = Some(value.range()?),
+            "max_backlog_bytes" => scenario.machine.max_backlog_bytes = Some(value.count()?),
             "protocol-config" => {
                 let table = value.table("[protocol-config]", &settings_keys(names.protocol))?;
                 scenario.settings = settings(table, Settings::default())?;

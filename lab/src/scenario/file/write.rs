@@ -58,6 +58,9 @@ impl File {
         self.put_if(scenario.machine.kind != default.machine.kind, "machine", quote(scenario.machine.kind.name()));
         self.put("session_timeout", scenario.machine.session_timeout.map(span).unwrap_or_default());
         self.put_if(scenario.machine.open_sessions.is_some(), "open_sessions", line(&true));
+        self.put_if(scenario.machine.change_history, "change_history", line(&true));
+        self.put("apply_latency", scenario.machine.apply_latency.map(range).unwrap_or_default());
+        self.put("max_backlog_bytes", scenario.machine.max_backlog_bytes.as_ref().map(line).unwrap_or_default());
     }
 
     fn network(&mut self, network: &Network) {

@@ -40,26 +40,25 @@ impl<P: SimProtocol> World<P> {
         let crashed = self.recorder.emit(stamp, || Body::Crashed { survived });
         self.watch_crashed(index);
         let node = &mut self.nodes[index];
+        let held: Vec<_> = node.held_messages().map(|message| message.id).collect();
         node.liveness = Liveness::Crashed;
-        node.protocol = None;
         if let Some(liar) = &mut node.adversary {
             liar.copy = None;
         }
-        node.pending_snapshot = None;
-        node.pending_projection = None;
+        node.jobs.clear();
+        node.running_tasks = None;
+        node.unapplied.clear();
         node.recorded = None;
         node.armed = None;
         node.commit = LogIndex::ZERO;
         node.role_and_term = (quorumscope_core::record::Role::Follower, Term(0));
-        node.hard = node.disk.has_hard.then(|| node.disk.image.hard.clone());
-        let waiting = std::mem::take(&mut node.waiting);
         let deferred = std::mem::take(&mut node.deferred);
         for event in deferred {
             self.defer_to_now(event);
         }
-        for message in waiting {
+        for message in held {
             let number = self.links.next_number();
-            self.lose(message.id, number, DropReason::SenderCrashed, crashed);
+            self.lose(message, number, DropReason::SenderCrashed, crashed);
         }
         self.coverage.crashes += 1;
         self.watch_findings(crashed);
@@ -101,9 +100,8 @@ impl<P: SimProtocol> World<P> {
             Event::Arrive { slot } => self.requeue(slot, self.now),
             other @ (Event::Deadline { .. }
             | Event::Synced { .. }
-            | Event::SnapshotMade { .. }
-            | Event::SnapshotStaged { .. }
-            | Event::ProjectionMade { .. }
+            | Event::JobFinished { .. }
+            | Event::TasksFinished { .. }
             | Event::Request { .. }
             | Event::Think { .. }) => {
                 self.queue.push(self.now, other);
@@ -114,14 +112,14 @@ impl<P: SimProtocol> World<P> {
     /// Fires the node's timer by advancing its monotonic clock to the deadline.
     pub(super) fn fire(&mut self, node: NodeId, command: &Command) -> Result<(), CommandError> {
         let index = self.require(node, &[Liveness::Up], "only a running node's timer can fire")?;
-        let deadline = self.nodes[index].protocol.as_ref().and_then(|protocol| protocol.next_deadline());
+        let deadline = self.nodes[index].running().and_then(|executor| executor.next_deadline());
         let deadline = deadline.ok_or(CommandError::NoTimer(node))?;
         self.admit(command);
         let now = self.now;
         let skipped = deadline - self.nodes[index].clock.read(now).mono;
         self.set_clock(index, |clock| clock.advance_to(now, deadline));
-        if let Some(protocol) = &mut self.nodes[index].protocol {
-            protocol.clock_skipped(skipped);
+        if let Some(executor) = self.executor_mut(index) {
+            executor.act(|protocol, _| protocol.clock_skipped(skipped));
         }
         let cause = self.record_condition(Some(index), format!("the timer of {node} fires now"));
         self.nodes[index].armed = None;
@@ -207,7 +205,6 @@ impl<P: SimProtocol> World<P> {
         let node = &mut self.nodes[index];
         node.disk.image = Arc::new(DiskImage::empty());
         node.disk.has_hard = true;
-        node.hard = Some(P::Hard::default());
         let incarnation = node.incarnation;
         self.recorder.emit(stamp, || {
             Body::NodeState(Box::new(NodeState {

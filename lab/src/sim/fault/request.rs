@@ -99,7 +99,7 @@ impl<P: SimProtocol> World<P> {
 
     /// The epoch of a node, if its protocol has epochs.
     fn epoch_of(&self, index: usize) -> Option<u64> {
-        self.nodes.get(index)?.protocol.as_ref()?.epoch()
+        self.nodes.get(index)?.protocol()?.epoch()
     }
 
     pub(super) fn subscribe(

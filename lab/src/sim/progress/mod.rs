@@ -177,7 +177,7 @@ impl<P: SimProtocol> World<P> {
         let replica = |node: &SimNode<P>| ReplicaSample {
             node: node.id,
             is_voter: self.members.is_voter(node.id),
-            applied: node.applied,
+            applied: node.applied(),
         };
         let client = |client: &Client| {
             let workload = client.setup.workload.filter(|_| is_watched(&client.setup))?;
@@ -185,7 +185,7 @@ impl<P: SimProtocol> World<P> {
             Some(ClientSample { client: client.setup.id, operations, think: workload.think.1 })
         };
         let view = if self.rotates_leaders() {
-            nodes().filter_map(|node| timed_out_view(node.hard.clone()?.into())).max()
+            nodes().filter_map(|node| timed_out_view(node.hard_state().cloned()?.into())).max()
         } else {
             // A single replica may begin a view change that no other joins.
             let voters = nodes().filter(|node| self.members.is_voter(node.id));
@@ -208,8 +208,8 @@ impl<P: SimProtocol> World<P> {
 
     /// The time in which a replica that has applied this index must catch up.
     fn allowance(&self, bound: &CatchUpBound, applied: LogIndex) -> TimeDelta {
-        let newest = self.nodes.iter().max_by_key(|node| node.applied);
-        let state_bytes = newest.map_or(0, |node| node.machine.snapshot().len() as u64);
+        let newest = self.nodes.iter().max_by_key(|node| node.applied());
+        let state_bytes = newest.map_or(0, |node| node.machine().snapshot().len() as u64);
         let missing =
             (applied.next().0..=self.committed().0).filter_map(|index| self.checks.decided_entry(LogIndex(index)));
         let log_bytes = missing.map(|entry| entry.payload.len() as u64).sum();

@@ -9,6 +9,7 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 use bytes::Bytes;
 use quorumscope_core::entry::Proposal;
+use quorumscope_core::executor::StopReason;
 use quorumscope_core::protocols::raft::{self, Raft};
 use quorumscope_core::types::{ClientId, LogIndex, MonoTime, NodeId, RequestNumber, TimeDelta};
 use quorumscope_federation::cluster::{ClusterState, Decision};
@@ -205,7 +206,9 @@ impl LocalNode<'_> {
                 drop(self.member.calls.remove(&(client, number)).map(|response| response.send(answered)));
             }
             Output::Install(name, program) => self.member.site.installed.clone().install(name, program),
-            Output::Note(node::Event::Rejected(rejection)) => self.groups.fail(&rejection.to_string()),
+            Output::Note(node::Event::Rejected(rejection)) => {
+                self.groups.fail(&StopReason::JoinRejected(rejection.to_string()))
+            }
             // Debug level only, because a host may start thousands of agents at once.
             Output::Note(event @ node::Event::Serving(..)) => tracing::debug!("{event}"),
             Output::Note(event) => tracing::info!("{event}"),

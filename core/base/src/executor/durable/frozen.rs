@@ -25,13 +25,13 @@ use crate::tree::StateTree;
 use crate::types::{Digest, LogIndex};
 
 /// The applied state at one index, captured so that another thread can snapshot it.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct FrozenState<M> {
     index: LogIndex,
     source: Source<M>,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 enum Source<M> {
     Serialized(Digest, Bytes),
     Copy(M),
@@ -48,11 +48,18 @@ impl<M: LogApplier> FrozenState<M> {
     /// # Errors
     /// Fails if the state machine cannot decode the previous snapshot.
     pub fn make(self, blank: M) -> Result<TakenSnapshot, InvalidSnapshot> {
+        self.make_with(Some(blank))
+    }
+
+    /// Like [`Self::make`], but a replay fails without `blank`.
+    pub(crate) fn make_with(self, blank: Option<M>) -> Result<TakenSnapshot, InvalidSnapshot> {
         let (digest, data) = match self.source {
             Source::Serialized(digest, data) => (digest, data),
             Source::Copy(machine) => machine.snapshot(None),
             Source::Tree(tree) => return Ok(TakenSnapshot::of_tree(self.index, tree)),
-            Source::Replay(snapshot, entries) => replay(blank, snapshot, &entries)?.snapshot(None),
+            Source::Replay(snapshot, entries) => {
+                replay(blank.ok_or(InvalidSnapshot)?, snapshot, &entries)?.snapshot(None)
+            }
         };
         Ok(TakenSnapshot { index: self.index, digest, data: data.into() })
     }
@@ -93,6 +100,11 @@ fn replay<M: LogApplier>(
 }
 
 impl<P: Protocol, M: LogApplier, H> DurableExecutor<P, M, H> {
+    /// Never rebuilds a state by replay. Without a second thread, serializing the live state is faster.
+    pub(crate) fn forbid_replay(&mut self) {
+        self.may_replay = false;
+    }
+
     /// The applied state, for another thread.
     pub fn freeze(&self) -> FrozenState<M> {
         let source = self.machine.freeze().map(Source::Copy).or_else(|| self.replay_to(self.applied));
@@ -128,7 +140,7 @@ impl<P: Protocol, M: LogApplier, H> DurableExecutor<P, M, H> {
     fn replay_to(&self, index: LogIndex) -> Option<Source<M>> {
         let from = self.snapshot.as_ref().map_or(LogIndex::ZERO, |last| last.meta.index);
         let has_entries = self.log.base().index <= from && from <= index && index <= self.applied;
-        (self.machine.allows_replay() && has_entries)
+        (self.may_replay && self.machine.allows_replay() && has_entries)
             .then(|| Source::Replay(self.snapshot.clone(), self.log.entries(from.next(), index)))
     }
 

@@ -1,8 +1,9 @@
 //! Callbacks for observing a durable executor.
 
 use crate::entry::EntryRef;
-use crate::executor::LogApplier;
-use crate::protocol::{EffectOf, Protocol};
+use crate::executor::{LogApplier, StopReason};
+use crate::machine::InvalidSnapshot;
+use crate::protocol::{ApplyResult, EffectOf, Protocol};
 use crate::snapshot::Snapshot;
 use crate::types::{LogIndex, RecordId};
 
@@ -28,21 +29,21 @@ pub trait Hook<P: Protocol, M: LogApplier> {
     /// Called after the state machine has applied all entries up to `through`.
     fn on_applied(&mut self, _through: LogIndex, _machine: &M) {}
 
-    /// Called when the node stops because the invariant `fact` is violated.
-    fn on_halted(&mut self, _fact: &str) {}
+    /// Called when the node stops.
+    fn on_halted(&mut self, _reason: &StopReason) {}
 
-    /// Whether a client may be waiting for this entry's result. Discarding other results saves memory at startup, when
-    /// the whole log is replayed at once and its results could be larger than the log.
-    fn needs_result(&self, _protocol: &P, _entry: EntryRef<'_>) -> bool {
-        true
+    /// Applies one entry. Returns its result, unless no client can be waiting for it.
+    #[inline]
+    fn apply(&mut self, machine: &mut M, entry: EntryRef<'_>) -> Option<ApplyResult> {
+        machine.apply(entry)
     }
 
     /// Replaces the machine's state with a snapshot.
     ///
     /// # Errors
-    /// Returns the violated invariant, which stops the node.
-    fn restore(&mut self, machine: &mut M, snapshot: &Snapshot) -> Result<(), &'static str> {
-        machine.restore(snapshot).map_err(|_| "the stored snapshot can be decoded")
+    /// Fails if the machine rejects the snapshot, which stops the node.
+    fn restore(&mut self, machine: &mut M, snapshot: &Snapshot) -> Result<(), InvalidSnapshot> {
+        machine.restore(snapshot)
     }
 }
 

@@ -1,4 +1,4 @@
-//! An executor for nodes with asynchronous, durable storage.
+//! The executor of native nodes, browser tabs and the simulator.
 //!
 //! [`DurableExecutor`] implements the executor contract of [`Protocol`] without doing I/O. The caller runs this loop:
 //!
@@ -7,27 +7,31 @@
 //! 3. Pass [`Input::Written`] once a write is durable.
 //!
 //! **A message is held until the write that it depends on is durable**: see `DurableExecutor::send_or_hold` and
-//! `DurableExecutor::release`. See `hook` for callbacks and `frozen` for snapshots.
+//! `DurableExecutor::release`. See `tasks` for the state machine, `backlog` for the limit on pending work, `hook` for
+//! callbacks and `frozen` for snapshots.
 
+mod backlog;
 mod frozen;
 mod hook;
 mod outbox;
+mod tasks;
 
 use std::collections::VecDeque;
 use std::sync::Arc;
 
+pub use backlog::MAX_BACKLOG_BYTES;
 pub use frozen::FrozenState;
 pub use hook::Hook;
 pub use outbox::{ClientResponse, Outbox, Outgoing};
 
-use super::LogApplier;
-use crate::entry::EntryKind;
+use self::tasks::MachineTask;
+use super::{LogApplier, StopReason};
 use crate::log::Log;
 use crate::membership::Membership;
-use crate::protocol::{ApplyResult, Effect, EffectOf, Effects, EffectsOf, Input, Outcome, Protocol};
+use crate::protocol::{ApplyResult, Effect, EffectOf, Effects, EffectsOf, Input, Protocol};
 use crate::snapshot::Snapshot;
 use crate::storage::{DiskImage, Hard as _, StoreIdentity, Write};
-use crate::types::{Incarnation, LogIndex, MonoTime, NodeId, Now, WallTime, WriteId};
+use crate::types::{Incarnation, LogIndex, NodeId, Now, WallTime, WriteId};
 
 /// The maximum number of messages waiting for a write. On overflow the oldest is dropped, which is safe because every
 /// protocol tolerates message loss.
@@ -37,7 +41,7 @@ const MAX_HELD: usize = 4_096;
 ///
 /// The caller is responsible for items 1, 7, 10 and 11 of the contract on [`Protocol`]: it completes writes in order,
 /// fires deadlines, tags proposals for edges, and verifies signatures.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct DurableExecutor<P: Protocol, M, H = ()> {
     /// The pending work for the caller.
     pub outbox: Outbox<P, M>,
@@ -46,8 +50,7 @@ pub struct DurableExecutor<P: Protocol, M, H = ()> {
     id: NodeId,
     protocol: P,
     effects: EffectsOf<P>,
-    /// The violated invariant, if the node has stopped.
-    fatal: Option<String>,
+    stop_reason: Option<StopReason>,
 
     // The store's content once all writes are durable.
     format: Option<Arc<StoreIdentity>>,
@@ -56,13 +59,25 @@ pub struct DurableExecutor<P: Protocol, M, H = ()> {
     log: Log,
     snapshot: Option<Arc<Snapshot>>,
 
-    /// The last write that was issued, and the last that is durable.
-    issued: Option<WriteId>,
+    /// The writes that are not yet durable, each with its size in bytes.
+    pending_writes: VecDeque<(WriteId, u64)>,
+    /// The last write that is durable.
     durable: Option<WriteId>,
-    /// Messages that are held back, each with the write that it waits for.
-    held: VecDeque<(WriteId, Outgoing<P::Message>)>,
+    /// Messages that are waiting for a write.
+    held: VecDeque<Outgoing<P::Message>>,
+
+    /// The state machine's deferred tasks, oldest first.
+    tasks: VecDeque<MachineTask>,
+    defers_tasks: bool,
+    /// The total size of `pending_writes` and `tasks`.
+    backlog_bytes: u64,
+    max_backlog_bytes: u64,
 
     machine: M,
+    /// Whether a snapshot may be built by replaying the log.
+    may_replay: bool,
+    /// The applied index once all tasks have run.
+    apply_requested: LogIndex,
     applied: LogIndex,
     /// The membership as of `applied`.
     members: Membership,
@@ -77,8 +92,8 @@ pub struct DurableExecutor<P: Protocol, M, H = ()> {
 }
 
 impl<P: Protocol, M: LogApplier, H: Hook<P, M>> DurableExecutor<P, M, H> {
-    /// Starts a node as [`Protocol::recover`] does, and restores `machine` from the store's snapshot. The node is
-    /// broken if that fails.
+    /// Starts a node as [`Protocol::recover`] does, and restores `machine` from the store's snapshot. The node
+    /// halts if that fails.
     pub fn recover(
         config: &P::Config,
         id: NodeId,
@@ -94,174 +109,191 @@ impl<P: Protocol, M: LogApplier, H: Hook<P, M>> DurableExecutor<P, M, H> {
             id,
             protocol: P::recover(config, id, image, seed, now),
             effects: Effects::new(),
-            fatal: None,
+            stop_reason: None,
             format: image.format.clone(),
             incarnation: image.incarnation,
             hard: image.hard.clone(),
             log: Log::after(image.base, &image.log),
             snapshot: image.snapshot.clone(),
-            issued: None,
+            pending_writes: VecDeque::new(),
             durable: None,
             held: VecDeque::new(),
+            tasks: VecDeque::new(),
+            defers_tasks: false,
+            backlog_bytes: 0,
+            max_backlog_bytes: MAX_BACKLOG_BYTES,
             machine,
+            may_replay: true,
+            apply_requested: LogIndex::ZERO,
             applied: LogIndex::ZERO,
             members: image.initial_members().cloned().unwrap_or_else(|| Membership::of(Vec::new())),
             unreported: None,
             projected: None,
-            changed: false,
+            // The initial state may already contain something that expires.
+            changed: true,
             expiry: None,
             convictions: 0,
         };
-        if node.snapshot.is_some()
-            && let Err(fact) = node.restore()
+        if let Some(snapshot) = &image.snapshot
+            && let Err(reason) = node.restore(snapshot)
         {
-            node.halt(fact);
+            node.halt(reason);
         }
+        node.apply_requested = node.applied;
         node
     }
 
     /// Passes an input to the protocol, followed by all completion reports that result from it. Does nothing if the
     /// node has halted.
     pub fn step(&mut self, now: Now, input: Input<P::Message>) {
-        let mut next = Some(input);
-        while let Some(input) = next {
-            self.step_once(now, input);
-            next = self.next_report();
+        self.step_once(now, input);
+        while let Some(report) = self.next_report() {
+            self.step_once(now, report);
         }
     }
 
-    /// Passes a single input without the resulting reports. A simulator fetches those with [`Self::next_report`] and
+    /// Passes a single input without the resulting reports. The caller fetches those with [`Self::next_report`] and
     /// may delay them.
     #[inline]
     pub fn step_once(&mut self, now: Now, input: Input<P::Message>) {
+        let mut effects = std::mem::take(&mut self.effects);
+        self.begin_step(now, input, &mut effects);
+        self.execute_all(effects);
+    }
+
+    /// The first half of [`Self::step_once`], for a caller that inspects the node between two effects. Appends the
+    /// protocol's effects to `out`. The caller passes them to [`Self::execute`] in order.
+    #[inline]
+    pub fn begin_step(&mut self, now: Now, input: Input<P::Message>, out: &mut EffectsOf<P>) {
         if let Input::Written(write_id) = input {
             self.release(write_id);
         }
-        self.act(|protocol, effects| protocol.step(now, input, effects));
+        if !self.is_running() {
+            return;
+        }
+        if self.is_backlogged() {
+            return self.step_backlogged(now, input, out);
+        }
+        self.protocol.step(now, input, out);
     }
 
     /// Calls `action` in place of [`Protocol::step`], and executes its effects in order.
-    #[inline]
     pub fn act(&mut self, action: impl FnOnce(&mut P, &mut EffectsOf<P>)) {
-        // A snapshot may have failed on another thread since the last step.
-        if let Err(fact) = self.check_machine() {
-            self.halt(fact);
-        }
-        if self.fatal.is_none() {
-            action(&mut self.protocol, &mut self.effects);
+        if self.is_running() {
             let mut effects = std::mem::take(&mut self.effects);
-            let executed = effects.drain().try_for_each(|effect| self.execute(effect));
-            self.effects = effects;
-            if let Err(fact) = executed {
-                self.halt(fact);
-            }
+            action(&mut self.protocol, &mut effects);
+            self.execute_all(effects);
         }
     }
 
-    /// Returns the next pending report from the state machine to the protocol.
+    /// Executes one effect, unless the node has halted. An invalid effect halts it.
     #[inline]
-    pub fn next_report(&mut self) -> Option<Input<P::Message>> {
-        if let Some((through, results)) = self.unreported.take() {
-            return Some(Input::Applied { through, results });
+    pub fn execute(&mut self, effect: EffectOf<P>) {
+        if self.stop_reason.is_none()
+            && let Err(reason) = self.try_execute(effect)
+        {
+            self.halt(reason);
         }
-        if self.changed {
-            let (expiry, convicted) = (self.machine.next_expiry(), self.machine.convicted());
-            if std::mem::replace(&mut self.expiry, expiry) != expiry {
-                return Some(Input::ExpiryAt(expiry));
-            }
-            self.changed = false;
-            if std::mem::replace(&mut self.convictions, convicted.len()) < convicted.len() {
-                return Some(Input::Convicted(convicted.to_vec()));
-            }
-        }
-        self.projected.take()
     }
 
-    /// Stops the node because the invariant `fact` is violated. Later calls have no effect. If the state machine has
-    /// [failed](LogApplier::failure), its reason is reported instead.
-    pub fn halt(&mut self, fact: &str) {
-        if self.fatal.is_none() {
-            let fact = self.machine.failure().unwrap_or(fact);
-            self.fatal = Some(fact.into());
-            self.hook.on_halted(fact);
+    /// Stops the node. Later calls have no effect. If the state machine has [failed](LogApplier::failure), that failure
+    /// is the reason.
+    #[cold]
+    pub fn halt(&mut self, mut reason: StopReason) {
+        if self.stop_reason.is_some() {
+            return;
         }
+        if let Some(failure) = self.machine.failure() {
+            reason = StopReason::StateMachine(failure.into());
+        }
+        self.hook.on_halted(&reason);
+        self.stop_reason = Some(reason);
+    }
+
+    /// Returns whether the node is running. First halts it if the state machine has failed, which can also happen
+    /// between two steps, in a snapshot on another thread.
+    #[inline]
+    fn is_running(&mut self) -> bool {
+        if let Some(failure) = self.machine.failure() {
+            self.halt(StopReason::StateMachine(failure.into()));
+        }
+        self.stop_reason.is_none()
+    }
+
+    /// Executes the effects, and keeps their buffer for the next step.
+    #[inline]
+    fn execute_all(&mut self, mut effects: EffectsOf<P>) {
+        for effect in effects.drain() {
+            self.execute(effect);
+        }
+        self.effects = effects;
     }
 
     #[inline]
-    fn check_machine(&self) -> Result<(), &'static str> {
-        self.machine.failure().map_or(Ok(()), |_| Err("the state machine is running"))
-    }
-
-    /// Executes one effect. On failure, returns the violated invariant.
-    fn execute(&mut self, effect: EffectOf<P>) -> Result<(), &'static str> {
+    fn try_execute(&mut self, effect: EffectOf<P>) -> Result<(), StopReason> {
         let id = self.hook.on_effect(&effect);
         match effect {
             Effect::Send { to, message, after } => {
-                self.send_or_hold(Outgoing { to, id, cause: self.hook.cause(), message }, after);
+                self.send_or_hold(Outgoing { to, id, cause: self.hook.cause(), after, message });
             }
             Effect::Write(write) => self.write(write)?,
-            Effect::Apply { from, through } => self.apply(from, through)?,
-            Effect::Restore { index } if self.snapshot.as_ref().is_some_and(|held| held.meta.index != index) => {
-                return Err("the snapshot to restore is the latest one");
-            }
-            Effect::Restore { index } => {
-                self.restore()?;
-                self.unreported.get_or_insert_default().0 = index;
-            }
-            Effect::Snapshot { .. } => self.outbox.snapshots.push(self.freeze()),
-            Effect::Checkpoint { is_final, .. } => {
-                let state = self.freeze_tree();
-                self.outbox.checkpoints.push((state, is_final));
-            }
+            Effect::Apply { from, through } => self.request_apply(from, through)?,
+            Effect::Restore { index } => self.request_restore(index)?,
+            Effect::Snapshot { .. } => self.submit(MachineTask::Snapshot)?,
+            Effect::Checkpoint { is_final, .. } => self.submit(MachineTask::Checkpoint { is_final })?,
             Effect::Stage(snapshot) => self.outbox.staging.push(snapshot),
-            Effect::Project { edge, .. } => {
-                let (digest, data) = self.machine.snapshot(Some(&edge.ranges));
-                self.projected = Some(Input::Projected { index: self.applied, digest, data });
+            Effect::Project { edge, .. } => self.submit(MachineTask::Project(edge))?,
+            Effect::Read { index, .. } if index > self.apply_requested => {
+                return Err(StopReason::Invariant("a read is served only after its index is applied"));
             }
-            Effect::Read { index, .. } if index > self.applied => {
-                return Err("a read is served only after its index is applied");
-            }
-            Effect::Read { request, consistency, .. } => {
-                let outcome =
-                    Outcome::Read { index: self.applied, how: consistency, result: self.machine.read(&request.query) };
-                self.execute(Effect::Respond { client: request.client, number: request.number, outcome })?;
-            }
+            Effect::Read { request, consistency, .. } => self.submit(MachineTask::Read(request, consistency))?,
             Effect::Respond { client, number, outcome } => {
                 self.outbox.responses.push(ClientResponse { from: self.id, client, number, id, outcome });
             }
             Effect::RespondToOperator(response) => self.outbox.operator.push(response),
             Effect::Note(_) => {}
-            Effect::Fatal(fact) => return Err(fact),
+            Effect::Fatal(invariant) => return Err(StopReason::Invariant(invariant)),
         }
         Ok(())
     }
 
     /// Holds a message until the write `after` is durable. Otherwise a node could vote, crash, and vote again in the
     /// same term.
-    fn send_or_hold(&mut self, message: Outgoing<P::Message>, after: Option<WriteId>) {
-        let Some(write_id) = after.filter(|_| after > self.durable) else { return self.send_now(message) };
-        self.held.push_back((write_id, message));
+    #[inline]
+    fn send_or_hold(&mut self, message: Outgoing<P::Message>) {
+        if message.after <= self.durable {
+            return self.send_now(message);
+        }
+        self.held.push_back(message);
         if self.held.len() > MAX_HELD
-            && let Some((_, lost)) = self.held.pop_front()
+            && let Some(lost) = self.held.pop_front()
         {
             self.hook.on_dropped(lost.id);
         }
     }
 
-    /// Sends the messages that waited for this write or an earlier one.
+    /// Sends the messages that waited for this write or an earlier one. They may overtake a message that waits for a
+    /// later write.
     fn release(&mut self, written: WriteId) {
         self.durable = self.durable.max(Some(written));
-        while let Some((_, message)) = self.held.pop_front_if(|(after, _)| *after <= written) {
-            self.send_now(message);
+        while let Some((_, bytes)) = self.pending_writes.pop_front_if(|(write_id, _)| *write_id <= written) {
+            self.backlog_bytes -= bytes;
+        }
+        for _ in 0..self.held.len() {
+            if let Some(message) = self.held.pop_front() {
+                self.send_or_hold(message);
+            }
         }
     }
 
+    #[inline]
     fn send_now(&mut self, message: Outgoing<P::Message>) {
         self.hook.on_sent(message.id);
         self.outbox.messages.push(message);
     }
 
-    fn write(&mut self, write: Write<P::Hard>) -> Result<(), &'static str> {
+    #[inline]
+    fn write(&mut self, write: Write<P::Hard>) -> Result<(), StopReason> {
         if let Some(hard) = &write.hard {
             self.hard.merge(hard.clone());
         }
@@ -275,38 +307,12 @@ impl<P: Protocol, M: LogApplier, H: Hook<P, M>> DurableExecutor<P, M, H> {
             self.log.truncate(from);
         }
         if !self.log.extend(&write.append) {
-            return Err("writes leave no gap in the log");
+            return Err(StopReason::Invariant("writes leave no gap in the log"));
         }
-        self.issued = Some(write.ticket);
+        let bytes = backlog::write_bytes(&write);
+        self.backlog_bytes += bytes;
+        self.pending_writes.push_back((write.ticket, bytes));
         self.outbox.writes.push(write);
-        Ok(())
-    }
-
-    fn apply(&mut self, from: LogIndex, through: LogIndex) -> Result<(), &'static str> {
-        if from != self.applied.next() || !self.log.contains_range(from, through) {
-            return Err("only logged entries are applied, in order");
-        }
-        let (last, results) = self.unreported.get_or_insert_default();
-        for entry in self.log.between(from, through) {
-            results.extend(self.machine.apply(entry).filter(|_| self.hook.needs_result(&self.protocol, entry)));
-            if entry.kind == EntryKind::Configuration
-                && let Some(members) = Membership::decode(entry.payload)
-            {
-                self.members = members;
-            }
-        }
-        *last = through;
-        self.check_machine()?;
-        (self.applied, self.changed) = (through, true);
-        self.hook.on_applied(through, &self.machine);
-        Ok(())
-    }
-
-    fn restore(&mut self) -> Result<(), &'static str> {
-        let snapshot = self.snapshot.as_ref().ok_or("the snapshot to restore is in the store")?;
-        self.hook.restore(&mut self.machine, snapshot)?;
-        snapshot.data.release();
-        (self.applied, self.members, self.changed) = (snapshot.meta.index, snapshot.meta.membership.clone(), true);
         Ok(())
     }
 }
@@ -317,14 +323,19 @@ impl<P: Protocol, M, H> DurableExecutor<P, M, H> {
         self.effects = if listening { Effects::listening() } else { Effects::new() };
     }
 
-    /// The time at which to deliver [`Input::DeadlineReached`]. A halted node has no deadline.
-    pub fn next_deadline(&self) -> Option<MonoTime> {
-        self.protocol.next_deadline().filter(|_| self.fatal.is_none())
+    /// The reason why the node has stopped, if it has.
+    pub fn stop_reason(&self) -> Option<&StopReason> {
+        self.stop_reason.as_ref()
     }
 
-    /// The violated invariant, if the node has stopped.
-    pub fn fatal_error(&self) -> Option<&str> {
-        self.fatal.as_deref()
+    /// The messages that are waiting for a write, oldest first.
+    pub fn held_messages(&self) -> impl Iterator<Item = &Outgoing<P::Message>> {
+        self.held.iter()
+    }
+
+    /// The hard state once all writes are durable.
+    pub fn hard_state(&self) -> &P::Hard {
+        &self.hard
     }
 
     /// The protocol.
@@ -365,7 +376,7 @@ impl<P: Protocol, M, H> DurableExecutor<P, M, H> {
 
     /// The last write, if it is not durable yet.
     pub fn writing(&self) -> Option<WriteId> {
-        self.issued.filter(|_| self.issued > self.durable)
+        self.pending_writes.back().map(|(write_id, _)| *write_id)
     }
 
     /// The store's content once all writes are durable.

@@ -8,10 +8,10 @@ use super::FrozenState;
 use crate::protocol::{OperatorResponse, Outcome, Protocol};
 use crate::snapshot::Snapshot;
 use crate::storage::Write;
-use crate::types::{ClientId, NodeId, RecordId, RequestNumber};
+use crate::types::{ClientId, NodeId, RecordId, RequestNumber, WriteId};
 
 /// The pending work from earlier steps. Drain the vectors rather than replacing them, so that they keep their capacity.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Outbox<P: Protocol, M> {
     /// Writes to persist in order. Report the last one with [`Input::Written`](crate::protocol::Input::Written).
     pub writes: Vec<Write<P::Hard>>,
@@ -45,7 +45,7 @@ impl<P: Protocol, M> Default for Outbox<P, M> {
 }
 
 /// A message for a peer.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Outgoing<M> {
     /// The receiver.
     pub to: NodeId,
@@ -53,6 +53,8 @@ pub struct Outgoing<M> {
     pub id: RecordId,
     /// The first record of the step that sent the message.
     pub cause: RecordId,
+    /// The write that must be durable before the message is sent.
+    pub after: Option<WriteId>,
     /// The message.
     pub message: M,
 }

@@ -138,14 +138,14 @@ impl<P: Instance> Epochs<P> {
 
         *image.hard.epoch_mut() = HardState { number: proof.epoch, proofs: proofs.clone(), ended: None };
         self.proofs.extend(proofs);
-        let write_id = self.instance.issue(out.is_immediate());
+        let write_id = self.instance.issue();
         // A single write switches epochs. The old log extends beyond the final state only if the simulator has disabled
         // `EpochEndsAtChange`.
         let compact = state.as_ref().map(|state| state.meta.base());
         let truncate = compact.filter(|base| base.index < end).map(|base| base.index.next());
         let (hard, append) = (Some(image.hard), Default::default());
         out.write(|| Write { ticket: write_id, hard, truncate, append, snapshot: state, compact });
-        self.epoch_write = (!out.is_immediate()).then_some(write_id);
+        self.epoch_write = Some(write_id);
         self.announcer = Announcer::new(&self.members, self.id, true, now.mono + self.settings.pause);
         self.announce(proof.members.voters.iter().filter(|voter| !old.is_voter(**voter)), out);
         let (changes, waiting): (Vec<_>, Vec<_>) = waiting.into_iter().partition(|bundle| change::has_change(bundle));

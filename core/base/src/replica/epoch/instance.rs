@@ -79,9 +79,8 @@ pub trait Instance: Protocol<Message: Envelope, Hard: EpochStorage, Event: From<
     /// writes and applies are not reissued. Convictions and the next expiry carry over.
     fn succeed(&mut self, before: &Self);
 
-    /// Allocates the instance's next ticket for a write that `Epochs` issues itself. `is_done` is true if the executor
-    /// completes writes immediately.
-    fn issue(&mut self, is_done: bool) -> WriteId;
+    /// Allocates the instance's next ticket for a write that `Epochs` issues itself.
+    fn issue(&mut self) -> WriteId;
 
     /// The last sequence number and the next members, if the instance has ended.
     fn ended(&self) -> Option<(Sequence, &Membership)>;

@@ -219,18 +219,4 @@ impl Snapshots {
     pub fn restored(&mut self, through: LogIndex) {
         self.installing.take_if(|installing| installing.restore_requested && through >= installing.index);
     }
-
-    /// Marks the step's write, apply and restore as complete, for use with an immediate executor. Returns whether that
-    /// may have enabled more work.
-    pub fn mark_complete<H: Default>(&mut self, kernel: &mut Kernel<H>, written: Option<WriteId>) -> bool {
-        if let Some(write_id) = written {
-            kernel.persist.complete(write_id);
-        }
-        let before = kernel.applied;
-        self.restored(kernel.apply_requested);
-        if self.installing.is_none() {
-            kernel.applied = kernel.applied.max(kernel.apply_requested);
-        }
-        written.is_some() || kernel.applied > before
-    }
 }

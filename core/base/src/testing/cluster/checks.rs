@@ -27,12 +27,12 @@ impl<S: TestProtocol> Cluster<S> {
 
     /// Whether honest replicas have applied the same entries and never equivocated, and no replica has halted.
     pub fn agrees(&self) -> bool {
-        self.contradictions.is_empty() && self.nodes.values().all(|node| node.fatal_error().is_none())
+        self.contradictions.is_empty() && self.nodes.values().all(|node| node.stop_reason().is_none())
     }
 
     #[track_caller]
     pub fn assert_agreement(&self) {
-        let broken: Vec<_> = self.nodes.iter().filter_map(|(id, node)| Some((id, node.fatal_error()?))).collect();
+        let broken: Vec<_> = self.nodes.iter().filter_map(|(id, node)| Some((id, node.stop_reason()?))).collect();
         assert!(self.agrees(), "seed {}: {:?}, stopped: {broken:?}", self.seed, self.contradictions);
     }
 

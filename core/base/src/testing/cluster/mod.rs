@@ -200,8 +200,7 @@ impl<S: TestProtocol> Cluster<S> {
         executor.hook.may_halt = true;
         let fresh = TestReplica { executor, is_down: false, skew, wake: None, syncing: 0, reported_at: 0 };
         if let Some(before) = self.nodes.insert(node, fresh) {
-            self.contradictions
-                .extend(before.fatal_error().map(|fact| format!("{node} halted, invariant violated: {fact}")));
+            self.contradictions.extend(before.stop_reason().map(|reason| format!("{node} halted: {reason}")));
             self.past_events.extend(before.executor.hook.events);
         }
         self.dispatch(node);

@@ -1,0 +1,58 @@
+//! The reasons for which a node stops.
+
+use core::fmt;
+
+use crate::machine::InvalidSnapshot;
+
+/// The reason why a node has stopped. `Display` gives the fault and its remedy.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum StopReason {
+    /// The stated invariant of the protocol or the executor does not hold.
+    Invariant(&'static str),
+    /// The state machine [has failed](super::LogApplier::failure). Its message includes the remedy.
+    StateMachine(String),
+    /// The state machine cannot decode the node's snapshot, or the restored state has another digest.
+    InvalidSnapshot,
+    /// A write or a sync failed with this error.
+    Storage(String),
+    /// The thread that writes to the store ended without an error from the store.
+    WriterExited,
+    /// The cluster refused to admit the node, for this reason.
+    JoinRejected(String),
+}
+
+impl StopReason {
+    /// Describes the fault, without the remedy.
+    #[must_use]
+    pub fn fault(&self) -> String {
+        match self {
+            Self::Invariant(invariant) => format!("the invariant \"{invariant}\" was violated"),
+            Self::StateMachine(message) | Self::JoinRejected(message) => message.clone(),
+            Self::InvalidSnapshot => "the snapshot cannot be decoded or does not match its digest".into(),
+            Self::Storage(error) => format!("the store failed: {error}"),
+            Self::WriterExited => "the thread that writes to the store exited unexpectedly".into(),
+        }
+    }
+}
+
+impl fmt::Display for StopReason {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let remedy = match self {
+            Self::StateMachine(message) => return formatter.write_str(message),
+            Self::Invariant(_) => "keep the data directory and the node's log, and report a bug",
+            Self::InvalidSnapshot => "run the state machine that wrote it, or replace the node",
+            Self::Storage(_) => "check the disk, then restart or replace the node",
+            Self::WriterExited => "look for a panic in the node's log, and restart the node",
+            Self::JoinRejected(_) => "join again with a new invitation",
+        };
+        write!(formatter, "{}; {remedy}", self.fault())
+    }
+}
+
+impl core::error::Error for StopReason {}
+
+impl From<InvalidSnapshot> for StopReason {
+    fn from(_: InvalidSnapshot) -> Self {
+        Self::InvalidSnapshot
+    }
+}
