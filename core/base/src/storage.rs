@@ -28,6 +28,13 @@ pub trait Hard: Clone + Default {
     fn visit_payloads(&self, visit: PayloadVisitor<'_>) {
         let _ = visit;
     }
+
+    /// The size of the client payloads that this state contains, in bytes.
+    fn payload_bytes(&self) -> u64 {
+        let mut bytes = 0;
+        self.visit_payloads(&mut |payload| bytes += payload.len() as u64);
+        bytes
+    }
 }
 
 /// The callback of [`Hard::visit_payloads`].

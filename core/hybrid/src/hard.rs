@@ -63,8 +63,8 @@ impl Hard for HardState {
         if let Some(rounds) = &self.rounds {
             rounds.visit_payloads(visit);
         }
-        if let Some(bft) = &self.bft {
-            bft.visit_payloads(visit);
+        for instance in self.opening.iter().chain(&self.bft) {
+            instance.visit_payloads(visit);
         }
     }
 }

@@ -78,7 +78,7 @@ impl Hard for HardState {
     }
 
     fn visit_payloads(&self, visit: PayloadVisitor<'_>) {
-        for link in &self.links {
+        for link in self.kept.iter().chain(&self.links) {
             link.batch().visit_payloads(visit);
         }
     }
