@@ -251,5 +251,5 @@ fn pending_reads_are_limited_in_bytes() {
     assert_eq!(cluster.responses(1), [(RequestNumber(3), Outcome::Overloaded)]);
     cluster.deliver();
     cluster.step(n(1), Input::Read(vec![read(4)]));
-    assert_eq!(cluster.node(1).read_usage().bytes, 12 << 20, "served reads no longer count");
+    assert_eq!(cluster.node(1).protocol().read_usage().bytes, 12 << 20, "served reads no longer count");
 }
