@@ -116,12 +116,11 @@ for (const [protocol, theme] of [["pbft", dark], ["hotstuff", light]]) {
 }
 
 onScreens([DESKTOP, PHONE], () => {
-  test("all views show a hybrid membership change, which waits under threat", async ({ lab, page }) => {
+  test("all views show a hybrid membership change after an attack", async ({ lab, page }) => {
     await lab.openAt("hybrid-members", 4.2);
     await lab.expectMembership([...voters(4), "spare"]);
     await expect(lab.nodeButton("n5")).toHaveAttribute("aria-label", /^n5, standby, no vote/);
     await lab.selectNode("n2");
-    await lab.expectEvent("a membership change waits for two-round mode");
     await lab.checkScreen("waiting");
     await lab.closeSheet();
 
@@ -175,7 +174,6 @@ for (const [protocol, screen] of [["pbft", DESKTOP], ["hotstuff", DESKTOP], ["hy
       await lab.openTool("membership");
       await lab.click("ask-change");
       await expect(lab.notice).toContainText("Nothing would change");
-      await expect(page.getByTestId("change-waits")).toBeAttached({ attached: protocol === "hybrid" });
       await lab.choose("wanted-n1", "remove");
       await lab.checkScreen("form");
       await lab.edit(() => lab.click("ask-change"));

@@ -5,9 +5,8 @@
 //! parent is in the tree. Each block is either an accepted proposal (one per view) or a fetched certified block. The
 //! last committed block is never dropped.
 //!
-//! `max_blocks` bounds the size of the tree. Above that limit, the oldest committed blocks are dropped first, then
-//! branches that conflict with the highest QC. A chain that cannot commit keeps growing, but only by empty blocks (see
-//! `proposals`).
+//! Above `max_blocks`, branches that conflict with the highest QC are dropped, and requests wait for a stable checkpoint
+//! (see `checkpoints`). A chain that cannot commit keeps growing, but only by empty blocks (see `proposals`).
 
 use std::sync::Arc;
 

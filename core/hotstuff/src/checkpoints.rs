@@ -4,8 +4,10 @@
 //! checkpoint (PBFT §4.3; the HotStuff paper does not specify checkpoints). A quorum of signatures makes the checkpoint
 //! stable. The replica then drops the blocks up to the checkpoint, and may replace the log with the snapshot.
 //!
-//! A replica retransmits its latest vote until the checkpoint is stable. Commits do not wait for checkpoints, but a
-//! lagging replica needs one once its peers have pruned their blocks.
+//! A replica retransmits its latest vote until the checkpoint is stable, and keeps all committed blocks after the stable
+//! checkpoint: the next one may need the vote of a replica that lacks them. `max_blocks` therefore acts like PBFT's
+//! window. Beyond it, leaders propose no requests until a checkpoint is stable. If none is in progress, because most
+//! blocks are empty, they propose ticks to reach one.
 //!
 //! Memory bounds: one snapshot in progress, two snapshots that are not yet stable, and peers' votes from the older of
 //! these to [`MAX_CHECKPOINTS_AHEAD`] checkpoints ahead.
@@ -34,6 +36,34 @@ impl<R: Rules> HotStuff<R> {
     /// The sequence number of the stable checkpoint.
     fn low(&self) -> Sequence {
         self.stable.as_ref().map_or(Sequence(0), |stable| stable.checkpoint.sequence)
+    }
+
+    fn is_checkpoint_in_progress(&self) -> bool {
+        !self.due.is_empty() || !self.snapshots.is_idle() || !self.snapshots.pending.is_empty()
+    }
+
+    /// Whether the tree exceeds `max_blocks`, and only a stable checkpoint can shrink it.
+    fn is_window_full(&self) -> bool {
+        let settings = &self.config.settings;
+        settings.checkpoint_interval > 0 && self.tree.len() > settings.max_blocks as usize
+    }
+
+    /// Whether requests must wait until a checkpoint is stable. They do not on a replica that is behind a stable
+    /// checkpoint, which needs its timeouts to learn the latest QC.
+    pub(super) fn awaits_checkpoint(&self) -> bool {
+        let is_behind = self.proven.as_ref().is_some_and(|proven| proven.checkpoint.sequence > self.committed.sequence);
+        self.is_window_full() && self.is_checkpoint_in_progress() && !is_behind
+    }
+
+    /// Whether a leader proposes ticks in place of empty blocks, which do not count towards the next checkpoint.
+    pub(super) fn needs_checkpoint(&self) -> bool {
+        self.is_window_full() && !self.is_checkpoint_in_progress()
+    }
+
+    /// The number of blocks after the stable checkpoint beyond which a replica votes only for empty ones. The margin
+    /// over `max_blocks` allows for a leader that sees a checkpoint become stable first.
+    pub(super) fn voting_window(&self) -> usize {
+        (self.config.settings.max_blocks as usize).saturating_mul(2)
     }
 
     /// After a restart, serves the stable checkpoint if it is the `stored` snapshot. Otherwise takes it again while the
@@ -92,10 +122,12 @@ impl<R: Rules> HotStuff<R> {
         Some(SignedCheckpoint { checkpoint, signature })
     }
 
-    /// When the pending vote is due for retransmission. The interval is long, because no request waits for the vote.
+    /// When the pending vote is due for retransmission. The interval is long unless requests wait for the vote.
     pub(super) fn checkpoint_deadline(&self) -> Option<MonoTime> {
         self.pending_checkpoint_vote()?;
-        Some(self.checkpoint_sent_at + self.config.settings.max_view_timeout)
+        let settings = &self.config.settings;
+        let interval = if self.awaits_checkpoint() { settings.view_timeout } else { settings.max_view_timeout };
+        Some(self.checkpoint_sent_at + interval)
     }
 
     /// Retransmits the pending vote if it is due. A peer that has the certificate responds with it.
@@ -103,6 +135,10 @@ impl<R: Rules> HotStuff<R> {
         let is_due = self.checkpoint_deadline().is_some_and(|deadline| deadline <= now.mono);
         if is_due && let Some(vote) = self.pending_checkpoint_vote() {
             self.broadcast(&Message::Checkpoint(Box::new(vote)), None, out);
+            if self.awaits_checkpoint() {
+                // No proposal tells a lagging peer that it must catch up and vote.
+                self.broadcast(&Message::Certificate(Arc::clone(&self.high)), None, out);
+            }
             self.checkpoint_sent_at = now.mono;
         }
     }

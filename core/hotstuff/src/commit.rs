@@ -129,8 +129,8 @@ impl<R: Rules> HotStuff<R> {
         }
     }
 
-    /// Drops the blocks that conflict with the newly committed ones. Committed blocks stay for lagging replicas, up to
-    /// `max_blocks`.
+    /// Drops the blocks that conflict with the newly committed ones. Committed blocks stay for lagging replicas until a
+    /// stable checkpoint covers them. If checkpoints are disabled, up to `max_blocks` stay.
     fn prune(&mut self, known: Term, chain: &[Arc<Block>]) {
         let committed = self.committed.view;
         let is_dead = |block: &&Arc<Block>| {
@@ -142,7 +142,8 @@ impl<R: Rules> HotStuff<R> {
             self.tree.retain(|block| !dead.contains(&block.hash()));
             self.kernel.persist.dropped(dead);
         }
-        if self.tree.len() <= self.config.settings.max_blocks as usize {
+        let settings = &self.config.settings;
+        if settings.checkpoint_interval > 0 || self.tree.len() <= settings.max_blocks as usize {
             return;
         }
         // Drop a quarter of the committed blocks at once to amortize the cost.
@@ -158,8 +159,11 @@ impl<R: Rules> HotStuff<R> {
     /// fetched again if it later turns out to be certified.
     pub(super) fn drop_forks(&mut self) {
         let high = self.high.view;
-        let chain: Vec<_> = self.tree.chain(self.high.block).map(|block| block.hash()).collect();
-        let is_fork = |block: &&Arc<Block>| block.view() < high && !chain.contains(&block.hash());
+        let chain: Vec<_> = self.tree.chain(self.high.block).collect();
+        let is_fork = |block: &&Arc<Block>| {
+            let position = chain.partition_point(|ancestor| ancestor.view() > block.view());
+            block.view() < high && chain.get(position).is_none_or(|ancestor| ancestor.hash() != block.hash())
+        };
         let forks: Vec<_> = self.tree.iter().filter(is_fork).map(|block| block.hash()).collect();
         if !forks.is_empty() {
             self.tree.retain(|block| !forks.contains(&block.hash()));
@@ -175,8 +179,10 @@ impl<R: Rules> HotStuff<R> {
         let through = self.kernel.persist.durable().min(self.kernel.log.last_index());
         while let Some(at) = self.due.front().copied().filter(|at| at.last <= through) {
             self.kernel.apply_through(at.last, out);
-            if self.is_end(at.sequence) && !self.snapshots.is_idle() {
-                return; // The final snapshot must not be skipped, so wait for the current one.
+            // Replicas may skip different checkpoints, so only the latest one is certain to get a quorum of votes.
+            let is_required = self.due.len() == 1 || self.is_end(at.sequence);
+            if is_required && !self.snapshots.is_idle() {
+                return;
             }
             self.due.pop_front();
             self.snapshot_at(at, out);

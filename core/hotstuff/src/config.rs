@@ -30,7 +30,8 @@ pub struct Settings {
     pub max_batch_bytes: u32,
     /// The number of non-empty blocks between checkpoints; 0 disables checkpoints.
     pub checkpoint_interval: u32,
-    /// The maximum number of blocks kept since the last checkpoint.
+    /// The number of blocks after the stable checkpoint beyond which requests wait for the next one. If checkpoints are
+    /// disabled, the maximum number of blocks kept.
     pub max_blocks: u32,
     /// The maximum number of blocks in one fetch response.
     pub max_blocks_per_answer: u32,

@@ -261,7 +261,8 @@ impl<R: Rules> Protocol for HotStuff<R> {
             return None;
         }
         let in_log = self.kernel.persist.durable().min(self.kernel.log.last_index());
-        let owes = self.kernel.apply_requested < in_log && self.sync.installing.is_none() && !self.held;
+        let can_apply = self.snapshots.is_idle() && self.sync.installing.is_none() && !self.held;
+        let owes = self.kernel.apply_requested < in_log && can_apply;
         let start = (owes || self.lacks_root()).then_some(self.started);
         let own =
             [start, self.pacemaker.deadline(), self.sync.deadline(), self.end_deadline(), self.checkpoint_deadline()];

@@ -22,7 +22,8 @@ impl<R: Rules> HotStuff<R> {
     }
 
     fn wants_more(&self, now: Now) -> bool {
-        !self.kernel.pool.is_empty() || self.tree.has_unannounced() || self.tick_is_due(now)
+        let has_new_work = !self.kernel.pool.is_empty() || self.tick_is_due(now);
+        self.tree.has_unannounced() || (has_new_work && !self.awaits_checkpoint())
     }
 
     /// Whether an expiry is due by the wall clock but not yet in log time, so that a tick entry must advance log time.
@@ -87,11 +88,15 @@ impl<R: Rules> HotStuff<R> {
         if length > settings.max_blocks / 2 || (ends && self.on(Rule::EpochEndsAtChange)) {
             return Batch::null();
         }
+        if self.awaits_checkpoint() {
+            return Batch::null();
+        }
         let bundles = self.kernel.pool.take(settings.max_batch_requests, settings.max_batch_bytes);
         // There is always an uncommitted block. If one of them has a timestamp, it serves as the tick.
         let passes = previous.is_some();
         let previous = previous.or(self.committed.log_time);
-        if bundles.is_empty() && (passes || !self.tick_is_due(now)) {
+        let needs_tick = self.needs_checkpoint() || (!passes && self.tick_is_due(now));
+        if bundles.is_empty() && !needs_tick {
             return Batch::null();
         }
         let stamp = previous.map_or(now.wall, |previous| settings.tolerance.stamp(now.wall, previous));
@@ -166,12 +171,15 @@ impl<R: Rules> HotStuff<R> {
         }
     }
 
-    /// Rejects a block with requests if it has more uncommitted ancestors than an honest leader would allow.
+    /// Rejects a block with requests if it has more ancestors than an honest leader would allow, counted from the last
+    /// commit or from the stable checkpoint.
     fn check_backlog(&self, block: &Block) -> Option<VoteRejection> {
         let committed = self.committed.view;
         let before = self.tree.chain(block.parent()).take_while(|block| block.view() > committed).count();
         let too_long = (!block.batch().is_null() || self.held) && before > self.config.settings.max_blocks as usize;
-        too_long.then_some(VoteRejection::TooLong)
+        let exceeds_window =
+            !block.batch().is_null() && self.awaits_checkpoint() && self.tree.len() > self.voting_window();
+        (too_long || exceeds_window).then_some(VoteRejection::TooLong)
     }
 
     /// Rejects a timestamp outside the tolerance. The first timestamp in the log is checked only against the clock.

@@ -5,9 +5,9 @@
 //! peer. If no peer has the block, it waits for the next QC. A late response still counts, because on a narrow link all
 //! responses are late.
 //!
-//! Unbounded fetching is a known pitfall. A replica fetches one chain at a time, of at most `max_blocks` blocks, and
-//! buffers at most one proposal whose parent is missing. Meanwhile it keeps as many blocks from proposals and late
-//! responses, and looks there before it sends a request.
+//! Unbounded fetching is a known pitfall. A replica fetches one certified chain at a time, with at most twice
+//! `max_blocks` non-empty blocks, and buffers at most one proposal whose parent is missing. Meanwhile it keeps
+//! `max_blocks` blocks from proposals and late responses, and looks there before it sends a request.
 
 use std::sync::Arc;
 
@@ -246,6 +246,7 @@ impl<R: Rules> HotStuff<R> {
 
     /// Accepts fetched blocks while their hashes continue the missing chain.
     pub(super) fn on_blocks(&mut self, now: Now, from: NodeId, blocks: &[Arc<Block>], out: &mut Effects) {
+        let limit = self.voting_window();
         let Some(fetching) = &mut self.sync.fetching else { return Self::ignore(from, IgnoreReason::NotAsked, out) };
         let before = fetching.chain.len();
         let mut connects = false;
@@ -262,7 +263,9 @@ impl<R: Rules> HotStuff<R> {
         if connects {
             return self.connect(now, out);
         }
-        if lost || fetching.chain.len() > self.config.settings.max_blocks as usize {
+        // Honest replicas certify any number of empty blocks while views fail, so those cannot count.
+        let non_empty = fetching.chain.iter().filter(|block| !block.batch().is_null()).count();
+        if lost || non_empty > limit {
             // The chain is too long, or does not extend the last committed block. Wait for the next QC.
             self.sync.fetching = None;
             return Self::ignore(from, IgnoreReason::Malformed, out);

@@ -102,7 +102,12 @@ impl<R: Rules> Hybrid<R> {
 
     /// Whether the replica holds evidence from the current era whose conviction is not yet committed.
     pub(super) fn has_cause(&self) -> bool {
-        self.accuser.open().any(|conviction| conviction.instance >= config::instance(self.era, 0))
+        self.cause().is_some()
+    }
+
+    /// The evidence for [`Self::has_cause`].
+    pub(super) fn cause(&self) -> Option<&Arc<Evidence>> {
+        self.accuser.evidence_since(config::instance(self.era, 0))
     }
 
     /// Whether the replica holds evidence from any era whose conviction is not yet committed.

@@ -100,7 +100,12 @@ impl<R: Rules> Config<R> {
     /// Returns the configuration of PBFT in `era`.
     #[must_use]
     pub fn bft(&self, era: u64) -> pbft::Config<R> {
-        self.with(pbft::Settings { instance: instance(era, 2), ..self.settings.bft.clone() })
+        let mut config = self.with(pbft::Settings { instance: instance(era, 2), ..self.settings.bft.clone() });
+        if self.epoch.is_some() && era < MAX_ERA {
+            // PBFT can end an epoch, but never starts one, so it has no root.
+            config.epoch = Some(pbft::Epoch { root: None });
+        }
+        config
     }
 
     /// Returns the signature domain of an instance. `phase` is 0 for the two-round protocol, 1 for the opening and 2

@@ -1,33 +1,28 @@
 //! The hybrid protocol's interface to [`Epochs`](quorumscope_base::replica::epoch::Epochs).
 //!
-//! Membership changes take effect only in the two-round protocol. An epoch ends at the first executed change
-//! (`rounds/change`). This also applies while a stopped replica executes the start history; in that case PBFT does not
-//! start. Convictions and evidence carry over to the next epoch. Counts of invalid messages do not.
+//! An epoch ends at the first executed membership change, in the two-round protocol (`rounds/change`) or in PBFT. This
+//! also applies while a stopped replica executes the start history; in that case PBFT does not start. The next epoch
+//! always starts with the two-round protocol. Convictions and evidence carry over. Counts of invalid messages do not.
 //!
-//! **Membership changes are deferred under threat.** A leader at threat level *medium* or above proposes none. During
-//! PBFT, replicas defer changes until the two-round protocol resumes. A change that a Byzantine node gets ordered in
-//! PBFT has no effect.
+//! The threat level never delays a change, because an attacker could then block its own removal. Both protocols
+//! tolerate f Byzantine voters, and only the operator can sign a change.
 
 use std::sync::Arc;
 
 use quorumscope_base::crypto::{Domain, Family, Hash256};
 use quorumscope_base::membership::Membership;
 use quorumscope_base::protocol::Input;
-use quorumscope_base::replica::epoch::{EpochSettings, Instance, Root, change};
+use quorumscope_base::replica::epoch::{EpochSettings, Instance, Root};
 use quorumscope_base::replica::{Bundle, Checkpoint, Chunk, FetchChunk};
 use quorumscope_base::rules::{Rule, Rules};
 use quorumscope_base::snapshot::Snapshot;
 use quorumscope_base::storage::DiskImage;
-use quorumscope_base::types::{LogIndex, NodeId, Now, Sequence, WriteId};
+use quorumscope_base::types::{LogIndex, NodeId, Sequence, WriteId};
 use quorumscope_pbft as pbft;
 
 use super::config::era_of;
 use super::rounds::{self, Rounds, Stable};
-use super::threat::Level;
 use super::{Config, Effects, HardState, Hybrid, Message, Settings};
-
-/// The maximum number of deferred membership changes. Only one takes effect; the others then refer to an ended epoch.
-const MAX_DEFERRED_CHANGES: usize = 8;
 
 impl<R: Rules> Instance for Hybrid<R> {
     fn epoch_settings(config: &Config<R>) -> EpochSettings {
@@ -90,11 +85,19 @@ impl<R: Rules> Instance for Hybrid<R> {
     }
 
     fn ended(&self) -> Option<(Sequence, &Membership)> {
-        self.rounds.ended()
+        match &self.bft {
+            Some(bft) => Instance::ended(bft),
+            None => self.rounds.ended(),
+        }
     }
 
     fn final_state(&self) -> Option<(Checkpoint, Arc<Snapshot>)> {
-        self.rounds.final_state()
+        // PBFT also has a final state if it ends only the era.
+        self.ended()?;
+        match &self.bft {
+            Some(bft) => bft.final_state(),
+            None => self.rounds.final_state(),
+        }
     }
 
     fn waiting(&self) -> Vec<Arc<Bundle>> {
@@ -147,24 +150,6 @@ impl<R: Rules> Hybrid<R> {
     pub(super) fn is_part_of_root(&self, from: NodeId, message: &Message) -> bool {
         let message = if let Message::Later { message, .. } = message { message } else { message };
         matches!(message, Message::Rounds(rounds::Message::Chunk(_))) && self.rounds.is_source(from)
-    }
-
-    /// Tells the two-round protocol whether to defer membership changes, based on the threat level.
-    pub(super) fn defer_changes(&mut self, now: Now) {
-        self.rounds.defer_changes(self.monitor.level(now.mono) >= Level::Medium);
-    }
-
-    /// Defers the membership changes in `bundles` while PBFT is running. Returns the remaining bundles.
-    pub(super) fn without_changes(&mut self, bundles: Vec<Arc<Bundle>>) -> Vec<Arc<Bundle>> {
-        let (changes, others): (Vec<_>, Vec<_>) = bundles.into_iter().partition(|bundle| change::has_change(bundle));
-        for change in changes {
-            if self.changes.iter().all(|known| known.hash() != change.hash())
-                && self.changes.len() < MAX_DEFERRED_CHANGES
-            {
-                self.changes.push(change);
-            }
-        }
-        others
     }
 
     /// Handles an input on a non-voter. The node sends nothing, but tracks completed work, because it may become a

@@ -104,11 +104,10 @@ impl<R: Rules> Hybrid<R> {
         state: Option<Arc<Snapshot>>,
         out: &mut Effects,
     ) {
-        let mut waiting: Vec<Arc<Bundle>> = match &self.bft {
+        let waiting: Vec<Arc<Bundle>> = match &self.bft {
             Some(bft) => bft.waiting().cloned().collect(),
             None => self.rounds.retire(),
         };
-        waiting.append(&mut self.changes);
         let (sequence, chain) = match (stable, &state) {
             (Some(stable), Some(_)) => (stable.proof.checkpoint.sequence, stable.chain),
             (Some(_) | None, _) => (Sequence(0), Hash256::ZERO),
@@ -157,6 +156,7 @@ impl<R: Rules> Hybrid<R> {
         (self.calm, self.roots) = (vec![None; voters], vec![None; voters]);
         (self.has_proposed_stops, self.has_requested_leave) = (false, false);
         (self.calm_since, self.poll_at) = (now.mono, now.mono);
+        self.recovered_evidence = None;
         self.writes.forget();
         self.accuser.watch_domains(&self.domains());
     }

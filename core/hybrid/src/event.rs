@@ -79,27 +79,11 @@ pub enum Event {
         /// The replica's last log index when the two-round protocol resumed.
         last: LogIndex,
     },
-    /// A requested membership change was deferred.
-    ChangeWaits {
-        /// The condition that the change waits for.
-        until: WaitCondition,
-    },
-    /// The membership change is no longer deferred, and the two-round protocol may order it.
-    ChangeFree,
     /// The start history contains a membership change. The epoch ends there, and PBFT does not start.
     EndedByConclusion {
         /// The sequence number of the change.
         sequence: Sequence,
     },
-}
-
-/// The condition that a membership change waits for.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub enum WaitCondition {
-    /// The change waits until the leader's threat level is below *medium*, or the leader changes.
-    Calm,
-    /// The change waits until PBFT ends and the two-round protocol resumes.
-    Rounds,
 }
 
 /// Why a replica stopped the two-round protocol.
@@ -123,7 +107,6 @@ pub(super) struct LastReport {
     pub(super) suspicions: Vec<(NodeId, u64)>,
     alarms: Vec<NodeId>,
     stops: Vec<NodeId>,
-    waits: Option<WaitCondition>,
     has_ended: bool,
 }
 
@@ -153,13 +136,8 @@ impl<R: Rules> Hybrid<R> {
             let (era, last) = (self.era, self.log().last_index());
             out.note(|| Event::Returned { era, last }.into());
             let signs = core::mem::take(&mut self.last_report.suspicions);
-            self.last_report = LastReport {
-                era,
-                level: self.last_report.level,
-                suspicions: signs,
-                waits: self.last_report.waits,
-                ..LastReport::default()
-            };
+            self.last_report =
+                LastReport { era, level: self.last_report.level, suspicions: signs, ..LastReport::default() };
         }
         let (alarms, stops, phase) = (self.alarmed(), self.received_stops(), self.phase());
         let count = |list: &[NodeId]| u32::try_from(list.len()).unwrap_or(u32::MAX);
@@ -195,19 +173,8 @@ impl<R: Rules> Hybrid<R> {
         self.note_change(phase, out);
     }
 
-    /// Emits events for membership changes that were deferred, released or executed in the start history.
+    /// Emits an event for a membership change that was executed in the start history.
     fn note_change(&mut self, phase: Phase, out: &mut Effects) {
-        let waits = match phase {
-            Phase::Rounds if self.rounds.is_deferring_change() => Some(WaitCondition::Calm),
-            Phase::Bft if !self.changes.is_empty() => Some(WaitCondition::Rounds),
-            Phase::Rounds | Phase::Bft => None,
-            // A deferred change either carries over to PBFT or is in the start history.
-            Phase::Stopped | Phase::Opened => self.last_report.waits,
-        };
-        if waits != self.last_report.waits {
-            out.note(|| waits.map_or(Event::ChangeFree, |until| Event::ChangeWaits { until }).into());
-            self.last_report.waits = waits;
-        }
         if let Some((sequence, _)) = self.rounds.ended().filter(|_| !self.last_report.has_ended) {
             if phase == Phase::Opened {
                 out.note(|| Event::EndedByConclusion { sequence }.into());

@@ -5,7 +5,9 @@
 
 use std::sync::Arc;
 
+use quorumscope_base::crypto::Signature;
 use quorumscope_base::replica::epoch;
+use quorumscope_base::replica::evidence::Evidence;
 use quorumscope_base::storage::Hard;
 use quorumscope_base::types::{NodeId, Sequence};
 use quorumscope_pbft as pbft;
@@ -20,6 +22,11 @@ pub struct HardState {
     pub era: u64,
     /// The hard state of the two-round protocol.
     pub rounds: Option<Box<rounds::HardState>>,
+    /// The alarms that the replica had when it stopped the two-round protocol. It may be the only replica that still
+    /// has them, and it cannot vote until the others stop too.
+    pub alarms: Vec<(NodeId, Signature)>,
+    /// The evidence that made the replica stop, if any. Stored for the same reason as `alarms`.
+    pub evidence: Option<Arc<Evidence>>,
     /// The hard state of the opening, the instance that decides PBFT's start history.
     pub opening: Option<Box<pbft::HardState>>,
     /// The opening's decision, with its commit certificate.
@@ -49,10 +56,14 @@ impl Hard for HardState {
         if later.era > self.era || self.epoch.ends_with(&later.epoch) {
             *self = Self { epoch: std::mem::take(&mut self.epoch), ..Self::default() };
         }
-        let Self { era, rounds, opening, opened, begun, held, bft, ended, convicted, epoch } = later;
+        let Self { era, rounds, alarms, evidence, opening, opened, begun, held, bft, ended, convicted, epoch } = later;
         self.epoch.merge(epoch);
         (self.era, self.ended, self.convicted) = (era, ended, convicted);
         merge(&mut self.rounds, rounds);
+        if !alarms.is_empty() {
+            self.alarms = alarms;
+        }
+        self.evidence = evidence.or(self.evidence.take());
         merge(&mut self.opening, opening);
         merge(&mut self.bft, bft);
         self.opened = opened.or(self.opened.take());

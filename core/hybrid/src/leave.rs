@@ -23,6 +23,7 @@ use quorumscope_base::crypto::{Domain, Family, Hash256, Identity, Signature, Sig
 use quorumscope_base::entry::{DurabilityClass, Proposal, Tags};
 use quorumscope_base::protocol::Input;
 use quorumscope_base::quorum::ByzantineQuorum;
+use quorumscope_base::replica::epoch::Instance as _;
 use quorumscope_base::replica::evidence::submission;
 use quorumscope_base::replica::{Bundle, Certificate, Checkpoint, StableCheckpoint, request};
 use quorumscope_base::rules::{Rule, Rules};
@@ -86,6 +87,10 @@ impl<R: Rules> Hybrid<R> {
 
     /// Advances the return from PBFT to the two-round protocol.
     pub(super) fn advance_return(&mut self, now: Now, out: &mut Effects) {
+        if self.ended().is_some() {
+            // A membership change has ended PBFT. The final state belongs to the next epoch, whose voters differ.
+            return;
+        }
         self.check_calm(now, out);
         self.broadcast_root(out);
         self.count_roots(now);

@@ -14,7 +14,7 @@
 //! *Guarantee*: with at most f Byzantine voters, every entry with proof of commit keeps its index and hash in every
 //! later instance. An entry without such proof may be lost. There is no guarantee with more than f faulty voters.
 //!
-//! Membership changes are requests ordered by the two-round protocol (`epochs`). `accuse` detects and convicts
+//! Membership changes are requests that either protocol orders (`epochs`). `accuse` detects and convicts
 //! Byzantine replicas.
 
 #![warn(clippy::unwrap_used)]
@@ -45,7 +45,7 @@ use std::sync::Arc;
 
 pub use config::{Config, Settings};
 use era::EraProof;
-pub use event::{Event, PartEvent, StopReason, WaitCondition};
+pub use event::{Event, PartEvent, StopReason};
 pub use hard::HardState;
 use history::Stop;
 pub use leave::root;
@@ -56,8 +56,8 @@ use quorumscope_base::log::Log;
 use quorumscope_base::membership::Membership;
 use quorumscope_base::protocol::{self, Input, Protocol as _};
 use quorumscope_base::quorum::ByzantineQuorum;
-use quorumscope_base::replica::epoch::change;
-use quorumscope_base::replica::{Bundle, ReplicaEvent};
+use quorumscope_base::replica::ReplicaEvent;
+use quorumscope_base::replica::evidence::Evidence;
 use quorumscope_base::rules::{AllOn, Rule, Rules};
 use quorumscope_base::snapshot::{LogBase, Snapshot};
 use quorumscope_base::storage::{DiskImage, StoreIdentity};
@@ -109,8 +109,8 @@ pub struct Hybrid<R: Rules = AllOn> {
     next: Option<EraProof>,
     /// The convicted nodes, each with the era of its conviction.
     convicted: Vec<(u64, NodeId)>,
-    /// Membership changes that are deferred until PBFT ends and the two-round protocol resumes.
-    changes: Vec<Arc<Bundle>>,
+    /// The evidence that made this replica stop before its restart. `accuser` retransmits all other evidence.
+    recovered_evidence: Option<Arc<Evidence>>,
     accuser: Accuser,
 
     writes: WriteMap,
@@ -129,7 +129,7 @@ impl<R: Rules> Hybrid<R> {
         let members = image.initial_members().cloned().unwrap_or_else(|| Membership::of(settings.voters.clone()));
         let quorum = ByzantineQuorum::of(&members.voters, !config.rules.on(Rule::HybridQuorum));
         let speaks = image.format.is_some() && quorum.is_voter(node);
-        let HardState { era, rounds, opening, opened, begun, held, bft, ended, convicted, epoch: _ } =
+        let HardState { era, rounds, alarms, evidence, opening, opened, begun, held, bft, ended, convicted, epoch: _ } =
             image.hard.clone();
         let rounds = rounds.map(|hard| *hard).unwrap_or_default();
         let sealed = rounds.stable.as_ref().map(|stable| stable.proof.checkpoint.index);
@@ -169,7 +169,7 @@ impl<R: Rules> Hybrid<R> {
             roots: vec![None; voters],
             next: None,
             convicted,
-            changes: Vec::new(),
+            recovered_evidence: evidence,
             accuser: accuse::accuser(config, node, era),
             writes: WriteMap::new(image.incarnation),
             poll_at: now.mono + settings.idle_status,
@@ -195,6 +195,7 @@ impl<R: Rules> Hybrid<R> {
         } else if replica.opened.is_none() && replica.rounds.has_stopped() {
             let image = DiskImage { hard: opening.map(|hard| *hard).unwrap_or_default(), ..replica.empty_image() };
             replica.opening = Some(Pbft::recover(&replica.config.opening(era), node, &image, 0, now));
+            replica.on_alarms(&alarms);
             if let Some(own) = replica.rounds.statement() {
                 replica.on_stop(&own);
             }
@@ -237,14 +238,6 @@ impl<R: Rules> Hybrid<R> {
                 self.expiry = at;
                 self.step_current(now, Input::ExpiryAt(at), out);
             }
-            Input::Requests(bundles)
-                if self.bft.is_some() && bundles.iter().any(|bundle| change::has_change(bundle)) =>
-            {
-                let others = self.without_changes(bundles);
-                if !others.is_empty() {
-                    self.step_current(now, Input::Requests(others), out);
-                }
-            }
             Input::Convicted(convictions) => self.on_convicted(now, &convictions, out),
             input => self.step_current(now, input, out),
         }
@@ -281,7 +274,6 @@ impl<R: Rules> Hybrid<R> {
     }
 
     fn step_rounds(&mut self, now: Now, input: Input<rounds::Message>, out: &mut Effects) {
-        self.defer_changes(now);
         let mut inner = out.empty_like();
         self.rounds.step(now, input, &mut inner);
         self.relay_rounds(inner, out);
@@ -289,7 +281,7 @@ impl<R: Rules> Hybrid<R> {
 
     fn relay_rounds(&mut self, inner: rounds::Effects, out: &mut Effects) {
         let store = |hard: &mut HardState, inner| hard.rounds = Some(Box::new(inner));
-        self.relay(Part::Rounds, inner, self.bft.is_none(), (Message::Rounds, PartEvent::Rounds), store, out);
+        self.relay(Part::Rounds, inner, self.bft.is_none(), (Message::Rounds, PartEvent::Rounds), &store, out);
     }
 
     /// Returns the earliest timer deadline. See [`Protocol::next_deadline`](protocol::Protocol::next_deadline).

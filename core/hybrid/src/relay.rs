@@ -93,7 +93,7 @@ impl<R: Rules> Hybrid<R> {
         mut inner: protocol::Effects<M, H, ReplicaEvent<E>>,
         applies: bool,
         (wrap, wrap_event): Wrappers<M, E>,
-        store: impl Fn(&mut HardState, H),
+        store: &dyn Fn(&mut HardState, H),
         out: &mut Effects,
     ) {
         for effect in inner.as_slice() {

@@ -86,9 +86,13 @@ impl<R: Rules> Hybrid<R> {
         }
     }
 
+    fn known_alarms(&self) -> Vec<(NodeId, Signature)> {
+        let by_voter = self.quorum.voters().iter().zip(&self.alarms);
+        by_voter.filter_map(|(voter, signature)| Some((*voter, (*signature)?))).collect()
+    }
+
     fn broadcast_alarms(&self, out: &mut Effects) {
-        let known = self.quorum.voters().iter().zip(&self.alarms);
-        let list: Vec<(NodeId, Signature)> = known.filter_map(|(voter, said)| Some((*voter, (*said)?))).collect();
+        let list = self.known_alarms();
         if !list.is_empty() {
             self.broadcast(&Message::Alarms(list), None, out);
         }
@@ -126,7 +130,15 @@ impl<R: Rules> Hybrid<R> {
         self.broadcast_alarms(out);
         let mut inner = out.empty_like();
         self.rounds.stop(now, &mut inner);
-        self.relay_rounds(inner, out);
+        let alarms = self.known_alarms();
+        let evidence = self.cause().cloned();
+        // The write that stores the stop also stores its causes.
+        let store = |hard: &mut super::HardState, inner| {
+            hard.rounds = Some(Box::new(inner));
+            hard.alarms.clone_from(&alarms);
+            hard.evidence.clone_from(&evidence);
+        };
+        self.relay(Part::Rounds, inner, true, (Message::Rounds, PartEvent::Rounds), &store, out);
         self.begin_opening(now, out);
     }
 
@@ -237,7 +249,6 @@ impl<R: Rules> Hybrid<R> {
         self.bft = Some(bft);
         self.calm_since = now.mono;
         let waiting = client_requests(self.rounds.retire());
-        let waiting = self.without_changes(waiting);
         self.write_numbers(out);
         self.step_bft(now, Input::ExpiryAt(self.expiry), out);
         if !waiting.is_empty() {
@@ -259,6 +270,11 @@ impl<R: Rules> Hybrid<R> {
         }
         if let Some(own) = self.rounds.statement().filter(|_| phase == Phase::Stopped) {
             self.broadcast(&Message::Stop(own), self.stop_barrier(), out);
+        }
+        if phase == Phase::Stopped
+            && let Some(evidence) = &self.recovered_evidence
+        {
+            self.broadcast(&Message::Evidence(Arc::clone(evidence)), None, out);
         }
         if phase == Phase::Bft {
             self.broadcast_calm(out);
@@ -322,7 +338,7 @@ impl<R: Rules> Hybrid<R> {
         let mut inner = out.empty_like();
         opening.step(now, input, &mut inner);
         let store = |hard: &mut super::HardState, inner| hard.opening = Some(Box::new(inner));
-        self.relay(Part::Opening, inner, false, (Message::Opening, PartEvent::Opening), store, out);
+        self.relay(Part::Opening, inner, false, (Message::Opening, PartEvent::Opening), &store, out);
     }
 
     pub(super) fn step_bft(&mut self, now: Now, input: Input<pbft::Message>, out: &mut Effects) {
@@ -331,6 +347,6 @@ impl<R: Rules> Hybrid<R> {
         bft.step(now, input, &mut inner);
         self.held = self.held && bft.executed() == Sequence(0);
         let store = |hard: &mut super::HardState, inner| hard.bft = Some(Box::new(inner));
-        self.relay(Part::Bft, inner, true, (Message::Bft, PartEvent::Bft), store, out);
+        self.relay(Part::Bft, inner, true, (Message::Bft, PartEvent::Bft), &store, out);
     }
 }

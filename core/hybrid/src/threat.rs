@@ -27,7 +27,7 @@ pub enum Level {
     None,
     /// One or two suspicious messages from one peer.
     Low,
-    /// Three to five suspicious messages from one peer. Membership changes are deferred.
+    /// Three to five suspicious messages from one peer.
     Medium,
     /// Six or more suspicious messages from one peer, or consecutive terms without progress. The replica raises an
     /// alarm to switch to PBFT.

@@ -39,7 +39,7 @@ impl<R: Rules> Pbft<R> {
     pub(super) fn is_waiting(&self) -> bool {
         let behind = self.executed < self.low() || self.snapshots.fetching().is_some();
         let unfinished = || self.slots.following(self.executed).any(|(_, slot)| !slot.is_blank());
-        self.changing || behind || !self.kernel.pool.is_empty() || unfinished()
+        self.changing || behind || self.timers.pending_work(&self.kernel.pool).is_some() || unfinished()
     }
 
     /// Broadcasts a status report and requests missing data.

@@ -1,4 +1,4 @@
-//! Replacement of a slow primary (the rule `pbft.replace-slow-primary`, which extends the paper).
+//! Complaints, which extend the paper: the rule `pbft.replace-slow-primary` and `Settings::complain_on_timeout`.
 //!
 //! A backup that finds the primary persistently slow broadcasts a *complaint*, and goes on voting. A replica that has
 //! f+1 complaints adds its own, because one of them is honest. A replica that has a quorum starts the view change.
@@ -6,6 +6,10 @@
 //! Leaving the view at f+1 complaints would be enough to stop f Byzantine replicas from forcing a view change. But they
 //! could complain to one replica only, which would then leave alone. A quorum includes f+1 honest complaints, which
 //! reach all replicas, so all leave together.
+//!
+//! With `complain_on_timeout`, an expired timer also causes only a complaint. Lost messages can still make one replica
+//! leave alone, and it cannot prove the unsigned complaints to the others. So each replica persists that it has
+//! complained in a view, and renews its complaint once a peer has left that view. At least f+1 honest replicas do so.
 
 use quorumscope_base::replica::Probe;
 use quorumscope_base::rules::{Rule, Rules};
@@ -47,10 +51,28 @@ impl<R: Rules> Pbft<R> {
     }
 
     pub(super) fn on_complaint(&mut self, now: Now, from: NodeId, view: Term, out: &mut Effects) {
-        if view != self.view || self.changing || !self.on(Rule::PbftReplaceSlowPrimary) {
+        let replaces_slow_primary = !self.changing && self.on(Rule::PbftReplaceSlowPrimary);
+        let accepts_complaints = replaces_slow_primary || self.config.settings.complain_on_timeout;
+        if view != self.view || !accepts_complaints {
             return self.ignore(from, IgnoreReason::NotNeeded, out);
         }
         self.count_complaint(now, from, out);
+    }
+
+    /// Complains that pending work or the new-view message has taken longer than `waited`.
+    pub(super) fn complain_of_timeout(&mut self, now: Now, waited: TimeDelta, out: &mut Effects) {
+        if !self.has_complained() {
+            out.note(|| Event::TimedOut { view: self.view, waited }.into());
+        }
+        self.count_complaint(now, self.kernel.id, out);
+        self.resend_complaint(out);
+    }
+
+    /// Renews an earlier complaint about the current view if a peer has left the view, possibly because of it.
+    pub(super) fn renew_complaint(&mut self, now: Now, out: &mut Effects) {
+        if self.complained_in == Some(self.view) && self.view_changes.iter().any(|change| change.view > self.view) {
+            self.count_complaint(now, self.kernel.id, out);
+        }
     }
 
     fn has_complained(&self) -> bool {
@@ -68,14 +90,26 @@ impl<R: Rules> Pbft<R> {
     }
 
     /// Broadcasts this replica's complaint about the current view, if it has one.
-    pub(super) fn resend_complaint(&self, out: &mut Effects) {
-        if self.has_complained() {
-            self.broadcast(&Message::Complaint(self.view), None, out);
+    pub(super) fn resend_complaint(&mut self, out: &mut Effects) {
+        if !self.has_complained() {
+            return;
         }
+        let mut after = None;
+        if self.config.settings.complain_on_timeout {
+            if self.complained_in != Some(self.view) {
+                self.complained_in = Some(self.view);
+                self.kernel.persist.hard().complained_in = self.complained_in;
+            }
+            after = self.kernel.persist.barrier();
+        }
+        self.broadcast(&Message::Complaint(self.view), after, out);
     }
 
     fn count_complaint(&mut self, now: Now, by: NodeId, out: &mut Effects) {
-        let expiry = now.mono + TimeDelta(self.timers.timeout.after(0).0.saturating_mul(COMPLAINT_TIMEOUTS));
+        let lifetime = self.timers.timeout.after(0).0.saturating_mul(COMPLAINT_TIMEOUTS);
+        // An idle replica repeats its complaint only with each status report.
+        let min_lifetime = self.config.settings.idle_status.0.saturating_mul(2);
+        let expiry = now.mono + TimeDelta(lifetime.max(min_lifetime));
         self.complaints.retain(|(known, _)| *known != by);
         self.complaints.push((by, expiry));
         if !self.has_complained() && self.complainers() >= self.quorum.one_honest() {
@@ -84,7 +118,7 @@ impl<R: Rules> Pbft<R> {
         }
         let complaints = self.complainers();
         if complaints >= self.quorum.needed() {
-            self.begin_view_change(now, self.view.next(), ViewChangeReason::PrimarySlow { complaints }, out);
+            self.begin_view_change(now, self.view.next(), ViewChangeReason::Complaints { complaints }, out);
         }
     }
 

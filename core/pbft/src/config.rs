@@ -36,6 +36,9 @@ pub struct Settings {
     /// The initial and the maximum request timeout. A replica starts a view change if a request is not executed in
     /// time. The timeout doubles with each consecutive view change (§4.5.2).
     pub request_timeout: (TimeDelta, TimeDelta),
+    /// Whether a replica whose timer expires complains, and keeps voting until a quorum has complained. If `false`, it
+    /// leaves the view at once (§4.4), and does not vote again until the others leave it too.
+    pub complain_on_timeout: bool,
     /// The initial interval between status reports while a replica is waiting for messages. Must be shorter than the
     /// initial request timeout.
     pub retransmit: TimeDelta,
@@ -71,6 +74,7 @@ impl Settings {
             checkpoint_interval: 128,
             window: 512,
             request_timeout: (TimeDelta::from_millis(500), TimeDelta::from_secs(8)),
+            complain_on_timeout: false,
             retransmit: TimeDelta::from_millis(100),
             idle_status: TimeDelta::from_secs(2),
             tolerance: Tolerance { clocks: TimeDelta::from_secs(1), jump: TimeDelta::from_secs(600) },

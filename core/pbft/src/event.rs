@@ -220,6 +220,13 @@ pub enum Event {
         /// The reason for ignoring the message.
         reason: IgnoreReason,
     },
+    /// The replica's timer expired. It complained, and still votes (`Settings::complain_on_timeout`).
+    TimedOut {
+        /// The current view.
+        view: Term,
+        /// The duration of the timer.
+        waited: TimeDelta,
+    },
 }
 
 /// The reason for rejecting a pre-prepare.
@@ -251,7 +258,7 @@ pub enum ViewChangeReason {
         others: u32,
     },
     /// A quorum has complained about the primary.
-    PrimarySlow {
+    Complaints {
         /// The number of replicas that have complained or have left the view.
         complaints: u32,
     },

@@ -85,6 +85,8 @@ pub struct HardState {
     pub view: Term,
     /// Whether a view change to `view` is in progress. The replica no longer participates in earlier views.
     pub changing: bool,
+    /// The last view in which the replica has complained. Only recorded with `Settings::complain_on_timeout`.
+    pub complained_in: Option<Term>,
     /// The last sequence number whose entries are in the log.
     pub executed: Sequence,
     /// The latest stable checkpoint with its certificate, or `None` before the first one.
@@ -110,9 +112,10 @@ impl Hard for HardState {
         if self.epoch.ends_with(&later.epoch) {
             *self = Self { epoch: std::mem::take(&mut self.epoch), ..Self::default() };
         }
-        let Self { view, changing, executed, stable, new_view, slots, epoch } = later;
+        let Self { view, changing, complained_in, executed, stable, new_view, slots, epoch } = later;
         self.epoch.merge(epoch);
         (self.view, self.changing, self.executed) = (view, changing, executed);
+        self.complained_in = complained_in.or(self.complained_in);
         self.new_view = new_view.or(self.new_view.take());
         for (sequence, slot) in slots {
             match self.slots.binary_search_by_key(&sequence, |(known, _)| *known) {

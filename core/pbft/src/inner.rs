@@ -72,13 +72,14 @@ impl<R: Rules> Pbft<R> {
         self.ended.is_some() && self.on(rule)
     }
 
-    /// Checks whether an executed value ends the instance.
+    /// Checks whether an executed value ends the instance. A membership change takes precedence over the predicate.
+    /// Otherwise a primary could void the change by ordering both in one batch.
     pub(super) fn check_end(&mut self, sequence: Sequence, value: &Value, out: &mut Effects) {
-        if self.ended.is_none() && self.ending.is_some_and(|ends| ends(value, &self.quorum)) {
-            self.ended = Some(sequence);
-        }
         if self.ended.is_none() && self.config.epoch.is_some() {
             self.check_for_change(sequence, value, out);
+        }
+        if self.ended.is_none() && self.ending.is_some_and(|ends| ends(value, &self.quorum)) {
+            self.ended = Some(sequence);
         }
     }
 

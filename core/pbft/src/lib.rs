@@ -22,7 +22,7 @@
 //!   read-only optimization of §5.1.3, which needs a quorum of replies, is not implemented.
 //!
 //! Two rules extend the paper: a replica keeps a timeout that worked (`timers`), and the backups replace a primary that
-//! is persistently slow (`complaints`).
+//! is persistently slow (`complaints`). With [`Settings::complain_on_timeout`], no timeout makes a replica leave alone.
 //!
 //! Not implemented: MACs (§5), and membership changes within an instance. To change members,
 //! [`epoch`](quorumscope_base::replica::epoch) starts a new instance.
@@ -116,6 +116,8 @@ pub struct Pbft<R: Rules = AllOn> {
     /// The voters that have complained about the current view's primary, without duplicates, and when each complaint
     /// expires.
     complaints: Vec<(NodeId, MonoTime)>,
+    /// See [`HardState::complained_in`].
+    complained_in: Option<Term>,
     /// Per-peer rate limits for responses to status reports (`response_limiter`) and to `FetchValues` (`bodies`).
     response_limiter: RateLimiter,
     bodies: RateLimiter,
@@ -178,6 +180,7 @@ impl<R: Rules> Protocol for Pbft<R> {
             progress: Default::default(),
             monitor: LeaderMonitor::default(),
             complaints: Vec::new(),
+            complained_in: hard.complained_in,
             response_limiter: RateLimiter::default(),
             bodies: RateLimiter::default(),
             last_checkpoint_vote: None,

@@ -6,12 +6,14 @@
 //! timer starts only once a quorum has requested the view, so that no replica runs far ahead of the others. With the
 //! rule `pbft.keep-timeout`, the next request starts from the timeout that worked.
 //!
+//! Without a pending request, the timer tracks an overdue expiry, for which the primary owes a tick.
+//!
 //! A primary with a stalled disk is replaced like a crashed one: its pre-prepares wait for the disk, so requests time
 //! out at the backups.
 //!
 //! A second, much shorter timer polls the peers for missing data. See `catch_up`.
 
-use quorumscope_base::crypto::Hash256;
+use quorumscope_base::internal::PendingWork;
 use quorumscope_base::rules::{Rule, Rules};
 use quorumscope_base::types::{Now, Sequence, Term};
 
@@ -30,28 +32,35 @@ impl<R: Rules> Pbft<R> {
                 Some(_) => ViewChangeReason::RequestWaited(waited),
                 None => ViewChangeReason::NewViewMissing(waited),
             };
-            self.begin_view_change(now, Term(self.view.0 + 1), reason, out);
+            if self.config.settings.complain_on_timeout {
+                self.arm_timer(now, self.timers.awaited, out);
+                self.complain_of_timeout(now, waited, out);
+            } else {
+                self.begin_view_change(now, self.view.next(), reason, out);
+            }
         }
         if self.timers.poll_at <= now.mono {
+            self.renew_complaint(now, out);
             self.poll_peers(out);
             self.timers.polled(now, self.is_waiting());
         }
     }
 
-    /// Starts the request timer for the bundle `awaited`, or for the new-view message if `awaited` is `None`.
-    pub(super) fn arm_timer(&mut self, now: Now, awaited: Option<Hash256>, out: &mut Effects) {
+    /// Starts the request timer for `awaited`, or for the new-view message if `awaited` is `None`.
+    pub(super) fn arm_timer(&mut self, now: Now, awaited: Option<PendingWork>, out: &mut Effects) {
         self.timers.awaited = awaited;
         let timeout = self.timers.arm(now, self.on(Rule::PbftTimerGrows));
         out.note(|| Event::RequestTimerSet { timeout, attempts: self.timers.attempts }.into());
     }
 
-    /// The hash of the bundle that the request timer is tracking.
-    fn awaited(&self) -> Option<Hash256> {
+    /// The work that the request timer is tracking.
+    fn awaited(&self) -> Option<PendingWork> {
         self.timers.request.and(self.timers.awaited)
     }
 
     /// Updates the timers at the end of a step.
     pub(super) fn update_timers(&mut self, now: Now, out: &mut Effects) {
+        self.timers.track_expiry(now, self.kernel.pending_expiry(), &self.config.settings.tolerance);
         let received = self.snapshots.received();
         let progress = (self.view, self.changing, self.executed, received);
         let has_executed = progress.2 > self.progress.2;
@@ -77,7 +86,7 @@ impl<R: Rules> Pbft<R> {
         // Behind a stable checkpoint, a pending request may be executed already, so its age says nothing about the
         // primary. The signers of the checkpoint include f+1 honest replicas whose timers run.
         let is_timed = !self.is_over() && self.executed >= self.low();
-        let oldest = self.kernel.pool.waiting().next().filter(|_| is_timed).map(|bundle| bundle.hash());
+        let oldest = if is_timed { self.timers.pending_work(&self.kernel.pool) } else { None };
         let running = self.awaited();
         // If any execution reset the timer, a primary could starve one client forever.
         let any_execution = has_executed && !self.config.rules.on(Rule::PbftTimerOfOneRequest);

@@ -110,6 +110,7 @@ impl<R: Rules> Pbft<R> {
         }
         self.count_view_change(now, Arc::clone(change), out);
         self.join_view_change(now, out);
+        self.renew_complaint(now, out);
     }
 
     /// Counts a view change. A quorum starts the new view's timer (§4.5.2), and lets its primary start the view.

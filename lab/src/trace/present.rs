@@ -32,8 +32,6 @@ pub struct Presentation {
     pub rotates: bool,
     /// Whether scenarios open with the phase diagram, because that is how the protocol is usually drawn.
     pub by_phase: bool,
-    /// An explanation of why a membership change may be delayed.
-    pub change_waits: Option<&'static str>,
     /// Returns a protocol-specific explanation of why there is no leader.
     pub leaderless: fn(&View) -> Option<&'static str>,
     /// The name of an inner protocol, if the term belongs to one.
@@ -113,7 +111,6 @@ impl Presentation {
         request_routing: "to the client's last known leader",
         rotates: false,
         by_phase: false,
-        change_waits: None,
         leaderless: |_| None,
         inner_era: |_| None,
         role_label: Role::name,

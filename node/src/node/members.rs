@@ -23,7 +23,7 @@ impl<S: StateMachine> Node<S> {
     /// - Under Raft and Paxos, call this on the leader. New nodes first catch up as learners (Ongaro's thesis §4.2.1).
     ///   `authority` is not needed.
     /// - Under a Byzantine protocol, call it on any voter. `authority` must be the cluster's `ca.key`, because no node
-    ///   may change the membership by itself. The hybrid defers a change while it runs PBFT, for at least three minutes.
+    ///   may change the membership by itself.
     ///
     /// # Errors
     /// After any error the voters are unchanged, unless the outcome is unknown. New nodes may remain as learners. It is

@@ -109,10 +109,7 @@ async fn replaces_voter(protocol: ProtocolKind) {
     let mut cluster = banks(protocol).await;
     cluster.node(0).propose(deposit(7)).await.unwrap();
     let (new, old) = (cluster.start_new_node().await.unwrap(), other_than(cluster.leader().await.unwrap()));
-    // On an overloaded machine, the hybrid may switch to PBFT and defer the change.
-    while let Err(error) = cluster.change_voters(&[new], &[old]).await {
-        assert_eq!((protocol, error), (ProtocolKind::Hybrid, RequestError::OutcomeUnknown(UnknownOutcome::TimedOut)));
-    }
+    cluster.change_voters(&[new], &[old]).await.unwrap();
     cluster.kill(old).await;
     while !cluster.node(new).status().await.unwrap().voters.contains(&cluster.node(new).id()) {
         tokio::time::sleep(Duration::from_millis(10)).await;

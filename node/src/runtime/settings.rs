@@ -149,6 +149,7 @@ fn pbft_settings(config: &NodeConfig) -> pbft::Settings {
         checkpoint_interval: CHECKPOINT_INTERVAL,
         window: 4 * CHECKPOINT_INTERVAL,
         request_timeout: (TimeDelta(longest.0.saturating_mul(3) / 2), TimeDelta(longest.0.saturating_mul(32))),
+        complain_on_timeout: true,
         retransmit: TimeDelta(heartbeat.0.saturating_mul(2)),
         limits: limits(),
         chunk_bytes: CHUNK_BYTES,

@@ -208,7 +208,6 @@ fn form(leader: NodeId, view: &Shared<View>, on: &Callback<Action>) -> Html {
     html! {
         <details class="members"><summary data-testid="change-members">{ title }</summary>
             if let Some(hint) = hint { <p class="quiet">{ hint }</p> }
-            if let Some(waits) = view.presentation().change_waits { <p class="quiet" data-testid="change-waits">{ waits }</p> }
             <form onsubmit={submit}>
                 { for view.nodes.keys().map(|node| row(*node)) }
                 <button class="primary" type="submit" data-testid="ask-change">{ ask }</button>

@@ -198,22 +198,12 @@ impl Pool {
     /// Returns unproposed bundles in order of arrival, and marks them as proposed. It respects the limits on requests
     /// and payload bytes, but the first bundle may exceed them, so that none waits forever.
     pub fn take(&mut self, max_requests: u32, max_bytes: u32) -> Vec<Arc<Bundle>> {
-        self.take_except(max_requests, max_bytes, |_| false)
-    }
-
-    /// Like `take`, but skips bundles for which `waits` is true.
-    pub fn take_except(
-        &mut self,
-        max_requests: u32,
-        max_bytes: u32,
-        waits: impl Fn(&Bundle) -> bool,
-    ) -> Vec<Arc<Bundle>> {
-        let (mut taken, mut requests, mut bytes, mut left_out) = (Vec::new(), 0, 0, false);
+        let mut taken = Vec::new();
+        let mut requests = 0;
+        let mut bytes = 0;
         let start = self.pending.partition_point(|pending| pending.sequence < self.proposed_before);
         for pending in self.pending.range_mut(start..) {
-            let is_left_out = !pending.is_proposed && waits(&pending.bundle);
-            left_out |= is_left_out;
-            if !pending.is_proposed && !is_left_out {
+            if !pending.is_proposed {
                 requests += pending.bundle.proposals().len() as u64;
                 bytes += pending.bundle.bytes();
                 if !taken.is_empty() && (requests > u64::from(max_requests) || bytes > u64::from(max_bytes)) {
@@ -222,9 +212,7 @@ impl Pool {
                 pending.is_proposed = true;
                 taken.push(Arc::clone(&pending.bundle));
             }
-            if !left_out {
-                self.proposed_before = pending.sequence + 1;
-            }
+            self.proposed_before = pending.sequence + 1;
         }
         taken
     }
@@ -232,14 +220,8 @@ impl Pool {
     /// Whether a pending bundle is not proposed yet.
     #[must_use]
     pub fn has_unproposed(&self) -> bool {
-        self.has_unproposed_except(|_| false)
-    }
-
-    /// Like `has_unproposed`, but skips bundles for which `waits` is true.
-    #[must_use]
-    pub fn has_unproposed_except(&self, waits: impl Fn(&Bundle) -> bool) -> bool {
         let start = self.pending.partition_point(|pending| pending.sequence < self.proposed_before);
-        self.pending.range(start..).any(|pending| !pending.is_proposed && !waits(&pending.bundle))
+        self.pending.range(start..).any(|pending| !pending.is_proposed)
     }
 
     /// Marks a bundle as proposed, if it is pending.

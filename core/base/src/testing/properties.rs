@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use super::adapters::TestProtocol;
 use super::cluster::{Cluster, n};
 use super::{costly_seeds, sample};
+use crate::protocol::Input;
 use crate::rules::Rule;
 use crate::storage::DiskImage;
 use crate::testing::sweep;
@@ -116,4 +117,19 @@ pub fn lost_checkpoint_votes_are_retransmitted<S: TestProtocol>(
     assert!(!cluster.run_until(1_000, Cluster::all_done), "the window is full");
     cluster.tamper = None;
     cluster.wait_for(10_000, Cluster::all_done);
+}
+
+/// Crashes the first leader of an idle cluster before an expiry is due. The others must commit one tick for it.
+pub fn expiry_outlives_the_leader<S: TestProtocol>(cluster: &mut Cluster<S>) {
+    cluster.submit_to_all(1, 1);
+    cluster.complete_all();
+    cluster.run(100);
+    cluster.crash(1);
+    let due = cluster.clock(200_000).wall;
+    for node in 2..=4 {
+        cluster.step(n(node), Input::ExpiryAt(Some(due)));
+    }
+    cluster.settle(4_000);
+    assert_eq!(cluster.applied.values().filter(|entry| entry.log_time >= due).count(), 1);
+    assert!(cluster.honest().all(|node| node.protocol().status().timer.is_none()), "no work is pending");
 }

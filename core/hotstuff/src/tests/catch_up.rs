@@ -11,9 +11,9 @@ use quorumscope_base::tree::StateTree;
 use quorumscope_base::types::{LogIndex, Sequence, Term};
 
 use super::super::message::Fetch;
-use super::super::{Block, Event, Message};
+use super::super::{Block, Event, Message, VoteRejection};
 use super::cluster::{Cluster, ClusterExt as _, n, small, start_with};
-use super::craft::{ALONE, alone, batch, block, certified, genesis};
+use super::craft::{ALONE, alone, batch, block, certified, genesis, propose};
 
 /// A chain of certified blocks up to the view `last`, each with one request.
 pub(super) fn chain(cluster: &Cluster, last: u64) -> Vec<Arc<Block>> {
@@ -104,14 +104,14 @@ fn retried_fetch_waits_for_previous_response() {
     assert_eq!(responses, [1, 0, 0, 1]);
 }
 
-/// Commits `blocks` non-empty blocks while n4 is down and all checkpoint votes are lost. Then ends the loss.
+/// Submits `blocks` requests, one at a time, while n4 is down and all checkpoint votes are lost. Then ends the loss.
 fn after_lost_checkpoint_votes(blocks: u64) -> Cluster {
     let mut cluster = start_with(4, 1, small);
     cluster.crash(4);
     cluster.lose(|_, _, message| matches!(message, Message::Checkpoint(_)));
     for number in 1..=blocks {
         cluster.submit_to_all(1, number);
-        cluster.wait_for(5_000, Cluster::all_done);
+        cluster.run_until(300, Cluster::all_done);
     }
     cluster.run(500);
     cluster.tamper = None;
@@ -128,7 +128,6 @@ fn lost_checkpoint_votes_are_retransmitted() {
     assert!(cluster.sent.is_empty(), "retransmission ends once the checkpoint is stable");
 }
 
-/// The peers have pruned the blocks that n4 lacks, so it needs a stable checkpoint.
 #[test]
 fn replica_catches_up_after_many_lost_checkpoints() {
     let mut cluster = after_lost_checkpoint_votes(40);
@@ -140,4 +139,58 @@ fn replica_catches_up_after_many_lost_checkpoints() {
     }
     cluster.wait_for(5_000, Cluster::has_converged);
     assert_eq!(votes, 2, "only the votes for pending snapshots are kept");
+}
+
+/// No checkpoint can become stable without n4, so n2 and n3 must still have every block. n4 gets no request, and learns
+/// from them that it is behind.
+#[test]
+fn blocks_are_kept_until_checkpoint_is_stable() {
+    let mut cluster = after_lost_checkpoint_votes(30);
+    assert!(cluster.instance(2).blocks().len() <= 60, "the leaders stop soon after `max_blocks`");
+    cluster.retry_ms = None;
+    cluster.crash(1);
+    cluster.restart(4);
+    cluster.submit_at(&[n(2), n(3)], 2, &[1]);
+    cluster.wait_for(10_000, Cluster::all_done);
+}
+
+#[test]
+fn restarted_replicas_vote_for_latest_checkpoint() {
+    let mut cluster = after_lost_checkpoint_votes(8);
+    for node in 1..=3 {
+        cluster.restart(node);
+    }
+    let stored = |cluster: &Cluster| Some(cluster.node(1).disk().snapshot.as_ref()?.meta.index);
+    cluster.wait_for(2_000, |cluster| stored(cluster) == Some(LogIndex(8)));
+}
+
+/// Every third view fails, so nothing commits and the chain grows by empty blocks. Afterwards a checkpoint must cover
+/// them, although no further request arrives.
+#[test]
+fn long_chain_of_empty_blocks_gets_checkpoint() {
+    let mut cluster = start_with(4, 1, small);
+    cluster.lose(|_, _, message| matches!(message, Message::Proposal(sent) if sent.block.view().0.is_multiple_of(3)));
+    cluster.submit_to_all(1, 1);
+    cluster.wait_for(60_000, |cluster| cluster.instance(1).blocks().len() > 60);
+    cluster.tamper = None;
+    cluster.finish(3_000);
+    assert!(cluster.node(1).disk().snapshot.is_some());
+    assert!(cluster.instance(1).blocks().len() < 16);
+}
+
+/// Byzantine leaders ignore the limit, so the voters enforce it too.
+#[test]
+fn voter_rejects_requests_far_beyond_stable_checkpoint() {
+    let mut cluster = alone(|config| {
+        config.settings.checkpoint_interval = 4;
+        config.settings.max_blocks = 24;
+    });
+    let blocks = chain(&cluster, 49);
+    for known in blocks[..48].chunks(16) {
+        cluster.deliver(n(2), n(ALONE), Message::Certificate(certified(&cluster, &known[15])));
+        cluster.deliver(n(2), n(ALONE), Message::Blocks(known.iter().rev().cloned().collect()));
+    }
+    propose(&mut cluster, &blocks[48], None);
+    let is_rejection = |event: &Event| matches!(event, Event::VoteRefused { reason: VoteRejection::TooLong, .. });
+    assert_eq!(cluster.count(ALONE, is_rejection), 1);
 }

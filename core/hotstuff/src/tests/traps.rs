@@ -5,14 +5,14 @@ use super::catch_up::chain;
 use super::cluster::{ClusterExt as _, n};
 use super::craft::{ALONE, alone, certified};
 
-/// Block fetching must be bounded. A replica abandons a fetched chain that exceeds `max_blocks` without
+/// Block fetching must be bounded. A replica abandons a fetched chain that exceeds twice `max_blocks` without
 /// connecting to the block tree.
 #[test]
 fn block_fetch_aborts_beyond_tree_limit() {
     const KEPT: usize = 24;
     const ANSWER: usize = 4;
     let mut cluster = alone(|config| {
-        config.settings.max_blocks = KEPT as u32;
+        config.settings.max_blocks = KEPT as u32 / 2;
         config.settings.max_blocks_per_answer = ANSWER as u32;
     });
     let blocks = chain(&cluster, 200);

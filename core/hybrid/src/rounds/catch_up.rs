@@ -23,7 +23,7 @@ impl<R: Rules> Rounds<R> {
     /// Whether this replica is waiting for messages from its peers.
     pub(super) fn is_waiting(&self) -> bool {
         let behind = self.committed < self.low() || self.snapshots.fetching().is_some();
-        let unfinished = self.chain.last() > self.committed || !self.kernel.pool.is_empty();
+        let unfinished = self.chain.last() > self.committed || self.timers.pending_work(&self.kernel.pool).is_some();
         if self.is_silent() {
             return self.fetching.is_some() || behind;
         }

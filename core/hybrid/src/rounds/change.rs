@@ -7,10 +7,6 @@
 //! links, so the replica stores no marker. It keeps voting and acknowledging to help the others, but neither proposes
 //! nor times out.
 //!
-//! **Under threat**, a membership change stays in the request pool and does not start the request timer. If a leader
-//! with a raised threat level defers a change for too long, the other replicas replace it. That alone does not raise
-//! the threat level.
-//!
 //! **Start.** The epoch's initial state is its first stable checkpoint. A node without that state sends no
 //! acknowledgements. It fetches the state from the state's signers, even if they are no longer voters.
 
@@ -18,7 +14,7 @@ use std::sync::Arc;
 
 use quorumscope_base::internal::Target;
 use quorumscope_base::membership::Membership;
-use quorumscope_base::replica::epoch::change::{self, InvalidChange};
+use quorumscope_base::replica::epoch::change::InvalidChange;
 use quorumscope_base::replica::epoch::{self};
 use quorumscope_base::replica::{Bundle, Checkpoint};
 use quorumscope_base::rules::{Rule, Rules};
@@ -72,24 +68,6 @@ impl<R: Rules> Rounds<R> {
             let (epoch, sequence) = (self.kernel.domain.configuration, *sequence);
             out.note(|| epoch::Event::Ended { epoch, sequence, voters: members.voters.clone() }.into());
         }
-    }
-
-    /// Sets whether membership changes are deferred.
-    pub fn defer_changes(&mut self, holds: bool) {
-        self.defers_changes = holds;
-    }
-
-    /// Whether `bundle` is a membership change that is deferred because of the threat level.
-    pub(super) fn is_deferred(&self, bundle: &Bundle) -> bool {
-        self.defers_changes && change::has_change(bundle)
-    }
-
-    /// Whether this replica is the leader and is deferring a membership change because of the threat level.
-    #[must_use]
-    pub fn is_deferring_change(&self) -> bool {
-        self.defers_changes
-            && self.leads()
-            && self.kernel.pool.has_unproposed_except(|bundle| !change::has_change(bundle))
     }
 
     /// The pending requests that this replica does not know to be executed.

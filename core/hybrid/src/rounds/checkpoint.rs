@@ -189,13 +189,9 @@ impl<R: Rules> Rounds<R> {
         self.root(now, out);
     }
 
-    /// Resets the chain to start at an installed checkpoint. If the local history did not contain the checkpoint, the
-    /// replica acknowledges nothing more in this term.
+    /// Resets the chain to start at an installed checkpoint.
     fn reset_chain(&mut self, sequence: Sequence, chain: Hash256) {
         if self.chain.hash_at(sequence) != Some(chain) {
-            if let Some(accepted) = self.accepted.as_mut().filter(|accepted| accepted.term == self.term) {
-                (accepted.sequence, accepted.hash) = (Sequence::MAX, Hash256::ZERO);
-            }
             self.truncate(self.committed.0);
         }
         self.chain.drop_through(sequence, chain);

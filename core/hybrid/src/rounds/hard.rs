@@ -8,11 +8,11 @@ use std::sync::Arc;
 
 use quorumscope_base::crypto::Hash256;
 use quorumscope_base::storage::Hard;
-use quorumscope_base::types::{Sequence, Term};
+use quorumscope_base::types::{NodeId, Sequence, Term};
 use serde::{Deserialize, Serialize};
 
 use super::link::{ChainLink, Mark};
-use super::message::{Committed, Prepared, Stable, TermProof};
+use super::message::{Committed, Prepared, Stable, TermProof, Wish};
 use crate::history::Stop;
 
 /// A replica's durable state, excluding the log. A write contains only the changes.
@@ -32,6 +32,9 @@ pub struct HardState {
     pub committed: Sequence,
     /// The chain hash at `committed`.
     pub committed_hash: Hash256,
+    /// The wishes that made the replica adopt its term. It may be the only replica that still has them, and it cannot
+    /// vote until the others adopt the term too.
+    pub wishes: Vec<(NodeId, Wish)>,
     /// The quorum of votes that started the term; `None` in the first term.
     pub lead: Option<Arc<TermProof>>,
     /// The highest prepare certificate.
@@ -59,10 +62,13 @@ impl HardState {
 impl Hard for HardState {
     fn merge(&mut self, later: Self) {
         let Self { term, rooted, stopped, accepted, committed, committed_hash, .. } = later;
-        let Self { statement, lead, prepared, commit, stable, cut, links, kept, .. } = later;
+        let Self { statement, wishes, lead, prepared, commit, stable, cut, links, kept, .. } = later;
         (self.term, self.rooted, self.stopped) = (term, rooted, stopped);
         (self.accepted, self.committed, self.committed_hash) = (accepted, committed, committed_hash);
         self.statement = statement.or(self.statement.take());
+        if !wishes.is_empty() {
+            self.wishes = wishes;
+        }
         self.lead = lead.or(self.lead.take());
         self.prepared = prepared.or(self.prepared.take());
         self.commit = commit.or(self.commit.take());

@@ -58,7 +58,6 @@ use quorumscope_base::log::Log;
 use quorumscope_base::membership::Membership;
 use quorumscope_base::protocol::{self, Input};
 use quorumscope_base::quorum::ByzantineQuorum;
-use quorumscope_base::replica::epoch::change::has_change;
 use quorumscope_base::replica::{Bundle, ReplicaEvent, batch};
 use quorumscope_base::rules::{AllOn, Rule, Rules};
 use quorumscope_base::types::{LogIndex, MonoTime, NodeId, Now, Sequence, Term, WriteId};
@@ -107,8 +106,6 @@ pub struct Rounds<R: Rules = AllOn> {
     root: Option<Arc<Stable>>,
     /// The last sequence number and the next members, if the epoch has ended.
     ended: Option<(Sequence, Membership)>,
-    /// Whether membership changes are deferred because of the threat level.
-    defers_changes: bool,
 
     chain: Chain,
     accepted: Option<Mark>,
@@ -284,8 +281,7 @@ impl<R: Rules> Rounds<R> {
         self.kernel.pool.admit_requests(now.mono, bundles, out);
         new.retain(|bundle| self.kernel.pool.get(&bundle.hash()).is_some());
         new.retain(|bundle| !self.is_ordered_after(self.committed, bundle));
-        // A leader may defer a membership change.
-        if self.active && self.chain.last() <= self.committed && new.iter().any(|bundle| !has_change(bundle)) {
+        if self.active && self.chain.last() <= self.committed && !new.is_empty() {
             self.monitor.on_forwarded(now);
         }
         self.relay(new, out);

@@ -1,7 +1,7 @@
 //! Recovery after a restart.
 //!
-//! Every promise that the replica has made is in its stored state. Wishes are not promises, so they are lost on
-//! restart. Peers resend their acknowledgements after the next `Append`.
+//! Every promise that the replica has made is in its stored state. Wishes are not promises, so only those that
+//! ended the previous term are stored. Peers resend their acknowledgements after the next `Append`.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -50,7 +50,6 @@ impl<R: Rules> Rounds<R> {
             convicted: Vec::new(),
             root: config.root().map(|root| Arc::new(Stable::of_epoch(root, &Self::domain(config)))),
             ended: None,
-            defers_changes: false,
             chain: chain(hard),
             accepted: hard.accepted,
             prepared: hard.prepared.clone(),
@@ -76,6 +75,7 @@ impl<R: Rules> Rounds<R> {
             config: Arc::new(config.clone()),
             quorum,
         };
+        replica.record_wishes(&hard.wishes);
         replica.restore_hard_state(image);
         replica
     }

@@ -17,7 +17,6 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use quorumscope_base::internal::Retransmission;
-use quorumscope_base::replica::epoch::change;
 use quorumscope_base::replica::probe::Stream;
 use quorumscope_base::replica::{Batch, Bundle};
 use quorumscope_base::rules::{Rule, Rules};
@@ -82,19 +81,13 @@ impl<R: Rules> Rounds<R> {
         if !self.leads() || !self.rooted {
             return;
         }
-        while self.may_propose() && self.has_unproposed() {
+        while self.may_propose() && self.kernel.pool.has_unproposed() {
             let settings = &self.config.settings;
-            let (requests, bytes, holds) = (settings.max_batch_requests, settings.max_batch_bytes, self.defers_changes);
-            let bundles = self.kernel.pool.take_except(requests, bytes, |bundle| holds && change::has_change(bundle));
+            let bundles = self.kernel.pool.take(settings.max_batch_requests, settings.max_batch_bytes);
             self.propose(now, bundles, out);
         }
         self.tick_if_due(now, out);
         self.broadcast_ready(out);
-    }
-
-    /// Whether any pending request is neither proposed nor deferred.
-    fn has_unproposed(&self) -> bool {
-        self.kernel.pool.has_unproposed_except(|bundle| self.is_deferred(bundle))
     }
 
     pub(super) fn may_propose(&self) -> bool {
@@ -205,8 +198,8 @@ impl<R: Rules> Rounds<R> {
         let start = self.start().map_or(Sequence(0), |start| start.sequence);
         let accepted = self.accepted.filter(|accepted| accepted.term == self.term);
         let mark = match accepted {
-            Some(accepted) if accepted.sequence >= Sequence::MAX => return None,
-            Some(accepted) if accepted.sequence > mark.sequence => accepted,
+            Some(accepted) if self.may_conflict_with(&accepted) => return None,
+            Some(accepted) if accepted.sequence >= mark.sequence => accepted,
             Some(_) | None => mark,
         };
         if mark.term != self.term || mark.sequence < start {
@@ -218,6 +211,15 @@ impl<R: Rules> Rounds<R> {
         }
         let named = self.prepared.as_ref().map(|prepared| prepared.mark);
         Some(Ack { mark, named, signature: signer.sign(&mark.acknowledge(&self.kernel.domain, named)) })
+    }
+
+    /// Whether the history may conflict with `accepted`, this replica's last acknowledgement in the term. Committed
+    /// links or a state transfer can replace an acknowledged history.
+    ///
+    /// The conflict ends once a later sequence number is committed: `accepted` is then either part of the committed
+    /// history, or can never commit.
+    fn may_conflict_with(&self, accepted: &Mark) -> bool {
+        accepted.sequence >= self.committed && !self.chain.contains(accepted)
     }
 
     pub(super) fn on_append(&mut self, now: Now, from: NodeId, append: Append, out: &mut Effects) {

@@ -12,9 +12,9 @@
 
 use std::sync::Arc;
 
-use quorumscope_base::crypto::{Hash256, Signature};
+use quorumscope_base::crypto::Signature;
 use quorumscope_base::rules::{Rule, Rules};
-use quorumscope_base::types::{NodeId, Now, Sequence, Term};
+use quorumscope_base::types::{NodeId, Now, Term};
 
 use super::event::{Event, IgnoreReason, WishReason};
 use super::link::{ChainLink, Mark};
@@ -105,13 +105,27 @@ impl<R: Rules> Rounds<R> {
             let signature = signer.sign(&Wish::statement(&self.kernel.domain, self.wished));
             self.ballots.wish(index, voters.len(), Wish { term: self.wished, signature });
         }
-        let heard = self.ballots.wishes.iter().enumerate().filter_map(|(index, wish)| Some((index, (*wish)?)));
-        let list: Vec<(NodeId, Wish)> = heard
-            .filter(|(_, wish)| wish.term >= self.term)
-            .filter_map(|(index, wish)| Some((*voters.get(index)?, wish)))
-            .collect();
+        let list = self.known_wishes();
         if !list.is_empty() {
             self.broadcast(&Message::Wishes(list), None, out);
+        }
+    }
+
+    /// The wishes for the current term or a later one.
+    fn known_wishes(&self) -> Vec<(NodeId, Wish)> {
+        let by_voter = self.quorum.voters().iter().zip(&self.ballots.wishes);
+        let wishes = by_voter.filter_map(|(voter, wish)| Some((*voter, (*wish)?)));
+        wishes.filter(|(_, wish)| wish.term >= self.term).collect()
+    }
+
+    pub(super) fn record_wishes(&mut self, wishes: &[(NodeId, Wish)]) {
+        let voters = self.quorum.voters().len();
+        for (by, wish) in wishes {
+            if let Some(index) = self.index_of(*by)
+                && wish.term <= Term::MAX
+            {
+                self.ballots.wish(index, voters, *wish);
+            }
         }
     }
 
@@ -120,13 +134,7 @@ impl<R: Rules> Rounds<R> {
         if wishes.len() > voters || self.is_silent() {
             return self.ignore(from, IgnoreReason::Malformed, out);
         }
-        for (by, wish) in wishes {
-            if let Some(index) = self.index_of(*by)
-                && wish.term <= Term::MAX
-            {
-                self.ballots.wish(index, voters, *wish);
-            }
-        }
+        self.record_wishes(wishes);
         self.adopt_wished(now, out);
     }
 
@@ -135,6 +143,7 @@ impl<R: Rules> Rounds<R> {
         let needed = if self.on(Rule::HybridWishesOfSeveral) { self.quorum.one_honest() } else { 1 };
         let Some(term) = self.ballots.wished_by(needed).filter(|term| *term > self.term) else { return };
         self.adopt(term, out);
+        self.kernel.persist.hard().wishes = self.known_wishes();
         self.wished = self.wished.max(term);
         self.broadcast_wishes(out);
         self.cast_vote(now, out);
@@ -280,14 +289,6 @@ impl<R: Rules> Rounds<R> {
         let same = path.iter().take_while(known).count();
         let Some(first) = path.get(same) else { return };
         if first.sequence() <= self.chain.last() {
-            if let Some(accepted) = &mut self.accepted
-                && accepted.term == self.term
-                && accepted.sequence >= first.sequence()
-            {
-                // The replica has acknowledged a conflicting history in this term, so it must acknowledge nothing more
-                // in the term.
-                (accepted.sequence, accepted.hash) = (Sequence::MAX, Hash256::ZERO);
-            }
             self.truncate(first.sequence().0 - 1);
         }
         for link in path.iter().skip(same) {

@@ -5,16 +5,13 @@
 //! fails to execute the request, up to a cap. A leader with a stalled disk is replaced like a crashed one, because all
 //! its messages wait for the disk. A second timer polls the peers for missing data.
 //!
+//! Without a pending request, the timer tracks an overdue expiry, for which the leader owes a tick.
+//!
 //! The next request starts from the timeout that worked. Terms that time out raise the threat level, but slow links and
 //! overloaded machines are not an attack. So a term does not count if its leader's messages arrive after it has ended,
 //! as long as the timeout can still grow.
 
-use std::sync::Arc;
-
-use quorumscope_base::crypto::Hash256;
 use quorumscope_base::internal::AdaptiveTimeout;
-use quorumscope_base::replica::Bundle;
-use quorumscope_base::replica::epoch::change;
 use quorumscope_base::rules::{Rule, Rules};
 use quorumscope_base::types::{NodeId, Now, Sequence, Term, WallTime};
 
@@ -72,22 +69,19 @@ impl<R: Rules> Rounds<R> {
     }
 
     fn update_request_timer(&mut self, now: Now) {
-        let is_done = |awaited: &mut Hash256| self.kernel.pool.get(awaited).is_none();
-        if self.timers.awaited.take_if(is_done).is_some() {
+        self.timers.track_expiry(now, self.kernel.pending_expiry(), &self.config.settings.tolerance);
+        let oldest = self.timers.pending_work(&self.kernel.pool);
+        if self.timers.awaited.take_if(|awaited| Some(*awaited) != oldest).is_some() {
             (self.timers.attempts, self.timers.request) = (0, None);
         } else if self.committed > self.progress.3 && !self.on(Rule::HybridTimerOfOneRequest) {
             // If any execution reset the timer, a leader could starve one client forever.
             self.timers.request = None;
         }
-        let oldest = self.kernel.pool.waiting().find(|bundle| !self.is_deferred(bundle)).map(|bundle| bundle.hash());
-        if self.is_over() || self.awaited().is_some_and(|bundle| self.is_deferred(bundle)) {
-            (self.timers.request, self.timers.awaited) = (None, None);
-        }
-        if self.is_over() || (oldest.is_none() && !self.kernel.pool.is_empty()) {
-            // The pending requests are deferred until the next epoch, or until the threat level drops.
-            self.timers.attempts = 0;
-        }
         if self.is_over() {
+            // Pending work waits for the next epoch.
+            self.timers.request = None;
+            self.timers.awaited = None;
+            self.timers.attempts = 0;
             return;
         }
         // Behind a stable checkpoint, a pending request may be executed already.
@@ -97,15 +91,10 @@ impl<R: Rules> Rounds<R> {
             self.timers.request = None;
             return;
         }
-        self.timers.awaited = self.timers.awaited.or(oldest);
+        self.timers.awaited = oldest;
         if self.timers.request.is_none() {
             self.timers.arm(now, true);
         }
-    }
-
-    /// The bundle for which the request timer is running.
-    fn awaited(&self) -> Option<&Arc<Bundle>> {
-        self.kernel.pool.get(&self.timers.awaited?)
     }
 
     /// Records a message that `from` sent as the leader of `term`, if that term has ended.
@@ -135,19 +124,16 @@ impl<R: Rules> Rounds<R> {
     }
 
     /// Returns the number of consecutive terms that have failed to execute the oldest pending request, except for late
-    /// ones. Zero if that request is a membership change, which a leader may legitimately defer under threat.
+    /// ones.
     #[must_use]
     pub fn stalled_terms(&self) -> u32 {
-        let attempts = self.timers.attempts.saturating_sub(self.late_terms.count);
-        let is_of_change = attempts > 0 && self.awaited().is_some_and(|bundle| change::has_change(bundle));
-        if is_of_change { 0 } else { attempts }
+        self.timers.attempts.saturating_sub(self.late_terms.count)
     }
 
     /// On an idle leader, proposes a tick if an expiry is due, or if the clock is at least `tolerance.jump` ahead of
     /// log time.
     pub(super) fn tick_if_due(&mut self, now: Now, out: &mut Effects) {
-        let has_none = self.kernel.pool.waiting().all(|bundle| self.is_deferred(bundle));
-        let idle = self.chain.last() == self.committed && has_none && self.may_propose();
+        let idle = self.chain.last() == self.committed && self.kernel.pool.is_empty() && self.may_propose();
         if idle && self.tick_due_at().is_some_and(|due| due <= now.wall) {
             self.propose(now, Vec::new(), out);
         }

@@ -3,6 +3,7 @@
 mod byzantine;
 mod events;
 mod evidence;
+mod liveness;
 mod random;
 mod returning;
 mod rules;

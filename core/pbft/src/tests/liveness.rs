@@ -131,3 +131,8 @@ fn lost_checkpoint_votes_are_retransmitted() {
         properties::lost_checkpoint_votes_are_retransmitted::<Pbft<Switches>>(nodes, is_vote);
     }
 }
+
+#[test]
+fn overdue_expiry_replaces_dead_primary() {
+    properties::expiry_outlives_the_leader(&mut Cluster::new(4, 1));
+}

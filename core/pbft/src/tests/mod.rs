@@ -3,6 +3,7 @@
 mod arbitrary;
 mod byzantine;
 mod cluster;
+mod complaints;
 mod evidence;
 mod liveness;
 mod paper;

@@ -5,10 +5,10 @@ use quorumscope_hybrid::testing::hybrid_config;
 use super::*;
 use crate::event::Event as Noted;
 use crate::protocol::Input;
-use crate::protocols::hybrid::{self, Hybrid, Phase, WaitCondition, threat};
+use crate::protocols::hybrid::{self, Hybrid, Phase, threat};
 use crate::protocols::pbft;
 use crate::replica::epoch::Instance as _;
-use crate::types::{Term, TimeDelta};
+use crate::types::TimeDelta;
 
 type Replica = Hybrid<Switches>;
 
@@ -51,113 +51,65 @@ fn has_switched(cluster: &Cluster<Replica>, node: u32) -> bool {
     events(cluster, node).iter().any(is)
 }
 
-/// Returns the node's events about deferred membership changes, and about changes that end a stopped history.
-fn told(cluster: &Cluster<Replica>, node: u32) -> Vec<hybrid::Event> {
-    use hybrid::Event::{ChangeFree, ChangeWaits, EndedByConclusion};
-    let of_change = |event: &Noted| match event {
-        Noted::Hybrid(event @ (ChangeWaits { .. } | ChangeFree | EndedByConclusion { .. })) => Some(event.clone()),
-        _ => None,
-    };
-    events(cluster, node).iter().filter_map(of_change).collect()
-}
-
-/// At threat level *medium* or higher, a membership change is deferred without causing a leader change
-/// (docs/reference/hybrid.md, section 6).
+/// An attacker can hold the threat level at *medium*, which must not delay its removal.
 #[test]
-fn change_is_deferred_at_medium_threat() {
+fn change_is_immediate_at_medium_threat() {
     let mut cluster = mindful(1);
     cluster.serves(1, 1);
-    (1..=4).for_each(|node| signs(&mut cluster, node, 5));
-    cluster.reconfigure(0, swap(&[5], &[4]));
-    cluster.run(2_500);
-    cluster.serves(1, 2);
-    assert!((1..=4).all(|node| cluster.epoch(node) == 0), "the waiting period is not over");
-    let led = cluster.replica(2).instance().term();
-    assert_eq!((led, phases(&cluster)), (Term(0), vec![Phase::Rounds; 4]));
-    let waits = hybrid::Event::ChangeWaits { until: WaitCondition::Calm };
-    let by_all = |cluster: &Cluster<Replica>| (1..=4).flat_map(|node| told(cluster, node)).collect::<Vec<_>>();
-    assert_eq!(by_all(&cluster), std::slice::from_ref(&waits), "the leader reports it once");
-    cluster.wait_for(3_000, has_replaced_4_by_5);
-    assert_eq!(by_all(&cluster), [waits, hybrid::Event::ChangeFree]);
-    cluster.serves(1, 3);
-    cluster.assert_one_state();
-}
-
-/// At threat level *low*, a membership change is not deferred.
-#[test]
-fn change_is_immediate_below_medium_threat() {
-    let mut cluster = mindful(1);
-    cluster.serves(1, 1);
-    (1..=4).for_each(|node| signs(&mut cluster, node, 2));
+    for node in 1..=4 {
+        signs(&mut cluster, node, 5);
+    }
     cluster.reconfigure(0, swap(&[5], &[4]));
     cluster.wait_for(400, has_replaced_4_by_5);
-    assert!((1..=4).all(|node| told(&cluster, node).is_empty()));
 }
 
-/// A Byzantine node cannot block a membership change by raising the threat level at the leaders alone. Leadership moves
-/// to another node, which does not itself count as a threat.
+/// The change takes effect long before the dwell time ends, also if replicas restart at any point of it.
 #[test]
-fn change_succeeds_if_only_leaders_see_threat() {
-    let mut cluster = mindful(2);
-    cluster.serves(1, 1);
-    [1, 2].iter().for_each(|node| signs(&mut cluster, *node, 5));
-    cluster.change_to(0, swap(&[5], &[4]));
-    assert!((1..=4).all(|node| !has_switched(&cluster, node)));
-    assert!(all_in(&cluster, Phase::Rounds));
-    cluster.serves(1, 2);
-    cluster.assert_one_state();
-}
-
-/// Whether it is requested before or after the switch, a membership change is deferred while PBFT runs, and takes
-/// effect after the return to the two-round protocol.
-#[test]
-fn deferred_change_completes_after_return_to_rounds() {
-    for (seed, before) in (0..10).map(|seed| (seed, seed % 2 == 0)) {
-        let mut cluster = cluster::<Replica>(1, seed);
+fn change_ordered_by_pbft_ends_epoch() {
+    for events in sample((0..120).step_by(3)) {
+        let mut cluster = mindful(events);
         cluster.serves(1, 1);
-        if before {
-            (1..=4).for_each(|node| signs(&mut cluster, node, 5));
-            cluster.reconfigure(0, swap(&[5], &[4]));
-        }
         switch(&mut cluster);
-        if !before {
-            cluster.reconfigure(0, swap(&[5], &[4]));
+        cluster.reconfigure(0, swap(&[5], &[4]));
+        cluster.submit_to_all(1, 2);
+        cluster.tick(events);
+        for node in 1..=cluster.any_node().0 {
+            cluster.restart(node);
         }
-        cluster.serves(1, 2);
-        assert!((1..=4).all(|node| cluster.epoch(node) == 0), "seed {seed}");
-        assert!(all_in(&cluster, Phase::Bft));
-        cluster.wait_for(10_000, has_replaced_4_by_5);
-        let in_turn = [hybrid::Event::ChangeWaits { until: WaitCondition::Rounds }, hybrid::Event::ChangeFree];
-        assert!((1..=4).any(|node| told(&cluster, node).ends_with(&in_turn)), "seed {seed}: a replica reports it");
+        cluster.reconfigure(0, swap(&[5], &[4]));
+        cluster.wait_for(3_000, has_replaced_4_by_5);
+        assert!(all_in(&cluster, Phase::Rounds));
+        assert!(
+            !cluster.messages().any(|message| matches!(message, hybrid::Message::Root(_))),
+            "no era of the old voters follows"
+        );
+        cluster.crash(1);
         cluster.serves(1, 3);
         cluster.assert_one_state();
         cluster.assert_terms_rise();
     }
 }
 
-/// A Byzantine node forwards a membership change to PBFT, which orders it. The change has no effect.
+/// The primary orders a change in the same batch as the request to leave PBFT.
 #[test]
-fn change_ordered_by_pbft_is_void() {
+fn change_takes_precedence_over_leaving_pbft() {
     let mut cluster = cluster::<Replica>(1, 3);
     cluster.serves(1, 1);
     switch(&mut cluster);
-    cluster.byzantine.insert(n(4));
-    let bundles = vec![change(0, swap(&[5], &[1]))];
-    let relayed = pbft::Message::Requests(pbft::Relayed { bundles, reorder: true, executed: Default::default() });
-    (1..=3).for_each(|to| cluster.post(n(4), n(to), hybrid::Message::Bft(relayed.clone())));
-    cluster.run(300);
-    cluster.serves(1, 2);
-    let ordered = cluster.applied.values().filter(|entry| entry.client == OPERATOR).count();
-    assert_eq!((ordered, all_in(&cluster, Phase::Bft)), (1, true), "the change was ordered");
-    cluster.wait_for(8_000, |cluster| all_in(cluster, Phase::Rounds));
-    cluster.serves(1, 3);
-    assert!((1..=4).all(|node| cluster.epoch(node) == 0));
-    cluster.assert_one_state();
+    cluster.tamper = Some(Box::new(|_, to, message| match message {
+        hybrid::Message::Calm(_) if to == n(1) => vec![],
+        hybrid::Message::Bft(pbft::Message::Requests(mut relayed)) => {
+            relayed.bundles.push(change(0, swap(&[5], &[4])));
+            vec![hybrid::Message::Bft(pbft::Message::Requests(relayed))]
+        }
+        message => vec![message],
+    }));
+    cluster.wait_for(5_000, has_replaced_4_by_5);
+    assert!(!events(&cluster, 2).iter().any(|event| matches!(event, Noted::Hybrid(hybrid::Event::Returned { .. }))));
 }
 
 /// Two voters detect a threat at each possible point of a membership change. If the surviving history contains the
-/// change, the epoch ends there and PBFT does not start. Otherwise the change is deferred until the two-round protocol
-/// resumes.
+/// change, the epoch ends there and PBFT does not start. Otherwise PBFT orders the change.
 #[test]
 fn change_in_stopped_history_ends_epoch_on_conclusion() {
     let (mut concluded, mut waited) = (0, 0);
@@ -185,7 +137,8 @@ fn change_in_stopped_history_ends_epoch_on_conclusion() {
         let switched = index(|event| matches!(event, Noted::Hybrid(hybrid::Event::Switched { .. })));
         let in_order = |first: Option<usize>, second: Option<usize>| first.zip(second).is_some_and(|(a, b)| a < b);
         let by_conclusion = in_order(stopped, ended) && switched.is_none();
-        let is_told = told(&cluster, 2).iter().any(|event| matches!(event, hybrid::Event::EndedByConclusion { .. }));
+        let is_told =
+            events.iter().any(|event| matches!(event, Noted::Hybrid(hybrid::Event::EndedByConclusion { .. })));
         assert_eq!(is_told, by_conclusion, "after {happenings}");
         concluded += u64::from(by_conclusion);
         waited += u64::from(in_order(switched, ended));

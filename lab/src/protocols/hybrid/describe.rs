@@ -1,7 +1,7 @@
 //! Descriptions of the hybrid's events: the two-round mode, and the switch to PBFT and back.
 
 use quorumscope_core::protocols::hybrid::threat::Level;
-use quorumscope_core::protocols::hybrid::{Event, StopReason, WaitCondition, rounds};
+use quorumscope_core::protocols::hybrid::{Event, StopReason, rounds};
 use quorumscope_core::protocols::pbft::Event as PbftEvent;
 use quorumscope_core::rules::Rule;
 use quorumscope_core::types::{Sequence, Term};
@@ -60,10 +60,8 @@ const RETURNED: Rationale = Rationale(
     "Hybrid, 5",
 );
 const CHECKPOINT: Rationale = Rationale(shared::CHECKPOINT.0, "Hybrid, 6");
-const CHANGE: Rationale = Rationale(
-    "Membership changes are ordered only in two-round mode, at a low threat level. They stay valid if that mode ends.",
-    shared::MANUAL,
-);
+const CHANGE: Rationale =
+    Rationale("A membership change that was ordered in two-round mode stays valid if that mode ends.", shared::MANUAL);
 
 const BY_NAMES: &str = "Entry {entry} is committed: in term {term}, {have} of {of} replicas ({by}) confirmed the \
     prepare certificate up to sequence number {sequence}; a quorum is {needed}.";
@@ -129,18 +127,6 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
             .by(&[Rule::HybridReturnFromProven])
             .role(RoleCause::Change)
             .mark(MarkKind::Return),
-        Event::ChangeWaits { until: WaitCondition::Calm } => out
-            .set_sentence("{node}, the leader, delays a membership change until its threat level is below medium.")
-            .headline("{node}: a membership change waits until the threat is below medium")
-            .because(CHANGE),
-        Event::ChangeWaits { until: WaitCondition::Rounds } => out
-            .set_sentence("{node} delays a membership change until two-round mode resumes: PBFT does not order membership changes.")
-            .headline("{node}: a membership change waits for two-round mode")
-            .because(CHANGE),
-        Event::ChangeFree => out
-            .set_sentence("The membership change at {node} can proceed in two-round mode.")
-            .headline("{node}: the membership change can proceed")
-            .because(CHANGE),
         Event::EndedByConclusion { sequence } => with!(out, sequence)
             .set_sentence(
                 "{node} found a membership change at sequence number {sequence} of the stopped instance: the epoch \

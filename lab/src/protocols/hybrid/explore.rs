@@ -1,13 +1,13 @@
 //! Settings, counters and fault plans for sweeps of the hybrid.
 
 use quorumscope_core::rules::Rule;
-use quorumscope_core::types::TimeDelta;
+use quorumscope_core::types::{NodeId, TimeDelta};
 
 use super::setup::Settings;
 use crate::adversary::Attack;
 use crate::explore::targeted_search::{cuts, lossy, slow_disk_crashes, with_attacks};
 use crate::scenario::profile::{FaultPlan, Profile};
-use crate::scenario::sweep::{Explore, Pace, RequiredCoverage, SustainedSettings};
+use crate::scenario::sweep::{Explore, Pace, RequiredCoverage, SustainedSettings, Variation};
 
 const COVERS: RequiredCoverage = [
     &["results believed by equal replies", "batches proposed", "checkpoints stable"],
@@ -40,6 +40,10 @@ impl Explore for Settings {
 
     fn sustain(&mut self, settings: SustainedSettings) {
         self.bft.sustain(settings);
+    }
+
+    fn vary(&mut self, plan: &FaultPlan, drawn: &Variation, voters: &[NodeId]) {
+        self.bft.vary(plan, drawn, voters);
     }
 
     fn covers(&self) -> RequiredCoverage {

@@ -25,9 +25,6 @@ pub(crate) static PRESENTATION: Presentation = Presentation {
         BFT => Some("PBFT"),
         _ => None,
     },
-    change_waits: Some(
-        "The change waits while the leader's threat level is medium or higher, and while PBFT is active.",
-    ),
     leaderless,
     durable: (DURABLE, &[Rule::HybridPersistBeforeAck, Rule::HybridPersistBeforeVote, Rule::HybridPersistBeforeStop]),
     commit_rules: &[Rule::HybridQuorum, Rule::HybridTwoRounds],

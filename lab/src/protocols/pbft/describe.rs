@@ -45,6 +45,8 @@ pub(crate) const SLOW: Rationale = Rationale(
     "A leader just below the timeout would slow down every request. Of f+1 complaints, at least one is honest.",
     "Prime (Amir et al., 2011)",
 );
+const COMPLAINT: Rationale =
+    Rationale("A replica keeps voting until a [[quorum]] has complained, so that all leave the view together.", SLOW.1);
 const JOIN: Rationale = Rationale("At least one of f+1 replicas is honest, so a timer really expired.", "PBFT §4.5.2");
 const NEW_VIEW: Rationale = Rationale("Every replica can recompute a [[new view]] from its view changes.", "PBFT §4.4");
 const TRANSFER: Rationale = Rationale(
@@ -161,6 +163,10 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
             .headline("{node} complains that {primary} is slow")
             .because(SLOW)
             .by(&[Rule::PbftReplaceSlowPrimary]),
+        Event::TimedOut { view, waited } => with!(out, view, waited)
+            .set_sentence("{node} complains about view {view}: its timer expired after {waited}.")
+            .headline("{node} complains about view {view}")
+            .because(COMPLAINT),
         Event::ViewChangeBegan { from, to, reason } => {
             with!(out, from, to)
                 .set_sentence("{node} left view {from} for view {to}: {reason}.")
@@ -177,9 +183,9 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
                     .reason("the new view did not start within {span}")
                     .because(TIMER)
                     .by(&[Rule::PbftTimerGrows]),
-                ViewChangeReason::PrimarySlow { complaints } => with!(out, complaints)
+                ViewChangeReason::Complaints { complaints } => with!(out, complaints)
                     .reason("{complaints} replicas have complained about the primary")
-                    .because(SLOW)
+                    .because(COMPLAINT)
                     .by(&[Rule::PbftReplaceSlowPrimary]),
                 ViewChangeReason::OthersLeft { others } => with!(out, others)
                     .reason("{others} others had left it")

@@ -1,13 +1,13 @@
 //! Settings, counters and fault plans for sweeps of PBFT.
 
 use quorumscope_core::rules::Rule;
-use quorumscope_core::types::TimeDelta;
+use quorumscope_core::types::{NodeId, TimeDelta};
 
 use super::setup::Settings;
 use crate::adversary::Attack;
 use crate::explore::targeted_search::{cuts, lossy, slow_disk_crashes, with_attacks};
 use crate::scenario::profile::{FaultPlan, Profile};
-use crate::scenario::sweep::{Explore, Pace, RequiredCoverage, SustainedSettings};
+use crate::scenario::sweep::{Explore, Pace, RequiredCoverage, SustainedSettings, Variation};
 
 const COVERS: RequiredCoverage = [
     &["results believed by equal replies", "batches proposed", "checkpoints stable"],
@@ -48,6 +48,10 @@ impl Explore for Settings {
         self.checkpoint_interval = settings.snapshot_interval;
         self.window = 4 * settings.snapshot_interval;
         self.chunk_bytes = settings.chunk_bytes;
+    }
+
+    fn vary(&mut self, plan: &FaultPlan, drawn: &Variation, _voters: &[NodeId]) {
+        self.complain_on_timeout |= plan.varied && drawn.complains;
     }
 
     fn covers(&self) -> RequiredCoverage {

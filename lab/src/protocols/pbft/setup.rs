@@ -43,6 +43,7 @@ impl Configure for Settings {
             ("idle_status", SettingField::Duration(&mut self.idle_status)),
             ("clock_tolerance", SettingField::Duration(&mut self.tolerance.clocks)),
             ("log_time_jump", SettingField::Duration(&mut self.tolerance.jump)),
+            ("complain_on_timeout", SettingField::Flag(&mut self.complain_on_timeout)),
             ("evidence", SettingField::Flag(&mut self.evidence)),
         ]
     }

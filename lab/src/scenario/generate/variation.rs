@@ -36,6 +36,8 @@ pub(crate) struct Variation {
     mixed: bool,
     /// Whether clients use compare-and-swap.
     swaps: bool,
+    /// Whether a PBFT replica only complains when its timer expires, as on a native node.
+    pub(crate) complains: bool,
     /// Which message limits are set low.
     pub(crate) limits: Limits,
     /// The trigger for snapshots.
@@ -86,9 +88,23 @@ impl Variation {
         let timeout = rng.duration((TimeDelta::from_millis(1_500), TimeDelta::from_millis(5_000)));
         let session_timeout = short.then_some(timeout);
         let hangs = rng.below(4) == 0;
+        let complains = rng.below(2) == 0;
         let ttl = expiring.then_some((TimeDelta::from_millis(50), TimeDelta::from_millis(3_000)));
         let swaps = Rng::new(seed, SWAP_RNG_STREAM).below(2) == 0;
-        Self { zones, leases, loses_disk, hangs, machine, session_timeout, ttl, mixed, swaps, limits, snapshots }
+        Self {
+            zones,
+            leases,
+            loses_disk,
+            hangs,
+            machine,
+            session_timeout,
+            ttl,
+            mixed,
+            swaps,
+            complains,
+            limits,
+            snapshots,
+        }
     }
 
     /// Applies the choices to a scenario.

@@ -72,6 +72,7 @@ fn pbft_settings(cluster: u64, raft: &raft::Config) -> pbft::Settings {
         checkpoint_interval: CHECKPOINT_INTERVAL,
         window: 4 * CHECKPOINT_INTERVAL,
         request_timeout: (times(2, longest), times(16, longest)),
+        complain_on_timeout: true,
         retransmit: times(2, raft.heartbeat),
         ..pbft::Settings::new(cluster, raft.voters.clone())
     }

@@ -334,10 +334,10 @@ pub static OTHERS: [BuiltInScenario; 36] = [
     shown(
         "hybrid-members",
         "Hybrid reconfiguration",
-        "Hybrid: what was asked for under threat is done in calm|membership change|epoch",
+        "Hybrid: a convicted voter is replaced|membership change|epoch",
         4_000,
         &[
-            "n5 will replace n1 as a voter, but the threat level is high. What is n2 waiting for?",
+            "n1 is convicted, and n5 will replace it. Does n1 still vote?",
             "Jump to ↩ and then to the flag ⚑. What is n1's role from then on?",
         ],
         include_str!("../../../../tests/scenarios/hybrid-members.toml"),

@@ -194,6 +194,11 @@ impl Accuser {
         self.held.iter().map(|held| &held.conviction)
     }
 
+    /// The evidence of an offence in `instance` or a later one whose conviction is not committed yet, if any.
+    pub fn evidence_since(&self, instance: u64) -> Option<&Arc<Evidence>> {
+        self.held.iter().find(|held| held.conviction.instance >= instance).map(|held| &held.evidence)
+    }
+
     /// Records the state machine's list of convictions. Returns the new ones.
     pub fn on_convicted<M, H, E: From<Event>>(
         &mut self,

@@ -5,7 +5,7 @@
 //! §4.1, §4.2).
 //!
 //! All protocols keep, store and transfer their checkpoints in [`Snapshots`]. PBFT and the hybrid's two-round protocol
-//! also share [`Timers`]. HotStuff uses a pacemaker instead, and skips a checkpoint rather than wait for a snapshot.
+//! also share [`Timers`]. HotStuff uses a pacemaker instead, and skips a checkpoint if a later one is already due.
 
 mod fetch;
 mod leader_monitor;
@@ -24,7 +24,7 @@ pub use prober::{NEGLIGIBLE_BYTES, ProbeRound, Prober, negligible};
 pub use retransmit::{Retransmission, Retransmitter};
 pub use snapshots::{CheckpointSettings, Checkpointed, Snapshots};
 pub use timeout::AdaptiveTimeout;
-pub use timers::{RateLimiter, Timers};
+pub use timers::{PendingWork, RateLimiter, Timers};
 
 use super::epoch::change::{self, InvalidChange};
 use super::persist::Persist;
@@ -150,6 +150,12 @@ impl<H: Default> Kernel<H> {
             out.respond(client, number, Outcome::Replied(Box::new(reply)));
         }
         while self.awaiting_reply.pop_front_if(|(_, execution)| execution.last <= through).is_some() {}
+    }
+
+    /// The next expiry in the state machine, unless an executed entry has already reached its time.
+    pub fn pending_expiry(&self) -> Option<WallTime> {
+        let log_time = self.log_time?;
+        self.expiry.filter(|expiry| *expiry > log_time)
     }
 
     /// Returns when a leader must next advance log time from `time`: at the next expiry, or after `jump` at the latest.

@@ -5,9 +5,11 @@
 //! and backs off while there is no progress.
 
 use super::AdaptiveTimeout;
+use crate::clocks;
 use crate::crypto::Hash256;
 use crate::protocol::{Timer, TimerKind};
 use crate::replica::Pool;
+use crate::replica::log_time::Tolerance;
 use crate::types::{MonoTime, Now, Sequence, TimeDelta, WallTime};
 
 /// The polling interval doubles after this many polls without progress.
@@ -22,6 +24,15 @@ enum Sample {
     Batch(Sequence, MonoTime),
 }
 
+/// Work that the leader must complete before the request timer expires.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum PendingWork {
+    /// Executing the bundle with this hash.
+    Request(Hash256),
+    /// Advancing log time to this overdue expiry.
+    Expiry(WallTime),
+}
+
 /// All timers of one replica.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Timers {
@@ -32,8 +43,12 @@ pub struct Timers {
     /// The polling intervals while waiting for messages and while idle, respectively.
     polling: (TimeDelta, TimeDelta),
     pub request: Option<Timer>,
-    /// The hash of the bundle that the request timer is tracking.
-    pub awaited: Option<Hash256>,
+    /// The work that the request timer is tracking.
+    pub awaited: Option<PendingWork>,
+    /// The expiry that log time should have reached by now, if any.
+    overdue_expiry: Option<WallTime>,
+    /// When the next expiry becomes overdue.
+    overdue_at: Option<MonoTime>,
     /// The number of consecutive views that failed to execute the awaited bundle.
     pub attempts: u32,
     pub poll_at: MonoTime,
@@ -132,9 +147,33 @@ impl Timers {
         self.tick_at = due.filter(|due| *due > now.wall).map(|due| now.mono + (due - now.wall));
     }
 
+    /// Tracks `expiry`, the next one that log time has not reached. Without this, no timer would run in an idle cluster,
+    /// and a dead leader would keep every key alive.
+    ///
+    /// The expiry becomes overdue after a grace period, because the clock of an honest leader may be behind.
+    pub fn track_expiry(&mut self, now: Now, expiry: Option<WallTime>, tolerance: &Tolerance) {
+        self.overdue_expiry = None;
+        self.overdue_at = None;
+        let Some(expiry) = expiry else { return };
+        let grace_end = expiry + tolerance.clocks.min(clocks::TOLERANCE);
+        if grace_end <= now.wall {
+            self.overdue_expiry = Some(expiry);
+        } else {
+            self.overdue_at = Some(now.mono + (grace_end - now.wall));
+        }
+    }
+
+    /// The oldest request in `pool`, or else an overdue expiry. Executing a request advances log time too.
+    pub fn pending_work(&self, pool: &Pool) -> Option<PendingWork> {
+        match pool.waiting().next() {
+            Some(bundle) => Some(PendingWork::Request(bundle.hash())),
+            None => self.overdue_expiry.map(PendingWork::Expiry),
+        }
+    }
+
     pub fn next(&self) -> MonoTime {
         let request = self.request.map(|timer| timer.deadline);
-        request.into_iter().chain(self.tick_at).fold(self.poll_at, MonoTime::min)
+        request.into_iter().chain(self.tick_at).chain(self.overdue_at).fold(self.poll_at, MonoTime::min)
     }
 }
 

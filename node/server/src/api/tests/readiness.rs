@@ -189,20 +189,21 @@ async fn timed_out_read_is_reported_as_unavailable() {
     .await;
 }
 
-/// A replica that started a view change alone is ready as long as the others continue in the old view.
+/// A replica whose request timed out while it was alone is a healthy voter once the others return.
 #[tokio::test]
-async fn pbft_replica_in_lone_view_change_is_ready() {
+async fn pbft_replica_is_healthy_after_lone_timeout() {
     let mut nodes = Nodes::start(ordinary(4, ProtocolKind::Pbft), |_| {}).await;
     let consensus = async |nodes: &Nodes| nodes.request(1, "GET /health", "").await.json["checks"]["consensus"].clone();
     [0, 2, 3].into_iter().for_each(|node| nodes.running[node] = None);
-    let has_left = until(async || (consensus(&nodes).await["status"] != "healthy").then_some(()));
-    tokio::select! { () = has_left => {}, response = nodes.request(1, "PUT /kv/x", "1") => panic!("{response:?}") }
+    let has_stalled = until(async || (consensus(&nodes).await["status"] != "healthy").then_some(()));
+    tokio::select! { () = has_stalled => {}, response = nodes.request(1, "PUT /kv/x", "1") => assert_ne!(response.status, 200) }
     // Restart to drop the pending request, which would otherwise trigger a view change on the other replicas too.
     nodes.running[1] = None;
     for node in 0..4 {
         nodes.resume(node).await;
     }
     nodes.ready(1).await;
+    until(async || (consensus(&nodes).await["status"] == "healthy").then_some(())).await;
 }
 
 /// The agent sends itself a message for each one it receives, so commits continue until delivery is paused.
