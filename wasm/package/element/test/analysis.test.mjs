@@ -295,10 +295,10 @@ test("a stuck member, an unsupported log and missing levels are explained", asyn
   await page.getByTestId("impairment").getByText("has applied nothing").click();
   await page.getByTestId("impairment").getByText("commit 7531").waitFor();
 
-  await open(page, [sample("pasted/other-system.log")]);
+  await drop(page, [sample("pasted/other-system.log")]);
   await page.getByTestId("coverage").getByText("Kafka, which is unsupported").waitFor();
   await page.getByTestId("warnings").getByText("2 × warning").waitFor();
 
-  await open(page, [1, 2, 3].map((member) => sample(`versions/vault-2.0.1-warn/m${member}.log`)));
+  await drop(page, [1, 2, 3].map((member) => sample(`versions/vault-2.0.1-warn/m${member}.log`)));
   await page.getByRole("heading", { name: "The leader changed at least 4 times" }).waitFor();
 });

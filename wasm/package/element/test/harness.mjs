@@ -67,6 +67,12 @@ export function record(page) {
 
 /** Simulates dragging local files or directories from a file manager onto a page. */
 export async function drop(page, files) {
+  // Chromium loses a drop if the element under the pointer is replaced during the drag, so provide one that stays.
+  await page.evaluate(() => {
+    const target = document.documentElement.appendChild(document.createElement("div"));
+    Object.assign(target.style, { position: "fixed", inset: "0", zIndex: "1000" });
+    target.addEventListener("drop", () => target.remove());
+  });
   const devtools = await page.context().newCDPSession(page);
   for (const type of ["dragEnter", "dragOver", "drop"]) {
     await devtools.send("Input.dispatchDragEvent", { type, x: 200, y: 200, data: { items: [], files, dragOperationsMask: 1 } });
