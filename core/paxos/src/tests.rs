@@ -9,13 +9,13 @@ use std::collections::VecDeque;
 use bytes::Bytes;
 use quorumscope_base::entry::{EntryKind, Proposal};
 use quorumscope_base::membership::{Membership, MembershipChange};
-use quorumscope_base::protocol::{ApplyResult, Effect, Input, Outcome, Protocol, ReadRequest, Role};
+use quorumscope_base::protocol::{Input, Outcome, Protocol, ReadRequest, Role};
 use quorumscope_base::rules::AllOn;
 use quorumscope_base::storage::DiskImage;
 use quorumscope_base::testing::executor::{RecordingMachine, TestNode};
 use quorumscope_base::types::{ClientId, LogIndex, NodeId, Now, RequestNumber, Term, TimeDelta};
 
-use super::{Ballot, Body, Config, Effects, Message, Paxos, Settings};
+use super::{Ballot, Body, Config, Message, Paxos, Settings};
 
 const WINDOW: u32 = 3;
 const ALL: &[u32] = &[1, 2, 3, 4, 5];

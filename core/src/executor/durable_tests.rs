@@ -11,6 +11,7 @@ use crate::machine::session::Sessions;
 use crate::membership::Membership;
 use crate::protocol::{EffectsOf, Input, Outcome, ReadConsistency, ReadRequest};
 use crate::protocols::raft::{AllOn, Config, HardState, Message, Raft, RequestVoteReply};
+use crate::snapshot::LogBase;
 use crate::storage::{DiskImage, Write};
 use crate::types::{ClientId, Incarnation, LogIndex, NodeId, Now, RequestNumber, Term, WriteId};
 
@@ -81,14 +82,122 @@ fn invalid_effect_halts_node_immediately() {
     stops(&|effects| effects.read(read.clone(), first, ReadConsistency::Index), "read");
 }
 
-#[test]
-fn client_response_follows_applied_report() {
+/// The leader of a cluster of one, and the time of its election.
+fn elected() -> (Node, Now) {
     let mut node = start();
     let now = Now { mono: node.next_deadline().unwrap(), ..Now::default() };
     node.step(now, Input::DeadlineReached);
+    sync(&mut node, now);
+    (node, now)
+}
+
+fn sync(node: &mut Node, now: Now) {
     while let Some(write_id) = node.writing() {
         node.step(now, Input::Written(write_id));
     }
+}
+
+fn propose(node: &mut Node, now: Now, bytes: usize) {
+    node.step(now, Input::Propose(vec![Proposal::new(ClientId(1), RequestNumber(1), vec![0xFF; bytes])]));
+}
+
+fn stale_read() -> Input<Message> {
+    let read = ReadRequest::linearizable(ClientId(1), RequestNumber(2), "");
+    Input::Read(vec![ReadRequest { how: ReadConsistency::Stale, ..read }])
+}
+
+fn outcomes(node: &mut Node) -> Vec<Outcome> {
+    node.outbox.responses.drain(..).map(|response| response.outcome).collect()
+}
+
+#[test]
+fn released_message_overtakes_held_one() {
+    let mut node = start();
+    send(&mut node, 2, Some(2));
+    send(&mut node, 3, Some(1));
+    node.step(Now::default(), Input::Written(write_id(1)));
+    assert_eq!(receivers(&mut node), [3]);
+    assert_eq!(Vec::from_iter(node.held_messages().map(|held| held.to)), [NodeId(2)]);
+}
+
+#[test]
+fn full_backlog_rejects_input_until_disk_returns() {
+    let (mut node, now) = elected();
+    node.set_backlog_limit(10 << 10);
+    propose(&mut node, now, 9 << 10);
+    assert!(!node.is_backlogged(), "the write is exactly as large as the limit");
+    propose(&mut node, now, 9 << 10);
+    propose(&mut node, now, 1);
+    node.step(now, stale_read());
+    assert!(matches!(outcomes(&mut node)[..], [Outcome::Overloaded, Outcome::Read { .. }]));
+    let mut usage = Vec::new();
+    node.buffers(&mut usage);
+    assert_eq!((usage[0].bytes, usage[0].limit_bytes), (20 << 10, 100 << 10));
+
+    assert!(node.next_deadline().is_some(), "a leader can still step down");
+    node.set_backlog_limit(9 << 10);
+    assert_eq!(node.next_deadline(), None, "timers are suspended above twice the limit");
+
+    sync(&mut node, now);
+    propose(&mut node, now, 1);
+    assert_eq!(node.log().last_index(), LogIndex(4));
+    assert!(node.next_deadline().is_some());
+}
+
+#[test]
+fn deferred_tasks_run_in_order() {
+    let (mut node, now) = elected();
+    node.defer_tasks();
+    propose(&mut node, now, 1);
+    sync(&mut node, now);
+    node.step(now, stale_read());
+    node.act(|_, effects| effects.snapshot(LogIndex(1)));
+    assert_eq!((node.pending_tasks(), node.applied(), node.outbox.responses.len()), (3, LogIndex(1), 0));
+
+    // The entry is gone from the log when its task runs.
+    let compact = Some(LogBase { index: LogIndex(2), term: Term(1) });
+    node.act(|_, effects| effects.write(|| Write { compact, ..appending(entry(3, 1)) }));
+    for _ in 0..3 {
+        node.run_next_task();
+    }
+    assert!(matches!(outcomes(&mut node)[..], [Outcome::Read { index: LogIndex(2), .. }]));
+    assert_eq!(node.outbox.snapshots.remove(0).make(Sessions::default()).unwrap().index, LogIndex(2));
+    let report = node.next_report().unwrap();
+    node.step(now, report);
+    assert!(matches!(outcomes(&mut node)[..], [Outcome::Applied { index: LogIndex(2), .. }]));
+}
+
+#[test]
+fn slow_state_machine_fills_backlog() {
+    let (mut node, now) = elected();
+    node.defer_tasks();
+    node.set_backlog_limit(10 << 10);
+    for is_full in [false, true] {
+        propose(&mut node, now, 9 << 10);
+        sync(&mut node, now);
+        assert_eq!(node.is_backlogged(), is_full);
+    }
+    node.step(now, stale_read());
+    assert_eq!(outcomes(&mut node), [Outcome::Overloaded]);
+    node.run_next_task();
+    assert!(!node.is_backlogged());
+    node.halt(StopReason::WriterExited);
+    node.run_next_task();
+    assert_eq!(node.applied(), LogIndex(2), "a halted node applies nothing");
+}
+
+#[test]
+fn first_stop_reason_names_fault_and_remedy() {
+    let mut node = start();
+    node.halt(StopReason::Storage("I/O error".into()));
+    node.halt(StopReason::WriterExited);
+    let message = node.stop_reason().unwrap().to_string();
+    assert_eq!(message, "the store failed: I/O error; check the disk, then restart or replace the node");
+}
+
+#[test]
+fn client_response_follows_applied_report() {
+    let (mut node, now) = elected();
     node.step(now, Input::Propose(vec![Proposal::open_session(ClientId(1), RequestNumber(1))]));
     node.step_once(now, Input::Written(node.writing().unwrap()));
     assert_eq!((node.applied(), node.outbox.responses.len()), (LogIndex(2), 0));

@@ -8,6 +8,8 @@
 mod active_faults;
 mod any_protocol;
 mod background;
+#[cfg(test)]
+mod backlog_tests;
 mod byzantine;
 mod byzantine_client;
 pub(crate) mod client;
