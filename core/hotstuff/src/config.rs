@@ -32,7 +32,8 @@ pub struct Settings {
     pub checkpoint_interval: u32,
     /// A checkpoint is also due once this many payload bytes are executed since the previous one.
     pub checkpoint_bytes: u32,
-    /// The maximum number of blocks kept since the last checkpoint.
+    /// The number of blocks after the stable checkpoint beyond which requests wait for the next one. If checkpoints are
+    /// disabled, the maximum number of blocks kept.
     pub max_blocks: u32,
     /// The maximum number of blocks in one fetch response.
     pub max_blocks_per_answer: u32,

@@ -46,8 +46,7 @@ pub fn is_node(client: ClientId) -> bool {
 
 /// The bytes that a request counts against size limits: its payload, and its tags after the first, which is stored
 /// inline. A Byzantine client could otherwise send any amount of data as tags.
-#[must_use]
-pub fn request_bytes(payload: &[u8], tags: &[u64]) -> u64 {
+fn request_bytes(Proposal { payload, tags, .. }: &Proposal) -> u64 {
     let further_tags = tags.len().saturating_sub(1);
     (payload.len() + further_tags * size_of::<u64>()) as u64
 }
@@ -130,10 +129,10 @@ impl Bundle {
         self.hash
     }
 
-    /// The total size of the requests in bytes, as [`request_bytes`] counts it.
+    /// The total size of the requests in bytes: their payloads, and each one's tags after the first.
     #[must_use]
     pub fn bytes(&self) -> u64 {
-        self.proposals.iter().map(|proposal| request_bytes(&proposal.payload, &proposal.tags)).sum()
+        self.proposals.iter().map(request_bytes).sum()
     }
 
     /// Whether the bundle has 1 to `MAX_REQUESTS` requests, all from the same non-zero client id and with strictly

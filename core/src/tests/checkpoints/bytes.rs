@@ -165,7 +165,7 @@ fn pbft_limits_bytes_of_buffered_pre_prepares() {
     assert_eq!(buffer_bytes(&cluster, 2, "buffered pre-prepares"), 4 * u64::from(CHECKPOINT_BYTES));
 }
 
-/// Without checkpoint votes, ordering stops long before the window's 16 batches, and resumes once the votes arrive.
+/// Without checkpoint votes, ordering stops long before the limit in batches, and resumes once the votes arrive.
 fn window_fills_by_bytes<S: Transfers>(is_vote: fn(&S::Message) -> bool) {
     let mut cluster = opened::<S>(TestSettings { checkpoint_bytes: 100, ..by_bytes() });
     cluster.tamper = Some(Box::new(move |_, _, message| if is_vote(&message) { Vec::new() } else { vec![message] }));
@@ -189,24 +189,7 @@ fn hybrid_window_fills_by_bytes() {
     });
 }
 
-/// Without stable checkpoints, `max_blocks` prunes blocks that a restarted replica must still count.
 #[test]
-fn hotstuff_counts_pruned_blocks_after_restart() {
-    let mut config = HotStuff::config(TestSettings { checkpoint_interval: 100, ..by_bytes() }, Switches::all_on());
-    config.settings.max_blocks = 16;
-    let mut cluster = Cluster::<HotStuff<Switches>>::of(4, 1, config);
-    let votes = std::rc::Rc::new(std::cell::RefCell::new(Vec::new()));
-    let recorded = votes.clone();
-    cluster.tamper = Some(Box::new(move |_, _, message| {
-        let hotstuff::Message::Checkpoint(vote) = &message else { return vec![message] };
-        recorded.borrow_mut().push(vote.checkpoint.sequence.0);
-        Vec::new()
-    }));
-    for number in 1..13 {
-        write(&mut cluster, number..number + 1);
-        cluster.run(20);
-        cluster.restart(2);
-    }
-    assert!(cluster.node(2).disk().hard.root.sequence > Sequence(3));
-    assert!(votes.borrow().contains(&12) && votes.borrow().iter().all(|sequence| sequence % 3 == 0), "{votes:?}");
+fn hotstuff_window_fills_by_bytes() {
+    window_fills_by_bytes::<HotStuff<Switches>>(|message| matches!(message, hotstuff::Message::Checkpoint(_)));
 }

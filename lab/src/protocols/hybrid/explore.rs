@@ -38,12 +38,12 @@ impl Explore for Settings {
         self.bft.pace(pace);
     }
 
-    fn vary(&mut self, plan: &FaultPlan, drawn: &Variation, voters: &[NodeId]) {
-        self.bft.vary(plan, drawn, voters);
-    }
-
     fn sustain(&mut self, settings: SustainedSettings) {
         self.bft.sustain(settings);
+    }
+
+    fn vary(&mut self, plan: &FaultPlan, drawn: &Variation, voters: &[NodeId]) {
+        self.bft.vary(plan, drawn, voters);
     }
 
     fn covers(&self) -> RequiredCoverage {

@@ -43,18 +43,19 @@ impl Explore for Settings {
         self.request_timeout = pace.range(self.request_timeout);
     }
 
-    fn vary(&mut self, plan: &FaultPlan, drawn: &Variation, _voters: &[NodeId]) {
-        if plan.varied && drawn.limits == Limits::Bytes {
-            self.checkpoint_bytes = 4_096;
-            self.limits.reply_bytes = 4_096;
-        }
-    }
-
     fn sustain(&mut self, settings: SustainedSettings) {
         (self.request_timeout, self.retransmit) = (settings.timeout, settings.retry);
         self.checkpoint_interval = settings.snapshot_interval;
         self.window = 4 * settings.snapshot_interval;
         self.chunk_bytes = settings.chunk_bytes;
+    }
+
+    fn vary(&mut self, plan: &FaultPlan, drawn: &Variation, _voters: &[NodeId]) {
+        self.complain_on_timeout |= plan.varied && drawn.complains;
+        if plan.varied && drawn.limits == Limits::Bytes {
+            self.checkpoint_bytes = 4_096;
+            self.limits.reply_bytes = 4_096;
+        }
     }
 
     fn covers(&self) -> RequiredCoverage {

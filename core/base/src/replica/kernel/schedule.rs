@@ -50,7 +50,12 @@ impl Snapshots {
     /// Whether so many bytes are executed after the stable checkpoint that new batches must wait for the next one. This
     /// is the high watermark of PBFT §4.3, in bytes.
     pub fn is_window_full(&self) -> bool {
-        self.schedule.unstable.len() as u64 >= WINDOW_INTERVALS
+        self.full_windows() > 0
+    }
+
+    /// The number of windows that the bytes executed after the stable checkpoint would fill.
+    pub fn full_windows(&self) -> u64 {
+        self.schedule.unstable.len() as u64 / WINDOW_INTERVALS
     }
 
     /// The limit on the payload bytes of proposals that a replica holds beyond an honest leader's pipeline.
