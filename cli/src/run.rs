@@ -11,6 +11,7 @@ use quorumscope_core::record::Record;
 use quorumscope_core::types::Time;
 use quorumscope_lab::check::linearizable::{self, Verdict};
 use quorumscope_lab::check::property;
+use quorumscope_lab::explore::{ProgressMonitor, ProgressResult};
 use quorumscope_lab::scenario::{
     ExpectationResult, Fact, LINEARIZABILITY_BUDGET, MAX_DOCUMENT_BYTES, Run, Scenario, UNDECIDED,
 };
@@ -71,6 +72,11 @@ struct Report {
     violations: Vec<ViolationReport>,
     /// Whether the linearizability check ran out of budget.
     undecided: bool,
+    /// The reason why progress after the last fault could not be checked, if any.
+    progress_unchecked: Option<String>,
+    /// The violations of progress after the last fault. They fail only a scenario without expectations, because one
+    /// with expectations may show a stall on purpose.
+    progress_violations: Vec<ViolationReport>,
     expectations: Vec<ExpectationReport>,
     /// The accepted membership changes and leadership transfers, with their outcomes.
     accepted: Vec<ResponseReport>,
@@ -145,6 +151,23 @@ pub fn run_within(most: u64, run: &mut Run, until: Time, file: &str) -> Result<(
     Ok(())
 }
 
+/// Runs to the end, and checks progress after the last fault.
+fn run_monitored(run: &mut Run, file: &str) -> Result<ProgressResult, Failure> {
+    let mut monitor = ProgressMonitor::new(run);
+    while let Some(at) = monitor.next_at() {
+        run_within(MAX_EVENTS, run, at, file)?;
+        monitor.advance(run);
+    }
+    let until = run.until();
+    run_within(MAX_EVENTS, run, until, file)?;
+    let mut progress = monitor.finish(run);
+    // The liveness check assumes that the faults end and requests follow. Only generated runs guarantee that.
+    if progress.unchecked.is_some() {
+        progress.violations.retain(|found| property::RECOVERY.contains(&found.property.as_str()));
+    }
+    Ok(progress)
+}
+
 /// Runs the command.
 pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
     let Some(source) = &arguments.scenario else { return crate::scenario::print_names(arguments.format) };
@@ -154,7 +177,7 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
     }
     let file = source.display().to_string();
     let mut run = Run::new(&scenario).map_err(|error| Failure::input(error.in_file(&file)))?;
-    run_within(MAX_EVENTS, &mut run, scenario.until, &file)?;
+    let progress = run_monitored(&mut run, &file)?;
     let records = run.take_records();
     if let Some(out) = &arguments.trace {
         write_trace(out, &run, &records)?;
@@ -163,12 +186,19 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
     let expects_violation = scenario.expect.iter().flat_map(|expect| &expect.facts).any(is_violation);
     let failed = run.error().is_some()
         || run.expectations().iter().any(|result| result.held == Some(false))
-        || !violations.is_empty() && !expects_violation;
+        || !violations.is_empty() && !expects_violation
+        || !progress.violations.is_empty() && run.expectations().is_empty();
     let undecided = undecided || run.expectations().iter().any(ExpectationResult::is_undecided);
     let voters = voter_reports(&records);
     let (refused, accepted) =
         responses(&records, scenario.protocol).into_iter().partition(ResponseReport::is_rejection);
-    let report = Report { accepted, refused, voters, undecided, ..make_report(&run, &violations, &arguments.base_url) };
+    let report = Report {
+        accepted,
+        refused,
+        voters,
+        undecided,
+        ..make_report(&run, &violations, &progress, &arguments.base_url)
+    };
     if arguments.format.json {
         report::print_json(&report)?;
     } else {
@@ -202,7 +232,7 @@ fn violations(run: &Run) -> (Vec<Violation>, bool) {
     (violations, undecided)
 }
 
-fn make_report(run: &Run, violations: &[Violation], page: &str) -> Report {
+fn make_report(run: &Run, violations: &[Violation], progress: &ProgressResult, page: &str) -> Report {
     let simulation = run.simulation();
     let mut expectations: Vec<ExpectationReport> = run.expectations().iter().map(Into::into).collect();
     if let Some(error) = run.error() {
@@ -222,6 +252,8 @@ fn make_report(run: &Run, violations: &[Violation], page: &str) -> Report {
         digest: simulation.digest().to_string(),
         violations: violations.iter().map(Into::into).collect(),
         undecided: false,
+        progress_unchecked: progress.unchecked.map(|reason| reason.to_string()),
+        progress_violations: progress.violations.iter().map(Into::into).collect(),
         expectations,
         accepted: Vec::new(),
         lacks: simulation.view().explain_stall(),
@@ -253,7 +285,7 @@ fn to_text(report: &Report, scenario: &Scenario, file: &str, again: bool, seed: 
         let detail = if expectation.detail.is_empty() { String::new() } else { format!(" ({})", expectation.detail) };
         let _ = writeln!(text, "  {mark}  {}{detail}", expectation.text);
     }
-    for violation in &report.violations {
+    for violation in report.violations.iter().chain(&report.progress_violations) {
         let _ = writeln!(text, "  {}", violation.line());
     }
     if report.undecided && !report.expectations.iter().any(|expectation| expectation.undecided) {
@@ -273,6 +305,9 @@ fn to_text(report: &Report, scenario: &Scenario, file: &str, again: bool, seed: 
     );
     if let Some(lacks) = &report.lacks {
         let _ = writeln!(text, "  stalled at the end: {lacks}");
+    }
+    if let Some(reason) = &report.progress_unchecked {
+        let _ = writeln!(text, "  progress not checked: {reason}");
     }
     if again {
         let seed = seed.map(|seed| format!(" --seed {seed}")).unwrap_or_default();

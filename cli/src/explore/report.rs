@@ -11,7 +11,7 @@ use serde::Serialize;
 
 use super::search::{ENGINE, SearchOptions, SearchPlan};
 use super::shard::Shard;
-use super::tally::{Tally, ViolationCount};
+use super::tally::{Tally, UncheckedCount, ViolationCount};
 use crate::report::{self as output, ViolationReport};
 
 /// A sweep with at least this many runs must hit every coverage counter that its profile requires.
@@ -161,6 +161,10 @@ pub(super) fn to_text(report: &Report, took: Duration) -> String {
             let times = if *runs == 1 { "run" } else { "runs" };
             let _ = writeln!(text, "broken  {property} in {runs} {times}, first with seed {first_seed}");
         }
+    }
+    for (reason, UncheckedCount { runs, first_seed }) in &tally.progress_unchecked {
+        let times = if *runs == 1 { "run" } else { "runs" };
+        let _ = writeln!(text, "progress not checked in {runs} {times}, first with seed {first_seed}: {reason}");
     }
     if let Some(seed) = tally.first_undecided {
         let _ = writeln!(text, "undecided, first with seed {seed}: {UNDECIDED}");

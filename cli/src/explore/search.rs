@@ -5,6 +5,7 @@ use std::ops::Range;
 
 use quorumscope_core::protocols::raft::{self, Rule};
 use quorumscope_core::types::Time;
+use quorumscope_lab::check::property::RECOVERY;
 use quorumscope_lab::explore::{Outcome, targeted_search};
 use quorumscope_lab::keys::Scheme;
 use quorumscope_lab::scenario::profile::{ByzantineCount, FaultPlan, Profile, SHORTEST_RUN, generate};
@@ -31,7 +32,7 @@ pub(super) struct SearchOptions {
     /// Seeds to run: a range (end exclusive), or a count that starts at 0
     #[arg(long, allow_hyphen_values = true, value_name = "A..B|N", default_value = "0..100")]
     seeds: String,
-    /// Faults to inject: none, light, heavy, byzantine, sustained or sustained-byzantine [default: heavy; with
+    /// Faults to inject: swarm, none, light, heavy, byzantine, sustained or sustained-byzantine [default: swarm; with
     /// --rule-off, faults that are likely to expose the missing rule]
     #[arg(long, value_name = "FAULTS")]
     faults: Option<String>,
@@ -42,7 +43,7 @@ pub(super) struct SearchOptions {
     /// Network profile for timeouts, windows and faults: lan, wan or throughput
     #[arg(long, value_name = "PROFILE", default_value = "lan")]
     profile: String,
-    /// Virtual time at which each run ends, from 30s to 3600s
+    /// Minimum virtual time of each run, from 30s to 3600s
     #[arg(long, allow_hyphen_values = true, value_name = "TIME", default_value = "30s")]
     until: String,
     /// Signature scheme of Byzantine protocols: real (Ed25519) or cheap (tags that no simulated node can forge)
@@ -137,7 +138,7 @@ pub(super) fn validate(search: &SearchOptions) -> Result<SearchPlan, String> {
     if until < SHORTEST_RUN || until > Time(3_600_000_000) {
         return Err(format!("--until {}: expected a duration from 30s to 3600s", search.until));
     }
-    let profile = profile.or_else(|| rules_off.is_empty().then_some(Profile::Heavy));
+    let profile = profile.or_else(|| rules_off.is_empty().then_some(Profile::Swarm));
     let settings = settings(&search.profile)?;
     let schemes = Scheme::ALL.map(Scheme::name);
     let signer = Scheme::ALL.into_iter().find(|scheme| scheme.name() == search.signer);
@@ -174,8 +175,11 @@ fn faults(name: &str) -> Result<Profile, String> {
 
 /// Resolves the value of `--property` for `protocol`.
 fn target_property(protocol: ProtocolName, word: &str) -> Result<&'static str, String> {
+    if let Some(property) = RECOVERY.into_iter().find(|property| slug(property) == slug(word)) {
+        return Ok(property);
+    }
     property(protocol, word).map_err(|_| {
-        let known: Vec<String> = properties_of(protocol).collect();
+        let known: Vec<String> = properties_of(protocol).chain(RECOVERY.map(slug)).collect();
         format!("--property {word}: {} has no such property; available: {}", protocol.name(), known.join(", "))
     })
 }

@@ -22,7 +22,16 @@ pub(super) struct Tally {
     pub(super) undecided: u64,
     /// The lowest seed of a run whose linearizability is undecided.
     pub(super) first_undecided: Option<u64>,
+    /// The runs whose progress could not be checked, by reason.
+    pub(super) progress_unchecked: BTreeMap<String, UncheckedCount>,
     pub(super) coverage: BTreeMap<String, u64>,
+}
+
+/// The number of runs whose progress could not be checked for one reason, and the lowest such seed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct UncheckedCount {
+    pub(super) runs: u64,
+    pub(super) first_seed: u64,
 }
 
 /// The number of runs that violated a property, and the lowest such seed.
@@ -39,6 +48,8 @@ impl Tally {
         let mut properties: Vec<String> = outcome.violations.iter().map(|found| slug(&found.property)).collect();
         properties.sort_unstable();
         properties.dedup();
+        let unchecked =
+            outcome.unchecked.map(|reason| (reason.to_string(), UncheckedCount { runs: 1, first_seed: seed }));
         Self {
             runs: 1,
             with_spare: has_spare.into(),
@@ -52,6 +63,7 @@ impl Tally {
             committed: outcome.committed,
             undecided: outcome.undecided.into(),
             first_undecided: outcome.undecided.then_some(seed),
+            progress_unchecked: unchecked.into_iter().collect(),
             coverage: outcome.coverage.iter().map(|(name, count)| (name.to_owned(), count)).collect(),
         }
     }
@@ -70,6 +82,11 @@ impl Tally {
         self.first_undecided = lowest(self.first_undecided, other.first_undecided);
         for (name, count) in other.coverage {
             add(self.coverage.entry(name).or_default(), count);
+        }
+        for (reason, count) in other.progress_unchecked {
+            let own = self.progress_unchecked.entry(reason).or_insert(UncheckedCount { runs: 0, ..count });
+            add(&mut own.runs, count.runs);
+            own.first_seed = own.first_seed.min(count.first_seed);
         }
         for broken in other.broken {
             match self.broken.binary_search_by(|own| own.property.cmp(&broken.property)) {

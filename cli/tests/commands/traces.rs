@@ -125,6 +125,7 @@ fn stalled_cluster_and_lost_disk_are_explained() {
     let output = quorumscope(&["run", &shipped("new-disk.toml"), "--trace", &trace]);
     let printed = text(&output.stdout);
     assert!(printed.contains("stalled at the end: A decision needs 2 of 3 voters, and 1 can take part."), "{printed}");
+    assert!(printed.contains("progress not checked: "), "{printed}");
     assert!(printed.contains("New disk, so no vote: n"), "{printed}");
     let shown = text(&quorumscope(&["trace", "show", &trace, "--reasons"]).stdout);
     assert_eq!(shown.matches("started with a new disk. It has lost its earlier votes").count(), 2, "{shown}");

@@ -30,6 +30,26 @@ pub fn with_switch(bound: TimeDelta) -> TimeDelta {
     TimeDelta(bound.0.saturating_mul(2))
 }
 
+/// The reason why the progress of a run could not be checked.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Unchecked {
+    /// The run ends before the liveness deadline.
+    #[error("the run ends too soon after its last fault")]
+    TooShort,
+    /// The fault-free period has no request.
+    #[error("no client sends a request soon after the last fault")]
+    NoRequest,
+    /// Too many voters stay faulty, or the cut links do not form a partition of the nodes.
+    #[error("no healthy quorum is fully connected after the last fault")]
+    NoQuorum,
+    /// The network still loses messages at random.
+    #[error("the message loss never ends")]
+    MessageLoss,
+    /// The timeouts are too short or too close together, or the bandwidth is limited.
+    #[error("the timeouts guarantee no progress with these links and disks")]
+    Timing,
+}
+
 /// A fault-free period in which the cluster must make progress.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FaultFreePeriod {

@@ -12,6 +12,7 @@
 //! * [`linearizable`]: the clients' history against a single store;
 //! * [`early`]: the outcomes of commands that were acknowledged before a quorum had them;
 //! * [`liveness`]: a leader and a commit soon after the faults end;
+//! * all requests, expiries, voters and membership changes after the faults end (`recovery`);
 //! * progress under a load that never stops (`progress`).
 
 mod block;
@@ -29,6 +30,7 @@ mod order;
 pub(crate) mod progress;
 pub mod property;
 mod raft;
+pub(crate) mod recovery;
 mod swap;
 
 use std::sync::Arc;

@@ -52,7 +52,19 @@ pub const LATENCY_UNDER_LOAD: &str = "Latency under load";
 /// The properties that are checked only if a client's workload is endless.
 pub const UNDER_LOAD: [&str; 4] = [COMMITS_UNDER_LOAD, REPLICAS_CONVERGE, VIEWS_STABILIZE, LATENCY_UNDER_LOAD];
 
-/// All properties, in the order of this file.
+/// After the last fault ends, every request of an honest client completes.
+pub const REQUESTS_COMPLETE: &str = "Requests complete";
+/// After the last fault ends, due keys and sessions expire on every healthy voter, even if the cluster is idle.
+pub const KEYS_EXPIRE: &str = "Due keys expire";
+/// After the last fault ends, every healthy voter votes and applies entries again.
+pub const VOTERS_VOTE: &str = "Voters vote again";
+/// After the last fault ends, a requested membership change finishes.
+pub const CHANGES_FINISH: &str = "Membership changes finish";
+
+/// The properties that `explore::ProgressMonitor` checks from outside a run.
+pub const RECOVERY: [&str; 4] = [REQUESTS_COMPLETE, KEYS_EXPIRE, VOTERS_VOTE, CHANGES_FINISH];
+
+/// The properties that an expectation can name, in the order of this file.
 pub const ALL: [&str; 21] = [
     ELECTION_SAFETY,
     LEADER_APPEND_ONLY,

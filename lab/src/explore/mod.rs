@@ -5,6 +5,9 @@
 
 mod halves;
 mod one_seed;
+mod progress;
+#[cfg(test)]
+mod progress_tests;
 mod reduce;
 mod shrink;
 #[cfg(test)]
@@ -13,4 +16,5 @@ pub mod targeted_search;
 
 pub(crate) use halves::Bisection;
 pub use one_seed::{Finding, Outcome, UNPLAYABLE, explore, violation_of};
+pub use progress::{ProgressMonitor, ProgressResult};
 pub use shrink::{ShrinkResult, Shrinker, shrink};

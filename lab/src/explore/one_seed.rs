@@ -1,13 +1,14 @@
 //! Runs and checks one seed.
 //!
 //! The simulator checks the protocol's properties after every event. This module checks those that need the whole run:
-//! liveness in the final fault-free period, and linearizability. The liveness check is skipped if the run is too short
-//! or its timeouts are too close together. If the linearizability search is inconclusive, the run is *undecided*: it
-//! neither passes nor fails.
+//! progress in the final fault-free period (see `progress`), and linearizability. If the linearizability search is
+//! inconclusive, the run is *undecided*: it neither passes nor fails.
 
 use quorumscope_core::types::{Digest, Time};
 
+use super::progress::{ProgressMonitor, ProgressResult};
 use crate::check::linearizable::{self, Verdict};
+use crate::check::liveness::Unchecked;
 use crate::check::property;
 use crate::scenario::{LINEARIZABILITY_BUDGET, Run, Scenario, ScenarioError};
 use crate::sim::{ActiveFaults, Coverage};
@@ -20,6 +21,8 @@ pub struct Outcome {
     pub violations: Vec<Violation>,
     /// Whether the linearizability search ran out of budget.
     pub undecided: bool,
+    /// The reason why progress could not be checked, if any.
+    pub unchecked: Option<Unchecked>,
     /// The number of simulated events.
     pub events: u64,
     /// The length of the run in virtual time.
@@ -70,24 +73,12 @@ impl Outcome {
 pub fn explore(scenario: &Scenario) -> Result<Outcome, ScenarioError> {
     let mut run = Run::new(scenario)?;
     run.set_recording(false);
-    let (mut at_the_end, mut remaining_faults) = (Vec::new(), None);
-    let fault_free = run.fault_free_period();
-    if fault_free.deadline() < scenario.until
-        && scenario.settings.sweep(scenario.protocol).guarantees_liveness(scenario.network.latency.1)
-    {
-        run.run_until(fault_free.deadline());
-        remaining_faults = Some(run.simulation().active_faults());
-        // A leadership transfer may be in progress at the deadline.
-        let goes_on = !run.finished();
-        if let Some(hand_over) = fault_free.transfer {
-            let handed_over = fault_free.deadline() + hand_over;
-            while run.leader().is_none() && run.simulation().now() < handed_over && run.step() {}
-        }
-        if goes_on && run.error().is_none() {
-            at_the_end.extend(fault_free.check(run.leader(), run.simulation().history(), run.simulation().waiting()));
-        }
+    let mut monitor = ProgressMonitor::new(&run);
+    while monitor.next_at().is_some() {
+        monitor.advance(&mut run);
     }
     run.run_to_end();
+    let ProgressResult { violations: mut at_the_end, unchecked, remaining_faults } = monitor.finish(&run);
     let simulation = run.simulation();
     let now = simulation.now();
     let mut undecided = false;
@@ -107,6 +98,7 @@ pub fn explore(scenario: &Scenario) -> Result<Outcome, ScenarioError> {
     Ok(Outcome {
         violations,
         undecided,
+        unchecked,
         events: simulation.events(),
         virtual_time: now,
         committed: simulation.decided().len() as u64,

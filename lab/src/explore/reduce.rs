@@ -9,13 +9,21 @@ use quorumscope_core::types::{NodeId, Time, TimeDelta};
 use crate::scenario::{Groups, Run, Scenario, Selector, StepCommand};
 
 /// Edits that each remove one complication from the setup.
-pub(super) const SIMPLIFICATIONS: [fn(&mut Scenario); 5] = [
+pub(super) const SIMPLIFICATIONS: [fn(&mut Scenario); 7] = [
+    |scenario| scenario.own.clear(),
+    keep_settings_at_restarts,
     |scenario| scenario.network.drop_ppm = 0,
     |scenario| scenario.network.duplicate_ppm = 0,
     |scenario| scenario.zones.clear(),
     |scenario| scenario.machine.kind = MachineKind::Kv,
     |scenario| scenario.machine.open_sessions = scenario.clients.iter().map(|client| client.id).max(),
 ];
+
+fn keep_settings_at_restarts(scenario: &mut Scenario) {
+    for own in &mut scenario.own {
+        own.restarts.clear();
+    }
+}
 
 /// Removes the period of `length` that starts at `from`. Steps inside the period move to its start, so their faults are
 /// still in effect afterwards.

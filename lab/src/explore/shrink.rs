@@ -282,7 +282,9 @@ impl Shrinker {
 }
 
 fn is_liveness(property: &str) -> bool {
-    [property::LIVENESS, property::CLIENT_REQUEST].contains(&property) || property::UNDER_LOAD.contains(&property)
+    [property::LIVENESS, property::CLIENT_REQUEST].contains(&property)
+        || property::UNDER_LOAD.contains(&property)
+        || property::RECOVERY.contains(&property)
 }
 
 #[cfg(test)]

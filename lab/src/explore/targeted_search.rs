@@ -120,7 +120,8 @@ mod tests {
                 let nodes = if protocol.signs() { 4 } else { 5 };
                 let scenario = generate(protocol, nodes, seed, &plan, SHORTEST_RUN, &[]);
                 let outcome = explore(&scenario).expect("it can run");
-                let counts = |name: &str| rule.kind() == RuleKind::Liveness || name != property::LIVENESS;
+                let is_liveness = |name: &str| name == property::LIVENESS || property::RECOVERY.contains(&name);
+                let counts = |name: &str| rule.kind() == RuleKind::Liveness || !is_liveness(name);
                 let found: Vec<_> = outcome.violations.iter().filter(|found| counts(&found.property)).collect();
                 assert!(found.is_empty(), "{} seed {seed}: {found:?}", rule.name());
             }

@@ -22,6 +22,8 @@ pub(crate) struct ProtocolSpec {
     pub(crate) roles: &'static [(&'static str, Role)],
     /// The names of the kinds of peer messages that scenarios may use.
     pub(crate) kinds: &'static [&'static str],
+    /// The kinds of messages with which a leader or a follower votes for an entry.
+    pub(crate) votes: &'static [&'static str],
     /// The coverage counters that this protocol increments and at least one other does not.
     pub(crate) counters: &'static [&'static str],
 }
@@ -55,8 +57,6 @@ pub enum Feature {
     Votes,
     /// A run can start from given logs, terms and votes.
     InitialState,
-    /// Individual nodes can override the settings.
-    NodeSettings,
 }
 
 /// A setting that a scenario file can read and write.
@@ -114,6 +114,9 @@ pub(crate) trait Configure {
     /// The keys of `[protocol-config]`, in the order in which they are written.
     fn fields(&mut self) -> Vec<(&'static str, SettingField<'_>)>;
 
+    /// Whether the setting `key` may differ between nodes, and change when a node restarts.
+    fn may_differ(&self, key: &str) -> bool;
+
     /// Rejects invalid settings.
     fn check(&self) -> Result<(), String>;
 
@@ -136,6 +139,11 @@ pub(crate) trait Configure {
     /// The most message delays from a client's request to its response, if the leader does not fail.
     fn request_hops(&self, _voters: u32) -> u64 {
         6
+    }
+
+    /// Whether a voter that alone suspects the leader votes again while that leader stays.
+    fn keeps_voting(&self) -> bool {
+        true
     }
 
     /// Whether the leader changes in every view, even if nothing fails.

@@ -112,7 +112,39 @@ fn impossible_initial_states_are_rejected() {
     let error = pbft("[logs]\nn1 = \"1\"").to_string();
     assert!(error.starts_with("line 3: [logs] is only supported for raft: a pbft log needs signatures"), "{error}");
     let error = pbft("[node.n1]\nterm = 1").to_string();
-    assert_eq!(error, "line 4: setting \"term\" per node requires raft; pbft supports only disk, skew and drift");
+    assert_eq!(error, "line 4: term: an initial term or vote requires raft");
+    for table in ["[node.n1]", "[[node.n1.restart]]"] {
+        let error = pbft(&format!("{table}\nwindow = 1024")).to_string();
+        assert_eq!(error, "line 4: window: all nodes must share this setting: move it to [protocol-config]");
+    }
+}
+
+/// The only node that campaigns is n2, and only after its second restart.
+#[test]
+fn each_restart_takes_its_own_settings() {
+    for protocol in ["raft", "paxos"] {
+        let text = format!(
+            "protocol = '{protocol}'
+            nodes = 3
+            until = '3s'
+            protocol-config = {{ election_timeout = ['20s', '30s'] }}
+            node.n2.restart = [{{}}, {{ election_timeout = ['150ms', '300ms'] }}]
+            step = [
+                {{ at = '1s', crash = 'n2' }},
+                {{ at = '1s', restart = 'n2' }},
+                {{ at = '2s', expect = {{ role = {{ node = 'n2', is = 'follower' }} }} }},
+                {{ at = '2s', crash = 'n2' }},
+                {{ at = '2s', restart = 'n2' }},
+            ]"
+        );
+        let scenario = Scenario::from_toml(&text).expect("a scenario");
+        assert_eq!(Scenario::from_toml(&scenario.to_toml()).as_ref(), Ok(&scenario));
+        let mut run = Run::new(&scenario).expect("valid scenario");
+        run.run_to_end();
+        assert!(run.succeeded(), "{protocol}: {:?}", run.expectations());
+        let coverage = run.simulation().coverage();
+        assert!(coverage.pre_votes + coverage.elections > 0, "{protocol}");
+    }
 }
 
 /// The node with the shortest election timeout campaigns first, regardless of the seed.

@@ -9,7 +9,7 @@ use quorumscope_core::rules::Rule;
 use quorumscope_core::types::{Time, TimeDelta};
 use strum::IntoStaticStr;
 
-pub use super::generate::generate;
+pub use super::generate::{generate, generate_targeted};
 use super::sweep::Pace;
 use crate::adversary::Attack;
 use crate::check::liveness::byzantine_bound;
@@ -37,6 +37,9 @@ pub enum Profile {
     Sustained,
     /// A load that never stops, with Byzantine nodes instead of the slow leader and the dead node.
     SustainedByzantine,
+    /// Each seed has its own subset of all faults, including Byzantine nodes if the protocol tolerates them. Its
+    /// settings may differ between nodes and across restarts.
+    Swarm,
 }
 
 /// The number of Byzantine nodes in a run.
@@ -53,10 +56,10 @@ pub enum ByzantineCount {
 
 impl Profile {
     /// All profiles.
-    pub const ALL: [Self; 6] =
-        [Self::None, Self::Light, Self::Heavy, Self::Byzantine, Self::Sustained, Self::SustainedByzantine];
+    pub const ALL: [Self; 7] =
+        [Self::None, Self::Light, Self::Heavy, Self::Byzantine, Self::Sustained, Self::SustainedByzantine, Self::Swarm];
 
-    /// Whether the profile has Byzantine nodes.
+    /// Whether the profile requires a protocol that tolerates Byzantine nodes.
     #[must_use]
     pub fn is_byzantine(self) -> bool {
         matches!(self, Self::Byzantine | Self::SustainedByzantine)
@@ -131,6 +134,7 @@ impl Profile {
             Self::Byzantine => FaultPlan { byzantine: ByzantineCount::UpToFaulty, jumps: false, ..Self::Heavy.plan() },
             Self::Sustained => FaultPlan { sustained: true, ..fault_free },
             Self::SustainedByzantine => FaultPlan { byzantine: ByzantineCount::UpToFaulty, ..Self::Sustained.plan() },
+            Self::Swarm => FaultPlan { swarm: true, ..Self::Heavy.plan() },
         }
     }
 }
@@ -248,6 +252,8 @@ pub struct FaultPlan {
     /// Whether the load never stops. The seed then decides the clients, the network, the settings and the faults, and
     /// only `signer`, `byzantine`, `attacks` and `rules_off` apply.
     pub sustained: bool,
+    /// Whether each seed draws its own subset of these faults, its load, its settings and its fault-free period.
+    pub swarm: bool,
 }
 
 impl FaultPlan {
@@ -351,6 +357,7 @@ impl Default for FaultPlan {
             attacks: Vec::new(),
             rules_off: Vec::new(),
             sustained: false,
+            swarm: false,
         }
     }
 }

@@ -21,9 +21,11 @@ use super::evaluate::{Evaluator, ExpectationResult};
 use super::facts::FactContext;
 use super::select::{self, Bindings};
 use super::units::format_instant;
-use crate::check::liveness::FaultFreePeriod;
+use crate::check::liveness::{FaultFreePeriod, Unchecked};
+use crate::check::recovery::Sample;
 use crate::sim::{CommandError, MessageEvent, Setup, SetupError, Simulation};
-use fault_free::{fault_end, fault_free_period};
+use fault_free::fault_end;
+pub(super) use fault_free::fault_free_period;
 use waiting::{WaitingStep, listens};
 
 /// A running scenario.
@@ -113,6 +115,11 @@ impl Run {
     #[cfg(not(target_family = "wasm"))]
     pub(crate) fn report(&mut self, node: Option<NodeId>, property: &str, detail: String) {
         self.simulation.report(node, property, detail);
+    }
+
+    /// See [`Simulation::sample_recovery`].
+    pub(crate) fn sample_recovery(&mut self) -> Result<Sample, Unchecked> {
+        self.simulation.sample_recovery()
     }
 
     /// The scenario, including interactive commands.

@@ -129,6 +129,13 @@ impl Profile {
     /// The coverage counters that a sweep with this profile must hit. A counter at zero indicates an untested path.
     #[must_use]
     pub fn must_cover(self, protocol: ProtocolName) -> Vec<&'static str> {
+        if self == Self::Swarm {
+            // A counter that needs several faults at once can stay at zero in a short sweep.
+            let mut counters = Self::Light.must_cover(protocol);
+            counters.retain(|counter| !COMMON[Self::Heavy as usize].contains(counter));
+            counters.extend(COMMON[Self::Heavy as usize]);
+            return counters;
+        }
         if self.is_sustained() {
             let attacks = self.is_byzantine().then_some(["lies: slow-state", "lies of clients"]);
             // With rotating leaders, a transfer often ends within the lag that any replica is allowed.

@@ -25,6 +25,7 @@ mod progress;
 mod protocol;
 mod queue;
 mod recorder;
+mod recovery;
 mod serve;
 mod setup;
 mod signing;
@@ -72,6 +73,8 @@ pub(crate) use world::CLUSTER;
 use world::World;
 
 use crate::check::linearizable::History;
+use crate::check::liveness::Unchecked;
+use crate::check::recovery::Sample;
 use crate::view::{Liveness, OperationView, View, Violation};
 
 /// A simulation run. Cloning forks the run; unchanged state is shared between the forks.
@@ -332,6 +335,11 @@ impl Simulation {
     #[must_use]
     pub fn active_faults(&self) -> ActiveFaults {
         world!(self, world => world.active_faults())
+    }
+
+    /// Takes a sample for `check::recovery`. Fails if the present conditions guarantee no progress.
+    pub(crate) fn sample_recovery(&mut self) -> Result<Sample, Unchecked> {
+        world!(mut self, world => world.sample_recovery())
     }
 
     /// Returns the current voters as known to clients. Returns `None` for crash-tolerant protocols, which keep the

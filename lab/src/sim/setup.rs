@@ -59,6 +59,8 @@ pub struct NodeSetup {
     pub node: NodeId,
     /// The protocol settings; `None` uses the cluster's.
     pub settings: Option<Settings>,
+    /// The protocol settings after the first restart, the second, and so on. The last also apply to later restarts.
+    pub restarts: Vec<Settings>,
     /// The range of the disk sync latency; `None` uses the cluster's.
     pub disk: Option<(TimeDelta, TimeDelta)>,
     /// The initial offset of the node's clocks ahead of global time.
@@ -78,7 +80,32 @@ impl NodeSetup {
     #[must_use]
     pub fn of(node: NodeId) -> Self {
         let (skew, rate_ppm) = (TimeDelta(0), TRUE_RATE_PPM);
-        Self { node, settings: None, disk: None, skew, rate_ppm, log: Vec::new(), term: None, voted_for: None }
+        Self {
+            node,
+            settings: None,
+            restarts: Vec::new(),
+            disk: None,
+            skew,
+            rate_ppm,
+            log: Vec::new(),
+            term: None,
+            voted_for: None,
+        }
+    }
+
+    /// The node's own settings at its first start and at its restarts.
+    pub(crate) fn all_settings(&self) -> impl Iterator<Item = &Settings> {
+        self.settings.iter().chain(&self.restarts)
+    }
+
+    /// The node's own settings at its first start and at its restarts, for changing them.
+    pub fn all_settings_mut(&mut self) -> impl Iterator<Item = &mut Settings> {
+        self.settings.iter_mut().chain(&mut self.restarts)
+    }
+
+    /// The node's settings after this many restarts; `None` if it uses the cluster's.
+    pub(crate) fn settings_after(&self, restarts: usize) -> Option<&Settings> {
+        self.restarts.iter().take(restarts).next_back().or(self.settings.as_ref())
     }
 }
 
@@ -345,7 +372,7 @@ impl Setup {
         if let Some(client) = self.clients.iter().find(|client| client.is_byzantine() && !protocol.signs()) {
             return Err(SetupError::ByzantineClient(client.id, protocol.name()));
         }
-        for settings in [&self.settings].into_iter().chain(self.own.iter().filter_map(|own| own.settings.as_ref())) {
+        for settings in [&self.settings].into_iter().chain(self.own.iter().flat_map(NodeSetup::all_settings)) {
             settings.of(protocol).check().map_err(SetupError::Settings)?;
         }
         self.settings.of(protocol).check_run(self)?;

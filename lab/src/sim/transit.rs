@@ -67,6 +67,7 @@ impl<P: SimProtocol> World<P> {
     ) {
         let number = self.links.next_number();
         self.collect_message_event((id, 0), (from, to), &packet, false);
+        self.watch_vote(from, &packet);
         match self.links.decide(from, to) {
             Fate::Cut => self.lose(id, number, DropReason::Cut, cause),
             Fate::Lost => self.lose(id, number, DropReason::Loss, cause),

@@ -2,6 +2,7 @@
 
 use quorumscope_lab::protocols::{ProtocolName, Settings};
 use quorumscope_lab::scenario::Scenario;
+use quorumscope_lab::sim::NodeSetup;
 
 use super::{Effect, Model, Notice};
 use crate::words::editor as words;
@@ -50,7 +51,7 @@ impl Model {
             return Vec::new();
         }
         extension.set(&mut scenario.settings, is_on);
-        for settings in scenario.own.iter_mut().filter_map(|own| own.settings.as_mut()) {
+        for settings in scenario.own.iter_mut().flat_map(NodeSetup::all_settings_mut) {
             extension.set(settings, is_on);
         }
         match Scenario::from_toml(&scenario.to_toml()) {

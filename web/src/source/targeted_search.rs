@@ -9,7 +9,7 @@ use quorumscope_core::rules::{Rule, RuleKind};
 use quorumscope_core::types::{NodeId, Time};
 use quorumscope_lab::check::property;
 use quorumscope_lab::explore::{Shrinker, UNPLAYABLE, explore, targeted_search, violation_of};
-use quorumscope_lab::scenario::profile::{FaultPlan, SHORTEST_RUN, generate};
+use quorumscope_lab::scenario::profile::{FaultPlan, generate_targeted};
 use quorumscope_lab::scenario::{Expect, Fact, ProtocolName, Scenario, When};
 use quorumscope_lab::view::Violation;
 use serde::{Deserialize, Serialize};
@@ -194,7 +194,7 @@ impl TargetedSearch {
         let nodes = if self.protocol.signs() { 4 } else { 5 };
         let end = self.events + SLICE_EVENTS;
         while self.events < end {
-            let scenario = generate(self.protocol, nodes, self.seed, &self.plan, SHORTEST_RUN, &self.off);
+            let scenario = generate_targeted(self.protocol, nodes, self.seed, &self.plan, &self.off);
             self.seed += 1;
             // A reader knows keys and values. The commands of the other state machines would need explaining.
             if scenario.machine.kind != MachineKind::Kv {
@@ -221,7 +221,7 @@ impl TargetedSearch {
         match broken {
             UNPLAYABLE | property::CLIENT_REQUEST => false,
             property::LIVENESS => self.off.iter().all(|rule| rule.kind() == RuleKind::Liveness),
-            _ => true,
+            _ => !property::RECOVERY.contains(&broken),
         }
     }
 

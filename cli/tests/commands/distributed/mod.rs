@@ -53,7 +53,7 @@ fn merge_accepts_concatenated_reports_and_empty_shards() {
     let all = test_dir("shards-in-one").join("all.json");
     // Spelling out the default faults or using another time unit must count as the same options.
     let hunt = "explore --protocol raft --nodes 1 --seeds 0..2 --json --shard";
-    let parts = ["1/3", "2/3 --faults heavy", "3/3 --until 30000ms"];
+    let parts = ["1/3", "2/3 --faults swarm", "3/3 --until 30000ms"];
     fs::write(&all, parts.map(|part| quorumscope(&words(&format!("{hunt} {part}"))).stdout).concat()).unwrap();
     let (code, report) = result(&quorumscope(&["explore", "--json", "--merge", &all.display().to_string()]));
     assert_eq!((code, &report["runs"]), (Some(0), &2.into()));

@@ -19,6 +19,7 @@ pub(crate) const SPEC: ProtocolSpec = ProtocolSpec {
         ("learner", Role::Learner),
     ],
     kinds: &["proposal", "vote", "certificate", "timeout", "timeout-certificate", "checkpoint", "catch-up"],
+    votes: &["vote"],
     counters: &[
         "certificates formed",
         "votes counted out of timeouts",
@@ -54,6 +55,10 @@ impl Configure for Settings {
 
     fn check(&self) -> Result<(), String> {
         self.validate().map_err(|error| error.to_string())
+    }
+
+    fn may_differ(&self, key: &str) -> bool {
+        ["view_timeout", "fetch_retry", "snapshot_log_bytes"].contains(&key)
     }
 
     fn configure(&self, setup: &Setup) -> AnyConfig {

@@ -38,6 +38,7 @@ pub(crate) const SPEC: ProtocolSpec = ProtocolSpec {
         "alarm",
         "stop",
     ],
+    votes: &["entries", "append-entries-reply", "pre-prepare", "prepare", "commit"],
     counters: &[
         "view changes",
         "views begun",
@@ -79,6 +80,10 @@ impl Configure for Settings {
             Some((key, _)) => Err(format!("{key} must be greater than zero")),
             None => self.bft.check(),
         }
+    }
+
+    fn may_differ(&self, key: &str) -> bool {
+        self.bft.may_differ(key)
     }
 
     fn configure(&self, setup: &Setup) -> AnyConfig {

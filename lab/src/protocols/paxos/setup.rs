@@ -38,6 +38,7 @@ pub(crate) const SPEC: ProtocolSpec = ProtocolSpec {
         "heartbeat-reply",
         "catch-up",
     ],
+    votes: &["accept", "accepted"],
     counters: &[
         "elections",
         "learners promoted",
@@ -73,6 +74,10 @@ impl Configure for Settings {
 
     fn check(&self) -> Result<(), String> {
         self.validate().map_err(|error| error.to_string())
+    }
+
+    fn may_differ(&self, key: &str) -> bool {
+        key != "window"
     }
 
     fn configure(&self, setup: &Setup) -> AnyConfig {

@@ -20,6 +20,7 @@ pub(crate) const SPEC: ProtocolSpec = ProtocolSpec {
         ("learner", Role::Learner),
     ],
     kinds: &["pre-prepare", "prepare", "commit", "checkpoint", "view-change", "new-view", "catch-up"],
+    votes: &["pre-prepare", "prepare", "commit"],
     counters: &["view changes", "views begun", "batches ordered again in a new view", "batches caught up by proof"],
 };
 
@@ -51,9 +52,18 @@ impl Configure for Settings {
         Self { voters: vec![NodeId(1)], ..self.clone() }.validate().map_err(|error| error.to_string())
     }
 
+    fn may_differ(&self, key: &str) -> bool {
+        ["request_timeout", "retransmit", "idle_status", "snapshot_log_bytes"].contains(&key)
+    }
+
     fn configure(&self, setup: &Setup) -> AnyConfig {
         let settings = Self { voters: setup.voters.clone(), ..self.clone() };
         AnyConfig::Pbft(Config { settings, rules: setup.rules, signers: setup.signers(), epoch: None })
+    }
+
+    /// Under the paper's rule, a replica that times out alone stays in the next view until the others follow (§4.5.2).
+    fn keeps_voting(&self) -> bool {
+        false
     }
 
     fn longest_timeout(&self) -> TimeDelta {

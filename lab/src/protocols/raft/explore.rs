@@ -54,7 +54,7 @@ impl Explore for Settings {
         match profile {
             Profile::None | Profile::Sustained | Profile::SustainedByzantine => {}
             Profile::Light => self.config = small_snapshots(30),
-            Profile::Heavy | Profile::Byzantine => self.config = small_limits(small_snapshots(12)),
+            Profile::Heavy | Profile::Byzantine | Profile::Swarm => self.config = small_limits(small_snapshots(12)),
         }
     }
 

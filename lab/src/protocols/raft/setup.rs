@@ -25,7 +25,6 @@ pub(crate) const SPEC: ProtocolSpec = ProtocolSpec {
         Feature::LostDisks,
         Feature::Votes,
         Feature::InitialState,
-        Feature::NodeSettings,
     ],
     roles: &[
         ("follower", Role::Follower),
@@ -52,6 +51,7 @@ pub(crate) const SPEC: ProtocolSpec = ProtocolSpec {
         "timeout-now",
         "relay",
     ],
+    votes: &["entries", "append-entries-reply"],
     counters: &[
         "pre-votes",
         "elections",
@@ -150,6 +150,10 @@ impl Configure for Settings {
             return Err(SetupError::Lease(client.id, "check_quorum = true"));
         }
         Ok(())
+    }
+
+    fn may_differ(&self, _key: &str) -> bool {
+        true
     }
 
     fn configure(&self, setup: &Setup) -> AnyConfig {

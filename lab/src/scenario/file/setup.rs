@@ -79,10 +79,14 @@ pub(crate) fn settings_keys(protocol: ProtocolName) -> Vec<&'static str> {
     profile.into_iter().chain(settings.of_mut(protocol).fields().into_iter().map(|(key, _)| key)).collect()
 }
 
-/// The keys of `[node.n2]`. All nodes share one profile.
+/// The keys of `[node.n2]`.
 pub(crate) fn node_keys(protocol: ProtocolName) -> Vec<&'static str> {
-    let settings = settings_keys(protocol).into_iter().filter(|key| *key != "profile");
-    ["disk", "skew", "drift", "term", "voted_for"].into_iter().chain(settings).collect()
+    [&["disk", "skew", "drift", "term", "voted_for", "restart"], &restart_keys(protocol)[..]].concat()
+}
+
+/// The keys of `[[node.n2.restart]]`. All nodes share one profile.
+fn restart_keys(protocol: ProtocolName) -> Vec<&'static str> {
+    settings_keys(protocol).into_iter().filter(|key| *key != "profile").collect()
 }
 
 /// Reads everything except steps and expectations, overriding the defaults in `scenario`.
@@ -285,15 +289,27 @@ fn node(value: Value<'_>, own: &mut NodeSetup, common: &Settings) -> Result<()> 
             "drift" => own.rate_ppm = value.clock_rate()?,
             "term" if protocol.supports(Feature::InitialState) => own.term = Some(Term(value.integer(Term::MAX.0)?)),
             "voted_for" if protocol.supports(Feature::InitialState) => own.voted_for = Some(candidate(value)?),
-            key if protocol.supports(Feature::NodeSettings) && !["term", "voted_for"].contains(&key) => {}
-            key => {
-                let fix = format!("{} supports only disk, skew and drift", protocol.name());
-                return Err(value.error(&format!("setting \"{key}\" per node requires raft; {fix}")));
-            }
+            "term" | "voted_for" => return Err(value.error("an initial term or vote requires raft")),
+            _ => {}
         }
     }
-    own.settings = Some(settings(table, common.clone())?).filter(|settings| settings != common);
+    let first = node_settings(table, common)?;
+    for restart in table.tables("restart")? {
+        own.restarts.push(node_settings(restart.table("a restart", &restart_keys(protocol))?, &first)?);
+    }
+    own.settings = (first != *common).then_some(first);
     Ok(())
+}
+
+/// Overrides `base` with the entries of `table`, and rejects settings that all nodes must share.
+fn node_settings(table: Value<'_>, base: &Settings) -> Result<Settings> {
+    let protocol = table.names.protocol;
+    for value in table.present(&restart_keys(protocol)) {
+        if !base.of(protocol).may_differ(value.name) {
+            return Err(value.error("all nodes must share this setting: move it to [protocol-config]"));
+        }
+    }
+    settings(table, base.clone())
 }
 
 fn candidate(value: Value<'_>) -> Result<NodeId> {

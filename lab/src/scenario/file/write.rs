@@ -109,6 +109,12 @@ impl File {
             if let Some(settings) = &own.settings {
                 self.settings(scenario.protocol, settings.clone(), scenario.settings.clone());
             }
+            let first = own.settings.as_ref().unwrap_or(&scenario.settings);
+            for settings in &own.restarts {
+                // A restart without overrides still needs its header.
+                self.line(&format!("\n[[node.{}.restart]]", own.node));
+                self.settings(scenario.protocol, settings.clone(), first.clone());
+            }
         }
     }
 

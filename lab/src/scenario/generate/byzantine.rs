@@ -75,6 +75,18 @@ pub(super) fn generate(scenario: &Scenario, plan: &FaultPlan, seed: u64, fault_f
         .collect()
 }
 
+/// The nodes that these generated steps turn Byzantine.
+pub(super) fn nodes(steps: &[Step]) -> Vec<NodeId> {
+    let named = steps.iter().filter_map(|step| match &step.command {
+        Some(StepCommand::Byzantine { nodes, .. }) => Some(nodes.iter().filter_map(|selector| match selector {
+            Selector::Node(node) => Some(*node),
+            _ => None,
+        })),
+        _ => None,
+    });
+    named.flatten().collect()
+}
+
 /// Turns all Byzantine nodes into twins. Each half of the honest nodes forms a quorum with them.
 fn colluding_twins(byzantine: &[NodeId], honest: &[NodeId]) -> Vec<Step> {
     let named = |nodes: &[NodeId]| nodes.iter().copied().map(Selector::Node).collect::<Vec<_>>();

@@ -34,14 +34,7 @@ pub(super) fn epochs(
         let index = usize::try_from(rng.below(nodes.len().max(1) as u64)).unwrap_or_default();
         nodes.get(index).copied().unwrap_or(NodeId(1))
     };
-    let named = byzantine.iter().filter_map(|step| match &step.command {
-        Some(StepCommand::Byzantine { nodes, .. }) => Some(nodes.iter().filter_map(|selector| match selector {
-            Selector::Node(node) => Some(*node),
-            _ => None,
-        })),
-        _ => None,
-    });
-    let byzantine: Vec<NodeId> = named.flatten().collect();
+    let byzantine = super::byzantine::nodes(byzantine);
     let honest: Vec<NodeId> = scenario.voters.iter().filter(|node| !byzantine.contains(node)).copied().collect();
     let Some(spare) = scenario.nodes.iter().find(|node| !scenario.voters.contains(node)) else { return Vec::new() };
     let leaves_a_liar = !byzantine.is_empty() && one_of(&[NodeId(1), NodeId(2)]) == NodeId(1);

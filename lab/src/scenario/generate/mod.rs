@@ -3,12 +3,14 @@
 //! The seed determines the schedule. The result is a scenario with one step per fault, so a user can inspect, share and
 //! shrink a failed run. Faults occur in the first 60 % of a run. The rest is fault-free, so that liveness can be
 //! checked. `members` generates membership changes, and the plan (see `profile`) sets the number of faults.
-//! `sustained` generates runs of another kind, in which the load and the faults never end.
+//! `sustained` generates runs of another kind, in which the load and the faults never end. `swarm` gives each seed
+//! its own part of the plan.
 
 mod byzantine;
 mod clocks;
 mod members;
 mod sustained;
+mod swarm;
 #[cfg(test)]
 mod tests;
 pub(super) mod variation;
@@ -47,16 +49,58 @@ pub fn generate(
     rules_off: &[Rule],
 ) -> Scenario {
     let plan = &plan.fit(protocol);
-    let shortest = plan.shortest(protocol, nodes);
+    let scenario = empty_scenario(protocol, nodes, seed, plan, until, rules_off);
+    if plan.sustained {
+        sustained::generate(Scenario { until, ..scenario }, plan)
+    } else if plan.swarm {
+        swarm::generate(scenario, plan)
+    } else {
+        schedule(scenario, plan)
+    }
+}
+
+/// Like [`generate`] for the shortest run of a targeted search, whose plan is neither sustained nor a swarm. The page
+/// calls this, so that its download omits those generators.
+#[must_use]
+pub fn generate_targeted(
+    protocol: ProtocolName,
+    nodes: u32,
+    seed: u64,
+    plan: &FaultPlan,
+    rules_off: &[Rule],
+) -> Scenario {
+    let plan = &plan.fit(protocol);
+    schedule(empty_scenario(protocol, nodes, seed, plan, Time(0), rules_off), plan)
+}
+
+/// A scenario that has only its protocol, nodes, seed, rules and length.
+fn empty_scenario(
+    protocol: ProtocolName,
+    nodes: u32,
+    seed: u64,
+    plan: &FaultPlan,
+    until: Time,
+    rules_off: &[Rule],
+) -> Scenario {
     let mut scenario = Scenario::new(protocol, nodes, seed);
     scenario.name = format!("Seed {seed}");
-    scenario.until = until.max(shortest);
+    scenario.until = until.max(plan.shortest(protocol, nodes));
     scenario.rules_off = rules_off.iter().chain(&plan.rules_off).copied().collect();
     small_sort::sort(&mut scenario.rules_off, |a, b| a < b);
     scenario.rules_off.dedup();
-    if plan.sustained {
-        return sustained::generate(Scenario { until, ..scenario }, plan);
-    }
+    scenario
+}
+
+/// The time at which the scheduled faults end.
+fn fault_free_at(scenario: &Scenario) -> Time {
+    Time(scenario.until.0 / 10 * 6)
+}
+
+/// Adds the plan's settings, clients and faults to an empty scenario.
+fn schedule(mut scenario: Scenario, plan: &FaultPlan) -> Scenario {
+    let Scenario { protocol, seed, .. } = scenario;
+    let nodes = scenario.nodes.len() as u32;
+    let shortest = plan.shortest(protocol, nodes);
     let drawn = Variation::of(seed);
     let plan = constrain_hangs(plan.clone(), scenario.protocol, nodes, &drawn);
     let plan = &constrain_single_node(constrain_leases(constrain_disks(&plan, nodes, &drawn), protocol, &drawn), nodes);
@@ -76,7 +120,7 @@ pub fn generate(
         scenario.zones = vec![here, elsewhere];
         scenario.zones.retain(|zone| !zone.is_empty());
     }
-    let fault_free_at = Time(scenario.until.0 / 10 * 6);
+    let fault_free_at = fault_free_at(&scenario);
     let mut draw = FaultGenerator {
         rng: Rng::new(seed, RNG_STREAM),
         nodes: nodes_drawn,
@@ -217,7 +261,7 @@ fn clients(plan: &FaultPlan) -> Vec<ClientSetup> {
         .collect()
 }
 
-/// Returns the first or second command to propose in the fault-free period.
+/// Returns a command to propose in the fault-free period. `number` counts from 1.
 fn liveness_command(machine: MachineKind, number: u64) -> AnyCommand {
     let text = match (machine, number) {
         (MachineKind::Kv, _) => String::new(),

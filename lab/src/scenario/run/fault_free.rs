@@ -7,7 +7,7 @@ use quorumscope_core::types::{Time, TimeDelta};
 use crate::check::liveness::{ELECTION_TIMEOUTS, FaultFreePeriod, byzantine_bound};
 use crate::scenario::act::pattern_of;
 use crate::scenario::document::{Scenario, Step, StepCommand};
-use crate::sim::TRUE_RATE_PPM;
+use crate::sim::{NodeSetup, TRUE_RATE_PPM};
 
 /// The liveness bound for a Byzantine protocol.
 fn byzantine_liveness_bound(scenario: &Scenario, view_timer: TimeDelta) -> TimeDelta {
@@ -19,7 +19,7 @@ fn byzantine_liveness_bound(scenario: &Scenario, view_timer: TimeDelta) -> TimeD
 
 /// Computes the fault-free period after the last fault. Its liveness bound uses the longest election timeout of any
 /// node, on the slowest clock. For a waiting step, only its earliest time is known here.
-pub(super) fn fault_free_period(scenario: &Scenario) -> FaultFreePeriod {
+pub(in crate::scenario) fn fault_free_period(scenario: &Scenario) -> FaultFreePeriod {
     let disturbed = |step: &Step| step.command.as_ref().and_then(|command| fault_end(command, step.at));
     let begins = scenario.steps.iter().filter_map(disturbed).max().unwrap_or_default();
     let rates = scenario.steps.iter().filter_map(|step| match &step.command {
@@ -29,7 +29,7 @@ pub(super) fn fault_free_period(scenario: &Scenario) -> FaultFreePeriod {
     let slowest = rates.chain(scenario.own.iter().map(|own| own.rate_ppm.max(1))).fold(TRUE_RATE_PPM, u32::min);
     let slowed = |span: TimeDelta| TimeDelta(span.0.saturating_mul(u64::from(TRUE_RATE_PPM)) / u64::from(slowest));
     let settings = scenario.settings.of(scenario.protocol);
-    let own = scenario.own.iter().filter_map(|own| own.settings.as_ref());
+    let own = scenario.own.iter().flat_map(NodeSetup::all_settings);
     let timeouts = own.map(|settings| settings.of(scenario.protocol).longest_timeout());
     let longest = slowed(timeouts.fold(settings.longest_timeout(), TimeDelta::max));
     let (usual, hand_over) = if scenario.protocol.signs() {

@@ -90,6 +90,7 @@ impl<P: SimProtocol> World<P> {
         }
         self.admit(command);
         let request = self.record_condition(Some(index), text::membership_change(node, change));
+        self.watch_change(index, change);
         match epoch {
             Some(epoch) => self.change_voters(index, request, epoch, change.clone()),
             None => self.step_node(index, request, Input::Reconfigure(Box::new(change.clone()))),

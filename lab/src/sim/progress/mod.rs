@@ -72,6 +72,14 @@ fn is_watched(client: &ClientSetup) -> bool {
     !client.is_byzantine() && client.workload.is_some_and(|workload| workload.endless)
 }
 
+impl<P: SimProtocol> SimNode<P> {
+    /// Whether the node is up and honest, and its disk works.
+    pub(super) fn is_healthy(&self) -> bool {
+        let has_disk = self.disk.image.format.is_some() && self.disk.latency.1 < HUNG_LATENCY;
+        self.liveness == Liveness::Up && self.adversary.is_none() && has_disk
+    }
+}
+
 impl<P: SimProtocol> World<P> {
     /// Takes a sample and reports the violations that it shows.
     #[cold]
@@ -102,7 +110,9 @@ impl<P: SimProtocol> World<P> {
     /// Begins a period, or returns `None` if the cluster promises no progress in the present conditions.
     fn begin_steady_period(&self) -> Option<Box<SteadyPeriod>> {
         let (protocol, members) = (self.setup.protocol, &self.members);
-        let is_usual = |own: &NodeSetup| own.settings.is_none() && own.skew.0 == 0 && own.rate_ppm == TRUE_RATE_PPM;
+        let is_usual = |own: &NodeSetup| {
+            own.settings.is_none() && own.restarts.is_empty() && own.skew.0 == 0 && own.rate_ppm == TRUE_RATE_PPM
+        };
         let has_true_clocks = self.coverage.clock_faults == 0 && self.setup.own.iter().all(is_usual);
         let voters = u32::try_from(members.voters.len()).ok()?;
         let byzantine = self.nodes.iter().filter(|node| node.adversary.is_some() && members.is_voter(node.id));
@@ -140,16 +150,15 @@ impl<P: SimProtocol> World<P> {
 
     /// The healthy replicas on the side of a partition that has a quorum of them. Returns `None` if there is no such
     /// side, if the cuts do not form a partition, or if a client's link is cut.
-    fn connected_replicas(&self, quorum: usize) -> Option<Vec<usize>> {
+    pub(super) fn connected_replicas(&self, quorum: usize) -> Option<Vec<usize>> {
         if self.links.cut.iter().any(|link| matches!(link, (Endpoint::Client(_), _) | (_, Endpoint::Client(_)))) {
             return None;
         }
         let is_cut =
             |from: &SimNode<P>, to: &SimNode<P>| self.links.is_cut(Endpoint::Node(from.id), Endpoint::Node(to.id));
         let is_healthy = |node: &SimNode<P>| {
-            let has_disk = node.disk.image.format.is_some() && node.disk.latency.1 < HUNG_LATENCY;
             let has_log = self.members.is_full_member(node.id) || self.members.is_observer(node.id);
-            node.liveness == Liveness::Up && node.adversary.is_none() && has_disk && has_log
+            node.is_healthy() && has_log
         };
         self.nodes.iter().find_map(|centre| {
             let is_inside = |index: &usize| is_healthy(&self.nodes[*index]) && !is_cut(centre, &self.nodes[*index]);
@@ -202,7 +211,7 @@ impl<P: SimProtocol> World<P> {
         }
     }
 
-    fn committed(&self) -> LogIndex {
+    pub(super) fn committed(&self) -> LogIndex {
         self.decided.last().map_or(LogIndex::ZERO, |(index, _)| *index)
     }
 

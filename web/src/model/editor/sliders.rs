@@ -6,6 +6,7 @@
 use quorumscope_core::types::TimeDelta;
 use quorumscope_lab::protocols::{ProtocolName, Settings};
 use quorumscope_lab::scenario::Scenario;
+use quorumscope_lab::sim::NodeSetup;
 
 /// A value of more than this many times the last stop gets no slider. Scenarios use such values to disable a timer.
 const REACH: u64 = 10;
@@ -68,7 +69,7 @@ impl Setting {
             Self::Loss => changed.network.drop_ppm = u32::try_from(value).unwrap_or(u32::MAX),
             Self::Timeout | Self::Spread | Self::Heartbeat => {
                 let common = self.timer(&mut changed.settings, protocol);
-                for own in changed.own.iter_mut().filter_map(|own| own.settings.as_mut()) {
+                for own in changed.own.iter_mut().flat_map(NodeSetup::all_settings_mut) {
                     if self.timer(own, protocol) == common {
                         self.set_timer(own, protocol, value);
                     }

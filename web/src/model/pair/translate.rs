@@ -54,7 +54,10 @@ fn setup(from: &Scenario, protocol: ProtocolName) -> Scenario {
     let name = words::name_under(&from.name, from.protocol, protocol);
     let mut to = Scenario { name, about, protocol, settings, steps, expect, ..from.clone() };
     to.rules_off.retain(|rule| protocol.has(*rule));
-    to.own.iter_mut().for_each(|own| own.settings = None);
+    for own in &mut to.own {
+        own.settings = None;
+        own.restarts.clear();
+    }
     to.own.retain(|own| *own != NodeSetup::of(own.node));
     if !protocol.signs() {
         to.signer = Scenario::new(protocol, 1, 1).signer;

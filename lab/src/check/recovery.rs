@@ -1,0 +1,326 @@
+//! Checks that a cluster recovers completely once its faults have ended.
+//!
+//! `liveness` requires one response. These checks require that *every* request completes, due keys expire, every
+//! healthy voter votes again, and requested membership changes finish. They judge a series of [`Sample`]s. Each
+//! obligation has its own deadline, which counts from the sample that first shows it, so the cluster may also be idle.
+
+use quorumscope_core::membership::{Membership, MembershipChange};
+use quorumscope_core::quorum::ByzantineQuorum;
+use quorumscope_core::types::{ClientId, LogIndex, NodeId, Time, TimeDelta, WallTime};
+
+use super::property::{CHANGES_FINISH, KEYS_EXPIRE, REQUESTS_COMPLETE, VOTERS_VOTE};
+use crate::view::Violation;
+
+/// A voter must miss the commits of this many samples. It may miss a few, because a quorum does not wait for it.
+const MISSED_SAMPLES: u32 = 6;
+
+/// A crash-tolerant leader must receive a change in this many samples. It may reject one while another is in progress
+/// or a learner lags, and loses it when it is deposed.
+const LEADER_REQUESTS: usize = 3;
+
+/// The guarantees of a run's protocol and settings.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Guarantees {
+    /// The time allowed for an expiry, a vote or a membership change.
+    pub(crate) within: TimeDelta,
+    /// The time allowed for a request, including the client's search for the leader.
+    pub(crate) response: TimeDelta,
+    /// Whether the protocol tolerates Byzantine nodes.
+    pub(crate) is_byzantine: bool,
+}
+
+/// The state of a cluster that has a healthy quorum.
+#[derive(Clone, Debug)]
+pub(crate) struct Sample {
+    pub(crate) at: Time,
+    /// The earliest agreed time of any healthy voter.
+    pub(crate) wall: WallTime,
+    pub(crate) committed: LogIndex,
+    /// The committed membership.
+    pub(crate) members: Membership,
+    /// The voters that are up, honest and connected, and whose disks work.
+    pub(crate) voters: Vec<VoterSample>,
+    /// The invocation time and the client of the oldest pending request of an honest client.
+    pub(crate) oldest_request: Option<(Time, ClientId)>,
+    /// The feasible changes that were requested since the previous sample, each with the voter that received it.
+    pub(crate) changes: Vec<(NodeId, MembershipChange)>,
+}
+
+/// The state of a healthy voter.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct VoterSample {
+    pub(crate) node: NodeId,
+    pub(crate) applied: LogIndex,
+    /// The log time at which the next key or session expires.
+    pub(crate) next_expiry: Option<WallTime>,
+    /// Whether the node should vote, and has sent no vote since the previous sample.
+    pub(crate) owes_vote: bool,
+}
+
+/// The state of the checks in one fault-free period.
+#[derive(Clone, Debug)]
+pub(crate) struct RecoveryChecks {
+    guarantees: Guarantees,
+    begins: Time,
+    previous: Sample,
+    /// The time since which the membership is unchanged.
+    members_since: Time,
+    voters: Vec<VoterState>,
+    changes: Vec<PendingChange>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct VoterState {
+    node: NodeId,
+    applied: LogIndex,
+    /// An expiry that is due, and the time since which it is.
+    overdue: Option<(WallTime, Time)>,
+    not_voting: Absence,
+    not_applying: Absence,
+}
+
+/// A series of commits in which a voter took no part.
+#[derive(Clone, Copy, Debug, Default)]
+struct Absence {
+    since: Option<Time>,
+    samples: u32,
+}
+
+#[derive(Clone, Debug)]
+struct PendingChange {
+    change: MembershipChange,
+    /// The requests that count, each with its receiver and the time of its sample.
+    requests: Vec<(NodeId, Time)>,
+}
+
+impl RecoveryChecks {
+    /// Begins the checks at the time of `first`.
+    pub(crate) fn new(guarantees: Guarantees, first: &Sample) -> Self {
+        Self {
+            guarantees,
+            begins: first.at,
+            previous: first.clone(),
+            members_since: first.at,
+            voters: Vec::new(),
+            changes: Vec::new(),
+        }
+    }
+
+    /// Returns the violations that `sample` shows. A lasting violation is returned for each sample.
+    pub(crate) fn observe(&mut self, sample: Sample) -> Vec<Violation> {
+        let mut found = Vec::new();
+        found.extend(self.check_requests(&sample));
+        self.check_voters(&sample, &mut found);
+        found.extend(self.check_changes(&sample));
+        self.previous = sample;
+        found
+    }
+
+    fn check_requests(&self, sample: &Sample) -> Option<Violation> {
+        let (invoked, client) = sample.oldest_request?;
+        let since = invoked.max(self.begins);
+        let is_late = sample.at - since > self.guarantees.response;
+        is_late
+            .then(|| sample.violation(REQUESTS_COMPLETE, None, &format!("{client} has waited for a response"), since))
+    }
+
+    fn check_voters(&mut self, sample: &Sample, found: &mut Vec<Violation>) {
+        let within = self.guarantees.within;
+        let has_commits = sample.committed > self.previous.committed;
+        let known = std::mem::take(&mut self.voters);
+        for voter in &sample.voters {
+            let node = voter.node;
+            let mut state = known.iter().find(|state| state.node == node).copied().unwrap_or(VoterState::new(voter));
+            state.update(voter, sample, has_commits);
+            if let Some((_, since)) = state.overdue
+                && sample.at - since > within
+            {
+                let what = format!("a key or session on {node} has been due to expire");
+                found.push(sample.violation(KEYS_EXPIRE, Some(node), &what, since));
+            }
+            for (absence, action) in [(state.not_voting, "voted"), (state.not_applying, "applied an entry")] {
+                if let Some(since) = absence.since
+                    && has_commits
+                    && absence.samples >= MISSED_SAMPLES
+                    && sample.at - since > within
+                {
+                    let what = format!("the cluster commits, but {node} has not {action}");
+                    found.push(sample.violation(VOTERS_VOTE, Some(node), &what, since));
+                }
+            }
+            self.voters.push(state);
+        }
+    }
+
+    fn check_changes(&mut self, sample: &Sample) -> Option<Violation> {
+        if sample.members != self.previous.members {
+            // Another change may have won, and an operator must then decide again.
+            self.changes.clear();
+            self.members_since = sample.at;
+            return None;
+        }
+        if sample.members.is_joint() && sample.at - self.members_since > self.guarantees.within {
+            return Some(sample.violation(
+                CHANGES_FINISH,
+                None,
+                "the configuration has been joint",
+                self.members_since,
+            ));
+        }
+        for (node, change) in &sample.changes {
+            self.record_request(*node, change, sample.at);
+        }
+        // It takes f+1 replicas to replace a leader that ignores the request.
+        let needed = if self.guarantees.is_byzantine {
+            ByzantineQuorum::of(&sample.members.voters, false).one_honest() as usize
+        } else {
+            LEADER_REQUESTS
+        };
+        let since = self.changes.iter().filter_map(|pending| Some(pending.requests.get(needed - 1)?.1)).min()?;
+        let is_late = sample.at - since > self.guarantees.within;
+        is_late.then(|| sample.violation(CHANGES_FINISH, None, "a requested membership change has been pending", since))
+    }
+
+    fn record_request(&mut self, node: NodeId, change: &MembershipChange, at: Time) {
+        let Some(pending) = self.changes.iter_mut().find(|pending| pending.change == *change) else {
+            self.changes.push(PendingChange { change: change.clone(), requests: vec![(node, at)] });
+            return;
+        };
+        let is_repeated = if self.guarantees.is_byzantine {
+            pending.requests.iter().any(|(receiver, _)| *receiver == node)
+        } else {
+            pending.requests.iter().any(|(_, sampled)| *sampled == at)
+        };
+        if !is_repeated {
+            pending.requests.push((node, at));
+        }
+    }
+}
+
+impl Sample {
+    fn violation(&self, property: &str, node: Option<NodeId>, what: &str, since: Time) -> Violation {
+        let detail = format!("{what} since {} ms, although the faults have ended", since.0 / 1_000);
+        Violation { at: self.at, node, property: property.into(), detail }
+    }
+}
+
+impl VoterState {
+    fn new(voter: &VoterSample) -> Self {
+        Self {
+            node: voter.node,
+            applied: voter.applied,
+            overdue: None,
+            not_voting: Absence::default(),
+            not_applying: Absence::default(),
+        }
+    }
+
+    fn update(&mut self, voter: &VoterSample, sample: &Sample, has_commits: bool) {
+        let due = voter.next_expiry.filter(|expiry| *expiry <= sample.wall);
+        if due != self.overdue.map(|(expiry, _)| expiry) {
+            self.overdue = due.map(|expiry| (expiry, sample.at));
+        }
+        self.not_voting.update(voter.owes_vote, has_commits, sample.at);
+        self.not_applying.update(voter.applied == self.applied, has_commits, sample.at);
+        self.applied = voter.applied;
+    }
+}
+
+impl Absence {
+    fn update(&mut self, is_absent: bool, has_commits: bool, at: Time) {
+        if !is_absent {
+            *self = Self::default();
+        } else if has_commits {
+            self.since.get_or_insert(at);
+            self.samples += 1;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const SECOND: u64 = 1_000_000;
+
+    /// Samples a healthy cluster each second, after `edit`. Returns the first violated property and its second.
+    fn first_violation(is_byzantine: bool, edit: impl Fn(u64, &mut Sample)) -> Option<(String, u64)> {
+        let sample = |second: u64| {
+            let voter = VoterSample { node: NodeId(1), applied: LogIndex(second), next_expiry: None, owes_vote: false };
+            let mut sample = Sample {
+                at: Time(second * SECOND),
+                wall: WallTime(second * SECOND),
+                committed: LogIndex(second),
+                members: Membership::of((1..=4).map(NodeId).collect()),
+                voters: vec![voter],
+                oldest_request: None,
+                changes: Vec::new(),
+            };
+            edit(second, &mut sample);
+            sample
+        };
+        let guarantees = Guarantees { within: TimeDelta(10 * SECOND), response: TimeDelta(12 * SECOND), is_byzantine };
+        let mut checks = RecoveryChecks::new(guarantees, &sample(1));
+        let found = (1..40).find_map(|second| checks.observe(sample(second)).pop())?;
+        Some((found.property, found.at.0 / SECOND))
+    }
+
+    fn request_removal(sample: &mut Sample, receiver: u64) {
+        let change = MembershipChange { remove: vec![NodeId(4)], ..MembershipChange::default() };
+        sample.changes.push((NodeId(receiver as u32), change));
+    }
+
+    #[test]
+    fn request_deadline_excludes_time_under_faults() {
+        let found = first_violation(false, |_, sample| sample.oldest_request = Some((Time(0), ClientId(1))));
+        assert_eq!(found, Some((REQUESTS_COMPLETE.into(), 14)));
+    }
+
+    #[test]
+    fn expiry_deadline_counts_from_due_time() {
+        let stuck = first_violation(false, |_, sample| sample.voters[0].next_expiry = Some(WallTime(5 * SECOND)));
+        assert_eq!(stuck, Some((KEYS_EXPIRE.into(), 16)));
+        assert_eq!(first_violation(false, |_, sample| sample.voters[0].next_expiry = Some(sample.wall)), None);
+    }
+
+    #[test]
+    fn voter_must_vote_and_apply() {
+        let absent = Some((VOTERS_VOTE.into(), 13));
+        assert_eq!(first_violation(false, |_, sample| sample.voters[0].owes_vote = true), absent);
+        assert_eq!(first_violation(false, |_, sample| sample.voters[0].applied = LogIndex(0)), absent);
+        assert_eq!(first_violation(false, |second, sample| sample.voters[0].owes_vote = second % 9 > 0), None);
+    }
+
+    #[test]
+    fn rare_commits_require_no_vote() {
+        let found = first_violation(false, |second, sample| {
+            sample.committed = LogIndex(second / 12);
+            sample.voters[0].owes_vote = true;
+        });
+        assert_eq!(found, None);
+    }
+
+    #[test]
+    fn change_is_due_after_enough_requests() {
+        assert_eq!(first_violation(false, |_, sample| request_removal(sample, 1)), Some((CHANGES_FINISH.into(), 14)));
+        assert_eq!(first_violation(true, |_, sample| request_removal(sample, 1)), None);
+        let at_two_voters = first_violation(true, |second, sample| request_removal(sample, 1 + second % 2));
+        assert_eq!(at_two_voters, Some((CHANGES_FINISH.into(), 13)));
+    }
+
+    #[test]
+    fn change_finishes_after_joint_configuration() {
+        let ending_with = |outgoing: &[NodeId]| {
+            first_violation(false, |second, sample| {
+                if second < 8 {
+                    request_removal(sample, 1);
+                } else {
+                    sample.members.voters.pop();
+                    sample.members.outgoing = outgoing.to_vec();
+                }
+            })
+        };
+        assert_eq!(ending_with(&[]), None);
+        assert_eq!(ending_with(&[NodeId(4)]), Some((CHANGES_FINISH.into(), 19)));
+    }
+}

@@ -1,0 +1,155 @@
+//! Checks progress in the fault-free period at the end of a run.
+//!
+//! A [`ProgressMonitor`] stops the run at the deadline of `check::liveness`, and at regular samples for
+//! `check::recovery`. It only observes, so the run keeps its digest. If the protocol guarantees no progress in that
+//! period, the result gives the reason.
+
+use quorumscope_core::types::{Time, TimeDelta};
+
+use crate::check::liveness::{FaultFreePeriod, Unchecked};
+use crate::check::property::CLIENT_REQUEST;
+use crate::check::recovery::{Guarantees, RecoveryChecks};
+use crate::scenario::{Run, Scenario, StepCommand};
+use crate::sim::ActiveFaults;
+use crate::view::Violation;
+
+/// The number of samples within one liveness bound.
+const SAMPLES: u64 = 16;
+
+/// The shortest time between samples. It bounds their number if the timeouts are tiny.
+const MIN_INTERVAL: TimeDelta = TimeDelta::from_millis(10);
+
+/// The page's search shows no failure of `check::recovery`, so its download omits those checks.
+const HAS_RECOVERY_CHECKS: bool = cfg!(not(target_family = "wasm"));
+
+/// The result of the checks in the fault-free period.
+#[derive(Clone, Debug, Default)]
+pub struct ProgressResult {
+    /// The first violation of each property.
+    pub violations: Vec<Violation>,
+    /// The reason why at least one of the checks could not run.
+    pub unchecked: Option<Unchecked>,
+    /// The faults still active at the liveness deadline; `None` if the run did not reach it.
+    pub remaining_faults: Option<ActiveFaults>,
+}
+
+/// Checks the progress of one run. Call [`advance`](Self::advance) until [`next_at`](Self::next_at) returns `None`.
+#[derive(Clone, Debug)]
+pub struct ProgressMonitor {
+    period: FaultFreePeriod,
+    /// The period of the liveness check, until that check has run.
+    liveness: Option<FaultFreePeriod>,
+    next_sample: Option<Time>,
+    recovery: Option<RecoveryChecks>,
+    result: ProgressResult,
+}
+
+impl ProgressMonitor {
+    /// Creates the monitor of a run that has not passed its last fault.
+    #[must_use]
+    pub fn new(run: &Run) -> Self {
+        let scenario = run.scenario();
+        let period = run.fault_free_period();
+        let result = ProgressResult::default();
+        let mut monitor = Self { period, liveness: None, next_sample: None, recovery: None, result };
+        if period.deadline() >= scenario.until {
+            monitor.result.unchecked = Some(Unchecked::TooShort);
+        } else if !scenario.settings.sweep(scenario.protocol).guarantees_liveness(scenario.network.latency.1) {
+            monitor.result.unchecked = Some(Unchecked::Timing);
+        } else {
+            monitor.liveness = Some(after_idle_time(scenario, period));
+            monitor.next_sample = HAS_RECOVERY_CHECKS.then_some(period.begins);
+        }
+        monitor
+    }
+
+    /// The time of the next check; `None` if all are done. The run must not pass it before [`Self::advance`].
+    #[must_use]
+    pub fn next_at(&self) -> Option<Time> {
+        self.liveness.map(|period| period.deadline()).into_iter().chain(self.next_sample).min()
+    }
+
+    /// Advances `run` to the next check, and performs it.
+    pub fn advance(&mut self, run: &mut Run) {
+        let Some(at) = self.next_at() else { return };
+        run.run_until(at);
+        if run.finished() {
+            self.next_sample = None;
+            if self.liveness.take().is_some() {
+                self.result.unchecked = Some(Unchecked::TooShort);
+            }
+        } else if run.fault_free_period() != self.period {
+            // A step that waited for a condition has injected another fault.
+            *self = Self::new(run);
+        } else if HAS_RECOVERY_CHECKS && self.next_sample == Some(at) {
+            self.check_recovery(run);
+        } else if let Some(period) = self.liveness.take() {
+            self.check_liveness(run, period);
+        }
+    }
+
+    /// Returns the result for a run that has ended.
+    #[must_use]
+    pub fn finish(mut self, run: &Run) -> ProgressResult {
+        // The checks under load have their own bounds for slow links and disks.
+        if self.result.unchecked == Some(Unchecked::Timing) && run.simulation().coverage().progress_checks > 0 {
+            self.result.unchecked = None;
+        }
+        self.result
+    }
+
+    fn check_liveness(&mut self, run: &mut Run, period: FaultFreePeriod) {
+        self.result.remaining_faults = Some(run.simulation().active_faults());
+        // A leadership transfer may be in progress at the deadline.
+        if let Some(transfer) = period.transfer {
+            let transferred = period.deadline() + transfer;
+            while run.leader().is_none() && run.simulation().now() < transferred && run.step() {}
+        }
+        if run.error().is_none()
+            && let Some(found) = period.check(run.leader(), run.simulation().history(), run.simulation().waiting())
+        {
+            if found.property == CLIENT_REQUEST {
+                self.result.unchecked.get_or_insert(Unchecked::NoRequest);
+            }
+            self.result.violations.push(found);
+        }
+    }
+
+    fn check_recovery(&mut self, run: &mut Run) {
+        let now = run.simulation().now();
+        let next = now + TimeDelta(self.period.within.0 / SAMPLES).max(MIN_INTERVAL);
+        self.next_sample = (next < run.until()).then_some(next);
+        let sample = match run.sample_recovery() {
+            Ok(sample) => sample,
+            Err(reason) => {
+                self.recovery = None;
+                self.result.unchecked = Some(reason);
+                return;
+            }
+        };
+        let checks = self.recovery.get_or_insert_with(|| RecoveryChecks::new(guarantees(run), &sample));
+        for found in checks.observe(sample) {
+            if self.result.violations.iter().all(|known| known.property != found.property) {
+                self.result.violations.push(found);
+            }
+        }
+    }
+}
+
+/// Moves the start of `period` to the first request step, if that comes too late to be sure of a timely response.
+fn after_idle_time(scenario: &Scenario, period: FaultFreePeriod) -> FaultFreePeriod {
+    let mut requests = scenario.steps.iter().filter(|step| matches!(step.command, Some(StepCommand::Propose { .. })));
+    let Some(first) = requests.find(|step| step.at >= period.begins) else { return period };
+    let later = FaultFreePeriod { begins: first.at, ..period };
+    let is_late = (first.at - period.begins).0 > period.within.0 / 2;
+    if is_late && later.deadline() < scenario.until { later } else { period }
+}
+
+fn guarantees(run: &Run) -> Guarantees {
+    let scenario = run.scenario();
+    let within = run.fault_free_period().within;
+    // A client may try every other node before it reaches the leader.
+    let attempt = scenario.clients.iter().map(|client| client.timeout.max(client.pause)).max().unwrap_or_default();
+    let search = attempt.0.saturating_mul(scenario.nodes.len() as u64);
+    Guarantees { within, response: TimeDelta(within.0.saturating_add(search)), is_byzantine: scenario.protocol.signs() }
+}

@@ -1,0 +1,155 @@
+//! Generates the fault-free period, in which each check of `check::recovery` can fail.
+//!
+//! A tolerated minority may stay faulty, and attackers keep attacking. The cluster may first be idle while a key is due
+//! to expire. Requests then arrive for longer than the liveness bound, and the operator may replace a voter. The run
+//! ends idle, with another expiry pending.
+
+use quorumscope_core::machine::any::{AnyCommand, MachineKind};
+use quorumscope_core::machine::kv::Operation;
+use quorumscope_core::rng::Rng;
+use quorumscope_core::small_sort;
+use quorumscope_core::types::{NodeId, Time, TimeDelta};
+
+use super::{any_voter, one_in, one_of};
+use crate::adversary::pick;
+use crate::scenario::document::{Groups, MAX_NODES, MemberChange, Scenario, Selector, Step, StepCommand};
+use crate::scenario::generate::{byzantine, liveness_command, reconfigure};
+use crate::scenario::profile::FaultPlan;
+use crate::scenario::run::fault_free_period;
+use crate::sim::{Conditions, HUNG_LATENCY};
+
+/// Steps are one *beat* apart, and the liveness bound has this many beats.
+const BEATS: u64 = 8;
+
+/// The beats after which a check has certainly sampled an obligation both at its start and past its deadline.
+const CHECKED_AFTER: u64 = BEATS + 2;
+
+/// How often the operator sends each change to a crash-tolerant leader.
+const ATTEMPTS: u64 = 5;
+
+/// A fault that lasts until the end of the run.
+#[derive(Clone, Copy, Debug)]
+enum LastingFault {
+    Crash,
+    HungDisk,
+    Partition,
+}
+
+/// The choices for the fault-free period.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Ending {
+    minority: Option<LastingFault>,
+    begins_idle: bool,
+    replaces_voter: bool,
+}
+
+impl Ending {
+    pub(super) fn draw(rng: &mut Rng) -> Self {
+        let fault = one_of(rng, [LastingFault::Crash, LastingFault::HungDisk, LastingFault::Partition]);
+        Self { minority: one_in(rng, 3).then_some(fault), begins_idle: one_in(rng, 2), replaces_voter: one_in(rng, 3) }
+    }
+
+    /// Removes the faults after which this ending could lack a quorum or a spare node.
+    pub(super) fn constrain(self, plan: &mut FaultPlan) {
+        plan.hangs_on = false;
+        if self.minority.is_some() || self.replaces_voter {
+            plan.changes = 0;
+            plan.observers = 0;
+            plan.lost_disks = 0;
+        }
+        if self.replaces_voter {
+            plan.edges = 0;
+        }
+    }
+
+    /// Replaces the requests after `faults_end`, and extends the run until all checks can fail.
+    pub(super) fn add(self, scenario: &mut Scenario, faults_end: Time, rng: &mut Rng) {
+        scenario
+            .steps
+            .retain(|step| step.at < faults_end || !matches!(step.command, Some(StepCommand::Propose { .. })));
+        let beat = TimeDelta(fault_free_period(scenario).within.0 / BEATS);
+        let beats = |count: u64| TimeDelta(beat.0 * count);
+        let mut faulty = byzantine::nodes(&scenario.steps);
+        self.fail_minority(scenario, faults_end, &mut faulty, rng);
+
+        let mut start = faults_end + beat;
+        if self.begins_idle {
+            write_expiring_key(scenario, Time(faults_end.0.saturating_sub(beat.0)), beats(2));
+            start = start + beats(CHECKED_AFTER + 1);
+        }
+        for number in 0..CHECKED_AFTER {
+            propose(scenario, start + beats(number), &liveness_command(scenario.machine.kind, number + 1));
+        }
+        if self.replaces_voter {
+            replace_voter(scenario, start, beat, &faulty, rng);
+        }
+        let last_request = start + beats(CHECKED_AFTER);
+        write_expiring_key(scenario, last_request, beat);
+        scenario.until = scenario.until.max(last_request + beats(CHECKED_AFTER + 1));
+    }
+
+    /// Fails as many voters as the cluster tolerates besides `faulty`, or fewer, and adds them to that list.
+    fn fail_minority(self, scenario: &mut Scenario, at: Time, faulty: &mut Vec<NodeId>, rng: &mut Rng) {
+        let Some(fault) = self.minority else { return };
+        let voters = scenario.voters.len();
+        let tolerated = voters - Conditions::quorum(scenario.protocol, voters as u32) as usize;
+        let victims = small_sort::distinct((faulty.len()..tolerated).map(|_| any_voter(scenario, rng)));
+        let mut targets: Vec<Selector> = victims.iter().copied().map(Selector::Node).collect();
+        let Some(first) = targets.first_mut() else { return };
+        // A replacement must know the faulty nodes in advance.
+        if !self.replaces_voter && !one_in(rng, 4) {
+            *first = Selector::Foremost;
+        }
+        faulty.extend(victims);
+        let command = match fault {
+            LastingFault::Crash => StepCommand::Crash(targets),
+            LastingFault::HungDisk => StepCommand::Disk { node: targets, latency: (HUNG_LATENCY, HUNG_LATENCY) },
+            LastingFault::Partition => StepCommand::Partition(Groups::Listed(vec![targets, vec![Selector::Rest]])),
+        };
+        scenario.steps.push(Step::new(at, command));
+    }
+}
+
+/// Has the spare node replace a voter, usually one of `faulty`.
+fn replace_voter(scenario: &mut Scenario, start: Time, beat: TimeDelta, faulty: &[NodeId], rng: &mut Rng) {
+    let spare = NodeId(scenario.voters.len() as u32 + 1);
+    if spare.0 > MAX_NODES {
+        return;
+    }
+    if !scenario.nodes.contains(&spare) {
+        scenario.nodes.push(spare);
+    }
+    let leaving = match pick(rng, faulty) {
+        Some(node) if !one_in(rng, 4) => *node,
+        Some(_) | None => any_voter(scenario, rng),
+    };
+    let joining = vec![Selector::Node(spare)];
+    let swap = MemberChange { promote: joining.clone(), remove: vec![Selector::Node(leaving)], ..Default::default() };
+    if scenario.protocol.has_epochs() {
+        // No single replica can be trusted to pass the request on.
+        for voter in scenario.voters.iter().filter(|voter| !faulty.contains(voter)) {
+            let request = StepCommand::Reconfigure { node: Selector::Node(*voter), change: swap.clone() };
+            scenario.steps.push(Step::new(start + beat, request));
+        }
+        return;
+    }
+    let mut at = start;
+    for change in [MemberChange { add: joining, ..Default::default() }, swap] {
+        for _ in 0..ATTEMPTS {
+            scenario.steps.push(Step::new(at, reconfigure(change.clone())));
+            at = at + beat;
+        }
+    }
+}
+
+/// Writes a key with a time to live. In the other state machines, sessions and the workload's allocations expire.
+fn write_expiring_key(scenario: &mut Scenario, at: Time, ttl: TimeDelta) {
+    if scenario.machine.kind == MachineKind::Kv {
+        let value = (at.0 / 1_000).to_string();
+        propose(scenario, at, &Operation::SetFor { key: "t".into(), value, ttl }.into());
+    }
+}
+
+fn propose(scenario: &mut Scenario, at: Time, command: &AnyCommand) {
+    scenario.steps.push(Step::new(at, StepCommand::Propose { to: None, operation: command.encode() }));
+}

@@ -1,0 +1,173 @@
+//! Swarm testing (Groce et al., ISSTA 2012): each seed has its own subset of faults, its own load and its own settings.
+//!
+//! A run that has every fault hides bugs, because one fault repairs the damage of another: a restart repeats a lost
+//! message, and a request wakes an idle cluster. So each kind of fault is absent from at least half of the runs.
+//!
+//! This module draws a plan, has the parent module schedule it, and adds the faults that a plan cannot express.
+//! `settings` draws the settings, and `ending` the fault-free period.
+
+mod ending;
+mod settings;
+#[cfg(test)]
+mod tests;
+
+use quorumscope_core::machine::any::{AnyCommand, MachineKind};
+use quorumscope_core::machine::kv::Operation;
+use quorumscope_core::protocol::ReadConsistency;
+use quorumscope_core::rng::Rng;
+use quorumscope_core::types::{ClientId, NodeId, Time, TimeDelta};
+
+use self::ending::Ending;
+use super::{fault_free_at, schedule};
+use crate::adversary::pick;
+use crate::scenario::document::{MessageTarget, Pattern, Scenario, Selector, Step, StepCommand};
+use crate::scenario::profile::{ByzantineCount, FaultPlan};
+use crate::sim::ClientSetup;
+
+/// The RNG stream for these runs.
+const RNG_STREAM: u64 = 0x_5A42;
+
+/// The number of writes, each followed by a read, that probe one partition.
+const PROBES: u64 = 4;
+
+/// Completes a scenario that has only its protocol, nodes, seed, rules and minimum length.
+pub(super) fn generate(scenario: Scenario, full: &FaultPlan) -> Scenario {
+    let rng = &mut Rng::new(scenario.seed, RNG_STREAM);
+    let faults_end = fault_free_at(&scenario);
+    let ending = Ending::draw(rng);
+    let mut plan = full.clone();
+    draw_faults(&mut plan, rng);
+    draw_load(&mut plan, faults_end, rng);
+    if scenario.protocol.signs() && one_in(rng, 2) {
+        plan.byzantine = ByzantineCount::UpToFaulty;
+        // A wrong clock and f attackers would exceed the faults that the agreed time tolerates.
+        plan.jumps = false;
+    }
+    ending.constrain(&mut plan);
+
+    let mut scenario = schedule(scenario, &plan);
+    // Steps get a client of their own, so that they do not disturb a workload.
+    let last_client = scenario.clients.iter().map(|client| client.id.0).max().unwrap_or(0);
+    scenario
+        .clients
+        .push(ClientSetup { timeout: plan.client_timeout, ..ClientSetup::manual(ClientId(last_client + 1)) });
+    settings::draw(&mut scenario, rng);
+    for _ in 0..one_of(rng, [0, 0, 1, 2]) {
+        lose_message_kind(&mut scenario, faults_end, rng);
+    }
+    if scenario.machine.kind == MachineKind::Kv {
+        probe_partitions(&mut scenario, rng);
+    }
+    ending.add(&mut scenario, faults_end, rng);
+    scenario.steps.sort_by_key(|step| step.at);
+    scenario
+}
+
+/// Removes each kind of fault from half of the plans, and halves or doubles it in some of the others.
+fn draw_faults(plan: &mut FaultPlan, rng: &mut Rng) {
+    let scalable = [
+        &mut plan.drop_ppm,
+        &mut plan.duplicate_ppm,
+        &mut plan.partitions,
+        &mut plan.one_way_cuts,
+        &mut plan.slow_disks,
+        &mut plan.hung_disks,
+        &mut plan.drifts,
+        &mut plan.skews,
+        &mut plan.transfers,
+    ];
+    for amount in scalable {
+        *amount = one_of(rng, [0, 0, 0, amount.div_ceil(2), *amount, *amount * 2]);
+    }
+    // More of these would not fit into the run without overlapping.
+    let limited = [
+        &mut plan.crashes,
+        &mut plan.pauses,
+        &mut plan.changes,
+        &mut plan.epochs,
+        &mut plan.observers,
+        &mut plan.edges,
+    ];
+    for amount in limited {
+        *amount = one_of(rng, [0, 0, amount.div_ceil(2), *amount]);
+    }
+    // The schedule replaces a node that lost its disk only in a run with membership changes.
+    if plan.crashes == 0 || plan.changes + plan.observers == 0 {
+        plan.lost_disks = 0;
+    }
+    plan.jumps &= one_in(rng, 2);
+    plan.at_leader_percent = one_of(rng, [20, 50, 90]);
+    plan.latency.1 = TimeDelta(plan.latency.1.0 / one_of(rng, [1, 1, 2, 6])).max(plan.latency.0);
+}
+
+/// Draws the number of operations and their pace. A sparse load leaves idle periods in which keys and sessions expire.
+fn draw_load(plan: &mut FaultPlan, faults_end: Time, rng: &mut Rng) {
+    plan.operations /= one_of(rng, [1, 1, 2, 10]);
+    plan.keys = one_of(rng, [1, plan.keys, 2 * plan.keys]);
+    let duration = faults_end.0 * one_of(rng, [10, 40, 70]) / 100;
+    let mean_think = duration * plan.clients / u64::from(plan.operations.max(1));
+    plan.think = (TimeDelta(mean_think / 4), TimeDelta(mean_think * 7 / 4));
+}
+
+/// Drops all messages of one kind for at least a quarter of the faults' time. Under load, that outlasts every window.
+fn lose_message_kind(scenario: &mut Scenario, faults_end: Time, rng: &mut Rng) {
+    let kind = pick(rng, &scenario.protocol.kinds()).map(|kind| (*kind).to_owned());
+    let length = rng.duration((TimeDelta(faults_end.0 / 4), TimeDelta(faults_end.0 * 3 / 4)));
+    let start = Time(rng.below(faults_end.0 - length.0));
+    let mut pattern = Pattern { kind, lasting: Some(length), ..Pattern::default() };
+    let node = Selector::Node(any_voter(scenario, rng));
+    match rng.below(6) {
+        0 => pattern.from.push(node),
+        1 => pattern.to.push(node),
+        _ => {}
+    }
+    scenario.steps.push(Step::new(start, StepCommand::Drop(MessageTarget::Pattern(pattern))));
+}
+
+/// During each partition or cut, writes through the newest leader and reads from the node that led before it. A
+/// workload rarely does so, because its client leaves a node at the first timeout.
+fn probe_partitions(scenario: &mut Scenario, rng: &mut Rng) {
+    let modes = scenario.clients.iter().filter_map(ClientSetup::reads);
+    let modes: Vec<_> = modes.filter(|mode| *mode != ReadConsistency::Stale).collect();
+    // A single node may be down, and `foremost` would then match no node.
+    if modes.is_empty() || scenario.voters.len() == 1 {
+        return;
+    }
+    let key = String::from("p");
+    let query = AnyCommand::from(Operation::Get { key: key.clone() }).encode();
+    for (number, (start, end)) in partitions(scenario).into_iter().enumerate() {
+        let name = format!("leader-{}", number + 1);
+        let bind = vec![(name.clone(), Selector::Foremost)];
+        scenario.steps.push(Step { at: start, after: None, wait: None, bind, command: None, expect: Vec::new() });
+        let slot = (end - start).0 / PROBES;
+        for probe in 0..PROBES {
+            let Some(how) = pick(rng, &modes).copied() else { return };
+            let written = start + TimeDelta(slot * probe + rng.below(slot / 2 + 1));
+            let write = AnyCommand::from(Operation::Set { key: key.clone(), value: format!("{number}.{probe}") });
+            let write = StepCommand::Propose { to: Some(Selector::Foremost), operation: write.encode() };
+            let read = StepCommand::Read { to: Some(Selector::Bound(name.clone())), how, query: query.clone() };
+            scenario.steps.extend([Step::new(written, write), Step::new(written + TimeDelta(slot / 2), read)]);
+        }
+    }
+}
+
+/// The start and the end of each partition or cut.
+fn partitions(scenario: &Scenario) -> Vec<(Time, Time)> {
+    let steps = || scenario.steps.iter();
+    let starts = steps().filter(|step| matches!(step.command, Some(StepCommand::Partition(_) | StepCommand::Cut(_))));
+    let ends = steps().filter(|step| step.command == Some(StepCommand::Heal));
+    starts.zip(ends).map(|(start, end)| (start.at, end.at)).collect()
+}
+
+fn any_voter(scenario: &Scenario, rng: &mut Rng) -> NodeId {
+    pick(rng, &scenario.voters).copied().unwrap_or(NodeId(1))
+}
+
+fn one_in(rng: &mut Rng, count: u64) -> bool {
+    rng.below(count) == 0
+}
+
+/// Picks one of `choices`, which must not be empty. A repeated choice is more likely.
+fn one_of<T: Copy, const N: usize>(rng: &mut Rng, choices: [T; N]) -> T {
+    choices[rng.below(N as u64) as usize]
+}

@@ -1,0 +1,129 @@
+//! Draws the settings of a cluster, of its nodes, and of each of their restarts.
+//!
+//! These are plain functions and not methods of `Explore`, whose implementations are part of the page's download.
+
+use quorumscope_core::protocols::{hotstuff, paxos, pbft, raft};
+use quorumscope_core::rng::Rng;
+use quorumscope_core::rules::Switches;
+use quorumscope_core::types::TimeDelta;
+
+use super::{one_in, one_of};
+use crate::protocols::{ProtocolName, Settings};
+use crate::scenario::document::{Scenario, StepCommand};
+use crate::sim::NodeSetup;
+
+/// The most restarts of one node that change its settings.
+const MAX_RESTARTS: u64 = 2;
+
+/// Draws the cluster's settings. In half of the runs, about half of the nodes then get their own.
+pub(super) fn draw(scenario: &mut Scenario, rng: &mut Rng) {
+    let protocol = scenario.protocol;
+    draw_shared(&mut scenario.settings, protocol, rng);
+    if one_in(rng, 2) {
+        return;
+    }
+    let has_restarts = scenario.steps.iter().any(|step| matches!(step.command, Some(StepCommand::Restart(_))));
+    let common = &scenario.settings;
+    for node in &scenario.nodes {
+        let mut own = NodeSetup::of(*node);
+        if one_in(rng, 2) {
+            own.settings = Some(draw_local(common, protocol, rng)).filter(|settings| settings != common);
+        }
+        if has_restarts {
+            own.restarts = (0..rng.below(MAX_RESTARTS + 1)).map(|_| draw_local(common, protocol, rng)).collect();
+        }
+        if own != NodeSetup::of(*node) {
+            scenario.own.push(own);
+        }
+    }
+}
+
+/// Draws the settings that all nodes share. `Variation` has already drawn the limits of Raft and Paxos.
+fn draw_shared(settings: &mut Settings, protocol: ProtocolName, rng: &mut Rng) {
+    match protocol {
+        ProtocolName::Raft => settings.raft.config.snapshots.chunk_bytes *= one_of(rng, [1, 1, 8]),
+        ProtocolName::Paxos => settings.paxos.chunk_bytes *= one_of(rng, [1, 1, 8]),
+        ProtocolName::Pbft => shared_pbft(&mut settings.pbft, rng),
+        ProtocolName::HotStuff => shared_hotstuff(&mut settings.hotstuff, rng),
+        ProtocolName::Hybrid => shared_pbft(&mut settings.hybrid.bft, rng),
+    }
+}
+
+fn shared_pbft(settings: &mut pbft::Settings, rng: &mut Rng) {
+    settings.checkpoint_interval = one_of(rng, [4, 8, 16]);
+    settings.window = settings.checkpoint_interval * one_of(rng, [2, 3, 4]);
+    settings.pipeline = one_of(rng, [1, 4, 8]);
+    settings.max_batch_requests = one_of(rng, [1, 4, 16]);
+    settings.chunk_bytes *= one_of(rng, [1, 8]);
+    settings.snapshot_log_bytes *= one_of(rng, [0, 1]);
+}
+
+fn shared_hotstuff(settings: &mut hotstuff::Settings, rng: &mut Rng) {
+    settings.checkpoint_interval = one_of(rng, [4, 8, 16]);
+    settings.max_blocks = settings.checkpoint_interval * one_of(rng, [8, 16]);
+    settings.max_blocks_per_answer = one_of(rng, [2, 4, 16]);
+    settings.max_batch_requests = one_of(rng, [1, 4, 16]);
+    settings.chunk_bytes *= one_of(rng, [1, 8]);
+    settings.snapshot_log_bytes *= one_of(rng, [0, 1]);
+}
+
+/// Draws the settings that may differ between nodes. Timeouts only grow, so that they exceed every node's heartbeat.
+fn draw_local(common: &Settings, protocol: ProtocolName, rng: &mut Rng) -> Settings {
+    let mut settings = common.clone();
+    match protocol {
+        ProtocolName::Raft => local_raft(&mut settings.raft.config, rng),
+        ProtocolName::Paxos => local_paxos(&mut settings.paxos, rng),
+        ProtocolName::Pbft => local_pbft(&mut settings.pbft, rng),
+        ProtocolName::HotStuff => local_hotstuff(&mut settings.hotstuff, rng),
+        ProtocolName::Hybrid => local_pbft(&mut settings.hybrid.bft, rng),
+    }
+    settings
+}
+
+fn local_raft(config: &mut raft::Config<Switches>, rng: &mut Rng) {
+    delay_election(&mut config.election_timeout, rng);
+    scale(&mut config.heartbeat, one_of(rng, [80, 100, 150]));
+    config.drift_bound_ppm *= one_of(rng, [1, 5]);
+    config.max_entries_in_flight *= one_of(rng, [1, 4]);
+    config.max_bytes_in_flight *= one_of(rng, [1, 4]);
+    config.snapshots.threshold *= one_of(rng, [1, 4]);
+    config.snapshots.retained_entries *= one_of(rng, [0, 1, 8]);
+    config.snapshots.chunk_bytes *= one_of(rng, [1, 3]);
+}
+
+fn local_paxos(settings: &mut paxos::Settings, rng: &mut Rng) {
+    delay_election(&mut settings.election_timeout, rng);
+    scale(&mut settings.heartbeat, one_of(rng, [80, 100, 150]));
+    settings.max_queued *= one_of(rng, [1, 4]);
+    settings.snapshot_threshold *= one_of(rng, [1, 4]);
+    settings.retained_entries *= one_of(rng, [0, 1, 8]);
+    settings.chunk_bytes *= one_of(rng, [1, 3]);
+}
+
+fn local_pbft(settings: &mut pbft::Settings, rng: &mut Rng) {
+    scale(&mut settings.request_timeout.0, one_of(rng, [100, 200, 400]));
+    scale(&mut settings.request_timeout.1, one_of(rng, [100, 150]));
+    settings.request_timeout.0 = settings.request_timeout.0.min(settings.request_timeout.1);
+    scale(&mut settings.retransmit, one_of(rng, [100, 200]));
+    scale(&mut settings.idle_status, one_of(rng, [50, 100]));
+    settings.snapshot_log_bytes *= one_of(rng, [0, 1]);
+}
+
+fn local_hotstuff(settings: &mut hotstuff::Settings, rng: &mut Rng) {
+    scale(&mut settings.view_timeout, one_of(rng, [100, 200, 400]));
+    scale(&mut settings.max_view_timeout, one_of(rng, [100, 150]));
+    scale(&mut settings.fetch_retry, one_of(rng, [100, 200]));
+    settings.snapshot_log_bytes *= one_of(rng, [0, 1]);
+}
+
+/// Multiplies the shortest election timeout by up to 7, about the ratio between the `wan` and `lan` profiles. The range
+/// keeps its width, because the length of a run grows with the longest timeout.
+fn delay_election((low, high): &mut (TimeDelta, TimeDelta), rng: &mut Rng) {
+    let delay = low.0 * one_of(rng, [0, 1, 3, 6]);
+    low.0 += delay;
+    high.0 += delay;
+}
+
+fn scale(duration: &mut TimeDelta, percent: u64) {
+    duration.0 = duration.0 * percent / 100;
+}

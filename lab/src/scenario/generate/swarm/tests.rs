@@ -1,0 +1,52 @@
+//! Tests of swarm runs.
+
+use crate::explore::explore;
+use crate::scenario::profile::{Profile, SHORTEST_RUN, generate};
+use crate::scenario::share::{self, ShareLink};
+use crate::scenario::{ProtocolName, Scenario, StepCommand};
+use crate::sweep;
+
+fn swarm(protocol: ProtocolName, nodes: u32, seed: u64) -> Scenario {
+    generate(protocol, nodes, seed, &Profile::Swarm.plan(), SHORTEST_RUN, &[])
+}
+
+/// The parser also rejects a per-node setting that all nodes must share.
+#[test]
+fn swarm_scenarios_round_trip_through_links() {
+    for protocol in ProtocolName::ALL {
+        for (seed, nodes) in (0..18).zip([1, 2, 3, 4, 5, 7].into_iter().cycle()) {
+            let scenario = swarm(protocol, nodes, seed);
+            let link = share::decode(&share::encode(&ShareLink::to(scenario.clone())));
+            assert_eq!(link.map(|link| link.scenario), Ok(scenario));
+        }
+    }
+}
+
+#[test]
+fn every_subset_of_faults_occurs() {
+    let mut subsets = std::collections::BTreeSet::new();
+    for seed in 0..400 {
+        let scenario = swarm(ProtocolName::Pbft, 4, seed);
+        let commands = || scenario.steps.iter().filter_map(|step| step.command.as_ref());
+        subsets.insert([
+            commands().any(|command| matches!(command, StepCommand::Restart(_))),
+            commands().any(|command| matches!(command, StepCommand::Drop(_))),
+            commands().any(|command| matches!(command, StepCommand::Byzantine { .. })),
+            commands().any(|command| matches!(command, StepCommand::Reconfigure { .. })),
+            scenario.own.is_empty(),
+        ]);
+    }
+    assert_eq!(subsets.len(), 32);
+}
+
+#[test]
+fn swarm_runs_pass_with_progress_checked() {
+    for protocol in ProtocolName::ALL {
+        for (seed, nodes) in sweep::seeds(0..12).zip([4, 5, 7].into_iter().cycle()) {
+            let outcome = explore(&swarm(protocol, nodes, seed)).expect("valid scenario");
+            let run = format!("explore --protocol {} --nodes {nodes} --seeds {seed}..{}", protocol.name(), seed + 1);
+            assert!(!outcome.failed() && !outcome.undecided, "{run}: {:?}", outcome.violations);
+            assert_eq!(outcome.unchecked, None, "{run}");
+        }
+    }
+}
