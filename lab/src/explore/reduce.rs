@@ -9,7 +9,10 @@ use quorumscope_core::types::{NodeId, Time, TimeDelta};
 use crate::scenario::{Groups, Run, Scenario, Selector, StepCommand};
 
 /// Edits that each remove one complication from the setup.
-pub(super) const SIMPLIFICATIONS: [fn(&mut Scenario); 7] = [
+pub(super) const SIMPLIFICATIONS: [fn(&mut Scenario); 10] = [
+    |scenario| scenario.machine.change_history = false,
+    |scenario| scenario.machine.apply_latency = None,
+    |scenario| scenario.machine.max_backlog_bytes = None,
     |scenario| scenario.own.clear(),
     keep_settings_at_restarts,
     |scenario| scenario.network.drop_ppm = 0,

@@ -34,6 +34,7 @@ use super::progress::ProgressWatch;
 use super::protocol::SimProtocol;
 use super::queue::{Due, Event, Queue};
 use super::recorder::{Recorder, Stamp};
+use super::recovery::RecoveryWatch;
 use super::setup::Setup;
 use super::signing::Signing;
 use super::transit::MessageEvent;
@@ -65,8 +66,6 @@ pub(crate) mod concern {
 #[derive(Clone)]
 pub(crate) struct SimNode<P: SimProtocol> {
     pub(crate) id: NodeId,
-    /// The node's configuration, if it overrides the cluster's.
-    pub(crate) config: Option<Arc<P::Config>>,
     pub(crate) liveness: Liveness,
     pub(crate) incarnation: Incarnation,
     pub(crate) clock: Clock,
@@ -179,6 +178,8 @@ pub(crate) struct World<P: SimProtocol> {
     pub(crate) checks: Box<dyn Checks>,
     pub(crate) time_bound: TimeBound,
     pub(crate) progress: ProgressWatch,
+    /// `None` until the first sample of the fault-free period.
+    pub(crate) recovery: Option<RecoveryWatch>,
     pub(crate) disks: Rng,
     pub(crate) faults: Rng,
     pub(crate) seeds: Rng,
@@ -215,9 +216,6 @@ where
         };
         let node = |id: &NodeId| SimNode {
             id: *id,
-            config: own(*id)
-                .and_then(|own| P::own_config(own.settings.as_ref()?.of(setup.protocol).configure(&setup)))
-                .map(Arc::new),
             liveness: Liveness::Down,
             incarnation: Incarnation(0),
             clock: own(*id).map_or_else(Clock::default, |own| Clock::of(own.skew, own.rate_ppm)),
@@ -265,6 +263,7 @@ where
             checks: P::checks(&config),
             time_bound: TimeBound::new(nodes.len(), P::time_tolerance(&config)),
             progress: ProgressWatch::new(&setup),
+            recovery: None,
             disks: Rng::new(setup.seed, concern::DISK),
             faults: Rng::new(setup.seed, concern::FAULTS),
             seeds: Rng::new(setup.seed, concern::NODES),
@@ -317,11 +316,14 @@ where
         let machine = self.initial_machine(index);
         self.start_clocks(index);
         let Some(node) = self.nodes.get_mut(index) else { return };
+        let own = self.setup.own.iter().find(|own| own.node == node.id);
+        let settings = own.and_then(|own| own.settings_after(node.incarnation.0 as usize));
+        let own_config = settings.and_then(|own| P::own_config(own.of(self.setup.protocol).configure(&self.setup)));
         node.incarnation = Incarnation(node.incarnation.0 + 1);
         Arc::make_mut(&mut node.disk.image).incarnation = node.incarnation;
         node.disk.durable = None;
         let now = node.agreed_time(self.now);
-        let config = node.config.as_ref().unwrap_or(&self.config);
+        let config = own_config.as_ref().unwrap_or(&self.config);
         let machine = SimMachine(Arc::new(machine));
         let mut executor =
             SimExecutor::<P>::recover(config, node.id, &node.disk.image, machine, SimHook::default(), seed, now);

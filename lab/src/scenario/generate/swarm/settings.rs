@@ -10,7 +10,7 @@ use quorumscope_core::types::TimeDelta;
 use super::{one_in, one_of};
 use crate::protocols::{ProtocolName, Settings};
 use crate::scenario::document::{Scenario, StepCommand};
-use crate::sim::NodeSetup;
+use crate::sim::{MachineSetup, NodeSetup};
 
 /// The most restarts of one node that change its settings.
 const MAX_RESTARTS: u64 = 2;
@@ -18,6 +18,7 @@ const MAX_RESTARTS: u64 = 2;
 /// Draws the cluster's settings. In half of the runs, about half of the nodes then get their own.
 pub(super) fn draw(scenario: &mut Scenario, rng: &mut Rng) {
     let protocol = scenario.protocol;
+    draw_executor(&mut scenario.machine, rng);
     draw_shared(&mut scenario.settings, protocol, rng);
     if one_in(rng, 2) {
         return;
@@ -36,6 +37,13 @@ pub(super) fn draw(scenario: &mut Scenario, rng: &mut Rng) {
             scenario.own.push(own);
         }
     }
+}
+
+/// A hung disk reaches the small limits on pending writes within a few requests.
+fn draw_executor(machine: &mut MachineSetup, rng: &mut Rng) {
+    machine.change_history = !one_in(rng, 4);
+    machine.apply_latency = one_in(rng, 3).then_some((TimeDelta(100), TimeDelta::from_millis(4)));
+    machine.max_backlog_bytes = one_of(rng, [None, None, Some(4 << 10), Some(8 << 10), Some(32 << 10)]);
 }
 
 /// Draws the settings that all nodes share. `Variation` has already drawn the limits of Raft and Paxos.
