@@ -56,6 +56,8 @@ pub struct Shrinker {
     property: String,
     /// For a liveness failure: the faults that may remain active.
     remaining_faults: Option<ActiveFaults>,
+    /// Whether a candidate must meet the assumptions of all progress checks, as the original liveness failure does.
+    needs_checked_progress: bool,
     /// Whether the property is a safety property, so that nodes, times and the seed may change.
     is_safety: bool,
     next: Attempt,
@@ -96,10 +98,12 @@ impl Shrinker {
     #[must_use]
     pub fn new(scenario: &Scenario, property: &str) -> Self {
         let is_liveness = is_liveness(property);
+        let original = if is_liveness { explore(scenario).ok() } else { None };
         Self {
             best: scenario.clone(),
             property: property.into(),
-            remaining_faults: is_liveness.then(|| explore(scenario).ok()?.remaining_faults).flatten(),
+            remaining_faults: original.as_ref().and_then(|outcome| outcome.remaining_faults),
+            needs_checked_progress: original.is_some_and(|outcome| outcome.unchecked.is_none()),
             is_safety: !is_liveness && property != UNPLAYABLE,
             next: Attempt::Tail,
             improved: false,
@@ -253,6 +257,9 @@ impl Shrinker {
             self.runs += 1;
             let Ok(outcome) = explore(&candidate) else { return false };
             self.events += outcome.events;
+            if self.needs_checked_progress && outcome.unchecked.is_some() {
+                return false;
+            }
             let faults = outcome.remaining_faults.zip(self.remaining_faults);
             let found = outcome.violations.iter().find(|found| found.property == self.property);
             if let Some(found) = found.filter(|_| faults.is_none_or(|(active, allowed)| active.is_within(&allowed))) {

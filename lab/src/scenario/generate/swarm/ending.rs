@@ -44,9 +44,14 @@ pub(super) struct Ending {
 }
 
 impl Ending {
-    pub(super) fn draw(rng: &mut Rng) -> Self {
+    /// After an outage, a minority always fails, so that the quorum depends on the voter that has just returned.
+    pub(super) fn draw(has_outage: bool, has_attackers: bool, rng: &mut Rng) -> Self {
         let fault = one_of(rng, [LastingFault::Crash, LastingFault::HungDisk, LastingFault::Partition]);
-        Self { minority: one_in(rng, 3).then_some(fault), begins_idle: one_in(rng, 2), replaces_voter: one_in(rng, 3) }
+        Self {
+            minority: (has_outage || one_in(rng, 4)).then_some(fault),
+            begins_idle: one_in(rng, 2),
+            replaces_voter: one_in(rng, if has_attackers { 2 } else { 4 }),
+        }
     }
 
     /// Removes the faults after which this ending could lack a quorum or a spare node.

@@ -1,7 +1,7 @@
 //! Swarm testing (Groce et al., ISSTA 2012): each seed has its own subset of faults, its own load and its own settings.
 //!
 //! A run that has every fault hides bugs, because one fault repairs the damage of another: a restart repeats a lost
-//! message, and a request wakes an idle cluster. So each kind of fault is absent from at least half of the runs.
+//! message, and a request wakes an idle cluster. So each kind of fault is absent from many of the runs.
 //!
 //! This module draws a plan, has the parent module schedule it, and adds the faults that a plan cannot express.
 //! `settings` draws the settings, and `ending` the fault-free period.
@@ -27,18 +27,21 @@ use crate::sim::ClientSetup;
 /// The RNG stream for these runs.
 const RNG_STREAM: u64 = 0x_5A42;
 
-/// The number of writes, each followed by a read, that probe one partition.
+/// The number of writes, each followed by reads, that probe one partition.
 const PROBES: u64 = 4;
 
 /// Completes a scenario that has only its protocol, nodes, seed, rules and minimum length.
 pub(super) fn generate(scenario: Scenario, full: &FaultPlan) -> Scenario {
     let rng = &mut Rng::new(scenario.seed, RNG_STREAM);
     let faults_end = fault_free_at(&scenario);
-    let ending = Ending::draw(rng);
+    let has_outage = one_in(rng, 4);
+    // Together, an outage and attackers would only stall the cluster.
+    let has_attackers = scenario.protocol.signs() && !has_outage && !one_in(rng, 3);
+    let ending = Ending::draw(has_outage, has_attackers, rng);
     let mut plan = full.clone();
     draw_faults(&mut plan, rng);
     draw_load(&mut plan, faults_end, rng);
-    if scenario.protocol.signs() && one_in(rng, 2) {
+    if has_attackers {
         plan.byzantine = ByzantineCount::UpToFaulty;
         // A wrong clock and f attackers would exceed the faults that the agreed time tolerates.
         plan.jumps = false;
@@ -52,8 +55,14 @@ pub(super) fn generate(scenario: Scenario, full: &FaultPlan) -> Scenario {
         .clients
         .push(ClientSetup { timeout: plan.client_timeout, ..ClientSetup::manual(ClientId(last_client + 1)) });
     settings::draw(&mut scenario, rng);
-    for _ in 0..one_of(rng, [0, 0, 1, 2]) {
+    for _ in 0..one_of(rng, [0, 1, 1, 2]) {
         lose_message_kind(&mut scenario, faults_end, rng);
+    }
+    if has_outage {
+        add_outage(&mut scenario, faults_end, rng);
+    }
+    if plan.transfers > 0 {
+        transfer_before_partitions(&mut scenario, &plan, rng);
     }
     if scenario.machine.kind == MachineKind::Kv {
         probe_partitions(&mut scenario, rng);
@@ -112,16 +121,40 @@ fn draw_load(plan: &mut FaultPlan, faults_end: Time, rng: &mut Rng) {
 /// Drops all messages of one kind for at least a quarter of the faults' time. Under load, that outlasts every window.
 fn lose_message_kind(scenario: &mut Scenario, faults_end: Time, rng: &mut Rng) {
     let kind = pick(rng, &scenario.protocol.kinds()).map(|kind| (*kind).to_owned());
-    let length = rng.duration((TimeDelta(faults_end.0 / 4), TimeDelta(faults_end.0 * 3 / 4)));
-    let start = Time(rng.below(faults_end.0 - length.0));
+    let start = Time(rng.below(faults_end.0 / 2));
+    // If the loss lasts to the end, no later fault can repair its damage.
+    let rest = faults_end - start;
+    let length = if one_in(rng, 3) { TimeDelta(rest.0 / 2) } else { rest };
     let mut pattern = Pattern { kind, lasting: Some(length), ..Pattern::default() };
     let node = Selector::Node(any_voter(scenario, rng));
-    match rng.below(6) {
+    match rng.below(8) {
         0 => pattern.from.push(node),
         1 => pattern.to.push(node),
         _ => {}
     }
     scenario.steps.push(Step::new(start, StepCommand::Drop(MessageTarget::Pattern(pattern))));
+}
+
+/// Drops all messages to and from one voter until the faults end, so that it misses more than its peers retain.
+fn add_outage(scenario: &mut Scenario, faults_end: Time, rng: &mut Rng) {
+    let node = vec![Selector::Node(any_voter(scenario, rng))];
+    let start = Time(rng.below(faults_end.0 / 2));
+    let all = Pattern { lasting: Some(faults_end - start), ..Pattern::default() };
+    for pattern in [Pattern { from: node.clone(), ..all.clone() }, Pattern { to: node, ..all }] {
+        scenario.steps.push(Step::new(start, StepCommand::Drop(MessageTarget::Pattern(pattern))));
+    }
+}
+
+/// Makes a random voter the leader before each partition. Elections alone favour the nodes with the shortest timeouts.
+fn transfer_before_partitions(scenario: &mut Scenario, plan: &FaultPlan, rng: &mut Rng) {
+    if scenario.voters.len() == 1 {
+        return;
+    }
+    for (start, _) in partitions(scenario) {
+        let at = Time(start.0.saturating_sub(rng.below(plan.cut_time.0.0)));
+        let to = Selector::Node(any_voter(scenario, rng));
+        scenario.steps.push(Step::new(at, StepCommand::Transfer { from: Selector::Foremost, to }));
+    }
 }
 
 /// During each partition or cut, writes through the newest leader and reads from the node that led before it. A
@@ -141,12 +174,14 @@ fn probe_partitions(scenario: &mut Scenario, rng: &mut Rng) {
         scenario.steps.push(Step { at: start, after: None, wait: None, bind, command: None, expect: Vec::new() });
         let slot = (end - start).0 / PROBES;
         for probe in 0..PROBES {
-            let Some(how) = pick(rng, &modes).copied() else { return };
             let written = start + TimeDelta(slot * probe + rng.below(slot / 2 + 1));
             let write = AnyCommand::from(Operation::Set { key: key.clone(), value: format!("{number}.{probe}") });
             let write = StepCommand::Propose { to: Some(Selector::Foremost), operation: write.encode() };
-            let read = StepCommand::Read { to: Some(Selector::Bound(name.clone())), how, query: query.clone() };
-            scenario.steps.extend([Step::new(written, write), Step::new(written + TimeDelta(slot / 2), read)]);
+            scenario.steps.push(Step::new(written, write));
+            for how in modes.iter().copied() {
+                let read = StepCommand::Read { to: Some(Selector::Bound(name.clone())), how, query: query.clone() };
+                scenario.steps.push(Step::new(written + TimeDelta(slot / 2), read));
+            }
         }
     }
 }

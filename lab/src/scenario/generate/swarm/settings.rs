@@ -15,12 +15,12 @@ use crate::sim::{MachineSetup, NodeSetup};
 /// The most restarts of one node that change its settings.
 const MAX_RESTARTS: u64 = 2;
 
-/// Draws the cluster's settings. In half of the runs, about half of the nodes then get their own.
+/// Draws the cluster's settings. In two thirds of the runs, about half of the nodes then get their own.
 pub(super) fn draw(scenario: &mut Scenario, rng: &mut Rng) {
     let protocol = scenario.protocol;
     draw_executor(&mut scenario.machine, rng);
     draw_shared(&mut scenario.settings, protocol, rng);
-    if one_in(rng, 2) {
+    if one_in(rng, 3) {
         return;
     }
     let has_restarts = scenario.steps.iter().any(|step| matches!(step.command, Some(StepCommand::Restart(_))));
@@ -67,8 +67,9 @@ fn shared_pbft(settings: &mut pbft::Settings, rng: &mut Rng) {
 }
 
 fn shared_hotstuff(settings: &mut hotstuff::Settings, rng: &mut Rng) {
-    settings.checkpoint_interval = one_of(rng, [4, 8, 16]);
-    settings.max_blocks = settings.checkpoint_interval * one_of(rng, [8, 16]);
+    settings.checkpoint_interval = one_of(rng, [2, 4, 8]);
+    let fewest_blocks = 4 * settings.checkpoint_interval + 8;
+    settings.max_blocks = fewest_blocks * one_of(rng, [1, 1, 4]);
     settings.max_blocks_per_answer = one_of(rng, [2, 4, 16]);
     settings.max_batch_requests = one_of(rng, [1, 4, 16]);
     settings.chunk_bytes *= one_of(rng, [1, 8]);
@@ -127,7 +128,7 @@ fn local_hotstuff(settings: &mut hotstuff::Settings, rng: &mut Rng) {
 /// Multiplies the shortest election timeout by up to 7, about the ratio between the `wan` and `lan` profiles. The range
 /// keeps its width, because the length of a run grows with the longest timeout.
 fn delay_election((low, high): &mut (TimeDelta, TimeDelta), rng: &mut Rng) {
-    let delay = low.0 * one_of(rng, [0, 1, 3, 6]);
+    let delay = low.0 * one_of(rng, [0, 1, 4, 6]);
     low.0 += delay;
     high.0 += delay;
 }
