@@ -38,6 +38,8 @@ enum LastingFault {
 /// The choices for the fault-free period.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Ending {
+    /// The voter that returns from a long outage when the faults end.
+    outage: Option<NodeId>,
     minority: Option<LastingFault>,
     begins_idle: bool,
     replaces_voter: bool,
@@ -45,10 +47,11 @@ pub(super) struct Ending {
 
 impl Ending {
     /// After an outage, a minority always fails, so that the quorum depends on the voter that has just returned.
-    pub(super) fn draw(has_outage: bool, has_attackers: bool, rng: &mut Rng) -> Self {
+    pub(super) fn draw(outage: Option<NodeId>, has_attackers: bool, rng: &mut Rng) -> Self {
         let fault = one_of(rng, [LastingFault::Crash, LastingFault::HungDisk, LastingFault::Partition]);
         Self {
-            minority: (has_outage || one_in(rng, 4)).then_some(fault),
+            outage,
+            minority: (outage.is_some() || one_in(rng, 4)).then_some(fault),
             begins_idle: one_in(rng, 2),
             replaces_voter: one_in(rng, if has_attackers { 2 } else { 4 }),
         }
@@ -98,11 +101,13 @@ impl Ending {
         let Some(fault) = self.minority else { return };
         let voters = scenario.voters.len();
         let tolerated = voters - Conditions::quorum(scenario.protocol, voters as u32) as usize;
-        let victims = small_sort::distinct((faulty.len()..tolerated).map(|_| any_voter(scenario, rng)));
+        let others: Vec<NodeId> = scenario.voters.iter().copied().filter(|node| Some(*node) != self.outage).collect();
+        let victims = small_sort::distinct((faulty.len()..tolerated).filter_map(|_| pick(rng, &others).copied()));
         let mut targets: Vec<Selector> = victims.iter().copied().map(Selector::Node).collect();
         let Some(first) = targets.first_mut() else { return };
+        let has_stable_leader = !scenario.settings.of(scenario.protocol).rotates_leaders();
         // A replacement must know the faulty nodes in advance.
-        if !self.replaces_voter && !one_in(rng, 4) {
+        if has_stable_leader && !self.replaces_voter && !one_in(rng, 4) {
             *first = Selector::Foremost;
         }
         faulty.extend(victims);

@@ -20,6 +20,7 @@ use quorumscope_core::types::{ClientId, NodeId, Time, TimeDelta};
 use self::ending::Ending;
 use super::{fault_free_at, schedule};
 use crate::adversary::pick;
+use crate::protocols::{Feature, ProtocolName};
 use crate::scenario::document::{MessageTarget, Pattern, Scenario, Selector, Step, StepCommand};
 use crate::scenario::profile::{ByzantineCount, FaultPlan};
 use crate::sim::ClientSetup;
@@ -28,16 +29,19 @@ use crate::sim::ClientSetup;
 const RNG_STREAM: u64 = 0x_5A42;
 
 /// The number of writes, each followed by reads, that probe one partition.
-const PROBES: u64 = 4;
+const PROBES: u64 = 6;
+
+/// The kinds of messages that every request needs, besides a protocol's votes.
+const NORMAL_CASE: [&str; 5] = ["request", "answer", "append-entries", "proposal", "certificate"];
 
 /// Completes a scenario that has only its protocol, nodes, seed, rules and minimum length.
 pub(super) fn generate(scenario: Scenario, full: &FaultPlan) -> Scenario {
     let rng = &mut Rng::new(scenario.seed, RNG_STREAM);
     let faults_end = fault_free_at(&scenario);
-    let has_outage = one_in(rng, 4);
+    let outage = one_in(rng, 4).then(|| any_voter(&scenario, rng));
     // Together, an outage and attackers would only stall the cluster.
-    let has_attackers = scenario.protocol.signs() && !has_outage && !one_in(rng, 3);
-    let ending = Ending::draw(has_outage, has_attackers, rng);
+    let has_attackers = scenario.protocol.signs() && outage.is_none() && one_in(rng, 2);
+    let ending = Ending::draw(outage, has_attackers, rng);
     let mut plan = full.clone();
     draw_faults(&mut plan, rng);
     draw_load(&mut plan, faults_end, rng);
@@ -55,13 +59,13 @@ pub(super) fn generate(scenario: Scenario, full: &FaultPlan) -> Scenario {
         .clients
         .push(ClientSetup { timeout: plan.client_timeout, ..ClientSetup::manual(ClientId(last_client + 1)) });
     settings::draw(&mut scenario, rng);
-    for _ in 0..one_of(rng, [0, 1, 1, 2]) {
-        lose_message_kind(&mut scenario, faults_end, rng);
+    for kind in draw_lost_kinds(scenario.protocol, rng) {
+        lose_message_kind(&mut scenario, kind, faults_end, rng);
     }
-    if has_outage {
-        add_outage(&mut scenario, faults_end, rng);
+    if let Some(node) = outage {
+        add_outage(&mut scenario, node, faults_end, rng);
     }
-    if plan.transfers > 0 {
+    if scenario.protocol.supports(Feature::Transfers) && !one_in(rng, 4) {
         transfer_before_partitions(&mut scenario, &plan, rng);
     }
     if scenario.machine.kind == MachineKind::Kv {
@@ -118,14 +122,28 @@ fn draw_load(plan: &mut FaultPlan, faults_end: Time, rng: &mut Rng) {
     plan.think = (TimeDelta(mean_think / 4), TimeDelta(mean_think * 7 / 4));
 }
 
-/// Drops all messages of one kind for at least a quarter of the faults' time. Under load, that outlasts every window.
-fn lose_message_kind(scenario: &mut Scenario, faults_end: Time, rng: &mut Rng) {
-    let kind = pick(rng, &scenario.protocol.kinds()).map(|kind| (*kind).to_owned());
-    let start = Time(rng.below(faults_end.0 / 2));
+/// Draws up to two kinds of messages to lose. Those outside the normal case are more likely: the cluster keeps
+/// committing without them, so their loss has time to build up damage.
+fn draw_lost_kinds(protocol: ProtocolName, rng: &mut Rng) -> Vec<&'static str> {
+    let mut kinds = protocol.kinds();
+    let mut lost = Vec::new();
+    if one_in(rng, 4) {
+        lost.extend(pick(rng, &kinds).copied());
+    }
+    kinds.retain(|kind| !NORMAL_CASE.contains(kind) && !protocol.spec().votes.contains(kind));
+    if !one_in(rng, 3) {
+        lost.extend(pick(rng, &kinds).copied());
+    }
+    lost
+}
+
+/// Drops all messages of one kind for more than a third of the faults' time. Under load, that outlasts every window.
+fn lose_message_kind(scenario: &mut Scenario, kind: &str, faults_end: Time, rng: &mut Rng) {
+    let start = Time(rng.below(faults_end.0 / 4));
     // If the loss lasts to the end, no later fault can repair its damage.
     let rest = faults_end - start;
     let length = if one_in(rng, 3) { TimeDelta(rest.0 / 2) } else { rest };
-    let mut pattern = Pattern { kind, lasting: Some(length), ..Pattern::default() };
+    let mut pattern = Pattern { kind: Some(kind.into()), lasting: Some(length), ..Pattern::default() };
     let node = Selector::Node(any_voter(scenario, rng));
     match rng.below(8) {
         0 => pattern.from.push(node),
@@ -136,23 +154,25 @@ fn lose_message_kind(scenario: &mut Scenario, faults_end: Time, rng: &mut Rng) {
 }
 
 /// Drops all messages to and from one voter until the faults end, so that it misses more than its peers retain.
-fn add_outage(scenario: &mut Scenario, faults_end: Time, rng: &mut Rng) {
-    let node = vec![Selector::Node(any_voter(scenario, rng))];
-    let start = Time(rng.below(faults_end.0 / 2));
+fn add_outage(scenario: &mut Scenario, node: NodeId, faults_end: Time, rng: &mut Rng) {
+    let node = vec![Selector::Node(node)];
+    let start = Time(rng.below(faults_end.0 / 4));
     let all = Pattern { lasting: Some(faults_end - start), ..Pattern::default() };
     for pattern in [Pattern { from: node.clone(), ..all.clone() }, Pattern { to: node, ..all }] {
         scenario.steps.push(Step::new(start, StepCommand::Drop(MessageTarget::Pattern(pattern))));
     }
 }
 
-/// Makes a random voter the leader before each partition. Elections alone favour the nodes with the shortest timeouts.
+/// Makes a node with its own settings the leader before each partition. Elections alone favour short timeouts.
 fn transfer_before_partitions(scenario: &mut Scenario, plan: &FaultPlan, rng: &mut Rng) {
     if scenario.voters.len() == 1 {
         return;
     }
+    let unusual = scenario.own.iter().filter(|own| own.settings.is_some() && scenario.voters.contains(&own.node));
+    let unusual: Vec<NodeId> = unusual.map(|own| own.node).collect();
     for (start, _) in partitions(scenario) {
         let at = Time(start.0.saturating_sub(rng.below(plan.cut_time.0.0)));
-        let to = Selector::Node(any_voter(scenario, rng));
+        let Some(to) = pick(rng, &unusual).copied().map(Selector::Node) else { return };
         scenario.steps.push(Step::new(at, StepCommand::Transfer { from: Selector::Foremost, to }));
     }
 }

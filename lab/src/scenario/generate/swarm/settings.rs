@@ -2,7 +2,7 @@
 //!
 //! These are plain functions and not methods of `Explore`, whose implementations are part of the page's download.
 
-use quorumscope_core::protocols::{hotstuff, paxos, pbft, raft};
+use quorumscope_core::protocols::{hotstuff, hybrid, paxos, pbft, raft};
 use quorumscope_core::rng::Rng;
 use quorumscope_core::rules::Switches;
 use quorumscope_core::types::TimeDelta;
@@ -15,7 +15,7 @@ use crate::sim::{MachineSetup, NodeSetup};
 /// The most restarts of one node that change its settings.
 const MAX_RESTARTS: u64 = 2;
 
-/// Draws the cluster's settings. In two thirds of the runs, about half of the nodes then get their own.
+/// Draws the cluster's settings. In two thirds of the runs, about a third of the nodes then get their own.
 pub(super) fn draw(scenario: &mut Scenario, rng: &mut Rng) {
     let protocol = scenario.protocol;
     draw_executor(&mut scenario.machine, rng);
@@ -27,7 +27,7 @@ pub(super) fn draw(scenario: &mut Scenario, rng: &mut Rng) {
     let common = &scenario.settings;
     for node in &scenario.nodes {
         let mut own = NodeSetup::of(*node);
-        if one_in(rng, 2) {
+        if one_in(rng, 3) {
             own.settings = Some(draw_local(common, protocol, rng)).filter(|settings| settings != common);
         }
         if has_restarts {
@@ -53,7 +53,7 @@ fn draw_shared(settings: &mut Settings, protocol: ProtocolName, rng: &mut Rng) {
         ProtocolName::Paxos => settings.paxos.chunk_bytes *= one_of(rng, [1, 1, 8]),
         ProtocolName::Pbft => shared_pbft(&mut settings.pbft, rng),
         ProtocolName::HotStuff => shared_hotstuff(&mut settings.hotstuff, rng),
-        ProtocolName::Hybrid => shared_pbft(&mut settings.hybrid.bft, rng),
+        ProtocolName::Hybrid => shared_hybrid(&mut settings.hybrid, rng),
     }
 }
 
@@ -64,6 +64,14 @@ fn shared_pbft(settings: &mut pbft::Settings, rng: &mut Rng) {
     settings.max_batch_requests = one_of(rng, [1, 4, 16]);
     settings.chunk_bytes *= one_of(rng, [1, 8]);
     settings.snapshot_log_bytes *= one_of(rng, [0, 1]);
+}
+
+/// With a sweep's short threat timers, the hybrid switches often. With the defaults, it stays in PBFT.
+fn shared_hybrid(settings: &mut hybrid::Settings, rng: &mut Rng) {
+    shared_pbft(&mut settings.bft, rng);
+    if one_in(rng, 2) {
+        settings.threat = hybrid::threat::Settings::default();
+    }
 }
 
 fn shared_hotstuff(settings: &mut hotstuff::Settings, rng: &mut Rng) {
@@ -128,7 +136,7 @@ fn local_hotstuff(settings: &mut hotstuff::Settings, rng: &mut Rng) {
 /// Multiplies the shortest election timeout by up to 7, about the ratio between the `wan` and `lan` profiles. The range
 /// keeps its width, because the length of a run grows with the longest timeout.
 fn delay_election((low, high): &mut (TimeDelta, TimeDelta), rng: &mut Rng) {
-    let delay = low.0 * one_of(rng, [0, 1, 4, 6]);
+    let delay = low.0 * one_of(rng, [0, 1, 5, 6, 6]);
     low.0 += delay;
     high.0 += delay;
 }
