@@ -92,6 +92,10 @@ impl Configure for Settings {
         AnyConfig::Hybrid(Config { settings, rules: setup.rules, signers: setup.signers(), epoch: None })
     }
 
+    fn keeps_voting(&self) -> bool {
+        self.bft.keeps_voting()
+    }
+
     fn longest_timeout(&self) -> TimeDelta {
         self.bft.longest_timeout()
     }

@@ -64,7 +64,7 @@ impl Configure for Settings {
 
     /// Under the paper's rule, a replica that times out alone stays in the next view until the others follow (§4.5.2).
     fn keeps_voting(&self) -> bool {
-        false
+        self.complain_on_timeout
     }
 
     fn longest_timeout(&self) -> TimeDelta {
