@@ -38,6 +38,7 @@ pub(crate) const SPEC: ProtocolSpec = ProtocolSpec {
         "alarm",
         "stop",
     ],
+    votes: &["entries", "append-entries-reply", "pre-prepare", "prepare", "commit"],
     counters: &[
         "view changes",
         "views begun",
@@ -81,10 +82,18 @@ impl Configure for Settings {
         }
     }
 
+    fn may_differ(&self, key: &str) -> bool {
+        self.bft.may_differ(key)
+    }
+
     fn configure(&self, setup: &Setup) -> AnyConfig {
         let mut settings = self.clone();
         settings.bft.voters.clone_from(&setup.voters);
         AnyConfig::Hybrid(Config { settings, rules: setup.rules, signers: setup.signers(), epoch: None })
+    }
+
+    fn keeps_voting(&self) -> bool {
+        self.bft.keeps_voting()
     }
 
     fn longest_timeout(&self) -> TimeDelta {
