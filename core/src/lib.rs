@@ -48,20 +48,21 @@
 //! Each layer imports only the layers before it. Layers 1 to 4 are re-exported from `quorumscope-base`, and each protocol
 //! from its own crate.
 //!
-//! 1. Data: [`types`], [`entry`], [`log`], [`membership`], [`storage`], [`crypto`], [`tree`], [`client`], [`rules`].
+//! 1. Data: [`types`], [`entry`], [`log`], [`membership`], [`storage`], [`crypto`], [`tree`], [`rules`].
 //!    [`clocks`] computes the time that a majority confirms. [`sim`] has simulated clocks, disks and an event
 //!    queue.
 //! 2. [`protocol`]: the interface between a node and its executor.
 //! 3. [`replica`]: code shared by the Byzantine protocols.
 //! 4. [`machine`]: state machines and client sessions.
 //! 5. [`protocols`]: one module for each protocol, and the protocol registry. [`adversary`] forges their messages.
-//! 6. [`event`], [`record`], [`wire`]: protocol-independent types for observers.
+//! 6. [`event`], [`record`], [`wire`]: protocol-independent types for observers. [`client`] is the session client.
 //! 7. [`executor`]: runs a node, in memory or on storage that the caller provides.
 
 // Tests may use `unwrap`. Protocol code must use `expect` and state why the value is present.
 #![warn(clippy::unwrap_used)]
 
 pub mod adversary;
+pub mod client;
 pub mod event;
 pub mod executor;
 pub mod protocols;
@@ -72,6 +73,6 @@ pub mod wire;
 
 #[doc(inline)]
 pub use quorumscope_base::{
-    client, clocks, conviction, crypto, digest, edge, entry, log, machine, membership, paged, protocol, quorum,
-    readable, replica, rng, rules, sim, small_sort, snapshot, storage, tree, types, usage,
+    clocks, conviction, crypto, digest, edge, entry, log, machine, membership, paged, protocol, quorum, readable,
+    replica, rng, rules, sim, small_sort, snapshot, storage, tree, types, usage,
 };

@@ -40,6 +40,7 @@ pub mod maelstrom;
 pub mod model_check;
 pub mod protocols;
 pub mod scenario;
+mod session_ids;
 pub mod sim;
 mod suggest;
 mod text;

@@ -5,6 +5,7 @@
 
 use core::fmt;
 
+pub(crate) use quorumscope_core::client::OperationResult;
 use quorumscope_core::crypto::Hash256;
 use quorumscope_core::membership::{Membership, MembershipChange};
 use quorumscope_core::record::Endpoint;
@@ -189,42 +190,6 @@ pub(crate) fn membership_change(node: NodeId, change: &MembershipChange) -> Stri
     format!("{node} is asked to change the membership: {parts}")
 }
 
-/// The result of a client operation, in the text form used by records and scenario files.
-///
-/// The text is part of those file formats and is never translated.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum OperationResult<'a> {
-    /// The operation returns no value.
-    Done,
-    /// The key had no value.
-    Nothing,
-    /// The state machine rejected the operation for the given reason.
-    Rejected(&'a str),
-    /// The operation returned this value.
-    Value(&'a str),
-}
-
-impl<'a> OperationResult<'a> {
-    pub(crate) fn parse(result: &'a str) -> Self {
-        match result {
-            "" | "done" => Self::Done,
-            "nothing" => Self::Nothing,
-            _ => result.strip_prefix("refused: ").map_or(Self::Value(result), Self::Rejected),
-        }
-    }
-}
-
-impl fmt::Display for OperationResult<'_> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Done => f.write_str("done"),
-            Self::Nothing => f.write_str("nothing"),
-            Self::Rejected(reason) => write!(f, "refused: {reason}"),
-            Self::Value(value) => f.write_str(value),
-        }
-    }
-}
-
 /// Formats a recorded result for display: `nothing` becomes `no value`.
 pub(crate) fn display_result(result: &str) -> &str {
     if OperationResult::parse(result) == OperationResult::Nothing { "no value" } else { result }
@@ -233,18 +198,6 @@ pub(crate) fn display_result(result: &str) -> &str {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn recorded_result_round_trips() {
-        for result in [
-            OperationResult::Done,
-            OperationResult::Nothing,
-            OperationResult::Rejected("too old"),
-            OperationResult::Value("1"),
-        ] {
-            assert_eq!(OperationResult::parse(&result.to_string()), result);
-        }
-    }
 
     #[test]
     fn fill_does_not_expand_placeholders_in_values() {

@@ -7,6 +7,7 @@ use litemap::LiteMap;
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 
+pub(crate) use quorumscope_core::client::OPEN_SESSION;
 use quorumscope_core::entry::Entry;
 use quorumscope_core::protocol::Outcome;
 use quorumscope_core::record::{AnyHard, AnyMessage, EarlyAckOutcome, Endpoint, NodeStatus, Roster, Verdict};
@@ -296,9 +297,6 @@ impl ClientView {
         self.operations.last().filter(|latest| latest.operation != OPEN_SESSION || latest.completion.is_none())
     }
 }
-
-/// The text of the operation with which a simulated client opens its session.
-pub(crate) const OPEN_SESSION: &str = "open a session";
 
 /// A client operation and its progress.
 #[derive(Clone, Debug, PartialEq)]

@@ -41,7 +41,6 @@
 //! ```
 
 mod channel;
-pub mod client;
 pub mod endpoint;
 pub mod frame;
 pub mod host;

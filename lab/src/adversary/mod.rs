@@ -71,7 +71,7 @@ impl AttackPlan {
     }
 
     fn censors(&self, client: ClientId) -> bool {
-        self.has(Attack::Censor) && self.against.contains(&Endpoint::Client(client))
+        self.has(Attack::Censor) && self.against.contains(&Endpoint::Client(crate::session_ids::owner(client)))
     }
 
     /// Picks random victims: some but not all of the other nodes, and one client.

@@ -219,12 +219,6 @@ macro_rules! one_of {
                 }
             }
 
-            fn primary(config: &AnyConfig, voters: &[NodeId], view: Term) -> Option<NodeId> {
-                match config {
-                    $(AnyConfig::$name(config) => <$protocol as SimProtocol>::primary(config, voters, view),)+
-                }
-            }
-
             fn epoch(&self) -> Option<u64> {
                 match self {
                     $(Self::$name(protocol) => SimProtocol::epoch(protocol.as_ref()),)+

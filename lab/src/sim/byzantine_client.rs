@@ -7,6 +7,7 @@
 use std::hash::Hash;
 use std::sync::Arc;
 
+use quorumscope_core::client::RequestKind;
 use quorumscope_core::entry::Proposal;
 use quorumscope_core::machine::session::Payload;
 use quorumscope_core::replica::Bundle;
@@ -31,10 +32,16 @@ impl<P: SimProtocol> World<P> {
         number: RequestNumber,
     ) -> Option<Vec<RequestCopy<P::Message>>> {
         let client = self.clients.get_mut(index).filter(|client| client.setup.is_byzantine())?;
-        let request = client.request(number).filter(|request| request.from_workload)?.clone();
+        let request = client.session.pending(number)?;
+        let RequestKind::Propose(proposal) = &request.request else { return None };
+        if !request.tag.as_ref()?.from_workload {
+            return None;
+        }
+        let honest = Proposal::new(proposal.client, number, proposal.payload.clone());
+        let honest_text = Arc::clone(&request.text);
+        let primary = request.to;
         let attack = *pick(&mut client.rng, &client.setup.attacks)?;
         let first_half = usize::from(client.rng.below(2) == 0);
-        let honest = Proposal::new(client.setup.id, number, request.payload);
         let (payload, text): (_, Arc<str>) = match attack {
             ClientAttack::Equivocate => {
                 let Payload::Command { session, acknowledged, .. } = Payload::decode(&honest.payload)? else {
@@ -50,7 +57,7 @@ impl<P: SimProtocol> World<P> {
                 (bytes.into(), "a malformed request".into())
             }
             ClientAttack::BypassPrimary | ClientAttack::BadSignature => {
-                (honest.payload.clone(), Arc::clone(&request.text))
+                (honest.payload.clone(), Arc::clone(&honest_text))
             }
         };
         let lie = Proposal { payload, ..honest.clone() };
@@ -59,15 +66,15 @@ impl<P: SimProtocol> World<P> {
         self.coverage.client_lies += 1;
         let signing = self.signing.as_ref()?;
         let packet = |bundle: Arc<Bundle>, text: &Arc<str>| Packet::Signed { bundle, text: Arc::clone(text) };
-        let honest = packet(signing.sign(honest), &request.text);
+        let honest = packet(signing.sign(honest), &honest_text);
         let is_forged = attack == ClientAttack::BadSignature;
         let lie = packet(if is_forged { signing.sign_for_other_cluster(lie) } else { signing.sign(lie) }, &text);
         let mut copies = Vec::new();
         for (position, to) in self.voters().iter().copied().enumerate() {
             match attack {
-                ClientAttack::BypassPrimary if to == request.to => {}
+                ClientAttack::BypassPrimary if to == primary => {}
                 ClientAttack::Equivocate | ClientAttack::BadSignature if position % 2 == first_half => {
-                    copies.push((to, honest.clone(), Arc::clone(&request.text)));
+                    copies.push((to, honest.clone(), Arc::clone(&honest_text)));
                 }
                 ClientAttack::Equivocate
                 | ClientAttack::BypassPrimary

@@ -112,6 +112,8 @@ counters! {
     sessions_expired = "sessions expired",
     /// Sessions that clients opened to replace an expired one.
     sessions_reopened = "sessions opened again",
+    /// Sessions that clients closed in order to continue under a fresh client ID.
+    sessions_closed = "sessions closed",
     /// Duplicate commands served from the session's response cache.
     duplicates = "duplicates suppressed",
     /// Commands applied to the workflow state machine.

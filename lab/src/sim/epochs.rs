@@ -5,7 +5,6 @@
 
 use quorumscope_core::membership::MembershipChange;
 use quorumscope_core::protocol::Input;
-use quorumscope_core::quorum::ByzantineQuorum;
 use quorumscope_core::replica::epoch::{ChangeRequest, InvalidChange};
 use quorumscope_core::replica::request::OPERATOR;
 use quorumscope_core::types::{NodeId, RecordId, RequestNumber};
@@ -19,11 +18,6 @@ impl<P: SimProtocol> World<P> {
         if self.epoch > 0 { &self.members.voters } else { P::voters(&self.config) }
     }
 
-    /// Returns the number of matching replies that a client needs (f+1).
-    pub(crate) fn replies_needed(&self) -> u32 {
-        ByzantineQuorum::of(self.voters(), false).one_honest()
-    }
-
     /// Updates the current voters after a step, if node `index` is the first honest node in a new epoch.
     pub(crate) fn watch_epoch(&mut self, index: usize) {
         let Some(node) = self.nodes.get(index).filter(|node| node.adversary.is_none()) else { return };
@@ -33,7 +27,7 @@ impl<P: SimProtocol> World<P> {
         self.coverage.epochs += epoch - self.epoch;
         (self.epoch, self.members) = (epoch, members.clone());
         for client in &mut self.clients {
-            client.forget_replies();
+            client.session.set_nodes(self.members.voters.clone());
         }
         let voters = self.members.voters.clone();
         for liar in self.nodes.iter_mut().filter_map(|node| node.adversary.as_mut()) {

@@ -214,6 +214,7 @@ impl<P: SimProtocol> World<P> {
         if let Outcome::Accepted { index: place, term } = outcome {
             self.watch_early_ack(index, first, place, term);
         }
+        let client = crate::session_ids::owner(client);
         let said = &outcome;
         let id = self.recorder.emit(self.stamp(index, Some(first)), || Body::Answered {
             client,

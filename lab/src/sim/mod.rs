@@ -304,11 +304,7 @@ impl Simulation {
     #[must_use]
     pub fn waiting(&self) -> usize {
         let clients = world!(self, world => world.clients.as_slice());
-        clients
-            .iter()
-            .flat_map(|client| &client.outstanding)
-            .filter(|open| open.wait_state != client::WaitState::Result)
-            .count()
+        clients.iter().map(|client| client.session.waiting()).sum()
     }
 
     /// The clients' recent operations, as the clients see them.

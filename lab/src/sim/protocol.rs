@@ -3,12 +3,12 @@
 //! The rest of `sim` is generic over this trait. It is instantiated in this crate, so that this crate's optimization
 //! level applies.
 
+pub(crate) use quorumscope_core::client::Routing;
 use quorumscope_core::clocks;
 use quorumscope_core::log::Log;
 use quorumscope_core::machine::any::AnyMachine;
 use quorumscope_core::machine::session::Sessions;
 use quorumscope_core::membership::Membership;
-use quorumscope_core::quorum::ByzantineQuorum;
 use quorumscope_core::record::Role;
 use quorumscope_core::replica::epoch::{ClassifiedRef, Epochs, Instance};
 use quorumscope_core::rules::{Rule, Rules as _, Switches};
@@ -18,17 +18,6 @@ use super::coverage::Coverage;
 use super::setup::MachineSetup;
 use crate::adversary::Attackable;
 use crate::check::{ByzantineChecks, Checks};
-
-/// The nodes that a client sends a request to.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Routing {
-    /// The presumed leader. The client accepts its reply.
-    PresumedLeader,
-    /// The primary first, then all replicas after a timeout. The client accepts f+1 matching replies.
-    Primary,
-    /// All replicas, because leadership rotates. The client accepts f+1 matching replies.
-    All,
-}
 
 /// A protocol that the simulator can run and inspect.
 pub(crate) trait SimProtocol: Attackable {
@@ -58,11 +47,6 @@ pub(crate) trait SimProtocol: Attackable {
 
     /// The initial voters.
     fn voters(config: &Self::Config) -> &[NodeId];
-
-    /// The leader of a view among these voters, if leaders are assigned in advance.
-    fn primary(_config: &Self::Config, _voters: &[NodeId], _view: Term) -> Option<NodeId> {
-        None
-    }
 
     /// The current epoch, if the protocol changes voters through signed operator requests; otherwise `None`.
     fn epoch(&self) -> Option<u64> {
@@ -128,11 +112,6 @@ pub(crate) trait Replica: Instance + Attackable {
     /// How far a stamp may be ahead of the time of a replica that accepts it.
     fn clock_tolerance(config: &Self::Config) -> TimeDelta;
 
-    /// Maps a view to the round-robin counter that selects its leader.
-    fn turn(view: Term) -> Term {
-        view
-    }
-
     /// The replica's role and view, and its log.
     fn observe(&self) -> ((Role, Term), &Log);
 
@@ -163,10 +142,6 @@ impl<P: Replica> SimProtocol for Epochs<P> {
 
     fn voters(config: &Self::Config) -> &[NodeId] {
         P::initial_voters(config)
-    }
-
-    fn primary(_config: &Self::Config, voters: &[NodeId], view: Term) -> Option<NodeId> {
-        ByzantineQuorum::of(voters, false).primary_of(P::turn(view))
     }
 
     fn epoch(&self) -> Option<u64> {

@@ -1,44 +1,40 @@
-//! Client requests, retries and outcomes.
+//! Carries out the actions of the clients: sends their requests, runs their timers, and records their outcomes.
 
 use std::hash::Hash;
 use std::sync::Arc;
 
-use quorumscope_core::entry::{Proposal, Tags};
+use quorumscope_core::client::{ClientAction, Completion, RequestKind, Submission};
+use quorumscope_core::entry::DurabilityClass;
 use quorumscope_core::machine::any::AnyCommand;
 use quorumscope_core::machine::kv::{CommandResult, Operation};
-use quorumscope_core::machine::session::SessionResponse;
-use quorumscope_core::protocol::{Outcome, ReadConsistency, ReadRequest};
+use quorumscope_core::protocol::{Outcome, ReadConsistency};
 use quorumscope_core::record::{Body, EarlyAckOutcome, Endpoint, Verdict};
-use quorumscope_core::types::{LogIndex, NodeId, RecordId, RequestNumber, Term};
+use quorumscope_core::types::{LogIndex, MonoTime, NodeId, RecordId, RequestNumber, Term};
 
-use super::client::{Client, PendingRequest, WaitState, read_result, record_request};
+use super::client::{SimClient, SimOperation, record_reply, record_request};
 use super::execute::tag;
 use super::network::{Flight, Packet};
-use super::protocol::{Routing, SimProtocol};
+use super::protocol::SimProtocol;
 use super::queue::Event;
 use super::recorder::Stamp;
 use super::turns;
 use super::world::{World, number};
-use crate::view::OperationView;
+use crate::session_ids;
+use crate::view::{OperationView, ReplyView};
 
 impl<P: SimProtocol> World<P> {
     /// Opens a client's first session, or replaces an expired one. No command executes without a session.
     pub(crate) fn open_session(&mut self, index: usize, cause: Option<RecordId>) {
         let Some(client) = self.clients.get_mut(index) else { return };
-        let to = client.presumed_leader;
-        let request = client.begin(None, None, None, to, false);
-        (client.open, client.session) = (false, request);
-        self.send_request(index, request, cause);
+        let actions = client.session.open_session(MonoTime(self.now.0), None);
+        self.run_client_actions(index, actions, cause);
     }
 
-    /// Opens a new session after a request failed for lack of one, unless the client has already done so.
-    fn session_gone(&mut self, index: usize, request: RequestNumber) {
-        let Some(client) = self.clients.get(index) else { return };
-        if client.open && request > client.session {
-            let cause = client.acted;
-            self.coverage.sessions_reopened += 1;
-            self.open_session(index, cause);
-        }
+    /// Starts a client whose session is part of the initial state.
+    pub(crate) fn resume_session(&mut self, index: usize) {
+        let Some(client) = self.clients.get_mut(index) else { return };
+        client.session.resume_session(LogIndex::ZERO);
+        self.continue_workload(index);
     }
 
     /// Returns the client for manual operations: the first one without a workload, or else the first one.
@@ -47,271 +43,252 @@ impl<P: SimProtocol> World<P> {
         idle.or((!self.clients.is_empty()).then_some(0))
     }
 
-    /// Submits an operation for a client, or queues it until the client's session is open.
-    pub(crate) fn submit(&mut self, index: usize, pending: PendingRequest, cause: Option<RecordId>) {
+    /// Submits an operation for a client, which queues it until its session is open.
+    pub(crate) fn submit(&mut self, index: usize, pending: SimOperation, cause: Option<RecordId>) {
         let Some(client) = self.clients.get_mut(index) else { return };
-        if !client.open {
-            client.queued.push_back(pending);
-            return;
-        }
-        let to = pending.to.unwrap_or(client.presumed_leader);
-        let (id, operation) = (client.setup.id, pending.operation.clone());
-        let request =
-            client.begin(Some(pending.operation), pending.consistency, pending.class, to, pending.from_workload);
-        // Stale reads and a Byzantine client's operations need not be linearizable, so they stay out of the history.
-        let is_attack = pending.from_workload && client.setup.is_byzantine();
-        if pending.consistency != Some(ReadConsistency::Stale) && !is_attack {
-            self.watch_invoked(id, request, &operation);
-        }
-        self.send_request(index, request, cause);
-    }
-
-    /// Sends or resends a request.
-    fn send_request(&mut self, index: usize, request: RequestNumber, cause: Option<RecordId>) {
-        let now = self.now;
-        let Some(client) = self.clients.get_mut(index) else { return };
-        let (id, timeout) = (client.setup.id, client.setup.timeout);
-        let Some(open) = client.request(request) else { return };
-        open.attempt += 1;
-        open.wait_state = WaitState::Response;
-        open.stamp = self.queue.push(now + timeout, Event::Request { client: number(index), number: request });
-        let (to, attempt, text) = (open.to, open.attempt, Arc::clone(&open.text));
-        let payload = open.payload.clone();
-        let (consistency, class) = (open.consistency, open.class);
-        if attempt > 1 {
-            self.coverage.retries += 1;
-        }
-        (tag::REQUESTED, to).hash(&mut self.chain);
-        let packet = match consistency {
-            Some(consistency) => {
-                let read = ReadRequest { client: id, number: request, how: consistency, query: payload };
-                read.hash(&mut self.chain);
-                Packet::Read { request: read, text: Arc::clone(&text) }
-            }
-            None => {
-                let tags = Tags::new();
-                let proposal = Proposal { client: id, number: request, class, tags, payload };
-                proposal.hash(&mut self.chain);
-                self.watch_request(&proposal);
-                self.request(proposal, &text)
-            }
+        let is_read = pending.operation.queried_name().is_some();
+        let submission = Submission {
+            command: pending.operation.encode(),
+            text: pending.operation.to_string(),
+            consistency: pending.consistency,
+            class: if is_read { DurabilityClass::Critical } else { pending.class.unwrap_or(client.setup.class) },
+            to: pending.to,
+            tag: pending,
         };
-        let copies = self.attack_with_request(index, request).unwrap_or_else(|| {
-            self.recipients(to, attempt).into_iter().map(|to| (to, packet.clone(), Arc::clone(&text))).collect()
-        });
-        for (to, packet, text) in copies {
-            let stamp = Stamp { at: now, cause, node: None };
-            let operation = text.to_string();
-            let said = || Body::Asked { client: id, number: request, to, operation: text.to_string(), attempt };
-            let asked = self.recorder.emit(stamp, said);
-            if let Some(client) = self.clients.get_mut(index) {
-                client.acted = Some(asked);
-                let (number, attempts) = (request, attempt);
-                let (heard, told, early) = (Vec::new(), None, None);
-                let seen = OperationView {
-                    number,
-                    operation,
-                    invoked_at: now,
-                    attempts,
-                    to,
-                    replies: heard,
-                    completion: told,
-                    early,
-                };
-                record_request(&mut client.view, seen);
-            }
-            self.depart(asked, Endpoint::Client(id), Endpoint::Node(to), packet, asked);
-        }
+        let actions = client.session.submit(MonoTime(self.now.0), submission);
+        self.run_client_actions(index, actions, cause);
     }
 
     /// Retries or abandons a request when its timeout or backoff expires.
     pub(crate) fn on_request_timer(&mut self, index: usize, request: RequestNumber) {
-        let ids: Vec<NodeId> = self.nodes.iter().map(|node| node.id).collect();
         let Some(client) = self.clients.get_mut(index) else { return };
+        (tag::REQUESTED, client.setup.id, request).hash(&mut self.chain);
         let cause = client.acted;
-        let (limit, id) = (client.setup.attempts, client.setup.id);
-        (tag::REQUESTED, id, request).hash(&mut self.chain);
-        let Some(open) = client.request(request) else { return };
-        if open.wait_state == WaitState::Response && P::routing(&self.config) != Routing::PresumedLeader {
-            // The client now broadcasts the request and learns the leader from the replies.
-            open.rejected_so_far = false;
-        } else if open.wait_state == WaitState::Response {
-            open.rejected_so_far = false;
-            open.to = Client::node_after(&ids, open.to);
-            let to = open.to;
-            client.presumed_leader = to;
-        }
-        let Some(open) = client.request(request) else { return };
-        if limit > 0 && open.attempt >= limit && open.operation.is_some() {
-            let verdict = if open.rejected_so_far { Verdict::Failed } else { Verdict::Unknown };
-            return self.complete(index, request, verdict, "gave up".into(), None, cause);
-        }
-        self.send_request(index, request, cause);
+        let actions = client.session.on_deadline(MonoTime(self.now.0), request);
+        self.run_client_actions(index, actions, cause);
     }
 
     /// Handles a response that arrived at a client.
     pub(crate) fn on_response(&mut self, index: usize, request: RequestNumber, outcome: Outcome, first: RecordId) {
+        let now = MonoTime(self.now.0);
         let Some(client) = self.clients.get_mut(index) else { return };
-        if client.request(request).is_none() {
-            return; // A late response to a completed request.
+        if client.session.pending(request).is_none() {
+            return; // The client would ignore this late response, so save the signature check.
         }
-        let client_id = client.setup.id;
-        match outcome {
-            Outcome::Applied { index: applied, result } => {
-                self.watch_result(client_id, request, applied);
-                self.on_result(index, request, &result, first);
-            }
-            Outcome::Replied(reply) => self.on_reply(index, request, *reply, first),
-            Outcome::NotLeader { leader } => self.back_off(index, request, leader, true),
-            Outcome::Overloaded => self.back_off(index, request, None, true),
-            Outcome::Unknown => self.back_off(index, request, None, false),
-            // Every node would reject the request, so do not retry.
-            Outcome::TooLarge { bytes, limit } => {
-                let rejected = client.request(request).is_some_and(|open| open.rejected_so_far);
-                let verdict = if rejected { Verdict::Failed } else { Verdict::Unknown };
-                let text = format!("too large: {bytes} bytes, but the entry size limit is {limit}");
-                self.complete(index, request, verdict, text, None, Some(first));
-            }
-            Outcome::Accepted { index: place, term } => self.complete_early(index, request, place, term, first),
-            Outcome::Read { index: applied, how: consistency, result } => {
-                let (verdict, mut text, response) = read_result(&result);
-                self.watch_read(client_id, request, applied);
-                match consistency {
-                    ReadConsistency::Index => {}
-                    ReadConsistency::Lease => text.push_str(" (by lease)"),
-                    ReadConsistency::Stale => text.push_str(" (stale)"),
+        let had_session = client.session.has_session();
+        let old_deadline = client.deadline(request);
+        let actions = if let (Outcome::Replied(reply), Some(signing)) = (&outcome, &self.signing) {
+            let Ok(actions) = client.session.on_reply(now, reply, signing.cluster(), signing.verifier()) else {
+                self.coverage.forged += 1;
+                return;
+            };
+            self.coverage.replies_believed += u64::from(client.session.pending(request).is_none());
+            actions
+        } else {
+            client.session.on_response(now, request, outcome)
+        };
+        let has_expired = had_session && !client.session.has_session();
+        if client.deadline(request) != old_deadline {
+            self.arm_request_timer(index, request);
+        }
+        let cause = self.run_client_actions(index, actions, Some(first));
+        if has_expired {
+            self.coverage.sessions_reopened += 1;
+            self.open_session(index, cause);
+        }
+    }
+
+    /// Carries out a client's actions. A completion is the cause of the actions after it. Returns the last cause.
+    fn run_client_actions(
+        &mut self,
+        index: usize,
+        actions: Vec<ClientAction<SimOperation>>,
+        mut cause: Option<RecordId>,
+    ) -> Option<RecordId> {
+        let mut unblocks_workload = false;
+        for action in actions {
+            match action {
+                ClientAction::Send { recipients, text, attempt, request } => {
+                    self.send_request(index, request, &recipients, &text, attempt, cause);
                 }
-                self.complete(index, request, verdict, text, response, Some(first));
+                ClientAction::ReportReply { number, by, result, equal, needed } => {
+                    self.report_reply(index, number, ReplyView { by, result, equal, needed }, cause);
+                }
+                ClientAction::ReportEarlyAck { number, index: entry, term } => {
+                    self.complete_early(index, number, entry, term, cause);
+                }
+                ClientAction::Complete(completion) => {
+                    // A workload starts once the session is open.
+                    unblocks_workload |= completion.tag.as_ref().is_none_or(|operation| operation.from_workload);
+                    cause = self.complete(index, completion, cause);
+                }
             }
         }
+        if unblocks_workload {
+            self.continue_workload(index);
+        }
+        cause
     }
 
-    /// Handles the result of an executed request.
-    pub(super) fn on_result(&mut self, index: usize, request: RequestNumber, result: &[u8], first: RecordId) {
-        let Some(client) = self.clients.get_mut(index) else { return };
+    /// Schedules the request's deadline, if it has one. The event is live for as long as the deadline is unchanged.
+    fn arm_request_timer(&mut self, index: usize, request: RequestNumber) {
+        if let Some(deadline) = self.clients.get(index).and_then(|client| client.deadline(request)) {
+            self.queue.push(deadline, Event::Request { client: number(index), number: request });
+        }
+    }
+
+    /// Sends one attempt of a request.
+    fn send_request(
+        &mut self,
+        index: usize,
+        request: RequestKind,
+        recipients: &[NodeId],
+        text: &Arc<str>,
+        attempt: u32,
+        cause: Option<RecordId>,
+    ) {
+        let number = request.number();
+        let Some(client) = self.clients.get(index) else { return };
+        let Some(pending) = client.session.pending(number) else { return };
         let id = client.setup.id;
-        let (verdict, mut text, response) = read_result(result);
-        let said = SessionResponse::decode(result);
-        let gone = said == Some(SessionResponse::NoSession);
-        if let (Some(SessionResponse::Opened(entry)), true) = (said, client.session == request) {
-            client.opened = entry;
+        (tag::REQUESTED, pending.to).hash(&mut self.chain);
+        if attempt > 1 {
+            self.coverage.retries += 1;
+        } else if let Some(invoked) = &pending.tag {
+            // Stale reads and a Byzantine client's operations need not be linearizable, so they stay out of the history.
+            let is_attack = invoked.from_workload && client.setup.is_byzantine();
+            if invoked.consistency != Some(ReadConsistency::Stale) && !is_attack {
+                self.history.invoke(self.now, request.client(), number, invoked.operation.clone());
+            }
         }
-        // The cluster machine returns values only for lookups, so its commands show as "done".
-        let changes = client.request(request).is_some_and(|open| {
-            matches!(open.operation, Some(AnyCommand::Cluster(_))) && response == Some(CommandResult::Value(None))
-        });
-        if changes {
-            text = "done".into();
-        }
-        self.watch_notified(id, request);
-        self.complete(index, request, verdict, text, response, Some(first));
-        if gone {
-            self.session_gone(index, request);
+        self.arm_request_timer(index, number);
+        let packet = match request {
+            RequestKind::Read(read) => {
+                read.hash(&mut self.chain);
+                Packet::Read { request: read, text: Arc::clone(text) }
+            }
+            RequestKind::Propose(proposal) => {
+                proposal.hash(&mut self.chain);
+                self.watch_request(&proposal);
+                self.request(proposal, text)
+            }
+        };
+        let honest_copies = || recipients.iter().map(|to| (*to, packet.clone(), Arc::clone(text))).collect();
+        for (to, packet, text) in self.attack_with_request(index, number).unwrap_or_else(honest_copies) {
+            let stamp = Stamp { at: self.now, cause, node: None };
+            let body = || Body::Asked { client: id, number, to, operation: text.to_string(), attempt };
+            let sent = self.recorder.emit(stamp, body);
+            if let Some(client) = self.clients.get_mut(index) {
+                client.acted = Some(sent);
+                let displayed = OperationView {
+                    number,
+                    operation: text.to_string(),
+                    invoked_at: self.now,
+                    attempts: attempt,
+                    to,
+                    replies: Vec::new(),
+                    completion: None,
+                    early: None,
+                };
+                record_request(&mut client.view, displayed);
+            }
+            self.depart(sent, Endpoint::Client(id), Endpoint::Node(to), packet, sent);
         }
     }
 
-    /// Schedules a retry after a backoff. The retry goes to the hinted leader, or else to the next node.
-    fn back_off(&mut self, index: usize, request: RequestNumber, leader: Option<NodeId>, rejected: bool) {
-        let ids: Vec<NodeId> = self.nodes.iter().map(|node| node.id).collect();
+    fn report_reply(&mut self, index: usize, number: RequestNumber, reply: ReplyView, cause: Option<RecordId>) {
         let Some(client) = self.clients.get_mut(index) else { return };
-        let pause = client.setup.pause;
-        let Some(open) = client.request(request).filter(|open| open.wait_state == WaitState::Response) else { return };
-        open.rejected_so_far &= rejected;
-        open.wait_state = WaitState::Backoff;
-        open.to = leader.filter(|leader| ids.contains(leader)).unwrap_or(Client::node_after(&ids, open.to));
-        open.stamp = self.queue.push(self.now + pause, Event::Request { client: number(index), number: request });
-        let to = open.to;
-        client.presumed_leader = to;
+        let ReplyView { by, ref result, equal, needed } = reply;
+        let body = || Body::Heard { client: client.setup.id, number, by, result: result.clone(), equal, needed };
+        self.recorder.emit(Stamp { at: self.now, cause, node: None }, body);
+        if let Some(displayed) = client.displayed(number) {
+            record_reply(displayed, reply);
+        }
     }
 
-    /// Handles an early acknowledgement: the client continues and never retries this request. The result may arrive
-    /// later, or never.
-    fn complete_early(&mut self, index: usize, request: RequestNumber, place: LogIndex, term: Term, cause: RecordId) {
-        let now = self.now;
+    /// Records an early acknowledgement, after which the workload continues. The result may arrive later, or never.
+    fn complete_early(
+        &mut self,
+        index: usize,
+        number: RequestNumber,
+        entry: LogIndex,
+        term: Term,
+        cause: Option<RecordId>,
+    ) {
         let Some(client) = self.clients.get_mut(index) else { return };
-        let id = client.setup.id;
-        let Some(open) = client.request(request).filter(|open| open.wait_state != WaitState::Result) else { return };
-        (open.wait_state, open.stamp, open.rejected_so_far) = (WaitState::Result, 0, false);
-        let (to, of_workload) = (open.to, std::mem::take(&mut open.from_workload));
-        client.presumed_leader = to;
-        client.forget_early();
-        let verdict = Verdict::Early;
-        let result = format!("entry {place} of term {}, not yet safe", term.0);
-        if let Some(seen) = client.view.operations.iter_mut().rev().find(|seen| seen.number == request) {
-            seen.completion = Some((now, verdict, result.clone()));
-            seen.early = Some(EarlyAckOutcome::Open);
+        let id = client.session.id();
+        let Some(operation) = client.session.tag_mut(number) else { return };
+        let from_workload = std::mem::take(&mut operation.from_workload);
+        if let Some(displayed) = client.displayed(number) {
+            displayed.early = Some(EarlyAckOutcome::Open);
         }
-        let stamp = Stamp { at: now, cause: Some(cause), node: None };
-        let told = self.recorder.emit(stamp, || Body::Told { client: id, number: request, verdict, result });
-        if let Some(client) = self.clients.get_mut(index) {
-            client.acted = Some(told);
-        }
+        let result = format!("entry {entry} of term {}, not yet safe", term.0);
+        let Some(record) = self.record_verdict(index, number, Verdict::Early, result, cause) else { return };
         self.coverage.answered_early += 1;
-        self.watch_early_response((id, request), place, term, told);
-        if of_workload {
-            self.think(index);
+        self.watch_early_response((id, number), entry, term, record);
+        if from_workload {
+            self.continue_workload(index);
         }
     }
 
-    /// Completes a request with the client's verdict.
+    /// Reports the outcome of a request to the checkers, and returns its record.
     fn complete(
         &mut self,
         index: usize,
-        request: RequestNumber,
-        verdict: Verdict,
-        result: String,
-        response: Option<CommandResult>,
+        completion: Completion<SimOperation>,
         cause: Option<RecordId>,
-    ) {
-        let now = self.now;
-        let Some(client) = self.clients.get_mut(index) else { return };
-        let id = client.setup.id;
-        let Some(position) = client.outstanding.iter().position(|open| open.number == request) else { return };
-        let open = client.outstanding.remove(position);
-        if let (Some(operation), Some(response)) = (&open.operation, &response) {
-            client.learn(operation, response);
+    ) -> Option<RecordId> {
+        let Completion { client: id, number, tag, index: applied, response, verdict, mut result } = completion;
+        let Some(SimOperation { operation, consistency, .. }) = tag else {
+            return self.record_verdict(index, number, verdict, result, cause);
+        };
+        match applied {
+            Some(applied) if consistency.is_some() => self.watch_read(id, number, applied),
+            Some(applied) => {
+                self.watch_result(id, number, applied);
+                self.watch_notified(id, number);
+            }
+            None => {}
         }
-        // Any node can serve these reads, so the response does not identify the leader.
-        if !matches!(open.consistency, Some(ReadConsistency::Index | ReadConsistency::Stale)) {
-            client.presumed_leader = open.to;
+        if let Some(response) = &response {
+            self.clients.get_mut(index)?.learn(&operation, response);
         }
-        if let Some(seen) = client.view.operations.iter_mut().rev().find(|seen| seen.number == request) {
-            seen.completion = Some((now, verdict, result.clone()));
+        // The cluster machine returns values only for lookups, so its commands show as "done".
+        if matches!((&operation, &response), (AnyCommand::Cluster(_), Some(CommandResult::Value(None)))) {
+            result = "done".into();
         }
-        let stamp = Stamp { at: now, cause, node: None };
-        let told = Some(self.recorder.emit(stamp, || Body::Told { client: id, number: request, verdict, result }));
-        if let Some(client) = self.clients.get_mut(index) {
-            client.acted = told;
-        }
-        if open.operation.is_none() {
-            return self.opened(index, told);
-        }
+        let record = self.record_verdict(index, number, verdict, result, cause);
         match verdict {
             Verdict::Ok => self.coverage.operations_ok += 1,
             Verdict::Failed => self.coverage.operations_failed += 1,
             Verdict::Unknown | Verdict::Early => self.coverage.operations_unknown += 1,
         }
-        self.watch_response(id, request, verdict, response.as_ref());
-        if open.from_workload {
-            self.think(index);
-        }
+        self.watch_response(id, number, verdict, response.as_ref());
+        record
     }
 
-    /// Marks the session open, sends the waiting operations, and starts the workload unless it is running.
-    pub(crate) fn opened(&mut self, index: usize, cause: Option<RecordId>) {
-        let Some(client) = self.clients.get_mut(index) else { return };
-        client.open = true;
-        for pending in std::mem::take(&mut client.queued) {
-            self.submit(index, pending, cause);
+    fn record_verdict(
+        &mut self,
+        index: usize,
+        number: RequestNumber,
+        verdict: Verdict,
+        result: String,
+        cause: Option<RecordId>,
+    ) -> Option<RecordId> {
+        let client = self.clients.get_mut(index)?;
+        if let Some(displayed) = client.displayed(number) {
+            displayed.completion = Some((self.now, verdict, result.clone()));
         }
-        let goes_on = |client: &Client| client.think != 0 || client.outstanding.iter().any(|open| open.from_workload);
-        if !self.clients.get(index).is_some_and(goes_on) {
-            self.think(index);
-        }
+        let body = || Body::Told { client: client.setup.id, number, verdict, result };
+        client.acted = Some(self.recorder.emit(Stamp { at: self.now, cause, node: None }, body));
+        client.acted
     }
 
-    /// Schedules the workload's next operation after a think time.
-    fn think(&mut self, index: usize) {
+    /// Schedules the workload's next operation after a think time, unless the workload is busy.
+    fn continue_workload(&mut self, index: usize) {
+        if self.clients.get(index).is_none_or(SimClient::is_workload_busy) {
+            return;
+        }
         let Some(index) = turns::next_client(&self.clients, index) else { return };
         let Some(client) = self.clients.get_mut(index) else { return };
         let Some(workload) = client.setup.workload.filter(|_| client.left > 0) else { return };
@@ -346,9 +323,28 @@ impl<P: SimProtocol> World<P> {
         } else {
             None
         };
-        let pending = PendingRequest { operation, consistency, to, class: Some(class), from_workload: true };
+        let pending = SimOperation { operation, consistency, to, class: Some(class), from_workload: true };
         let cause = client.acted;
+        self.close_used_session(index, workload.session_operations);
         self.submit(index, pending, cause);
+    }
+
+    /// Counts the workload's next operation. If the session has already served `limit` of them, the client closes it
+    /// first. A pending manual operation postpones that.
+    fn close_used_session(&mut self, index: usize, limit: u32) {
+        let Some(client) = self.clients.get_mut(index) else { return };
+        client.session_operations += 1;
+        if limit == 0 || client.session_operations <= limit {
+            return;
+        }
+        let next_id = session_ids::next(client.session.id());
+        let actions = client.session.close_session(MonoTime(self.now.0), next_id);
+        if !actions.is_empty() {
+            client.session_operations = 1;
+            self.coverage.sessions_closed += 1;
+            let cause = client.acted;
+            self.run_client_actions(index, actions, cause);
+        }
     }
 
     /// Marks a duplicated request as uncertain: a rejection of one copy says nothing about the other.
@@ -361,10 +357,8 @@ impl<P: SimProtocol> World<P> {
             (Packet::Response { number, .. }, Endpoint::Client(client)) => (client, *number),
             (Packet::Response { .. }, Endpoint::Node(_)) | (Packet::Peer(_) | Packet::Twin(_), _) => return,
         };
-        if let Ok(index) = self.clients.binary_search_by_key(&client, |client| client.setup.id)
-            && let Some(open) = self.clients[index].request(request)
-        {
-            open.rejected_so_far = false;
+        if let Ok(index) = self.clients.binary_search_by_key(&session_ids::owner(client), |client| client.setup.id) {
+            self.clients[index].session.mark_uncertain(request);
         }
     }
 }

@@ -170,6 +170,11 @@ pub struct Workload {
     pub swaps: bool,
     /// The length to which written values are padded, in bytes.
     pub value_bytes: u32,
+    /// The length to which a random eighth of the values is padded instead, in bytes; 0 if there are no large values.
+    pub large_value_bytes: u32,
+    /// The number of operations after which the client closes its session and opens one under a fresh client ID; 0 for
+    /// never. Must be 0 if `endless` is set, because the bounds on progress assume one request per operation.
+    pub session_operations: u32,
     /// Whether the load never stops. The simulator then checks that the cluster makes progress under it.
     pub endless: bool,
     /// Whether the client only sets its own key to one digit, and takes turns with the other clients that do. One of
@@ -178,7 +183,7 @@ pub struct Workload {
 }
 
 impl Workload {
-    /// The maximum of `value_bytes` in a scenario. A run keeps all values in its history.
+    /// The maximum of `value_bytes` and `large_value_bytes` in a scenario. A run keeps all values in its history.
     pub const MAX_VALUE_BYTES: u32 = 16 << 10;
 
     /// Creates a workload of `operations` over `keys` keys. It reads through the log, uses the client's class and sets
@@ -194,6 +199,8 @@ impl Workload {
             mixed: false,
             swaps: false,
             value_bytes: 0,
+            large_value_bytes: 0,
+            session_operations: 0,
             endless: false,
             takes_turns: false,
         }
@@ -215,6 +222,12 @@ pub enum SetupError {
     /// A node or client has id 0, which is reserved for the simulator.
     #[error("nodes and clients are numbered from 1")]
     Zero,
+    /// A client has an id that is reserved for the later sessions of other clients.
+    #[error("{0} is out of range: clients are numbered below 1,000,000")]
+    ClientIdTooHigh(ClientId),
+    /// A client with an endless workload closes its sessions.
+    #[error("session_operations of {0} requires a number of operations")]
+    EndlessChurn(ClientId),
     /// A node or client is listed twice.
     #[error("{0} is listed twice")]
     Twice(String),
@@ -271,6 +284,8 @@ impl SetupError {
     pub(crate) fn client(&self) -> Option<ClientId> {
         match self {
             Self::ZeroTimeout(client)
+            | Self::ClientIdTooHigh(client)
+            | Self::EndlessChurn(client)
             | Self::Lease(client, _)
             | Self::UnsupportedReads(client, _)
             | Self::ByzantineClient(client, _)
@@ -320,7 +335,13 @@ impl Setup {
             if client.timeout == TimeDelta(0) || client.pause == TimeDelta(0) {
                 return Err(SetupError::ZeroTimeout(client.id));
             }
+            if client.id.0 >= crate::session_ids::STRIDE {
+                return Err(SetupError::ClientIdTooHigh(client.id));
+            }
             if let Some(workload) = client.workload {
+                if workload.endless && workload.session_operations > 0 {
+                    return Err(SetupError::EndlessChurn(client.id));
+                }
                 check_range("think time", workload.think)?;
                 workload.ttl.map_or(Ok(()), |ttl| check_range("time to live", ttl))?;
             }

@@ -1,28 +1,26 @@
-//! Signed requests and replies in Byzantine runs.
+//! Signatures in Byzantine runs.
 //!
-//! A client signs its requests, sends them to all nodes if the first one does not reply in time, and accepts f+1
-//! matching replies (PBFT §4.1). `epochs` determines which nodes count. The executor verifies a message's signatures
-//! before the protocol sees it. Keys derive from the run's seed.
+//! A client signs its requests, and a node verifies a message's signatures before its protocol sees it. Keys derive
+//! from the run's seed.
 
 use std::sync::Arc;
 
+use quorumscope_core::client::sign;
 use quorumscope_core::crypto::{Identity, SignatureCache, SignatureCheck, Signer, Verifier};
 use quorumscope_core::entry::Proposal;
 use quorumscope_core::protocol::Input;
 use quorumscope_core::record::{Body, Endpoint};
 use quorumscope_core::replica::epoch::ChangeRequest;
 use quorumscope_core::replica::request::OPERATOR;
-use quorumscope_core::replica::{Bundle, Reply, Signers};
+use quorumscope_core::replica::{Bundle, Signers};
 use quorumscope_core::types::{NodeId, RecordId, RequestNumber};
 
-use super::client::{read_result, record_reply};
 use super::network::Packet;
-use super::protocol::{Routing, SimProtocol};
-use super::recorder::Stamp;
+use super::protocol::SimProtocol;
 use super::setup::Setup;
 use super::world::World;
 use crate::keys::{Keys, Scheme};
-use crate::view::ReplyView;
+use crate::session_ids::{self, OwnerVerifier};
 
 /// The capacity of a node's cache of verified signatures.
 const CACHE_CAPACITY: usize = 1_024;
@@ -57,7 +55,10 @@ impl Signing {
     pub(crate) fn new(setup: &Setup, cluster: u64) -> Self {
         let keys = Keys::new(setup.seed, setup.signer);
         let clients = setup.clients.iter().map(|client| client.id).chain([OPERATOR]);
-        let verifier = keys.verifier(setup.nodes.iter().copied(), clients);
+        let mut verifier = keys.verifier(setup.nodes.iter().copied(), clients);
+        if setup.clients.iter().filter_map(|client| client.workload).any(|workload| workload.session_operations > 0) {
+            verifier = Arc::new(OwnerVerifier(verifier));
+        }
         Self { cluster, keys, verifier, remembers: setup.signer == Scheme::Real }
     }
 
@@ -84,8 +85,8 @@ impl Signing {
 
     /// Signs a client's command.
     pub(crate) fn sign(&self, proposal: Proposal) -> Arc<Bundle> {
-        let signer = self.keys.signer(Identity::Client(proposal.client));
-        Arc::new(Bundle::signed(self.cluster, core::iter::once(proposal).collect(), signer.as_ref()))
+        let signer = self.keys.signer(Identity::Client(session_ids::owner(proposal.client)));
+        sign(proposal, self.cluster, signer.as_ref())
     }
 
     /// Like `sign`, but the signature is invalid in this cluster.
@@ -99,22 +100,13 @@ impl Signing {
         Arc::new(request.signed(self.cluster, number, signer.as_ref()))
     }
 
-    /// Whether a reply has a valid signature of the replica that it names.
-    pub(crate) fn is_valid_reply(&self, reply: &Reply) -> bool {
-        self.verifier.verify(&[reply.claim(self.cluster)]).is_ok()
+    /// The verifier of all nodes and clients.
+    pub(crate) fn verifier(&self) -> &dyn Verifier {
+        self.verifier.as_ref()
     }
 }
 
 impl<P: SimProtocol> World<P> {
-    /// Returns the recipients of a request attempt: the presumed leader or all voters, depending on the routing.
-    pub(super) fn recipients(&self, believed: NodeId, attempt: u32) -> Vec<NodeId> {
-        match P::routing(&self.config) {
-            Routing::PresumedLeader => vec![believed],
-            Routing::Primary if attempt == 1 => vec![believed],
-            Routing::Primary | Routing::All => self.voters().to_vec(),
-        }
-    }
-
     /// Builds a request packet, which is signed if the protocol is Byzantine.
     pub(super) fn request(&self, proposal: Proposal, text: &Arc<str>) -> Packet<P::Message> {
         let text = Arc::clone(text);
@@ -158,42 +150,12 @@ impl<P: SimProtocol> World<P> {
             protocol.request_claims(&bundle, &mut claims);
         }
         let number = bundle.proposals().first().map_or(RequestNumber(0), |proposal| proposal.number);
-        let client = bundle.client();
+        let client = session_ids::owner(bundle.client());
         let proposed = self.recorder.emit(self.stamp(index, Some(first)), || Body::Proposed { client, number });
         let own = from == Endpoint::Client(client);
         if own && self.accepts_request(index, client) && self.verify(index, &claims) {
             self.step_second(index, proposed, Input::Requests(vec![Arc::clone(&bundle)]));
             self.step_node(index, proposed, Input::Requests(vec![bundle]));
         }
-    }
-
-    /// Handles a replica's reply at the client. Completes the request once f+1 replies match.
-    pub(super) fn on_reply(&mut self, index: usize, request: RequestNumber, reply: Reply, first: RecordId) {
-        let (needed, counts) = (self.replies_needed(), self.voters().contains(&reply.by));
-        let (Some(trust), Some(client)) = (&self.signing, self.clients.get_mut(index)) else { return };
-        let of = (reply.client, reply.number) == (client.setup.id, request);
-        if !of || !trust.is_valid_reply(&reply) {
-            self.coverage.forged += 1;
-            return;
-        }
-        let (id, by, (_, result, _)) = (client.setup.id, reply.by, read_result(&reply.result));
-        let Some(open) = client.request(request).filter(|_| counts) else { return };
-        let believed = open.replies.add(reply, needed).cloned();
-        let equal = open.replies.matching();
-        if let Some(seen) = client.view.operations.iter_mut().rev().find(|seen| seen.number == request) {
-            record_reply(seen, ReplyView { by, result: result.clone(), equal, needed });
-        }
-        let stamp = Stamp { at: self.now, cause: Some(first), node: None };
-        self.recorder.emit(stamp, || Body::Heard { client: id, number: request, by, result, equal, needed });
-        let Some(believed) = believed else { return };
-        self.coverage.replies_believed += 1;
-        if let Some(primary) = P::primary(&self.config, self.voters(), believed.view)
-            && let Some(client) = self.clients.get_mut(index)
-            && let Some(open) = client.request(request)
-        {
-            open.to = primary;
-        }
-        self.watch_result(id, request, believed.index);
-        self.on_result(index, request, &believed.result, first);
     }
 }

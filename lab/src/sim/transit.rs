@@ -227,7 +227,8 @@ impl<P: SimProtocol> World<P> {
                 if self.has_edges(index) {
                     edge::tagged::<AnyMachine>(&mut proposal);
                 }
-                let (client, number) = (proposal.client, proposal.number);
+                let client = crate::session_ids::owner(proposal.client);
+                let number = proposal.number;
                 let stamp = self.stamp(index, Some(first));
                 let proposed = self.recorder.emit(stamp, || Body::Proposed { client, number });
                 self.step_node(index, proposed, Input::Propose(vec![proposal]));

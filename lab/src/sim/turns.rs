@@ -2,7 +2,7 @@
 
 use quorumscope_core::machine::kv::Operation;
 
-use super::client::Client;
+use super::client::SimClient;
 
 /// The keys, in the order of the clients. Further clients share them.
 const KEYS: [&str; 3] = ["x", "y", "z"];
@@ -11,14 +11,14 @@ const KEYS: [&str; 3] = ["x", "y", "z"];
 const MAX_VALUE: u64 = 9;
 
 /// The number of writes that `client` has issued, or `None` if it does not take turns.
-fn turns_taken(client: &Client) -> Option<u32> {
+fn turns_taken(client: &SimClient) -> Option<u32> {
     let workload = client.setup.workload?;
     workload.takes_turns.then(|| workload.operations.saturating_sub(client.left))
 }
 
 /// The index of the client whose operation to schedule once the client at `idle` has none. That is `idle` itself,
 /// unless it takes turns. Returns `None` during another client's turn, and after the last turn.
-pub(super) fn next_client(clients: &[Client], idle: usize) -> Option<usize> {
+pub(super) fn next_client(clients: &[SimClient], idle: usize) -> Option<usize> {
     if turns_taken(clients.get(idle)?).is_none() {
         return Some(idle);
     }
@@ -26,10 +26,7 @@ pub(super) fn next_client(clients: &[Client], idle: usize) -> Option<usize> {
     let mut fewest_turns = u32::MAX;
     for (index, client) in clients.iter().enumerate() {
         let Some(turns) = turns_taken(client) else { continue };
-        let has_turn = client.think != 0
-            || client.outstanding.iter().any(|request| request.from_workload)
-            || client.queued.iter().any(|request| request.from_workload);
-        if has_turn {
+        if client.is_workload_busy() {
             return None;
         }
         if client.left > 0 && turns < fewest_turns {
@@ -41,7 +38,7 @@ pub(super) fn next_client(clients: &[Client], idle: usize) -> Option<usize> {
 }
 
 /// The next write of the client at `index`, or `None` if it does not take turns.
-pub(super) fn next_write(clients: &[Client], index: usize) -> Option<Operation> {
+pub(super) fn next_write(clients: &[SimClient], index: usize) -> Option<Operation> {
     turns_taken(clients.get(index)?)?;
     let issued: u64 = clients.iter().filter_map(turns_taken).map(u64::from).sum();
     Some(Operation::Set { key: KEYS[index % KEYS.len()].into(), value: (issued % MAX_VALUE + 1).to_string() })

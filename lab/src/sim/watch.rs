@@ -6,7 +6,6 @@
 use std::sync::Arc;
 
 use quorumscope_core::entry::{Entry, Proposal};
-use quorumscope_core::machine::any::AnyCommand;
 use quorumscope_core::machine::kv::CommandResult;
 use quorumscope_core::protocol::Input;
 use quorumscope_core::record::{Body, EarlyAckOutcome, Role, Verdict};
@@ -219,11 +218,6 @@ impl<P: SimProtocol> World<P> {
         }
     }
 
-    /// Records the invocation of an operation in the history.
-    pub(crate) fn watch_invoked(&mut self, client: ClientId, number: RequestNumber, operation: &AnyCommand) {
-        self.history.invoke(self.now, client, number, operation.clone());
-    }
-
     /// Records that a client learned that its entry was applied.
     pub(crate) fn watch_notified(&mut self, client: ClientId, number: RequestNumber) {
         self.history.notified(self.now, client, number);
@@ -281,9 +275,10 @@ impl<P: SimProtocol> World<P> {
     /// Records whether an early-acknowledged request committed or was lost.
     fn record_early_outcome(&mut self, judged: EarlyOutcome, cause: RecordId) {
         let EarlyOutcome { client, number, index, term, fate } = judged;
+        let client = crate::session_ids::owner(client);
         self.coverage.early_lost += u64::from(fate == EarlyAckOutcome::Lost);
         let known = self.clients.iter_mut().find(|known| known.setup.id == client);
-        let seen = known.and_then(|known| known.view.operations.iter_mut().rev().find(|seen| seen.number == number));
+        let seen = known.and_then(|known| known.displayed(number));
         if let Some(seen) = seen {
             seen.early = Some(fate);
         }

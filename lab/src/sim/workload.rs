@@ -13,13 +13,16 @@ use quorumscope_core::machine::workflow::{self, CaseChange};
 use quorumscope_core::types::TimeDelta;
 use strum::VariantArray as _;
 
-use super::client::Client;
+use super::client::SimClient;
 use super::setup::Workload;
 
 /// The TTL range of generated resource allocations.
 const ALLOCATED: (TimeDelta, TimeDelta) = (TimeDelta(200_000), TimeDelta(2_000_000));
 
-impl Client {
+/// In a workload with large values, one in this many is large, on average.
+const VALUES_PER_LARGE_VALUE: u64 = 8;
+
+impl SimClient {
     /// Generates the next command of the workload.
     pub(crate) fn generate_command(&mut self, kind: MachineKind, workload: &Workload) -> AnyCommand {
         match kind {
@@ -124,13 +127,15 @@ impl Client {
             Verb::Slash => (node, named('e', 9), 1),
         };
         let ttl = if verb == Verb::Allocate { self.rng.duration(ALLOCATED) } else { TimeDelta(0) };
-        cluster::Command { epoch: self.last.0 / 16, verb, name, word, number, ttl }
+        cluster::Command { epoch: self.session.last_number().0 / 16, verb, name, word, number, ttl }
     }
 
     /// Returns a value that is unique to the next request, padded to the workload's length.
-    fn generate_value(&self, workload: &Workload) -> String {
-        let value = format!("{}-{}", self.setup.id, self.last.0 + 1);
-        let padding = (workload.value_bytes as usize).saturating_sub(value.len());
+    fn generate_value(&mut self, workload: &Workload) -> String {
+        let value = format!("{}-{}", self.setup.id, self.session.last_number().0 + 1);
+        let is_large = workload.large_value_bytes > 0 && self.rng.below(VALUES_PER_LARGE_VALUE) == 0;
+        let length = if is_large { workload.large_value_bytes } else { workload.value_bytes };
+        let padding = (length as usize).saturating_sub(value.len());
         value + &".".repeat(padding)
     }
 
@@ -175,13 +180,14 @@ mod tests {
     use quorumscope_core::types::{ClientId, LogIndex, NodeId, RequestNumber, WallTime};
 
     use super::*;
-    use crate::sim::ClientSetup;
+    use crate::sim::{ClientSetup, Routing};
 
     /// Every state machine accepts many of the generated commands, and all but the key-value store reject some.
     #[test]
     fn generated_commands_cover_success_and_rejection() {
         for kind in MachineKind::ALL {
-            let mut client = Client::new(ClientSetup::manual(ClientId(1)), 7, NodeId(1));
+            let mut client =
+                SimClient::new(ClientSetup::manual(ClientId(1)), 7, vec![NodeId(1)], Routing::PresumedLeader);
             let mut machine = AnyMachine::new(kind);
             let workload = Workload {
                 ttl: Some((TimeDelta(1), TimeDelta(9))),
@@ -189,7 +195,7 @@ mod tests {
             };
             let (mut done, mut rejected) = (0, 0);
             for index in 1..=400 {
-                client.last = RequestNumber(index);
+                client.session.skip_through(RequestNumber(index));
                 let command = client.generate_command(kind, &workload);
                 assert_eq!(AnyCommand::decode(&command.encode()).as_ref(), Some(&command));
                 let response = machine.apply(LogIndex(index), WallTime(index * 100_000), &command.encode());

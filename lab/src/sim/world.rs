@@ -24,7 +24,7 @@ use quorumscope_core::storage::DiskImage;
 use quorumscope_core::tree::StateTree;
 use quorumscope_core::types::{Digest, Incarnation, LogIndex, NodeId, RecordId, Term, Time, WallTime, WriteId};
 
-use super::client::Client;
+use super::client::SimClient;
 use super::coverage::Coverage;
 use super::machine::MachineFactory;
 use super::network::Links;
@@ -139,7 +139,7 @@ pub(crate) struct World<P: SimProtocol> {
     pub(crate) events: u64,
     pub(crate) queue: Queue,
     pub(crate) nodes: Vec<SimNode<P>>,
-    pub(crate) clients: Vec<Client>,
+    pub(crate) clients: Vec<SimClient>,
     pub(crate) links: Links<P::Message>,
     pub(crate) recorder: Recorder,
     pub(crate) chain: DigestChain,
@@ -231,8 +231,13 @@ where
             adversary: None,
         };
         let nodes: Vec<_> = ids.iter().map(node).collect();
-        let mut clients: Vec<_> =
-            setup.clients.iter().map(|client| Client::new(client.clone(), setup.seed, ids[0])).collect();
+        let routing = P::routing(&config);
+        let servers = if trust.is_some() { P::voters(&config) } else { &ids };
+        let mut clients: Vec<_> = setup
+            .clients
+            .iter()
+            .map(|client| SimClient::new(client.clone(), setup.seed, servers.to_vec(), routing))
+            .collect();
         small_sort::sort(&mut clients, |a, b| a.setup.id < b.setup.id);
         let mut world = Self {
             now: Time(0),
@@ -294,7 +299,7 @@ where
         self.watch_initial_state(began);
         for client in 0..self.clients.len() {
             match self.setup.machine.open_sessions {
-                Some(_) => self.opened(client, Some(began)),
+                Some(_) => self.resume_session(client),
                 None => self.open_session(client, Some(began)),
             }
         }
@@ -424,9 +429,9 @@ where
             | Event::ProjectionMade { node, incarnation } => {
                 up(node).is_some_and(|node| node.incarnation == incarnation)
             }
-            Event::Request { client, number } => self.clients.get(client as usize).is_some_and(|client| {
-                client.outstanding.iter().any(|request| request.number == number && request.stamp == due.stamp)
-            }),
+            Event::Request { client, number } => {
+                self.clients.get(client as usize).is_some_and(|client| client.deadline(number) == Some(due.at))
+            }
             Event::Think { client } => {
                 self.clients.get(client as usize).is_some_and(|client| client.think == due.stamp)
             }

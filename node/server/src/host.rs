@@ -11,6 +11,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
+use quorumscope_core::client::Client;
 use quorumscope_core::executor::NodeReport;
 use quorumscope_core::protocols::raft::{AllOn, Config, ConfigError};
 use quorumscope_core::record::{Body, Endpoint, Record};
@@ -35,7 +36,7 @@ mod records;
 mod stores;
 mod tabs;
 
-use client::HostClient;
+use client::new_client;
 use commands::CommandProgress;
 pub(crate) use commands::links_between;
 use keys::ClusterKeys;
@@ -145,7 +146,7 @@ impl Host {
             owner.start(node)?;
         }
         let starts = owner.nodes.values().next().map_or(0, |first| first.store.state().incarnation.0);
-        owner.client.skip_runs(starts.saturating_sub(1));
+        owner.skip_client_runs(starts.saturating_sub(1));
         let (report_requests, requests) = mpsc::channel(16);
         Ok(Self { report_requests, task: tokio::spawn(owner.run(requests)) })
     }
@@ -192,7 +193,7 @@ struct HostLoop {
     link: RelayLink,
     nodes: BTreeMap<NodeId, HostedNode>,
     keys: ClusterKeys,
-    client: HostClient,
+    client: Client<()>,
     cut: BTreeSet<(Endpoint, Endpoint)>,
     /// ID of the most recent `LinksCut` record.
     last_cut: Option<RecordId>,
@@ -232,7 +233,7 @@ impl HostLoop {
             clock: Clock::since_epoch(cluster.epoch_unix_us),
             link: RelayLink::spawn(RelayAddress { url: settings.url.clone(), hello }, random_seed()?),
             nodes: stopped_nodes(&cluster.nodes, stored.stores),
-            client: HostClient::new(settings.protocol, &cluster, &keys),
+            client: new_client(settings.protocol, &cluster),
             keys,
             cut: BTreeSet::new(),
             last_cut: None,
@@ -287,7 +288,7 @@ impl HostLoop {
         self.cluster.id = stored.id;
         self.nodes = stopped_nodes(&self.cluster.nodes, stored.stores);
         self.keys = ClusterKeys::new(stored.secret, &self.cluster.nodes);
-        self.client = HostClient::new(self.settings.protocol, &self.cluster, &self.keys);
+        self.client = new_client(self.settings.protocol, &self.cluster);
         self.last_cut = None;
         self.cut.clear();
         self.unpublished.clear();

@@ -14,6 +14,7 @@ mod roster;
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
+use quorumscope_core::client::RequestKind;
 use quorumscope_core::crypto::PublicKey;
 use quorumscope_core::membership::{Membership, MembershipChange};
 use quorumscope_core::protocol::Role;
@@ -26,7 +27,6 @@ pub use agreement::{Branch, Fork};
 pub use pbft::{ClientKeys, PbftOverview};
 pub use presenter::{Overview, PresenterCommand, TabOverview};
 
-use crate::client::RequestKind;
 use crate::endpoint::{Endpoint, Event};
 use crate::frame::{self, RelayRejection};
 use crate::message::{ClusterParams, HostCommand, Message, Notice, Rejection, Report, sanitize_name};

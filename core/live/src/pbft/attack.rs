@@ -10,6 +10,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use quorumscope_core::adversary::Forger;
+use quorumscope_core::client::{Client, sign};
 use quorumscope_core::crypto::{Domain, Hash256, Signer};
 use quorumscope_core::executor::Clock;
 use quorumscope_core::machine::kv::{CommandResult, Operation};
@@ -24,7 +25,6 @@ use quorumscope_core::types::{MonoTime, NodeId, Sequence, Term, TimeDelta};
 use serde::{Deserialize, Serialize};
 
 use super::{PbftNode, inner};
-use crate::client::signing::SigningClient;
 
 /// The number of splits that an attacker remembers. It equals the window of sequence numbers.
 const MAX_SPLITS: usize = 64;
@@ -127,7 +127,7 @@ impl Attacker {
         &mut self,
         now: MonoTime,
         node: &mut PbftNode<C>,
-        client: &mut SigningClient,
+        client: &mut Client<u64>,
         coalition: &[NodeId],
     ) -> Vec<Split> {
         let mut shared = Vec::new();
@@ -227,7 +227,7 @@ impl Attacker {
     fn split_proposals<C: Clock>(
         &mut self,
         node: &mut PbftNode<C>,
-        client: &mut SigningClient,
+        client: &mut Client<u64>,
         coalition: &[NodeId],
     ) -> Vec<Split> {
         let outgoing: Vec<Message> = node.outbox().messages.iter().map(|it| inner(&it.message).clone()).collect();
@@ -247,7 +247,7 @@ impl Attacker {
     }
 
     /// Replaces the first write of a proposal, unless it was replaced before. Also returns the hash of that write.
-    fn rival_of(&self, proposal: &PrePrepare, client: &mut SigningClient) -> Option<(Hash256, Value)> {
+    fn rival_of(&self, proposal: &PrePrepare, client: &mut Client<u64>) -> Option<(Hash256, Value)> {
         let batch = proposal.value.batch();
         let mut bundles = batch.bundles().to_vec();
         let (key, write) = bundles.iter_mut().find_map(|bundle| Some((written_key(bundle)?, bundle)))?;
@@ -255,7 +255,8 @@ impl Attacker {
         if self.splits.iter().any(|split| split.replaced == replaced) {
             return None;
         }
-        *write = client.sign_unsent(&Operation::Set { key, value: self.value.clone() })?;
+        let rival = client.untracked_proposal(Operation::Set { key, value: self.value.clone() }.encode())?;
+        *write = sign(rival, self.cluster, &*self.signer);
         Some((replaced, Value::new(proposal.view, Batch::new(batch.log_time(), bundles))))
     }
 

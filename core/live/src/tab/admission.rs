@@ -201,7 +201,8 @@ impl<P: TabProtocol> Tab<P> {
     fn retire(&mut self) {
         let name = self.member.rights().and_then(|rights| self.name_of(rights.node));
         self.admission.name = self.admission.name.take().or(name);
-        let open = self.running.take().map(|running| P::client(&running.local).tags()).unwrap_or_default();
+        let open: Vec<u64> =
+            self.running.take().map(|running| P::client(&running.local).tags().copied().collect()).unwrap_or_default();
         self.outcomes.extend(open.into_iter().map(|tag| (tag, Err(Failure::Unknown))));
         let key = Key::new(self.member.endpoint.entropy.bytes());
         self.member.set_admission(key, None);

@@ -19,6 +19,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use quorumscope_core::client::Client;
 use quorumscope_core::crypto::Verifier;
 use quorumscope_core::executor::{self, RecordingExecutor};
 use quorumscope_core::machine::kv::{self, Operation};
@@ -34,7 +35,6 @@ pub use pbft::PbftScreen;
 pub(crate) use screen::describe_command;
 pub use screen::{Line, Problem, Screen, Traffic};
 
-use crate::client::Client;
 use crate::endpoint::Event;
 use crate::journal::{Frame, Journal, SavedState};
 use crate::member::deliver::may_execute;
@@ -154,7 +154,7 @@ pub(crate) trait TabProtocol: Recordable {
 
     fn local(admission: &Admission, key: &Key, client: ClientId) -> Self::Local;
 
-    fn client(local: &Self::Local) -> &Client;
+    fn client(local: &Self::Local) -> &Client<u64>;
 
     fn on_message(tab: &mut Tab<Self>, from: &Credential, message: Message);
 

@@ -2,8 +2,12 @@
 
 use std::sync::Arc;
 
+use quorumscope_core::client::{
+    Client, ClientAction, ClientConfig, Completion, RequestKind, Routing, Submission, sign,
+};
 use quorumscope_core::crypto::{Ed25519Signer, Identity, Signer, Verifier};
 use quorumscope_core::machine::kv::Operation;
+use quorumscope_core::protocol::Outcome;
 use quorumscope_core::protocols::pbft::{self, Config};
 use quorumscope_core::quorum::ByzantineQuorum;
 use quorumscope_core::record::Verdict;
@@ -13,8 +17,6 @@ use quorumscope_core::wire::ClientResponse;
 use serde::Serialize;
 
 use super::{Failure, Running, Screen, Tab, TabProtocol, outcome, screen};
-use crate::client::Client;
-use crate::client::signing::{Routing, SignedAction, SigningClient, Trust};
 use crate::frame;
 use crate::message::{Activity, Admission, Message, RoomProtocol};
 use crate::pbft::attack::Attacker;
@@ -47,7 +49,13 @@ pub struct PbftScreen {
 /// A tab's volatile state beside its replica.
 pub(crate) struct Local {
     link: ReplicaLink,
-    client: SigningClient,
+    client: Client<u64>,
+    /// The cluster ID, which every signature covers.
+    cluster: u64,
+    /// The client's key.
+    signer: Arc<dyn Signer>,
+    /// The voters' public keys.
+    verifier: Arc<dyn Verifier>,
     attacker: Option<Attacker>,
     /// Whether the session was renewed for the attacker's rival writes. An idle one may have expired.
     has_renewed: bool,
@@ -74,14 +82,20 @@ impl TabProtocol for Replica {
 
     fn local(admission: &Admission, key: &Key, client: ClientId) -> Local {
         let link = ReplicaLink::default();
-        let signer = signer(admission.grant.rights.node, key);
-        let trust = Trust { cluster: admission.terms.cluster, signer, verifier: link.keys.verifier() };
-        let mut client = SigningClient::new(client, Vec::new(), trust, Routing::PrimaryFirst);
-        client.set_timeout(CLIENT_TIMEOUT);
-        Local { link, client, attacker: None, has_renewed: false, latest: LatestRequest::default() }
+        let config = ClientConfig { timeout: CLIENT_TIMEOUT, ..ClientConfig::interactive(Routing::Primary) };
+        Local {
+            client: Client::new(client, Vec::new(), config),
+            cluster: admission.terms.cluster,
+            signer: signer(admission.grant.rights.node, key),
+            verifier: link.keys.verifier(),
+            link,
+            attacker: None,
+            has_renewed: false,
+            latest: LatestRequest::default(),
+        }
     }
 
-    fn client(local: &Local) -> &Client {
+    fn client(local: &Local) -> &Client<u64> {
         &local.client
     }
 
@@ -113,7 +127,7 @@ impl TabProtocol for Replica {
         let mut actions = local.client.on_wake(now);
         let needs_session = local.attacker.as_ref().is_some_and(|attacker| attacker.proposes_rivals(node));
         if !core::mem::replace(&mut local.has_renewed, needs_session) && needs_session {
-            actions.extend(local.client.renew_session(now, node.protocol().instance().id()));
+            actions.append(&mut local.client.open_session(now, Some(node.protocol().instance().id())));
         }
         tab.act(actions);
     }
@@ -121,9 +135,9 @@ impl TabProtocol for Replica {
     fn submit(tab: &mut Tab<Self>, number: u64, operation: Operation) {
         let Some(running) = &mut tab.running else { return };
         if let (_, Some(primary)) = running.view() {
-            running.local.client.set_primary(primary);
+            running.local.client.set_leader_hint(primary);
         }
-        let actions = running.local.client.submit(tab.clock.paced, None, operation, number);
+        let actions = running.local.client.submit(tab.clock.paced, Submission::new(&operation, None, number));
         tab.act(actions);
     }
 
@@ -228,8 +242,8 @@ impl Tab<Replica> {
             (Credential::Host(_) | Credential::Guest(_), packet) => {
                 local.link.deliver(&self.member, node, from, packet);
                 if let Some(directory) = &local.link.directory {
-                    local.client.set_voters(directory.voters.clone());
-                    local.client.set_verifier(local.link.keys.verifier());
+                    local.client.set_nodes(directory.voters.clone());
+                    local.verifier = local.link.keys.verifier();
                 }
             }
         }
@@ -249,11 +263,14 @@ impl Tab<Replica> {
 
     fn on_response(&mut self, response: ClientResponse) {
         let Some(Running { local, .. }) = &mut self.running else { return };
-        let actions = local.client.on_response(self.clock.paced, response);
-        self.act(actions);
+        if let Outcome::Replied(reply) = response.outcome
+            && let Ok(actions) = local.client.on_reply(self.clock.paced, &reply, local.cluster, &*local.verifier)
+        {
+            self.act(actions);
+        }
     }
 
-    fn act(&mut self, actions: Vec<SignedAction>) {
+    fn act(&mut self, actions: Vec<ClientAction<u64>>) {
         let Some(Running { node, local }) = &mut self.running else { return };
         let now = self.clock.mono;
         for action in actions {
@@ -261,15 +278,22 @@ impl Tab<Replica> {
                 self.member.endpoint.send(now, Address::Host, &Message::Activity(local.client.id(), number, activity));
             }
             match action {
-                SignedAction::Send { to, bundle, .. } if to == node.protocol().instance().id() => {
-                    node.on_bundle(to, bundle);
+                ClientAction::Send { recipients, request: RequestKind::Propose(proposal), .. } => {
+                    let bundle = sign(proposal, local.cluster, &*local.signer);
+                    for to in recipients {
+                        let bundle = Arc::clone(&bundle);
+                        if to == node.protocol().instance().id() {
+                            node.on_bundle(to, bundle);
+                        } else {
+                            self.member.endpoint.send(now, Address::Node(to), &Packet::Request(None, bundle).wrap());
+                        }
+                    }
                 }
-                SignedAction::Send { to, bundle, .. } => {
-                    self.member.endpoint.send(now, Address::Node(to), &Packet::Request(None, bundle).wrap());
-                }
-                SignedAction::Heard { .. } => {}
-                SignedAction::Complete { tag, verdict, answer, .. } => {
-                    self.outcomes.extend(tag.map(|tag| (tag, outcome(verdict, answer))));
+                // `submit` sends reads through the log.
+                ClientAction::Send { request: RequestKind::Read(_), .. } => {}
+                ClientAction::ReportReply { .. } | ClientAction::ReportEarlyAck { .. } => {}
+                ClientAction::Complete(Completion { tag, verdict, response, .. }) => {
+                    self.outcomes.extend(tag.map(|tag| (tag, outcome(verdict, response))));
                 }
             }
         }
@@ -278,25 +302,26 @@ impl Tab<Replica> {
 
 impl LatestRequest {
     /// Follows the client's action, and returns the step that the live view shows for it.
-    fn track(&mut self, action: &SignedAction) -> Option<(RequestNumber, Activity)> {
-        match action.clone() {
-            SignedAction::Send { to, number, text, .. } if number > self.number => {
-                *self = Self { number, ..Self::default() };
-                Some((number, Activity::Asked { to, operation: text }))
+    fn track(&mut self, action: &ClientAction<u64>) -> Option<(RequestNumber, Activity)> {
+        match *action {
+            ClientAction::Send { ref recipients, ref request, ref text, .. } if request.number() > self.number => {
+                let to = *recipients.first()?;
+                *self = Self { number: request.number(), ..Self::default() };
+                Some((self.number, Activity::Asked { to, operation: String::from(&**text) }))
             }
-            SignedAction::Send { .. } => None,
-            SignedAction::Heard { number, by, result, equal, needed } => {
+            ClientAction::Send { .. } | ClientAction::ReportEarlyAck { .. } => None,
+            ClientAction::ReportReply { number, by, ref result, equal, needed } => {
                 if number == self.number {
                     self.replies.retain(|(voter, _)| *voter != by);
                     self.replies.push((by, result.clone()));
                 }
-                Some((number, Activity::Heard { by, result, equal, needed }))
+                Some((number, Activity::Heard { by, result: result.clone(), equal, needed }))
             }
-            SignedAction::Complete { number, verdict, result, .. } => {
+            ClientAction::Complete(Completion { number, verdict, ref result, .. }) => {
                 if number == self.number && verdict == Verdict::Ok {
                     self.accepted = Some(result.clone());
                 }
-                Some((number, Activity::Told { verdict, result }))
+                Some((number, Activity::Told { verdict, result: result.clone() }))
             }
         }
     }

@@ -2,17 +2,17 @@
 
 use std::sync::Arc;
 
+use quorumscope_core::client::{Client, ClientAction, ClientConfig, Completion, RequestKind, Routing, Submission};
 use quorumscope_core::crypto::Verifier;
 use quorumscope_core::machine::kv::Operation;
 use quorumscope_core::machine::session::Sessions;
 use quorumscope_core::protocol::ReadConsistency;
 use quorumscope_core::protocols::raft::{self, AppendOutcome, Raft};
-use quorumscope_core::types::{ClientId, TimeDelta};
+use quorumscope_core::types::{ClientId, RequestNumber, TimeDelta};
 use quorumscope_core::wire::ClientResponse;
 
 use super::{Failure, Running, Screen, Tab, TabProtocol, outcome, screen};
-use crate::client::{Client, ClientAction, RequestKind};
-use crate::message::{Admission, Message, RoomProtocol};
+use crate::message::{Activity, Admission, Message, RoomProtocol};
 use crate::pbft::Attack;
 use crate::trust::{Address, Credential, Key};
 
@@ -22,22 +22,23 @@ const CLASS_WRITE_TIMEOUT: TimeDelta = TimeDelta::from_secs(8);
 impl TabProtocol for Raft {
     const KIND: RoomProtocol = RoomProtocol::Raft;
 
-    type Local = Client;
+    type Local = Client<u64>;
 
     fn configure(admission: &Admission, _: &Key) -> Option<(raft::Config, Option<Arc<dyn Verifier>>)> {
         let config = admission.terms.config();
         config.validate().is_ok().then_some((config, None))
     }
 
-    fn local(admission: &Admission, _: &Key, client: ClientId) -> Client {
-        let mut client = Client::new(client, vec![admission.grant.rights.node]);
+    fn local(admission: &Admission, _: &Key, client: ClientId) -> Client<u64> {
+        let config = ClientConfig::interactive(Routing::PresumedLeader);
+        let mut client = Client::new(client, vec![admission.grant.rights.node], config);
         if admission.terms.is_class {
             client.send_commands_once(CLASS_WRITE_TIMEOUT);
         }
         client
     }
 
-    fn client(local: &Client) -> &Client {
+    fn client(local: &Client<u64>) -> &Client<u64> {
         local
     }
 
@@ -58,8 +59,9 @@ impl TabProtocol for Raft {
         // A minority cannot open a session, so a write during a partition would otherwise enter no log.
         if let Some(leader) = node.protocol().leader()
             && tab.member.admission.as_ref().is_some_and(|admission| admission.terms.is_class)
+            && client.last_number() == RequestNumber(0)
         {
-            acts.extend(client.open_early(tab.clock.paced, leader));
+            acts.append(&mut client.open_session(tab.clock.paced, Some(leader)));
         }
         tab.act(acts);
         tab.respond_to_own_client();
@@ -76,9 +78,10 @@ impl TabProtocol for Raft {
         let Some(Running { node, local: client }) = &mut tab.running else { return };
         let now = tab.clock.paced;
         let raft = node.protocol();
-        let acts = match operation {
-            Operation::Get { key } => vec![client.read(now, Some(raft.id()), &key, ReadConsistency::Index, number)],
-            operation => client.submit(now, raft.leader(), operation, number),
+        let acts = if matches!(operation, Operation::Get { .. }) {
+            client.read(now, Submission::new(&operation, Some(raft.id()), number), ReadConsistency::Index)
+        } else {
+            client.submit(now, Submission::new(&operation, raft.leader(), number))
         };
         tab.act(acts);
     }
@@ -122,32 +125,54 @@ impl Tab {
         }
     }
 
-    fn act(&mut self, acts: Vec<ClientAction>) {
+    fn act(&mut self, acts: Vec<ClientAction<u64>>) {
         let Some(Running { node, local: client }) = &mut self.running else { return };
         for act in acts {
-            if let Some((number, activity)) = act.activity() {
+            if let Some((number, activity)) = activity(&act) {
                 let message = Message::Activity(client.id(), number, activity);
                 self.member.endpoint.send(self.clock.mono, Address::Host, &message);
             }
             match act {
-                ClientAction::Send { to, request, .. } => match (request, to == node.protocol().id()) {
-                    (RequestKind::Propose(proposal), true) => node.on_proposals(vec![proposal]),
-                    (RequestKind::Read(read), true) => node.on_reads(vec![read]),
-                    (RequestKind::Propose(proposal), false) => {
-                        self.member.endpoint.send(
-                            self.clock.mono,
-                            Address::Node(to),
-                            &Message::Propose(None, proposal),
-                        );
+                ClientAction::Send { recipients, request, .. } => {
+                    for to in recipients {
+                        match (request.clone(), to == node.protocol().id()) {
+                            (RequestKind::Propose(proposal), true) => node.on_proposals(vec![proposal]),
+                            (RequestKind::Read(read), true) => node.on_reads(vec![read]),
+                            (RequestKind::Propose(proposal), false) => {
+                                self.member.endpoint.send(
+                                    self.clock.mono,
+                                    Address::Node(to),
+                                    &Message::Propose(None, proposal),
+                                );
+                            }
+                            (RequestKind::Read(read), false) => {
+                                self.member.endpoint.send(
+                                    self.clock.mono,
+                                    Address::Node(to),
+                                    &Message::Read(None, read),
+                                );
+                            }
+                        }
                     }
-                    (RequestKind::Read(read), false) => {
-                        self.member.endpoint.send(self.clock.mono, Address::Node(to), &Message::Read(None, read));
-                    }
-                },
-                ClientAction::Complete { tag, verdict, answer: response, .. } => {
+                }
+                ClientAction::ReportReply { .. } | ClientAction::ReportEarlyAck { .. } => {}
+                ClientAction::Complete(Completion { tag, verdict, response, .. }) => {
                     self.outcomes.extend(tag.map(|tag| (tag, outcome(verdict, response))));
                 }
             }
+        }
+    }
+}
+
+/// The step that the live view shows: a request's first attempt, or its outcome.
+fn activity(action: &ClientAction<u64>) -> Option<(RequestNumber, Activity)> {
+    match action {
+        ClientAction::Send { recipients, text, attempt: 1, request } => {
+            Some((request.number(), Activity::Asked { to: *recipients.first()?, operation: String::from(&**text) }))
+        }
+        ClientAction::Send { .. } | ClientAction::ReportReply { .. } | ClientAction::ReportEarlyAck { .. } => None,
+        ClientAction::Complete(Completion { number, verdict, result, .. }) => {
+            Some((*number, Activity::Told { verdict: *verdict, result: result.clone() }))
         }
     }
 }

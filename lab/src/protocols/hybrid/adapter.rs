@@ -26,10 +26,6 @@ impl Replica for Hybrid<Switches> {
         config.settings.bft.tolerance.clocks
     }
 
-    fn turn(view: Term) -> Term {
-        view.within_instance()
-    }
-
     fn observe(&self) -> ((Role, Term), &Log) {
         ((self.role(), self.term()), self.log())
     }

@@ -46,11 +46,13 @@ pub(crate) const KEYS: [&str; 21] = [
 ];
 
 /// The keys of `[[client]]`.
-pub(crate) const CLIENT: [&str; 14] = [
+pub(crate) const CLIENT: [&str; 16] = [
     "id",
     "operations",
     "keys",
     "value_bytes",
+    "large_value_bytes",
+    "session_operations",
     "think",
     "reads",
     "ttl",
@@ -320,19 +322,22 @@ fn client(table: Value<'_>, others: &[ClientSetup]) -> Result<ClientSetup> {
                 }
                 *workload = Some(Workload::endless(3, DEFAULT_THINK));
             }
-            ("value_bytes", Some(_)) if table.names.machine != MachineKind::Kv => {
-                return Err(value.error("\"value_bytes\" requires machine = \"kv\": remove this line"));
+            (key @ ("value_bytes" | "large_value_bytes" | "swaps"), Some(_))
+                if table.names.machine != MachineKind::Kv =>
+            {
+                return Err(value.error(&format!("\"{key}\" requires machine = \"kv\": remove this line")));
             }
             ("value_bytes", Some(workload)) => {
                 workload.value_bytes = value.integer(Workload::MAX_VALUE_BYTES.into())? as u32
             }
             ("operations", workload) => *workload = Some(Workload::of(value.count()?, 3, DEFAULT_THINK)),
+            ("large_value_bytes", Some(workload)) => {
+                workload.large_value_bytes = value.integer(Workload::MAX_VALUE_BYTES.into())? as u32
+            }
+            ("session_operations", Some(workload)) => workload.session_operations = value.count()?,
             ("keys", Some(workload)) => workload.keys = value.count()?,
             ("think", Some(workload)) => workload.think = value.range()?,
             ("ttl", Some(workload)) => workload.ttl = Some(value.range()?),
-            ("swaps", Some(_)) if table.names.machine != MachineKind::Kv => {
-                return Err(value.error("\"swaps\" requires machine = \"kv\": remove this line"));
-            }
             ("swaps", Some(workload)) => workload.swaps = bool::deserialize(value)?,
             // This key is read last, so the rest of the workload is known.
             ("takes_turns", Some(workload)) => {

@@ -121,6 +121,8 @@ impl File {
             self.put_if(workload.takes_turns, "takes_turns", line(&true));
             self.put_if(!workload.takes_turns, "keys", line(&workload.keys));
             self.put_if(workload.value_bytes > 0, "value_bytes", line(&workload.value_bytes));
+            self.put_if(workload.large_value_bytes > 0, "large_value_bytes", line(&workload.large_value_bytes));
+            self.put_if(workload.session_operations > 0, "session_operations", line(&workload.session_operations));
             self.put_if(workload.think != DEFAULT_THINK, "think", range(workload.think));
             self.put("reads", line(&workload.reads));
             self.put("ttl", workload.ttl.map(range).unwrap_or_default());

@@ -14,7 +14,7 @@ use quorumscope_core::replica::epoch::InvalidChange;
 use quorumscope_core::types::{ClientId, NodeId};
 
 use super::CommandError;
-use crate::sim::client::PendingRequest;
+use crate::sim::client::SimOperation;
 use crate::sim::epochs::check_voters_only;
 use crate::sim::protocol::SimProtocol;
 use crate::sim::world::World;
@@ -59,7 +59,7 @@ impl<P: SimProtocol> World<P> {
         }
         self.admit(command);
         let ManualRequest { consistency, to, class, .. } = *request;
-        self.submit(client, PendingRequest { operation, consistency, to, class, from_workload: false }, None);
+        self.submit(client, SimOperation { operation, consistency, to, class, from_workload: false }, None);
         Ok(())
     }
 

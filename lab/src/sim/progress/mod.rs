@@ -20,7 +20,7 @@ use quorumscope_core::sim::{HUNG_LATENCY, TRUE_RATE_PPM};
 use quorumscope_core::small_sort;
 use quorumscope_core::types::{LogIndex, Term, Time, TimeDelta};
 
-use super::client::Client;
+use super::client::SimClient;
 use super::protocol::SimProtocol;
 use super::setup::{ClientSetup, NodeSetup, Setup};
 use super::world::{SimNode, World};
@@ -164,7 +164,7 @@ impl<P: SimProtocol> World<P> {
         })
     }
 
-    fn running_clients(&self) -> impl Iterator<Item = &Client> {
+    fn running_clients(&self) -> impl Iterator<Item = &SimClient> {
         self.clients.iter().filter(|client| client.left > 0)
     }
 
@@ -179,7 +179,7 @@ impl<P: SimProtocol> World<P> {
             is_voter: self.members.is_voter(node.id),
             applied: node.applied,
         };
-        let client = |client: &Client| {
+        let client = |client: &SimClient| {
             let workload = client.setup.workload.filter(|_| is_watched(&client.setup))?;
             let operations = u64::from(workload.operations - client.left);
             Some(ClientSample { client: client.setup.id, operations, think: workload.think.1 })

@@ -6,17 +6,17 @@
 use std::sync::Arc;
 
 use quorumscope_core::client::request::Bundle;
+use quorumscope_core::client::{
+    Client, ClientAction, ClientConfig, Completion, RequestKind, Routing, Submission, sign,
+};
 use quorumscope_core::crypto::Identity;
 use quorumscope_core::machine::kv::Operation;
-use quorumscope_core::protocol::ReadConsistency;
+use quorumscope_core::protocol::{Outcome, ReadConsistency};
 use quorumscope_core::record::{Body, DropReason, Endpoint};
 use quorumscope_core::types::{MonoTime, NodeId, RecordId, RequestNumber, TimeDelta};
 use quorumscope_core::wire::{ClientRead, ClientResponse, ClusterInfo, Frame, Request, SignedRequest};
-use quorumscope_live::client::signing::{Routing, SignedAction, SigningClient, Trust};
-use quorumscope_live::client::{Client, ClientAction, RequestKind};
 use quorumscope_node::setup::config::ProtocolKind;
 
-use super::keys::ClusterKeys;
 use super::tabs::TabHost;
 use super::{CLIENT, HostLoop};
 
@@ -26,143 +26,110 @@ const REQUESTS_PER_RUN: u64 = 1_000_000_000;
 /// How long a write waits for its result in a class. A commit takes 2 s at the slowest pace.
 const CLASS_WRITE_TIMEOUT: TimeDelta = TimeDelta::from_secs(10);
 
-pub(super) enum HostClient {
-    Trusting(Client),
-    Signing(SigningClient),
+/// Creates the host's client for a cluster.
+pub(super) fn new_client(protocol: ProtocolKind, cluster: &ClusterInfo) -> Client<()> {
+    let mut config = ClientConfig::interactive(routing(protocol));
+    if protocol == ProtocolKind::Pbft {
+        config.timeout = quorumscope_live::pbft::CLIENT_TIMEOUT;
+    }
+    let nodes = if config.routing == Routing::PresumedLeader { &cluster.nodes } else { &cluster.voters };
+    Client::new(CLIENT, nodes.clone(), config)
 }
 
-impl HostClient {
-    pub(super) fn new(protocol: ProtocolKind, cluster: &ClusterInfo, keys: &ClusterKeys) -> Self {
-        let routing = match protocol {
-            ProtocolKind::Raft | ProtocolKind::Paxos => {
-                return Self::Trusting(Client::new(CLIENT, cluster.nodes.clone()));
-            }
-            ProtocolKind::Pbft => Routing::PrimaryFirst,
-            ProtocolKind::HotStuff | ProtocolKind::Hybrid => Routing::All,
-        };
-        let signer = keys.signer(Identity::Client(CLIENT));
-        let trust = Trust { cluster: cluster.id, signer, verifier: Arc::clone(&keys.members) as _ };
-        let mut client = SigningClient::new(CLIENT, cluster.voters.clone(), trust, routing);
-        if protocol == ProtocolKind::Pbft {
-            client.set_timeout(quorumscope_live::pbft::CLIENT_TIMEOUT);
-        }
-        Self::Signing(client)
-    }
-
-    /// Replaces the nodes that receive requests. Under a Byzantine protocol they must be the voters.
-    pub(super) fn set_nodes(&mut self, nodes: Vec<NodeId>) {
-        match self {
-            Self::Trusting(client) => client.set_nodes(nodes),
-            Self::Signing(client) => client.set_voters(nodes),
-        }
-    }
-
-    /// Skips the request numbers of at most `runs` earlier runs, whose replies Byzantine replicas still cache.
-    pub(super) fn skip_runs(&mut self, runs: u32) {
-        if let Self::Signing(client) = self {
-            client.skip_through(RequestNumber(u64::from(runs) * REQUESTS_PER_RUN));
-        }
-    }
-
-    pub(super) fn has_capacity(&self) -> bool {
-        self.session().has_capacity()
-    }
-
-    pub(super) fn next_deadline(&self) -> Option<MonoTime> {
-        self.session().next_deadline()
-    }
-
-    fn session(&self) -> &Client {
-        match self {
-            Self::Trusting(client) => client,
-            Self::Signing(client) => client,
-        }
+fn routing(protocol: ProtocolKind) -> Routing {
+    match protocol {
+        ProtocolKind::Raft | ProtocolKind::Paxos => Routing::PresumedLeader,
+        ProtocolKind::Pbft => Routing::Primary,
+        ProtocolKind::HotStuff | ProtocolKind::Hybrid => Routing::All,
     }
 }
 
 impl HostLoop {
-    pub(super) fn submit(&mut self, to: Option<NodeId>, operation: Operation) {
-        let now = self.clock.now().mono;
-        match &mut self.client {
-            HostClient::Trusting(client) => {
-                if self.tabs.as_ref().is_some_and(TabHost::is_class) {
-                    client.send_commands_once(CLASS_WRITE_TIMEOUT);
-                }
-                let actions = client.submit(now, to, operation, 0);
-                self.run_client_actions(None, actions);
-            }
-            HostClient::Signing(client) => {
-                let actions = client.submit(now, to, operation, 0);
-                self.run_signed_actions(None, actions);
-            }
+    /// Skips the request numbers of at most `runs` earlier runs, whose replies Byzantine replicas still cache.
+    pub(super) fn skip_client_runs(&mut self, runs: u32) {
+        if self.signs_requests() {
+            self.client.skip_through(RequestNumber(u64::from(runs) * REQUESTS_PER_RUN));
         }
+    }
+
+    pub(super) fn submit(&mut self, to: Option<NodeId>, operation: Operation) {
+        if !self.signs_requests() && self.tabs.as_ref().is_some_and(TabHost::is_class) {
+            self.client.send_commands_once(CLASS_WRITE_TIMEOUT);
+        }
+        let actions = self.client.submit(self.clock.now().mono, Submission::new(&operation, to, ()));
+        self.run_client_actions(None, actions);
     }
 
     /// Reads a key. Byzantine replicas serve reads through the log only.
     pub(super) fn submit_read(&mut self, to: Option<NodeId>, key: String, consistency: ReadConsistency) {
-        let HostClient::Trusting(client) = &mut self.client else { return self.submit(to, Operation::Get { key }) };
-        let action = client.read(self.clock.now().mono, to, &key, consistency, 0);
-        self.run_client_actions(None, vec![action]);
+        let operation = Operation::Get { key };
+        if self.signs_requests() {
+            return self.submit(to, operation);
+        }
+        let actions = self.client.read(self.clock.now().mono, Submission::new(&operation, to, ()), consistency);
+        self.run_client_actions(None, actions);
     }
 
     pub(super) fn wake_client(&mut self, now: MonoTime) {
-        match &mut self.client {
-            HostClient::Trusting(client) => {
-                let actions = client.on_wake(now);
-                self.run_client_actions(None, actions);
-            }
-            HostClient::Signing(client) => {
-                let actions = client.on_wake(now);
-                self.run_signed_actions(None, actions);
-            }
-        }
+        let actions = self.client.on_wake(now);
+        self.run_client_actions(None, actions);
     }
 
     pub(super) fn on_response(&mut self, response: ClientResponse) {
         let delivered = self.record(None, Some(response.id), Body::Delivered { message: response.id });
+        // Byzantine replicas also reply to the requests of the operator and of each other.
+        if response.client != CLIENT {
+            return;
+        }
         let now = self.clock.now().mono;
-        match &mut self.client {
-            // Byzantine replicas also reply to the requests of the operator and of each other.
-            _ if response.client != CLIENT => {}
-            HostClient::Trusting(client) => {
-                let actions = client.on_response(now, response.number, response.outcome);
-                self.run_client_actions(Some(delivered), actions);
-            }
-            HostClient::Signing(client) => {
-                let actions = client.on_response(now, response);
-                self.run_signed_actions(Some(delivered), actions);
-            }
-        }
+        let actions = if self.signs_requests()
+            && let Outcome::Replied(reply) = &response.outcome
+        {
+            // A forged reply counts as a lost one.
+            self.client.on_reply(now, reply, self.cluster.id, &*self.keys.members).unwrap_or_default()
+        } else {
+            self.client.on_response(now, response.number, response.outcome)
+        };
+        self.run_client_actions(Some(delivered), actions);
     }
 
-    fn run_client_actions(&mut self, cause: Option<RecordId>, actions: Vec<ClientAction>) {
-        for action in actions {
-            match action {
-                ClientAction::Send { to, text, attempt, request } => {
-                    let asked = Body::Asked { client: CLIENT, number: request.number(), to, operation: text, attempt };
-                    self.record_and_send(cause, asked, to, |host, id| host.send_unsigned(to, id, request));
-                }
-                ClientAction::Complete { number, verdict, result, .. } => {
-                    self.record(None, cause, Body::Told { client: CLIENT, number, verdict, result });
-                }
-            }
-        }
+    fn signs_requests(&self) -> bool {
+        routing(self.settings.protocol) != Routing::PresumedLeader
     }
 
-    fn run_signed_actions(&mut self, cause: Option<RecordId>, actions: Vec<SignedAction>) {
+    fn run_client_actions(&mut self, cause: Option<RecordId>, actions: Vec<ClientAction<()>>) {
         for action in actions {
             match action {
-                SignedAction::Send { to, number, text, attempt, bundle } => {
-                    let asked = Body::Asked { client: CLIENT, number, to, operation: text, attempt };
-                    self.record_and_send(cause, asked, to, |host, id| host.send_signed(to, id, bundle));
+                ClientAction::Send { recipients, text, attempt, request } => {
+                    let number = request.number();
+                    let bundle = self.sign_request(&request);
+                    for to in recipients {
+                        let asked = Body::Asked { client: CLIENT, number, to, operation: text.to_string(), attempt };
+                        self.record_and_send(cause, asked, to, |host, id| match &bundle {
+                            Some(bundle) => host.send_signed(to, id, Arc::clone(bundle)),
+                            None => host.send_unsigned(to, id, request.clone()),
+                        });
+                    }
                 }
-                SignedAction::Heard { number, by, result, equal, needed } => {
+                ClientAction::ReportReply { number, by, result, equal, needed } => {
                     self.record(None, cause, Body::Heard { client: CLIENT, number, by, result, equal, needed });
                 }
-                SignedAction::Complete { number, verdict, result, .. } => {
+                // The host submits no relaxed commands.
+                ClientAction::ReportEarlyAck { .. } => {}
+                ClientAction::Complete(Completion { number, verdict, result, .. }) => {
                     self.record(None, cause, Body::Told { client: CLIENT, number, verdict, result });
                 }
             }
+        }
+    }
+
+    /// Returns the signed request, or `None` if the protocol takes it unsigned.
+    fn sign_request(&self, request: &RequestKind) -> Option<Arc<Bundle>> {
+        match request {
+            RequestKind::Propose(proposal) if self.signs_requests() => {
+                Some(sign(proposal.clone(), self.cluster.id, &*self.keys.signer(Identity::Client(CLIENT))))
+            }
+            RequestKind::Propose(_) | RequestKind::Read(_) => None,
         }
     }
 
