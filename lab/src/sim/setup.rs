@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use quorumscope_core::entry::DurabilityClass;
 use quorumscope_core::machine::any::{AnyMachine, MachineKind};
+use quorumscope_core::machine::kv::KeyValue;
 use quorumscope_core::machine::session::{Payload, Sessions};
 use quorumscope_core::protocol::ReadConsistency;
 use quorumscope_core::replica::Signers;
@@ -59,6 +60,8 @@ pub struct NodeSetup {
     pub node: NodeId,
     /// The protocol settings; `None` uses the cluster's.
     pub settings: Option<Settings>,
+    /// The protocol settings after the first restart, the second, and so on. The last also apply to later restarts.
+    pub restarts: Vec<Settings>,
     /// The range of the disk sync latency; `None` uses the cluster's.
     pub disk: Option<(TimeDelta, TimeDelta)>,
     /// The initial offset of the node's clocks ahead of global time.
@@ -78,11 +81,36 @@ impl NodeSetup {
     #[must_use]
     pub fn of(node: NodeId) -> Self {
         let (skew, rate_ppm) = (TimeDelta(0), TRUE_RATE_PPM);
-        Self { node, settings: None, disk: None, skew, rate_ppm, log: Vec::new(), term: None, voted_for: None }
+        Self {
+            node,
+            settings: None,
+            restarts: Vec::new(),
+            disk: None,
+            skew,
+            rate_ppm,
+            log: Vec::new(),
+            term: None,
+            voted_for: None,
+        }
+    }
+
+    /// The node's own settings at its first start and at its restarts.
+    pub(crate) fn all_settings(&self) -> impl Iterator<Item = &Settings> {
+        self.settings.iter().chain(&self.restarts)
+    }
+
+    /// The node's own settings at its first start and at its restarts, for changing them.
+    pub fn all_settings_mut(&mut self) -> impl Iterator<Item = &mut Settings> {
+        self.settings.iter_mut().chain(&mut self.restarts)
+    }
+
+    /// The node's settings after this many restarts; `None` if it uses the cluster's.
+    pub(crate) fn settings_after(&self, restarts: usize) -> Option<&Settings> {
+        self.restarts.iter().take(restarts).next_back().or(self.settings.as_ref())
     }
 }
 
-/// The settings of the replicated state machine.
+/// The settings of the replicated state machine and its executor.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct MachineSetup {
     /// The kind of state machine.
@@ -91,11 +119,20 @@ pub struct MachineSetup {
     pub session_timeout: Option<TimeDelta>,
     /// Clients with an id up to this one start with an open session, without a log entry.
     pub open_sessions: Option<ClientId>,
+    /// Whether the key-value store keeps the history of changes for watchers, as on a native node.
+    pub change_history: bool,
+    /// The range of the time that the state machine takes for a batch of work; `None` if it completes within the step.
+    pub apply_latency: Option<(TimeDelta, TimeDelta)>,
+    /// The size of the pending writes and applies above which a node drops its input; `None` uses the default.
+    pub max_backlog_bytes: Option<u32>,
 }
 
 impl MachineSetup {
     /// Builds the initial state machine.
     pub(crate) fn empty(self) -> Sessions<AnyMachine> {
+        if self.change_history && self.kind == MachineKind::Kv {
+            return self.with_sessions(AnyMachine::Kv(KeyValue::default()));
+        }
         self.with_sessions(AnyMachine::new(self.kind))
     }
 
@@ -326,6 +363,7 @@ impl Setup {
         for disk in self.own.iter().filter_map(|own| own.disk).chain([self.disk]) {
             check_range("disk latency", disk)?;
         }
+        check_range("apply latency", self.machine.apply_latency.unwrap_or_default())?;
         for (what, ppm) in [("loss", self.network.drop_ppm), ("duplication", self.network.duplicate_ppm)] {
             if ppm > 1_000_000 {
                 return Err(SetupError::Rate { what });
@@ -366,7 +404,7 @@ impl Setup {
         if let Some(client) = self.clients.iter().find(|client| client.is_byzantine() && !protocol.signs()) {
             return Err(SetupError::ByzantineClient(client.id, protocol.name()));
         }
-        for settings in [&self.settings].into_iter().chain(self.own.iter().filter_map(|own| own.settings.as_ref())) {
+        for settings in [&self.settings].into_iter().chain(self.own.iter().flat_map(NodeSetup::all_settings)) {
             settings.of(protocol).check().map_err(SetupError::Settings)?;
         }
         self.settings.of(protocol).check_run(self)?;

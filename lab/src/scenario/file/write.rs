@@ -58,6 +58,9 @@ impl File {
         self.put_if(scenario.machine.kind != default.machine.kind, "machine", quote(scenario.machine.kind.name()));
         self.put("session_timeout", scenario.machine.session_timeout.map(span).unwrap_or_default());
         self.put_if(scenario.machine.open_sessions.is_some(), "open_sessions", line(&true));
+        self.put_if(scenario.machine.change_history, "change_history", line(&true));
+        self.put("apply_latency", scenario.machine.apply_latency.map(range).unwrap_or_default());
+        self.put("max_backlog_bytes", scenario.machine.max_backlog_bytes.as_ref().map(line).unwrap_or_default());
     }
 
     fn network(&mut self, network: &Network) {
@@ -108,6 +111,12 @@ impl File {
             self.put("voted_for", line(&own.voted_for.map(Selector::Node)));
             if let Some(settings) = &own.settings {
                 self.settings(scenario.protocol, settings.clone(), scenario.settings.clone());
+            }
+            let first = own.settings.as_ref().unwrap_or(&scenario.settings);
+            for settings in &own.restarts {
+                // A restart without overrides still needs its header.
+                self.line(&format!("\n[[node.{}.restart]]", own.node));
+                self.settings(scenario.protocol, settings.clone(), first.clone());
             }
         }
     }

@@ -90,6 +90,7 @@ impl<P: SimProtocol> World<P> {
         }
         self.admit(command);
         let request = self.record_condition(Some(index), text::membership_change(node, change));
+        self.watch_change(index, change);
         match epoch {
             Some(epoch) => self.change_voters(index, request, epoch, change.clone()),
             None => self.step_node(index, request, Input::Reconfigure(Box::new(change.clone()))),
@@ -99,7 +100,7 @@ impl<P: SimProtocol> World<P> {
 
     /// The epoch of a node, if its protocol has epochs.
     fn epoch_of(&self, index: usize) -> Option<u64> {
-        self.nodes.get(index)?.protocol.as_ref()?.epoch()
+        self.nodes.get(index)?.protocol()?.epoch()
     }
 
     pub(super) fn subscribe(
