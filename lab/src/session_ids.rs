@@ -1,7 +1,7 @@
 //! The client IDs of a simulated client's sessions.
 //!
-//! Like a native node, the simulator uses a fresh client ID after it has closed a session: `c2` continues as `c1000002`,
-//! then as `c2000002`. Replicas, the history and the checkers see these IDs. Links, keys, attacks and the records of
+//! Like a native node, the simulator uses a fresh client ID after it has closed a session: `c2` continues as `c1002`,
+//! then as `c2002`. Replicas, the history and the checkers see these IDs. Links, keys, attacks and the records of
 //! requests belong to their *owner*, `c2`. Request numbers keep increasing, so they are unique for the owner too.
 
 use std::sync::Arc;
@@ -10,17 +10,17 @@ use quorumscope_core::crypto::{Identity, InvalidSignature, SignatureCheck, Verif
 use quorumscope_core::types::ClientId;
 
 /// The difference between the IDs of consecutive sessions. The ID of every owner is below it.
-pub(crate) const STRIDE: u64 = 1_000_000;
+pub(crate) const STRIDE: u64 = 1_000;
 
-/// The IDs of sessions wrap around here, far below those of the operator and the nodes.
-const END: u64 = 4_000 * STRIDE;
+/// The IDs of sessions wrap around here, below those of tabs, the operator and the nodes.
+const END: u64 = 1_000 * STRIDE;
 
 /// Returns the client ID of the session after that of `client`.
 pub(crate) fn next(client: ClientId) -> ClientId {
     ClientId((client.0 + STRIDE) % END)
 }
 
-/// Returns the simulated client that uses this ID. The operator and the nodes own their IDs.
+/// Returns the simulated client that uses this ID. Any other client owns its ID.
 pub(crate) fn owner(client: ClientId) -> ClientId {
     if client.0 < END { ClientId(client.0 % STRIDE) } else { client }
 }

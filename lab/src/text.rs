@@ -3,8 +3,6 @@
 //! A sentence is a template with named placeholders (`{node}`) and is written where it is used. Templates pass through
 //! `fill`, so the English text can serve as a translation key. This module does not depend on the rest of the crate.
 
-use core::fmt;
-
 pub(crate) use quorumscope_core::client::OperationResult;
 use quorumscope_core::crypto::Hash256;
 use quorumscope_core::membership::{Membership, MembershipChange};

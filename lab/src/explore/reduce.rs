@@ -7,20 +7,29 @@ use quorumscope_core::quorum::max_faulty;
 use quorumscope_core::types::{NodeId, Time, TimeDelta};
 
 use crate::scenario::{Groups, Run, Scenario, Selector, StepCommand};
+use crate::sim::Workload;
 
 /// Edits that each remove one complication from the setup.
-pub(super) const SIMPLIFICATIONS: [fn(&mut Scenario); 10] = [
+pub(super) const SIMPLIFICATIONS: [fn(&mut Scenario); 12] = [
     |scenario| scenario.machine.change_history = false,
     |scenario| scenario.machine.apply_latency = None,
     |scenario| scenario.machine.max_backlog_bytes = None,
     |scenario| scenario.own.clear(),
     keep_settings_at_restarts,
+    |scenario| edit_workloads(scenario, |workload| workload.session_operations = 0),
+    |scenario| edit_workloads(scenario, |workload| workload.large_value_bytes = 0),
     |scenario| scenario.network.drop_ppm = 0,
     |scenario| scenario.network.duplicate_ppm = 0,
     |scenario| scenario.zones.clear(),
     |scenario| scenario.machine.kind = MachineKind::Kv,
     |scenario| scenario.machine.open_sessions = scenario.clients.iter().map(|client| client.id).max(),
 ];
+
+fn edit_workloads(scenario: &mut Scenario, edit: fn(&mut Workload)) {
+    for workload in scenario.clients.iter_mut().filter_map(|client| client.workload.as_mut()) {
+        edit(workload);
+    }
+}
 
 fn keep_settings_at_restarts(scenario: &mut Scenario) {
     for own in &mut scenario.own {

@@ -41,6 +41,8 @@ mod units;
 mod vocabulary;
 #[cfg(test)]
 mod wait_tests;
+#[cfg(test)]
+mod workload_tests;
 
 use quorumscope_core::rules::Switches;
 use quorumscope_core::small_sort;

@@ -260,7 +260,7 @@ pub enum SetupError {
     #[error("nodes and clients are numbered from 1")]
     Zero,
     /// A client has an id that is reserved for the later sessions of other clients.
-    #[error("{0} is out of range: clients are numbered below 1,000,000")]
+    #[error("{0} is out of range: clients are numbered below 1,000")]
     ClientIdTooHigh(ClientId),
     /// A client with an endless workload closes its sessions.
     #[error("session_operations of {0} requires a number of operations")]

@@ -235,7 +235,8 @@ impl<P: SimProtocol> World<P> {
                 self.step_node(index, proposed, Input::Propose(vec![proposal]));
             }
             Packet::Read { request, .. } => {
-                let (client, number) = (request.client, request.number);
+                let client = crate::session_ids::owner(request.client);
+                let number = request.number;
                 let stamp = self.stamp(index, Some(first));
                 let proposed = self.recorder.emit(stamp, || Body::Proposed { client, number });
                 self.step_node(index, proposed, Input::Read(vec![request]));

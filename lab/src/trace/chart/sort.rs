@@ -132,13 +132,17 @@ impl Scan {
                 (here?, Endpoint::Client(*client), ColumnKind::Reply, None, vec![(*client, *number)], left)
             }
             Body::Sent { to, message, .. } => {
-                let (step, key, requests) = match leg(message, record.node?)? {
+                let (step, key, mut requests) = match leg(message, record.node?)? {
                     MessageRole::Of(key, phase, requests) => (ColumnKind::Phase(phase), Some(key), requests),
                     MessageRole::Forward(requests) => (ColumnKind::Forward, None, requests),
                     MessageRole::Response => {
                         self.after(record.cause?).map(|(step, key)| (step, Some(key), Vec::new()))?
                     }
                 };
+                // The records of requests and replies name the owner of a session.
+                for (client, _) in &mut requests {
+                    *client = crate::session_ids::owner(*client);
+                }
                 (here?, Endpoint::Node(*to), step, key, requests, None)
             }
             _ => return self.travel(record),

@@ -10,6 +10,7 @@ mod ending;
 mod settings;
 #[cfg(test)]
 mod tests;
+mod workloads;
 
 use quorumscope_core::machine::any::{AnyCommand, MachineKind};
 use quorumscope_core::machine::kv::Operation;
@@ -51,6 +52,7 @@ pub(super) fn generate(scenario: Scenario, full: &FaultPlan) -> Scenario {
     scenario
         .clients
         .push(ClientSetup { timeout: plan.client_timeout, ..ClientSetup::manual(ClientId(last_client + 1)) });
+    workloads::draw(&mut scenario);
     settings::draw(&mut scenario, rng);
     for _ in 0..one_of(rng, [0, 0, 1, 2]) {
         lose_message_kind(&mut scenario, faults_end, rng);

@@ -1,0 +1,88 @@
+//! Tests of session churn and mixed value sizes.
+
+use std::collections::BTreeSet;
+
+use quorumscope_core::types::NodeId;
+
+use super::profile::{Profile, SHORTEST_RUN, generate};
+use super::{ProtocolName, Run, Scenario};
+use crate::explore::explore;
+use crate::view::View;
+
+/// Four nodes and two clients with 12 operations each. `rest` has further top-level keys.
+fn scenario(protocol: ProtocolName, client: &str, rest: &str) -> Scenario {
+    let signer = if protocol.signs() { "signer = 'cheap'" } else { "" };
+    let clients = format!("[[client]]\noperations = 12\nkeys = 1\nthink = '1ms'\n{client}\n").repeat(2);
+    let text = format!("protocol = '{}'\nnodes = 4\nuntil = '8s'\n{signer}\n{rest}\n{clients}", protocol.name());
+    let scenario = Scenario::from_toml(&text).expect("the input is valid");
+    assert_eq!(Scenario::from_toml(&scenario.to_toml()).as_ref(), Ok(&scenario));
+    scenario
+}
+
+fn run(scenario: &Scenario) -> Run {
+    let mut run = Run::new(scenario).expect("valid scenario");
+    run.run_to_end();
+    assert_eq!(run.simulation().violations(), []);
+    assert_eq!(run.simulation().coverage().operations_ok, 24, "{}", scenario.protocol.name());
+    run
+}
+
+#[test]
+fn churn_closes_sessions_in_every_protocol() {
+    for protocol in ProtocolName::ALL {
+        let mut run = run(&scenario(protocol, "session_operations = 4", ""));
+        let mut folded = View::default();
+        for record in run.take_records() {
+            folded.fold(&record);
+        }
+        let simulation = run.simulation();
+        assert_eq!(folded.clients, simulation.view().clients);
+        assert_eq!(simulation.coverage().sessions_closed, 4);
+        assert_eq!(simulation.node(NodeId(1)).expect("n1 exists").machine.open_count(), 2);
+        let ids: BTreeSet<u64> = simulation.history().responses().map(|((client, _), _)| client.0).collect();
+        assert_eq!(ids, [1, 2, 1_001, 1_002, 2_001, 2_002].into());
+    }
+}
+
+#[test]
+fn history_check_finds_duplicates_under_churn() {
+    let fails = |rules: &str| {
+        let rest = format!("network.duplicate = 0.5\n{rules}");
+        let outcome = explore(&scenario(ProtocolName::Raft, "session_operations = 2", &rest)).expect("valid scenario");
+        outcome.violations.iter().any(|found| found.property == crate::check::property::LINEARIZABILITY)
+    };
+    assert!(!fails(""));
+    assert!(fails("rules = { 'session.exactly-once' = false }"));
+}
+
+#[test]
+fn few_values_are_large() {
+    let run = run(&scenario(ProtocolName::Raft, "large_value_bytes = 500", ""));
+    let writes = run.simulation().operations().filter(|seen| seen.operation.starts_with("set"));
+    let (large, small): (Vec<_>, Vec<_>) = writes.partition(|seen| seen.operation.len() > 500);
+    assert!(!large.is_empty() && large.len() < small.len(), "{} large, {} small", large.len(), small.len());
+}
+
+#[test]
+fn invalid_churn_is_rejected() {
+    for (client, reason) in [
+        ("operations = 'endless'\nsession_operations = 2", "requires a number of operations"),
+        ("id = 'c1001'", "numbered below"),
+    ] {
+        let error = Scenario::from_toml(&format!("protocol = 'raft'\nnodes = 3\n[[client]]\n{client}")).unwrap_err();
+        assert!(error.message.contains(reason), "{error}");
+    }
+}
+
+#[test]
+fn swarm_combines_churn_and_large_values() {
+    for protocol in ProtocolName::ALL {
+        let mut combinations = BTreeSet::new();
+        for seed in 0..100 {
+            let scenario = generate(protocol, 4, seed, &Profile::Swarm.plan(), SHORTEST_RUN, &[]);
+            let workload = scenario.clients[0].workload.expect("the first client has a workload");
+            combinations.insert((workload.session_operations > 0, workload.large_value_bytes > 0));
+        }
+        assert_eq!(combinations.len(), 4, "{}", protocol.name());
+    }
+}
