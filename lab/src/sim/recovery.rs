@@ -3,7 +3,7 @@
 //! Votes are observed on the network, so the checks do not rely on a node's own status.
 
 use quorumscope_core::membership::{Membership, MembershipChange};
-use quorumscope_core::quorum::max_faulty;
+use quorumscope_core::quorum::{ByzantineQuorum, max_faulty};
 use quorumscope_core::record::{Endpoint, Role};
 use quorumscope_core::types::{ClientId, NodeId, Time};
 
@@ -146,8 +146,8 @@ impl<P: SimProtocol> World<P> {
     /// Whether all healthy voters must send votes. A stable Byzantine leader can exclude f of them indefinitely.
     fn expects_votes(&self, healthy: &[&SimNode<P>]) -> bool {
         let settings = self.setup.settings.of(self.setup.protocol);
-        let mut leaders =
-            healthy.iter().filter_map(|node| P::primary(&self.config, self.voters(), node.role_and_term.1));
+        let quorum = ByzantineQuorum::of(self.voters(), false);
+        let mut leaders = healthy.iter().filter_map(|node| quorum.primary_of(node.role_and_term.1.within_instance()));
         let attacker_leads = !settings.rotates_leaders() && leaders.any(|leader| self.is_attacker(leader));
         self.members.voters.len() > 1 && settings.keeps_voting() && !attacker_leads
     }
