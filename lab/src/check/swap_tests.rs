@@ -17,7 +17,9 @@ const BUDGET: u64 = 200_000;
 fn run(seed: u64, steps: u64, ttl: Option<(TimeDelta, TimeDelta)>, tamper: fn(&mut Operation)) -> History {
     let (mut rng, mut store, mut history) = (Rng::new(seed, 1), KeyValue::default(), History::default());
     let workload = Workload { swaps: true, ttl, ..Workload::of(0, 1, (TimeDelta(0), TimeDelta(0))) };
-    let new = |id| (SimClient::new(ClientSetup::manual(ClientId(id)), seed, vec![NodeId(1)], Routing::PresumedLeader), None, None);
+    let new = |id| {
+        (SimClient::new(ClientSetup::manual(ClientId(id)), seed, vec![NodeId(1)], Routing::PresumedLeader), None, None)
+    };
     let mut clients: Vec<(SimClient, Option<AnyCommand>, Option<CommandResult>)> = (1..=8).map(new).collect();
     for step in 1..=steps {
         let (client, asked, response) = &mut clients[usize::try_from(rng.below(8)).unwrap()];

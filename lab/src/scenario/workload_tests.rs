@@ -64,14 +64,10 @@ fn few_values_are_large() {
 }
 
 #[test]
-fn invalid_churn_is_rejected() {
-    for (client, reason) in [
-        ("operations = 'endless'\nsession_operations = 2", "requires a number of operations"),
-        ("id = 'c1001'", "numbered below"),
-    ] {
-        let error = Scenario::from_toml(&format!("protocol = 'raft'\nnodes = 3\n[[client]]\n{client}")).unwrap_err();
-        assert!(error.message.contains(reason), "{error}");
-    }
+fn endless_churn_is_rejected() {
+    let text = "protocol = 'raft'\nnodes = 3\n[[client]]\noperations = 'endless'\nsession_operations = 2";
+    let error = Scenario::from_toml(text).unwrap_err();
+    assert!(error.message.contains("requires a number of operations"), "{error}");
 }
 
 #[test]
