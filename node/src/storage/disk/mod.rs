@@ -58,12 +58,11 @@ use log::{Log, LogEnd};
 use recover::Recovered;
 use slots::{SLOTS, SlotData, Slots, UNFINISHED};
 
-/// The oldest on-disk format that this release reads. Formats 1 to 7 were used only before the first release.
-pub const OLDEST_FORMAT: u8 = 8;
+/// The oldest on-disk format that this release reads. Formats 1 to 9 were used only before the first release.
+pub const OLDEST_FORMAT: u8 = 10;
 
-/// The newest on-disk format that this release supports. Format 9 adds snapshot compression, and format 10 references
-/// to payloads.
-pub const NEWEST_FORMAT: u8 = 10;
+/// The newest on-disk format that this release supports. It adds snapshot compression and references to payloads.
+pub const NEWEST_FORMAT: u8 = 11;
 
 const SYNCING: &str = "syncing";
 

@@ -165,6 +165,10 @@ impl Timers {
 
     /// The oldest request in `pool`, or else an overdue expiry. Executing a request advances log time too.
     pub fn pending_work(&self, pool: &Pool) -> Option<PendingWork> {
+        // An arriving request must not restart the timer of an expiry that is still overdue.
+        if self.awaited.is_some() && self.awaited == self.overdue_expiry.map(PendingWork::Expiry) {
+            return self.awaited;
+        }
         match pool.waiting().next() {
             Some(bundle) => Some(PendingWork::Request(bundle.hash())),
             None => self.overdue_expiry.map(PendingWork::Expiry),
