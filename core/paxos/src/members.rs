@@ -91,10 +91,12 @@ impl<R: Rules> Paxos<R> {
 
     pub(super) fn on_reconfigure(&mut self, change: &MembershipChange, out: &mut Effects) {
         // Queued commands would take every instance that opens, so the change is queued ahead of them.
+        // It also waits if proposed commands alone fill the window.
+        let is_changing = self.is_changing();
         if self.leads()
             && self.open_instance().is_none()
             && let Some(proposer) = &mut self.proposer
-            && !proposer.queue.is_empty()
+            && (!proposer.queue.is_empty() || !is_changing)
             && proposer.queued_change.is_none()
         {
             proposer.queued_change = Some(change.clone());
@@ -113,14 +115,23 @@ impl<R: Rules> Paxos<R> {
         }
     }
 
+    /// Whether a membership change is proposed, or chosen but not yet in effect.
+    fn is_changing(&self) -> bool {
+        let mut slots = self.proposer.iter().flat_map(|proposer| &proposer.slots);
+        let is_proposed = slots.any(|slot| slot.value.kind == EntryKind::Configuration);
+        is_proposed || self.chosen().next() < self.members.newest_from()
+    }
+
     /// Validates a change and returns its instance and the resulting membership. An open instance is always free,
     /// because every step ends by re-proposing all reported values that fit in the window.
     fn check_change(&self, change: &MembershipChange) -> Result<(LogIndex, Membership), ChangeRejection> {
         let leader = self.leader;
         let proposer = self.proposer.as_ref().filter(|_| self.leads()).ok_or(ChangeRejection::NotLeader { leader })?;
-        let (next, newest) = (self.chosen().next(), self.members.newest_from());
-        let pending = next < newest || proposer.slots.iter().any(|slot| slot.value.kind == EntryKind::Configuration);
-        let instance = self.open_instance().filter(|_| !pending).ok_or(ChangeRejection::Pending { index: next })?;
+        let next = self.chosen().next();
+        if self.is_changing() {
+            return Err(ChangeRejection::Pending { index: next });
+        }
+        let instance = self.open_instance().ok_or(ChangeRejection::Pending { index: next })?;
         let members = self.membership().after(change).map_err(ChangeRejection::Invalid)?;
         // A learner within one window of the leader has persisted its own membership, so it will poll the voters if the
         // leader fails.
