@@ -28,7 +28,7 @@ pub(super) struct ProgressCheck {
     /// A quorum must acknowledge a heartbeat later than this one.
     beat: u64,
     /// The leader's log must be durable up to this instance, if a quorum's logs are.
-    chosen: LogIndex,
+    pub chosen: LogIndex,
 }
 
 impl<R: Rules> Paxos<R> {

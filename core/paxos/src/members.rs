@@ -133,9 +133,11 @@ impl<R: Rules> Paxos<R> {
         }
         let instance = self.open_instance().ok_or(ChangeRejection::Pending { index: next })?;
         let members = self.membership().after(change).map_err(ChangeRejection::Invalid)?;
-        // A learner within one window of the leader has persisted its own membership, so it will poll the voters if the
-        // leader fails.
-        let needed = LogIndex(next.0.saturating_sub(self.window()));
+        // A learner must have persisted its own membership, so that it polls the voters if the leader fails. It reports
+        // its log only in heartbeat replies, and a busy leader is more than a window further by then. So it is compared
+        // with the leader's log at the last progress check, at most one election timeout ago.
+        let recent = proposer.check.chosen.next().max(self.members.newest_from());
+        let needed = LogIndex(recent.0.saturating_sub(self.window()));
         match change.promote.iter().find(|node| !proposer.has(**node, &|peer| peer.durable >= needed)) {
             Some(node) => Err(ChangeRejection::NotCaughtUp(*node)),
             None => Ok((instance, members)),

@@ -40,7 +40,7 @@ pub enum Unchecked {
     #[error("no client sends a request soon after the last fault")]
     NoRequest,
     /// Too many voters stay faulty, or the cut links do not form a partition of the nodes.
-    #[error("no healthy quorum is fully connected after the last fault")]
+    #[error("too many voters stay faulty, or some links stay cut")]
     NoQuorum,
     /// The network still loses messages at random.
     #[error("the message loss never ends")]

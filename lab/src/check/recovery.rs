@@ -51,7 +51,7 @@ pub(crate) struct Sample {
 pub(crate) struct VoterSample {
     pub(crate) node: NodeId,
     pub(crate) applied: LogIndex,
-    /// The log time at which the next key or session expires.
+    /// A lower bound on the log time at which the next key or session expires.
     pub(crate) next_expiry: Option<WallTime>,
     /// Whether the node should vote, and has sent no vote since the previous sample.
     pub(crate) owes_vote: bool,
@@ -216,7 +216,10 @@ impl VoterState {
     }
 
     fn update(&mut self, voter: &VoterSample, sample: &Sample, has_commits: bool) {
-        let due = voter.next_expiry.filter(|expiry| *expiry <= sample.wall);
+        // The bound for sessions is a local cache, so voters with the same state may differ. The latest is the tightest.
+        let peers = sample.voters.iter().filter(|peer| peer.applied == voter.applied);
+        let next_expiry = peers.filter_map(|peer| peer.next_expiry).max();
+        let due = next_expiry.filter(|expiry| *expiry <= sample.wall);
         if due != self.overdue.map(|(expiry, _)| expiry) {
             self.overdue = due.map(|expiry| (expiry, sample.at));
         }

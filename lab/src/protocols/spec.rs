@@ -5,6 +5,7 @@
 
 use quorumscope_core::protocol::ReadConsistency;
 use quorumscope_core::protocols::raft::Profile;
+use quorumscope_core::quorum::max_faulty;
 use quorumscope_core::record::{AnyMessage, Role};
 use quorumscope_core::rules::Rule;
 use quorumscope_core::types::{NodeId, TimeDelta};
@@ -249,6 +250,11 @@ impl ProtocolName {
     #[must_use]
     pub fn signs(self) -> bool {
         self.spec().byzantine
+    }
+
+    /// The number of faulty voters, out of `voters`, with which the protocol guarantees progress.
+    pub(crate) fn tolerated_faults(self, voters: u32) -> u32 {
+        if self.signs() { max_faulty(voters) } else { voters.saturating_sub(1) / 2 }
     }
 
     /// Whether a change of voters ends one epoch and starts the next.

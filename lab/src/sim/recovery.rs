@@ -3,7 +3,6 @@
 //! Votes are observed on the network, so the checks do not rely on a node's own status.
 
 use quorumscope_core::membership::{Membership, MembershipChange};
-use quorumscope_core::quorum::max_faulty;
 use quorumscope_core::record::{Endpoint, Role};
 use quorumscope_core::types::{ClientId, NodeId, Time};
 
@@ -104,11 +103,10 @@ impl<P: SimProtocol> World<P> {
         Conditions::quorum(self.setup.protocol, voters.len() as u32) as usize
     }
 
-    /// Whether a quorum of `voters` is healthy, and at most f of them are Byzantine.
+    /// Whether the protocol tolerates the number of `voters` that are not healthy.
     fn can_commit(&self, voters: &[NodeId], healthy: &[&SimNode<P>]) -> bool {
         let working = healthy.iter().filter(|node| voters.contains(&node.id)).count();
-        let byzantine = voters.iter().filter(|voter| self.is_attacker(**voter)).count();
-        working >= self.quorum_of(voters) && byzantine <= max_faulty(voters.len() as u32) as usize
+        working + self.setup.protocol.tolerated_faults(voters.len() as u32) as usize >= voters.len()
     }
 
     fn is_attacker(&self, id: NodeId) -> bool {

@@ -19,7 +19,6 @@ use quorumscope_core::machine::any::{AnyCommand, MachineKind};
 use quorumscope_core::machine::kv::Operation;
 use quorumscope_core::protocol::ReadConsistency;
 use quorumscope_core::protocols::raft::Rule;
-use quorumscope_core::quorum::max_faulty;
 use quorumscope_core::rng::Rng;
 use quorumscope_core::small_sort;
 use quorumscope_core::types::{ClientId, NodeId, Time, TimeDelta};
@@ -211,7 +210,7 @@ fn constrain_disks(plan: &FaultPlan, nodes: u32, drawn: &Variation) -> FaultPlan
 /// Allows a permanent disk hang only if the cluster can tolerate losing that node: no other node is absent for long,
 /// and no node is Byzantine.
 fn constrain_hangs(plan: FaultPlan, protocol: ProtocolName, nodes: u32, drawn: &Variation) -> FaultPlan {
-    let spare = if protocol.signs() { max_faulty(nodes) } else { nodes.saturating_sub(1) / 2 };
+    let spare = protocol.tolerated_faults(nodes);
     if !plan.hangs_on || !drawn.hangs || spare == 0 || plan.byzantine != ByzantineCount::None {
         return FaultPlan { hangs_on: false, ..plan };
     }

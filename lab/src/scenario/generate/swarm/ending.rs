@@ -16,7 +16,7 @@ use crate::scenario::document::{Groups, MAX_NODES, MemberChange, Scenario, Selec
 use crate::scenario::generate::{byzantine, liveness_command, reconfigure};
 use crate::scenario::profile::FaultPlan;
 use crate::scenario::run::fault_free_period;
-use crate::sim::{Conditions, HUNG_LATENCY};
+use crate::sim::HUNG_LATENCY;
 
 /// Steps are one *beat* apart, and the liveness bound has this many beats.
 const BEATS: u64 = 8;
@@ -99,8 +99,7 @@ impl Ending {
     /// Fails as many voters as the cluster tolerates besides `faulty`, or fewer, and adds them to that list.
     fn fail_minority(self, scenario: &mut Scenario, at: Time, faulty: &mut Vec<NodeId>, rng: &mut Rng) {
         let Some(fault) = self.minority else { return };
-        let voters = scenario.voters.len();
-        let tolerated = voters - Conditions::quorum(scenario.protocol, voters as u32) as usize;
+        let tolerated = scenario.protocol.tolerated_faults(scenario.voters.len() as u32) as usize;
         let others: Vec<NodeId> = scenario.voters.iter().copied().filter(|node| Some(*node) != self.outage).collect();
         let victims = small_sort::distinct((faulty.len()..tolerated).filter_map(|_| pick(rng, &others).copied()));
         let mut targets: Vec<Selector> = victims.iter().copied().map(Selector::Node).collect();
