@@ -117,6 +117,8 @@ impl<R: Rules> Pbft<R> {
     }
 
     fn tick_due_at(&self) -> Option<quorumscope_base::types::WallTime> {
-        Some(self.kernel.tick_due(self.order.time?, self.config.settings.tolerance.jump))
+        // An instance that has ordered nothing yet continues from the log time of its initial state.
+        let time = self.order.time.or(self.kernel.log_time)?;
+        Some(self.kernel.tick_due(time, self.config.settings.tolerance.jump))
     }
 }

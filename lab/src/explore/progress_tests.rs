@@ -44,22 +44,25 @@ fn sampling_keeps_digest() {
     assert_eq!(outcome(&scenario).digest, run.simulation().digest());
 }
 
-/// Without timeout certificates, HotStuff never gets past the view of a dead leader.
+/// Without timeout certificates, the others never join n3, which has timed out alone. The quorum needs it.
 #[test]
 fn halted_cluster_violates_each_obligation() {
     let text = "
         protocol = 'hotstuff'
         nodes = 4
         signer = 'cheap'
-        until = '15s'
+        until = '20s'
         protocol-config = { view_timeout = ['200ms', '800ms'] }
         rules = { 'hotstuff.timeout-certificates' = false }
         step = [
-            { at = '1s', propose = { set = { key = 'x', value = '1', ttl = '2s' } } },
+            { at = '1s', propose = { set = { key = 'x', value = '1', ttl = '10s' } } },
             { at = '2s', crash = 'n4' },
+            { at = '2s', cut = { from = 'c1', to = ['n1', 'n2'] } },
             { at = '3s', propose = { set = { key = 'y', value = '1' } } },
-            { at = '4s', members = { to = 'n1', remove = 'n4' } },
-            { at = '4s', members = { to = 'n2', remove = 'n4' } },
+            { at = '10s', heal = true },
+            { at = '10s', propose = { set = { key = 'y', value = '2' } } },
+            { at = '11s', members = { to = 'n1', remove = 'n4' } },
+            { at = '11s', members = { to = 'n2', remove = 'n4' } },
         ]";
     let mut scenario = Scenario::from_toml(text).expect("a scenario");
     let halted = outcome(&scenario);

@@ -133,7 +133,7 @@ impl Profile {
             // A counter that needs several faults at once can stay at zero in a short sweep.
             let mut counters = Self::Light.must_cover(protocol);
             counters.retain(|counter| !COMMON[Self::Heavy as usize].contains(counter));
-            counters.extend(COMMON[Self::Heavy as usize]);
+            counters.extend(COMMON[Self::Heavy as usize].iter().filter(|counter| **counter != "duplicates suppressed"));
             return counters;
         }
         if self.is_sustained() {
