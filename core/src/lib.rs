@@ -58,11 +58,13 @@
 //! 5. [`protocols`]: one module for each protocol, and the protocol registry. [`adversary`] forges their messages.
 //! 6. [`event`], [`record`], [`wire`]: protocol-independent types for observers.
 //! 7. [`executor`]: runs a node, in memory or on storage that the caller provides.
+//! 8. [`driver`]: a node's decisions around its executor: retries, forwarding, readiness and low disk space.
 
 // Tests may use `unwrap`. Protocol code must use `expect` and state why the value is present.
 #![warn(clippy::unwrap_used)]
 
 pub mod adversary;
+pub mod driver;
 pub mod event;
 pub mod executor;
 pub mod protocols;

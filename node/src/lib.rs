@@ -68,10 +68,10 @@ pub use quorumscope_core::protocol::Role;
 pub use quorumscope_core::types::{LogIndex, NodeId, Term, WallTime};
 #[doc(inline)]
 pub use {
+    quorumscope_core::driver::Stall,
     runtime::NodeError,
     runtime::hooks::Hooks,
     runtime::observed::{Counters, LATENCY_BOUNDS_US},
-    runtime::watchdog::Stall,
     setup::config::{self, NodeConfig as Config, ProtocolKind},
     setup::keys::{ClusterPlan, KeysError, SecretKey},
     storage::store::StoreError,

@@ -47,9 +47,9 @@ use tokio::sync::mpsc;
 use crate::kv::Handle;
 use crate::signed::Authenticator;
 use problem::Problem;
+use quorumscope_core::driver::ProposeError;
 use quorumscope_node::net::peers::Peers;
 use quorumscope_node::runtime::observed::{Observation, ReplicaReading, TraceSpan};
-use quorumscope_node::runtime::propose::ProposeError;
 use quorumscope_node::setup::config::NodeConfig;
 use quorumscope_node::storage::disk::Disk;
 

@@ -7,6 +7,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
+use quorumscope_core::driver::{ProposeError, Stall};
 use quorumscope_core::machine::StateMachine;
 use quorumscope_core::machine::session::Sessions;
 use quorumscope_core::machine::user::{UserMachine, decode_output, encode_command};
@@ -18,8 +19,6 @@ use super::error::{Rejection, RequestError, UnknownOutcome};
 use super::subscription::{Subscribers, Subscription};
 use crate::runtime::handle::{self as replica, Command, CommandResponse};
 use crate::runtime::observed::{Counters, Observation};
-use crate::runtime::propose::ProposeError;
-use crate::runtime::watchdog::Stall;
 use crate::setup::config::NodeConfig;
 
 /// The maximum size of an encoded command, in bytes.

@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::{Stream, StreamExt};
+use quorumscope_core::driver::{STALL_TIMEOUT, Stall};
 use quorumscope_core::machine::user::{Observer, StateChange, decode_command, decode_output};
 use quorumscope_core::machine::{Context, EncodingError, StateMachine};
 use quorumscope_core::types::WallTime;
@@ -18,7 +19,6 @@ use tokio::time::sleep;
 
 use crate::os::lock;
 use crate::runtime::handle::Handle;
-use crate::runtime::watchdog::{STALL_TIMEOUT, Stall};
 
 /// The maximum size of the updates that one subscriber has not read, in bytes.
 const MAX_UNREAD_BYTES: usize = 64 << 20;

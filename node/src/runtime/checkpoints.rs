@@ -11,7 +11,6 @@ use quorumscope_core::types::{LogIndex, MonoTime};
 use tokio::sync::mpsc;
 
 use super::Machine;
-use super::disk_pressure::RECLAIM_INTERVAL;
 use super::protocols::NativeProtocol;
 use super::replica::Replica;
 use crate::storage::disk::Disk;
@@ -85,7 +84,7 @@ impl<P: NativeProtocol> Replica<P> {
                 Ok(Finished::Staged { since, snapshot, fits }) => {
                     self.work.snapshotting = false;
                     self.work.checkpoints.is_too_large = !fits;
-                    self.work.reclaim.next = now + RECLAIM_INTERVAL;
+                    self.work.snapshot_finished = Some(now);
                     if fits {
                         self.monitor.on_snapshot(true, (since, now), snapshot.meta.index, snapshot.data.len() as u64);
                     }

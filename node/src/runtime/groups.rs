@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quorumscope_core::executor::StopReason;
-use quorumscope_core::protocol::Input;
+use quorumscope_core::protocol::{Input, Outcome};
 use quorumscope_core::protocols::raft::{self, Raft};
 use quorumscope_core::types::{Incarnation, NodeId};
 
@@ -115,10 +115,8 @@ impl OpenedGroups {
         let mut groups = Groups::new(node, clock, Some(transport));
         groups.shared_log = Some(SharedWriter::start(self.log, Arc::clone(&groups.work))?);
         for (GroupSpec { id, raft, options, .. }, (store, image)) in self.groups {
-            let zones = raft.leader_zones.clone();
             let settings = NodeSettings { node, cluster, config: raft, relay: None, seed: random_seed()?, clock };
             groups.add(ReplicaSettings::raft(settings, Some(id)), (store, &image), options)?;
-            groups.all.last_mut().into_iter().for_each(|added| added.work.reclaim.leader_zones.clone_from(&zones));
         }
         Ok(groups)
     }
@@ -156,7 +154,8 @@ impl Groups {
     /// Whether this node and a quorum of a group have the disk space for a command that adds `bytes`.
     #[must_use]
     pub fn admits(&self, id: GroupId, bytes: usize) -> bool {
-        self.get(id).is_none_or(|replica| replica.has_space(bytes, &self.pressure))
+        self.get(id)
+            .is_none_or(|replica| replica.query_driver(|driver, cx| driver.has_space(cx, &self.pressure, bytes)))
     }
 
     /// How long the oldest unfinished write of any group has waited.
@@ -176,25 +175,31 @@ impl Groups {
     }
 
     /// Submits proposals, reads, a membership change or a leadership transfer to the local replica of a group.
-    /// Proposals and reads are answered with an [`Event::Response`].
+    /// Proposals and reads are answered with an [`Event::Response`]. A membership change may be rejected without
+    /// notice, so repeat it until it takes effect.
     pub fn submit(&mut self, id: GroupId, input: Input<raft::Message>) {
         let Some(replica) = self.position(id).map(|position| &mut self.all[position]) else { return };
         let now = replica.clock.now().mono;
         replica.has_input = true;
         match input {
-            Input::Propose(proposals) if replica.is_stalled() || replica.rejection().is_some() => {
-                let overloaded = quorumscope_core::protocol::Outcome::Overloaded;
-                self.events
-                    .extend(proposals.iter().map(|it| Event::Response(it.client, it.number, overloaded.clone())));
-            }
             Input::Propose(proposals) => {
                 for proposal in proposals {
-                    replica.monitor.counters.submitted +=
-                        u64::from(replica.gateway.propose_for_extension(now, proposal));
+                    let rejection = Event::Response(proposal.client, proposal.number, Outcome::Overloaded);
+                    if replica.drive(now, |driver, cx| driver.propose_for_extension(cx, proposal)).is_err() {
+                        self.events.push(rejection);
+                    }
                 }
             }
-            Input::Read(reads) => reads.into_iter().for_each(|read| replica.gateway.read_for_extension(now, read)),
-            Input::Reconfigure(change) => _ = replica.executor.on_change_request(*change),
+            Input::Read(reads) => {
+                for read in reads {
+                    replica.drive(now, |driver, cx| driver.read_for_extension(cx, read));
+                }
+            }
+            Input::Reconfigure(change) => {
+                if replica.check_availability(now, &change).is_ok() {
+                    replica.executor.on_change_request(*change);
+                }
+            }
             Input::TransferLeadership { to } => _ = replica.transfer_leadership(to),
             _ => replica.halt(StopReason::Invariant("an extension submits only requests")),
         }

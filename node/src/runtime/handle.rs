@@ -8,26 +8,28 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
+pub use quorumscope_core::driver::{Command, CommandResponse, DEFAULT_TIMEOUT, Session, SessionRequest};
+use quorumscope_core::driver::{ProposeError, ProposeResponse, Request, Response};
 use quorumscope_core::entry::Proposal;
 use quorumscope_core::log::Log;
 use quorumscope_core::machine::session::Owner;
 use quorumscope_core::membership::MembershipChange;
-use quorumscope_core::protocol::{OperatorResponse, ReadConsistency};
+use quorumscope_core::protocol::{ChangeRejection, OperatorResponse, ReadConsistency};
 use quorumscope_core::record::NodeStatus;
 use quorumscope_core::snapshot::Snapshot;
-use quorumscope_core::types::{ClientId, LogIndex, NodeId, RequestNumber, Term};
+use quorumscope_core::types::{LogIndex, NodeId};
 use tokio::sync::{mpsc, oneshot, watch};
 
 use super::Machine;
+use super::callers::Caller;
 use super::event_loop::LoopRequest;
-use super::gateway::{gateway_of, is_internal};
 use super::groups::Groups;
 use super::observed::Observation;
-use super::propose::{ProposeError, ProposeResponse};
 
-/// The timeout of a request that does not have its own.
-pub const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
+/// How often a membership change checks that the voters have caught up, and the interval between two checks. Together
+/// they cover several heartbeats or progress reports.
+const AVAILABILITY_CHECKS: u32 = 75;
+const AVAILABILITY_INTERVAL: Duration = Duration::from_millis(20);
 
 /// A handle for sending requests to one replica. Clones refer to the same replica.
 #[derive(Clone)]
@@ -38,62 +40,6 @@ pub struct Handle {
     /// The replica's applied index.
     pub applied: watch::Receiver<LogIndex>,
     pub(super) fatal: watch::Receiver<Option<String>>,
-}
-
-/// A client session (Ongaro's thesis §6.3). The cluster applies each of its request numbers at most once.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Session {
-    /// The session's client ID.
-    pub client: ClientId,
-    /// The index of the log entry that opened the session.
-    pub opened: LogIndex,
-}
-
-/// Identifies a request within a session.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct SessionRequest {
-    /// The session that the request belongs to.
-    pub session: Session,
-    /// The request number, starting at 2. A retry must use the same number.
-    pub number: RequestNumber,
-    /// The client has received all responses up to this number, so the cluster may discard them.
-    pub acknowledged: RequestNumber,
-}
-
-/// An encoded command or query for the state machine.
-#[derive(Clone, Debug)]
-pub struct Command {
-    /// The encoding. In a session, the empty command is a no-op that serves as a barrier.
-    pub bytes: Bytes,
-    /// Whether the command may make the state larger. Such commands are rejected while disk space is low.
-    pub adds_data: bool,
-    /// How long the node keeps the request pending.
-    pub timeout: Duration,
-}
-
-impl Command {
-    /// Creates a command that adds no data and has the default timeout.
-    #[must_use]
-    pub fn new(bytes: Bytes) -> Self {
-        Self { bytes, adds_data: false, timeout: DEFAULT_TIMEOUT }
-    }
-
-    /// The command or query that does nothing.
-    #[must_use]
-    pub fn barrier() -> Self {
-        Self::new(Bytes::new())
-    }
-}
-
-/// The state machine's result for a command or query.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct CommandResponse {
-    /// The index of the command's log entry, or the applied index for a read that bypasses the log.
-    pub index: LogIndex,
-    /// The term or view at that index.
-    pub term: Term,
-    /// The encoded result.
-    pub result: Bytes,
 }
 
 /// A read-only view of a replica between two steps.
@@ -108,20 +54,12 @@ pub struct ReplicaView<'a> {
     pub status: &'a dyn Fn() -> NodeStatus,
 }
 
-/// The channel for an operation's result.
-pub type Caller<T> = oneshot::Sender<Result<T, ProposeError>>;
-
 /// A request to a replica.
 pub(super) enum Control {
-    Execute(Command, Option<SessionRequest>, Caller<CommandResponse>),
-    Read(Command, ReadConsistency, Caller<CommandResponse>),
-    OpenSession(Option<Owner>, Caller<Session>),
-    CloseSession(Session, Caller<()>),
-    Propose(Proposal, Caller<ProposeResponse>),
-    Submit(Command, Caller<ProposeResponse>),
-    SubmitAll(Vec<(Command, Caller<ProposeResponse>)>),
-    Query(Command, Caller<ProposeResponse>),
-    RaiseFormat(u8, Caller<ProposeResponse>),
+    Request(Request, Caller),
+    /// Requests that must reach the driver in one turn.
+    Requests(Vec<(Request, Caller)>),
+    CheckChange(MembershipChange, oneshot::Sender<Result<(), NodeId>>),
     Backup(oneshot::Sender<Arc<Snapshot>>),
     Transfer(NodeId, oneshot::Sender<Option<OperatorResponse>>),
     Change(MembershipChange, oneshot::Sender<Option<OperatorResponse>>),
@@ -144,7 +82,7 @@ impl Handle {
         command: Command,
         session: Option<SessionRequest>,
     ) -> Result<CommandResponse, ProposeError> {
-        self.request(|caller| Control::Execute(command, session, caller)).await
+        self.request(Request::Execute(command, session)).await.and_then(command_response)
     }
 
     /// Evaluates a query. Byzantine protocols send all reads through the log, except stale reads.
@@ -152,7 +90,7 @@ impl Handle {
     /// # Errors
     /// Fails if the node cannot currently serve a read at this consistency level.
     pub async fn read(&self, query: Command, consistency: ReadConsistency) -> Result<CommandResponse, ProposeError> {
-        self.request(|caller| Control::Read(query, consistency, caller)).await
+        self.request(Request::Read(query, consistency)).await.and_then(command_response)
     }
 
     /// Opens a session, which can be used on any node of the cluster.
@@ -160,7 +98,7 @@ impl Handle {
     /// # Errors
     /// As for [`Self::execute`].
     pub async fn open_session(&self) -> Result<Session, ProposeError> {
-        self.request(|caller| Control::OpenSession(None, caller)).await
+        self.request(Request::OpenSession(None)).await.and_then(opened_session)
     }
 
     /// Opens a session owned by `owner`. Resolve the returned ID with [`Session::of`] for each request.
@@ -168,7 +106,7 @@ impl Handle {
     /// # Errors
     /// As for [`Self::execute`].
     pub async fn open_session_for(&self, owner: Owner) -> Result<Session, ProposeError> {
-        self.request(|caller| Control::OpenSession(Some(owner), caller)).await
+        self.request(Request::OpenSession(Some(owner))).await.and_then(opened_session)
     }
 
     /// Closes a session and frees its cached results.
@@ -176,7 +114,7 @@ impl Handle {
     /// # Errors
     /// [`ProposeError::NoSession`] if the session is not open. Otherwise as for [`Self::execute`].
     pub async fn close_session(&self, session: Session) -> Result<(), ProposeError> {
-        self.request(|caller| Control::CloseSession(session, caller)).await
+        self.request(Request::CloseSession(session)).await.map(drop)
     }
 
     /// Proposes an entry under the caller's own client ID and request number. Raft and Paxos only.
@@ -184,8 +122,8 @@ impl Handle {
     /// # Errors
     /// As for [`Self::execute`].
     pub async fn propose(&self, proposal: Proposal, within: Duration) -> Result<ProposeResponse, ProposeError> {
-        let pending = self.request(|caller| Control::Propose(proposal, caller));
-        tokio::time::timeout(within, pending).await.map_err(|_| ProposeError::TimedOut)?
+        let pending = self.request(Request::Propose(proposal));
+        tokio::time::timeout(within, pending).await.map_err(|_| ProposeError::TimedOut)?.and_then(propose_response)
     }
 
     /// Proposes a command once, for a state machine that has no session layer.
@@ -193,16 +131,16 @@ impl Handle {
     /// # Errors
     /// As for [`Self::execute`].
     pub async fn submit(&self, command: Command) -> Result<ProposeResponse, ProposeError> {
-        self.request(|caller| Control::Submit(command, caller)).await
+        self.request(Request::Submit(command)).await.and_then(propose_response)
     }
 
     /// Like [`Self::submit`] for each command. They reach the protocol in one turn, so they share a signature.
     pub async fn submit_all(&self, commands: Vec<Command>) -> Vec<Result<ProposeResponse, ProposeError>> {
         let (callers, responses): (Vec<_>, Vec<_>) = commands.iter().map(|_| oneshot::channel()).unzip();
-        self.send(Control::SubmitAll(commands.into_iter().zip(callers).collect())).await;
+        self.send(Control::Requests(commands.into_iter().map(Request::Submit).zip(callers).collect())).await;
         let mut results = Vec::with_capacity(responses.len());
         for response in responses {
-            results.push(response.await.unwrap_or(Err(ProposeError::Stopped)));
+            results.push(response.await.unwrap_or(Err(ProposeError::Stopped)).and_then(propose_response));
         }
         results
     }
@@ -212,7 +150,7 @@ impl Handle {
     /// # Errors
     /// As for [`Self::read`].
     pub async fn query(&self, query: Command) -> Result<ProposeResponse, ProposeError> {
-        self.request(|caller| Control::Query(query, caller)).await
+        self.request(Request::Query(query)).await.and_then(propose_response)
     }
 
     /// Runs `read` on the event loop. Returns `None` if the node has stopped.
@@ -253,7 +191,7 @@ impl Handle {
     /// # Errors
     /// As for [`Self::execute`].
     pub async fn upgrade_format(&self, level: u8) -> Result<ProposeResponse, ProposeError> {
-        self.request(|caller| Control::RaiseFormat(level, caller)).await
+        self.request(Request::RaiseFormat(level)).await.and_then(propose_response)
     }
 
     /// Requests a leadership transfer. Returns `None` if the node is not running or its protocol does not support
@@ -265,6 +203,9 @@ impl Handle {
     /// Requests a membership change. [`Observation::members`] reflects the change once it has committed. Returns `None`
     /// if the node is not running or its protocol does not support this request.
     pub async fn change_members(&self, change: MembershipChange) -> Option<OperatorResponse> {
+        if let Some(voter) = self.unavailable_voter(&change).await {
+            return Some(OperatorResponse::ChangeRefused(ChangeRejection::NotCaughtUp(voter)));
+        }
         self.call(|response| Control::Change(change, response)).await?
     }
 
@@ -305,8 +246,20 @@ impl Handle {
         self.requests.send(LoopRequest::Replica(self.position, control)).await.is_ok()
     }
 
-    async fn request<T>(&self, control: impl FnOnce(Caller<T>) -> Control) -> Result<T, ProposeError> {
-        self.call(control).await.ok_or(ProposeError::Stopped)?
+    async fn request(&self, request: Request) -> Result<Response, ProposeError> {
+        self.call(|caller| Control::Request(request, caller)).await.ok_or(ProposeError::Stopped)?
+    }
+
+    /// Waits briefly until enough voters have caught up for the cluster to work after `change`. Otherwise returns one
+    /// that has not. A node that has stopped returns none.
+    pub(super) async fn unavailable_voter(&self, change: &MembershipChange) -> Option<NodeId> {
+        let mut voter = None;
+        for _ in 0..AVAILABILITY_CHECKS {
+            let checked = self.call(|response| Control::CheckChange(change.clone(), response)).await?;
+            voter = Some(checked.err()?);
+            tokio::time::sleep(AVAILABILITY_INTERVAL).await;
+        }
+        voter
     }
 
     pub(super) async fn call<T>(&self, control: impl FnOnce(oneshot::Sender<T>) -> Control) -> Option<T> {
@@ -317,18 +270,24 @@ impl Handle {
     }
 }
 
+// The driver answers each kind of request with one kind of response. Any other would leave the outcome unknown.
+
+fn command_response(response: Response) -> Result<CommandResponse, ProposeError> {
+    if let Response::Command(response) = response { Ok(response) } else { Err(ProposeError::Stopped) }
+}
+
+fn propose_response(response: Response) -> Result<ProposeResponse, ProposeError> {
+    if let Response::Proposal(response) = response { Ok(response) } else { Err(ProposeError::Stopped) }
+}
+
+fn opened_session(response: Response) -> Result<Session, ProposeError> {
+    if let Response::Opened(session) = response { Ok(session) } else { Err(ProposeError::Stopped) }
+}
+
 const SHUT_DOWN: &str = "it was shut down";
 
 impl fmt::Debug for Handle {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Handle").field("applied", &*self.applied.borrow()).finish_non_exhaustive()
-    }
-}
-
-impl Session {
-    /// Whether [`Handle::open_session`] could have returned this session.
-    #[must_use]
-    pub fn is_valid(&self) -> bool {
-        gateway_of(self.client).is_some() && !is_internal(self.client)
     }
 }

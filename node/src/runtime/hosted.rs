@@ -164,6 +164,7 @@ impl HostedStore {
         let settings = ReplicaSettings {
             node: NodeSettings { node, cluster, config, relay, seed, clock },
             group: None,
+            leader_zones: None,
             voters: self.voters.clone(),
             election_timeout: Duration::from_micros(protocol.leader_timeout().0),
             log_limit: None,

@@ -139,6 +139,7 @@ where
         let settings = ReplicaSettings {
             node: NodeSettings { node, cluster, config: protocol, relay, seed, clock },
             group: None,
+            leader_zones: None,
             voters: config.cluster.with_role(Role::Voter),
             election_timeout: settings::max_election_timeout(&config),
             log_limit: settings::log_limit(&config),

@@ -4,6 +4,7 @@
 //! exporter falls behind. `quorumscope analyze` parses the log messages, which `lab/analysis/src/logs/quorumscope.rs`
 //! lists.
 
+use quorumscope_core::driver::Completion;
 use quorumscope_core::protocols::hybrid::Phase;
 use quorumscope_core::record::{Detail, NodeStatus, Role};
 use quorumscope_core::rng::Rng;
@@ -12,7 +13,6 @@ use tokio::sync::mpsc;
 
 use crate::os::clock::Clock;
 use crate::runtime::GroupId;
-use crate::runtime::gateway::Completion;
 use crate::runtime::hooks::Hooks;
 use crate::runtime::observed::{Counters, ElectionCounter, TraceSpan};
 

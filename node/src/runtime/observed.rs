@@ -4,14 +4,12 @@
 
 use std::time::Duration;
 
-use quorumscope_core::executor::DurableExecutor;
+use quorumscope_core::driver::{LogLoss, Stall};
 use quorumscope_core::membership::Membership;
 use quorumscope_core::protocols::hybrid::threat::Level;
-use quorumscope_core::record::{Detail, NodeStatus, Recordable, Role};
+use quorumscope_core::record::{Detail, NodeStatus, Role};
 use quorumscope_core::types::{LogIndex, NodeId, Term};
 
-use crate::runtime::tracker::{LogLoss, ProgressTracker};
-use crate::runtime::watchdog::Stall;
 use crate::storage::disk::Disk;
 
 /// A point-in-time view of a node's state.
@@ -57,35 +55,6 @@ pub struct Observation {
 }
 
 impl Observation {
-    pub fn of<P: Recordable, M, H>(
-        node: &DurableExecutor<P, M, H>,
-        tracker: &ProgressTracker,
-        pending: usize,
-        disk_wait: Duration,
-        counters: Counters,
-    ) -> Self {
-        Self {
-            status: node.protocol().node_status(),
-            last_index: node.log().last_index(),
-            catching_up_to: tracker.catching_up_to(node.applied()),
-            members: node.members().clone(),
-            snapshot_index: node.snapshot().map_or(LogIndex::ZERO, |snapshot| snapshot.meta.index),
-            snapshot_bytes: node.snapshot().map_or(0, |snapshot| snapshot.data.len() as u64),
-            pending: pending as u64,
-            disk_wait,
-            full_peers: Vec::new(),
-            rejected_peers: Vec::new(),
-            fatal: node.stop_reason().map(ToString::to_string),
-            counters,
-            epoch: None,
-            peers_have_leader: false,
-            acknowledged: tracker.acknowledged(),
-            losses: tracker.losses(),
-            stall: None,
-            lagging_voters: Vec::new(),
-        }
-    }
-
     /// The threat level. The hybrid protocol computes its own. For PBFT and `HotStuff` it is `Critical` if there is
     /// proof of misbehaviour and `None` otherwise.
     pub fn threat(&self) -> Level {

@@ -7,19 +7,16 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use quorumscope_core::client::request::Bundle;
-use quorumscope_core::entry::Proposal;
+use quorumscope_core::driver::{self, DiskPressure};
 use quorumscope_core::executor::Outgoing;
-use quorumscope_core::protocol::Outcome;
 use quorumscope_core::record::DropReason;
-use quorumscope_core::types::{ClientId, MonoTime, NodeId, RecordId, RequestNumber, Term};
+use quorumscope_core::types::{MonoTime, NodeId, RecordId};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::Replica;
 use super::byzantine::Notice;
-use super::disk_pressure::DiskPressure;
 use super::protocols::NativeProtocol;
-use super::reports::ProgressReport;
 use crate::net::peers::Peers;
 
 /// Chunk size for transferring a disk image.
@@ -55,16 +52,8 @@ pub enum Packet<M> {
     Replica(Notice),
     /// Whether the sender has enough disk space. Sent periodically while space is low, and once on recovery.
     DiskSpace(bool),
-    /// Asks the receiver to start an election, because the sender is a leader that is low on disk space.
-    TakeOver,
-    /// A Byzantine replica's progress.
-    Progress(ProgressReport),
-    /// A command that a follower forwards to its leader.
-    Forward { proposal: Proposal, adds_data: bool },
-    /// The outcome of a forwarded command, with the term of its entry if it was applied.
-    Response { client: ClientId, number: RequestNumber, outcome: Outcome, term: Option<Term> },
-    /// Rejects a forwarded command for lack of disk space.
-    DiskFull { client: ClientId, number: RequestNumber },
+    /// A packet for the replica's driver.
+    Driver(driver::Packet),
     /// A message for the receiver's extension.
     Extension(Bytes),
 }
@@ -145,33 +134,26 @@ impl Outbound {
 impl<P: NativeProtocol> Replica<P> {
     pub(super) fn on_packet(
         &mut self,
+        now: MonoTime,
         from: NodeId,
         packet: Packet<P::Message>,
         pressure: &DiskPressure,
-        outbound: &mut Outbound,
     ) {
         match packet {
-            Packet::Forward { proposal, adds_data } => {
-                self.on_forwarded(from, (proposal, adds_data), pressure, outbound)
-            }
-            Packet::Response { client, number, outcome, term } => {
-                self.on_leader_response((client, number), Some((outcome, term)));
-            }
-            Packet::DiskFull { client, number } => self.on_leader_response((client, number), None),
-            _ if self.is_draining() || self.is_stalled() => {}
-            Packet::TakeOver => self.on_take_over(from),
+            Packet::Driver(packet) => self.drive(now, |driver, cx| driver.on_packet(cx, pressure, from, packet)),
+            _ if !self.drive(now, |driver, cx| driver.accepts_input(cx)) => {}
             Packet::Message(sequence, message) => {
                 let hint = P::progress_hint(&message);
                 self.executor.on_message(from, RecordId { origin: from, sequence }, message);
-                hint.and_then(|hint| self.work.tracker.on_hint(from, hint, &self.executor))
-                    .inspect(|loss| loss.log(self.group.map(|group| group.0)));
+                if let Some(hint) = hint {
+                    self.driver.on_hint(from, hint, self.executor.log());
+                }
             }
-            Packet::Progress(report) => self.on_report(from, report),
             Packet::Replica(notice) => self.on_notice(from, notice),
-            Packet::Requests(_) if self.is_non_voter(from) => {}
             Packet::Requests(bundle) => {
-                self.work.watchdog.on_request(self.clock.now().mono);
-                self.executor.on_bundle(from, bundle);
+                if self.drive(now, |driver, cx| driver.on_peer_requests(cx, from)) {
+                    self.executor.on_bundle(from, bundle);
+                }
             }
             Packet::Fetch(offset) => self.send_chunk(from, offset),
             // Only a node under repair receives chunks, and `Replicas` handles the packets that concern the whole node.

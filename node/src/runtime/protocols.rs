@@ -2,35 +2,22 @@
 
 use std::sync::Arc;
 
-use quorumscope_core::membership::Membership;
+use quorumscope_core::driver::{ProgressHint, ProtocolFamily};
+use quorumscope_core::membership::{Membership, MembershipChange};
 use quorumscope_core::protocols::raft::{self, AllOn, Raft};
 use quorumscope_core::protocols::{hotstuff, hybrid, paxos, pbft};
 use quorumscope_core::record::{AnyMessage, Recordable};
-use quorumscope_core::replica::epoch::{EpochProof, Epochs};
+use quorumscope_core::replica::epoch::{self, EpochProof, Epochs};
 use quorumscope_core::snapshot::Spool;
 use quorumscope_core::storage::Write;
-use quorumscope_core::types::{LogIndex, NodeId};
-
-use super::tracker::{ProgressHint, ResponseOrder};
+use quorumscope_core::types::NodeId;
 
 /// A protocol that the native node can run.
 pub trait NativeProtocol:
     Recordable<Message: Send, Hard: Send + Sync, Event: Send, Config: Send> + Send + 'static
 {
-    /// Whether leaders rotate. If so, requests are broadcast immediately, because any node may lead next.
-    const LEADERS_ROTATE: bool = false;
-
-    /// Whether the protocol tolerates Byzantine faults. If so, replicas send each other progress reports.
-    const IS_BYZANTINE: bool = false;
-
-    /// Whether a new leader knows the commit index only once an entry of its own term has committed.
-    const COMMITS_IN_OWN_TERM: bool = false;
-
-    /// Whether the log contains entries before they are committed.
-    const LOGS_UNCOMMITTED: bool = false;
-
-    /// Whether a follower can serve a linearizable read without a log entry.
-    const FOLLOWERS_READ: bool = false;
+    /// How the driver treats the protocol.
+    const FAMILY: ProtocolFamily;
 
     /// Returns the writes if they are Raft's. Only Raft groups use a shared log.
     fn raft_writes(_writes: &mut Vec<Write<Self::Hard>>) -> Option<&mut Vec<Write<raft::HardState>>> {
@@ -51,6 +38,13 @@ pub trait NativeProtocol:
     /// The voters in the latest known configuration.
     fn latest_voters(&self) -> &[NodeId];
 
+    /// The voters after `change`, or `None` if the change is invalid. The default suits protocols with epochs.
+    fn voters_after(&self, change: &MembershipChange) -> Option<Vec<NodeId>> {
+        let (proofs, members) = self.epochs()?;
+        let request = epoch::ChangeRequest { epoch: proofs.len() as u64, change: change.clone() };
+        Some(epoch::change::validate(&request, request.epoch, members).ok()?.voters)
+    }
+
     /// The proofs of all epochs so far and the current epoch's membership. Only Byzantine protocols have epochs.
     fn epochs(&self) -> Option<(&[Arc<EpochProof>], &Membership)> {
         None
@@ -61,9 +55,7 @@ pub trait NativeProtocol:
 }
 
 impl NativeProtocol for Raft<AllOn> {
-    const COMMITS_IN_OWN_TERM: bool = true;
-    const LOGS_UNCOMMITTED: bool = true;
-    const FOLLOWERS_READ: bool = true;
+    const FAMILY: ProtocolFamily = ProtocolFamily::Raft;
 
     fn raft_writes(writes: &mut Vec<Write<Self::Hard>>) -> Option<&mut Vec<Write<raft::HardState>>> {
         Some(writes)
@@ -81,25 +73,12 @@ impl NativeProtocol for Raft<AllOn> {
         &self.membership().voters
     }
 
+    fn voters_after(&self, change: &MembershipChange) -> Option<Vec<NodeId>> {
+        Some(self.membership().after(change).ok()?.voters)
+    }
+
     fn progress_hint(message: &raft::Message) -> Option<ProgressHint> {
-        let commit = |append: &raft::AppendEntries| Some(ProgressHint::Commit(append.leader_commit, Some(append.term)));
-        match message {
-            raft::Message::AppendEntries(append) => commit(append),
-            raft::Message::Relayed(relayed) => commit(&relayed.append),
-            raft::Message::InstallSnapshot(part) => Some(ProgressHint::AtLeast(part.meta.index)),
-            raft::Message::AppendEntriesReply(reply) => {
-                let at = ResponseOrder { term: reply.term, round: reply.round };
-                match reply.outcome {
-                    raft::AppendOutcome::Matched(index) => Some(ProgressHint::Holds(at, index)),
-                    raft::AppendOutcome::Conflict { refused: rejected, term, first } => {
-                        let missing = if term.is_some() { rejected } else { first };
-                        Some(ProgressHint::HoldsAtMost(at, LogIndex(missing.0.saturating_sub(1))))
-                    }
-                    raft::AppendOutcome::StaleTerm | raft::AppendOutcome::OtherSubscription => None,
-                }
-            }
-            _ => None,
-        }
+        ProgressHint::of_raft(message)
     }
 
     fn unwrap_message(message: AnyMessage) -> Option<raft::Message> {
@@ -108,6 +87,8 @@ impl NativeProtocol for Raft<AllOn> {
 }
 
 impl NativeProtocol for paxos::Paxos<AllOn> {
+    const FAMILY: ProtocolFamily = ProtocolFamily::Paxos;
+
     fn spool_to(&mut self, spool: Arc<dyn Spool>) {
         self.set_spool(spool);
     }
@@ -116,17 +97,12 @@ impl NativeProtocol for paxos::Paxos<AllOn> {
         &self.membership().voters
     }
 
+    fn voters_after(&self, change: &MembershipChange) -> Option<Vec<NodeId>> {
+        Some(self.membership().after(change).ok()?.voters)
+    }
+
     fn progress_hint(message: &paxos::Message) -> Option<ProgressHint> {
-        match message.body {
-            paxos::Body::Heartbeat(_) | paxos::Body::Chosen => Some(ProgressHint::Commit(message.chosen, None)),
-            paxos::Body::Promise(_) | paxos::Body::Values(_) | paxos::Body::Chunk { .. } => {
-                Some(ProgressHint::AtLeast(message.chosen))
-            }
-            paxos::Body::HeartbeatReply { beat, durable } => {
-                Some(ProgressHint::HoldsExactly(ResponseOrder { term: message.ballot.round, round: beat }, durable))
-            }
-            _ => None,
-        }
+        ProgressHint::of_paxos(message)
     }
 
     fn unwrap_message(message: AnyMessage) -> Option<Self::Message> {
@@ -135,7 +111,7 @@ impl NativeProtocol for paxos::Paxos<AllOn> {
 }
 
 impl NativeProtocol for Epochs<pbft::Pbft<AllOn>> {
-    const IS_BYZANTINE: bool = true;
+    const FAMILY: ProtocolFamily = ProtocolFamily::Pbft;
 
     fn latest_voters(&self) -> &[NodeId] {
         &self.members().voters
@@ -151,7 +127,7 @@ impl NativeProtocol for Epochs<pbft::Pbft<AllOn>> {
 }
 
 impl NativeProtocol for Epochs<hybrid::Hybrid<AllOn>> {
-    const IS_BYZANTINE: bool = true;
+    const FAMILY: ProtocolFamily = ProtocolFamily::Pbft;
 
     fn latest_voters(&self) -> &[NodeId] {
         &self.members().voters
@@ -167,8 +143,7 @@ impl NativeProtocol for Epochs<hybrid::Hybrid<AllOn>> {
 }
 
 impl NativeProtocol for Epochs<hotstuff::HotStuff<AllOn>> {
-    const IS_BYZANTINE: bool = true;
-    const LEADERS_ROTATE: bool = true;
+    const FAMILY: ProtocolFamily = ProtocolFamily::HotStuff;
 
     fn latest_voters(&self) -> &[NodeId] {
         &self.members().voters

@@ -1,7 +1,6 @@
-//! The driver of one replica: its executor, its store and its clients.
+//! One replica of a node: its executor, its driver and its store.
 //!
-//! `requests` handles local clients, `forward` the clients of other nodes, `packet` direct peer connections, `relay`
-//! the relay, and `tabs` browser tabs.
+//! `requests` handles local clients, `packet` direct peer connections, `relay` the relay, and `tabs` browser tabs.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, OnceLock};
@@ -9,33 +8,27 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quorumscope_core::crypto::Signer;
+use quorumscope_core::driver::{self, Driver, ProposeError};
 use quorumscope_core::executor::{RecordingExecutor, StopReason};
 use quorumscope_core::protocol::OperatorResponse;
 use quorumscope_core::protocols::raft;
 use quorumscope_core::record::{Body, Role};
 use quorumscope_core::snapshot::TakenSnapshot;
 use quorumscope_core::storage::DiskImage;
-use quorumscope_core::types::{LogIndex, MonoTime, NodeId, WriteId};
+use quorumscope_core::types::{LogIndex, MonoTime, NodeId, TimeDelta, WriteId};
 use quorumscope_core::wire::Frame;
 use tokio::sync::{Notify, mpsc, watch};
 use tokio::time::Instant;
 
 use super::byzantine::ByzantineState;
+use super::callers::Callers;
 use super::checkpoints::CheckpointState;
-use super::disk_pressure::RECLAIM_INTERVAL;
-use super::gateway::Gateway;
 use super::monitor::Monitor;
 use super::packet::Outbound;
-use super::progress::Probe;
-use super::propose::ProposeError;
 use super::protocols::NativeProtocol;
-use super::reclaim::ReclaimState;
-use super::reports::ProgressReports;
 use super::shared_log::SharedWriter;
 use super::signatures::Keys;
 use super::tabs::TabRoom;
-use super::tracker::ProgressTracker;
-use super::watchdog::Watchdog;
 use super::{Event, GroupId, Machine, NodeSettings, Options, StartError, StateCopy};
 use crate::net::link::RelayLink;
 use crate::net::peers::Peers;
@@ -53,6 +46,8 @@ pub(super) struct ReplicaSettings<C> {
     pub(super) node: NodeSettings<C>,
     /// `None` on a node with one group.
     pub(super) group: Option<GroupId>,
+    /// The preferred leaders. `None` on a node with one group.
+    pub(super) leader_zones: Option<Vec<Vec<NodeId>>>,
     /// The initial voters according to the settings.
     pub(super) voters: Vec<NodeId>,
     /// The maximum election timeout.
@@ -66,7 +61,16 @@ pub(super) struct ReplicaSettings<C> {
 impl ReplicaSettings<raft::Config> {
     pub(super) fn raft(node: NodeSettings, group: Option<GroupId>) -> Self {
         let election_timeout = Duration::from_micros(node.config.election_timeout.1.0);
-        Self { voters: node.config.voters.clone(), node, group, election_timeout, log_limit: None, byzantine: None }
+        let leader_zones = group.is_some().then(|| node.config.leader_zones.clone());
+        Self {
+            voters: node.config.voters.clone(),
+            node,
+            group,
+            leader_zones,
+            election_timeout,
+            log_limit: None,
+            byzantine: None,
+        }
     }
 }
 
@@ -77,12 +81,10 @@ pub struct Replica<P: NativeProtocol> {
     pub(super) group: Option<GroupId>,
     pub(super) clock: Clock,
     pub(super) executor: RecordingExecutor<P, Clock, Machine>,
-    pub(super) gateway: Gateway,
+    pub(super) driver: Driver,
     pub(super) monitor: Monitor,
     /// Whether the replica has had input since its outputs were last handled. Idle replicas skip most of a turn.
     pub(super) has_input: bool,
-    /// Whether the replica forwards commands to the leader, and accepts forwarded commands.
-    pub(super) forwards: bool,
     /// The cluster ID and the key that signs client requests. Only set for Byzantine protocols.
     pub(super) signer: Option<(u64, Arc<dyn Signer>)>,
     pub(super) byzantine: Option<ByzantineState>,
@@ -97,7 +99,6 @@ pub struct Replica<P: NativeProtocol> {
     pub(super) applied: watch::Sender<LogIndex>,
     /// The maximum election timeout.
     pub(super) election_timeout: Duration,
-    pub(super) log_limit: Option<u64>,
     pub(super) work: ReplicaState,
     /// Bounded in practice, because a protocol requests one snapshot at a time.
     snapshots: (mpsc::UnboundedSender<SnapshotResult>, mpsc::UnboundedReceiver<SnapshotResult>),
@@ -121,12 +122,10 @@ pub(super) struct ReplicaState {
     pub(super) image: Option<(MonoTime, Arc<OnceLock<Bytes>>)>,
     /// Whether a background thread is building a snapshot.
     pub(super) snapshotting: bool,
+    /// When the last attempt to build or stage a snapshot ended.
+    pub(super) snapshot_finished: Option<MonoTime>,
     pub(super) checkpoints: CheckpointState,
-    pub(super) tracker: ProgressTracker,
-    pub(super) reports: ProgressReports,
-    pub(super) watchdog: Watchdog,
-    pub(super) probe: Probe,
-    pub(super) reclaim: ReclaimState,
+    pub(super) callers: Callers,
     /// The last durable write to the replica's own store, and the last that the executor knows to be durable.
     durable: (Option<WriteId>, Option<WriteId>),
 }
@@ -140,7 +139,7 @@ impl<P: NativeProtocol> Replica<P> {
         peers: Option<Peers>,
         wakeup: Arc<Notify>,
     ) -> Result<Self, StartError> {
-        let ReplicaSettings { node, group, voters, election_timeout, log_limit, byzantine } = settings;
+        let ReplicaSettings { node, group, leader_zones, voters, election_timeout, log_limit, byzantine } = settings;
         let NodeSettings { node, cluster, config, relay, seed, clock } = node;
         image.belongs_to(cluster, node).map_err(StoreError::from)?;
         let (byzantine, keys) = byzantine.unzip();
@@ -157,17 +156,23 @@ impl<P: NativeProtocol> Replica<P> {
         executor.configure(|protocol: &mut P| protocol.spool_to(Arc::new(disk.clone())));
         let (writer, written) =
             Writer::start(store, Arc::clone(&wakeup)).map_err(|error| StartError::Thread(error.kind()))?;
-        let reports = ProgressReports::new(image.incarnation, image.last_index());
+        let driver_settings = driver::Settings {
+            node,
+            family: P::FAMILY,
+            retries: forwards,
+            leader_timeout: TimeDelta(election_timeout.as_micros().try_into().unwrap_or(u64::MAX)),
+            log_limit_bytes: log_limit,
+            leader_zones,
+        };
         Ok(Self {
             node,
             group,
             clock,
-            gateway: Gateway::new(node, seed, forwards),
+            driver: Driver::new(driver_settings, seed, image.incarnation, image.last_index()),
             monitor: Monitor::new(hooks, clock, tracing, seed, group),
             applied: watch::Sender::new(LogIndex::ZERO),
             executor,
             has_input: true,
-            forwards: forwards && signer.is_none(),
             signer,
             byzantine: byzantine.flatten(),
             relay: relay.map(|address| RelayLink::spawn(address, seed)),
@@ -178,8 +183,7 @@ impl<P: NativeProtocol> Replica<P> {
             lane: Lane::default(),
             disk,
             election_timeout,
-            log_limit,
-            work: ReplicaState { reports, ..ReplicaState::default() },
+            work: ReplicaState::default(),
             snapshots: mpsc::unbounded_channel(),
             wakeup,
         })
@@ -235,11 +239,6 @@ impl<P: NativeProtocol> Replica<P> {
         self.executor.halt(reason);
     }
 
-    /// The error returned to clients after a fatal error.
-    pub(super) fn fatal_error(&self) -> ProposeError {
-        self.work.failed.clone().map_or(ProposeError::Stopped, ProposeError::Storage)
-    }
-
     /// Whether a requested shutdown can complete: the replica is paused or has failed, or it is leaving and its writes
     /// are finished or blocked by a full disk.
     pub(super) fn may_stop(&self) -> bool {
@@ -281,7 +280,7 @@ impl<P: NativeProtocol> Replica<P> {
             self.has_input = true;
             self.on_snapshot_built(made);
         }
-        if P::IS_BYZANTINE {
+        if P::FAMILY.is_byzantine() {
             self.poll_checkpoints(now);
         }
         if self.executor.next_wake().is_some_and(|deadline| deadline <= now) {
@@ -312,7 +311,7 @@ impl<P: NativeProtocol> Replica<P> {
 
     fn on_snapshot_built(&mut self, made: SnapshotResult) {
         self.work.snapshotting = false;
-        self.work.reclaim.next = self.clock.now().mono + RECLAIM_INTERVAL;
+        self.work.snapshot_finished = Some(self.clock.now().mono);
         match made {
             Ok(None) => {
                 let state = self.executor.freeze();
@@ -340,7 +339,7 @@ impl<P: NativeProtocol> Replica<P> {
     /// never recorded before its send.
     pub(super) fn handle_outputs(&mut self, now: MonoTime, outbound: &mut Outbound, events: &mut Vec<Event>) {
         self.start_snapshots(now);
-        if P::IS_BYZANTINE {
+        if P::FAMILY.is_byzantine() {
             self.start_checkpoints(now);
         }
         self.publish();
@@ -348,16 +347,13 @@ impl<P: NativeProtocol> Replica<P> {
         self.send_messages(outbound);
         self.sign_for_peers();
         self.sign_receipts();
-        let leader = self.monitor.status.leader;
         self.monitor.observe(now, self.executor.status_summary());
-        self.work.tracker.on_turn(&self.executor);
-        self.deliver_responses(now, outbound, events);
+        self.deliver_responses(now, events);
         self.publish();
         self.report_progress(events);
-        if self.forwards && leader != self.monitor.status.leader {
-            self.gateway.on_leader_change(now, self.monitor.status.leader);
-        }
-        self.has_input |= self.keep_filling() || self.gateway.has_unsubmitted() && !self.work.paused;
+        self.drive(now, Driver::end_turn);
+        self.handle_driver_outputs(now, outbound);
+        self.has_input |= self.driver.has_unsubmitted() && !self.work.paused;
     }
 
     fn start_snapshots(&mut self, now: MonoTime) {
@@ -383,8 +379,8 @@ impl<P: NativeProtocol> Replica<P> {
             events.extend(self.group.map(Event::Applied));
         }
         if self.executor.stop_reason().is_some() {
-            let reason = self.fatal_error();
-            self.gateway.fail_pending(&reason);
+            let storage_error = self.work.failed.as_ref().map(ToString::to_string);
+            self.driver.stop(storage_error.map_or(ProposeError::Stopped, ProposeError::Storage));
         }
     }
 }

@@ -4,13 +4,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use quorumscope_core::driver::{DiskPressure, SWEEP_INTERVAL};
 use quorumscope_core::executor::LogApplier as _;
 use quorumscope_core::executor::StopReason;
 use quorumscope_core::storage::DiskImage;
-use quorumscope_core::types::{MonoTime, NodeId, TimeDelta};
+use quorumscope_core::types::{MonoTime, NodeId};
 use tokio::sync::{Notify, mpsc, watch};
 
-use super::disk_pressure::DiskPressure;
+use super::driver::connected;
 use super::event_loop::{Event, EventLoop, Extension, LoopRequest, RunningNode};
 use super::handle::{Control, Handle};
 use super::packet::{BATCH_PACKETS, Outbound, Packet, take_packet};
@@ -26,10 +27,6 @@ use crate::storage::writer::FormatUpgrade;
 
 /// Capacity of the event loop's request queue. Callers wait while it is full.
 const REQUEST_QUEUE: usize = 4_096;
-
-/// Interval at which the loop checks the clock, the disk and pending requests. Polling is needed because the clock
-/// includes time spent suspended and a sleep does not.
-const SWEEP_INTERVAL: TimeDelta = TimeDelta::from_millis(100);
 
 /// All replicas of one node.
 pub struct Replicas<P: NativeProtocol> {
@@ -55,6 +52,7 @@ pub struct Replicas<P: NativeProtocol> {
     requests: mpsc::WeakSender<LoopRequest>,
     /// The channels that `spawn` moves into the event loop.
     inboxes: Option<(mpsc::Sender<LoopRequest>, mpsc::Receiver<LoopRequest>, Option<Inbox>)>,
+    /// Sweeps also poll the clock, which includes time spent suspended while a sleep does not.
     next_sweep: MonoTime,
     /// The disk format that the stores were last told to use.
     format: u8,
@@ -192,6 +190,7 @@ impl<P: NativeProtocol> Replicas<P> {
         extension: Option<&dyn Extension<P>>,
     ) -> usize {
         let is_admitted = self.admitted.as_ref().is_none_or(|nodes| nodes.contains(&from));
+        let now = self.clock.now().mono;
         let mut packets = 0;
         while !payload.is_empty() {
             packets += 1;
@@ -202,7 +201,7 @@ impl<P: NativeProtocol> Replicas<P> {
             };
             match (packet, self.position(id).filter(|_| is_admitted)) {
                 (Packet::DiskSpace(has_space), _) => {
-                    self.pressure.on_notice(self.clock.now().mono, from, has_space, connected(self.peers.as_ref()));
+                    self.pressure.on_notice(now, from, has_space, connected(self.peers.as_ref()));
                 }
                 (Packet::Extension(message), _) => self.events.push(Event::Message(from, message)),
                 (packet, Some(position)) => {
@@ -213,7 +212,7 @@ impl<P: NativeProtocol> Replicas<P> {
                         continue;
                     }
                     replica.has_input = true;
-                    replica.on_packet(from, packet, &self.pressure, &mut self.outbound);
+                    replica.on_packet(now, from, packet, &self.pressure);
                 }
                 (_, None) => {}
             }
@@ -235,6 +234,12 @@ impl<P: NativeProtocol> Replicas<P> {
         self.next_sweep = now + SWEEP_INTERVAL;
         // The groups share a disk, so one notice covers all of them.
         let has_space = self.all.iter().all(|replica| replica.disk.has_free_space());
+        let was_full = self.pressure.is_full(self.node);
+        if was_full && has_space {
+            tracing::info!("the disk has room again");
+        } else if !was_full && !has_space {
+            tracing::warn!("the disk is nearly full; the node refuses what adds data");
+        }
         let (peers, group) = (self.peers.as_ref(), self.has_groups().then_some(GroupId::FIRST));
         for peer in self.pressure.poll(now, has_space, || connected(peers)) {
             peers.map(|peers| peers.send(*peer, Packet::<P::Message>::DiskSpace(has_space).encode_for(group)));
@@ -302,8 +307,3 @@ impl<P: NativeProtocol> Replicas<P> {
 }
 
 type TabFrames = mpsc::Receiver<Option<Bytes>>;
-
-/// Returns the currently connected peers.
-fn connected(peers: Option<&Peers>) -> Vec<NodeId> {
-    peers.into_iter().flat_map(Peers::list).filter(|peer| peer.connected).map(|peer| peer.node).collect()
-}

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorumscope_core::crypto::{Ed25519Signer, Identity as Signs};
+use quorumscope_core::driver::STATE_QUOTA_BYTES;
 use quorumscope_core::membership::Membership;
 use quorumscope_core::protocols::raft::{self, AllOn, SnapshotConfig};
 use quorumscope_core::protocols::{hotstuff, hybrid, paxos, pbft};
@@ -15,7 +16,6 @@ use quorumscope_core::wire::{self, Hello};
 
 use super::NodeError;
 use crate::net::link::RelayAddress;
-use crate::runtime::requests::STATE_QUOTA_BYTES;
 use crate::runtime::signatures::{Keys, OwnKey};
 use crate::setup::config::{NodeConfig, ProtocolKind, Role};
 use crate::storage::disk::{DiskSettings, Identity};

@@ -12,12 +12,12 @@ use quorumscope_core::crypto::{
     Ed25519Ring, Ed25519Signer, Hash256, Identity, InvalidSignature, KeyError, PublicKey, Signature, SignatureCheck,
     Signer, Statement, Verifier,
 };
+use quorumscope_core::driver::{gateway_of, is_internal};
 use quorumscope_core::replica::{Reply, Signers, session};
 use quorumscope_core::types::{ClientId, LogIndex, NodeId, RequestNumber, Term};
 
 use crate::os::clock::thread_time;
 use crate::os::lock;
-use crate::runtime::gateway::{gateway_of, is_internal};
 
 /// CPU time that this process has spent signing and verifying, in nanoseconds.
 static SPENT_NS: AtomicU64 = AtomicU64::new(0);
@@ -152,11 +152,10 @@ impl Verifier for MemberKeys {
 #[cfg(test)]
 mod tests {
     use quorumscope_core::client::request::Bundle;
+    use quorumscope_core::driver::client_of;
     use quorumscope_core::entry::Proposal;
 
     use super::*;
-    use crate::runtime::gateway::{Gateway, client_of};
-    use crate::runtime::handle::Command;
 
     #[test]
     fn own_key_signs_requests_but_not_replies() {
@@ -173,12 +172,8 @@ mod tests {
         let members = [1, 2].map(|number| (NodeId(number.into()), signer(number).public_key()));
         let keys = Keys::new(NodeId(1), [1; 32], &members).unwrap();
         let session = client_of(NodeId(1), 7);
-        let mut gateway = Gateway::new(NodeId(1), 7, true);
-        let (caller, _response) = tokio::sync::oneshot::channel();
-        gateway.execute(Default::default(), Command::barrier(), None, caller);
-        let internal = gateway.take_proposals(Default::default())[0].client;
-        gateway.propose_unnamed(Default::default(), Command::barrier(), tokio::sync::oneshot::channel().0);
-        let unnamed = gateway.take_proposals(Default::default())[0].client;
+        let internal = ClientId(session.0 | 1 << 60);
+        assert!(is_internal(internal));
         let n1 = ClientId(ClientId::NODES | 1);
         for (client, by, holds) in [
             (session, 1, true),
@@ -186,8 +181,6 @@ mod tests {
             (session, 3, false),
             (internal, 1, true),
             (internal, 2, false),
-            (unnamed, 1, true),
-            (unnamed, 2, false),
             (ClientId::OPERATOR, 1, false),
             (n1, 2, false),
         ] {

@@ -3,6 +3,7 @@
 use std::any::Any;
 
 use bytes::Bytes;
+use quorumscope_core::driver::Driver;
 use quorumscope_core::executor::RecordingExecutor;
 use quorumscope_core::protocols::pbft::Pbft;
 use quorumscope_core::protocols::raft::Raft;
@@ -39,7 +40,7 @@ pub trait TabRoom: Send {
 impl<P: NativeProtocol> Replica<P> {
     /// Drops the frame if the node is not processing packets from its peers either.
     pub(super) fn on_tab_frame(&mut self, frame: Option<Bytes>) {
-        let is_deaf = self.work.paused || self.is_draining() || self.is_stalled();
+        let is_deaf = self.work.paused || !self.query_driver(Driver::accepts_input);
         let now = self.clock.now().mono;
         if let Some((tabs, executor)) = self.with_tabs().filter(|_| frame.is_none() || !is_deaf) {
             tabs.on_frame(now, frame.as_deref(), executor);

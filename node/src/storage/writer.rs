@@ -25,9 +25,6 @@ const IDLE_AFTER: Duration = Duration::from_millis(100);
 /// Writes slower than this are logged. The value is close to the minimum election timeout.
 const SLOW_SYNC: Duration = Duration::from_millis(100);
 
-/// The disk counts as slow once a write has waited this long.
-pub const SLOW_DISK: Duration = Duration::from_secs(1);
-
 /// A batch is closed once its entries reach this many bytes.
 const BATCH_BYTES: usize = 4 << 20;
 

@@ -7,6 +7,7 @@
 use std::time::Duration;
 
 use hyper::body::Incoming;
+use quorumscope_core::driver::ProposeError;
 use quorumscope_core::membership::{Membership, MembershipChange};
 use quorumscope_core::protocol::{ChangeRejection, OperatorResponse, Role, TransferRejection};
 use quorumscope_core::types::NodeId;
@@ -20,7 +21,6 @@ use super::status::MemberLists;
 use super::{Api, auth, pipeline};
 use quorumscope_node::net::peers::Peers;
 use quorumscope_node::runtime::observed::Observation;
-use quorumscope_node::runtime::propose::ProposeError;
 use quorumscope_node::setup::config::NodeConfig;
 use quorumscope_node::setup::token::{Capability, Operation};
 use quorumscope_node::storage::disk::{Disk, DiskFaults};

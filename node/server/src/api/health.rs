@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use hyper::StatusCode;
+use quorumscope_core::driver::{SLOW_DISK, STALL_TIMEOUT, Stall};
 use quorumscope_core::membership::Membership;
 use quorumscope_core::protocols::hybrid::threat::Level;
 use quorumscope_core::quorum;
@@ -22,9 +23,7 @@ use super::problem::Problem;
 use super::{clock, losses, status};
 use quorumscope_node::net::peers::Peers;
 use quorumscope_node::runtime::observed::{Observation, ReplicaReading};
-use quorumscope_node::runtime::watchdog::{STALL_TIMEOUT, Stall};
 use quorumscope_node::setup::config::NodeConfig;
-use quorumscope_node::storage::writer::SLOW_DISK;
 
 /// Lag in log entries above which a node is reported as behind. A healthy node lags by a few batches at most.
 const MAX_LAG: u64 = 10_000;

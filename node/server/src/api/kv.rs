@@ -6,6 +6,7 @@ use std::str::FromStr;
 
 use hyper::body::Incoming;
 use hyper::http::request::Parts;
+use quorumscope_core::driver::ProposeError;
 use quorumscope_core::machine::kv::{Action, ChangeBatch, Condition, Cursor, HistoryHold, ListRequest, Page, Update};
 use quorumscope_core::machine::session::Owner;
 use quorumscope_core::protocol::ReadConsistency;
@@ -24,7 +25,6 @@ use super::route::header;
 use super::{Api, KvService};
 use quorumscope_node::runtime::handle::{Session, SessionRequest};
 use quorumscope_node::runtime::observed::Observation;
-use quorumscope_node::runtime::propose::ProposeError;
 use quorumscope_node::setup::token::{Capability, Operation};
 
 /// Maximum body size for `/raft/propose`. It exceeds the value limit to allow for JSON escapes.

@@ -4,12 +4,12 @@
 //! because of a stale incarnation, or its log is shorter than what it acknowledged. Such a node has also forgotten its
 //! votes, so it is reported until it is removed from the cluster.
 
+use quorumscope_core::driver::LogLoss;
 use quorumscope_core::protocol::Role;
 use quorumscope_core::types::NodeId;
 
 use super::health::{Check, CheckContext, Health};
 use quorumscope_node::runtime::observed::ReplicaReading;
-use quorumscope_node::runtime::tracker::LogLoss;
 use quorumscope_node::setup::advice;
 
 pub(super) struct LossFinding {

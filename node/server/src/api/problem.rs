@@ -7,6 +7,7 @@ use std::borrow::Cow;
 
 use hyper::StatusCode;
 use hyper::header::{self, HeaderValue};
+use quorumscope_core::driver::ProposeError;
 use quorumscope_core::types::NodeId;
 use serde::Serialize;
 use utoipa::ToSchema;
@@ -14,7 +15,6 @@ use utoipa::ToSchema;
 use super::admin::NodeName;
 use super::body::{self, Response};
 use quorumscope_node::net::peers::Peers;
-use quorumscope_node::runtime::propose::ProposeError;
 
 pub(super) const PROBLEM_JSON: &str = "application/problem+json";
 

@@ -4,9 +4,9 @@
 
 use hyper::StatusCode;
 use hyper::body::Incoming;
+use quorumscope_core::driver::{ProposeError, ProposeResponse};
 use quorumscope_node::os::lock;
 use quorumscope_node::runtime::handle::Command;
-use quorumscope_node::runtime::propose::{ProposeError, ProposeResponse};
 
 use super::body::{self, BYTES, Response};
 use super::connections::Activity;

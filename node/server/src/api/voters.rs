@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use quorumscope_core::crypto::Signature;
+use quorumscope_core::driver::ProposeError;
 use quorumscope_core::membership::MembershipChange;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -13,7 +14,6 @@ use super::problem::Problem;
 use super::status::MemberLists;
 use quorumscope_node::runtime::byzantine::Epoch;
 use quorumscope_node::runtime::byzantine::change::{VoterChange, VoterChangeError};
-use quorumscope_node::runtime::propose::ProposeError;
 
 /// The signature of `ca.key` on the membership change that ends `epoch`. `quorumscope admin` creates it.
 #[derive(Deserialize, Serialize, ToSchema)]

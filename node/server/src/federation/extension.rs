@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 use bytes::Bytes;
+use quorumscope_core::driver::ProposeError;
 use quorumscope_core::entry::Proposal;
 use quorumscope_core::executor::StopReason;
 use quorumscope_core::protocols::raft::{self, Raft};
@@ -19,7 +20,6 @@ use quorumscope_federation::process::{CallResult, Input, Output, Process};
 use quorumscope_federation::types::{AgentId, Seq, decode, encode};
 use quorumscope_node::runtime::groups::Groups;
 use quorumscope_node::runtime::handle::{self as replica, Command, DEFAULT_TIMEOUT};
-use quorumscope_node::runtime::propose::ProposeError;
 use quorumscope_node::runtime::{Event, Extension, GroupId};
 use quorumscope_node::storage::disk::Disk;
 use tokio::sync::oneshot;

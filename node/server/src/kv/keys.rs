@@ -4,6 +4,7 @@
 //! through the log or get cached in a session.
 
 use bytes::Bytes;
+use quorumscope_core::driver::ProposeError;
 use quorumscope_core::machine::kv::{
     ChangeBatch, CommandResult, Cursor, HistoryHold, Item, KeyValue, ListRequest, Operation, Page, Update, WatchError,
     WriteResult,
@@ -11,7 +12,6 @@ use quorumscope_core::machine::kv::{
 use quorumscope_core::protocol::ReadConsistency;
 use quorumscope_core::types::{LogIndex, Term};
 use quorumscope_node::runtime::handle::{Command, SessionRequest};
-use quorumscope_node::runtime::propose::ProposeError;
 
 use super::{ExecuteResponse, Handle, decode};
 

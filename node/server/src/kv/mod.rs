@@ -9,6 +9,7 @@ mod tests;
 
 use std::ops::Deref;
 
+use quorumscope_core::driver::ProposeError;
 use quorumscope_core::executor::NodeReport;
 use quorumscope_core::machine::kv::{CommandResult, KeyValue, Operation};
 use quorumscope_core::machine::session::Sessions;
@@ -17,7 +18,6 @@ use quorumscope_core::protocols::raft::HardState;
 use quorumscope_core::types::{LogIndex, Term};
 use quorumscope_node::runtime::handle::{self as replica, Command, CommandResponse, ReplicaView, SessionRequest};
 use quorumscope_node::runtime::hooks::Hooks;
-use quorumscope_node::runtime::propose::ProposeError;
 use quorumscope_node::runtime::{self, Machine, NodeSettings, Options, RunningNode, StartError};
 use quorumscope_node::setup::config::Cluster;
 use quorumscope_node::storage::store::Store;

@@ -3,6 +3,7 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use quorumscope_core::driver::{ProposeError, ProposeResponse};
 use quorumscope_core::entry::{DurabilityClass, Proposal, Tags};
 use quorumscope_core::machine::kv::Operation;
 use quorumscope_core::machine::session::{Payload, SessionResponse};
@@ -19,7 +20,6 @@ use quorumscope_node::os::clock::Clock;
 use quorumscope_node::storage::store::StoreError;
 
 use super::*;
-use quorumscope_node::runtime::propose::{ProposeError, ProposeResponse};
 use quorumscope_node::storage::disk::{Disk, DiskFaults};
 use quorumscope_node::storage::store::MemoryStore;
 
@@ -211,7 +211,7 @@ async fn store_failure_fails_pending_requests_immediately() {
         }
         go_on.send(()).unwrap();
     });
-    let failed = ProposeError::Storage(FULL.into());
+    let failed = ProposeError::Storage(StoreError::from(FULL).to_string());
     assert_eq!((first, second), (Err(failed.clone()), Err(failed.clone())));
     assert_eq!(node.propose(set(4, "3"), LONG).await, Err(failed.clone()), "later requests fail too");
     assert!(!failed.is_rejection());

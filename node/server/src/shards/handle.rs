@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use quorumscope_core::driver::{ProposeError, ProposeResponse};
 use quorumscope_core::types::{LogIndex, NodeId};
 use quorumscope_federation::shard::{
     Command, Group, GroupId, Mover, Query, RangeMove, Rules, ShardMap, ShardRequest, ShardResponse, Usage,
@@ -20,7 +21,6 @@ use super::{groups_of, number};
 use quorumscope_node::os::clock::Clock;
 use quorumscope_node::runtime::groups::Groups;
 use quorumscope_node::runtime::observed::ReplicaReading;
-use quorumscope_node::runtime::propose::{ProposeError, ProposeResponse};
 use quorumscope_node::runtime::{self, handle as replica};
 
 /// Delay before retrying a rejected request.

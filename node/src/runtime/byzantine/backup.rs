@@ -13,6 +13,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quorumscope_core::crypto::{Identity, Signature, SignatureCheck, Signer, Statement, Verifier as _};
+use quorumscope_core::driver::ProposeError;
 use quorumscope_core::membership::Membership;
 use quorumscope_core::protocol::ReadConsistency;
 use quorumscope_core::quorum::ByzantineQuorum;
@@ -26,7 +27,6 @@ use tokio::time::Instant;
 use super::{Epoch, Notice, Request};
 use crate::runtime::StateCopy;
 use crate::runtime::handle::{Command, Control, Handle};
-use crate::runtime::propose::ProposeError;
 use crate::runtime::protocols::NativeProtocol;
 use crate::runtime::replica::Replica;
 use crate::runtime::signatures::MemberKeys;

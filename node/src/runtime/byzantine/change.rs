@@ -13,7 +13,6 @@ use std::time::Duration;
 use quorumscope_core::client::request::{Bundle, OPERATOR};
 use quorumscope_core::crypto::{Ed25519Signer, Identity, Signature, Signer, Statement, Verifier as _};
 use quorumscope_core::membership::{Membership, MembershipChange};
-use quorumscope_core::quorum;
 use quorumscope_core::replica::epoch;
 use quorumscope_core::types::{NodeId, RequestNumber};
 
@@ -131,7 +130,12 @@ impl Handle {
             invalid => VoterChangeError::Rejected(invalid.to_string()),
         })?;
         if now.number() == epoch {
-            check(change, &earlier, &next, config.node.id, &peers.list())?;
+            check_new_voters(change, &earlier, &peers.list())?;
+            if let Some(node) = self.unavailable_voter(&change.request().change).await {
+                return Err(VoterChangeError::NotYet(format!(
+                    "the new voter set could not tolerate {node} being down or behind; repair or replace it first"
+                )));
+            }
         }
         let bundle = change.bundle(config.cluster.id, signature);
         for poll in (0..POLL.1).cycle() {
@@ -174,56 +178,27 @@ impl<P: NativeProtocol> Replica<P> {
     }
 }
 
-/// Rejects a membership change that reuses a removed ID or would leave the cluster unavailable. `earlier` holds the
-/// membership of each epoch so far.
-fn check(
-    change: &VoterChange,
-    earlier: &[Membership],
-    next: &Membership,
-    own: NodeId,
-    peers: &[PeerInfo],
-) -> Result<(), VoterChangeError> {
-    let runs = |node: &NodeId| *node == own || peers.iter().any(|peer| peer.node == *node && peer.connected);
+/// Rejects a new voter that reuses a removed ID or is not connected. `earlier` holds the membership of each epoch so far.
+fn check_new_voters(change: &VoterChange, earlier: &[Membership], peers: &[PeerInfo]) -> Result<(), VoterChangeError> {
+    let runs = |node: &NodeId| peers.iter().any(|peer| peer.node == *node && peer.connected);
     if let Some(node) = change.add.iter().find(|node| earlier.iter().any(|members| members.is_voter(**node))) {
         return Err(VoterChangeError::Rejected(format!(
             "{node} was permanently removed; create a node with a new id with `config add-node`"
         )));
     }
-    let wait = |detail: String| Err(VoterChangeError::NotYet(detail));
     if let Some(node) = change.add.iter().find(|node| !runs(node)) {
-        return wait(format!("{node} is not connected; create it with `config add-node`, start it, and try again"));
-    }
-    // A live quorum is not enough: HotStuff never commits if one in every three leaders is dead.
-    let mut absent = next.voters.iter().filter(|voter| !runs(voter));
-    if let Some(node) = absent.nth(quorum::max_faulty(next.voters.len() as u32) as usize) {
-        return wait(format!("the new voter set could not tolerate {node} being down; start or replace it first"));
+        return Err(VoterChangeError::NotYet(format!(
+            "{node} is not connected; create it with `config add-node`, start it, and try again"
+        )));
     }
     Ok(())
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn ids(nodes: &[u32]) -> Vec<NodeId> {
-        nodes.iter().copied().map(NodeId).collect()
-    }
-
-    /// Runs `check` on n1 with voters n1 to n4. n2, n3 and the new node n5 are up; n4 is down.
-    fn run_check(add: &[u32], remove: &[u32]) -> Result<(), VoterChangeError> {
-        let peer = |node: u32| PeerInfo { node: NodeId(node), connected: node != 4, ..PeerInfo::default() };
-        let change = VoterChange { add: ids(add), remove: ids(remove), epoch: 0, number: 1 };
-        let first = Membership::of(ids(&[1, 2, 3, 4]));
-        let next = epoch::change::validate(&change.request(), 0, &first).unwrap();
-        check(&change, &[first], &next, NodeId(1), &[2, 3, 4, 5].map(peer))
-    }
-
-    /// A membership change must not leave more dead voters than the new membership tolerates.
-    #[test]
-    fn change_rejects_too_many_dead_voters() {
-        assert_eq!([run_check(&[5], &[4]), run_check(&[5], &[]), run_check(&[], &[4])], [Ok(()), Ok(()), Ok(())]);
-        for result in [run_check(&[], &[3]), run_check(&[6], &[4])] {
-            assert!(matches!(result, Err(VoterChangeError::NotYet(_))), "{result:?}");
-        }
-    }
+#[test]
+fn new_voter_must_be_connected() {
+    let peers = [PeerInfo { node: NodeId(5), connected: true, ..PeerInfo::default() }];
+    let add = |node| VoterChange { add: vec![NodeId(node)], remove: Vec::new(), epoch: 0, number: 1 };
+    assert_eq!(check_new_voters(&add(5), &[], &peers), Ok(()));
+    assert!(matches!(check_new_voters(&add(6), &[], &peers), Err(VoterChangeError::NotYet(_))));
 }

@@ -11,7 +11,7 @@ use super::Api;
 use super::agents::describe;
 use crate::api::body::{self, Response};
 use crate::api::problem::Problem;
-use quorumscope_node::runtime::propose::ProposeError;
+use quorumscope_core::driver::ProposeError;
 
 /// Interval at which the handler polls for the host to start the new epoch.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);

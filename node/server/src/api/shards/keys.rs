@@ -4,6 +4,7 @@
 //! request in flight.
 
 use hyper::http::request::Parts;
+use quorumscope_core::driver::ProposeError;
 use quorumscope_core::machine::kv::{ChangeBatch, Cursor, HistoryHold, ListRequest, Page, Update};
 use quorumscope_core::machine::session::Owner;
 use quorumscope_core::protocol::ReadConsistency;
@@ -16,7 +17,6 @@ use crate::api::keys::{Backend, GetOutcome, ServedAt, UpdateOutcome};
 use crate::api::kv::{self, SessionName, SessionResponse};
 use crate::api::problem::Problem;
 use crate::shards::{RequestError, Scope};
-use quorumscope_node::runtime::propose::ProposeError;
 use quorumscope_node::setup::token::Capability;
 
 impl Backend for ShardService {

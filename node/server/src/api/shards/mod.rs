@@ -31,9 +31,9 @@ use super::problem::Problem;
 use super::{Limits, auth};
 use crate::shards::{GroupStatus, Handle, RequestError, Scope};
 use crate::telemetry::metrics::{Metric, gauge};
+use quorumscope_core::driver::ProposeError;
 use quorumscope_node::net::peers::Peers;
 use quorumscope_node::runtime::observed::{ReplicaReading, TraceSpan};
-use quorumscope_node::runtime::propose::ProposeError;
 use quorumscope_node::setup::config::NodeConfig;
 use quorumscope_node::setup::token::Operation;
 

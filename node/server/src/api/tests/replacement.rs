@@ -5,6 +5,7 @@ use std::sync::Arc;
 use hyper::Method;
 use quorumscope_core::client::request::Bundle;
 use quorumscope_core::crypto::{Ed25519Signer, Identity, Signature};
+use quorumscope_core::driver::client_of;
 use quorumscope_core::entry::Proposal;
 use quorumscope_core::protocol::ReadConsistency;
 use quorumscope_core::protocols::pbft;
@@ -15,7 +16,6 @@ use serde_json::json;
 use super::*;
 use crate::VoterChange;
 use quorumscope_node::runtime::byzantine::Notice;
-use quorumscope_node::runtime::gateway::client_of;
 use quorumscope_node::runtime::packet::Packet;
 use quorumscope_node::setup::backup::{self, TrustAnchor};
 

@@ -3,13 +3,13 @@
 //! Only a request in the internal session may be sent twice, because the session deduplicates it. The gateway tracks
 //! whether any attempt may have reached a log, so that it never reports such a request as rejected.
 
-use std::collections::BTreeMap;
+use litemap::LiteMap;
 
-use quorumscope_core::entry::Proposal;
-use quorumscope_core::types::{MonoTime, NodeId, TimeDelta};
+use crate::entry::Proposal;
+use crate::types::{MonoTime, NodeId, TimeDelta};
 
 use super::{Gateway, PendingEntry, PendingRequest, RequestName};
-use crate::runtime::propose::ProposeError;
+use crate::driver::response::ProposeError;
 
 /// How long a follower waits for the leader's response before it assumes that a packet was lost.
 const FORWARD_TIMEOUT: TimeDelta = TimeDelta::from_secs(1);
@@ -18,7 +18,7 @@ const FORWARD_TIMEOUT: TimeDelta = TimeDelta::from_secs(1);
 const MAX_DOUBLINGS: u32 = 3;
 
 /// The timer for a Byzantine replica's resubmissions. Like TCP's (RFC 6298 §5), it runs for the oldest requests only.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct ResubmissionTimer {
     /// The turn of the oldest pending request.
     turn: Option<u64>,
@@ -37,7 +37,7 @@ impl ResubmissionTimer {
 }
 
 /// The state of a request's latest attempt.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) enum Attempt {
     /// Submitted at this time, to the local replica or to this leader.
     InFlight(MonoTime, Option<NodeId>),
@@ -94,14 +94,15 @@ impl Gateway {
 
     /// Queues another attempt for each request that has failed, or that the leader has not answered in time.
     pub fn retry_forwarded(&mut self, now: MonoTime) {
-        let is_due = |pending: &&mut PendingEntry| match pending.attempt {
-            Attempt::InFlight(sent, to) => to.is_some() && sent + FORWARD_TIMEOUT < now,
-            Attempt::Failed(_) => true,
-        };
-        let due = self.waiting.values_mut().filter(|pending| pending.is_retryable()).filter(is_due);
-        let mut proposals: Vec<_> = due.filter_map(|pending| pending.retry(now)).collect();
-        proposals.sort_by_key(|proposal| (proposal.client, proposal.number));
-        self.proposals.append(&mut proposals);
+        for pending in self.waiting.values_mut() {
+            let is_due = match pending.attempt {
+                Attempt::InFlight(sent, to) => to.is_some() && sent + FORWARD_TIMEOUT < now,
+                Attempt::Failed(_) => true,
+            };
+            if is_due && pending.is_retryable() {
+                self.proposals.extend(pending.retry(now));
+            }
+        }
     }
 
     /// Returns the proposals that a Byzantine replica should send to all replicas: the failed ones, or all if the
@@ -127,14 +128,14 @@ impl Gateway {
             timer.doublings = (timer.doublings + 1).min(MAX_DOUBLINGS);
         }
         let end = if is_overtaken { timer.committed } else { self.turn };
-        let mut groups = BTreeMap::<u64, Vec<Proposal>>::new();
+        let mut groups = LiteMap::<u64, Vec<Proposal>>::new();
         for pending in self.waiting.values_mut() {
             let is_due = is_stalled && pending.turn < end || matches!(pending.attempt, Attempt::Failed(_));
             if is_due && let Some(proposal) = pending.retry(now) {
                 groups.entry(pending.turn).or_default().push(proposal);
             }
         }
-        groups.into_values().collect()
+        groups.into_iter().map(|(_, group)| group).collect()
     }
 
     /// Fails the requests whose deadline has passed.
@@ -147,13 +148,15 @@ impl Gateway {
             self.backlog = timely;
             self.reject_queued(late, &rejection);
         }
-        let due: Vec<_> = self.waiting.extract_if(|_, pending| pending.deadline < now).collect();
-        for (name, pending) in due {
+        let due: Vec<_> =
+            self.waiting.iter().filter(|(_, pending)| pending.deadline < now).map(|(name, _)| *name).collect();
+        for name in due {
+            let Some(pending) = self.waiting.remove(&name) else { continue };
             let error = match &pending.attempt {
                 Attempt::Failed(error) if !pending.is_in_doubt => error.clone(),
                 Attempt::Failed(_) | Attempt::InFlight(..) => ProposeError::TimedOut,
             };
-            self.finish(name, pending, Err(error));
+            self.finish(name, *pending, Err(error));
         }
     }
 
@@ -162,7 +165,7 @@ impl Gateway {
         let queued = std::mem::take(&mut self.backlog);
         self.reject_queued(queued, reason);
         for (name, pending) in std::mem::take(&mut self.waiting) {
-            self.finish(name, pending, Err(reason.clone()));
+            self.finish(name, *pending, Err(reason.clone()));
         }
     }
 }

@@ -1,13 +1,13 @@
 //! Tracks which nodes are low on disk space.
 //!
 //! A node that is low on space notifies its peers. No notice means enough space, so a healthy cluster sends nothing.
-//! This module makes the decisions and does no I/O. `reclaim` acts on them.
+//! `reclaim` acts on this knowledge.
 //!
 //! A node that misreports its disk counts as one faulty node: it cannot make a quorum appear full.
 
-use std::collections::BTreeMap;
+use litemap::LiteMap;
 
-use quorumscope_core::types::{MonoTime, NodeId, TimeDelta};
+use crate::types::{MonoTime, NodeId, TimeDelta};
 
 /// Interval between notices while disk space is low.
 const NOTICE_INTERVAL: TimeDelta = TimeDelta::from_millis(250);
@@ -19,37 +19,31 @@ const NOTICE_TTL: TimeDelta = TimeDelta::from_secs(3);
 /// peers with similar disks have reported that they are low too.
 const TRANSFER_AFTER: TimeDelta = TimeDelta::from_secs(1);
 
-/// Minimum delay between snapshots triggered by low disk space.
-pub const RECLAIM_INTERVAL: TimeDelta = TimeDelta::from_secs(1);
-
-/// One node's view of disk pressure in the cluster.
-#[derive(Debug)]
+/// One node's view of disk pressure in the cluster. All drivers of a node share it.
+#[derive(Clone, Debug)]
 pub struct DiskPressure {
     own: NodeId,
     /// When this node became low on space. `None` if it has enough.
     since: Option<MonoTime>,
     next_notice: MonoTime,
     /// The peers that are low on space, with the time of their last notice.
-    full: BTreeMap<NodeId, MonoTime>,
+    full: LiteMap<NodeId, MonoTime>,
     /// The connected peers. Only kept up to date while some node is low on space.
     connected: Vec<NodeId>,
 }
 
 impl DiskPressure {
+    /// Creates the view of node `own`, in which all disks have space.
+    #[must_use]
     pub fn new(own: NodeId) -> Self {
-        Self { own, since: None, next_notice: MonoTime(0), full: BTreeMap::new(), connected: Vec::new() }
+        Self { own, since: None, next_notice: MonoTime(0), full: LiteMap::new(), connected: Vec::new() }
     }
 
     /// Updates the state of the local disk. Returns the peers to notify now.
     pub fn poll(&mut self, now: MonoTime, has_space: bool, connected: impl FnOnce() -> Vec<NodeId>) -> &[NodeId] {
         self.full.retain(|_, heard| now - *heard < NOTICE_TTL);
         let changed = self.since.is_none() != has_space;
-        if changed && has_space {
-            tracing::info!("the disk has room again");
-        } else if changed {
-            tracing::warn!("the disk is nearly full; the node refuses what adds data");
-        }
-        self.since = self.since.or(Some(now)).filter(|_| !has_space);
+        self.since = if has_space { None } else { self.since.or(Some(now)) };
         if changed || self.is_any_full() {
             self.connected = connected();
         }
@@ -71,23 +65,27 @@ impl DiskPressure {
     }
 
     /// The peers that are low on space.
+    #[must_use]
     pub fn full_peers(&self) -> Vec<NodeId> {
         self.full.keys().copied().collect()
     }
 
     /// Whether full disks leave fewer than `quorum` usable voters. More data would then consume the
     /// reserve for deletes.
-    pub fn lacks_quorum(&self, voters: &[NodeId], quorum: u32) -> bool {
+    pub(super) fn lacks_quorum(&self, voters: &[NodeId], quorum: u32) -> bool {
         voters.iter().any(|voter| self.is_full(*voter)) && self.usable_voters(voters).count() < quorum as usize
     }
 
     /// The voters that could take over leadership. Empty if this node has enough space or no connected voter does.
-    pub fn successors(&self, now: MonoTime, voters: &[NodeId]) -> Vec<NodeId> {
-        self.usable_voters(voters).filter(|_| self.since.is_some_and(|since| now - since >= TRANSFER_AFTER)).collect()
+    pub(super) fn successors(&self, now: MonoTime, voters: &[NodeId]) -> Vec<NodeId> {
+        if self.since.is_none_or(|since| now - since < TRANSFER_AFTER) {
+            return Vec::new();
+        }
+        self.usable_voters(voters).collect()
     }
 
     /// A group's leader preference order: `usual` without the full nodes, followed by the successors from `successors`.
-    pub fn leader_zones(&self, now: MonoTime, usual: &[Vec<NodeId>], voters: &[NodeId]) -> Vec<Vec<NodeId>> {
+    pub(super) fn leader_zones(&self, now: MonoTime, usual: &[Vec<NodeId>], voters: &[NodeId]) -> Vec<Vec<NodeId>> {
         let successors = self.successors(now, voters);
         let may_lead = |node: &NodeId| if *node == self.own { successors.is_empty() } else { !self.is_full(*node) };
         let mut zones: Vec<Vec<_>> = usual.iter().map(|zone| zone.iter().copied().filter(may_lead).collect()).collect();
@@ -107,7 +105,9 @@ impl DiskPressure {
         voters.iter().copied().filter(move |voter| is_here(voter) && !self.is_full(*voter))
     }
 
-    fn is_full(&self, node: NodeId) -> bool {
+    /// Whether `node`, which may be this node, is known to be low on space.
+    #[must_use]
+    pub fn is_full(&self, node: NodeId) -> bool {
         if node == self.own { self.since.is_some() } else { self.full.contains_key(&node) }
     }
 

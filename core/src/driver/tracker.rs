@@ -1,18 +1,16 @@
 //! Detects whether this replica has caught up and whether a peer has lost acknowledged entries.
 //!
 //! [`ProgressTracker`] infers both from Raft and Paxos messages, and from the `reports` of Byzantine replicas. Only
-//! health checks use the results. The protocols do not, so a wrong result cannot violate safety.
+//! health and availability checks use the results. The protocols do not, so a wrong result cannot violate safety.
 
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeMap;
+use litemap::LiteMap;
 
-use quorumscope_core::executor::DurableExecutor;
-use quorumscope_core::record::Role;
-use quorumscope_core::types::{LogIndex, NodeId, Term};
-
-use super::protocols::NativeProtocol;
+use crate::log::Log;
+use crate::protocols::{paxos, raft};
+use crate::types::{LogIndex, NodeId, Term};
 
 /// Evidence of replication progress, extracted from a message.
 #[derive(Clone, Copy, Debug)]
@@ -32,21 +30,26 @@ pub enum ProgressHint {
 /// Orders one peer's responses, which may arrive out of order. A later term may overwrite acknowledged entries.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ResponseOrder {
+    /// The term of the response.
     pub term: Term,
+    /// A counter that rises within the term.
     pub round: u64,
 }
 
 /// A peer that lost log entries after acknowledging them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LogLoss {
+    /// The peer.
     pub node: NodeId,
+    /// The last index that the peer had acknowledged.
     pub acknowledged: LogIndex,
+    /// The last index that the peer had afterwards.
     pub held: LogIndex,
     /// Whether the entries are still missing. Even a peer that has recovered them has forgotten its votes.
     pub is_missing: bool,
 }
 
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 struct Peer {
     at: ResponseOrder,
     acknowledged: LogIndex,
@@ -54,25 +57,19 @@ struct Peer {
 }
 
 /// Tracks this replica's catch-up progress and its peers' durable logs.
-#[derive(Debug, Default)]
-pub struct ProgressTracker {
+#[derive(Clone, Debug, Default)]
+pub(super) struct ProgressTracker {
     /// The replica has caught up once it has applied this index and `is_settled` is true.
     target: LogIndex,
     /// Whether the log has reached the cluster's commit index since the replica last fell behind.
     is_settled: bool,
     /// Bounded, because only authenticated nodes get an entry.
-    peers: BTreeMap<NodeId, Peer>,
+    peers: LiteMap<NodeId, Peer>,
 }
 
 impl ProgressTracker {
     /// Records the evidence from a message that the replica has handled. Returns any newly detected loss.
-    pub fn on_hint<P: NativeProtocol, M, H>(
-        &mut self,
-        from: NodeId,
-        hint: ProgressHint,
-        node: &DurableExecutor<P, M, H>,
-    ) -> Option<LogLoss> {
-        let log = node.log();
+    pub fn on_hint(&mut self, from: NodeId, hint: ProgressHint, log: &Log) -> Option<LogLoss> {
         match hint {
             ProgressHint::Commit(index, term) => {
                 let is_current = self.is_settled || term.is_none_or(|term| log.term_at(index) == Some(term));
@@ -91,14 +88,9 @@ impl ProgressTracker {
     }
 
     /// On a leader, takes the node's own commit index as the catch-up target.
-    pub fn on_turn<P: NativeProtocol, M, H>(&mut self, node: &DurableExecutor<P, M, H>) {
-        if self.is_settled || P::IS_BYZANTINE {
-            return;
-        }
-        let status = node.protocol().node_status();
-        if status.role == Role::Leader {
-            let term = P::COMMITS_IN_OWN_TERM.then_some(status.term);
-            self.on_hint(NodeId::default(), ProgressHint::Commit(status.commit, term), node);
+    pub fn on_own_commit(&mut self, commit: LogIndex, term: Option<Term>, log: &Log) {
+        if !self.is_settled {
+            self.on_hint(NodeId::default(), ProgressHint::Commit(commit, term), log);
         }
     }
 
@@ -138,14 +130,64 @@ impl ProgressTracker {
         self.peers.iter().map(|(node, peer)| (*node, peer.acknowledged)).collect()
     }
 
+    pub fn acknowledged_by(&self, peer: NodeId) -> Option<LogIndex> {
+        self.peers.get(&peer).map(|peer| peer.acknowledged)
+    }
+
     pub fn losses(&self) -> Vec<LogLoss> {
         self.peers.values().filter_map(|peer| peer.loss).collect()
     }
 }
 
-impl LogLoss {
-    pub fn log(self, group: Option<u32>) {
-        let (acknowledged, held) = (self.acknowledged.0, self.held.0);
-        tracing::error!(peer = %self.node, group, acknowledged, held, "a peer has lost entries that it acknowledged");
+impl ProgressHint {
+    /// Extracts the evidence from a Raft message.
+    #[must_use]
+    pub fn of_raft(message: &raft::Message) -> Option<Self> {
+        let commit = |append: &raft::AppendEntries| Some(Self::Commit(append.leader_commit, Some(append.term)));
+        match message {
+            raft::Message::AppendEntries(append) => commit(append),
+            raft::Message::Relayed(relayed) => commit(&relayed.append),
+            raft::Message::InstallSnapshot(part) => Some(Self::AtLeast(part.meta.index)),
+            raft::Message::AppendEntriesReply(reply) => {
+                let at = ResponseOrder { term: reply.term, round: reply.round };
+                match reply.outcome {
+                    raft::AppendOutcome::Matched(index) => Some(Self::Holds(at, index)),
+                    raft::AppendOutcome::Conflict { refused: rejected, term, first } => {
+                        let missing = if term.is_some() { rejected } else { first };
+                        Some(Self::HoldsAtMost(at, LogIndex(missing.0.saturating_sub(1))))
+                    }
+                    raft::AppendOutcome::StaleTerm | raft::AppendOutcome::OtherSubscription => None,
+                }
+            }
+            raft::Message::PreVote(_)
+            | raft::Message::PreVoteReply(_)
+            | raft::Message::RequestVote(_)
+            | raft::Message::RequestVoteReply(_)
+            | raft::Message::InstallSnapshotReply(_)
+            | raft::Message::ReadIndex(_)
+            | raft::Message::ReadIndexReply(_)
+            | raft::Message::TimeoutNow(_)
+            | raft::Message::FeedEdge(_)
+            | raft::Message::Relay(_) => None,
+        }
+    }
+
+    /// Extracts the evidence from a Paxos message.
+    #[must_use]
+    pub fn of_paxos(message: &paxos::Message) -> Option<Self> {
+        match message.body {
+            paxos::Body::Heartbeat(_) | paxos::Body::Chosen => Some(Self::Commit(message.chosen, None)),
+            paxos::Body::Promise(_) | paxos::Body::Values(_) | paxos::Body::Chunk { .. } => {
+                Some(Self::AtLeast(message.chosen))
+            }
+            paxos::Body::HeartbeatReply { beat, durable } => {
+                Some(Self::HoldsExactly(ResponseOrder { term: message.ballot.round, round: beat }, durable))
+            }
+            paxos::Body::Prepare
+            | paxos::Body::Accept(_)
+            | paxos::Body::Accepted(_)
+            | paxos::Body::Rejected
+            | paxos::Body::Fetch { .. } => None,
+        }
     }
 }

@@ -3,19 +3,25 @@
 //! The session ID given to the caller differs from the client ID in the log. The gateway derives the client ID from the
 //! session ID and the subject, so another subject that presents the same session ID finds no open session.
 
+use crate::entry::Proposal;
+use crate::machine::session::{Fingerprint, Owner, Payload, SessionResponse};
+use crate::types::{ClientId, LogIndex, MonoTime, RequestNumber};
 use bytes::Bytes;
-use quorumscope_core::entry::Proposal;
-use quorumscope_core::machine::session::{Fingerprint, Owner, Payload, SessionResponse};
-use quorumscope_core::types::{ClientId, LogIndex, MonoTime, RequestNumber};
 
-use super::{Gateway, OWNED, PendingRequest, client_of, gateway_of};
-use crate::runtime::handle::{Caller, Session};
-use crate::runtime::propose::{ProposeError, ProposeResponse};
+use super::{Gateway, OWNED, PendingRequest, client_of, gateway_of, is_internal};
+use crate::driver::request::{RequestId, Session};
+use crate::driver::response::{ProposeError, ProposeResponse, Response};
 
 /// The request number that closes a session. Greater than all other request numbers.
 const LAST_NUMBER: RequestNumber = RequestNumber(1 << 53);
 
 impl Session {
+    /// Whether a gateway could have opened this session for a caller.
+    #[must_use]
+    pub fn is_valid(&self) -> bool {
+        gateway_of(self.client).is_some() && !is_internal(self.client)
+    }
+
     /// Resolves this session ID for `owner`. A session without an owner is returned unchanged.
     #[must_use]
     pub fn of(self, owner: Owner) -> Self {
@@ -29,7 +35,7 @@ impl Session {
 }
 
 impl Gateway {
-    pub fn open_session(&mut self, now: MonoTime, owner: Option<Owner>, caller: Caller<Session>) {
+    pub fn open_session(&mut self, now: MonoTime, owner: Option<Owner>, caller: RequestId) {
         let (drawn, number) = (self.new_client(), RequestNumber(1));
         let Some(owner) = owner else {
             return self.submit(now, Proposal::open_session(drawn, number), PendingRequest::Open(drawn, caller));
@@ -43,9 +49,9 @@ impl Gateway {
         );
     }
 
-    pub fn close_session(&mut self, now: MonoTime, session: Session, caller: Caller<()>) {
+    pub fn close_session(&mut self, now: MonoTime, session: Session, caller: RequestId) {
         if self.waiting.contains_key(&(session.client, LAST_NUMBER)) {
-            return drop(caller.send(Err(ProposeError::AlreadyPending)));
+            return self.respond(caller, Err(ProposeError::AlreadyPending));
         }
         self.submit(
             now,
@@ -79,9 +85,9 @@ pub(super) fn own_result(
     Ok(ProposeResponse { result: Some(SessionResponse::Result(result).encode()), ..placed })
 }
 
-pub(super) fn closed(placed: ProposeResponse) -> Result<(), ProposeError> {
+pub(super) fn closed(placed: ProposeResponse) -> Result<Response, ProposeError> {
     match placed.result.as_deref().and_then(SessionResponse::decode) {
-        Some(SessionResponse::Closed) => Ok(()),
+        Some(SessionResponse::Closed) => Ok(Response::Closed),
         Some(_) | None => Err(ProposeError::NoSession),
     }
 }

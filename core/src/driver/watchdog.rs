@@ -6,7 +6,11 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use quorumscope_core::types::{LogIndex, MonoTime, TimeDelta};
+use crate::types::{LogIndex, MonoTime, TimeDelta};
+use crate::usage::BufferUsage;
+
+/// The minimum interval between two calls of [`Driver::sweep`](super::Driver::sweep). Each takes one sample.
+pub const SWEEP_INTERVAL: TimeDelta = TimeDelta::from_millis(100);
 
 /// How long a condition must last to count as a [`Stall`], and how long a voter may lack a committed entry.
 pub const STALL_TIMEOUT: Duration = Duration::from_secs(5);
@@ -51,7 +55,7 @@ pub(super) struct Sample {
     pub(super) disk_wait: Duration,
 }
 
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Watchdog {
     /// When the commit index rose during the last `TIMEOUT`. The sampling interval bounds the length.
     commits: VecDeque<(MonoTime, LogIndex)>,
@@ -113,6 +117,12 @@ impl Watchdog {
     /// The index that every voter should have stored by now. `None` until the peers have had time to report.
     pub(super) fn expected_of_peers(&self, now: MonoTime) -> Option<LogIndex> {
         self.sees_peers_since.filter(|since| now - *since >= TIMEOUT).map(|_| self.overdue)
+    }
+
+    pub(super) fn usage(&self) -> BufferUsage {
+        const SAMPLE_BYTES: u64 = 16;
+        let limit_bytes = (TIMEOUT.0 / SWEEP_INTERVAL.0 + 1) * SAMPLE_BYTES;
+        BufferUsage { name: "commit samples", bytes: self.commits.len() as u64 * SAMPLE_BYTES, limit_bytes }
     }
 
     fn stuck_since(&self) -> Option<MonoTime> {

@@ -9,17 +9,18 @@
 mod owned;
 mod retry;
 
-use std::collections::{HashMap, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
-use quorumscope_core::entry::Proposal;
-use quorumscope_core::machine::session::{MAX_RESULTS, Payload, SessionResponse};
-use quorumscope_core::protocol::{ReadConsistency, ReadRequest};
-use quorumscope_core::rng::Rng;
-use quorumscope_core::types::{ClientId, LogIndex, MonoTime, NodeId, RequestNumber, TimeDelta};
+use crate::entry::Proposal;
+use crate::machine::session::{MAX_RESULTS, Payload, SessionResponse};
+use crate::protocol::{ReadConsistency, ReadRequest};
+use crate::rng::Rng;
+use crate::types::{ClientId, LogIndex, MonoTime, NodeId, RequestNumber, TimeDelta};
 
-use crate::runtime::handle::{Caller, Command, CommandResponse, DEFAULT_TIMEOUT, Session, SessionRequest};
-use crate::runtime::propose::{ProposeError, ProposeResponse};
+use super::request::{Command, DEFAULT_TIMEOUT, RequestId, Session, SessionRequest};
+use super::response::{CommandResponse, ProposeError, ProposeResponse, Response};
+use crate::usage::BufferUsage;
 use retry::Attempt;
 
 /// Maximum number of unacknowledged requests in the internal session.
@@ -28,6 +29,9 @@ const WINDOW: usize = MAX_RESULTS;
 /// Limits on the number of pending requests and on their total size. Beyond either, new requests are rejected.
 const MAX_REQUESTS: usize = 16_384;
 const MAX_BYTES: usize = 64 << 20;
+
+/// An upper bound on the session header that a request gains after it was admitted.
+const HEADER_BYTES: usize = 64;
 
 /// The top three bits of every client ID that a gateway generates. Random bits follow, then 16 bits of node ID.
 const CLIENT_MARK: u64 = 0b001;
@@ -40,16 +44,19 @@ const OWNED: u64 = 0b010 << 61;
 const INTERNAL: u64 = 1 << 60;
 
 /// Whether this is the client ID of a gateway's internal session.
+#[must_use]
 pub fn is_internal(client: ClientId) -> bool {
     gateway_of(client).is_some() && client.0 & INTERNAL != 0
 }
 
 /// Generates a client ID for the gateway of `node`.
+#[must_use]
 pub fn client_of(node: NodeId, random: u64) -> ClientId {
     ClientId(CLIENT_MARK << 61 | (random >> 20) << 16 | u64::from(node.0 & 0xffff))
 }
 
 /// Returns the node whose gateway generated this client ID, if any.
+#[must_use]
 pub fn gateway_of(client: ClientId) -> Option<NodeId> {
     ((client.0 & !OWNED) >> 61 == CLIENT_MARK).then_some(NodeId((client.0 & 0xffff) as u32))
 }
@@ -57,26 +64,26 @@ pub fn gateway_of(client: ClientId) -> Option<NodeId> {
 /// Identifies a request: its client ID and request number.
 pub type RequestName = (ClientId, RequestNumber);
 
-/// The kind of a pending request, with the channel for its response.
-#[derive(Debug)]
+/// The kind of a pending request, with the ID for its response.
+#[derive(Clone, Debug)]
 enum PendingRequest {
     /// A command in the internal session. It is kept for a retry in case the session has expired.
-    Anonymous(Command, Caller<CommandResponse>),
-    InSession(Caller<CommandResponse>),
-    Read(Caller<CommandResponse>),
+    Anonymous(Command, RequestId),
+    InSession(RequestId),
+    Read(RequestId),
     /// Opens a session. The client ID is the one returned to the caller.
-    Open(ClientId, Caller<Session>),
-    Close(Caller<()>),
+    Open(ClientId, RequestId),
+    Close(RequestId),
     OpenOwn,
     /// A proposal or read whose result the caller decodes.
-    Raw(Caller<ProposeResponse>),
+    Raw(RequestId),
     /// A proposal or read of the node's extension, which receives the response as an event.
     Extension,
     /// A command with relaxed durability whose caller already has the early response. Awaits the final outcome.
     Settled,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct PendingEntry {
     request: PendingRequest,
     since: MonoTime,
@@ -93,7 +100,8 @@ struct PendingEntry {
 
 impl PendingEntry {
     fn new(request: PendingRequest, since: MonoTime, timeout: Duration) -> Self {
-        let (deadline, attempt) = (deadline(since, timeout), Attempt::InFlight(since, None));
+        let deadline = deadline(since, timeout);
+        let attempt = Attempt::InFlight(since, None);
         Self { request, since, deadline, proposal: None, adds_data: false, attempt, turn: 0, is_in_doubt: false }
     }
 }
@@ -103,16 +111,16 @@ fn deadline(since: MonoTime, timeout: Duration) -> MonoTime {
 }
 
 /// A command that waits for the internal session to open, or for space in its window.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Queued {
     command: Command,
-    caller: Caller<CommandResponse>,
+    caller: RequestId,
     since: MonoTime,
     deadline: MonoTime,
 }
 
 /// The gateway's internal session.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct InternalSession {
     client: ClientId,
     opened: Option<LogIndex>,
@@ -124,14 +132,23 @@ struct InternalSession {
 /// How a request completed, for metrics.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Completion {
-    Committed { since: MonoTime, index: LogIndex },
+    /// A command has committed.
+    Committed {
+        /// When the driver received the command.
+        since: MonoTime,
+        /// The index of the command's entry.
+        index: LogIndex,
+    },
+    /// A read was served without a log entry.
     Read,
+    /// A command was rejected.
     Rejected,
+    /// The outcome is unknown, or the request only concerned a session.
     Other,
 }
 
-#[derive(Debug)]
-pub struct Gateway {
+#[derive(Clone, Debug)]
+pub(super) struct Gateway {
     node: NodeId,
     rng: Rng,
     /// Whether requests in the internal session are retried until their deadline.
@@ -140,11 +157,14 @@ pub struct Gateway {
     /// The last name given to a request outside any session. Its client ID is marked as `INTERNAL` too.
     last_unnamed: RequestName,
     backlog: VecDeque<Queued>,
-    waiting: HashMap<RequestName, PendingEntry>,
+    waiting: BTreeMap<RequestName, Box<PendingEntry>>,
     bytes: usize,
     proposals: Vec<Proposal>,
     /// Proposals that other nodes have forwarded. They are never forwarded again.
     forwarded: Vec<Proposal>,
+    forwarded_bytes: usize,
+    /// The results that the driver has not taken yet. Each request gets exactly one.
+    responses: VecDeque<(RequestId, Result<Response, ProposeError>)>,
     reads: Vec<ReadRequest>,
     /// The number of calls of `take_proposals`.
     turn: u64,
@@ -161,10 +181,12 @@ impl Gateway {
             retries,
             own: None,
             backlog: VecDeque::new(),
-            waiting: HashMap::new(),
+            waiting: BTreeMap::new(),
             bytes: 0,
             proposals: Vec::new(),
             forwarded: Vec::new(),
+            forwarded_bytes: 0,
+            responses: VecDeque::new(),
             reads: Vec::new(),
             turn: 0,
             resubmission: Default::default(),
@@ -181,8 +203,28 @@ impl Gateway {
         !self.backlog.is_empty() || self.waiting.values().any(|pending| pending.proposal.is_some())
     }
 
-    pub fn is_full(&self) -> bool {
-        self.len() >= MAX_REQUESTS || self.bytes >= MAX_BYTES
+    /// Whether the limits allow another request of this size.
+    pub fn has_capacity(&self, bytes: usize) -> bool {
+        self.len() < MAX_REQUESTS && self.bytes + bytes <= MAX_BYTES
+    }
+
+    pub fn buffers(&self, usage: &mut Vec<BufferUsage>) {
+        let payload_bytes = |proposal: &Proposal| proposal.payload.len() as u64;
+        let queued: u64 = self.backlog.iter().map(|queued| queued.command.bytes.len() as u64).sum();
+        let submitted: u64 =
+            self.waiting.values().filter_map(|pending| pending.proposal.as_ref()).map(payload_bytes).sum();
+        let limit_bytes = (MAX_BYTES + MAX_REQUESTS * HEADER_BYTES) as u64;
+        usage.push(BufferUsage { name: "pending requests", bytes: queued + submitted, limit_bytes });
+        let bytes = self.forwarded.iter().map(payload_bytes).sum();
+        usage.push(BufferUsage { name: "forwarded commands", bytes, limit_bytes: MAX_BYTES as u64 });
+    }
+
+    pub fn respond(&mut self, caller: RequestId, result: Result<Response, ProposeError>) {
+        self.responses.push_back((caller, result));
+    }
+
+    pub fn take_response(&mut self) -> Option<(RequestId, Result<Response, ProposeError>)> {
+        self.responses.pop_front()
     }
 
     /// Whether [`Self::take_proposals`] would return a proposal.
@@ -191,29 +233,24 @@ impl Gateway {
         !self.proposals.is_empty() || !self.backlog.is_empty() && self.own.as_ref().is_none_or(is_ready)
     }
 
-    pub fn execute(
-        &mut self,
-        now: MonoTime,
-        command: Command,
-        session: Option<SessionRequest>,
-        caller: Caller<CommandResponse>,
-    ) {
+    pub fn execute(&mut self, now: MonoTime, command: Command, session: Option<SessionRequest>, caller: RequestId) {
         let Some(SessionRequest { session, number, acknowledged }) = session else {
             self.bytes += command.bytes.len();
             let deadline = deadline(now, command.timeout);
             return self.backlog.push_back(Queued { command, caller, since: now, deadline });
         };
-        match self.waiting.get_mut(&(session.client, number)) {
+        match self.waiting.get_mut(&(session.client, number)).map(Box::as_mut) {
             Some(PendingEntry { proposal, .. })
                 if owned::command_of(proposal.as_ref()).is_some_and(|it| it != command.bytes) =>
             {
-                drop(caller.send(Err(ProposeError::NumberReused)));
+                self.respond(caller, Err(ProposeError::NumberReused));
             }
             // A retry replaces the in-flight attempt. That attempt may still commit, so report a timeout.
             Some(PendingEntry { request: PendingRequest::InSession(earlier), .. }) => {
-                drop(std::mem::replace(earlier, caller).send(Err(ProposeError::TimedOut)));
+                let replaced = std::mem::replace(earlier, caller);
+                self.respond(replaced, Err(ProposeError::TimedOut));
             }
-            Some(_) => drop(caller.send(Err(ProposeError::AlreadyPending))),
+            Some(_) => self.respond(caller, Err(ProposeError::AlreadyPending)),
             None => {
                 let proposal = Proposal::operation(session.client, number, session.opened, acknowledged, command.bytes);
                 self.submit(now, proposal, PendingRequest::InSession(caller));
@@ -221,16 +258,17 @@ impl Gateway {
         }
     }
 
-    pub fn propose(&mut self, now: MonoTime, proposal: Proposal, caller: Caller<ProposeResponse>) {
+    pub fn propose(&mut self, now: MonoTime, proposal: Proposal, caller: RequestId) {
         if self.waiting.contains_key(&(proposal.client, proposal.number)) {
-            return drop(caller.send(Err(ProposeError::AlreadyPending)));
+            return self.respond(caller, Err(ProposeError::AlreadyPending));
         }
         self.submit(now, proposal, PendingRequest::Raw(caller));
     }
 
     /// Proposes a command outside any session.
-    pub fn propose_unnamed(&mut self, now: MonoTime, command: Command, caller: Caller<ProposeResponse>) {
-        let ((client, number), Command { bytes, adds_data, timeout }) = (self.next_name(), command);
+    pub fn propose_unnamed(&mut self, now: MonoTime, command: Command, caller: RequestId) {
+        let (client, number) = self.next_name();
+        let Command { bytes, adds_data, timeout } = command;
         let pending = PendingEntry { adds_data, ..PendingEntry::new(PendingRequest::Raw(caller), now, timeout) };
         self.enqueue(Proposal::new(client, number, bytes), pending);
     }
@@ -246,26 +284,32 @@ impl Gateway {
         is_new
     }
 
-    pub fn propose_for_peer(&mut self, proposal: Proposal) {
+    /// Returns `false` if too many forwarded proposals are waiting.
+    pub fn propose_for_peer(&mut self, proposal: Proposal) -> bool {
+        if self.forwarded.len() >= MAX_REQUESTS || self.forwarded_bytes + proposal.payload.len() > MAX_BYTES {
+            return false;
+        }
+        self.forwarded_bytes += proposal.payload.len();
         self.forwarded.push(proposal);
+        true
     }
 
-    pub fn upgrade_format(&mut self, now: MonoTime, level: u8, caller: Caller<ProposeResponse>) {
+    pub fn upgrade_format(&mut self, now: MonoTime, level: u8, caller: RequestId) {
         let proposal = Proposal::new(self.new_client(), RequestNumber(1), Payload::RaiseFormat { level }.encode());
         self.submit(now, proposal, PendingRequest::Raw(caller));
     }
 
-    pub fn read(&mut self, now: MonoTime, query: Command, how: ReadConsistency, caller: Caller<CommandResponse>) {
+    pub fn read(&mut self, now: MonoTime, query: Command, how: ReadConsistency, caller: RequestId) {
         self.read_unnamed(now, query, how, PendingRequest::Read(caller));
     }
 
     /// Reads a state machine that has no session layer.
-    pub fn query(&mut self, now: MonoTime, query: Command, caller: Caller<ProposeResponse>) {
+    pub fn query(&mut self, now: MonoTime, query: Command, caller: RequestId) {
         self.read_unnamed(now, query, ReadConsistency::Index, PendingRequest::Raw(caller));
     }
 
     pub fn read_for_extension(&mut self, now: MonoTime, read: ReadRequest) {
-        let pending = || PendingEntry::new(PendingRequest::Extension, now, DEFAULT_TIMEOUT);
+        let pending = || Box::new(PendingEntry::new(PendingRequest::Extension, now, DEFAULT_TIMEOUT));
         self.waiting.entry((read.client, read.number)).or_insert_with(pending);
         self.reads.push(read);
     }
@@ -273,7 +317,7 @@ impl Gateway {
     fn read_unnamed(&mut self, now: MonoTime, query: Command, how: ReadConsistency, request: PendingRequest) {
         let (client, number) = self.next_name();
         self.reads.push(ReadRequest { client, number, how, query: query.bytes });
-        self.waiting.insert((client, number), PendingEntry::new(request, now, query.timeout));
+        self.waiting.insert((client, number), Box::new(PendingEntry::new(request, now, query.timeout)));
     }
 
     /// Takes the reads that have not been submitted yet.
@@ -283,11 +327,13 @@ impl Gateway {
 
     /// Takes the proposals from other nodes that have not been submitted yet.
     pub fn take_forwarded(&mut self) -> Vec<Proposal> {
+        self.forwarded_bytes = 0;
         std::mem::take(&mut self.forwarded)
     }
 
     /// Takes the proposals that have not been submitted yet, including as much of the backlog as the window allows.
-    pub fn take_proposals(&mut self, now: MonoTime) -> Vec<Proposal> {
+    /// A command in the backlog is dropped if its caller has abandoned it.
+    pub fn take_proposals(&mut self, now: MonoTime, is_abandoned: &dyn Fn(RequestId) -> bool) -> Vec<Proposal> {
         if self.own.is_none() && !self.backlog.is_empty() {
             let client = ClientId(self.new_client().0 | INTERNAL);
             self.own = Some(InternalSession { client, opened: None, acknowledged: 1, completed: VecDeque::new() });
@@ -298,10 +344,12 @@ impl Gateway {
             && let Some(Queued { command, caller, since, .. }) = self.backlog.pop_front()
         {
             self.bytes -= command.bytes.len();
-            if !caller.is_closed() {
+            if !caller.is_reserved() && is_abandoned(caller) {
+                self.respond(caller, Err(ProposeError::TimedOut));
+            } else {
                 completed.push_back(false);
-                let (number, low) =
-                    (RequestNumber(*acknowledged + completed.len() as u64), RequestNumber(*acknowledged));
+                let number = RequestNumber(*acknowledged + completed.len() as u64);
+                let low = RequestNumber(*acknowledged);
                 let proposal = Proposal::operation(*client, number, *opened, low, command.bytes.clone());
                 let Command { adds_data, timeout, .. } = command;
                 let pending = PendingEntry::new(PendingRequest::Anonymous(command, caller), since, timeout);
@@ -315,6 +363,19 @@ impl Gateway {
     /// Whether a local caller is waiting for this request.
     pub fn has_caller(&self, name: RequestName) -> bool {
         self.waiting.get(&name).is_some_and(|pending| !matches!(pending.request, PendingRequest::Extension))
+    }
+
+    /// The request that is waiting for the proposal or read with this name.
+    pub fn request_of(&self, name: RequestName) -> Option<RequestId> {
+        match self.waiting.get(&name)?.request {
+            PendingRequest::Anonymous(_, caller)
+            | PendingRequest::InSession(caller)
+            | PendingRequest::Read(caller)
+            | PendingRequest::Open(_, caller)
+            | PendingRequest::Close(caller)
+            | PendingRequest::Raw(caller) => Some(caller),
+            PendingRequest::OpenOwn | PendingRequest::Extension | PendingRequest::Settled => None,
+        }
     }
 
     /// Delivers the result of an attempt. Returns `None` if the request is not pending.
@@ -331,9 +392,10 @@ impl Gateway {
             self.resubmission.on_committed(pending.turn);
         }
         if result.as_ref().is_ok_and(|placed| placed.result.is_none()) {
-            self.waiting.insert(name, PendingEntry::new(PendingRequest::Settled, pending.since, DEFAULT_TIMEOUT));
+            self.waiting
+                .insert(name, Box::new(PendingEntry::new(PendingRequest::Settled, pending.since, DEFAULT_TIMEOUT)));
         }
-        Some(self.finish(name, pending, result))
+        Some(self.finish(name, *pending, result))
     }
 
     fn finish(
@@ -366,7 +428,6 @@ impl Gateway {
             (Err(error), Some(_)) if error.is_rejection() => Completion::Rejected,
             (Err(_), _) => Completion::Other,
         };
-        // The caller may have dropped its receiver, so send errors are ignored.
         match request {
             PendingRequest::Anonymous(command, caller) => {
                 let result = executed(result);
@@ -381,18 +442,20 @@ impl Gateway {
                     }
                     result => {
                         self.acknowledge(client, number);
-                        drop(caller.send(result));
+                        self.respond(caller, result.map(Response::Command));
                     }
                 }
             }
-            PendingRequest::InSession(caller) => drop(caller.send(executed(result.map_err(unsure)))),
-            PendingRequest::Read(caller) => drop(caller.send(executed(result))),
-            PendingRequest::Open(client, caller) => {
-                drop(caller.send(opened(result).map(|opened| Session { client, opened })))
+            PendingRequest::InSession(caller) => {
+                self.respond(caller, executed(result.map_err(unsure)).map(Response::Command));
             }
-            PendingRequest::Close(caller) => drop(caller.send(result.and_then(owned::closed))),
+            PendingRequest::Read(caller) => self.respond(caller, executed(result).map(Response::Command)),
+            PendingRequest::Open(client, caller) => {
+                self.respond(caller, opened(result).map(|opened| Response::Opened(Session { client, opened })));
+            }
+            PendingRequest::Close(caller) => self.respond(caller, result.and_then(owned::closed)),
             PendingRequest::OpenOwn => self.on_opened(opened(result)),
-            PendingRequest::Raw(caller) => drop(caller.send(result)),
+            PendingRequest::Raw(caller) => self.respond(caller, result.map(Response::Proposal)),
             PendingRequest::Extension | PendingRequest::Settled => {}
         }
         finished
@@ -418,7 +481,7 @@ impl Gateway {
     fn reject_queued(&mut self, queued: VecDeque<Queued>, error: &ProposeError) {
         for Queued { command, caller, .. } in queued {
             self.bytes -= command.bytes.len();
-            drop(caller.send(Err(error.clone())));
+            self.respond(caller, Err(error.clone()));
         }
     }
 
@@ -440,7 +503,8 @@ impl Gateway {
     fn enqueue(&mut self, proposal: Proposal, pending: PendingEntry) {
         self.bytes += proposal.payload.len();
         let name = (proposal.client, proposal.number);
-        self.waiting.insert(name, PendingEntry { proposal: Some(proposal.clone()), turn: self.turn, ..pending });
+        self.waiting
+            .insert(name, Box::new(PendingEntry { proposal: Some(proposal.clone()), turn: self.turn, ..pending }));
         self.proposals.push(proposal);
     }
 

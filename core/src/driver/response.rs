@@ -2,11 +2,35 @@
 //!
 //! A proposal returns its index and term, or an error that says whether the command may still commit.
 
+use crate::protocol::Outcome;
+use crate::types::{LogIndex, NodeId, Term};
 use bytes::Bytes;
-use quorumscope_core::protocol::Outcome;
-use quorumscope_core::types::{LogIndex, NodeId, Term};
 
-use crate::storage::store::StoreError;
+use super::request::Session;
+
+/// The result of a successful [`Request`](super::Request).
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Response {
+    /// The result of `Execute` and `Read`.
+    Command(CommandResponse),
+    /// The result of `Propose`, `Submit`, `Query` and `RaiseFormat`.
+    Proposal(ProposeResponse),
+    /// The result of `OpenSession`.
+    Opened(Session),
+    /// The result of `CloseSession`.
+    Closed,
+}
+
+/// The state machine's result for a command or query.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct CommandResponse {
+    /// The index of the command's log entry, or the applied index for a read that bypasses the log.
+    pub index: LogIndex,
+    /// The term or view at that index.
+    pub term: Term,
+    /// The encoded result.
+    pub result: Bytes,
+}
 
 /// The result of a successful proposal: the command's log position and output.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -15,7 +39,7 @@ pub struct ProposeResponse {
     pub index: LogIndex,
     /// The term of the command's log entry.
     pub term: Term,
-    /// The state machine's output, an encoded [`SessionResponse`](quorumscope_core::machine::session::SessionResponse).
+    /// The state machine's output, an encoded [`SessionResponse`](crate::machine::session::SessionResponse).
     /// `None` for a command with relaxed durability that is only on this node so far and can still be lost.
     pub result: Option<Bytes>,
 }
@@ -69,7 +93,7 @@ pub enum ProposeError {
     TimedOut,
     /// The node stopped after a storage error. The command may still commit if it reached the disk or another node.
     #[error("the node stopped after a storage error ({0}); the command may still commit")]
-    Storage(StoreError),
+    Storage(String),
     /// The node has failed or was shut down. The command may still commit.
     #[error("the node has stopped; the command may still commit")]
     Stopped,
@@ -94,7 +118,7 @@ fn leader_hint(leader: Option<NodeId>) -> String {
 }
 
 /// Converts the protocol's `Outcome` into the result of a proposal.
-pub fn to_response(
+pub(super) fn to_response(
     outcome: Outcome,
     term_at: impl Fn(LogIndex) -> Option<Term>,
 ) -> Result<ProposeResponse, ProposeError> {

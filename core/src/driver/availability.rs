@@ -1,0 +1,56 @@
+//! Rejects a membership change after which the cluster would stop, like etcd's strict reconfiguration check.
+//!
+//! A connection does not show that a voter works: its disk may hang, or it may not have the state. A voter counts only
+//! once it has stored everything that was committed when the change was requested.
+
+use super::Driver;
+use super::interface::Context;
+use crate::quorum;
+use crate::types::{LogIndex, NodeId, TimeDelta};
+
+/// How long repeated checks use the commit index of the first. Under load, a healthy voter may never have the latest.
+const TARGET_TTL: TimeDelta = TimeDelta::from_secs(5);
+
+impl Driver {
+    /// Checks that the cluster would keep working if `next` became its voters. A Raft or Paxos follower does not know
+    /// its peers' progress and accepts every change, which the protocol then rejects.
+    ///
+    /// # Errors
+    /// Returns a voter that `next` depends on, and that is not connected or has not caught up. Acknowledgements may
+    /// still be in flight, so repeat the call for a while before giving up.
+    pub fn check_availability(&mut self, cx: &Context<'_>, next: &[NodeId]) -> Result<(), NodeId> {
+        let sees_peers = self.is_byzantine() || cx.is_leader();
+        if !sees_peers || next == cx.voters {
+            return Ok(());
+        }
+        let earlier = self.change_target.take().filter(|(since, _)| cx.now - *since < TARGET_TTL);
+        let (since, target) = earlier.unwrap_or((cx.now, cx.status.commit));
+
+        let size = next.len() as u32;
+        // A live Byzantine quorum is not enough: HotStuff never commits if one in every three leaders is dead.
+        let tolerated =
+            if self.is_byzantine() { quorum::max_faulty(size) } else { size.saturating_sub(quorum::majority(size)) };
+        let connected = cx.host.connected();
+        let mut unavailable = next.iter().filter(|voter| !self.is_available(cx, &connected, **voter, target));
+        if let Some(voter) = unavailable.nth(tolerated as usize) {
+            self.change_target = Some((since, target));
+            return Err(*voter);
+        }
+        Ok(())
+    }
+
+    fn is_available(&self, cx: &Context<'_>, connected: &[NodeId], voter: NodeId, target: LogIndex) -> bool {
+        if voter == self.settings.node {
+            return cx.status.durable >= target;
+        }
+        if !connected.contains(&voter) {
+            return false;
+        }
+        if !self.is_byzantine() {
+            return self.acknowledged_by(cx, voter) >= target;
+        }
+        // A new Byzantine replica receives the state only after the change.
+        let is_new = !cx.voters.contains(&voter);
+        is_new || self.reports.stored_by(cx.now, voter) >= Some(target)
+    }
+}

@@ -1,0 +1,147 @@
+//! Progress reports between Byzantine replicas.
+//!
+//! No single message in these protocols proves a commit index or acknowledges a durable log, so replicas report both to
+//! each other. A replica has caught up if a quorum of voters has reported and at most f are ahead of it. Byzantine
+//! nodes cannot raise that target, and a report can incriminate only its sender.
+
+use litemap::LiteMap;
+use serde::{Deserialize, Serialize};
+
+use super::tracker::{LogLoss, ProgressTracker, ResponseOrder};
+use crate::record::NodeStatus;
+use crate::types::{Incarnation, LogIndex, MonoTime, NodeId, TimeDelta};
+use crate::{quorum, small_sort};
+
+/// The interval between two reports. A replica is behind if it lacks what f+1 voters had one interval ago.
+const REPORT_INTERVAL: TimeDelta = TimeDelta::from_millis(300);
+
+/// How long a peer's report shows that it is reachable, and whether it has a leader.
+const REPORT_TTL: TimeDelta = TimeDelta::from_secs(2);
+
+/// A replica's progress.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub struct ProgressReport {
+    incarnation: Incarnation,
+    /// The last log index in the sender's data directory at startup.
+    began: LogIndex,
+    commit: LogIndex,
+    durable: LogIndex,
+    /// Whether the sender knows a leader.
+    is_led: bool,
+}
+
+#[derive(Clone, Debug, Default)]
+pub(super) struct ProgressReports {
+    incarnation: Incarnation,
+    /// The last log index at startup.
+    began: LogIndex,
+    /// The last report of each authenticated peer, with the time of its arrival.
+    latest: LiteMap<NodeId, (MonoTime, ProgressReport)>,
+    /// The catch-up target and this replica's commit index, as of the previous interval.
+    earlier: (Option<LogIndex>, LogIndex),
+    next_report: MonoTime,
+}
+
+impl ProgressReports {
+    pub(super) fn new(incarnation: Incarnation, began: LogIndex) -> Self {
+        Self { incarnation, began, ..Self::default() }
+    }
+
+    /// Records a peer's report. Returns any newly detected loss.
+    pub(super) fn on_report(
+        &mut self,
+        now: MonoTime,
+        from: NodeId,
+        report: ProgressReport,
+        tracker: &mut ProgressTracker,
+    ) -> Option<LogLoss> {
+        self.latest.insert(from, (now, report));
+        let order = ResponseOrder { round: report.incarnation.0.into(), ..ResponseOrder::default() };
+        let loss = tracker.on_holds_at_most(from, order, report.began);
+        tracker.on_holds(from, order, report.durable.min(report.commit));
+        loss
+    }
+
+    /// Returns this replica's report, once per interval.
+    pub(super) fn take_due(&mut self, now: MonoTime, status: &NodeStatus) -> Option<ProgressReport> {
+        if now < self.next_report {
+            return None;
+        }
+        self.next_report = now + REPORT_INTERVAL;
+        Some(ProgressReport {
+            incarnation: self.incarnation,
+            began: self.began,
+            commit: status.commit,
+            durable: status.durable,
+            is_led: status.leader.is_some(),
+        })
+    }
+
+    /// Ends an interval and updates the catch-up target. Returns whether the replica is behind and has not advanced.
+    pub(super) fn update_target(
+        &mut self,
+        own: NodeId,
+        commit: LogIndex,
+        voters: &[NodeId],
+        tracker: &mut ProgressTracker,
+    ) -> bool {
+        let reached = catch_up_target(voters, |voter| {
+            if voter == own { Some(LogIndex::ZERO) } else { self.latest.get(&voter).map(|(_, report)| report.commit) }
+        });
+        let (earlier_target, earlier_commit) = std::mem::replace(&mut self.earlier, (reached, commit));
+        let Some(target) = earlier_target.or(reached) else { return false };
+        tracker.on_commit(target.max(commit), true, commit);
+        target > commit && commit == earlier_commit
+    }
+
+    /// Whether `own` and the voters that have reported recently form a quorum.
+    pub(super) fn hears_quorum(&self, now: MonoTime, own: NodeId, voters: &[NodeId]) -> bool {
+        let heard = voters.iter().filter(|voter| **voter == own || self.recent(now, **voter).is_some());
+        is_quorum(heard.count(), voters)
+    }
+
+    /// Whether a quorum of voters, not counting this replica, recently reported having a leader.
+    pub(super) fn peers_have_leader(&self, now: MonoTime, voters: &[NodeId]) -> bool {
+        let led = voters.iter().filter(|voter| self.recent(now, **voter).is_some_and(|report| report.is_led));
+        is_quorum(led.count(), voters)
+    }
+
+    /// The last committed index that `peer` has stored, if it has reported recently.
+    pub(super) fn stored_by(&self, now: MonoTime, peer: NodeId) -> Option<LogIndex> {
+        self.recent(now, peer).map(|report| report.durable.min(report.commit))
+    }
+
+    fn recent(&self, now: MonoTime, peer: NodeId) -> Option<&ProgressReport> {
+        let (arrived, report) = self.latest.get(&peer)?;
+        (now - *arrived < REPORT_TTL).then_some(report)
+    }
+}
+
+fn is_quorum(count: usize, voters: &[NodeId]) -> bool {
+    count > 0 && count as u32 >= quorum::byzantine_quorum(voters.len() as u32)
+}
+
+/// The (f+1)-th highest commit index, which an honest voter has reached. `None` until a quorum has reported.
+fn catch_up_target(voters: &[NodeId], commit_of: impl Fn(NodeId) -> Option<LogIndex>) -> Option<LogIndex> {
+    let mut known: Vec<_> = voters.iter().copied().filter_map(commit_of).collect();
+    if !is_quorum(known.len(), voters) {
+        return None;
+    }
+    small_sort::sort(&mut known, |a, b| a > b);
+    known.get(quorum::max_faulty(voters.len() as u32) as usize).copied()
+}
+
+#[cfg(test)]
+#[test]
+fn one_byzantine_report_cannot_move_catch_up_target() {
+    let goal = |commits: &[u64]| {
+        let commit_of = |voter: NodeId| commits.get(voter.0 as usize - 1).copied().map(LogIndex);
+        catch_up_target(&[1, 2, 3, 4].map(NodeId), commit_of).map(|index| index.0)
+    };
+    assert_eq!(
+        [goal(&[0, 372]), goal(&[0, 0, 372, 372]), goal(&[0, u64::MAX, 372, 372])],
+        [None, Some(372), Some(372)]
+    );
+    assert_eq!(goal(&[0, 372, u64::MAX]), Some(372), "one voter is down");
+    assert_eq!(goal(&[0, 372, 372, 372, 0, 0]), Some(372), "only voters count");
+}

@@ -1,0 +1,198 @@
+//! Hosts a replica's [`Driver`]: shows it the replica's state, and carries out its outputs.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use quorumscope_core::client::request::Bundle;
+use quorumscope_core::driver::{self, Context, Driver, Host, LogLoss, Output, RequestId, SnapshotState, Stall};
+use quorumscope_core::entry::Proposal;
+use quorumscope_core::executor::{LogApplier as _, RecordingExecutor};
+use quorumscope_core::types::{LogIndex, MonoTime, NodeId};
+
+use super::monitor::Monitor;
+use super::packet::{Outbound, Packet};
+use super::protocols::NativeProtocol;
+use super::replica::{Replica, ReplicaState};
+use super::{Event, Machine};
+use crate::net::peers::Peers;
+use crate::os::clock::Clock;
+use crate::storage::disk::Disk;
+use crate::storage::writer::Writer;
+
+/// The parts of a replica that its driver reads.
+struct NodeHost<'a, P: NativeProtocol> {
+    executor: &'a RecordingExecutor<P, Clock, Machine>,
+    monitor: &'a Monitor,
+    writer: &'a Writer<P::Hard>,
+    disk: &'a Disk,
+    peers: Option<&'a Peers>,
+    work: &'a ReplicaState,
+}
+
+impl<P: NativeProtocol> NodeHost<'_, P> {
+    fn context(&self, now: MonoTime, is_draining: bool) -> Context<'_> {
+        let stored = self.executor.snapshot();
+        let checkpoints = &self.work.checkpoints;
+        let snapshots = SnapshotState {
+            index: stored.map_or(LogIndex::ZERO, |snapshot| snapshot.meta.index),
+            // A checkpoint may be much newer than the stored snapshot.
+            bytes: match checkpoints.bytes {
+                0 => stored.map_or(0, |snapshot| snapshot.data.len() as u64),
+                bytes => bytes,
+            },
+            is_busy: self.work.snapshotting,
+            finished: self.work.snapshot_finished,
+            oversized: checkpoints.is_too_large.then_some(checkpoints.index),
+        };
+        Context {
+            now,
+            status: &self.monitor.status,
+            log: self.executor.log(),
+            applied: self.executor.applied(),
+            voters: self.executor.protocol().latest_voters(),
+            snapshots,
+            disk_wait: self.writer.oldest_wait(now),
+            is_draining,
+            host: self,
+        }
+    }
+}
+
+impl<P: NativeProtocol> Host for NodeHost<'_, P> {
+    fn connected(&self) -> Vec<NodeId> {
+        connected(self.peers)
+    }
+
+    fn read(&self, query: &[u8]) -> Bytes {
+        self.executor.machine().read(query)
+    }
+
+    fn is_abandoned(&self, request: RequestId) -> bool {
+        self.work.callers.is_abandoned(request)
+    }
+
+    fn reserve_space(&self, bytes: usize) -> bool {
+        self.disk.admit(bytes)
+    }
+
+    fn is_disk_tight(&self) -> bool {
+        self.disk.is_tight()
+    }
+
+    fn is_disk_blocked(&self) -> bool {
+        self.disk.is_stalled()
+    }
+
+    fn stored_bytes(&self) -> u64 {
+        let usage = self.disk.usage();
+        usage.log_bytes + usage.snapshot_bytes
+    }
+}
+
+impl<P: NativeProtocol> Replica<P> {
+    /// Why the replica is not keeping up with its cluster, or `None` if it is.
+    #[must_use]
+    pub fn stall(&self) -> Option<Stall> {
+        self.query_driver(Driver::health).stall
+    }
+
+    /// Queries the driver about the replica's current state.
+    pub(super) fn query_driver<T>(&self, query: impl FnOnce(&Driver, &Context<'_>) -> T) -> T {
+        let Self { driver, executor, monitor, writer, disk, peers, work, .. } = self;
+        let host = NodeHost { executor, monitor, writer, disk, peers: peers.as_ref(), work };
+        query(driver, &host.context(self.clock.now().mono, self.is_draining()))
+    }
+
+    /// Passes input to the driver. Its outputs are carried out later in this turn.
+    pub(super) fn drive<T>(&mut self, now: MonoTime, input: impl FnOnce(&mut Driver, &Context<'_>) -> T) -> T {
+        let is_draining = self.is_draining();
+        let Self { driver, executor, monitor, writer, disk, peers, work, .. } = self;
+        let host = NodeHost { executor, monitor, writer, disk, peers: peers.as_ref(), work };
+        input(driver, &host.context(now, is_draining))
+    }
+
+    /// Submits this turn's reads and proposals to the executor.
+    pub(super) fn submit(&mut self, now: MonoTime, outbound: &mut Outbound) {
+        if !self.work.paused {
+            self.drive(now, Driver::submit);
+            self.handle_driver_outputs(now, outbound);
+        }
+    }
+
+    /// Delivers the executor's responses to the driver, to the extension or to the relay.
+    pub(super) fn deliver_responses(&mut self, now: MonoTime, events: &mut Vec<Event>) {
+        let mut responses = std::mem::take(&mut self.executor.outbox().responses);
+        for response in responses.drain(..) {
+            let name = (response.client, response.number);
+            if self.peers.is_none() && !self.driver.has_caller(name) {
+                self.respond_by_relay(response);
+                continue;
+            }
+            self.executor.on_response_delivered(response.id);
+            if self.group.is_some() && !self.driver.has_caller(name) {
+                events.push(Event::Response(response.client, response.number, response.outcome.clone()));
+            }
+            self.drive(now, |driver, cx| driver.on_response(cx, name, response.outcome));
+        }
+        self.executor.outbox().responses = responses;
+    }
+
+    pub(super) fn handle_driver_outputs(&mut self, now: MonoTime, outbound: &mut Outbound) {
+        while let Some(output) = self.driver.next_output() {
+            match output {
+                Output::Respond(request, result) => self.work.callers.respond(request, result),
+                Output::Send(to, packet) => self.send_driver_packet(to, packet, outbound),
+                Output::Propose(proposals) => self.executor.on_proposals(proposals),
+                Output::Read(reads) => self.executor.on_reads(reads),
+                Output::Sign { proposals, broadcast } => self.sign(proposals, broadcast),
+                Output::TakeSnapshot => {
+                    // This output can also follow the end of a turn.
+                    self.has_input = true;
+                    self.executor.on_snapshot_request();
+                }
+                Output::TransferLeadership(to) => _ = self.transfer_leadership(to),
+                Output::StartElection => self.executor.on_timeout_request(),
+                Output::PreferLeaders(zones) => {
+                    self.executor.configure(|protocol| protocol.set_preferred_leaders(zones))
+                }
+                Output::Submitted => self.monitor.counters.submitted += 1,
+                Output::Completed(completion) => self.monitor.on_finished(now, completion, self.executor.hook.applying),
+                Output::PeerLostEntries(loss) => log_loss(loss, self.group.map(|group| group.0)),
+            }
+        }
+    }
+
+    fn send_driver_packet(&mut self, to: NodeId, packet: driver::Packet, outbound: &mut Outbound) {
+        if matches!(packet, driver::Packet::TakeOver) {
+            tracing::info!(peer = %to, "hands over");
+        }
+        let packet = Packet::<()>::Driver(packet);
+        let is_sent = match &self.peers {
+            Some(peers) => outbound.push(peers, to, self.group, &packet),
+            None => false,
+        };
+        if !is_sent && let Packet::Driver(packet) = &packet {
+            self.driver.on_unsent(to, packet);
+        }
+    }
+
+    fn sign(&mut self, proposals: Vec<Proposal>, broadcast: bool) {
+        let Some((cluster, signer)) = &self.signer else { return };
+        let bundle = Arc::new(Bundle::signed(*cluster, proposals.into_iter().collect(), &**signer));
+        if broadcast {
+            self.send_to_voters(&bundle);
+        }
+        self.executor.on_bundle(self.node, bundle);
+    }
+}
+
+fn log_loss(loss: LogLoss, group: Option<u32>) {
+    let acknowledged = loss.acknowledged.0;
+    let held = loss.held.0;
+    tracing::error!(peer = %loss.node, group, acknowledged, held, "a peer has lost entries that it acknowledged");
+}
+
+/// Returns the currently connected peers.
+pub(super) fn connected(peers: Option<&Peers>) -> Vec<NodeId> {
+    peers.into_iter().flat_map(Peers::list).filter(|peer| peer.connected).map(|peer| peer.node).collect()
+}
