@@ -53,6 +53,7 @@ impl Simulation {
         #[wasm_bindgen(unchecked_optional_param_type = "SimulationOptions")] options: &JsValue,
     ) -> Result<Self, Error> {
         let options = convert::options(options)?;
+        quorumscope_lab::sim::link_driver();
         let run = Run::new(&scenario(&options)?)?;
         let mut simulation = Self {
             run,

@@ -30,6 +30,7 @@ fn main() {}
 /// The page runs simulations in `worker`, or in its own thread without one.
 #[wasm_bindgen::prelude::wasm_bindgen]
 pub fn start(worker: Option<web_sys::Worker>) {
+    quorumscope_lab::sim::link_driver();
     if !source::worker::serve() {
         yew::Renderer::<app::App>::with_props(source::worker::Props { worker }).render();
     }

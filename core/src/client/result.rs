@@ -45,7 +45,8 @@ impl fmt::Display for OperationResult<'_> {
 }
 
 /// Returns the verdict, the description and the state machine's result for a response, which is `None` if malformed.
-pub(super) fn interpret(response: Option<&SessionResponse>) -> (Verdict, String, Option<CommandResult>) {
+#[must_use]
+pub fn interpret(response: Option<&SessionResponse>) -> (Verdict, String, Option<CommandResult>) {
     match response {
         Some(SessionResponse::Opened(_) | SessionResponse::Closed) => {
             (Verdict::Ok, OperationResult::Done.to_string(), None)

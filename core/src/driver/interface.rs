@@ -47,12 +47,21 @@ pub struct Settings {
     /// Whether commands in the internal session are retried until their deadline. A Raft or Paxos follower then also
     /// forwards them to the leader.
     pub retries: bool,
-    /// How long a replica waits for a silent leader at first. Byzantine replicas resubmit after two thirds of it.
+    /// How long a replica waits for a silent leader at first.
     pub leader_timeout: TimeDelta,
     /// The log size in bytes above which the driver requests a snapshot.
     pub log_limit_bytes: Option<u64>,
     /// On a node with several groups, the preferred leaders while no disk is low on space. Otherwise `None`.
     pub leader_zones: Option<Vec<Vec<NodeId>>>,
+}
+
+impl Settings {
+    /// How long a Byzantine replica first waits before it sends a request to all voters. The backoff ends at eight
+    /// times this interval.
+    #[must_use]
+    pub fn resubmission_interval(&self) -> TimeDelta {
+        TimeDelta(self.leader_timeout.0.saturating_mul(2) / 3)
+    }
 }
 
 /// The replica's state at the time of a call.

@@ -127,6 +127,8 @@ impl Driver {
     pub(super) fn on_filler_completed(&mut self, cx: &Context<'_>, has_committed: bool) {
         self.reclaim.has_filler = false;
         if has_committed {
+            // If a snapshot compacted this filler unseen, it would count as a change, and filling would never end.
+            self.reclaim.track_changes(cx);
             self.fill(cx);
         }
     }

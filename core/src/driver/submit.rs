@@ -15,7 +15,6 @@ use crate::client::request::MAX_REQUESTS;
 use crate::entry::Proposal;
 use crate::protocol::{Outcome, ReadConsistency, ReadRequest};
 use crate::small_sort;
-use crate::types::TimeDelta;
 
 /// Maximum payload bytes in a bundle of several commands.
 const BUNDLE_BYTES: usize = 1 << 20;
@@ -216,8 +215,7 @@ impl Driver {
     /// Sends the requests again that the leader or a Byzantine protocol may have lost (PBFT §4.1).
     pub(super) fn retransmit(&mut self, cx: &Context<'_>) {
         if self.is_byzantine() {
-            let interval = TimeDelta(self.settings.leader_timeout.0.saturating_mul(2) / 3);
-            for group in self.gateway.resubmit(cx.now, interval) {
+            for group in self.gateway.resubmit(cx.now, self.settings.resubmission_interval()) {
                 self.sign(group, true);
             }
         } else if self.forwards() && cx.status.leader.is_some() {

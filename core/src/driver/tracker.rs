@@ -28,6 +28,9 @@ pub enum ProgressHint {
 }
 
 /// Orders one peer's responses, which may arrive out of order. A later term may overwrite acknowledged entries.
+///
+/// Under Raft, the peer must receive the requests in order, as it does over a connection. Otherwise its rejection of a
+/// later request can look like a loss.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ResponseOrder {
     /// The term of the response.

@@ -8,14 +8,15 @@ use quorumscope_core::types::{ClientId, RequestNumber};
 use crate::check::execution::describe_content;
 
 /// Checks the `applied` entries, each with its output, against the clients' `responses`. An error is a description of
-/// the first violation.
+/// the first violation. `origin` names the client's request in an entry.
 pub(super) fn check<'a>(
     applied: impl IntoIterator<Item = (&'a Entry, &'a str)>,
     responses: impl IntoIterator<Item = ((ClientId, RequestNumber), Option<&'a str>)>,
+    origin: impl Fn(&Entry) -> (ClientId, RequestNumber),
 ) -> Result<(), String> {
     let mut requests = BTreeMap::new();
     for (entry, output) in applied {
-        if let Some((first, _)) = requests.insert((entry.client, entry.number), (entry, output)) {
+        if let Some((first, _)) = requests.insert(origin(entry), (entry, output)) {
             return Err(format!(
                 "{} was applied at entries {} and {}",
                 describe_content(entry),

@@ -32,7 +32,8 @@ use trial::Trial;
 use crate::protocols::ProtocolName;
 
 /// Runs a [`StateMachine`] on a simulated cluster, under crashes, pauses, partitions, message loss and frequent
-/// snapshots. Each seed is one run.
+/// snapshots. Each seed is one run. Commands are proposed on random nodes, which forward and retry them with the code
+/// of a real node.
 ///
 /// After every command, the test checks that:
 ///

@@ -2,11 +2,12 @@
 
 use core::fmt::Debug;
 
+use quorumscope_core::driver::DEFAULT_TIMEOUT;
 use quorumscope_core::machine::StateMachine;
 use quorumscope_core::machine::user::encode_command;
 use quorumscope_core::rng::Rng;
 use quorumscope_core::rules::Rule;
-use quorumscope_core::types::{ClientId, Time};
+use quorumscope_core::types::{ClientId, Time, TimeDelta};
 
 use super::{Generator, describe};
 use crate::protocols::ProtocolName;
@@ -62,6 +63,8 @@ pub(super) fn scenario<S: StateMachine<Command: Debug>>(
     scenario.steps.retain(|step| !matches!(step.command, Some(StepCommand::Propose { .. })));
     for client in &mut scenario.clients {
         client.workload = None;
+        client.driver = true;
+        client.timeout = TimeDelta::from_secs(DEFAULT_TIMEOUT.as_secs());
     }
 
     let percent = scenario.until.0 / 100;
@@ -80,7 +83,7 @@ pub(super) fn scenario<S: StateMachine<Command: Debug>>(
     Ok(scenario)
 }
 
-/// Faults that make nodes restart, fall behind and install snapshots, and that make clients retry.
+/// Faults that make nodes restart, fall behind and install snapshots, and that make drivers retry.
 fn plan() -> FaultPlan {
     let mut plan = FaultPlan {
         drop_ppm: 30_000,

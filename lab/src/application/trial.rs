@@ -80,7 +80,7 @@ impl<S: StateMachine<Command: Debug, Output: Debug>> Trial<S> {
         }
         let simulation = self.run.simulation();
         let applied = checker.commands().filter_map(|(index, output)| Some((simulation.decided_entry(index)?, output)));
-        exactly_once::check(applied, simulation.history().responses())
+        exactly_once::check(applied, simulation.history().responses(), |entry| simulation.origin(entry))
             .map_err(|detail| Finding::new(FailureKind::ExactlyOnce, detail))
     }
 

@@ -52,6 +52,13 @@ pub const LATENCY_UNDER_LOAD: &str = "Latency under load";
 /// Every queue and cache of an honest node stays within its limit in bytes. The simulator checks this itself.
 pub const BOUNDED_MEMORY: &str = "Bounded memory";
 
+/// A command that a driver reports as rejected is never applied.
+pub const REJECTION_IS_FINAL: &str = "Rejection is final";
+/// A Byzantine replica's driver sends a command again once a later one has committed.
+pub const RESUBMISSION: &str = "Overtaken commands are resent";
+/// A voter that falls behind stops being ready, and one that keeps up after the last fault becomes ready.
+pub const READINESS: &str = "Readiness matches progress";
+
 /// The properties that are checked only if a client's workload is endless.
 pub const UNDER_LOAD: [&str; 4] = [COMMITS_UNDER_LOAD, REPLICAS_CONVERGE, VIEWS_STABILIZE, LATENCY_UNDER_LOAD];
 

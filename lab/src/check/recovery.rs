@@ -8,7 +8,7 @@ use quorumscope_core::membership::{Membership, MembershipChange};
 use quorumscope_core::quorum::ByzantineQuorum;
 use quorumscope_core::types::{ClientId, LogIndex, NodeId, Time, TimeDelta, WallTime};
 
-use super::property::{CHANGES_FINISH, KEYS_EXPIRE, REQUESTS_COMPLETE, VOTERS_VOTE};
+use super::property::{CHANGES_FINISH, KEYS_EXPIRE, READINESS, REQUESTS_COMPLETE, VOTERS_VOTE};
 use crate::view::Violation;
 
 /// A voter must miss the commits of this many samples. It may miss a few, because a quorum does not wait for it.
@@ -55,6 +55,10 @@ pub(crate) struct VoterSample {
     pub(crate) next_expiry: Option<WallTime>,
     /// Whether the node should vote, and has sent no vote since the previous sample.
     pub(crate) owes_vote: bool,
+    /// Whether the node's driver reports it as ready. True in a run without drivers.
+    pub(crate) is_ready: bool,
+    /// The invocation time of the oldest request that is pending in the node's driver.
+    pub(crate) oldest_call: Option<Time>,
 }
 
 /// The state of the checks in one fault-free period.
@@ -77,6 +81,8 @@ struct VoterState {
     overdue: Option<(WallTime, Time)>,
     not_voting: Absence,
     not_applying: Absence,
+    /// The time since which the node has kept up without being ready.
+    unready_since: Option<Time>,
 }
 
 /// A series of commits in which a voter took no part.
@@ -148,7 +154,35 @@ impl RecoveryChecks {
                     found.push(sample.violation(VOTERS_VOTE, Some(node), &what, since));
                 }
             }
+            self.check_driver(voter, &mut state, sample, found);
             self.voters.push(state);
+        }
+    }
+
+    fn check_driver(&self, voter: &VoterSample, state: &mut VoterState, sample: &Sample, found: &mut Vec<Violation>) {
+        let node = voter.node;
+        // A request may have waited because its node was not a member.
+        if let Some(invoked) = voter.oldest_call
+            && sample.members == self.previous.members
+        {
+            let since = invoked.max(self.members_since);
+            if sample.at - since > self.guarantees.response {
+                let what = format!("a request has been pending in the driver of {node}");
+                found.push(sample.violation(REQUESTS_COMPLETE, Some(node), &what, since));
+            }
+        }
+        if voter.is_ready || voter.applied < self.previous.committed {
+            state.unready_since = None;
+            return;
+        }
+        let since = *state.unready_since.get_or_insert(sample.at);
+        if sample.at - since > self.guarantees.response {
+            found.push(sample.violation(
+                READINESS,
+                Some(node),
+                &format!("{node} has kept up without being ready"),
+                since,
+            ));
         }
     }
 
@@ -212,6 +246,7 @@ impl VoterState {
             overdue: None,
             not_voting: Absence::default(),
             not_applying: Absence::default(),
+            unready_since: None,
         }
     }
 
@@ -246,7 +281,14 @@ mod tests {
     /// Samples a healthy cluster each second, after `edit`. Returns the first violated property and its second.
     fn first_violation(is_byzantine: bool, edit: impl Fn(u64, &mut Sample)) -> Option<(String, u64)> {
         let sample = |second: u64| {
-            let voter = VoterSample { node: NodeId(1), applied: LogIndex(second), next_expiry: None, owes_vote: false };
+            let voter = VoterSample {
+                node: NodeId(1),
+                applied: LogIndex(second),
+                next_expiry: None,
+                owes_vote: false,
+                is_ready: true,
+                oldest_call: None,
+            };
             let mut sample = Sample {
                 at: Time(second * SECOND),
                 wall: WallTime(second * SECOND),

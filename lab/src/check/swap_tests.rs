@@ -1,5 +1,6 @@
 //! Tests the checker with simulated clients against a correct store and a faulty one.
 
+use quorumscope_core::client::Routing;
 use quorumscope_core::machine::RawStateMachine as _;
 use quorumscope_core::machine::any::{AnyCommand, MachineKind};
 use quorumscope_core::machine::kv::{CommandResult, Condition, Item, KeyValue, Operation, WriteResult};
@@ -7,7 +8,7 @@ use quorumscope_core::rng::Rng;
 use quorumscope_core::types::{ClientId, LogIndex, NodeId, RequestNumber, Time, TimeDelta, WallTime};
 
 use crate::check::linearizable::{History, Verdict, check};
-use crate::sim::client::Client;
+use crate::sim::client::SimClient;
 use crate::sim::{ClientSetup, Workload};
 
 const BUDGET: u64 = 200_000;
@@ -17,16 +18,18 @@ const BUDGET: u64 = 200_000;
 fn run(seed: u64, steps: u64, ttl: Option<(TimeDelta, TimeDelta)>, tamper: fn(&mut Operation)) -> History {
     let (mut rng, mut store, mut history) = (Rng::new(seed, 1), KeyValue::default(), History::default());
     let workload = Workload { swaps: true, ttl, ..Workload::of(0, 1, (TimeDelta(0), TimeDelta(0))) };
-    let new = |id| (Client::new(ClientSetup::manual(ClientId(id)), seed, NodeId(1)), None, None);
-    let mut clients: Vec<(Client, Option<AnyCommand>, Option<CommandResult>)> = (1..=8).map(new).collect();
+    let new = |id| {
+        (SimClient::new(ClientSetup::manual(ClientId(id)), seed, vec![NodeId(1)], Routing::PresumedLeader), None, None)
+    };
+    let mut clients: Vec<(SimClient, Option<AnyCommand>, Option<CommandResult>)> = (1..=8).map(new).collect();
     for step in 1..=steps {
         let (client, asked, response) = &mut clients[usize::try_from(rng.below(8)).unwrap()];
         let id = client.setup.id;
         match (asked.take(), response.take()) {
             (None, _) => {
                 let command = client.generate_command(MachineKind::Kv, &workload);
-                client.last.0 += 1;
-                history.invoke(Time(step), id, client.last, command.clone());
+                client.session.skip_through(RequestNumber(client.session.last_number().0 + 1));
+                history.invoke(Time(step), id, client.session.last_number(), command.clone());
                 *asked = Some(command);
             }
             (Some(_), _) if rng.below(50) == 0 => {}
@@ -38,7 +41,7 @@ fn run(seed: u64, steps: u64, ttl: Option<(TimeDelta, TimeDelta)>, tamper: fn(&m
             }
             (Some(command), Some(response)) => {
                 client.learn(&command, &response);
-                history.respond_with(Time(step), id, client.last, response);
+                history.respond_with(Time(step), id, client.session.last_number(), response);
             }
         }
     }

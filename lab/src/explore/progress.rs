@@ -149,7 +149,12 @@ fn guarantees(run: &Run) -> Guarantees {
     let scenario = run.scenario();
     let within = run.fault_free_period().within;
     // A client may try every other node before it reaches the leader.
-    let attempt = scenario.clients.iter().map(|client| client.timeout.max(client.pause)).max().unwrap_or_default();
+    let attempt = scenario
+        .clients
+        .iter()
+        .filter_map(|client| client.retry_timeout().max(Some(client.pause)))
+        .max()
+        .unwrap_or_default();
     let search = attempt.0.saturating_mul(scenario.nodes.len() as u64);
     Guarantees { within, response: TimeDelta(within.0.saturating_add(search)), is_byzantine: scenario.protocol.signs() }
 }

@@ -9,8 +9,15 @@ use crate::check::property;
 pub const ANY: &str = "any";
 
 /// The simulator's own checks.
-const WORLD: [&str; 4] =
-    ["writes continue the log", "a promise waits for its write", "broken invariant", property::BOUNDED_MEMORY];
+const WORLD: [&str; 7] = [
+    "writes continue the log",
+    "a promise waits for its write",
+    "broken invariant",
+    property::BOUNDED_MEMORY,
+    property::REJECTION_IS_FINAL,
+    property::RESUBMISSION,
+    property::READINESS,
+];
 
 /// All properties, as violations name them.
 pub fn all() -> impl Iterator<Item = &'static str> {

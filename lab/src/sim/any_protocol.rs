@@ -172,6 +172,12 @@ macro_rules! one_of {
                 }
             }
 
+            fn status_summary(&self) -> NodeStatus {
+                match self {
+                    $(Self::$name(protocol) => protocol.status_summary().map(Into::into),)+
+                }
+            }
+
             fn claims(&self, from: NodeId, message: &AnyMessage, claims: &mut Vec<SignatureCheck>) {
                 match self {
                     $(Self::$name(protocol) => {

@@ -14,6 +14,7 @@ use quorumscope_core::replica::{epoch, evidence};
 use quorumscope_core::types::WallTime;
 
 use super::coverage::Coverage;
+use super::driver_port::DriverInput;
 use super::protocol::SimProtocol;
 use super::world::World;
 use crate::protocols;
@@ -85,6 +86,7 @@ impl<P: SimProtocol> World<P> {
         if let Some(SessionResponse::Result(_)) = execution.response.as_deref().and_then(SessionResponse::decode) {
             let known = self.history.executed(entry.client, entry.number, entry.log_time);
             self.coverage.duplicates += u64::from(known == Some(true));
+            self.notify_drivers(DriverInput::Executed { name: (entry.client, entry.number), log_time: entry.log_time });
         }
     }
 

@@ -114,6 +114,12 @@ counters! {
     sessions_reopened = "sessions opened again",
     /// Sessions that clients closed in order to continue under a fresh client ID.
     sessions_closed = "sessions closed",
+    /// Commands that a follower's driver sent to the leader.
+    forwarded_commands = "commands forwarded",
+    /// Commands that a Byzantine replica's driver signed again.
+    resubmitted_commands = "commands resubmitted",
+    /// Commands that a driver rejected for lack of disk space.
+    disk_full_rejections = "rejected for disk space",
     /// Duplicate commands served from the session's response cache.
     duplicates = "duplicates suppressed",
     /// Commands applied to the workflow state machine.

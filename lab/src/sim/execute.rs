@@ -6,6 +6,7 @@
 
 use std::hash::Hash;
 
+use quorumscope_core::driver::gateway_of;
 use quorumscope_core::entry::EntryKind;
 use quorumscope_core::executor::{Outgoing, StopReason};
 use quorumscope_core::protocol::{Effect, EffectOf, Effects, EffectsOf, Input, Outcome, ReadConsistency};
@@ -15,6 +16,7 @@ use quorumscope_core::types::{ClientId, LogIndex, NodeId, RecordId, RequestNumbe
 
 use super::background::Job;
 use super::count::FirstExecution;
+use super::driver_port::DriverInput;
 use super::epochs::is_operator;
 use super::hook::{Observation, SimExecutor};
 use super::network::Packet;
@@ -229,6 +231,9 @@ impl<P: SimProtocol> World<P> {
         request: RequestNumber,
         outcome: Outcome,
     ) {
+        if gateway_of(client).is_some() {
+            return self.notify_drivers(DriverInput::Response { node: index, name: (client, request), outcome });
+        }
         let outcome = self.client_outcome(index, outcome);
         (tag::RESPONSE, number(index), client, request).hash(&mut self.chain);
         outcome.hash(&mut self.chain);
@@ -390,6 +395,7 @@ impl<P: SimProtocol> World<P> {
         }
         self.watch_findings(first);
         self.record_status(index, first);
+        self.notify_drivers(DriverInput::Stepped { node: index, cause: first });
     }
 
     /// Records the status if it changed and recording is on.

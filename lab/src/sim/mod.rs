@@ -15,6 +15,8 @@ mod byzantine_client;
 pub(crate) mod client;
 mod count;
 mod coverage;
+mod driver;
+mod driver_port;
 mod epochs;
 mod execute;
 mod fault;
@@ -57,6 +59,7 @@ pub(crate) use any_protocol::AnyConfig;
 use any_protocol::AnyProtocol;
 pub(crate) use client::{record_reply, record_request};
 pub use coverage::Coverage;
+pub use driver::link_driver;
 pub use fault::CommandError;
 pub(crate) use fault::MAX_RATE_PPM;
 pub use initial_state::{InvalidStart, MAX_INITIAL_ENTRIES};
@@ -161,17 +164,26 @@ impl Simulation {
     pub(crate) fn with_factory(setup: Setup, factory: Option<MachineFactory>) -> Result<Self, SetupError> {
         let (config, trust) = configure(&setup)?;
         #[cfg(not(feature = "one-world"))]
-        if let AnyConfig::Raft(config) = config {
+        if !setup.has_drivers()
+            && let AnyConfig::Raft(config) = config
+        {
             return Ok(Self(Inner::Raft(Box::new(World::new(config, setup, trust, factory)))));
         }
-        Ok(Self(Inner::Any(Box::new(World::new(config, setup, trust, factory)))))
+        Self::with_dispatch(World::new(config, setup, trust, factory))
+    }
+
+    fn with_dispatch(mut world: World<AnyProtocol>) -> Result<Self, SetupError> {
+        if world.setup.has_drivers() {
+            driver::attach(&mut world)?;
+        }
+        Ok(Self(Inner::Any(Box::new(world))))
     }
 
     /// Like `new`, but always uses the `Inner::Any` variant, even for Raft.
     #[cfg(all(test, not(feature = "one-world")))]
     pub(crate) fn in_one_world(setup: Setup) -> Result<Self, SetupError> {
         let (config, trust) = configure(&setup)?;
-        Ok(Self(Inner::Any(Box::new(World::new(config, setup, trust, None)))))
+        Self::with_dispatch(World::new(config, setup, trust, None))
     }
 
     /// Replaces the signature verifier of nodes and clients, so that tests can make them accept forgeries.
@@ -328,6 +340,13 @@ impl Simulation {
     #[must_use]
     pub fn decided_entry(&self, index: LogIndex) -> Option<&Entry> {
         world!(self, world => world.checks.decided_entry(index))
+    }
+
+    /// The client and the number of the operation in `entry`. A driver proposes operations under its own client ID.
+    #[cfg(not(target_family = "wasm"))]
+    pub(crate) fn origin(&self, entry: &Entry) -> quorumscope_core::driver::RequestName {
+        let name = (entry.client, entry.number);
+        world!(self, world => world.driver_layer().and_then(|layer| layer.origin(name))).unwrap_or(name)
     }
 
     /// Returns the faults that are currently active.

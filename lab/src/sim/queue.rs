@@ -47,6 +47,8 @@ pub(crate) enum Event {
         /// The request number.
         number: RequestNumber,
     },
+    /// The next event of the nodes' drivers is due.
+    Driver,
     /// A client starts its next operation.
     Think {
         /// The client's index.

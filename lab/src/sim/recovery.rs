@@ -3,7 +3,7 @@
 //! Votes are observed on the network, so the checks do not rely on a node's own status.
 
 use quorumscope_core::membership::{Membership, MembershipChange};
-use quorumscope_core::quorum::max_faulty;
+use quorumscope_core::quorum::{ByzantineQuorum, max_faulty};
 use quorumscope_core::record::{Endpoint, Role};
 use quorumscope_core::types::{ClientId, NodeId, Time};
 
@@ -71,6 +71,8 @@ impl<P: SimProtocol> World<P> {
             applied: node.applied(),
             next_expiry: node.machine().next_expiry(),
             owes_vote: expects_votes && silent.contains(&node.id),
+            is_ready: self.is_ready(node.id),
+            oldest_call: self.oldest_call(node.id),
         };
         Ok(Sample {
             at: self.now,
@@ -146,14 +148,23 @@ impl<P: SimProtocol> World<P> {
     /// Whether all healthy voters must send votes. A stable Byzantine leader can exclude f of them indefinitely.
     fn expects_votes(&self, healthy: &[&SimNode<P>]) -> bool {
         let settings = self.setup.settings.of(self.setup.protocol);
-        let mut leaders =
-            healthy.iter().filter_map(|node| P::primary(&self.config, self.voters(), node.role_and_term.1));
+        let quorum = ByzantineQuorum::of(self.voters(), false);
+        let mut leaders = healthy.iter().filter_map(|node| quorum.primary_of(node.role_and_term.1.within_instance()));
         let attacker_leads = !settings.rotates_leaders() && leaders.any(|leader| self.is_attacker(leader));
         self.members.voters.len() > 1 && settings.keeps_voting() && !attacker_leads
     }
 
+    fn is_ready(&self, node: NodeId) -> bool {
+        self.driver_layer().zip(self.position(node)).is_none_or(|(layer, index)| layer.is_ready(index))
+    }
+
+    fn oldest_call(&self, node: NodeId) -> Option<Time> {
+        let calls = self.clients.iter().filter(|client| client.setup.driver).flat_map(|client| &client.view.operations);
+        calls.filter(|call| call.to == node && call.completion.is_none()).map(|call| call.invoked_at).min()
+    }
+
     fn oldest_request(&self) -> Option<(Time, ClientId)> {
-        let honest = self.clients.iter().filter(|client| !client.setup.is_byzantine());
+        let honest = self.clients.iter().filter(|client| !client.setup.is_byzantine() && !client.setup.driver);
         let oldest = honest.filter_map(|client| {
             let pending = client.view.operations.iter().find(|operation| operation.completion.is_none())?;
             Some((pending.invoked_at, client.setup.id))

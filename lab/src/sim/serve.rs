@@ -12,6 +12,7 @@ use quorumscope_core::record::{Body, EarlyAckOutcome, Endpoint, Verdict};
 use quorumscope_core::types::{LogIndex, MonoTime, NodeId, RecordId, RequestNumber, Term};
 
 use super::client::{SimClient, SimOperation, record_reply, record_request};
+use super::driver_port::DriverInput;
 use super::execute::tag;
 use super::network::{Flight, Packet};
 use super::protocol::SimProtocol;
@@ -46,6 +47,9 @@ impl<P: SimProtocol> World<P> {
     /// Submits an operation for a client, which queues it until its session is open.
     pub(crate) fn submit(&mut self, index: usize, pending: SimOperation, cause: Option<RecordId>) {
         let Some(client) = self.clients.get_mut(index) else { return };
+        if client.setup.driver {
+            return self.notify_drivers(DriverInput::Operation { client: index, operation: pending, cause });
+        }
         let is_read = pending.operation.queried_name().is_some();
         let submission = Submission {
             command: pending.operation.encode(),
@@ -175,25 +179,37 @@ impl<P: SimProtocol> World<P> {
         };
         let honest_copies = || recipients.iter().map(|to| (*to, packet.clone(), Arc::clone(text))).collect();
         for (to, packet, text) in self.attack_with_request(index, number).unwrap_or_else(honest_copies) {
-            let stamp = Stamp { at: self.now, cause, node: None };
-            let body = || Body::Asked { client: id, number, to, operation: text.to_string(), attempt };
-            let sent = self.recorder.emit(stamp, body);
-            if let Some(client) = self.clients.get_mut(index) {
-                client.acted = Some(sent);
-                let displayed = OperationView {
-                    number,
-                    operation: text.to_string(),
-                    invoked_at: self.now,
-                    attempts: attempt,
-                    to,
-                    replies: Vec::new(),
-                    completion: None,
-                    early: None,
-                };
-                record_request(&mut client.view, displayed);
-            }
+            let sent = self.record_attempt(index, number, to, &text, attempt, cause);
             self.depart(sent, Endpoint::Client(id), Endpoint::Node(to), packet, sent);
         }
+    }
+
+    /// Records and displays that a client sends a request to one node.
+    pub(super) fn record_attempt(
+        &mut self,
+        index: usize,
+        number: RequestNumber,
+        to: NodeId,
+        text: &str,
+        attempt: u32,
+        cause: Option<RecordId>,
+    ) -> RecordId {
+        let client = &mut self.clients[index];
+        let body = || Body::Asked { client: client.setup.id, number, to, operation: text.to_string(), attempt };
+        let sent = self.recorder.emit(Stamp { at: self.now, cause, node: None }, body);
+        client.acted = Some(sent);
+        let displayed = OperationView {
+            number,
+            operation: text.to_string(),
+            invoked_at: self.now,
+            attempts: attempt,
+            to,
+            replies: Vec::new(),
+            completion: None,
+            early: None,
+        };
+        record_request(&mut client.view, displayed);
+        sent
     }
 
     fn report_reply(&mut self, index: usize, number: RequestNumber, reply: ReplyView, cause: Option<RecordId>) {
@@ -232,7 +248,7 @@ impl<P: SimProtocol> World<P> {
     }
 
     /// Reports the outcome of a request to the checkers, and returns its record.
-    fn complete(
+    pub(super) fn complete(
         &mut self,
         index: usize,
         completion: Completion<SimOperation>,
@@ -285,7 +301,7 @@ impl<P: SimProtocol> World<P> {
     }
 
     /// Schedules the workload's next operation after a think time, unless the workload is busy.
-    fn continue_workload(&mut self, index: usize) {
+    pub(super) fn continue_workload(&mut self, index: usize) {
         if self.clients.get(index).is_none_or(SimClient::is_workload_busy) {
             return;
         }
@@ -317,7 +333,7 @@ impl<P: SimProtocol> World<P> {
             Some(ReadConsistency::Index) => client.rng.below(2) == 0,
             Some(ReadConsistency::Lease) | None => false,
         };
-        let to = if anywhere {
+        let to = if anywhere && !client.setup.driver {
             let drawn = client.rng.below(self.nodes.len() as u64);
             usize::try_from(drawn).ok().and_then(|drawn| self.nodes.get(drawn)).map(|node| node.id)
         } else {

@@ -64,6 +64,8 @@ pub struct NodeSetup {
     pub restarts: Vec<Settings>,
     /// The range of the disk sync latency; `None` uses the cluster's.
     pub disk: Option<(TimeDelta, TimeDelta)>,
+    /// The start and the end of a period in which the disk is low on space. Only the nodes' drivers notice it.
+    pub low_space: Option<(TimeDelta, TimeDelta)>,
     /// The initial offset of the node's clocks ahead of global time.
     pub skew: TimeDelta,
     /// The clock rate in parts per million. 1,000,000 is the rate of global time.
@@ -86,6 +88,7 @@ impl NodeSetup {
             settings: None,
             restarts: Vec::new(),
             disk: None,
+            low_space: None,
             skew,
             rate_ppm,
             log: Vec::new(),
@@ -156,7 +159,9 @@ pub struct ClientSetup {
     pub id: ClientId,
     /// The generated workload; `None` if the client only sends manual operations.
     pub workload: Option<Workload>,
-    /// The time to wait for a response before retrying. Must be positive.
+    /// Whether the client calls the driver of any node, instead of sending requests as in the papers.
+    pub driver: bool,
+    /// The time to wait for a response before retrying, or after which a driver gives up. Must be positive.
     pub timeout: TimeDelta,
     /// The backoff between a rejection and the retry. Must be positive.
     pub pause: TimeDelta,
@@ -175,6 +180,20 @@ impl ClientSetup {
         !self.attacks.is_empty()
     }
 
+    /// The time after which the client repeats an unanswered request; `None` if it leaves that to a driver.
+    pub(crate) fn retry_timeout(&self) -> Option<TimeDelta> {
+        (!self.driver).then_some(self.timeout)
+    }
+
+    /// Whether the client has a setting that needs its own session.
+    fn needs_session(&self) -> bool {
+        let is_special = |workload: Workload| workload.mixed || workload.takes_turns || workload.session_operations > 0;
+        self.is_byzantine()
+            || self.attempts > 0
+            || self.class != DurabilityClass::Critical
+            || self.workload.is_some_and(is_special)
+    }
+
     /// Returns the workload's read consistency level; `None` if reads go through the log.
     pub(crate) fn reads(&self) -> Option<ReadConsistency> {
         self.workload?.reads
@@ -184,7 +203,16 @@ impl ClientSetup {
     #[must_use]
     pub fn manual(id: ClientId) -> Self {
         let (timeout, pause) = (TimeDelta::from_millis(500), TimeDelta::from_millis(50));
-        Self { id, workload: None, timeout, pause, attempts: 0, class: DurabilityClass::Critical, attacks: Vec::new() }
+        Self {
+            id,
+            workload: None,
+            driver: false,
+            timeout,
+            pause,
+            attempts: 0,
+            class: DurabilityClass::Critical,
+            attacks: Vec::new(),
+        }
     }
 }
 
@@ -311,6 +339,12 @@ pub enum SetupError {
          agree on a stale value"
     )]
     ReadsBypassLog(ClientId, &'static str),
+    /// A client calls a driver, but has a setting of the papers' clients.
+    #[error("{0} uses the driver: remove its attempts, byzantine, class, session_operations and takes_turns")]
+    DriverClient(ClientId),
+    /// This WebAssembly module has not called [`link_driver`](super::link_driver).
+    #[error("\"driver\" and \"low_space\" are not available here: use `quorumscope run`")]
+    NoDriver,
     /// A client has attacks in a crash-tolerant protocol.
     #[error("{0} is Byzantine, but {1} tolerates only crashes")]
     ByzantineClient(ClientId, &'static str),
@@ -376,6 +410,9 @@ impl Setup {
             if client.id.0 >= crate::session_ids::STRIDE {
                 return Err(SetupError::ClientIdTooHigh(client.id));
             }
+            if client.driver && client.needs_session() {
+                return Err(SetupError::DriverClient(client.id));
+            }
             if let Some(workload) = client.workload {
                 if workload.endless && workload.session_operations > 0 {
                     return Err(SetupError::EndlessChurn(client.id));
@@ -409,6 +446,11 @@ impl Setup {
         }
         self.settings.of(protocol).check_run(self)?;
         Ok(initial_state::check(&self.own, &self.voters, self.committed)?)
+    }
+
+    /// Whether the nodes run drivers.
+    pub(crate) fn has_drivers(&self) -> bool {
+        self.clients.iter().any(|client| client.driver) || self.own.iter().any(|own| own.low_space.is_some())
     }
 
     /// The nodes' signers.

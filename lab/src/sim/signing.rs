@@ -6,7 +6,8 @@
 use std::sync::Arc;
 
 use quorumscope_core::client::sign;
-use quorumscope_core::crypto::{Identity, SignatureCache, SignatureCheck, Signer, Verifier};
+use quorumscope_core::crypto::{Identity, InvalidSignature, SignatureCache, SignatureCheck, Signer, Verifier};
+use quorumscope_core::driver::gateway_of;
 use quorumscope_core::entry::Proposal;
 use quorumscope_core::protocol::Input;
 use quorumscope_core::record::{Body, Endpoint};
@@ -42,6 +43,23 @@ struct NodeKeys(Keys);
 impl Signers for NodeKeys {
     fn signer(&self, node: NodeId) -> Option<Arc<dyn Signer>> {
         Some(self.0.signer(Identity::Node(node)))
+    }
+}
+
+/// Verifies the requests of a gateway with the key of its node.
+#[derive(Debug)]
+struct GatewayVerifier(Arc<dyn Verifier>);
+
+impl Verifier for GatewayVerifier {
+    fn verify(&self, claims: &[SignatureCheck]) -> Result<(), InvalidSignature> {
+        for claim in claims {
+            let by = match claim.by {
+                Identity::Client(client) => gateway_of(client).map_or(claim.by, Identity::Node),
+                Identity::Node(_) => claim.by,
+            };
+            self.0.verify(&[SignatureCheck { by, ..claim.clone() }]).map_err(|_| InvalidSignature { by: claim.by })?;
+        }
+        Ok(())
     }
 }
 
@@ -92,6 +110,17 @@ impl Signing {
     /// Like `sign`, but the signature is invalid in this cluster.
     pub(crate) fn sign_for_other_cluster(&self, proposal: Proposal) -> Arc<Bundle> {
         Self { cluster: self.cluster.wrapping_add(1), ..self.clone() }.sign(proposal)
+    }
+
+    /// Signs the proposals of a node's gateway.
+    pub(crate) fn sign_as_node(&self, node: NodeId, proposals: Vec<Proposal>) -> Arc<Bundle> {
+        let signer = self.keys.signer(Identity::Node(node));
+        Arc::new(Bundle::signed(self.cluster, proposals.into_iter().collect(), signer.as_ref()))
+    }
+
+    /// Makes the signatures of `sign_as_node` valid.
+    pub(crate) fn accept_gateways(&mut self) {
+        self.verifier = Arc::new(GatewayVerifier(Arc::clone(&self.verifier)));
     }
 
     /// Signs the operator's request to change the voters.

@@ -213,6 +213,9 @@ impl<P: SimProtocol> World<P> {
             Packet::Peer(message) => {
                 let Endpoint::Node(from) = from else { return };
                 self.count_order(from, index, number);
+                if self.with_drivers(|layer, world| layer.on_message(world, index, from, &message)) == Some(false) {
+                    return;
+                }
                 let before = self.nodes[index].role_and_term.0;
                 if self.signing.is_none() {
                     // Crash-tolerant protocols skip the Byzantine path, which would copy each message.

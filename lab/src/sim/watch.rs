@@ -155,6 +155,11 @@ impl<P: SimProtocol> World<P> {
         let Some(executor) = watched(&self.nodes, index, self.checking).and_then(SimNode::running) else { return };
         let mut usage = Vec::new();
         executor.buffers(&mut usage);
+        self.check_usage(index, cause, &usage);
+    }
+
+    /// Reports the first buffer of a run that exceeds its limit.
+    pub(super) fn check_usage(&mut self, index: usize, cause: RecordId, usage: &[BufferUsage]) {
         let Some(BufferUsage { name, bytes, limit_bytes }) = usage.iter().find(|used| used.bytes > used.limit_bytes)
         else {
             return;

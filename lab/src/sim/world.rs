@@ -27,6 +27,7 @@ use quorumscope_core::types::{Digest, Incarnation, LogIndex, NodeId, RecordId, T
 use super::background::Job;
 use super::client::SimClient;
 use super::coverage::Coverage;
+use super::driver_port::{DriverInput, DriverPort};
 use super::hook::{SimExecutor, SimHook};
 use super::machine::{MachineFactory, SimMachine};
 use super::network::Links;
@@ -153,6 +154,8 @@ pub(crate) struct World<P: SimProtocol> {
     pub(crate) queue: Queue,
     pub(crate) nodes: Vec<SimNode<P>>,
     pub(crate) clients: Vec<SimClient>,
+    /// `None` unless the setup needs the nodes' drivers.
+    pub(crate) drivers: Option<DriverPort<P>>,
     pub(crate) links: Links<P::Message>,
     pub(crate) recorder: Recorder,
     pub(crate) chain: DigestChain,
@@ -252,6 +255,7 @@ where
             events: 0,
             queue: Queue::default(),
             links: Links::new(setup.network.clone(), setup.zones.clone(), Rng::new(setup.seed, concern::NETWORK)),
+            drivers: None,
             recorder: Recorder::new(),
             chain: DigestChain::new(),
             coverage: Coverage::default(),
@@ -309,6 +313,7 @@ where
         for client in 0..self.clients.len() {
             match self.setup.machine.open_sessions {
                 Some(_) => self.resume_session(client),
+                None if self.clients[client].setup.driver => self.continue_workload(client),
                 None => self.open_session(client, Some(began)),
             }
         }
@@ -386,6 +391,7 @@ where
             Event::TasksFinished { node, .. } => self.on_tasks_finished(node as usize),
             Event::Request { client, number } => self.on_request_timer(client as usize, number),
             Event::Think { client } => self.on_think(client as usize),
+            Event::Driver => self.notify_drivers(DriverInput::Timer),
         }
         if self.now >= self.progress.next_sample {
             self.watch_progress();
@@ -412,8 +418,10 @@ where
         self.now = self.now.max(until);
     }
 
-    /// Removes obsolete and deferred events from the head of the queue, so that the next one is live.
+    /// Lets the drivers react. Then removes obsolete and deferred events from the head of the queue, so that the next
+    /// one is live.
     pub(crate) fn settle(&mut self) {
+        self.with_drivers(|layer, world| layer.run(world));
         while let Some(due) = self.queue.peek() {
             if self.is_live(due) {
                 return;
@@ -443,6 +451,7 @@ where
             Event::Request { client, number } => {
                 self.clients.get(client as usize).is_some_and(|client| client.deadline(number) == Some(due.at))
             }
+            Event::Driver => true,
             Event::Think { client } => {
                 self.clients.get(client as usize).is_some_and(|client| client.think == due.stamp)
             }
@@ -487,7 +496,7 @@ where
                     node.deferred.push(due.event);
                 }
             }
-            Event::Request { .. } | Event::Think { .. } => {}
+            Event::Request { .. } | Event::Think { .. } | Event::Driver => {}
         }
     }
 

@@ -57,7 +57,7 @@ impl<P: NativeProtocol> Replica<P> {
     fn with_tabs(&mut self) -> Option<(&mut Box<dyn TabRoom>, TabPeer<'_>)> {
         let tabs = self.tabs.as_mut()?;
         let executor: &mut dyn Any = &mut self.executor;
-        let peer = if P::IS_BYZANTINE {
+        let peer = if P::FAMILY.is_byzantine() {
             TabPeer::Pbft(executor.downcast_mut()?)
         } else {
             TabPeer::Raft(executor.downcast_mut()?)

@@ -205,7 +205,9 @@ fn exactly_once_rejects_wrong_or_unfounded_response() {
         tags: Tags::new(),
         payload: Bytes::new(),
     };
-    let check = |number, response| exactly_once::check([(&entry, "5")], [((client, number), Some(response))]);
+    let check = |number, response| {
+        exactly_once::check([(&entry, "5")], [((client, number), Some(response))], |entry| (entry.client, entry.number))
+    };
     assert_eq!(check(number, "5"), Ok(()));
     assert!(check(number, "6").unwrap_err().contains("returned 5, but the client received 6"));
     assert!(check(RequestNumber(3), "5").unwrap_err().contains("never applied"));

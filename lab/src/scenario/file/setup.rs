@@ -49,8 +49,9 @@ pub(crate) const KEYS: [&str; 24] = [
 ];
 
 /// The keys of `[[client]]`.
-pub(crate) const CLIENT: [&str; 16] = [
+pub(crate) const CLIENT: [&str; 17] = [
     "id",
+    "driver",
     "operations",
     "keys",
     "value_bytes",
@@ -86,7 +87,7 @@ pub(crate) fn settings_keys(protocol: ProtocolName) -> Vec<&'static str> {
 
 /// The keys of `[node.n2]`.
 pub(crate) fn node_keys(protocol: ProtocolName) -> Vec<&'static str> {
-    [&["disk", "skew", "drift", "term", "voted_for", "restart"], &restart_keys(protocol)[..]].concat()
+    [&["disk", "low_space", "skew", "drift", "term", "voted_for", "restart"], &restart_keys(protocol)[..]].concat()
 }
 
 /// The keys of `[[node.n2.restart]]`. All nodes share one profile.
@@ -293,6 +294,7 @@ fn node(value: Value<'_>, own: &mut NodeSetup, common: &Settings) -> Result<()> 
     for value in table.entries()? {
         match value.name {
             "disk" => own.disk = Some(value.range()?),
+            "low_space" => own.low_space = Some(value.range()?),
             "skew" => own.skew = value.duration()?,
             "drift" => own.rate_ppm = value.clock_rate()?,
             "term" if protocol.supports(Feature::InitialState) => own.term = Some(Term(value.integer(Term::MAX.0)?)),
@@ -335,6 +337,7 @@ fn client(table: Value<'_>, others: &[ClientSetup]) -> Result<ClientSetup> {
                 Selector::Client(id) => client.id = id,
                 other => return Err(value.error(&format!("\"{other}\" is not a client: expected c1, c2, …"))),
             },
+            ("driver", _) => client.driver = value.flag()?,
             ("timeout", _) => client.timeout = value.duration()?,
             ("pause", _) => client.pause = value.duration()?,
             ("attempts", _) => client.attempts = value.count()?,

@@ -105,6 +105,7 @@ impl File {
         for own in &scenario.own {
             self.table(&format!("node.{}", own.node));
             self.put("disk", own.disk.map(range).unwrap_or_default());
+            self.put("low_space", own.low_space.map(range).unwrap_or_default());
             self.put_if(own.skew > TimeDelta(0), "skew", span(own.skew));
             self.put_if(own.rate_ppm != TRUE_RATE_PPM, "drift", format_ppm(own.rate_ppm));
             self.put("term", line(&own.term));
@@ -125,6 +126,7 @@ impl File {
         let default = ClientSetup::manual(client.id);
         self.table("[client]");
         self.put("id", quote(&client.id.to_string()));
+        self.put_if(client.driver, "driver", line(&true));
         if let Some(workload) = client.workload {
             self.put("operations", if workload.endless { quote(ENDLESS) } else { line(&workload.operations) });
             self.put_if(workload.takes_turns, "takes_turns", line(&true));

@@ -7,12 +7,12 @@ use quorumscope_core::types::{Time, TimeDelta};
 use crate::check::liveness::{ELECTION_TIMEOUTS, FaultFreePeriod, byzantine_bound};
 use crate::scenario::act::pattern_of;
 use crate::scenario::document::{Scenario, Step, StepCommand};
-use crate::sim::{NodeSetup, TRUE_RATE_PPM};
+use crate::sim::{ClientSetup, NodeSetup, TRUE_RATE_PPM};
 
 /// The liveness bound for a Byzantine protocol.
 fn byzantine_liveness_bound(scenario: &Scenario, view_timer: TimeDelta) -> TimeDelta {
     let nodes = u32::try_from(scenario.voters.len()).unwrap_or(u32::MAX);
-    let retry = scenario.clients.iter().map(|client| client.timeout).max().unwrap_or_default();
+    let retry = scenario.clients.iter().filter_map(ClientSetup::retry_timeout).max().unwrap_or_default();
     let latencies = scenario.network.between.iter().map(|pair| pair.latency.1).chain([scenario.network.latency.1]);
     byzantine_bound(nodes, view_timer, retry, latencies.max().unwrap_or_default())
 }
@@ -21,7 +21,8 @@ fn byzantine_liveness_bound(scenario: &Scenario, view_timer: TimeDelta) -> TimeD
 /// node, on the slowest clock. For a waiting step, only its earliest time is known here.
 pub(in crate::scenario) fn fault_free_period(scenario: &Scenario) -> FaultFreePeriod {
     let disturbed = |step: &Step| step.command.as_ref().and_then(|command| fault_end(command, step.at));
-    let begins = scenario.steps.iter().filter_map(disturbed).max().unwrap_or_default();
+    let space_returns = scenario.own.iter().filter_map(|own| own.low_space).map(|(_, end)| Time(end.0));
+    let begins = scenario.steps.iter().filter_map(disturbed).chain(space_returns).max().unwrap_or_default();
     let rates = scenario.steps.iter().filter_map(|step| match &step.command {
         Some(StepCommand::Drift { rate_ppm, .. }) => Some((*rate_ppm).max(1)),
         _ => None,

@@ -103,7 +103,8 @@ impl<P: SimProtocol> World<P> {
             | Event::JobFinished { .. }
             | Event::TasksFinished { .. }
             | Event::Request { .. }
-            | Event::Think { .. }) => {
+            | Event::Think { .. }
+            | Event::Driver) => {
                 self.queue.push(self.now, other);
             }
         }

@@ -69,7 +69,7 @@ impl ProgressWatch {
 }
 
 fn is_watched(client: &ClientSetup) -> bool {
-    !client.is_byzantine() && client.workload.is_some_and(|workload| workload.endless)
+    !client.is_byzantine() && !client.driver && client.workload.is_some_and(|workload| workload.endless)
 }
 
 impl<P: SimProtocol> SimNode<P> {

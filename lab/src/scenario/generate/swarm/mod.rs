@@ -4,8 +4,9 @@
 //! message, and a request wakes an idle cluster. So each kind of fault is absent from many of the runs.
 //!
 //! This module draws a plan, has the parent module schedule it, and adds the faults that a plan cannot express.
-//! `settings` draws the settings, and `ending` the fault-free period.
+//! `settings` draws the settings, `ending` the fault-free period, and `driver` the load on the nodes' drivers.
 
+mod driver;
 mod ending;
 mod settings;
 #[cfg(test)]
@@ -70,6 +71,9 @@ pub(super) fn generate(scenario: Scenario, full: &FaultPlan) -> Scenario {
         probe_partitions(&mut scenario, rng);
     }
     ending.add(&mut scenario, faults_end, rng);
+    if one_in(rng, 3) {
+        driver::add(&mut scenario, faults_end, rng);
+    }
     scenario.steps.sort_by_key(|step| step.at);
     scenario
 }

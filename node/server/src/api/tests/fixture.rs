@@ -87,6 +87,10 @@ impl Nodes {
         Client::new(&ClientConfig::load(self.dir.path().join("client.toml")).unwrap(), TIMEOUT).unwrap()
     }
 
+    pub(super) fn authority(&self) -> keys::SecretKey {
+        keys::SecretKey::read(&self.dir.path().join("ca.key")).unwrap()
+    }
+
     pub(super) fn token(&self, subject: &str, operations: &[Operation], prefixes: &[&str]) -> String {
         let (operations, prefixes) = (operations.into(), prefixes.iter().map(ToString::to_string).collect());
         let (subject, cluster) = (subject.into(), self.configs[0].cluster.id);

@@ -1,0 +1,65 @@
+//! Adds clients that call the nodes' drivers, and disks that are low on space.
+
+use quorumscope_core::machine::any::AnyCommand;
+use quorumscope_core::machine::kv::Operation;
+use quorumscope_core::rng::Rng;
+use quorumscope_core::types::{ClientId, Time, TimeDelta};
+
+use super::{one_in, one_of};
+use crate::scenario::document::{Scenario, Step, StepCommand};
+use crate::sim::{ClientSetup, NodeSetup};
+
+/// Makes the honest workloads use the drivers.
+pub(super) fn add(scenario: &mut Scenario, faults_end: Time, rng: &mut Rng) {
+    // A request that never times out must succeed once the faults have ended.
+    let never = TimeDelta(scenario.until.0);
+    for client in &mut scenario.clients {
+        if let Some(workload) = &mut client.workload
+            && client.attacks.is_empty()
+        {
+            workload.mixed = false;
+            workload.session_operations = 0;
+            let timeout = one_of(rng, [client.timeout, TimeDelta(client.timeout.0 * 4), never]);
+            *client =
+                ClientSetup { driver: true, timeout, workload: client.workload, ..ClientSetup::manual(client.id) };
+        }
+    }
+    let id = ClientId(scenario.clients.iter().map(|client| client.id.0).max().unwrap_or(0) + 1);
+    scenario.clients.push(ClientSetup { driver: true, timeout: never, ..ClientSetup::manual(id) });
+    repeat_proposals(scenario, id);
+    if one_in(rng, 2) {
+        fill_disks(scenario, faults_end, rng);
+    }
+}
+
+/// Accompanies each proposal step with a request from `client`, so that drivers also work after the workloads end.
+fn repeat_proposals(scenario: &mut Scenario, client: ClientId) {
+    let mut requests = Vec::new();
+    for step in &scenario.steps {
+        let Some(StepCommand::Propose { operation, .. }) = &step.command else { continue };
+        // Written values stay unique.
+        let operation = if let Some(AnyCommand::Kv(write)) = AnyCommand::decode(operation) {
+            AnyCommand::from(Operation::Get { key: write.key().into() }).encode()
+        } else {
+            operation.clone()
+        };
+        requests.push(Step::new(step.at, StepCommand::Ask { client, to: None, operation, class: None, how: None }));
+    }
+    scenario.steps.append(&mut requests);
+}
+
+/// Gives about half of the nodes a period of low disk space.
+fn fill_disks(scenario: &mut Scenario, faults_end: Time, rng: &mut Rng) {
+    for node in &scenario.nodes {
+        if one_in(rng, 2) {
+            continue;
+        }
+        let length = rng.duration((TimeDelta(faults_end.0 / 20), TimeDelta(faults_end.0 / 3)));
+        let start = rng.below(faults_end.0 - length.0);
+        let low_space = Some((TimeDelta(start), TimeDelta(start + length.0)));
+        match scenario.own.binary_search_by_key(node, |own| own.node) {
+            Ok(index) => scenario.own[index].low_space = low_space,
+            Err(index) => scenario.own.insert(index, NodeSetup { low_space, ..NodeSetup::of(*node) }),
+        }
+    }
+}

@@ -1,0 +1,125 @@
+//! Tests of drivers in simulated clusters. Swarm runs add random faults.
+
+use quorumscope_core::record::Verdict;
+use quorumscope_core::types::{NodeId, Time};
+
+use crate::scenario::{ProtocolName, Run, Scenario};
+use crate::sim::Inner;
+use crate::view::View;
+
+fn scenario(protocol: ProtocolName, rest: &str) -> Scenario {
+    let nodes = if protocol.signs() { 4 } else { 3 };
+    Scenario::from_toml(&format!("protocol = '{}'\nnodes = {nodes}\nuntil = '30s'\n{rest}", protocol.name())).unwrap()
+}
+
+fn start(protocol: ProtocolName, rest: &str) -> Run {
+    let mut run = Run::new(&scenario(protocol, rest)).unwrap();
+    run.set_recording(false);
+    run
+}
+
+fn advance(run: &mut Run, second: u64) {
+    run.run_until(Time(second * 1_000_000));
+    assert_eq!(run.error(), None);
+    assert_eq!(run.simulation().violations(), [], "{:?}", run.scenario().protocol);
+}
+
+fn verdicts(run: &Run) -> Vec<Verdict> {
+    run.simulation().operations().filter_map(|operation| Some(operation.completion.as_ref()?.1)).collect()
+}
+
+fn is_ready(run: &Run, index: usize) -> bool {
+    matches!(&run.simulation().0, Inner::Any(world) if world.driver_layer().unwrap().is_ready(index))
+}
+
+#[test]
+fn commands_complete_on_any_node_despite_loss() {
+    for protocol in ProtocolName::ALL {
+        let mut run =
+            start(protocol, "network = { drop = 0.1 }\nclient = [{ driver = true, operations = 20, timeout = '30s' }]");
+        advance(&mut run, 30);
+        assert_eq!(verdicts(&run), [Verdict::Ok; 20], "{protocol:?}");
+        let simulation = run.simulation();
+        assert!(run.scenario().nodes.iter().all(|node| simulation.operations().any(|operation| operation.to == *node)));
+        assert_eq!(simulation.coverage().forwarded_commands > 0, !protocol.signs());
+    }
+}
+
+#[test]
+fn records_and_forks_reproduce_run() {
+    let rest = "client = [{ driver = true, operations = 9 }]
+        step = [
+            { at = '1s', crash = 'n2' },
+            { at = '1100ms', propose = { to = 'n2', set = { key = 'x', value = '1' } } },
+            { at = '2s', restart = 'n2' },
+        ]";
+    for protocol in [ProtocolName::Raft, ProtocolName::Pbft] {
+        let mut run = Run::new(&scenario(protocol, rest)).unwrap();
+        advance(&mut run, 1);
+        let mut fork = run.clone();
+        fork.set_recording(false);
+        advance(&mut run, 3);
+        advance(&mut fork, 3);
+        assert_eq!(run.simulation().digest(), fork.simulation().digest());
+        let mut view = View::default();
+        for record in run.take_records() {
+            view.fold(&record);
+        }
+        assert!(run.simulation().matches(&view));
+    }
+}
+
+#[test]
+fn isolated_node_is_not_ready_until_it_rejoins() {
+    let rest = "client = [{ driver = true, operations = 10 }]
+        step = [{ at = '2s', partition = [['n3'], ['rest']] }, { at = '11s', heal = true }]";
+    for protocol in ProtocolName::ALL {
+        let mut run = start(protocol, rest);
+        for (second, expected) in [(2, true), (10, false), (18, true)] {
+            advance(&mut run, second);
+            assert_eq!(is_ready(&run, 2), expected, "{protocol:?} at {second} s");
+        }
+    }
+}
+
+#[test]
+fn full_quorum_accepts_only_deletes_until_space_returns() {
+    let rest = "client = [{ driver = true, timeout = '5s' }]
+        node = { n2 = { low_space = ['1s', '3s'] }, n3 = { low_space = ['1s', '3s'] } }
+        step = [
+            { at = '1500ms', propose = { to = 'n1', set = { key = 'x', value = '1' } } },
+            { at = '1600ms', propose = { to = 'n2', delete = 'x' } },
+            { at = '4s', propose = { to = 'n2', set = { key = 'x', value = '2' } } },
+        ]";
+    for protocol in ProtocolName::ALL {
+        let mut run = start(protocol, rest);
+        advance(&mut run, 6);
+        assert_eq!(verdicts(&run), [Verdict::Failed, Verdict::Ok, Verdict::Ok], "{protocol:?}");
+    }
+}
+
+#[test]
+fn full_leader_transfers_leadership_and_compacts() {
+    for protocol in [ProtocolName::Raft, ProtocolName::Paxos] {
+        let mut run =
+            start(protocol, "node = { n1 = { low_space = ['1s', '9s'] } }\nstep = [{ at = '1ms', timeout = 'n1' }]");
+        advance(&mut run, 1);
+        assert_eq!(run.leader(), Some(NodeId(1)));
+        advance(&mut run, 3);
+        assert_eq!(run.leader(), Some(NodeId(2)), "{protocol:?}");
+        assert!(run.simulation().node(NodeId(1)).unwrap().snapshot.0 > 0);
+    }
+}
+
+#[test]
+fn full_byzantine_replica_fills_up_to_checkpoints() {
+    let rest = "node = { n2 = { low_space = ['1s', '30s'] } }\nprotocol-config = { checkpoint_interval = 8 }";
+    for protocol in ProtocolName::ALL.into_iter().filter(|protocol| protocol.signs()) {
+        let mut run = start(protocol, rest);
+        advance(&mut run, 6);
+        assert!(run.simulation().node(NodeId(2)).unwrap().snapshot.0 > 0, "{protocol:?}");
+        let entries = run.simulation().decided().len();
+        advance(&mut run, 8);
+        assert_eq!(run.simulation().decided().len(), entries, "{protocol:?} stops filling");
+    }
+}
