@@ -44,6 +44,7 @@ impl Configure for Settings {
             ("idle_status", SettingField::Duration(&mut self.idle_status)),
             ("clock_tolerance", SettingField::Duration(&mut self.tolerance.clocks)),
             ("log_time_jump", SettingField::Duration(&mut self.tolerance.jump)),
+            ("complain_on_timeout", SettingField::Flag(&mut self.complain_on_timeout)),
             ("evidence", SettingField::Flag(&mut self.evidence)),
         ]
     }
@@ -63,7 +64,7 @@ impl Configure for Settings {
 
     /// Under the paper's rule, a replica that times out alone stays in the next view until the others follow (§4.5.2).
     fn keeps_voting(&self) -> bool {
-        false
+        self.complain_on_timeout
     }
 
     fn longest_timeout(&self) -> TimeDelta {
