@@ -23,11 +23,22 @@ pub trait Hard: Clone + Default {
         *self = later;
     }
 
+    /// Calls `visit` with the payloads that may become log entries, preferably in log order. A store can then write an
+    /// entry as a reference to its payload. Equal states must yield equal sequences.
+    fn visit_payloads(&self, visit: PayloadVisitor<'_>) {
+        let _ = visit;
+    }
+
     /// The size of the client payloads that this state contains, in bytes.
     fn payload_bytes(&self) -> u64 {
-        0
+        let mut bytes = 0;
+        self.visit_payloads(&mut |payload| bytes += payload.len() as u64);
+        bytes
     }
 }
+
+/// The callback of [`Hard::visit_payloads`].
+pub type PayloadVisitor<'a> = &'a mut dyn FnMut(&bytes::Bytes);
 
 /// An atomic write to a node's store. Its parts apply in this order: hard state, snapshot, compaction, truncation,
 /// append.

@@ -4,6 +4,8 @@
 //! checkpoint (PBFT §4.3; the HotStuff paper does not specify checkpoints). A quorum of signatures makes the checkpoint
 //! stable. The replica then drops the blocks up to the checkpoint, and may replace the log with the snapshot.
 //!
+//! A checkpoint is also due after `checkpoint_bytes` of payloads (`kernel::schedule`).
+//!
 //! A replica retransmits its latest vote until the checkpoint is stable, and keeps all committed blocks after the stable
 //! checkpoint: the next one may need the vote of a replica that lacks them. `max_blocks` therefore acts like PBFT's
 //! window. Beyond it, leaders propose no requests until a checkpoint is stable. If none is in progress, because most
@@ -34,7 +36,7 @@ const MAX_PENDING_SNAPSHOTS: usize = 2;
 
 impl<R: Rules> HotStuff<R> {
     /// The sequence number of the stable checkpoint.
-    fn low(&self) -> Sequence {
+    pub(super) fn low(&self) -> Sequence {
         self.stable.as_ref().map_or(Sequence(0), |stable| stable.checkpoint.sequence)
     }
 
@@ -42,10 +44,11 @@ impl<R: Rules> HotStuff<R> {
         !self.due.is_empty() || !self.snapshots.is_idle() || !self.snapshots.pending.is_empty()
     }
 
-    /// Whether the tree exceeds `max_blocks`, and only a stable checkpoint can shrink it.
+    /// Whether the tree exceeds `max_blocks` or the window in bytes, and only a stable checkpoint can shrink it.
     fn is_window_full(&self) -> bool {
         let settings = &self.config.settings;
-        settings.checkpoint_interval > 0 && self.tree.len() > settings.max_blocks as usize
+        let has_too_many_blocks = settings.checkpoint_interval > 0 && self.tree.len() > settings.max_blocks as usize;
+        has_too_many_blocks || self.snapshots.is_window_full()
     }
 
     /// Whether requests must wait until a checkpoint is stable. They do not on a replica that is behind a stable
@@ -159,7 +162,9 @@ impl<R: Rules> HotStuff<R> {
         let highest = proven.max(self.committed.sequence).0 + MAX_CHECKPOINTS_AHEAD * interval;
         let newer_snapshots = self.snapshots.pending.iter().filter(|taken| taken.checkpoint.sequence > sequence);
         let is_abandoned = newer_snapshots.count() >= MAX_PENDING_SNAPSHOTS;
-        if self.snapshots.is_checkpoint(sequence) && sequence.0 <= highest && !is_abandoned {
+        // Only a replica that has committed a block knows whether a checkpoint is due by bytes.
+        let may_be_due = sequence > self.committed.sequence || self.snapshots.is_checkpoint(sequence);
+        if may_be_due && sequence.0 <= highest && !is_abandoned {
             self.count_checkpoint(from, signed, out);
         }
     }

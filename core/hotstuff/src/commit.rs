@@ -124,6 +124,7 @@ impl<R: Rules> HotStuff<R> {
     fn await_application(&mut self, after: LogIndex, at: CommitPoint, block: &Block) {
         let execution = Execution { sequence: at.sequence, last: at.index, hash: block.hash() };
         self.kernel.awaiting_reply.push_back((after, execution));
+        self.snapshots.count_batch(at.sequence, block.batch().bytes(), self.low());
         if self.snapshots.is_checkpoint(at.sequence) || self.is_end(at.sequence) {
             self.due.push_back(execution);
         }

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use quorumscope_base::crypto::Signature;
 use quorumscope_base::replica::epoch;
 use quorumscope_base::replica::evidence::Evidence;
-use quorumscope_base::storage::Hard;
+use quorumscope_base::storage::{Hard, PayloadVisitor};
 use quorumscope_base::types::{NodeId, Sequence};
 use quorumscope_pbft as pbft;
 use serde::{Deserialize, Serialize};
@@ -52,13 +52,6 @@ fn merge<H: Hard>(known: &mut Option<Box<H>>, later: Option<Box<H>>) {
 }
 
 impl Hard for HardState {
-    fn payload_bytes(&self) -> u64 {
-        let rounds = self.rounds.as_deref().map_or(0, Hard::payload_bytes);
-        let opening = self.opening.as_deref().map_or(0, Hard::payload_bytes);
-        let bft = self.bft.as_deref().map_or(0, Hard::payload_bytes);
-        rounds + opening + bft
-    }
-
     fn merge(&mut self, later: Self) {
         if later.era > self.era || self.epoch.ends_with(&later.epoch) {
             *self = Self { epoch: std::mem::take(&mut self.epoch), ..Self::default() };
@@ -75,6 +68,15 @@ impl Hard for HardState {
         merge(&mut self.bft, bft);
         self.opened = opened.or(self.opened.take());
         (self.begun, self.held) = (begun, held);
+    }
+
+    fn visit_payloads(&self, visit: PayloadVisitor<'_>) {
+        if let Some(rounds) = &self.rounds {
+            rounds.visit_payloads(visit);
+        }
+        for instance in self.opening.iter().chain(&self.bft) {
+            instance.visit_payloads(visit);
+        }
     }
 }
 

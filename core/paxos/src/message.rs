@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use quorumscope_base::entry::{Entries, Entry};
 use quorumscope_base::snapshot::SnapshotMeta;
-use quorumscope_base::storage::Hard;
+use quorumscope_base::storage::{Hard, PayloadVisitor};
 use quorumscope_base::types::{LogIndex, NodeId, Term};
 use serde::{Deserialize, Serialize};
 
@@ -125,13 +125,15 @@ impl HardState {
 }
 
 impl Hard for HardState {
-    fn payload_bytes(&self) -> u64 {
-        self.accepted.iter().map(|vote| vote.value.payload.len() as u64).sum()
-    }
-
     fn merge(&mut self, later: Self) {
         self.promised = later.promised;
         self.trim(later.chosen);
         later.accepted.into_iter().for_each(|vote| self.accept(vote));
+    }
+
+    fn visit_payloads(&self, visit: PayloadVisitor<'_>) {
+        for vote in &self.accepted {
+            visit(&vote.value.payload);
+        }
     }
 }

@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use quorumscope_base::crypto::{Hash256, Signature};
 use quorumscope_base::replica::{StableCheckpoint, epoch};
-use quorumscope_base::storage::Hard;
+use quorumscope_base::storage::{Hard, PayloadVisitor};
 use quorumscope_base::types::{LogIndex, Sequence, Term};
 use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
@@ -108,11 +108,6 @@ impl HardState {
 }
 
 impl Hard for HardState {
-    fn payload_bytes(&self) -> u64 {
-        let values = self.slots.iter().flat_map(|(_, slot)| &slot.values);
-        values.map(|value| value.batch().bytes()).sum()
-    }
-
     fn merge(&mut self, later: Self) {
         if self.epoch.ends_with(&later.epoch) {
             *self = Self { epoch: std::mem::take(&mut self.epoch), ..Self::default() };
@@ -132,6 +127,12 @@ impl Hard for HardState {
             self.stable = stable;
             let low = self.low();
             self.slots.retain(|(sequence, _)| *sequence > low);
+        }
+    }
+
+    fn visit_payloads(&self, visit: PayloadVisitor<'_>) {
+        for value in self.slots.iter().flat_map(|(_, slot)| &slot.values) {
+            value.batch().visit_payloads(visit);
         }
     }
 }

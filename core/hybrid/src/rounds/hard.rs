@@ -7,7 +7,7 @@
 use std::sync::Arc;
 
 use quorumscope_base::crypto::Hash256;
-use quorumscope_base::storage::Hard;
+use quorumscope_base::storage::{Hard, PayloadVisitor};
 use quorumscope_base::types::{NodeId, Sequence, Term};
 use serde::{Deserialize, Serialize};
 
@@ -60,10 +60,6 @@ impl HardState {
 }
 
 impl Hard for HardState {
-    fn payload_bytes(&self) -> u64 {
-        self.links.iter().chain(&self.kept).map(|link| link.batch().bytes()).sum()
-    }
-
     fn merge(&mut self, later: Self) {
         let Self { term, rooted, stopped, accepted, committed, committed_hash, .. } = later;
         let Self { statement, wishes, lead, prepared, commit, stable, cut, links, kept, .. } = later;
@@ -85,6 +81,12 @@ impl Hard for HardState {
         let old = self.low().min(committed);
         self.links.retain(|link| link.sequence() > old);
         self.kept.retain(|link| link.sequence() > committed);
+    }
+
+    fn visit_payloads(&self, visit: PayloadVisitor<'_>) {
+        for link in self.kept.iter().chain(&self.links) {
+            link.batch().visit_payloads(visit);
+        }
     }
 }
 

@@ -7,7 +7,7 @@ use super::setup::Settings;
 use crate::adversary::Attack;
 use crate::explore::targeted_search::{cuts, lossy, slow_disk_crashes, with_attacks};
 use crate::scenario::profile::{FaultPlan, Profile};
-use crate::scenario::sweep::{Explore, Pace, RequiredCoverage, SustainedSettings, Variation};
+use crate::scenario::sweep::{Explore, Limits, Pace, RequiredCoverage, SustainedSettings, Variation};
 
 const COVERS: RequiredCoverage = [
     &["results believed by equal replies", "batches proposed", "checkpoints stable"],
@@ -52,6 +52,10 @@ impl Explore for Settings {
 
     fn vary(&mut self, plan: &FaultPlan, drawn: &Variation, _voters: &[NodeId]) {
         self.complain_on_timeout |= plan.varied && drawn.complains;
+        if plan.varied && drawn.limits == Limits::Bytes {
+            self.checkpoint_bytes = 4_096;
+            self.limits.reply_bytes = 4_096;
+        }
     }
 
     fn covers(&self) -> RequiredCoverage {
