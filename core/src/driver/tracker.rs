@@ -29,7 +29,7 @@ pub enum ProgressHint {
 
 /// Orders one peer's responses, which may arrive out of order. A later term may overwrite acknowledged entries.
 ///
-/// Under Raft, the peer must receive the requests in order, as it does over a connection. Otherwise its rejection of a
+/// The peer must receive the requests in order, as it does over a connection. Otherwise its earlier response to a
 /// later request can look like a loss.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ResponseOrder {

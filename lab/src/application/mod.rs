@@ -94,6 +94,8 @@ pub struct TestReport {
     pub runs: u64,
     /// The number of commands that were applied. Each counts once, not once per node.
     pub commands: u64,
+    /// The number of commands whose client got no result, because its node was down. They may have been applied.
+    pub interrupted: u64,
     /// The number of times that a node crashed.
     pub crashes: u64,
     /// The number of network partitions.

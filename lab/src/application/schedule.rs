@@ -102,5 +102,8 @@ fn plan() -> FaultPlan {
     settings.pbft.chunk_bytes = CHUNK_BYTES;
     settings.hotstuff.chunk_bytes = CHUNK_BYTES;
     settings.hybrid.bft.chunk_bytes = CHUNK_BYTES;
+    // As on a native node.
+    settings.pbft.complain_on_timeout = true;
+    settings.hybrid.bft.complain_on_timeout = true;
     plan
 }

@@ -45,6 +45,7 @@ impl<S: StateMachine<Command: Debug, Output: Debug>> Trial<S> {
         let coverage = self.run.simulation().coverage();
         report.runs += 1;
         report.commands += checker.commands().count() as u64;
+        report.interrupted += coverage.operations_unknown;
         report.crashes += coverage.crashes;
         report.partitions += coverage.partitions;
         report.restores += checker.restores;

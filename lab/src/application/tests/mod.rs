@@ -53,13 +53,20 @@ where
     failure
 }
 
-/// Every command is applied, although nodes crash and restore, and although retries reach the log.
+/// Only a command whose node was down may be missing, and none is applied twice.
+fn assert_applied(report: &TestReport, commands: u32) {
+    let sent = u64::from(commands) * report.runs;
+    assert!((sent - report.interrupted..=sent).contains(&report.commands), "{report:?}");
+    assert!(report.interrupted < sent / 2, "{report:?}");
+}
+
+/// Commands are applied although nodes crash and restore, and although retries reach the log.
 #[test]
 fn correct_bank_passes_under_every_protocol() {
     let commands = if sweep::is_whole() { 200 } else { 50 };
     for protocol in ProtocolName::ALL {
         let report = passes(&test::<Bank>().protocol(protocol).commands(commands).seeds(sweep::seeds(0..10)));
-        assert_eq!(report.commands, u64::from(commands) * report.runs, "{protocol:?}");
+        assert_applied(&report, commands);
         assert!(report.crashes > 0 && report.partitions > 0 && report.restores > 0, "{protocol:?}: {report:?}");
         assert!(report.duplicates > 0 || protocol.signs(), "{protocol:?}: {report:?}");
     }
@@ -69,7 +76,7 @@ fn correct_bank_passes_under_every_protocol() {
 fn correct_bank_passes_with_other_cluster_sizes() {
     for protocol in ProtocolName::ALL.into_iter().step_by(sweep::stride()) {
         for nodes in [1, 2, 5] {
-            assert_eq!(passes(&test::<Bank>().protocol(protocol).nodes(nodes).commands(30)).commands, 30);
+            assert_applied(&passes(&test::<Bank>().protocol(protocol).nodes(nodes).commands(30)), 30);
         }
     }
 }

@@ -33,7 +33,7 @@ fn last_view(timeline: &mut Timeline) -> View {
 fn trace_shows_commands_outputs_and_violation() {
     for protocol in ProtocolName::ALL {
         let test = test::<Bank>().protocol(protocol).invariant(|bank| match bank.0.values().sum::<u64>() {
-            0..300 => Ok(()),
+            0..600 => Ok(()),
             _ => Err("too rich".into()),
         });
         let (records, mut timeline) = load(&fails(&test, FailureKind::Invariant, &[]).trace().unwrap());
@@ -51,7 +51,9 @@ fn trace_shows_commands_outputs_and_violation() {
 
         let operations = view.clients.values().flat_map(|client| &client.operations);
         let deposits = operations.filter(|operation| operation.operation != OPEN_SESSION);
-        let completions: Vec<_> = deposits.filter_map(|operation| operation.completion.as_ref()).collect();
+        let mut completions: Vec<_> = deposits.filter_map(|operation| operation.completion.as_ref()).collect();
+        // A command has no result if its node crashed.
+        completions.retain(|(_, verdict, _)| *verdict != Verdict::Unknown);
         assert!(!completions.is_empty(), "{protocol:?}");
         for (_, verdict, output) in completions {
             assert!(*verdict == Verdict::Ok && output.parse::<u64>().is_ok(), "{verdict:?} {output}");

@@ -9,7 +9,6 @@ use quorumscope_core::types::{LogIndex, MonoTime, TimeDelta};
 use super::World;
 use super::host::{self, DrivenNode};
 use crate::check::property::{READINESS, RESUBMISSION};
-use crate::protocols::ProtocolName;
 use crate::sim::progress::Conditions;
 
 /// A node that is behind may stay ready for 8 s: 2 s until its peers' reports expire, the stall timeout, and a margin.
@@ -83,8 +82,8 @@ impl DrivenNode {
 
     /// A node that has kept its disk must not be reported as having lost entries.
     pub(super) fn check_loss(&self, world: &mut World, loss: LogLoss) {
-        // Under Raft the detection needs links that keep their order, and simulated links do not.
-        if world.setup.protocol == ProtocolName::Raft {
+        // Under Raft and Paxos the detection needs links that keep their order, and simulated links do not.
+        if !world.setup.protocol.signs() {
             return;
         }
         let Some(peer) = world.position(loss.node) else { return };

@@ -6,11 +6,12 @@ use quorumscope_core::rng::Rng;
 use quorumscope_core::types::{ClientId, Time, TimeDelta};
 
 use super::{one_in, one_of};
-use crate::scenario::document::{Scenario, Step, StepCommand};
+use crate::scenario::document::{ProtocolName, Scenario, Step, StepCommand};
 use crate::sim::{ClientSetup, NodeSetup};
 
 /// Makes the honest workloads use the drivers.
 pub(super) fn add(scenario: &mut Scenario, faults_end: Time, rng: &mut Rng) {
+    use_complaints(scenario);
     // A request that never times out must succeed once the faults have ended.
     let never = TimeDelta(scenario.until.0);
     for client in &mut scenario.clients {
@@ -29,6 +30,16 @@ pub(super) fn add(scenario: &mut Scenario, faults_end: Time, rng: &mut Rng) {
     repeat_proposals(scenario, id);
     if one_in(rng, 2) {
         fill_disks(scenario, faults_end, rng);
+    }
+}
+
+/// Configures PBFT as a native node does. Under the paper's rule, a replica that has left a view alone cannot have a
+/// command ordered again, so its driver never gets a result that a state transfer has skipped.
+fn use_complaints(scenario: &mut Scenario) {
+    let own = scenario.own.iter_mut().flat_map(|own| own.settings.iter_mut().chain(&mut own.restarts));
+    for settings in own.chain([&mut scenario.settings]) {
+        settings.pbft.complain_on_timeout |= scenario.protocol == ProtocolName::Pbft;
+        settings.hybrid.bft.complain_on_timeout |= scenario.protocol == ProtocolName::Hybrid;
     }
 }
 
