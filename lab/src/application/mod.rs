@@ -32,7 +32,8 @@ use trial::Trial;
 use crate::protocols::ProtocolName;
 
 /// Runs a [`StateMachine`] on a simulated cluster, under crashes, pauses, partitions, message loss and frequent
-/// snapshots. Each seed is one run.
+/// snapshots. Each seed is one run. Commands are proposed on random nodes, which forward and retry them with the code
+/// of a real node.
 ///
 /// After every command, the test checks that:
 ///
@@ -93,6 +94,8 @@ pub struct TestReport {
     pub runs: u64,
     /// The number of commands that were applied. Each counts once, not once per node.
     pub commands: u64,
+    /// The number of commands whose client got no result, because its node was down. They may have been applied.
+    pub interrupted: u64,
     /// The number of times that a node crashed.
     pub crashes: u64,
     /// The number of network partitions.

@@ -45,6 +45,7 @@ impl<S: StateMachine<Command: Debug, Output: Debug>> Trial<S> {
         let coverage = self.run.simulation().coverage();
         report.runs += 1;
         report.commands += checker.commands().count() as u64;
+        report.interrupted += coverage.operations_unknown;
         report.crashes += coverage.crashes;
         report.partitions += coverage.partitions;
         report.restores += checker.restores;
@@ -80,7 +81,7 @@ impl<S: StateMachine<Command: Debug, Output: Debug>> Trial<S> {
         }
         let simulation = self.run.simulation();
         let applied = checker.commands().filter_map(|(index, output)| Some((simulation.decided_entry(index)?, output)));
-        exactly_once::check(applied, simulation.history().responses())
+        exactly_once::check(applied, simulation.history().responses(), |entry| simulation.origin(entry))
             .map_err(|detail| Finding::new(FailureKind::ExactlyOnce, detail))
     }
 

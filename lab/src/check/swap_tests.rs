@@ -1,5 +1,6 @@
 //! Tests the checker with simulated clients against a correct store and a faulty one.
 
+use quorumscope_core::client::Routing;
 use quorumscope_core::machine::RawStateMachine as _;
 use quorumscope_core::machine::any::{AnyCommand, MachineKind};
 use quorumscope_core::machine::kv::{CommandResult, Condition, Item, KeyValue, Operation, WriteResult};
@@ -8,7 +9,7 @@ use quorumscope_core::types::{ClientId, LogIndex, NodeId, RequestNumber, Time, T
 
 use crate::check::linearizable::{History, Verdict, check};
 use crate::sim::client::SimClient;
-use crate::sim::{ClientSetup, Routing, Workload};
+use crate::sim::{ClientSetup, Workload};
 
 const BUDGET: u64 = 200_000;
 

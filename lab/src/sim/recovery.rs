@@ -71,6 +71,8 @@ impl<P: SimProtocol> World<P> {
             applied: node.applied(),
             next_expiry: node.machine().next_expiry(),
             owes_vote: expects_votes && silent.contains(&node.id),
+            is_ready: self.is_ready(node.id),
+            oldest_call: self.oldest_call(node.id),
         };
         Ok(Sample {
             at: self.now,
@@ -151,8 +153,17 @@ impl<P: SimProtocol> World<P> {
         self.members.voters.len() > 1 && settings.keeps_voting() && !attacker_leads
     }
 
+    fn is_ready(&self, node: NodeId) -> bool {
+        self.driver_layer().zip(self.position(node)).is_none_or(|(layer, index)| layer.is_ready(index))
+    }
+
+    fn oldest_call(&self, node: NodeId) -> Option<Time> {
+        let calls = self.clients.iter().filter(|client| client.setup.driver).flat_map(|client| &client.view.operations);
+        calls.filter(|call| call.to == node && call.completion.is_none()).map(|call| call.invoked_at).min()
+    }
+
     fn oldest_request(&self) -> Option<(Time, ClientId)> {
-        let honest = self.clients.iter().filter(|client| !client.setup.is_byzantine());
+        let honest = self.clients.iter().filter(|client| !client.setup.is_byzantine() && !client.setup.driver);
         let oldest = honest.filter_map(|client| {
             let pending = client.view.operations.iter().find(|operation| operation.completion.is_none())?;
             Some((pending.invoked_at, client.setup.id))
