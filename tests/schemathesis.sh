@@ -33,7 +33,7 @@ until [ -f "$QUORUMSCOPE_CLIENT" ]; do kill -0 "$cluster"; sleep 0.2; done
 cat >schemathesis.toml <<'END'
 # HTTP servers ignore unknown headers.
 generation.allow-extra-parameters = false
-# A schema cannot say that Session and Request-Number go together, so some requests that fit it are refused.
+# A schema cannot say that Session and Request-Number go together, so some requests that fit it are rejected.
 checks.positive_data_acceptance.enabled = false
 checks.negative_data_rejection.expected-statuses = ["4xx"]
 END

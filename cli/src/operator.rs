@@ -18,7 +18,7 @@ use crate::report;
 pub struct ResponseReport {
     /// The virtual time of the first node's response, in milliseconds.
     pub at_ms: f64,
-    /// The outcome: `accepted`, `refused`, `committed`, `rolled back`, `unknown`, `caught up`, `handed over`,
+    /// The outcome: `accepted`, `rejected`, `committed`, `rolled back`, `unknown`, `caught up`, `handed over`,
     /// `not handed over` or `new disk`.
     pub what: &'static str,
     /// A sentence that names the node, the request and the reason.
@@ -32,7 +32,7 @@ impl ResponseReport {
     }
 }
 
-const REJECTED: &str = "refused";
+const REJECTED: &str = "rejected";
 
 /// Returns the responses to operator requests in chronological order. `records` must cover a whole run.
 pub fn responses(records: &[Record], protocol: ProtocolName) -> Vec<ResponseReport> {

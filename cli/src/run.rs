@@ -81,7 +81,7 @@ struct Report {
     /// The accepted membership changes and leadership transfers, with their outcomes.
     accepted: Vec<ResponseReport>,
     /// The operator requests that were rejected or had no effect.
-    refused: Vec<ResponseReport>,
+    rejected: Vec<ResponseReport>,
     /// Why the cluster cannot commit at the end, if it cannot.
     lacks: Option<String>,
     /// Epoch changes, and the times at which the number of Byzantine nodes exceeded f.
@@ -190,11 +190,11 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
         || !progress.violations.is_empty() && run.expectations().is_empty();
     let undecided = undecided || run.expectations().iter().any(ExpectationResult::is_undecided);
     let voters = voter_reports(&records);
-    let (refused, accepted) =
+    let (rejected, accepted) =
         responses(&records, scenario.protocol).into_iter().partition(ResponseReport::is_rejection);
     let report = Report {
         accepted,
-        refused,
+        rejected,
         voters,
         undecided,
         ..make_report(&run, &violations, &progress, &arguments.base_url)
@@ -257,7 +257,7 @@ fn make_report(run: &Run, violations: &[Violation], progress: &ProgressResult, p
         expectations,
         accepted: Vec::new(),
         lacks: simulation.view().explain_stall(),
-        refused: Vec::new(),
+        rejected: Vec::new(),
         voters: Vec::new(),
         coverage: report::counters(simulation.coverage()),
         replay: report::link(page, scenario, cursor, Some(simulation.digest())),
@@ -291,7 +291,7 @@ fn to_text(report: &Report, scenario: &Scenario, file: &str, again: bool, seed: 
     if report.undecided && !report.expectations.iter().any(|expectation| expectation.undecided) {
         let _ = writeln!(text, "  undecided  linearizability ({UNDECIDED})");
     }
-    for response in report.accepted.iter().chain(&report.refused) {
+    for response in report.accepted.iter().chain(&report.rejected) {
         let _ = writeln!(text, "  {} at {} ms: {}", response.what, response.at_ms, response.text);
     }
     for change in &report.voters {

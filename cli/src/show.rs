@@ -143,7 +143,7 @@ impl ShowOptions {
         match body {
             Body::Delivered { .. } => self.arrivals || !self.kind.is_empty(),
             Body::Sent { .. } => !self.kind.is_empty(),
-            Body::Noted(_) => self.reasons,
+            Body::Event(_) => self.reasons,
             _ => false,
         }
     }
@@ -194,7 +194,7 @@ fn message_of(records: &BTreeMap<RecordId, Record>, id: RecordId) -> Option<Mess
 /// Returns the id of the send record for the message that `record` refers to.
 fn of_message(record: &Record) -> Option<RecordId> {
     match &record.body {
-        Body::Sent { .. } | Body::Asked { .. } | Body::Answered { .. } => Some(record.id),
+        Body::Sent { .. } | Body::RequestSent { .. } | Body::ResponseSent { .. } => Some(record.id),
         Body::Delivered { message }
         | Body::Departed { message, .. }
         | Body::Dropped { message, .. }
@@ -210,11 +210,11 @@ fn message(sent: &Record) -> Option<Message> {
         Body::Sent { to, message, .. } => {
             Message { ends: [node?, Endpoint::Node(*to)], content: Content::Peer(message.clone()) }
         }
-        Body::Asked { client, number, to, operation, .. } => Message {
+        Body::RequestSent { client, number, to, operation, .. } => Message {
             ends: [Endpoint::Client(*client), Endpoint::Node(*to)],
             content: Content::Request { number: *number, operation: operation.clone() },
         },
-        Body::Answered { client, number, outcome } => Message {
+        Body::ResponseSent { client, number, outcome } => Message {
             ends: [node?, Endpoint::Client(*client)],
             content: Content::Response { number: *number, outcome: outcome.clone() },
         },

@@ -63,7 +63,7 @@ fn read(path: &Path, mut take: impl FnMut(Record)) -> Result<Summary, Failure> {
         let file = path.display();
         return Err(Failure::input(format!("{file} is a scenario: quorumscope run {file} --trace OUT makes a trace")));
     }
-    let refuse =
+    let reject =
         |error: quorumscope_lab::trace::file::FileError| Failure::input(format!("{}: {error}", path.display()));
     let mut reader = Reader::new();
     let mut line = String::new();
@@ -76,9 +76,9 @@ fn read(path: &Path, mut take: impl FnMut(Record)) -> Result<Summary, Failure> {
             .read_line(&mut line)
             .map_err(|error| Failure::reading(path, &error))?;
         if length == 0 {
-            return reader.finish().map_err(refuse);
+            return reader.finish().map_err(reject);
         }
-        if let Some(record) = reader.line(&line).map_err(refuse)? {
+        if let Some(record) = reader.line(&line).map_err(reject)? {
             take(record);
         }
     }
@@ -118,9 +118,9 @@ fn verify(path: &Path, format: Format) -> Result<ExitCode, Failure> {
 /// Replays the file's scenario. Returns whether the runs match, and what was compared: the digest, or every record if
 /// the file has no digest or is unsealed.
 fn replay(path: &Path, summary: &Summary, scenario: &str, records: &[Record]) -> Result<(bool, String), Failure> {
-    let refuse = |error| Failure::input(format!("{}:1: embedded scenario: {error}", path.display()));
-    let scenario = Scenario::from_toml(scenario).map_err(refuse)?;
-    let mut run = Run::new(&scenario).map_err(refuse)?;
+    let reject = |error| Failure::input(format!("{}:1: embedded scenario: {error}", path.display()));
+    let scenario = Scenario::from_toml(scenario).map_err(reject)?;
+    let mut run = Run::new(&scenario).map_err(reject)?;
     let (engine, file) = (&summary.header.engine, path.display().to_string());
     if let Some(digest) = summary.header.digest.filter(|_| summary.sealed) {
         run.set_recording(false);

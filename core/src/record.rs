@@ -107,10 +107,10 @@ pub enum Body {
     },
     /// The node's clock reached its deadline.
     DeadlineReached,
-    /// Writes up to this ticket are durable.
+    /// Writes up to `write_id` are durable.
     Written {
         /// The last durable write.
-        ticket: WriteId,
+        write_id: WriteId,
     },
     /// A client's request arrived at the node.
     Proposed {
@@ -139,7 +139,7 @@ pub enum Body {
     /// A node began a write.
     WriteBegan(Write<AnyHard>),
     /// A node responded to a client. Later records refer to the response by this record's id.
-    Answered {
+    ResponseSent {
         /// The client.
         client: ClientId,
         /// The client's request number.
@@ -148,18 +148,18 @@ pub enum Body {
         outcome: Outcome,
     },
     /// A node emitted a protocol event.
-    Noted(Event),
+    Event(Event),
     /// The node's status changed.
     Status(NodeStatus),
     /// The node stopped on a fatal error.
-    Broke {
+    Halted {
         /// The [fault](crate::executor::StopReason::fault).
-        fact: String,
+        fault: String,
     },
     /// A node's complete state, sent after telemetry was dropped or to an observer that joined late.
     NodeState(Box<NodeState>),
 
-    /// A message (`Sent`, `Asked` or `Answered`) entered the network.
+    /// A message (`Sent`, `RequestSent` or `ResponseSent`) entered the network.
     Departed {
         /// The message.
         message: RecordId,
@@ -182,7 +182,7 @@ pub enum Body {
     },
 
     /// A client sent a request. Later records refer to the request by this record's id.
-    Asked {
+    RequestSent {
         /// The requesting client.
         client: ClientId,
         /// The client's request number.
@@ -195,7 +195,7 @@ pub enum Body {
         attempt: u32,
     },
     /// A client accepted an outcome and finished the operation.
-    Told {
+    RequestCompleted {
         /// The client.
         client: ClientId,
         /// The client's request number.
@@ -206,7 +206,7 @@ pub enum Body {
         result: String,
     },
     /// A client received one replica's signed reply. It needs f+1 matching replies.
-    Heard {
+    ReplyReceived {
         /// The client.
         client: ClientId,
         /// The client's request number.
@@ -269,9 +269,9 @@ pub enum Body {
         bytes: u64,
     },
     /// An operator requested a snapshot.
-    SnapshotAsked,
+    SnapshotRequested,
     /// The oracle's verdict on a request that was acknowledged before it committed.
-    EarlyJudged {
+    EarlyAckResolved {
         /// The requesting client.
         client: ClientId,
         /// The client's request number.
@@ -284,9 +284,9 @@ pub enum Body {
         fate: EarlyAckOutcome,
     },
     /// The node is Byzantine from now on. Checkers ignore its state.
-    Lies {
+    BecameByzantine {
         /// The names of its attacks.
-        tricks: Vec<String>,
+        attacks: Vec<String>,
         /// The nodes and clients that the attacks target.
         against: Vec<Endpoint>,
     },
@@ -321,33 +321,33 @@ impl Body {
             | Self::Proposed { .. }
             | Self::NodeState(_)
             | Self::Held { .. }
-            | Self::Asked { .. }
-            | Self::Told { .. }
+            | Self::RequestSent { .. }
+            | Self::RequestCompleted { .. }
             | Self::Crashed { .. }
             | Self::Paused
             | Self::Resumed
             | Self::ClockChanged { .. }
             | Self::LinksCut { .. }
             | Self::ConditionChanged { .. }
-            | Self::Lies { .. }
+            | Self::BecameByzantine { .. }
             | Self::Gap { .. }
             | Self::SnapshotTaken { .. }
-            | Self::SnapshotAsked
+            | Self::SnapshotRequested
             | Self::BackupBegan { .. }
             | Self::Roster(_)
             | Self::Ended => true,
             Self::AppliedThrough { .. }
-            | Self::Heard { .. }
+            | Self::ReplyReceived { .. }
             | Self::Sent { .. }
             | Self::WriteBegan(_)
-            | Self::Answered { .. }
-            | Self::Noted(_)
+            | Self::ResponseSent { .. }
+            | Self::Event(_)
             | Self::Status(_)
-            | Self::Broke { .. }
+            | Self::Halted { .. }
             | Self::Departed { .. }
             | Self::Dropped { .. }
             | Self::Decided { .. }
-            | Self::EarlyJudged { .. }
+            | Self::EarlyAckResolved { .. }
             | Self::Violated { .. } => false,
         }
     }
@@ -413,7 +413,7 @@ pub enum DropReason {
     /// The sender crashed before the write that the message depends on was durable.
     SenderCrashed,
     /// A user dropped the message.
-    Hand,
+    Manual,
 }
 
 /// The outcome of a request, as the client sees it.

@@ -142,7 +142,7 @@ pub enum Liveness {
     /// Crashed.
     Crashed,
     /// Halted because one of its internal invariants was violated.
-    Broken,
+    Halted,
 }
 
 /// The state of one node.

@@ -108,6 +108,6 @@ impl Log {
         let append = (0..records).map(entry).collect();
         let compact = snapshot.as_ref().map(|snapshot| snapshot.meta.base());
         let write_id = WriteId { incarnation: Incarnation(1), sequence: self.last.0 };
-        Ok(self.store.write(&[Write { ticket: write_id, hard: None, truncate: None, append, snapshot, compact }])?)
+        Ok(self.store.write(&[Write { write_id, hard: None, truncate: None, append, snapshot, compact }])?)
     }
 }

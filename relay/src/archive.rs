@@ -97,7 +97,7 @@ impl Archive {
                 | Body::Paused
                 | Body::Resumed
                 | Body::Crashed { .. }
-                | Body::Broke { .. }
+                | Body::Halted { .. }
                 | Body::Started { .. }
                 | Body::ConditionChanged { .. },
                 _,
@@ -109,9 +109,9 @@ impl Archive {
                 | Body::Written { .. }
                 | Body::AppliedThrough { .. }
                 | Body::ClockChanged { .. }
-                | Body::Told { .. }
+                | Body::RequestCompleted { .. }
                 | Body::Roster(_)
-                | Body::Lies { .. }
+                | Body::BecameByzantine { .. }
                 | Body::Violated { .. }
                 | Body::Gap { .. },
                 _,

@@ -125,13 +125,13 @@ async fn authenticate<'a>(
             };
             // An unknown room and a wrong token produce the same error, so that clients cannot enumerate rooms.
             let room = rooms.get(&hello.room).filter(|room| right_door && room.admits(&hello));
-            let refused =
+            let rejected =
                 || {
                     Some(ErrorCode::NotAdmitted.with(
                         "the token is wrong, or is from an earlier start of serve; open the link that serve printed",
                     ))
                 };
-            room.map(|room| (hello, room)).ok_or_else(refused)
+            room.map(|room| (hello, room)).ok_or_else(rejected)
         }
         Ok(_) => Err(late()),
         Err(error) => Err(Some(error.code().with(error.to_string()))),

@@ -1,6 +1,6 @@
 //! Serves the built page, from one directory or from files inside the program.
 //!
-//! `ServeDir` serves both, and refuses paths that leave them. The page may load from and connect to this relay alone.
+//! `ServeDir` serves both, and rejects paths that leave them. The page may load from and connect to this relay alone.
 //! A browser revalidates every file, so a reload gets the current build.
 
 use std::path::PathBuf;

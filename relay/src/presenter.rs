@@ -64,8 +64,8 @@ async fn run_session(
             changed = presenter.overview.changed() => changed.ok().map(|()| presenter.overview.borrow_and_update().clone())?,
             message = socket.recv() => {
                 let Message::Text(command) = message?.ok()? else { continue };
-                let (refuse, rejection) = oneshot::channel();
-                presenter.commands.send((command.to_string(), refuse)).await.ok()?;
+                let (reject, rejection) = oneshot::channel();
+                presenter.commands.send((command.to_string(), reject)).await.ok()?;
                 let Ok(rejection) = rejection.await else { continue };
                 rejection
             }

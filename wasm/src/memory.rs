@@ -19,7 +19,7 @@ pub fn reserve() {
     }
     let mut block = Vec::<u8>::new();
     // If the allocation fails, the memory continues to grow page by page.
-    let _refused = block.try_reserve_exact((size_bytes() / 2).min(STEP_BYTES_MAX));
+    let _rejected = block.try_reserve_exact((size_bytes() / 2).min(STEP_BYTES_MAX));
     drop(black_box(block));
     RESERVED_BYTES.store(size_bytes(), Ordering::Relaxed);
 }

@@ -46,7 +46,7 @@ export interface View {
 
 export interface NodeView {
   id: string;
-  liveness: "down" | "up" | "paused" | "crashed" | "broken";
+  liveness: "down" | "up" | "paused" | "crashed" | "halted";
   role: "follower" | "pre-candidate" | "candidate" | "leader" | "learner" | "observer" | "edge";
   term: number;
   votedFor?: string;

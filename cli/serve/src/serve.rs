@@ -266,18 +266,18 @@ fn relay_on_stdin(settings: Settings) -> Result<Relay, ServeError> {
 /// Returns the token for the tabs' relay, or `None` if this process may generate one. Watched daemons only know their
 /// configured token.
 fn relay_token(options: &tabs::Options, watched: Option<(&NodeConfig, &Tokens)>) -> Result<Option<String>, ServeError> {
-    let refuse = |problem: &str| Err(ServeError::Input(problem.into()));
+    let reject = |problem: &str| Err(ServeError::Input(problem.into()));
     match (watched, &options.relay_token_file) {
         (Some(_), _) if options.tabs.is_none() && options.are_set() => {
-            refuse("watched nodes accept tabs only with --tabs FILE; add that option")
+            reject("watched nodes accept tabs only with --tabs FILE; add that option")
         }
         (Some((config, _)), _) if options.tabs.is_some() && !config.is_plain_raft() => {
-            refuse("only a Raft cluster without shards or agents accepts tabs; remove --tabs")
+            reject("only a Raft cluster without shards or agents accepts tabs; remove --tabs")
         }
         (Some((_, tokens)), _) => Ok(Some(tokens.node.clone())),
         (None, Some(file)) => read_token(file).map(Some).map_err(ServeError::Input),
         (None, None) if options.relay.is_some() => {
-            refuse("--relay requires the relay's token; add --relay-token-file FILE")
+            reject("--relay requires the relay's token; add --relay-token-file FILE")
         }
         (None, None) => Ok(None),
     }

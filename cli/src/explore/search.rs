@@ -208,11 +208,11 @@ fn settings(name: &str) -> Result<raft::Profile, String> {
 
 /// Parses a non-empty seed range `A..B` (end exclusive, at most 2^53). A count `N` means `0..N`.
 pub(crate) fn seeds(text: &str) -> Result<Range<u64>, String> {
-    let refuse = || format!("--seeds {text}: expected a range such as 0..100 (end exclusive), or a count");
+    let reject = || format!("--seeds {text}: expected a range such as 0..100 (end exclusive), or a count");
     let (first, end) = text.split_once("..").unwrap_or(("0", text));
     let digits = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
     if !digits(first) || !digits(end) {
-        return Err(refuse());
+        return Err(reject());
     }
     // Saturate on overflow; the checks below reject the value.
     let [first, end] = [first, end].map(|text| text.parse().unwrap_or(u64::MAX));

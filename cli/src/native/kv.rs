@@ -326,13 +326,13 @@ async fn list(
     prefix: &str,
     mut after: Option<String>,
     limit: Option<NonZeroU64>,
-    how: ReadConsistency,
+    consistency: ReadConsistency,
     format: Format,
 ) -> Result<String, Failure> {
     let (mut left, mut first) = (limit.map_or(u64::MAX, u64::from), None);
     loop {
         let limit = u32::try_from(left).unwrap_or(u32::MAX).min(MAX_PAGE_KEYS);
-        let mut page = client.list(prefix, after.as_deref(), limit, how).await?;
+        let mut page = client.list(prefix, after.as_deref(), limit, consistency).await?;
         let cursor = first.get_or_insert(page.cursor);
         let text: String = page.entries.iter().map(|entry| format.render(lines::entry(entry))).collect();
         let is_read = report::write(text.as_bytes())?;

@@ -114,7 +114,7 @@ fn run_json_has_documented_fields() {
         "violations",
         "expectations",
         "accepted",
-        "refused",
+        "rejected",
         "voters",
         "coverage",
         "replay",
@@ -252,7 +252,7 @@ fn run_reports_rolled_back_membership_change() {
     for line in lines {
         rest = rest.split_once(line).unwrap_or_else(|| panic!("{line} in {report_text}")).1;
     }
-    assert!(!rest.contains("refused at"), "{report_text}");
+    assert!(!rest.contains("rejected at"), "{report_text}");
 }
 
 #[test]
@@ -278,16 +278,16 @@ fn run_reports_rejected_operator_requests() {
     let report_text = text(&output.stdout);
     assert_eq!(output.status.code(), Some(0), "{report_text}");
     assert!(
-        report_text.contains("refused at 1000 ms: ")
+        report_text.contains("rejected at 1000 ms: ")
             && report_text.contains(" rejected the membership change: n1 is already a member"),
         "{report_text}"
     );
     assert!(
-        report_text.contains("refused at 2000 ms: ") && report_text.contains(" does not transfer leadership to n4: "),
+        report_text.contains("rejected at 2000 ms: ") && report_text.contains(" does not transfer leadership to n4: "),
         "{report_text}"
     );
     let report: Value = serde_json::from_slice(&quorumscope(&["run", &path, "--json"]).stdout).expect("JSON");
-    assert_eq!(report["refused"].as_array().map(Vec::len), Some(2), "{report}");
+    assert_eq!(report["rejected"].as_array().map(Vec::len), Some(2), "{report}");
 }
 
 #[test]

@@ -32,15 +32,15 @@ fn run_explains_rejected_bft_membership_changes() {
         assert!(report_text.contains("4 nodes and 1 spare"), "{report_text}");
         for reason in [
             "n4 is already a voter; the same at ",
-            "refused at 2000 ms: n5 ignores a membership change: it is not a voter",
+            "rejected at 2000 ms: n5 ignores a membership change: it is not a voter",
             "no voters would remain",
             "the change is for epoch 0, but the current epoch is 1",
-            "refused at 6000 ms: n4 ignores a membership change: it is not a voter",
+            "rejected at 6000 ms: n4 ignores a membership change: it is not a voter",
         ] {
             assert!(report_text.contains(reason), "{protocol}: {reason}\n{report_text}");
         }
         let report: Value = serde_json::from_slice(&quorumscope(&["run", &path, "--json"]).stdout).expect("JSON");
-        assert_eq!(report["refused"].as_array().map(Vec::len), Some(5), "{report}");
+        assert_eq!(report["rejected"].as_array().map(Vec::len), Some(5), "{report}");
         assert_eq!((&report["nodes"], &report["spares"]), (&Value::from(5), &Value::from(1)));
     }
 }

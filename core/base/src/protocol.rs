@@ -55,11 +55,11 @@ pub type EffectsOf<P> = Effects<<P as Protocol>::Message, <P as Protocol>::Hard,
 ///   for a leader to send the log. [`DiskImage::empty`] means a lost store. Such a node may have forgotten a vote, so
 ///   it stays silent.
 /// - An *incarnation* lasts from a start to the next crash or shutdown. Increment and sync [`DiskImage::incarnation`]
-///   before each call of [`recover`](Self::recover). Tickets carry it, so that a node can ignore write completions from
-///   before a crash.
+///   before each call of [`recover`](Self::recover). Write IDs carry it, so that a node can ignore write completions
+///   from before a crash.
 ///
 /// # Executor contract
-/// 1. Writes complete in ticket order and are reported with [`Input::Written`] once they are durable. A report also
+/// 1. Writes complete in ID order and are reported with [`Input::Written`] once they are durable. A report also
 ///    covers all earlier writes.
 /// 2. A message with `after: Some(t)` is sent only after write `t` is durable.
 /// 3. Entries are applied in log order, and each [`Effect::Apply`] is reported with [`Input::Applied`] in the same
@@ -162,7 +162,7 @@ pub enum Input<M> {
         /// The peer from which the message arrived.
         from: NodeId,
     },
-    /// The write with this ticket and all earlier writes are durable.
+    /// The write with this ID and all earlier writes are durable.
     Written(WriteId),
     /// The state machine has applied everything up to and including `through`.
     Applied {
@@ -246,7 +246,7 @@ pub struct ReadRequest {
     /// The client's request number.
     pub number: RequestNumber,
     /// The required consistency.
-    pub how: ReadConsistency,
+    pub consistency: ReadConsistency,
     /// The query, encoded for the state machine.
     #[serde(with = "crate::readable")]
     pub query: Bytes,
@@ -257,7 +257,7 @@ impl ReadRequest {
     /// before it responds.
     #[must_use]
     pub fn linearizable(client: ClientId, number: RequestNumber, query: impl Into<Bytes>) -> Self {
-        Self { client, number, how: ReadConsistency::Index, query: query.into() }
+        Self { client, number, consistency: ReadConsistency::Index, query: query.into() }
     }
 }
 
@@ -312,7 +312,7 @@ pub enum Outcome {
         /// The state machine had applied everything up to this index.
         index: LogIndex,
         /// The consistency of the read. With `Stale`, newer values may exist.
-        how: ReadConsistency,
+        consistency: ReadConsistency,
         /// The state machine's encoded result.
         #[serde(with = "crate::readable")]
         result: Bytes,

@@ -44,8 +44,8 @@ pub type PayloadVisitor<'a> = &'a mut dyn FnMut(&bytes::Bytes);
 /// append.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Write<H> {
-    /// The write's id. Writes complete in ticket order.
-    pub ticket: WriteId,
+    /// The write's id. Writes complete in ID order.
+    pub write_id: WriteId,
     /// The protocol's hard state, if it changed.
     pub hard: Option<H>,
     /// Remove all entries from this index on.
@@ -67,7 +67,7 @@ impl<H: Clone> Write<H> {
     {
         let told = |snapshot: &Arc<Snapshot>| Arc::new(Snapshot { meta: snapshot.meta.clone(), data: Blob::default() });
         Write {
-            ticket: self.ticket,
+            write_id: self.write_id,
             hard: self.hard.clone().map(Into::into),
             truncate: self.truncate,
             append: self.append.clone(),
@@ -261,7 +261,7 @@ mod tests {
     fn write(change: impl FnOnce(&mut Write<u64>)) -> Write<u64> {
         let write_id = WriteId { incarnation: Incarnation(1), sequence: 1 };
         let append = Entries::new();
-        let mut write = Write { ticket: write_id, hard: None, truncate: None, append, snapshot: None, compact: None };
+        let mut write = Write { write_id, hard: None, truncate: None, append, snapshot: None, compact: None };
         change(&mut write);
         write
     }

@@ -88,7 +88,7 @@ number!(
     Sequence(u64), "s"
 );
 number!(
-    /// The number of times that a node has started from its store. Tickets from older incarnations are ignored.
+    /// The number of times that a node has started from its store. Write IDs from older incarnations are ignored.
     Incarnation(u32), "i"
 );
 number!(
@@ -222,7 +222,7 @@ pub struct Now {
     pub wall: WallTime,
 }
 
-/// Identifies a write to a node's store. Writes complete in ticket order.
+/// Identifies a write to a node's store. Writes complete in ID order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct WriteId {
     /// The incarnation that issued the write.

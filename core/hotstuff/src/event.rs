@@ -42,7 +42,7 @@ pub enum Event {
         lock: Term,
     },
     /// The replica rejected a proposal and did not vote.
-    VoteRefused {
+    VoteRejected {
         /// The block's view.
         view: Term,
         /// The block's hash.
@@ -172,7 +172,7 @@ pub enum Event {
         bytes: u64,
     },
     /// A part of the fetched state does not match the checkpoint certificate.
-    TransferSpoilt {
+    InvalidChunk {
         /// The sender.
         by: NodeId,
     },
@@ -250,5 +250,5 @@ pub enum IgnoreReason {
     /// The QC's view differs from the view of the block that it certifies.
     CertificateOfAnotherView,
     /// The message is an unsolicited response.
-    NotAsked,
+    Unsolicited,
 }

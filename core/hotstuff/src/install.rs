@@ -65,9 +65,9 @@ impl<R: Rules> HotStuff<R> {
 
     pub(super) fn on_chunk(&mut self, now: Now, from: NodeId, chunk: &Chunk, out: &mut Effects) {
         match self.snapshots.on_chunk(now, from, chunk) {
-            ChunkOutcome::Ignored => Self::ignore(from, IgnoreReason::NotAsked, out),
+            ChunkOutcome::Ignored => Self::ignore(from, IgnoreReason::Unsolicited, out),
             ChunkOutcome::Accepted => {}
-            ChunkOutcome::Forged => out.note(|| Event::TransferSpoilt { by: from }.into()),
+            ChunkOutcome::Forged => out.note(|| Event::InvalidChunk { by: from }.into()),
         }
     }
 

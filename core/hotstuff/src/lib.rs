@@ -245,7 +245,7 @@ impl<R: Rules> Protocol for HotStuff<R> {
             // A single replica cannot prove that its state is current, so linearizable reads go through the log.
             Input::Read(requests) => {
                 for request in requests {
-                    if request.how == ReadConsistency::Stale {
+                    if request.consistency == ReadConsistency::Stale {
                         out.read(request, self.kernel.applied, ReadConsistency::Stale);
                     } else {
                         out.respond(request.client, request.number, Outcome::NotLeader { leader: None });

@@ -15,7 +15,7 @@ pub(super) type Persist = quorumscope_base::internal::Persist<HardState>;
 
 /// Adds HotStuff's hard state to the pending write.
 pub(super) trait PersistExt {
-    /// Schedules a write of the voting state and the certificates. Returns the write's ticket.
+    /// Schedules a write of the voting state and the certificates. Returns the write's ID.
     fn changed(&mut self) -> WriteId;
 
     /// Adds a new block to the pending write.
@@ -31,7 +31,7 @@ pub(super) trait PersistExt {
 impl PersistExt for Persist {
     fn changed(&mut self) -> WriteId {
         self.hard();
-        self.open().ticket
+        self.open().write_id
     }
 
     fn block(&mut self, block: &Arc<Block>) {

@@ -168,7 +168,7 @@ impl<R: Rules> HotStuff<R> {
         };
         match rejection {
             None => self.vote(block, out),
-            Some(reason) => out.note(|| Event::VoteRefused { view: block.view(), block: block.hash(), reason }.into()),
+            Some(reason) => out.note(|| Event::VoteRejected { view: block.view(), block: block.hash(), reason }.into()),
         }
     }
 

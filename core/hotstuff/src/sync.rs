@@ -38,7 +38,7 @@ pub(super) struct SyncState {
     /// The blocks that arrived during the catch-up, outside the current chain: sorted, one per view, at most
     /// `max_blocks`.
     pub(super) kept: Vec<Arc<Block>>,
-    /// The write ticket and last log index of a fetched snapshot that is not durable yet.
+    /// The write ID and last log index of a fetched snapshot that is not durable yet.
     pub(super) installing: Option<(WriteId, LogIndex)>,
     /// Whether the instance's initial state cannot be fetched, because it exceeds the size limit.
     pub(super) root_unavailable: bool,
@@ -262,7 +262,7 @@ impl<R: Rules> HotStuff<R> {
     /// Accepts fetched blocks while their hashes continue the missing chain.
     pub(super) fn on_blocks(&mut self, now: Now, from: NodeId, blocks: &[Arc<Block>], out: &mut Effects) {
         let limit = self.voting_window();
-        let Some(fetching) = &mut self.sync.fetching else { return Self::ignore(from, IgnoreReason::NotAsked, out) };
+        let Some(fetching) = &mut self.sync.fetching else { return Self::ignore(from, IgnoreReason::Unsolicited, out) };
         let before = fetching.chain.len();
         let mut connects = false;
         for block in blocks {
@@ -289,7 +289,7 @@ impl<R: Rules> HotStuff<R> {
             fetching.peer = from;
             self.request_blocks(now, out);
         } else {
-            Self::ignore(from, IgnoreReason::NotAsked, out);
+            Self::ignore(from, IgnoreReason::Unsolicited, out);
         }
     }
 

@@ -169,7 +169,7 @@ impl<R: Rules> Hybrid<R> {
         let compact = state.as_ref().map(|state| state.meta.base());
         let truncate = compact.filter(|base| base.index < end).map(|base| base.index.next());
         let append = Default::default();
-        out.write(|| Write { ticket: write_id, hard, truncate, append, snapshot: state, compact });
+        out.write(|| Write { write_id, hard, truncate, append, snapshot: state, compact });
     }
 
     /// The nodes excluded from leading: those convicted before the current era, so that the leader rotation is fixed

@@ -33,7 +33,7 @@ pub enum Event {
         needed: u32,
     },
     /// Another replica raised an alarm.
-    AlarmHeard {
+    AlarmReceived {
         /// The replica that raised the alarm.
         from: NodeId,
         /// The number of alarms so far.
@@ -47,7 +47,7 @@ pub enum Event {
         reason: StopReason,
     },
     /// A stop statement arrived.
-    StopHeard {
+    StopReceived {
         /// The replica that signed the statement.
         from: NodeId,
         /// The term and sequence number of the signer's highest prepare certificate.
@@ -147,7 +147,7 @@ impl<R: Rules> Hybrid<R> {
                 let own = from == self.id;
                 out.note(|| match own {
                     true => Event::Alarmed { count, needed }.into(),
-                    false => Event::AlarmHeard { from, count, needed }.into(),
+                    false => Event::AlarmReceived { from, count, needed }.into(),
                 });
             }
         }
@@ -159,7 +159,7 @@ impl<R: Rules> Hybrid<R> {
             let (count, needed) = (count(&stops), self.quorum.needed());
             for stop in self.stops.iter().flatten().filter(|stop| !self.last_report.stops.contains(&stop.replica)) {
                 let shows = stop.prepared.as_ref().map(|prepared| prepared.mark.rank());
-                out.note(|| Event::StopHeard { from: stop.replica, shows, count, needed }.into());
+                out.note(|| Event::StopReceived { from: stop.replica, shows, count, needed }.into());
             }
         }
         if phase >= Phase::Opened && self.last_report.phase < Phase::Opened {

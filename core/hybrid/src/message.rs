@@ -68,7 +68,6 @@ pub enum Message {
     /// The opening instance's decision, with its commit certificate.
     Opened(Box<pbft::Committed>),
     /// The sender's phase. A peer in a later phase helps it catch up.
-    #[serde(rename = "Where")]
     InPhase(Phase),
     /// Signed statements from replicas whose threat level has stayed below *high* for the dwell time. A quorum of them
     /// ends PBFT. Any peer may forward them.
@@ -110,7 +109,6 @@ enum InnerMessage {
     Alarms(Vec<(NodeId, Signature)>),
     Stop(Arc<Stop>),
     Opened(Box<pbft::Committed>),
-    #[serde(rename = "Where")]
     InPhase(Phase),
     Calm(Vec<(NodeId, Signature)>),
     Root(Box<(ChainCheckpoint, Signature)>),

@@ -1,6 +1,6 @@
 //! Translation between the inner protocols and the executor.
 //!
-//! Each inner protocol has its own write tickets, messages and hard state. This module maps them to those of `Hybrid`
+//! Each inner protocol has its own write IDs, messages and hard state. This module maps them to those of `Hybrid`
 //! and back. Only the protocol of the current phase applies entries and responds to clients.
 
 use std::collections::VecDeque;
@@ -29,8 +29,8 @@ pub(super) struct WriteMap {
     incarnation: Incarnation,
     issued: u64,
     completed: u64,
-    /// Pending writes of the inner protocols, as (outer ticket number, protocol, inner ticket number). Writes issued by
-    /// `Hybrid` itself are not listed.
+    /// Pending writes of the inner protocols, as (outer sequence number, protocol, inner sequence number). Writes
+    /// issued by `Hybrid` itself are not listed.
     outstanding: VecDeque<(u64, Part, u64)>,
 }
 
@@ -53,18 +53,18 @@ impl WriteMap {
         self.outstanding.clear();
     }
 
-    /// The ticket whose completion makes all writes so far durable. `None` if they already are.
+    /// The write whose completion makes all writes so far durable. `None` if they already are.
     pub(super) fn barrier(&self) -> Option<WriteId> {
         (self.issued > self.completed).then(|| self.write_id(self.issued))
     }
 
-    /// The outer ticket for an inner protocol's write, or `None` if the write is already durable.
+    /// The outer ID for an inner protocol's write, or `None` if the write is already durable.
     fn of(&self, part: Part, write_id: WriteId) -> Option<WriteId> {
         let same = |(_, whose, sequence): &&(u64, Part, u64)| *whose == part && *sequence == write_id.sequence;
         self.outstanding.iter().find(same).map(|(outer, ..)| self.write_id(*outer))
     }
 
-    /// Marks all writes up to `write_id` as durable. Returns the inner protocol and inner ticket of each, in order.
+    /// Marks all writes up to `write_id` as durable. Returns the inner protocol and inner ID of each, in order.
     pub(super) fn complete(&mut self, write_id: WriteId) -> Vec<(Part, WriteId)> {
         let mut done = Vec::new();
         if write_id.incarnation != self.incarnation {
@@ -99,7 +99,7 @@ impl<R: Rules> Hybrid<R> {
         for effect in inner.as_slice() {
             if let Effect::Write(write) = effect {
                 let outer = self.writes.issue().sequence;
-                self.writes.outstanding.push_back((outer, part, write.ticket.sequence));
+                self.writes.outstanding.push_back((outer, part, write.write_id.sequence));
             }
         }
         for effect in inner.drain() {
@@ -109,14 +109,14 @@ impl<R: Rules> Hybrid<R> {
                     self.send(to, wrap(message), after, out);
                 }
                 Effect::Write(write) => {
-                    let Some(write_id) = self.writes.of(part, write.ticket) else { continue };
+                    let Some(write_id) = self.writes.of(part, write.write_id) else { continue };
                     let mut hard = self.numbers();
                     if let Some(inner) = write.hard {
                         store(&mut hard, inner);
                     }
                     let Write { truncate, append, snapshot, compact, .. } = write;
                     let (append, hard) = (if applies { append } else { Default::default() }, Some(hard));
-                    out.write(|| Write { ticket: write_id, hard, truncate, append, snapshot, compact });
+                    out.write(|| Write { write_id, hard, truncate, append, snapshot, compact });
                 }
                 Effect::Apply { from, through } if applies => out.apply(from, through),
                 Effect::Snapshot { index } if applies => out.snapshot(index),
@@ -150,14 +150,7 @@ impl<R: Rules> Hybrid<R> {
         let write_id = self.writes.issue();
         let hard = HardState { opened: self.opened.clone(), ..self.numbers() };
         let append = Default::default();
-        out.write(|| Write {
-            ticket: write_id,
-            hard: Some(hard),
-            truncate: None,
-            append,
-            snapshot: None,
-            compact: None,
-        });
+        out.write(|| Write { write_id, hard: Some(hard), truncate: None, append, snapshot: None, compact: None });
     }
 
     /// The hard-state fields included in every write.

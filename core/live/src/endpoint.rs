@@ -121,7 +121,7 @@ impl Endpoint {
 
     /// Handles a frame from the relay. Drops packets from addresses for which `hears` returns false.
     pub(crate) fn on_frame(&mut self, now: MonoTime, bytes: &[u8], hears: impl Fn(Address) -> bool) -> Option<Event> {
-        match frame::decode(bytes).unwrap_or(DownFrame::Refused(RelayRejection::Malformed)) {
+        match frame::decode(bytes).unwrap_or(DownFrame::Rejected(RelayRejection::Malformed)) {
             DownFrame::Challenge(challenge) => {
                 (self.challenge, self.is_registered) = (Some(challenge), false);
                 self.register();
@@ -135,7 +135,7 @@ impl Endpoint {
             DownFrame::Broadcast(bytes) => Some(Event::Broadcast(bytes)),
             DownFrame::Gone(address) => Some(Event::Gone(address)),
             DownFrame::Deliver { .. } | DownFrame::Pong => None,
-            DownFrame::Refused(rejection) => Some(Event::Rejected(rejection)),
+            DownFrame::Rejected(rejection) => Some(Event::Rejected(rejection)),
         }
     }
 

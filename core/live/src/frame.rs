@@ -73,7 +73,7 @@ pub enum DownFrame {
     /// The response to a ping.
     Pong,
     /// The relay closes the connection after this frame.
-    Refused(RelayRejection),
+    Rejected(RelayRejection),
 }
 
 /// The reason a relay closes a connection.

@@ -40,7 +40,7 @@ pub(crate) enum Message {
         secret: [u8; 16],
     },
     Granted(Box<Admission>),
-    Refused(Rejection),
+    Rejected(Rejection),
     Notice(Box<Notice>),
     Report(Box<Report>),
     Order(HostCommand),
@@ -82,9 +82,9 @@ pub(crate) enum Message {
 /// A step of a client's request. Each becomes the record of the same name.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Activity {
-    Asked { to: NodeId, operation: String },
-    Heard { by: NodeId, result: String, equal: u32, needed: u32 },
-    Told { verdict: Verdict, result: String },
+    RequestSent { to: NodeId, operation: String },
+    ReplyReceived { by: NodeId, result: String, equal: u32, needed: u32 },
+    RequestCompleted { verdict: Verdict, result: String },
 }
 
 impl Message {

@@ -46,7 +46,7 @@ pub enum Event {
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum ChangeStage {
     /// The node rejected the change.
-    Refused(ChangeRejection),
+    Rejected(ChangeRejection),
     /// The leader proposed the change for this instance.
     Proposed(LogIndex),
     /// The replica learned that this membership takes effect at this instance.

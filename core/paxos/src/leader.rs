@@ -122,7 +122,7 @@ impl<R: Rules> Paxos<R> {
 
     /// Handles a client read. Any node serves stale reads; other reads wait for the leader's next heartbeat round.
     pub(super) fn on_read(&mut self, request: ReadRequest, out: &mut Effects) {
-        if request.how == ReadConsistency::Stale {
+        if request.consistency == ReadConsistency::Stale {
             return out.read(request, self.applied, ReadConsistency::Stale);
         }
         let rejection = match &mut self.proposer {

@@ -70,8 +70,8 @@ pub(super) fn is_quorum(members: &Membership, has: &dyn Fn(NodeId) -> bool) -> b
 }
 
 pub(super) fn reject_change(rejection: ChangeRejection, out: &mut Effects) {
-    out.note(|| Event::Change(ChangeStage::Refused(rejection)));
-    out.respond_to_operator(OperatorResponse::ChangeRefused(rejection));
+    out.note(|| Event::Change(ChangeStage::Rejected(rejection)));
+    out.respond_to_operator(OperatorResponse::ChangeRejected(rejection));
 }
 
 impl<R: Rules> Paxos<R> {

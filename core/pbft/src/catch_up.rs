@@ -45,7 +45,7 @@ impl<R: Rules> Pbft<R> {
     /// Broadcasts a status report and requests missing data.
     pub(super) fn poll_peers(&mut self, out: &mut Effects) {
         if self.is_waiting() {
-            out.note(|| Event::AskedForMissing { executed: self.executed }.into());
+            out.note(|| Event::MissingRequested { executed: self.executed }.into());
         }
         let stage = |(_, slot): (Sequence, &super::slots::Slot)| Stage {
             accepted: slot.accepted_in(self.view).is_some_and(|subject| slot.hard.value(subject.hash).is_some()),

@@ -240,7 +240,7 @@ mod tests {
         let error = |change: fn(&mut Settings)| {
             let mut settings = settings();
             change(&mut settings);
-            settings.validate().expect_err("refused").to_string()
+            settings.validate().expect_err("rejected").to_string()
         };
         assert_eq!(error(|settings| settings.voters.clear()), "a cluster needs at least one voter");
         assert_eq!(error(|settings| settings.voters.reverse()), "voters must be sorted and unique");

@@ -45,7 +45,7 @@ pub enum Event {
         hash: Hash256,
     },
     /// A backup rejected a pre-prepare (§4.2).
-    PrePrepareRefused {
+    PrePrepareRejected {
         /// The view of the pre-prepare.
         view: Term,
         /// The sequence number.
@@ -141,7 +141,7 @@ pub enum Event {
         through: Sequence,
     },
     /// The replica rejected a new-view message (§4.4).
-    NewViewRefused {
+    NewViewRejected {
         /// The view of the rejected message.
         view: Term,
         /// The reason for the rejection.
@@ -159,7 +159,7 @@ pub enum Event {
         missing: u64,
     },
     /// The replica is waiting for messages and requested retransmission with a status report.
-    AskedForMissing {
+    MissingRequested {
         /// The replica's last executed sequence number.
         executed: Sequence,
     },

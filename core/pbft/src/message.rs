@@ -137,7 +137,6 @@ pub enum Message {
     /// The new primary's announcement of its view (§4.4).
     NewView(Arc<NewView>),
     /// The sender's progress. Peers respond by retransmitting missing messages.
-    #[serde(rename = "Standing")]
     StatusReport(Box<StatusReport>),
     /// A committed value, in response to a status report.
     Committed(Box<Committed>),
@@ -181,7 +180,6 @@ enum InnerMessage {
     Checkpoint(Box<(Checkpoint, Signature)>),
     ViewChange(Arc<ViewChange>),
     NewView(Arc<NewView>),
-    #[serde(rename = "Standing")]
     StatusReport(Box<StatusReport>),
     Committed(Box<Committed>),
     Stable(Box<Stable>),

@@ -128,7 +128,7 @@ impl<R: Rules> Pbft<R> {
         }
         if !self.may_be_proposed(&pre_prepare) {
             return out
-                .note(|| Event::PrePrepareRefused { view, sequence, reason: PrePrepareRejection::Malformed }.into());
+                .note(|| Event::PrePrepareRejected { view, sequence, reason: PrePrepareRejection::Malformed }.into());
         }
         if view > self.view || !self.is_in_window(sequence) {
             let Some(slot) = self.slots.at(sequence) else { return };
@@ -138,7 +138,7 @@ impl<R: Rules> Pbft<R> {
         let one_digest = self.on(Rule::PbftOneDigestPerSlot);
         let Some(slot) = self.slots.at(sequence) else { return };
         let decided = slot.hard.decided.as_ref().map(|decided| decided.subject.hash);
-        let rejected = |reason| Event::PrePrepareRefused { view, sequence, reason }.into();
+        let rejected = |reason| Event::PrePrepareRejected { view, sequence, reason }.into();
         if decided.is_some_and(|decided| decided != hash) {
             return out.note(|| rejected(PrePrepareRejection::Decided));
         }
@@ -181,7 +181,7 @@ impl<R: Rules> Pbft<R> {
         };
         match rejection {
             Some(reason) => {
-                out.note(|| Event::PrePrepareRefused { view: *view, sequence: *sequence, reason }.into());
+                out.note(|| Event::PrePrepareRejected { view: *view, sequence: *sequence, reason }.into());
                 false
             }
             None => {

@@ -193,7 +193,7 @@ impl<R: Rules> Pbft<R> {
         if view < self.view || (view == self.view && !self.changing) {
             return self.ignore(from, super::event::IgnoreReason::OldView, out);
         }
-        let rejected = |reason| Event::NewViewRefused { view, reason }.into();
+        let rejected = |reason| Event::NewViewRejected { view, reason }.into();
         if !self.rests_on_view_changes(new_view) {
             return out.note(|| rejected(NewViewRejection::ViewChanges));
         }
@@ -268,7 +268,7 @@ impl<R: Rules> Pbft<R> {
         let Some(slot) = self.slots.at(sequence) else { return true };
         if slot.hard.decided.as_ref().is_some_and(|decided| decided.subject.hash != hash) {
             let (view, reason) = (subject.view, super::event::PrePrepareRejection::Decided);
-            out.note(|| Event::PrePrepareRefused { view, sequence, reason }.into());
+            out.note(|| Event::PrePrepareRejected { view, sequence, reason }.into());
             return true;
         }
         let value = if hash == null.hash() { Some(null) } else { slot.hard.value(hash).cloned() };

@@ -65,7 +65,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         // The log is only known to match the leader's up to `matched`. Later entries may still be overwritten, so they
         // must not be committed (Figure 2, "index of last new entry").
         let verified = if self.on(Rule::CommitVerifiedPrefix) { matched } else { self.log.last_index() };
-        self.commit_to(leader_commit.min(verified), CommitReason::LeaderSaid(leader), out);
+        self.commit_to(leader_commit.min(verified), CommitReason::LeaderCommit(leader), out);
     }
 
     /// Drops entries of a delayed request that are already covered by the snapshot. They are committed, so they must
@@ -109,7 +109,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         }
         self.start_vote_lease(now, Some(leader));
         self.persist_promise(now);
-        self.restart_election_timer(now, TimerReason::HeardLeader, out);
+        self.restart_election_timer(now, TimerReason::LeaderContact, out);
         true
     }
 
@@ -125,12 +125,12 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         if matches {
             return None;
         }
-        out.note(|| Event::AppendRefused { leader, expected: (append.prev_log_index, append.prev_log_term), found });
+        out.note(|| Event::AppendRejected { leader, expected: (append.prev_log_index, append.prev_log_term), found });
         let first = match found {
             Some(_) => self.log.first_of_term_at(append.prev_log_index),
             None => self.log.last_index().next(),
         };
-        Some(AppendOutcome::Conflict { refused: append.prev_log_index, term: found, first })
+        Some(AppendOutcome::Conflict { rejected: append.prev_log_index, term: found, first })
     }
 
     /// Removes conflicting entries and appends new ones (Figure 2, steps 3 and 4). Matching entries are kept, so that a

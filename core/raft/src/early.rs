@@ -47,7 +47,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
             leader.early.pop_front_if(|early| early.index <= through)
         {
             if index > commit {
-                out.note(|| Event::AnsweredEarly { index, term, commit });
+                out.note(|| Event::AcknowledgedEarly { index, term, commit });
                 out.respond(client, number, Outcome::Accepted { index, term });
             }
         }

@@ -205,7 +205,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
             candidate,
             candidate_last: (request.last_log_index, request.last_log_term),
             own_last: (self.log.last_index(), self.log.last_term()),
-            refusal: rejection,
+            rejection,
         });
     }
 

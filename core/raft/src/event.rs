@@ -77,7 +77,7 @@ pub enum Event {
         /// The voter's own last entry: index and term.
         own_last: (LogIndex, Term),
         /// The reason for the rejection, or `None` if the vote was granted.
-        refusal: Option<VoteRejection>,
+        rejection: Option<VoteRejection>,
     },
     /// A candidate counted a vote or pre-vote.
     VoteCounted {
@@ -122,7 +122,7 @@ pub enum Event {
         leader: NodeId,
     },
     /// A follower rejected an AppendEntries request because the consistency check failed (§5.3).
-    AppendRefused {
+    AppendRejected {
         /// The leader that sent the request.
         leader: NodeId,
         /// The request's `prev_log_index` and `prev_log_term`.
@@ -166,7 +166,7 @@ pub enum Event {
         reason: IgnoreReason,
     },
     /// A client's proposal was rejected.
-    ProposalRefused {
+    ProposalRejected {
         /// The leader to retry at, if known.
         leader: Option<NodeId>,
         /// Whether the leader has reached a limit on uncommitted entries or bytes.
@@ -175,14 +175,14 @@ pub enum Event {
         limit: Option<Limit>,
     },
     /// A different configuration took effect, because it was appended or a later one was truncated (thesis §4.1).
-    MembershipActs {
+    MembershipActivated {
         /// The configuration's log index.
         index: LogIndex,
         /// The membership now in effect.
         members: Box<Membership>,
     },
     /// A membership change was rejected. Nothing was appended.
-    ChangeRefused {
+    ChangeRejected {
         /// The reason for the rejection.
         reason: ChangeRejection,
     },
@@ -278,7 +278,7 @@ pub enum Event {
         index: LogIndex,
     },
     /// The leader has not heard from a quorum within an election timeout (thesis §6.2).
-    QuorumUnheard {
+    CheckQuorumFailed {
         /// The voters that did respond, including the leader.
         heard: Vec<NodeId>,
         /// The timeout that elapsed.
@@ -328,10 +328,10 @@ pub enum Event {
         /// The index that had to be applied first.
         index: LogIndex,
         /// The consistency mechanism that was used.
-        how: ReadConsistency,
+        consistency: ReadConsistency,
     },
     /// Reads were rejected. They are safe to retry.
-    ReadsRefused {
+    ReadsRejected {
         /// Number of rejected reads.
         reads: u32,
         /// The leader to retry at, if known.
@@ -362,14 +362,14 @@ pub enum Event {
         to: NodeId,
     },
     /// A leadership transfer was rejected.
-    TransferRefused {
+    TransferRejected {
         /// The requested target.
         to: NodeId,
         /// The reason for the rejection.
         reason: TransferRejection,
     },
     /// Proposals were rejected because a leadership transfer is in progress (thesis §3.10).
-    ProposalRefusedInTransfer {
+    ProposalRejectedInTransfer {
         /// The transfer target.
         to: NodeId,
     },
@@ -389,7 +389,7 @@ pub enum Event {
         limit: Limit,
     },
     /// The leader acknowledged a relaxed command that is durable locally but not yet committed.
-    AnsweredEarly {
+    AcknowledgedEarly {
         /// The command's index.
         index: LogIndex,
         /// The leader's term.

@@ -99,7 +99,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
             return;
         }
         if sends {
-            self.commit_to(last.index, CommitReason::LeaderSaid(leader), out);
+            self.commit_to(last.index, CommitReason::LeaderCommit(leader), out);
         }
         let count = last.index.0.saturating_sub(append.prev_log_index.0);
         let count = u32::try_from(count).unwrap_or(u32::MAX).min(self.config.max_entries_per_append);

@@ -301,7 +301,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         if self.all_members_quorum().as_ref().unwrap_or(&self.quorum).is_quorum(is_heard) {
             return true;
         }
-        out.note(|| Event::QuorumUnheard {
+        out.note(|| Event::CheckQuorumFailed {
             heard: self
                 .membership()
                 .members()

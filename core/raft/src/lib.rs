@@ -202,7 +202,7 @@ impl<R: Rules, Q: QuorumSystem> Protocol for Raft<R, Q> {
             Input::Projected { index, digest, data } => {
                 self.on_projected(*index, *digest, std::mem::take(data), out);
             }
-            Input::TakeSnapshot => self.request_snapshot(SnapshotReason::ByHand, out),
+            Input::TakeSnapshot => self.request_snapshot(SnapshotReason::Manual, out),
             Input::ExpiryAt(at) => self.expiry = *at,
             // Raft does not handle Byzantine nodes.
             Input::Convicted(_) | Input::Staged { .. } => {}

@@ -161,7 +161,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         self.is_promotable = self.may_campaign();
         self.unsettled = true;
         self.adjust_progress();
-        out.note(|| Event::MembershipActs { index, members: Box::new(members) });
+        out.note(|| Event::MembershipActivated { index, members: Box::new(members) });
     }
 
     fn adjust_progress(&mut self) {
@@ -188,8 +188,8 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
                 self.accept_change(out);
             }
             Err(reason) => {
-                out.note(|| Event::ChangeRefused { reason });
-                out.respond_to_operator(OperatorResponse::ChangeRefused(reason));
+                out.note(|| Event::ChangeRejected { reason });
+                out.respond_to_operator(OperatorResponse::ChangeRejected(reason));
             }
         }
     }

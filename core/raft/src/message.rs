@@ -108,8 +108,8 @@ pub enum AppendOutcome {
     /// The entry at `prev_log_index` is missing or has a different term (§5.3).
     Conflict {
         /// The rejected `prev_log_index`. Lets the leader detect stale replies.
-        refused: LogIndex,
-        /// Term of the follower's entry at `refused`, or `None` if its log is shorter.
+        rejected: LogIndex,
+        /// Term of the follower's entry at `rejected`, or `None` if its log is shorter.
         term: Option<Term>,
         /// First index of `term` in the follower's log, or its last index + 1 if the log is shorter.
         first: LogIndex,

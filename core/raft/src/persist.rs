@@ -82,7 +82,7 @@ impl Persist {
         if !self.is_open {
             self.is_open = true;
             self.issued += 1;
-            self.open.ticket.sequence = self.issued;
+            self.open.write_id.sequence = self.issued;
             self.open.compact = self.deferred_compaction.take();
         }
         &mut self.open
@@ -120,7 +120,7 @@ impl Persist {
         }
     }
 
-    /// The ticket whose completion makes the hard state and the log up to `index` durable. `None` if they already are.
+    /// The write whose completion makes the hard state and the log up to `index` durable. `None` if they already are.
     pub(super) fn barrier(&self, index: LogIndex) -> Option<WriteId> {
         let needed = if index > self.durable { self.issued } else { self.hard };
         (needed > self.completed).then(|| self.write_id(needed))
@@ -130,7 +130,7 @@ impl Persist {
         WriteId { incarnation: self.incarnation, sequence }
     }
 
-    /// Whether the write with this ticket is durable.
+    /// Whether the write with this ID is durable.
     pub(super) fn is_complete(&self, write_id: WriteId) -> bool {
         write_id.incarnation == self.incarnation && write_id.sequence <= self.completed
     }
@@ -168,10 +168,10 @@ impl Persist {
             last_term: log.last_term(),
         });
         // Take the fields one by one: building a replacement `Write` to swap in costs more than moving them.
-        let Write { ticket: write_id, hard, truncate, append, snapshot, compact } = &mut self.open;
+        let Write { write_id, hard, truncate, append, snapshot, compact } = &mut self.open;
         let write_id = *write_id;
         out.write(|| Write {
-            ticket: write_id,
+            write_id,
             hard: hard.take(),
             truncate: truncate.take(),
             append: std::mem::take(append),
@@ -208,7 +208,7 @@ impl Persist {
 /// An empty write with no sequence number assigned.
 fn empty_write(incarnation: Incarnation) -> Write<HardState> {
     let write_id = WriteId { incarnation, sequence: 0 };
-    Write { ticket: write_id, hard: None, truncate: None, append: Entries::new(), snapshot: None, compact: None }
+    Write { write_id, hard: None, truncate: None, append: Entries::new(), snapshot: None, compact: None }
 }
 
 #[cfg(test)]
@@ -226,7 +226,7 @@ mod tests {
         let mut out = Effects::new();
         persist.flush(MonoTime(0), hard, log, &mut out);
         match out.drain().next() {
-            Some(Effect::Write(write)) => write.ticket,
+            Some(Effect::Write(write)) => write.write_id,
             other => panic!("expected a pending write, got {other:?}"),
         }
     }

@@ -21,7 +21,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
     pub(super) fn on_propose(&mut self, now: Now, proposals: &mut Vec<Proposal>, out: &mut Effects) {
         if !matches!(self.role, Role::Leader(_)) {
             let leader = self.leader();
-            out.note(|| Event::ProposalRefused { leader, overloaded: false, limit: None });
+            out.note(|| Event::ProposalRejected { leader, overloaded: false, limit: None });
             return reject(proposals, &Outcome::NotLeader { leader }, out);
         }
         if !self.admit_during_transfer(proposals, out) {
@@ -33,7 +33,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         }
         if let Some((taken, limit)) = self.overload(proposals) {
             let leader = Some(self.id);
-            out.note(|| Event::ProposalRefused { leader, overloaded: true, limit: Some(limit) });
+            out.note(|| Event::ProposalRejected { leader, overloaded: true, limit: Some(limit) });
             reject(&proposals.split_off(taken), &Outcome::Overloaded, out);
         }
         if !proposals.is_empty() {

@@ -120,7 +120,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
             }
             self.reads.waiting += 1;
             self.reads.waiting_bytes += request.query.len();
-            match (&mut self.role, request.how) {
+            match (&mut self.role, request.consistency) {
                 (_, ReadConsistency::Stale) => self.ready(request, self.last_applied, ReadConsistency::Stale),
                 (Role::Leader(leader), ReadConsistency::Index) => leader.reads.unsent.push(Requester::Client(request)),
                 (Role::Leader(_), ReadConsistency::Lease) => self.read_by_lease(now, request, out),
@@ -258,7 +258,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
                 }
                 self.reads.waiting -= 1;
                 self.reads.waiting_bytes -= ready.request.query.len();
-                out.note(|| Event::ReadServed { index: ready.index, how: ready.consistency });
+                out.note(|| Event::ReadServed { index: ready.index, consistency: ready.consistency });
                 out.read(ready.request, ready.index, ready.consistency);
             }
         }
@@ -341,7 +341,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         }
         let leader = self.leader().filter(|leader| *leader != self.id);
         self.reads.waiting -= requests.len();
-        out.note(|| Event::ReadsRefused { reads: count(requests.len()), leader });
+        out.note(|| Event::ReadsRejected { reads: count(requests.len()), leader });
         for request in requests {
             self.reads.waiting_bytes -= request.query.len();
             out.respond(request.client, request.number, Outcome::NotLeader { leader });

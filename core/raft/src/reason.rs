@@ -25,7 +25,7 @@ pub enum SnapshotReason {
     /// This much time has passed since the last snapshot.
     Interval(TimeDelta),
     /// An operator requested the snapshot.
-    ByHand,
+    Manual,
 }
 
 /// The reason that the election timer was reset.
@@ -34,7 +34,7 @@ pub enum TimerReason {
     /// The node started.
     Started,
     /// The node received a message from the current leader (§5.2).
-    HeardLeader,
+    LeaderContact,
     /// A vote was granted (§5.2).
     GrantedVote,
     /// A (pre-)election began (§5.2).
@@ -89,7 +89,7 @@ pub enum CommitReason {
     /// The entry is durable on a quorum and is from the leader's current term (§5.4.2).
     QuorumHolds,
     /// This leader reported the entry as committed (§5.3).
-    LeaderSaid(NodeId),
+    LeaderCommit(NodeId),
 }
 
 /// The reason that a message was ignored.

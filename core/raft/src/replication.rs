@@ -154,7 +154,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         let position = self.on_contact(now, follower, reply.round, reply.promise);
         match &reply.outcome {
             AppendOutcome::Matched(index) => self.on_matched(follower, position, *index, out),
-            AppendOutcome::Conflict { refused: rejected, term, first } => {
+            AppendOutcome::Conflict { rejected, term, first } => {
                 let next = match term.and_then(|term| self.log.last_of_term(term, *rejected)) {
                     Some(last) => last.next(),
                     None => *first,

@@ -48,7 +48,7 @@ pub(super) struct SnapshotState {
     incoming: Option<IncomingSnapshot>,
     /// Where received snapshots are assembled, or `None` for memory.
     spool: Option<Arc<dyn Spool>>,
-    /// The write ticket and index of a received snapshot that is not yet durable.
+    /// The write ID and index of a received snapshot that is not yet durable.
     installing: Option<(WriteId, LogIndex)>,
 }
 
@@ -254,7 +254,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         if same && (stale || held) {
             self.drop_chunks(leader, None, out);
             out.note(|| Event::SnapshotNotNeeded { leader, index, commit: self.commit_index });
-            self.commit_to(index, CommitReason::LeaderSaid(leader), out);
+            self.commit_to(index, CommitReason::LeaderCommit(leader), out);
             return self.reply_to_chunk(leader, (index, install.round), InstallOutcome::Installed, index, out);
         }
         let Some(offset) = self.accept_chunk(leader, install, out) else { return };
@@ -326,7 +326,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         out.note(|| Event::SnapshotAccepted { leader, last: (base.index, base.term), bytes, superseded });
         self.on_members_changed(out);
         self.commit_index = self.commit_index.min(self.log.last_index());
-        self.commit_to(base.index, CommitReason::LeaderSaid(leader), out);
+        self.commit_to(base.index, CommitReason::LeaderCommit(leader), out);
         let promised = if self.on(Rule::SnapshotDurableBeforeReply) { base.index } else { LogIndex::ZERO };
         self.reply_to_chunk(leader, (base.index, round), InstallOutcome::Installed, promised, out);
     }

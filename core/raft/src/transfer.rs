@@ -34,7 +34,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
     pub(super) fn on_transfer(&mut self, now: Now, to: NodeId, out: &mut Effects) {
         match self.begin_transfer(now, to, out) {
             Ok(()) => self.accept_transfer(to, out),
-            Err(reason) => out.respond_to_operator(OperatorResponse::TransferRefused(reason)),
+            Err(reason) => out.respond_to_operator(OperatorResponse::TransferRejected(reason)),
         }
     }
 
@@ -49,7 +49,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
             Role::Leader(leader) => leader.transfer.map(|transfer| TransferRejection::UnderWay(transfer.to)),
         };
         if let Some(reason) = rejection {
-            out.note(|| Event::TransferRefused { to, reason });
+            out.note(|| Event::TransferRejected { to, reason });
             return Err(reason);
         }
         let within = self.config.election_timeout.1;
@@ -109,7 +109,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
     pub(super) fn admit_during_transfer(&self, proposals: &[Proposal], out: &mut Effects) -> bool {
         let Role::Leader(leader) = &self.role else { return true };
         let Some(transfer) = leader.transfer else { return true };
-        out.note(|| Event::ProposalRefusedInTransfer { to: transfer.to });
+        out.note(|| Event::ProposalRejectedInTransfer { to: transfer.to });
         for proposal in proposals {
             out.respond(proposal.client, proposal.number, Outcome::NotLeader { leader: Some(transfer.to) });
         }

@@ -129,7 +129,7 @@ impl RequestKind {
     pub fn consistency(&self) -> Option<ReadConsistency> {
         match self {
             Self::Propose(_) => None,
-            Self::Read(read) => Some(read.how),
+            Self::Read(read) => Some(read.consistency),
         }
     }
 }

@@ -28,7 +28,7 @@ impl<'a> OperationResult<'a> {
         match result {
             "" | "done" => Self::Done,
             "nothing" => Self::Nothing,
-            _ => result.strip_prefix("refused: ").map_or(Self::Value(result), Self::Rejected),
+            _ => result.strip_prefix("rejected: ").map_or(Self::Value(result), Self::Rejected),
         }
     }
 }
@@ -38,7 +38,7 @@ impl fmt::Display for OperationResult<'_> {
         match self {
             Self::Done => f.write_str("done"),
             Self::Nothing => f.write_str("nothing"),
-            Self::Rejected(reason) => write!(f, "refused: {reason}"),
+            Self::Rejected(reason) => write!(f, "rejected: {reason}"),
             Self::Value(value) => f.write_str(value),
         }
     }
@@ -57,10 +57,10 @@ pub fn interpret(response: Option<&SessionResponse>) -> (Verdict, String, Option
                     let text = value.clone().unwrap_or_else(|| OperationResult::Nothing.to_string());
                     (Verdict::Ok, text, Some(CommandResult::Value(value)))
                 }
-                Some(CommandResult::Refused(rejection)) => (
+                Some(CommandResult::Rejected(rejection)) => (
                     Verdict::Ok,
                     OperationResult::Rejected(&rejection.to_string()).to_string(),
-                    Some(CommandResult::Refused(rejection)),
+                    Some(CommandResult::Rejected(rejection)),
                 ),
                 Some(response @ CommandResult::Written { written, .. }) => {
                     (Verdict::Ok, written.to_string(), Some(response))

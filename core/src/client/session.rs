@@ -253,7 +253,7 @@ impl<T> Client<T> {
             ReadConsistency::Lease => " (lease)",
             ReadConsistency::Stale => " (stale)",
         };
-        let read = ReadRequest { client: self.id, number: self.next_number(), how: consistency, query: query.command };
+        let read = ReadRequest { client: self.id, number: self.next_number(), consistency, query: query.command };
         self.begin(now, RequestKind::Read(read), &(query.text + suffix), query.to, Some(query.tag))
     }
 
@@ -301,7 +301,7 @@ impl<T> Client<T> {
         }
         match outcome {
             Outcome::Applied { index, result } => return self.on_result(now, number, index, &result, ""),
-            Outcome::Read { index, how: consistency, result } => {
+            Outcome::Read { index, consistency, result } => {
                 let suffix = match consistency {
                     ReadConsistency::Index => "",
                     ReadConsistency::Lease => " (by lease)",

@@ -182,7 +182,7 @@ fn stale_read_needs_no_session_and_is_marked() {
     let query = Submission::new(&Operation::Get { key: "x".into() }, Some(N2), TAG);
     assert_eq!(sent(&client.read(NOW, query, ReadConsistency::Stale)), [(N2, 1, 1)]);
     let result = SessionResponse::Result(CommandResult::Value(Some("1".into())).encode()).encode();
-    let outcome = Outcome::Read { index: LogIndex(4), how: ReadConsistency::Stale, result };
+    let outcome = Outcome::Read { index: LogIndex(4), consistency: ReadConsistency::Stale, result };
     assert_eq!(completed(&client.on_response(NOW, RequestNumber(1), outcome)), [(Some(TAG), Verdict::Ok, "1 (stale)")]);
     assert_eq!(sent(&client.submit(NOW, write())), [(N1, 2, 1)], "a stale read does not identify the leader");
 }

@@ -299,8 +299,8 @@ impl Gateway {
         self.submit(now, proposal, PendingRequest::Raw(caller));
     }
 
-    pub fn read(&mut self, now: MonoTime, query: Command, how: ReadConsistency, caller: RequestId) {
-        self.read_unnamed(now, query, how, PendingRequest::Read(caller));
+    pub fn read(&mut self, now: MonoTime, query: Command, consistency: ReadConsistency, caller: RequestId) {
+        self.read_unnamed(now, query, consistency, PendingRequest::Read(caller));
     }
 
     /// Reads a state machine that has no session layer.
@@ -314,9 +314,9 @@ impl Gateway {
         self.reads.push(read);
     }
 
-    fn read_unnamed(&mut self, now: MonoTime, query: Command, how: ReadConsistency, request: PendingRequest) {
+    fn read_unnamed(&mut self, now: MonoTime, query: Command, consistency: ReadConsistency, request: PendingRequest) {
         let (client, number) = self.next_name();
-        self.reads.push(ReadRequest { client, number, how, query: query.bytes });
+        self.reads.push(ReadRequest { client, number, consistency, query: query.bytes });
         self.waiting.insert((client, number), Box::new(PendingEntry::new(request, now, query.timeout)));
     }
 

@@ -155,7 +155,7 @@ impl ProgressHint {
                 let at = ResponseOrder { term: reply.term, round: reply.round };
                 match reply.outcome {
                     raft::AppendOutcome::Matched(index) => Some(Self::Holds(at, index)),
-                    raft::AppendOutcome::Conflict { refused: rejected, term, first } => {
+                    raft::AppendOutcome::Conflict { rejected, term, first } => {
                         let missing = if term.is_some() { rejected } else { first };
                         Some(Self::HoldsAtMost(at, LogIndex(missing.0.saturating_sub(1))))
                     }

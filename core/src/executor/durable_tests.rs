@@ -39,7 +39,7 @@ fn receivers(node: &mut Node) -> Vec<u32> {
 
 fn appending(entry: Entry) -> Write<HardState> {
     let append = [Arc::new(entry)].into_iter().collect();
-    Write { ticket: write_id(1), hard: None, truncate: None, append, snapshot: None, compact: None }
+    Write { write_id: write_id(1), hard: None, truncate: None, append, snapshot: None, compact: None }
 }
 
 #[test]
@@ -103,7 +103,7 @@ fn propose(node: &mut Node, now: Now, bytes: usize) {
 
 fn stale_read() -> Input<Message> {
     let read = ReadRequest::linearizable(ClientId(1), RequestNumber(2), "");
-    Input::Read(vec![ReadRequest { how: ReadConsistency::Stale, ..read }])
+    Input::Read(vec![ReadRequest { consistency: ReadConsistency::Stale, ..read }])
 }
 
 fn outcomes(node: &mut Node) -> Vec<Outcome> {

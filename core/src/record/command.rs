@@ -167,7 +167,7 @@ pub enum CommandOf<A: Addressing> {
         /// The node to contact, or `None` for the node that the client believes to be the leader.
         to: Option<A::Node>,
         /// The required consistency.
-        how: ReadConsistency,
+        consistency: ReadConsistency,
         /// The query, encoded for the state machine.
         #[serde(with = "crate::readable")]
         query: Bytes,
@@ -187,7 +187,7 @@ pub enum CommandOf<A: Addressing> {
         /// The nodes that become Byzantine.
         nodes: A::Nodes,
         /// The names of the attacks, in the order in which they are applied to outgoing messages.
-        tricks: Vec<String>,
+        attacks: Vec<String>,
         /// The target nodes and clients. If empty, the run's seed decides.
         against: A::Ends,
     },
@@ -203,7 +203,7 @@ pub enum CommandOf<A: Addressing> {
         /// The durability class, or `None` for the client's default.
         class: Option<DurabilityClass>,
         /// The consistency of a read that bypasses the log, or `None` to go through the log.
-        how: Option<ReadConsistency>,
+        consistency: Option<ReadConsistency>,
     },
     /// Make a node send each client response twice, until the next `Heal`.
     AnswerTwice(A::Each),
@@ -278,15 +278,15 @@ impl<A: Addressing> CommandOf<A> {
             Self::ProposeAs { to, operation, class } => {
                 To::ProposeAs { to: asked(to)?, operation: operation.clone(), class: *class }
             }
-            Self::Read { to, how: consistency, query } => {
-                To::Read { to: asked(to)?, how: *consistency, query: query.clone() }
+            Self::Read { to, consistency, query } => {
+                To::Read { to: asked(to)?, consistency: *consistency, query: query.clone() }
             }
-            Self::Ask { client, to, operation, class, how: consistency } => To::Ask {
+            Self::Ask { client, to, operation, class, consistency } => To::Ask {
                 client: *client,
                 to: asked(to)?,
                 operation: operation.clone(),
                 class: *class,
-                how: *consistency,
+                consistency: *consistency,
             },
             Self::Reconfigure { node, change } => To::Reconfigure {
                 change: with.change(change)?,
@@ -301,9 +301,11 @@ impl<A: Addressing> CommandOf<A> {
                 from: with.node(from, "leadership must be transferred from")?,
                 to: with.node(to, "leadership must be transferred to")?,
             },
-            Self::Byzantine { nodes, tricks, against } => {
-                To::Byzantine { nodes: with.nodes(nodes)?, tricks: tricks.clone(), against: with.ends(against, nodes)? }
-            }
+            Self::Byzantine { nodes, attacks, against } => To::Byzantine {
+                nodes: with.nodes(nodes)?,
+                attacks: attacks.clone(),
+                against: with.ends(against, nodes)?,
+            },
         };
         Ok(vec![one])
     }

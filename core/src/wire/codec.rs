@@ -115,11 +115,11 @@ fn check_command(command: &Command) -> Result<(), WireError> {
             within("a list of keys", keys.len(), MAX_RANGES)?;
             keys.iter().try_for_each(|key| within("a key", key.len(), MAX_OPERATION_BYTES))
         }
-        Command::Byzantine { nodes, tricks, against } => {
+        Command::Byzantine { nodes, attacks, against } => {
             within("a list of nodes", nodes.len(), MAX_MEMBERS)?;
-            within("a list of attacks", tricks.len(), MAX_MEMBERS)?;
+            within("a list of attacks", attacks.len(), MAX_MEMBERS)?;
             within("a list of victims", against.len(), MAX_MEMBERS)?;
-            tricks.iter().try_for_each(|trick| within("an attack", trick.len(), MAX_NAME_BYTES))
+            attacks.iter().try_for_each(|attack| within("an attack", attack.len(), MAX_NAME_BYTES))
         }
         Command::Reconfigure { change, .. } => {
             let lists = [&change.add, &change.promote, &change.remove, &change.observe, &change.demote];

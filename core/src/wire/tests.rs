@@ -52,7 +52,7 @@ fn record(sequence: u64, body: Body) -> Record {
 
 fn records() -> Vec<Record> {
     let write = Write {
-        ticket: WriteId { incarnation: Incarnation(1), sequence: 4 },
+        write_id: WriteId { incarnation: Incarnation(1), sequence: 4 },
         hard: Some(AnyHard::Raft(raft::HardState {
             current_term: Term(3),
             voted_for: Some(NodeId(1)),
@@ -102,7 +102,7 @@ fn frames() -> Vec<Frame> {
         payload: Bytes::from_static(b"payload"),
     };
     let (client, number, consistency) = (ClientId(1), RequestNumber(3), ReadConsistency::Index);
-    let request = ReadRequest { client, number, how: consistency, query: Bytes::from_static(b"query") };
+    let request = ReadRequest { client, number, consistency, query: Bytes::from_static(b"query") };
     let outcome = Outcome::Applied { index: LogIndex(4), result: Bytes::from_static(b"ok") };
     vec![
         Frame::Hello(Hello {

@@ -13,7 +13,7 @@ const DEFAULT_DELAY: TimeDelta = TimeDelta::from_millis(80);
 const MAX_DELAY: TimeDelta = TimeDelta::from_secs(3_600);
 
 /// Defines `Attack` from a list of variants and their names in scenario files.
-macro_rules! tricks {
+macro_rules! attacks {
     ($($(#[$doc:meta])* $trick:ident = $name:literal,)+) => {
         /// A Byzantine attack. A node applies its attacks to each message, in order.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -37,7 +37,7 @@ macro_rules! tricks {
     };
 }
 
-tricks! {
+attacks! {
     /// Runs two honest copies with one key. Each copy talks to one part of the cluster, so the node can equivocate in
     /// every phase of every protocol ("Twins: BFT Systems Made Robust", Bano et al. 2021).
     Twins = "twins",

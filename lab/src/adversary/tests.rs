@@ -74,7 +74,7 @@ fn byzantine_run_is_deterministic_and_matches_records() {
             loop {
                 for record in run.take_records() {
                     view.fold(&record);
-                    said |= matches!(&record.body, Body::Lies { tricks: attacks, .. } if !attacks.is_empty());
+                    said |= matches!(&record.body, Body::BecameByzantine { attacks, .. } if !attacks.is_empty());
                 }
                 let world = run.simulation().view();
                 assert_eq!(view.nodes, world.nodes, "{} seed {seed}", protocol.name());

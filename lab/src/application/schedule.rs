@@ -76,7 +76,9 @@ pub(super) fn scenario<S: StateMachine<Command: Debug>>(
             .map_err(|error| format!("the command {command:?} of seed {seed} cannot be encoded: {error}"))?;
         let at = Time(timing_rng.below(percent * LAST_COMMAND_PERCENT));
         let client = ClientId(1 + timing_rng.below(plan.clients));
-        scenario.steps.push(Step::new(at, StepCommand::Ask { client, to: None, operation, class: None, how: None }));
+        scenario
+            .steps
+            .push(Step::new(at, StepCommand::Ask { client, to: None, operation, class: None, consistency: None }));
     }
     scenario.steps.sort_by_key(|step| step.at);
     scenario.end_at(Time(percent * END_PERCENT));

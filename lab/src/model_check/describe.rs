@@ -147,7 +147,7 @@ fn describe(message: &Message) -> String {
         Message::AppendEntriesReply(reply) => {
             let outcome = match &reply.outcome {
                 AppendOutcome::Matched(index) => format!("matches up to {index}"),
-                AppendOutcome::Conflict { refused: rejected, .. } => format!("conflict at {rejected}"),
+                AppendOutcome::Conflict { rejected, .. } => format!("conflict at {rejected}"),
                 AppendOutcome::StaleTerm => "stale term".to_owned(),
                 AppendOutcome::OtherSubscription => "different subscription".to_owned(),
             };

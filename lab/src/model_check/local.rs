@@ -5,7 +5,7 @@
 //!
 //! Two states are equal if their *projections* are: role, term, vote, leader, votes, progress, log, commit index,
 //! applied entries, disk, and the writes and messages that wait for the disk. The projection omits times, deadlines,
-//! generators, rounds, incarnations and pending client requests. Tickets count from the last durable one. Without
+//! generators, rounds, incarnations and pending client requests. Write IDs count from the last durable one. Without
 //! leases, check-quorum and pre-vote, the omitted fields affect no decision. A test checks that states with the same
 //! projection behave alike, however they were reached (`tests`).
 
@@ -192,11 +192,11 @@ impl LocalState {
     fn sync(&mut self, outcome: &mut Outcome) {
         let Some(PendingWrite { write, .. }) = self.writes.pop_front() else { return };
         outcome.apply(&mut self.image, &write);
-        self.durable = write.ticket.sequence;
+        self.durable = write.write_id.sequence;
         let durable = self.durable;
         let ready = self.waiting.extract_if(.., |waiting| waiting.sequence <= durable);
         outcome.sends.extend(ready.map(|waiting| (waiting.to, waiting.message)));
-        self.step(Input::Written(write.ticket), outcome);
+        self.step(Input::Written(write.write_id), outcome);
     }
 
     /// Runs one protocol step. The state machine applies committed entries immediately.

@@ -271,8 +271,8 @@ impl ProtocolName {
 
     /// Whether the protocol supports this read mode.
     #[must_use]
-    pub fn reads(self, how: ReadConsistency) -> bool {
-        self.supports(match how {
+    pub fn reads(self, consistency: ReadConsistency) -> bool {
+        self.supports(match consistency {
             ReadConsistency::Index => Feature::IndexReads,
             ReadConsistency::Lease => Feature::LeaseReads,
             ReadConsistency::Stale => Feature::StaleReads,

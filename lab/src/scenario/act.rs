@@ -70,7 +70,7 @@ pub(super) fn commands(
 pub(super) fn as_step(mut command: Command) -> Result<StepCommand, String> {
     match &mut command {
         Command::Partition(groups) if groups.iter().all(Vec::is_empty) => return Ok(StepCommand::Heal),
-        Command::Ask { how: Some(_), class, .. } => *class = None,
+        Command::Ask { consistency: Some(_), class, .. } => *class = None,
         _ => {}
     }
     command.translate(&ToSelectors)?.pop().ok_or_else(|| "the command has no target".into())

@@ -69,7 +69,7 @@ fn played(text: &str) -> Run {
     run
 }
 
-fn refused(text: &str) -> String {
+fn rejected(text: &str) -> String {
     Scenario::from_toml(text).map(|_| String::new()).unwrap_or_else(|error| error.to_string())
 }
 
@@ -136,7 +136,7 @@ fn pbft_rejects_raft_only_steps() {
         ),
     ];
     for (step, words) in cases {
-        let error = refused(&format!("{PBFT}\n[[step]]\nat = \"1s\"\n{step}\n"));
+        let error = rejected(&format!("{PBFT}\n[[step]]\nat = \"1s\"\n{step}\n"));
         assert!(error.contains(words), "{step}: {error}");
     }
 }
@@ -144,16 +144,16 @@ fn pbft_rejects_raft_only_steps() {
 #[test]
 fn parser_rejects_options_of_other_protocols() {
     let raft = "protocol = \"raft\"\nnodes = 3\n";
-    assert!(refused(&format!("{raft}signer = \"real\"\n")).contains("raft nodes do not sign"));
-    let foreign = refused(&PBFT.replace("checkpoint_interval", "heartbeat"));
+    assert!(rejected(&format!("{raft}signer = \"real\"\n")).contains("raft nodes do not sign"));
+    let foreign = rejected(&PBFT.replace("checkpoint_interval", "heartbeat"));
     assert!(foreign.contains("unknown key \"heartbeat\""), "{foreign}");
-    let rule = refused(&format!("{PBFT}\n[rules]\n\"raft.one-vote-per-term\" = false\n"));
+    let rule = rejected(&format!("{PBFT}\n[rules]\n\"raft.one-vote-per-term\" = false\n"));
     assert!(rule.contains("pbft has no rule \"raft.one-vote-per-term\" to switch off"), "{rule}");
-    let window = refused(&PBFT.replace("window = 16", "window = 6"));
+    let window = rejected(&PBFT.replace("window = 16", "window = 6"));
     assert!(window.contains("window"), "{window}");
-    let threat = refused(&PBFT.replace("window = 16", "threat_window = \"9s\""));
+    let threat = rejected(&PBFT.replace("window = 16", "threat_window = \"9s\""));
     assert!(threat.contains("unknown key \"threat_window\""), "{threat}");
-    let threat = refused(&HYBRID.replace("\"45s\"", "\"0s\""));
+    let threat = rejected(&HYBRID.replace("\"45s\"", "\"0s\""));
     assert!(threat.contains("threat_window must be greater than zero"), "{threat}");
 }
 
@@ -161,7 +161,7 @@ fn parser_rejects_options_of_other_protocols() {
 fn bft_clients_must_read_through_log() {
     let text = PBFT.replace("operations = 20", "operations = 20\nreads = \"index\"");
     let line = text.lines().position(|line| line.starts_with("reads")).expect("the text has this line") + 1;
-    let error = refused(&text);
+    let error = rejected(&text);
     assert!(error.starts_with(&format!("line {line}: c1 bypasses the log for reads")), "{error}");
     assert_eq!(ProtocolName::named("pbft").map(ProtocolName::signs), Some(true));
 }

@@ -243,9 +243,9 @@ impl<'a> Names<'a> {
         match command {
             StepCommand::Propose { to, operation } => self.request(operation, to.as_ref(), None, None),
             StepCommand::ProposeAs { to, operation, class } => self.request(operation, to.as_ref(), None, Some(*class)),
-            StepCommand::Read { to, how, query } => self.request(query, to.as_ref(), Some(*how), None),
-            StepCommand::Ask { client, to, operation, class, how } => {
-                format!("from {client}, {}", self.request(operation, to.as_ref(), *how, *class))
+            StepCommand::Read { to, consistency, query } => self.request(query, to.as_ref(), Some(*consistency), None),
+            StepCommand::Ask { client, to, operation, class, consistency } => {
+                format!("from {client}, {}", self.request(operation, to.as_ref(), *consistency, *class))
             }
             StepCommand::Crash(nodes) => on("crash", nodes),
             StepCommand::Restart(nodes) => on("restart", nodes),
@@ -285,9 +285,9 @@ impl<'a> Names<'a> {
             StepCommand::Transfer { from, to } => {
                 format!("transfer leadership from {} to {}", self.one(from), self.one(to))
             }
-            StepCommand::Byzantine { nodes, tricks, against } => {
+            StepCommand::Byzantine { nodes, attacks, against } => {
                 let victims = if against.is_empty() { String::new() } else { on(" against", against) };
-                format!("{} Byzantine: {}{victims}", on("make", nodes), tricks.join(", "))
+                format!("{} Byzantine: {}{victims}", on("make", nodes), attacks.join(", "))
             }
         }
     }
@@ -296,12 +296,12 @@ impl<'a> Names<'a> {
         &self,
         operation: &[u8],
         to: Option<&Selector>,
-        how: Option<ReadConsistency>,
+        consistency: Option<ReadConsistency>,
         class: Option<DurabilityClass>,
     ) -> String {
         let operation = AnyCommand::decode(operation).map_or_else(|| "a request".into(), |it| format!("“{it}”"));
         let to = to.map(|node| format!(" to {}", self.one(node))).unwrap_or_default();
-        let mode = match (how, class) {
+        let mode = match (consistency, class) {
             (Some(ReadConsistency::Index), _) => " as a linearizable read (ReadIndex)",
             (Some(ReadConsistency::Lease), _) => " as a lease read",
             (Some(ReadConsistency::Stale), _) => " as a stale read",

@@ -39,14 +39,17 @@ fn named_read_round_trips_and_runs_interactively() {
     assert_eq!(Scenario::from_toml(&printed).as_ref(), Ok(&scenario));
     let mut by_hand = Run::new(&scenario).expect("valid scenario");
     by_hand.run_until(Time(2_500_000));
-    let Some(StepCommand::Read { query, how, .. }) = scenario.steps[1].command.clone() else {
+    let Some(StepCommand::Read { query, consistency, .. }) = scenario.steps[1].command.clone() else {
         panic!("the second client reads")
     };
-    by_hand.command(Command::Read { to: None, how, query }).expect("a client can read");
+    by_hand.command(Command::Read { to: None, consistency, query }).expect("a client can read");
     let elsewhere = AnyCommand::lookup(MachineKind::Cluster, "epoch").expect("a name").encode();
     let changes = AnyCommand::read(MachineKind::Workflow, "update case c1 v2 done").expect("a command").encode();
     for query in [elsewhere, changes] {
-        assert!(by_hand.command(Command::Read { to: None, how, query }).is_err(), "a foreign query is rejected");
+        assert!(
+            by_hand.command(Command::Read { to: None, consistency, query }).is_err(),
+            "a foreign query is rejected"
+        );
     }
     by_hand.run_to_end();
     let written = by_hand.scenario().to_toml();

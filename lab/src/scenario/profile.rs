@@ -287,7 +287,7 @@ impl FaultPlan {
             edges: with(Feature::Edges, self.edges),
             zones: self.zones && protocol.supports(Feature::Zones),
             transfers: with(Feature::Transfers, self.transfers),
-            reads: self.reads.map(|how| how.filter(|how| protocol.reads(*how))),
+            reads: self.reads.map(|consistency| consistency.filter(|consistency| protocol.reads(*consistency))),
             classes: if protocol.supports(Feature::EarlyAcks) { self.classes } else { [DurabilityClass::Critical; 4] },
             ..self.clone()
         }

@@ -13,12 +13,12 @@ fn head(protocol: &str, nodes: &str) -> String {
     format!("protocol = \"{protocol}\"\nnodes = {nodes}\nuntil = \"2s\"\n")
 }
 
-fn refused(text: &str) -> String {
+fn rejected(text: &str) -> String {
     Scenario::from_toml(text).map(|_| "it is read".to_owned()).unwrap_or_else(|error| error.to_string())
 }
 
 fn expecting(protocol: &str, fact: &str) -> String {
-    refused(&format!("{}[[expect]]\nat = \"1s\"\n{fact}\n", head(protocol, "4")))
+    rejected(&format!("{}[[expect]]\nat = \"1s\"\n{fact}\n", head(protocol, "4")))
 }
 
 #[test]
@@ -80,7 +80,7 @@ fn unsupported_expectation_lists_valid_names() {
 /// No message would ever match such a kind.
 #[test]
 fn unsupported_message_kind_lists_valid_kinds() {
-    let step = |protocol, step| refused(&format!("{}[[step]]\nat = \"1s\"\n{step}\n", head(protocol, "4")));
+    let step = |protocol, step| rejected(&format!("{}[[step]]\nat = \"1s\"\n{step}\n", head(protocol, "4")));
     let pbft = "line 6: kind: pbft has no message kind \"heartbeat\"; expected one of: pre-prepare, prepare, commit, \
         checkpoint, view-change, new-view, catch-up, request, answer";
     assert_eq!(step("pbft", "drop = { kind = \"heartbeat\" }"), pbft);
@@ -126,7 +126,7 @@ fn convicted_nobody_fails_after_conviction() {
 
 fn lying(protocol: &str, nodes: &str, keys: &str) -> String {
     let step = format!("[[step]]\nat = \"1s\"\n[step.byzantine]\n{keys}\n");
-    refused(&format!("{}{step}", head(protocol, nodes)))
+    rejected(&format!("{}{step}", head(protocol, nodes)))
 }
 
 #[test]
@@ -200,11 +200,11 @@ fn byzantine_spare_requires_promotion_step() {
         let help = "choose a voter, or promote it in a \"members\" step";
         let expected =
             format!("line 10: node: n5 is never a voter in this scenario, so its attacks have no effect: {help}");
-        assert_eq!(refused(&text(protocol)), expected);
+        assert_eq!(rejected(&text(protocol)), expected);
     }
     let joins = "[[step]]\nat = \"1s\"\nmembers = { promote = \"n5\", remove = \"n4\" }\n";
     for protocol in ["pbft", "hotstuff", "hybrid"] {
-        assert_eq!(refused(&format!("{}{joins}", text(protocol))), "it is read");
+        assert_eq!(rejected(&format!("{}{joins}", text(protocol))), "it is read");
     }
 }
 
@@ -230,11 +230,11 @@ fn step_errors_point_at_offending_key() {
         "{}[[step]]\nat = \"1s\"\nbind = {{ old = \"leader\" }}\ntransfer = {{ to = \"n2\" }}\n",
         head("pbft", "4")
     );
-    assert!(refused(&text).starts_with("line 7: pbft has no leadership transfer"), "{}", refused(&text));
+    assert!(rejected(&text).starts_with("line 7: pbft has no leadership transfer"), "{}", rejected(&text));
     let two = format!("{}[[step]]\nat = \"1s\"\ncrash = \"n1\"\npause = \"n2\"\n", head("pbft", "4"));
-    assert!(refused(&two).starts_with("line 7: a step can have only one action"), "{}", refused(&two));
+    assert!(rejected(&two).starts_with("line 7: a step can have only one action"), "{}", rejected(&two));
     let late = format!("{}[[step]]\ncrash = \"n1\"\nat = \"3s\"\n", head("pbft", "4"));
-    assert!(refused(&late).starts_with("line 6: a step at 3s is after the end of the run"), "{}", refused(&late));
+    assert!(rejected(&late).starts_with("line 6: a step at 3s is after the end of the run"), "{}", rejected(&late));
 }
 
 #[test]
@@ -261,7 +261,7 @@ fn inconsistent_settings_are_rejected_with_line() {
             "line 5: leader_zones names n9, which is not one of the nodes",
         ),
     ] {
-        let message = refused(&format!("{}{rest}\n", head(protocol, "4")));
+        let message = rejected(&format!("{}{rest}\n", head(protocol, "4")));
         assert!(message.starts_with(expected), "{rest}: {message}");
     }
 }
@@ -288,7 +288,7 @@ fn invalid_value_error_names_key_and_line() {
             let others = [("protocol", format!("\"{protocol}\"")), ("nodes", "4".into())];
             let others = others.iter().filter(|(other, _)| !table.is_empty() || other != key);
             let head: String = others.map(|(key, value)| format!("{key} = {value}\n")).collect();
-            let message = refused(&format!("{head}{table}\n{key} = 1979-05-27\n"));
+            let message = rejected(&format!("{head}{table}\n{key} = 1979-05-27\n"));
             let line = format!("line {}: ", head.lines().count() + table.lines().count().max(1) + 1);
             assert!(message.starts_with(&line) && message.contains(*key), "{table} {key}: {message}");
         }
@@ -318,7 +318,7 @@ fn wrong_value_type_is_reported_at_its_line() {
     for (key, index) in all.into_iter().step_by(crate::sweep::stride()) {
         let line = format!("line {}: ", FULL[..index.start].lines().count());
         for wrong in ["-1", "1.5", "\"§\"", "false", "1979-05-27", "[]", "[[]]", "{}"] {
-            let message = refused(&format!("{}{wrong}{}", &FULL[..index.start], &FULL[index.end..]));
+            let message = rejected(&format!("{}{wrong}{}", &FULL[..index.start], &FULL[index.end..]));
             // An empty `bind` makes later steps invalid.
             if (key, wrong) == ("bind", "{}") {
                 continue;
@@ -338,7 +338,7 @@ fn toml_syntax_error_names_line_and_key() {
         ("crash = \"n1\"\ncrash = \"n2\"", "line 6: crash: duplicate key"),
         ("heal = True", "line 5: heal: invalid boolean"),
     ] {
-        let message = refused(&format!("{}[[step]]\n{line}\n", head("raft", "3")));
+        let message = rejected(&format!("{}[[step]]\n{line}\n", head("raft", "3")));
         assert!(message.starts_with(expected), "{line}: {message}");
     }
 }
@@ -346,7 +346,7 @@ fn toml_syntax_error_names_line_and_key() {
 #[test]
 fn relaxed_client_requires_early_ack_support() {
     let client =
-        |protocol, class| refused(&format!("{}[[client]]\noperations = 1\nclass = \"{class}\"", head(protocol, "4")));
+        |protocol, class| rejected(&format!("{}[[client]]\noperations = 1\nclass = \"{class}\"", head(protocol, "4")));
     for class in ["relaxed", "mixed"] {
         assert_eq!(client("raft", class), "it is read");
         for protocol in ["paxos", "pbft", "hotstuff", "hybrid"] {

@@ -156,7 +156,7 @@ early = { operation = "set z = 1", is = "lost" }
 counted = { what = "elections", at_most = 3 }
 "#;
 
-fn refusal(text: &str) -> String {
+fn rejection(text: &str) -> String {
     Scenario::from_toml(text).expect_err("the input is invalid").to_string()
 }
 
@@ -217,7 +217,7 @@ fn misspelled_name_suggests_nearest_match() {
         (with("[node.n1]\ndrift = 10.1"), "line 4: drift: a clock rate must be at most 10"),
         ("protocol = \"raff\"\nnodes = 3".into(), "line 1: unknown protocol \"raff\"; did you mean \"raft\"?"),
     ] {
-        assert_eq!(refusal(&text), expected);
+        assert_eq!(rejection(&text), expected);
     }
 }
 
@@ -264,7 +264,7 @@ fn invalid_documents_give_single_line_errors() {
         &with("[[client]]\nid = \"c1\"\n[[client]]\nid = \"c1\""),
         &with("step = 3"),
     ] {
-        let message = refusal(text);
+        let message = rejection(text);
         assert!(!message.is_empty() && !message.contains('\n'), "{text}: {message}");
     }
 }
@@ -286,14 +286,14 @@ fn protocol_config_keys_override_profile() {
         ("max_uncommitted_bytes = 10", "line 3: max_uncommitted_bytes (10) must be at least max_entry_bytes (1048576)"),
         ("max_entry_bytes = 0", "line 3: max_entry_bytes must be at least 1"),
     ] {
-        assert_eq!(refusal(&with(&format!("[protocol-config]\n{line}"))), expected);
+        assert_eq!(rejection(&with(&format!("[protocol-config]\n{line}"))), expected);
     }
 }
 
 #[test]
 fn name_cannot_be_used_before_binding() {
     let text = with("[[step]]\nat = \"1s\"\ncrash = \"old\"\n[[step]]\nat = \"2s\"\nbind = { old = \"leader\" }");
-    assert_eq!(refusal(&text), "line 5: crash: \"old\" is not bound yet: a later step binds it");
+    assert_eq!(rejection(&text), "line 5: crash: \"old\" is not bound yet: a later step binds it");
 }
 
 #[test]
@@ -456,7 +456,7 @@ fn step_size_does_not_affect_digest() {
 #[test]
 fn lease_reads_require_check_quorum() {
     let text = "protocol = \"raft\"\nnodes = 3\n[protocol-config]\ncheck_quorum = false\n[[client]]\noperations = 3\nreads = \"lease\"\n";
-    assert_eq!(refusal(text), "line 7: c1 uses lease reads, which require check_quorum = true");
+    assert_eq!(rejection(text), "line 7: c1 uses lease reads, which require check_quorum = true");
 }
 
 #[test]

@@ -70,8 +70,8 @@ fn step<P: Registered>(protocol: &mut P, now: Now, input: Input<AnyMessage>, out
 }
 
 fn any_write<H: Hard + Into<AnyHard>>(write: Write<H>) -> Write<AnyHard> {
-    let Write { ticket: write_id, hard, truncate, append, snapshot, compact } = write;
-    Write { ticket: write_id, hard: hard.map(Into::into), truncate, append, snapshot, compact }
+    let Write { write_id, hard, truncate, append, snapshot, compact } = write;
+    Write { write_id, hard: hard.map(Into::into), truncate, append, snapshot, compact }
 }
 
 /// Adapts a Byzantine node's message history to the message type of protocol `P`.

@@ -29,7 +29,7 @@ impl Coverage {
                     Event::Opening(event) => protocols::pbft::adapter::count(event, self),
                     Event::Rounds(event) => protocols::hybrid::adapter::count_rounds(event, self),
                     Event::Evidence(evidence::Event::Found(_)) => self.evidence_found += 1,
-                    Event::Evidence(evidence::Event::Heard { .. }) => self.evidence_heard += 1,
+                    Event::Evidence(evidence::Event::Received { .. }) => self.evidence_heard += 1,
                     Event::Evidence(evidence::Event::Unfounded { .. }) => self.evidence_unfounded += 1,
                     Event::Epoch(epoch::Event::Begun { with_state: false, votes: true, .. }) => {
                         self.epochs_without_state += 1;

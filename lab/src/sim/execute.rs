@@ -76,7 +76,7 @@ impl<P: SimProtocol> World<P> {
         };
         let write_id = completed.write_id;
         (tag::WRITTEN, number(index), write_id).hash(&mut self.chain);
-        let first = self.recorder.emit(self.stamp(index, Some(completed.began)), || Body::Written { ticket: write_id });
+        let first = self.recorder.emit(self.stamp(index, Some(completed.began)), || Body::Written { write_id });
         self.watch_durable(index, completed.from);
         self.step_node(index, first, Input::Written(write_id));
     }
@@ -145,7 +145,7 @@ impl<P: SimProtocol> World<P> {
             if let Effect::Note(event) = effect {
                 let event = event.into();
                 self.coverage.count_event(&event);
-                self.recorder.emit(self.stamp(index, Some(first)), || Body::Noted(event));
+                self.recorder.emit(self.stamp(index, Some(first)), || Body::Event(event));
             } else if is_byzantine && let Effect::Send { to, message, .. } = effect {
                 self.send_byzantine(index, first, to, message, false);
             } else {
@@ -243,7 +243,7 @@ impl<P: SimProtocol> World<P> {
         }
         let client = crate::session_ids::owner(client);
         let said = &outcome;
-        let id = self.recorder.emit(self.stamp(index, Some(first)), || Body::Answered {
+        let id = self.recorder.emit(self.stamp(index, Some(first)), || Body::ResponseSent {
             client,
             number: request,
             outcome: said.clone(),
@@ -356,11 +356,11 @@ impl<P: SimProtocol> World<P> {
     #[cold]
     fn on_halted(&mut self, index: usize, cause: RecordId, reason: &StopReason) {
         let Some(node) = self.nodes.get_mut(index).filter(|node| node.adversary.is_none()) else { return };
-        node.liveness = Liveness::Broken;
+        node.liveness = Liveness::Halted;
         node.armed = None;
         let detail = if let StopReason::Invariant(invariant) = reason { (*invariant).into() } else { reason.fault() };
         (tag::BROKEN, number(index), &detail).hash(&mut self.chain);
-        let halted = self.recorder.emit(self.stamp(index, Some(cause)), || Body::Broke { fact: reason.fault() });
+        let halted = self.recorder.emit(self.stamp(index, Some(cause)), || Body::Halted { fault: reason.fault() });
         self.violate(Some(index), Some(halted), "broken invariant", detail);
     }
 

@@ -195,7 +195,7 @@ impl<P: SimProtocol> World<P> {
         cause: Option<RecordId>,
     ) -> RecordId {
         let client = &mut self.clients[index];
-        let body = || Body::Asked { client: client.setup.id, number, to, operation: text.to_string(), attempt };
+        let body = || Body::RequestSent { client: client.setup.id, number, to, operation: text.to_string(), attempt };
         let sent = self.recorder.emit(Stamp { at: self.now, cause, node: None }, body);
         client.acted = Some(sent);
         let displayed = OperationView {
@@ -215,7 +215,8 @@ impl<P: SimProtocol> World<P> {
     fn report_reply(&mut self, index: usize, number: RequestNumber, reply: ReplyView, cause: Option<RecordId>) {
         let Some(client) = self.clients.get_mut(index) else { return };
         let ReplyView { by, ref result, equal, needed } = reply;
-        let body = || Body::Heard { client: client.setup.id, number, by, result: result.clone(), equal, needed };
+        let body =
+            || Body::ReplyReceived { client: client.setup.id, number, by, result: result.clone(), equal, needed };
         self.recorder.emit(Stamp { at: self.now, cause, node: None }, body);
         if let Some(displayed) = client.displayed(number) {
             record_reply(displayed, reply);
@@ -295,7 +296,7 @@ impl<P: SimProtocol> World<P> {
         if let Some(displayed) = client.displayed(number) {
             displayed.completion = Some((self.now, verdict, result.clone()));
         }
-        let body = || Body::Told { client: client.setup.id, number, verdict, result };
+        let body = || Body::RequestCompleted { client: client.setup.id, number, verdict, result };
         client.acted = Some(self.recorder.emit(Stamp { at: self.now, cause, node: None }, body));
         client.acted
     }

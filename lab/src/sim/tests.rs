@@ -87,11 +87,7 @@ fn draw(rng: &mut Rng, simulation: &Simulation) -> Command {
         31 | 32 => {
             // This test makes clocks jump, so lease reads would be unsafe.
             let consistency = if rng.below(3) == 0 { ReadConsistency::Stale } else { ReadConsistency::Index };
-            Command::Read {
-                to: Some(node(rng)),
-                how: consistency,
-                query: Operation::Get { key: "hand".into() }.encode(),
-            }
+            Command::Read { to: Some(node(rng)), consistency, query: Operation::Get { key: "hand".into() }.encode() }
         }
         _ => {
             let value = rng.bits().to_string();
@@ -231,7 +227,7 @@ fn messages_wait_for_durable_write() {
         faulty(&mut simulation, seed, Time(4_000_000), |simulation| {
             for Record { id, node, body, .. } in simulation.take_records() {
                 match body {
-                    Body::Written { ticket: write_id } => drop(written.insert((node, write_id))),
+                    Body::Written { write_id } => drop(written.insert((node, write_id))),
                     Body::Sent { after: Some(write_id), .. } => drop(after.insert(id, (node, write_id))),
                     Body::Departed { message, .. } => {
                         let promise = after.get(&message);

@@ -249,7 +249,7 @@ impl<P: SimProtocol> World<P> {
             (Verdict::Ok, Some(CommandResult::Value(value))) => {
                 self.history.respond(self.now, client, number, value.as_deref());
             }
-            (Verdict::Ok, Some(CommandResult::Refused(_))) => self.history.respond(self.now, client, number, None),
+            (Verdict::Ok, Some(CommandResult::Rejected(_))) => self.history.respond(self.now, client, number, None),
             (Verdict::Ok, Some(response @ (CommandResult::Written { .. } | CommandResult::Item(_)))) => {
                 self.history.respond_with(self.now, client, number, response.clone());
             }
@@ -279,7 +279,7 @@ impl<P: SimProtocol> World<P> {
             seen.early = Some(fate);
         }
         let stamp = Stamp { at: self.now, cause: Some(cause), node: None };
-        self.recorder.emit(stamp, || Body::EarlyJudged { client, number, index, term, fate });
+        self.recorder.emit(stamp, || Body::EarlyAckResolved { client, number, index, term, fate });
     }
 
     /// Reports a violation of `property`.

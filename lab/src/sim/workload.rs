@@ -87,7 +87,7 @@ impl SimClient {
             CommandResult::Written { written: WriteResult::Unmet { current }, .. } => *current,
             CommandResult::Written { .. }
             | CommandResult::Value(_)
-            | CommandResult::Refused(_)
+            | CommandResult::Rejected(_)
             | CommandResult::Malformed => return,
         };
         self.versions.insert(operation.key().into(), revision.unwrap_or(0));
@@ -155,10 +155,10 @@ impl SimClient {
         };
         let version = match response {
             CommandResult::Value(_) => made,
-            CommandResult::Refused(CommandRejection::Version(version)) => *version,
+            CommandResult::Rejected(CommandRejection::Version(version)) => *version,
             // Another client created the case: continue from its version.
-            CommandResult::Refused(CommandRejection::Taken) => self.versions.get(name).copied().unwrap_or(1),
-            CommandResult::Refused(
+            CommandResult::Rejected(CommandRejection::Taken) => self.versions.get(name).copied().unwrap_or(1),
+            CommandResult::Rejected(
                 CommandRejection::Unknown
                 | CommandRejection::Epoch(_)
                 | CommandRejection::InUse
@@ -203,12 +203,12 @@ mod tests {
                 client.learn(&command, &response);
                 match response {
                     CommandResult::Value(_) | CommandResult::Written { .. } | CommandResult::Item(_) => done += 1,
-                    CommandResult::Refused(_) => rejected += 1,
+                    CommandResult::Rejected(_) => rejected += 1,
                     CommandResult::Malformed => panic!("{command} cannot be read"),
                 }
             }
             assert!(done > 130, "{}: {done} done", kind.name());
-            assert_eq!(rejected > 0, kind != MachineKind::Kv, "{}: {rejected} refused", kind.name());
+            assert_eq!(rejected > 0, kind != MachineKind::Kv, "{}: {rejected} rejected", kind.name());
         }
     }
 }

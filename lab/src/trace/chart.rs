@@ -224,7 +224,7 @@ fn votes(round: &Round) -> Option<VoteLocation> {
 fn title(round: &Round, timeline: &Timeline) -> String {
     let name = round.key.map_or("Request, not ordered yet".into(), |key| key.named(key.route.title));
     let asked = round.of(ColumnKind::Request).find_map(|trip| match &timeline.record(trip.position)?.body {
-        Body::Asked { operation, .. } => Some(operation),
+        Body::RequestSent { operation, .. } => Some(operation),
         _ => None,
     });
     match (asked, round.requests.len()) {
@@ -238,10 +238,10 @@ fn flight(trip: &Trip, timeline: &Timeline) -> Option<Flight> {
     let record = timeline.record(trip.position)?;
     let display = match &record.body {
         Body::Sent { message, .. } => view_model::peer(message),
-        Body::Asked { number, operation, .. } => {
+        Body::RequestSent { number, operation, .. } => {
             view_model::message(&Content::Request { number: *number, operation: operation.clone() })
         }
-        Body::Answered { number, outcome, .. } => {
+        Body::ResponseSent { number, outcome, .. } => {
             view_model::message(&Content::Response { number: *number, outcome: outcome.clone() })
         }
         _ => return None,

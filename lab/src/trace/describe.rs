@@ -37,7 +37,7 @@ pub(crate) enum RoleCause {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Succession {
     /// The node heard from its leader.
-    HeardLeader,
+    LeaderContact,
     /// The leader stepped down. The template gives the reason and refers to that leader as `{before}`.
     SteppedDown(&'static str),
     /// The leader transferred leadership to the node.
@@ -102,7 +102,7 @@ impl Description {
 
     /// Extracts the facts of a protocol event, without text. Returns `None` for other records.
     pub(crate) fn facts(record: &Record) -> Option<Self> {
-        let Body::Noted(event) = &record.body else { return None };
+        let Body::Event(event) = &record.body else { return None };
         let mut out = Self::new(record.node.unwrap_or_default(), false);
         describe(event, &mut out);
         Some(out)

@@ -32,7 +32,7 @@ fn id(sequence: u64) -> RecordId {
     RecordId { origin: NodeId(0), sequence }
 }
 
-fn ticket() -> WriteId {
+fn write_id() -> WriteId {
     WriteId { incarnation: Incarnation(2), sequence: BIG }
 }
 
@@ -63,7 +63,7 @@ fn messages() -> Vec<Message> {
     };
     let outcomes = [
         AppendOutcome::Matched(LogIndex(1)),
-        AppendOutcome::Conflict { refused: LogIndex(3), term: None, first: LogIndex(2) },
+        AppendOutcome::Conflict { rejected: LogIndex(3), term: None, first: LogIndex(2) },
         AppendOutcome::StaleTerm,
     ];
     let mut messages = vec![
@@ -141,7 +141,7 @@ fn status() -> NodeStatus {
 fn bodies() -> Vec<Body> {
     let hard = AnyHard::Raft(HardState { current_term: Term(2), voted_for: Some(NODE), ..HardState::default() });
     let write = Write {
-        ticket: ticket(),
+        write_id: write_id(),
         hard: Some(hard.clone()),
         truncate: Some(LogIndex(3)),
         append: [entry()].into_iter().collect(),
@@ -175,7 +175,7 @@ fn bodies() -> Vec<Body> {
         candidate: NODE,
         candidate_last: (LogIndex(1), Term(1)),
         own_last: (LogIndex(1), Term(1)),
-        refusal: Some(VoteRejection::AlreadyVotedFor(NODE)),
+        rejection: Some(VoteRejection::AlreadyVotedFor(NODE)),
     });
     let mut bodies = vec![
         Body::Began(began),
@@ -183,21 +183,21 @@ fn bodies() -> Vec<Body> {
         Body::ClockChanged { mono: MonoTime(BIG), rate_ppm: 900_000 },
         Body::Delivered { message: id(1) },
         Body::DeadlineReached,
-        Body::Written { ticket: ticket() },
+        Body::Written { write_id: write_id() },
         Body::Proposed { client, number },
         Body::AppliedThrough { through: LogIndex(1), state: Digest(BIG) },
         Body::WriteBegan(write),
-        Body::Noted(decided),
+        Body::Event(decided),
         Body::Status(status()),
-        Body::Broke { fact: "a fact".into() },
+        Body::Halted { fault: "a fault".into() },
         Body::NodeState(Box::new(state)),
         Body::Departed { message: id(1), arrives: Some(Time(BIG)), duplicate: true },
         Body::Dropped { message: id(1), reason: DropReason::SenderCrashed },
         Body::Held { message: id(1) },
-        Body::Asked { client, number, to: NODE, operation: "set x = 1".into(), attempt: 2 },
-        Body::Told { client, number, verdict: Verdict::Unknown, result: String::new() },
-        Body::Heard { client, number, by: NODE, result: "done".into(), equal: 1, needed: 2 },
-        Body::Crashed { survived: Some(ticket()) },
+        Body::RequestSent { client, number, to: NODE, operation: "set x = 1".into(), attempt: 2 },
+        Body::RequestCompleted { client, number, verdict: Verdict::Unknown, result: String::new() },
+        Body::ReplyReceived { client, number, by: NODE, result: "done".into(), equal: 1, needed: 2 },
+        Body::Crashed { survived: Some(write_id()) },
         Body::Paused,
         Body::Resumed,
         Body::LinksCut { cut: vec![(Endpoint::Node(NODE), Endpoint::Client(client))] },
@@ -207,13 +207,13 @@ fn bodies() -> Vec<Body> {
         Body::Gap { missing: None },
         Body::Ended,
         Body::SnapshotTaken { index: LogIndex(7), bytes: BIG },
-        Body::SnapshotAsked,
+        Body::SnapshotRequested,
         Body::BackupBegan { index: LogIndex(7) },
         Body::Roster(quorumscope_core::record::Roster { tabs: vec![(NodeId(2), "Ada".into())], clients: Vec::new() }),
-        Body::Lies { tricks: vec!["twins".into()], against: vec![Endpoint::Node(NODE)] },
+        Body::BecameByzantine { attacks: vec!["twins".into()], against: vec![Endpoint::Node(NODE)] },
     ];
     for message in messages() {
-        bodies.push(Body::Sent { to: NODE, message: AnyMessage::Raft(message), after: Some(ticket()) });
+        bodies.push(Body::Sent { to: NODE, message: AnyMessage::Raft(message), after: Some(write_id()) });
     }
     for outcome in [
         Outcome::Applied { index: LogIndex(1), result: Bytes::from_static(b"\xff") },
@@ -221,9 +221,9 @@ fn bodies() -> Vec<Body> {
         Outcome::Overloaded,
         Outcome::Unknown,
         Outcome::TooLarge { bytes: BIG, limit: 7 },
-        Outcome::Read { index: LogIndex(1), how: ReadConsistency::Stale, result: Bytes::from_static(b"\xff") },
+        Outcome::Read { index: LogIndex(1), consistency: ReadConsistency::Stale, result: Bytes::from_static(b"\xff") },
     ] {
-        bodies.push(Body::Answered { client, number, outcome });
+        bodies.push(Body::ResponseSent { client, number, outcome });
     }
     bodies
 }
@@ -248,7 +248,7 @@ fn file() -> String {
     write(header, &records())
 }
 
-fn refused(text: &str) -> String {
+fn rejected(text: &str) -> String {
     read(text).expect_err("a broken file").to_string()
 }
 
@@ -279,7 +279,7 @@ fn recording_without_count_reads_as_unsealed() {
 #[test]
 fn corrupt_line_error_has_line_number() {
     let text = file().replacen("DeadlineReached", "DeadlineReashed", 1);
-    let message = refused(&text);
+    let message = rejected(&text);
     assert!(message.starts_with("line 6: invalid record: unknown variant `DeadlineReashed`"), "{message}");
     assert!(!message.contains('\n') && message.contains("(column "), "{message}");
 }
@@ -288,7 +288,7 @@ fn corrupt_line_error_has_line_number() {
 fn truncated_file_is_detected() {
     let text = file();
     let lines: Vec<_> = text.lines().collect();
-    let message = refused(&lines[..7].join("\n"));
+    let message = rejected(&lines[..7].join("\n"));
     let total = records().len();
     assert_eq!(
         message,
@@ -296,19 +296,19 @@ fn truncated_file_is_detected() {
     );
     let half = &text[..text.len() - 20];
     let message = format!("line {}: invalid record: unexpected end of input: the file was truncated here", total + 1);
-    assert_eq!(refused(half), message);
+    assert_eq!(rejected(half), message);
 }
 
 #[test]
 fn modified_record_fails_digest_check() {
-    assert!(refused(&file().replacen("slow disk", "slow dusk", 1)).contains("a line was modified"));
+    assert!(rejected(&file().replacen("slow disk", "slow dusk", 1)).contains("a line was modified"));
 }
 
 #[test]
 fn invalid_header_is_rejected_at_line_1() {
-    assert_eq!(refused(""), "line 1: the file is empty; a trace begins with a header");
-    assert!(refused("hello\n").starts_with("line 1: invalid trace header: expected value (column 1)"));
-    assert!(refused(&file().replacen("00000000000000ab", "ab", 1)).contains("a digest must be 16 hexadecimal digits"));
+    assert_eq!(rejected(""), "line 1: the file is empty; a trace begins with a header");
+    assert!(rejected("hello\n").starts_with("line 1: invalid trace header: expected value (column 1)"));
+    assert!(rejected(&file().replacen("00000000000000ab", "ab", 1)).contains("a digest must be 16 hexadecimal digits"));
 }
 
 #[test]
@@ -316,14 +316,14 @@ fn other_versions_are_rejected() {
     for version in [1, VERSION - 1, VERSION + 1] {
         let text = format!(r#"{{"quorumscope_trace":{version}}}"#);
         let advice = format!("this program reads version {VERSION}; use the program that wrote it");
-        assert_eq!(refused(&text), format!("line 1: the trace has version {version}, {advice}"));
+        assert_eq!(rejected(&text), format!("line 1: the trace has version {version}, {advice}"));
     }
 }
 
 #[test]
 fn empty_line_between_records_is_rejected() {
     let text = file().replacen('\n', "\n\n", 1);
-    assert!(refused(&text).starts_with("line 2: the line is empty"));
+    assert!(rejected(&text).starts_with("line 2: the line is empty"));
 }
 
 /// A file of these records, unsealed.
@@ -339,7 +339,7 @@ fn reader_validates_ids_times_and_references() {
     let change = |position: usize, change: &dyn Fn(&mut Record)| {
         let mut records = all[..5].to_vec();
         change(&mut records[position]);
-        refused(&of(&records))
+        rejected(&of(&records))
     };
     assert_eq!(
         change(3, &|record| record.id = id(3)),

@@ -49,7 +49,7 @@ impl View {
                     self.clients.entry(*client).or_default();
                 }
             }
-            Body::Asked { client, number, to, operation, attempt } => {
+            Body::RequestSent { client, number, to, operation, attempt } => {
                 if let Some(view) = self.client_mut(*client) {
                     let (number, to, attempts, operation) = (*number, *to, *attempt, operation.clone());
                     let (heard, told, early) = (Vec::new(), None, None);
@@ -71,7 +71,7 @@ impl View {
                     self.send(record, Endpoint::Client(*client), Endpoint::Node(*to), content);
                 }
             }
-            Body::Told { client, number, verdict, result } => {
+            Body::RequestCompleted { client, number, verdict, result } => {
                 if let Some(seen) = self.operation(*client, *number) {
                     seen.completion = Some((at, *verdict, result.clone()));
                     if *verdict == Verdict::Early {
@@ -79,17 +79,17 @@ impl View {
                     }
                 }
             }
-            Body::Heard { client, number, by, result, equal, needed } => {
+            Body::ReplyReceived { client, number, by, result, equal, needed } => {
                 if let Some(seen) = self.operation(*client, *number) {
                     record_reply(seen, ReplyView { by: *by, result: result.clone(), equal: *equal, needed: *needed });
                 }
             }
-            Body::EarlyJudged { client, number, fate, .. } => {
+            Body::EarlyAckResolved { client, number, fate, .. } => {
                 if let Some(seen) = self.operation(*client, *number) {
                     seen.early = Some(*fate);
                 }
             }
-            Body::Answered { client, number, outcome } => {
+            Body::ResponseSent { client, number, outcome } => {
                 if let Some(node) = record.node {
                     let content = Content::Response { number: *number, outcome: outcome.clone() };
                     self.send(record, Endpoint::Node(node), Endpoint::Client(*client), content);
@@ -125,8 +125,8 @@ impl View {
             | Body::Sent { .. }
             | Body::WriteBegan(_)
             | Body::Status(_)
-            | Body::Broke { .. }
-            | Body::Lies { .. }
+            | Body::Halted { .. }
+            | Body::BecameByzantine { .. }
             | Body::NodeState(_)
             | Body::Crashed { .. }
             | Body::Paused
@@ -152,7 +152,7 @@ impl View {
                     self.begin_epoch(record.node, proof.epoch, &proof.members.voters);
                 }
             }
-            Body::Noted(Event::Epoch(epoch::Event::Begun { epoch, voters, .. })) => {
+            Body::Event(Event::Epoch(epoch::Event::Begun { epoch, voters, .. })) => {
                 self.begin_epoch(record.node, *epoch, voters);
             }
             // All other records are informational and do not change the view.
@@ -283,18 +283,18 @@ impl NodeView {
                 let waiting = WaitingMessage { to: *to, message: message.clone(), after: *after };
                 self.waiting.insert(record.id, waiting);
             }
-            Body::Lies { .. } => self.is_byzantine = true,
+            Body::BecameByzantine { .. } => self.is_byzantine = true,
             Body::WriteBegan(write) => {
                 self.begin_write(write);
                 self.writing_since = self.writing_since.or((!self.writing.is_empty()).then_some(record.at));
             }
-            Body::Written { ticket: write_id } => {
+            Body::Written { write_id } => {
                 self.complete_writes(*write_id);
                 self.writing_since = (!self.writing.is_empty()).then_some(record.at);
             }
             Body::AppliedThrough { through, state } => self.state = Some((*through, *state)),
             Body::Status(status) => self.status = status.clone(),
-            Body::Broke { .. } => self.liveness = Liveness::Broken,
+            Body::Halted { .. } => self.liveness = Liveness::Halted,
             Body::NodeState(state) => self.resynchronize(state),
             Body::Crashed { survived } => self.crash(*survived),
             Body::Paused => self.liveness = Liveness::Paused,
@@ -320,7 +320,7 @@ impl NodeView {
     }
 
     fn complete_writes(&mut self, through: WriteId) {
-        while let Some(write) = self.writing.pop_front_if(|write| write.ticket <= through) {
+        while let Some(write) = self.writing.pop_front_if(|write| write.write_id <= through) {
             // A write that leaves a gap was already rejected when it began.
             let _ = change_log(&mut self.stored_base, &mut self.stored, &write);
             if let Some(snapshot) = &write.snapshot {

@@ -117,7 +117,7 @@ fn travel(record: &Record) -> FlightEffect {
         Body::Delivered { message } => FlightEffect::Ends(*message, FlightEnd::Arrived(record.at)),
         Body::Dropped { message, reason } => FlightEffect::Ends(*message, FlightEnd::Lost(record.at, *reason)),
         Body::Departed { message, .. } => FlightEffect::Leaves(*message),
-        Body::Asked { .. } | Body::Answered { .. } => FlightEffect::Leaves(record.id),
+        Body::RequestSent { .. } | Body::ResponseSent { .. } => FlightEffect::Leaves(record.id),
         _ => FlightEffect::Nothing,
     }
 }

@@ -33,7 +33,7 @@ impl Milestone {
             return Some(Self::LeaderSuspected);
         }
         // Raft's mark belongs to the sender, and appears even if the follower is unreachable.
-        let is_raft = matches!(record.body, Body::Noted(Event::Raft(_)));
+        let is_raft = matches!(record.body, Body::Event(Event::Raft(_)));
         match facts.mark? {
             MarkKind::SnapshotSent if !is_raft => Some(Self::FetchBegan),
             MarkKind::SnapshotInstalled => Some(Self::SnapshotInstalled),

@@ -60,10 +60,10 @@ mod tests {
 
     #[test]
     fn election_lines_are_headlines() {
-        let candidate = Body::Noted(Event::BecameCandidate { term: Term(2) }.into());
+        let candidate = Body::Event(Event::BecameCandidate { term: Term(2) }.into());
         assert_eq!(spoken(candidate), Some(("n1 became candidate in term 2".into(), Importance::Headline)));
         let votes = vec![NodeId(1), NodeId(2), NodeId(4)];
-        let leader = Body::Noted(Event::BecameLeader { term: Term(2), votes }.into());
+        let leader = Body::Event(Event::BecameLeader { term: Term(2), votes }.into());
         assert_eq!(spoken(leader), Some(("n1 became leader in term 2 with 3 votes".into(), Importance::Headline)));
     }
 

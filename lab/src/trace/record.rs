@@ -39,7 +39,7 @@ pub(super) fn describe(
     let out = &mut description;
     let (sections, (durable, durable_rules)) = (&protocol.sections, protocol.durable);
     match &record.body {
-        Body::Noted(event) => {
+        Body::Event(event) => {
             describe::describe(event, out);
             out
         }
@@ -68,8 +68,8 @@ pub(super) fn describe(
             false => out.set_sentence("A message reached {node}; its send record is missing from this trace."),
         },
         Body::DeadlineReached => out.set_sentence("{node}'s timer expired."),
-        Body::Written { ticket: write_id } => with!(out, ticket = write_id.sequence)
-            .set_sentence("{node}'s disk has stored all writes up to number {ticket}."),
+        Body::Written { write_id } => with!(out, write_id = write_id.sequence)
+            .set_sentence("{node}'s disk has stored all writes up to number {write_id}."),
         Body::Proposed { client, number } => {
             with!(out, client, number = number.0).set_sentence("Request {number} of {client} reached {node}.")
         }
@@ -77,12 +77,12 @@ pub(super) fn describe(
             .set_sentence("{node} applied its log up to index {index} to its state machine.")
             .shows("state", state),
         // These are frequent, costly to format, and have no line.
-        Body::Sent { .. } | Body::WriteBegan(_) | Body::Answered { .. } if !wants_text => out,
+        Body::Sent { .. } | Body::WriteBegan(_) | Body::ResponseSent { .. } if !wants_text => out,
         Body::Sent { to, message, after } => sent(*to, message, *after, out),
-        Body::WriteBegan(write) => with!(out, parts = parts(write, protocol), ticket = write.ticket.sequence)
-            .set_sentence("{node} started writing {parts} (write {ticket}).")
+        Body::WriteBegan(write) => with!(out, parts = parts(write, protocol), write_id = write.write_id.sequence)
+            .set_sentence("{node} started writing {parts} (write {write_id}).")
             .cites(durable.1),
-        Body::Answered { client, number, outcome } => {
+        Body::ResponseSent { client, number, outcome } => {
             with!(out, client, number = number.0, outcome = display_result(&view_model::outcome(outcome).text))
                 .set_sentence("{node} responded to request {number} of {client}: {outcome}.")
         }
@@ -91,8 +91,8 @@ pub(super) fn describe(
             with!(out, role, era = protocol.era, term, commit = status.commit)
                 .set_sentence("{node} has the role {role} in {era} {term}. Its commit index is {commit}.")
         }
-        Body::Broke { fact } => {
-            with!(out, fact).set_sentence("{node} halted: {fact}.").headline("{node} halted: {fact}")
+        Body::Halted { fault } => {
+            with!(out, fault).set_sentence("{node} halted: {fault}.").headline("{node} halted: {fault}")
         }
         Body::NodeState(_) => out.set_sentence("{node} reported its full state."),
         Body::Departed { message, duplicate, .. } => {
@@ -116,7 +116,7 @@ pub(super) fn describe(
                 DropReason::SenderCrashed => out
                     .reason("{from} crashed before the write that it waited for was on disk")
                     .because(Rationale(UNSYNCED, durable.1)),
-                DropReason::Hand => out.reason("it was dropped manually"),
+                DropReason::Manual => out.reason("it was dropped manually"),
             }
         }
         Body::Held { message } => {
@@ -125,7 +125,7 @@ pub(super) fn describe(
             }
             out.set_sentence("{message} from {from} to {to} was held manually.")
         }
-        Body::Asked { client, number, to, operation, attempt } => {
+        Body::RequestSent { client, number, to, operation, attempt } => {
             with!(out, client, number = number.0, to, operation, attempt).because(Rationale(RETRY, sections.retries));
             match attempt {
                 0 | 1 => out
@@ -144,7 +144,7 @@ pub(super) fn describe(
                 }
             }
         }
-        Body::Told { client, number, verdict, result } => {
+        Body::RequestCompleted { client, number, verdict, result } => {
             let result = describe_result(*verdict, result, operation_of(record, lookup));
             with!(out, client, number = number.0, result).cites(sections.clients);
             match verdict {
@@ -162,7 +162,7 @@ pub(super) fn describe(
                     .detail("{client}: request {number} is stored on one node{result}"),
             }
         }
-        Body::Heard { client, number, by, result, equal, needed } => {
+        Body::ReplyReceived { client, number, by, result, equal, needed } => {
             let result = describe_result(Verdict::Ok, result, None);
             with!(out, client, number = number.0, by, result, equal, needed).cites(sections.clients);
             match equal < needed {
@@ -207,17 +207,17 @@ pub(super) fn describe(
             .set_sentence("The clock of {node} was set; it now runs at {rate} parts per million of global time.")
             .detail("the clock of {node} was set"),
         Body::ConditionChanged { text } => with!(out, text).set_sentence("{text}").headline("{text}"),
-        Body::Lies { tricks, .. } if tricks.is_empty() => {
+        Body::BecameByzantine { attacks, .. } if attacks.is_empty() => {
             out.set_sentence("{node} stopped its attacks.").headline("{node} stopped its attacks")
         }
-        Body::Lies { tricks, against } if against.is_empty() => with!(out, tricks = tricks.join(", "))
-            .set_sentence("{node} is now Byzantine: {tricks}.")
-            .headline("{node} is now Byzantine: {tricks}"),
-        Body::Lies { tricks, against } => {
+        Body::BecameByzantine { attacks, against } if against.is_empty() => with!(out, attacks = attacks.join(", "))
+            .set_sentence("{node} is now Byzantine: {attacks}.")
+            .headline("{node} is now Byzantine: {attacks}"),
+        Body::BecameByzantine { attacks, against } => {
             let against: Vec<String> = against.iter().map(Value::text).collect();
-            with!(out, tricks = tricks.join(", "), against = against.join(", "))
-                .set_sentence("{node} is now Byzantine: {tricks}. It targets {against}.")
-                .headline("{node} is now Byzantine: {tricks}")
+            with!(out, attacks = attacks.join(", "), against = against.join(", "))
+                .set_sentence("{node} is now Byzantine: {attacks}. It targets {against}.")
+                .headline("{node} is now Byzantine: {attacks}")
         }
         Body::Decided { index, term } => with!(out, index, entry = of_term(*index, *term))
             .set_sentence(protocol.decided)
@@ -236,12 +236,12 @@ pub(super) fn describe(
         Body::SnapshotTaken { index, bytes } => with!(out, index, bytes)
             .set_sentence("{node} finished its snapshot through index {index}: {bytes} bytes.")
             .because(Rationale(SNAPSHOT, sections.snapshots)),
-        Body::SnapshotAsked => out.set_sentence("{node} was asked for a snapshot."),
+        Body::SnapshotRequested => out.set_sentence("{node} was asked for a snapshot."),
         Body::Roster(_) => out.set_sentence("The host listed the browser tabs and their names."),
         Body::BackupBegan { index } => with!(out, index)
             .set_sentence("{node} began a backup of its state through index {index}.")
             .headline("{node} makes a backup through index {index}"),
-        Body::EarlyJudged { client, number, index, term, fate } => {
+        Body::EarlyAckResolved { client, number, index, term, fate } => {
             with!(out, client, number = number.0, index, term = term.within_instance()).because(EARLY);
             match fate {
                 EarlyAckOutcome::Open => out.set_sentence("Request {number} of {client} is not yet safe."),
@@ -280,10 +280,10 @@ fn name_message(id: RecordId, lookup: Lookup<'_, '_>, out: &mut Description) -> 
     }
     match lookup(id).map(|record| (record.node, &record.body)) {
         Some((from, Body::Sent { to, message, .. })) => with!(out, message = view_model::peer(message).name, from, to),
-        Some((_, Body::Asked { client, to, operation, .. })) => {
+        Some((_, Body::RequestSent { client, to, operation, .. })) => {
             with!(out, message = text!("“{operation}”", operation), from = client, to)
         }
-        Some((from, Body::Answered { client, outcome, .. })) => {
+        Some((from, Body::ResponseSent { client, outcome, .. })) => {
             let message = text!("“{outcome}”", outcome = display_result(&view_model::outcome(outcome).text));
             with!(out, message, from, to = client)
         }
@@ -348,10 +348,12 @@ fn describe_result(verdict: Verdict, result: &str, operation: Option<&str>) -> S
 
 /// The operation that `record` completes, if its causal chain leads back to the request.
 fn operation_of<'a>(record: &Record, lookup: Lookup<'_, 'a>) -> Option<&'a str> {
-    let Body::Told { client: of, number: end, .. } = &record.body else { return None };
+    let Body::RequestCompleted { client: of, number: end, .. } = &record.body else { return None };
     let causes = core::iter::successors(lookup(record.cause?), |record| lookup(record.cause?));
     causes.take(MAX_LINKS).find_map(|record| match &record.body {
-        Body::Asked { client, number, operation, .. } if (client, number) == (of, end) => Some(operation.as_str()),
+        Body::RequestSent { client, number, operation, .. } if (client, number) == (of, end) => {
+            Some(operation.as_str())
+        }
         _ => None,
     })
 }
@@ -416,7 +418,7 @@ mod tests {
         assert_eq!(of("nothing"), "succeeded; there was no value");
         assert_eq!((display_result("nothing"), display_result("1")), ("no value", "1"));
         assert_eq!(of("open v1"), "succeeded with the result open v1");
-        assert_eq!(of("refused: the current version is 2"), "was rejected: the current version is 2");
+        assert_eq!(of("rejected: the current version is 2"), "was rejected: the current version is 2");
         let of_x = |result, operation| describe_result(Verdict::Ok, result, Some(operation));
         assert_eq!(of_x("nothing", "set x = 1"), "succeeded; x had no earlier value");
         assert_eq!(of_x("1", "set x = 2"), "succeeded; x was 1 before");

@@ -69,9 +69,11 @@ fn ends(record: &Record) -> [Option<Endpoint>; 2] {
     let here = record.node.map(Endpoint::Node);
     match &record.body {
         Body::Sent { to, .. } => [here, Some(Endpoint::Node(*to))],
-        Body::Asked { client, to, .. } => [Some(Endpoint::Client(*client)), Some(Endpoint::Node(*to))],
-        Body::Answered { client, .. } | Body::Told { client, .. } => [here, Some(Endpoint::Client(*client))],
-        Body::Heard { client, by, .. } => [Some(Endpoint::Node(*by)), Some(Endpoint::Client(*client))],
+        Body::RequestSent { client, to, .. } => [Some(Endpoint::Client(*client)), Some(Endpoint::Node(*to))],
+        Body::ResponseSent { client, .. } | Body::RequestCompleted { client, .. } => {
+            [here, Some(Endpoint::Client(*client))]
+        }
+        Body::ReplyReceived { client, by, .. } => [Some(Endpoint::Node(*by)), Some(Endpoint::Client(*client))],
         _ => [here, None],
     }
 }

@@ -18,7 +18,7 @@ const HANGS_AFTER: TimeDelta = TimeDelta::from_secs(1);
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Obstacle {
     Down,
-    Broken,
+    Halted,
     Paused,
     NewDisk,
     DiskHangs,
@@ -29,7 +29,7 @@ enum Obstacle {
 
 const OBSTACLES: [(Obstacle, &str); 8] = [
     (Obstacle::Down, " Down: {nodes}."),
-    (Obstacle::Broken, " Halted: {nodes}."),
+    (Obstacle::Halted, " Halted: {nodes}."),
     (Obstacle::Paused, " Paused: {nodes}."),
     (Obstacle::NewDisk, " New disk, so no vote: {nodes}."),
     (Obstacle::DiskHangs, " Disk stalled: {nodes}."),
@@ -90,10 +90,10 @@ impl View {
             return Some(Obstacle::Down);
         };
         let ends = (Endpoint::Node(with), Endpoint::Node(voter));
-        let refuses_log = self.presentation().rejects_log;
+        let rejects_log = self.presentation().rejects_log;
         match node.liveness {
             Liveness::Down | Liveness::Crashed => Some(Obstacle::Down),
-            Liveness::Broken => Some(Obstacle::Broken),
+            Liveness::Halted => Some(Obstacle::Halted),
             Liveness::Paused => Some(Obstacle::Paused),
             Liveness::Up if self.abstains(node) => Some(Obstacle::NewDisk),
             Liveness::Up if self.disk_hangs(node) => Some(Obstacle::DiskHangs),
@@ -102,7 +102,7 @@ impl View {
                 Some(Obstacle::CutOff)
             }
             Liveness::Up if self.cut.contains(&ends) || self.cut.contains(&(ends.1, ends.0)) => Some(Obstacle::CutOff),
-            Liveness::Up if !self.leads(other) && refuses_log(node, other) => Some(Obstacle::NewerLog),
+            Liveness::Up if !self.leads(other) && rejects_log(node, other) => Some(Obstacle::NewerLog),
             Liveness::Up => None,
         }
     }

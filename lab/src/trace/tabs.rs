@@ -104,14 +104,14 @@ impl View {
         let node = record.node.and_then(|id| Some((id, self.nodes.get_mut(&id)?)));
         match (&record.body, node) {
             // A tab's attacks change only what it sends, so it is honest again once they end.
-            (Body::Lies { tricks, .. }, Some((_, node))) => node.is_byzantine = !tricks.is_empty(),
+            (Body::BecameByzantine { attacks, .. }, Some((_, node))) => node.is_byzantine = !attacks.is_empty(),
             (_, Some((_, node))) if node.is_byzantine => {}
-            (Body::Noted(event), Some((id, node))) => {
+            (Body::Event(event), Some((id, node))) => {
                 if let Some((from, reason)) = rejection(event, node).filter(|(from, _)| *from != id) {
                     self.tabs.reject(record.at, Endpoint::Node(id), from, reason);
                 }
             }
-            (Body::Heard { client, number, .. } | Body::Told { client, number, .. }, _) => {
+            (Body::ReplyReceived { client, number, .. } | Body::RequestCompleted { client, number, .. }, _) => {
                 for (from, reason) in self.outvoted(*client, *number).unwrap_or_default() {
                     self.tabs.reject(record.at, Endpoint::Client(*client), from, reason);
                 }
@@ -134,13 +134,13 @@ fn rejection(event: &Event, node: &NodeView) -> Option<(NodeId, RejectionReason)
     let primary_of = |view| node.status.leader.filter(|_| node.status.term.within_instance() == view);
     match *event {
         Event::Pbft(pbft::Event::Forged { from }) => Some((from, RejectionReason::InvalidSignature)),
-        Event::Pbft(pbft::Event::PrePrepareRefused {
+        Event::Pbft(pbft::Event::PrePrepareRejected {
             view, reason: PrePrepareRejection::OtherDigest { .. }, ..
         }) => Some((primary_of(view.within_instance())?, RejectionReason::ConflictingPrePrepare)),
         Event::Pbft(pbft::Event::ViewChangeBegan { from, reason: ViewChangeReason::RequestWaited(_), .. }) => {
             Some((primary_of(from.within_instance())?, RejectionReason::RequestTimeout))
         }
-        Event::Evidence(evidence::Event::Found(conviction) | evidence::Event::Heard { conviction, .. }) => {
+        Event::Evidence(evidence::Event::Found(conviction) | evidence::Event::Received { conviction, .. }) => {
             Some((conviction.culprit, RejectionReason::Offence(conviction.offence)))
         }
         _ => None,
@@ -178,15 +178,15 @@ mod tests {
     #[test]
     fn byzantine_node_cannot_report_a_rejection() {
         let mut view = class();
-        let forged = |from| Body::Noted(pbft::Event::Forged { from }.into());
-        fold(&mut view, 4, Body::Lies { tricks: vec!["forge".into()], against: Vec::new() });
+        let forged = |from| Body::Event(pbft::Event::Forged { from }.into());
+        fold(&mut view, 4, Body::BecameByzantine { attacks: vec!["forge".into()], against: Vec::new() });
         for (node, from) in [(4, NodeId(1)), (2, ADA), (1, ADA), (2, ADA)] {
             fold(&mut view, node, forged(from));
         }
         let by = [1, 2].map(|id| Endpoint::Node(NodeId(id))).into();
         let expected = Rejection { from: ADA, reason: RejectionReason::InvalidSignature, by, at: Time(0) };
         assert_eq!(view.tabs.rejections, [expected]);
-        fold(&mut view, 4, Body::Lies { tricks: Vec::new(), against: Vec::new() });
+        fold(&mut view, 4, Body::BecameByzantine { attacks: Vec::new(), against: Vec::new() });
         assert!(!view.nodes[&ADA].is_byzantine);
     }
 
@@ -194,13 +194,21 @@ mod tests {
     fn reply_is_rejected_once_another_is_accepted() {
         let mut view = class();
         let number = RequestNumber(2);
-        fold(&mut view, 5, Body::Asked { client: PHONE, number, to: ADA, operation: "get x".into(), attempt: 1 });
+        fold(&mut view, 5, Body::RequestSent { client: PHONE, number, to: ADA, operation: "get x".into(), attempt: 1 });
         for (by, result, equal) in [(4, "false", 1), (1, "true", 1), (2, "true", 2)] {
             let by = NodeId(by);
-            fold(&mut view, 5, Body::Heard { client: PHONE, number, by, result: result.into(), equal, needed: 2 });
+            fold(
+                &mut view,
+                5,
+                Body::ReplyReceived { client: PHONE, number, by, result: result.into(), equal, needed: 2 },
+            );
         }
         assert!(view.tabs.rejections.is_empty() && view.messages.is_empty());
-        fold(&mut view, 5, Body::Told { client: PHONE, number, verdict: Verdict::Ok, result: "true".into() });
+        fold(
+            &mut view,
+            5,
+            Body::RequestCompleted { client: PHONE, number, verdict: Verdict::Ok, result: "true".into() },
+        );
         assert!(matches!(
             view.tabs.rejections[..],
             [Rejection { from: ADA, reason: RejectionReason::OutvotedReply(_), .. }]

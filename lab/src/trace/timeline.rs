@@ -181,7 +181,7 @@ impl Timeline {
         let before = record.node.and_then(|node| self.end.nodes.get(&node));
         match &record.body {
             _ if restates(record) => None,
-            Body::Crashed { .. } | Body::Broke { .. } => Some(MarkKind::Crash),
+            Body::Crashed { .. } | Body::Halted { .. } => Some(MarkKind::Crash),
             Body::Started { .. } => {
                 before.is_some_and(|node| node.liveness == Liveness::Crashed).then_some(MarkKind::Restart)
             }
@@ -191,15 +191,17 @@ impl Timeline {
             | Body::Held { .. }
             | Body::ConditionChanged { .. } => Some(MarkKind::Fault),
             // The host of browser tabs repeats this record, and also uses it to end an attack.
-            Body::Lies { .. } if before.is_some_and(|it| it.is_byzantine) && !self.end.tabs.roster.tabs.is_empty() => {
+            Body::BecameByzantine { .. }
+                if before.is_some_and(|it| it.is_byzantine) && !self.end.tabs.roster.tabs.is_empty() =>
+            {
                 None
             }
-            Body::Lies { .. } => Some(MarkKind::Lie),
+            Body::BecameByzantine { .. } => Some(MarkKind::Lie),
             Body::Decided { .. } => Some(MarkKind::Commit),
-            Body::Noted(Event::Epoch(epoch::Event::Begun { epoch, .. })) => {
+            Body::Event(Event::Epoch(epoch::Event::Begun { epoch, .. })) => {
                 (*epoch > self.end.epoch && !before.is_some_and(|node| node.is_byzantine)).then_some(MarkKind::Epoch)
             }
-            Body::Noted(_) => {
+            Body::Event(_) => {
                 let facts = Description::facts(record)?;
                 let gave_up = matches!(facts.succession, Some(Succession::GaveUp)) && self.end.presentation().rotates;
                 facts.mark.or_else(|| (gave_up && self.is_first_to_give_up()).then_some(MarkKind::Election))

@@ -50,12 +50,12 @@ fn result_needs_f_plus_one_matching_replies() {
                 for record in run.take_records() {
                     view.fold(&record);
                     match &record.body {
-                        Body::Heard { needed, .. } => {
+                        Body::ReplyReceived { needed, .. } => {
                             assert_eq!(*needed, 2, "of four replicas one may lie");
                             let line = narrate::line(&record, run.scenario().protocol, |_| None);
                             lines += u32::from(line.is_some_and(|line| line.text.contains("unconfirmed")));
                         }
-                        Body::Told { verdict: Verdict::Ok, number, .. } => {
+                        Body::RequestCompleted { verdict: Verdict::Ok, number, .. } => {
                             let operation = operations(&view).iter().find(|known| known.number == *number);
                             assert!(operation.is_some_and(|known| agree(known) >= 2), "{protocol}, seed {seed}");
                         }

@@ -28,7 +28,10 @@ pub struct VoterEvent {
 pub fn changes(records: &[Record]) -> Vec<VoterEvent> {
     let (mut view, mut told, mut too_many) = (View::default(), Vec::new(), false);
     let tells = |body: &Body| {
-        matches!(body, Body::Began(_) | Body::Lies { .. } | Body::Noted(Event::Epoch(epoch::Event::Begun { .. })))
+        matches!(
+            body,
+            Body::Began(_) | Body::BecameByzantine { .. } | Body::Event(Event::Epoch(epoch::Event::Begun { .. }))
+        )
     };
     for record in records.iter().filter(|record| tells(&record.body)) {
         let (before, at) = (view.epoch, record.at);

@@ -245,7 +245,7 @@ impl DaemonHost {
 
         self.last_request.0 += 1;
         let number = self.last_request;
-        let asked = Body::Asked { client: CLIENT, number, to, operation: operation.to_string(), attempt: 1 };
+        let asked = Body::RequestSent { client: CLIENT, number, to, operation: operation.to_string(), attempt: 1 };
         let message = self.record(None, None, asked);
         if self.running.contains(&to) {
             self.record(Some(to), Some(message), Body::Delivered { message });
@@ -266,7 +266,7 @@ impl DaemonHost {
             Err(error @ ClientError::Unknown(_)) => (Verdict::Unknown, error.to_string()),
             Err(error) => (Verdict::Failed, error.to_string()),
         };
-        self.record(None, None, Body::Told { client: CLIENT, number, verdict, result });
+        self.record(None, None, Body::RequestCompleted { client: CLIENT, number, verdict, result });
     }
 
     fn endpoint(&self, node: NodeId) -> Result<String, Problem> {

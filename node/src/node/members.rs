@@ -65,7 +65,7 @@ impl Connection {
         let index = loop {
             let temporary = match self.replica.change_members(change.clone()).await {
                 Some(OperatorResponse::ChangeAccepted { index, .. }) => break index,
-                Some(OperatorResponse::ChangeRefused(rejection)) => match rejection {
+                Some(OperatorResponse::ChangeRejected(rejection)) => match rejection {
                     ChangeRejection::NotLeader { leader } => return Err(Rejection::NotLeader(leader).into()),
                     ChangeRejection::Invalid(invalid) => return Err(Rejection::Membership(invalid.to_string()).into()),
                     ChangeRejection::NotCaughtUp(node) => format!("{node} has not caught up; check that it is running"),

@@ -164,7 +164,7 @@ impl<P: NativeProtocol> Replica<P> {
 
     fn send_driver_packet(&mut self, to: NodeId, packet: driver::Packet, outbound: &mut Outbound) {
         if matches!(packet, driver::Packet::TakeOver) {
-            tracing::info!(peer = %to, "hands over");
+            tracing::info!(peer = %to, "transferring leadership");
         }
         let packet = Packet::<()>::Driver(packet);
         let is_sent = match &self.peers {

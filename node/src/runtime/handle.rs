@@ -204,7 +204,7 @@ impl Handle {
     /// if the node is not running or its protocol does not support this request.
     pub async fn change_members(&self, change: MembershipChange) -> Option<OperatorResponse> {
         if let Some(voter) = self.unavailable_voter(&change).await {
-            return Some(OperatorResponse::ChangeRefused(ChangeRejection::NotCaughtUp(voter)));
+            return Some(OperatorResponse::ChangeRejected(ChangeRejection::NotCaughtUp(voter)));
         }
         self.call(|response| Control::Change(change, response)).await?
     }

@@ -84,7 +84,7 @@ impl Monitor {
             }
         }
         if let (Some(leader), true) = (self.elections.count(&mut self.counters, role, term, leader), is_news) {
-            tracing::info!(%leader, term = term.0, "knows a leader");
+            tracing::info!(%leader, term = term.0, "following a new leader");
         }
         if before.commit < commit {
             self.hooks.on_commit(before.commit, commit);
@@ -152,10 +152,10 @@ impl Monitor {
     /// Records a snapshot that the node created (`made`) or restored.
     pub fn on_snapshot(&mut self, made: bool, time: (MonoTime, MonoTime), index: LogIndex, bytes: u64) {
         self.counters.snapshots += 1;
-        let (name, deed) =
-            if made { ("consensus.raft.snapshot", "made") } else { ("consensus.replication.snapshot", "restored") };
+        let (name, action) =
+            if made { ("consensus.raft.snapshot", "created") } else { ("consensus.replication.snapshot", "restored") };
         if self.group.is_none() {
-            tracing::info!(index = index.0, bytes, took_ms = (time.1 - time.0).0 / 1_000, "{deed} a snapshot");
+            tracing::info!(index = index.0, bytes, took_ms = (time.1 - time.0).0 / 1_000, "{action} a snapshot");
         }
         self.root(name, time, true, &[("consensus.index", index.0), ("consensus.snapshot.bytes", bytes)]);
     }

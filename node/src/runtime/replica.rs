@@ -263,7 +263,7 @@ impl<P: NativeProtocol> Replica<P> {
 
     pub(super) fn transfer_leadership(&mut self, to: NodeId) -> Option<OperatorResponse> {
         if self.executor.status().role == Role::Leader {
-            tracing::info!(peer = %to, group = self.group.map(|group| group.0), "hands over");
+            tracing::info!(peer = %to, group = self.group.map(|group| group.0), "transferring leadership");
         }
         self.executor.on_transfer_request(to)
     }

@@ -236,9 +236,9 @@ impl<P: NativeProtocol> Replicas<P> {
         let has_space = self.all.iter().all(|replica| replica.disk.has_free_space());
         let was_full = self.pressure.is_full(self.node);
         if was_full && has_space {
-            tracing::info!("the disk has room again");
+            tracing::info!("the disk has enough free space again");
         } else if !was_full && !has_space {
-            tracing::warn!("the disk is nearly full; the node refuses what adds data");
+            tracing::warn!("the disk is nearly full; the node rejects writes that add data");
         }
         let (peers, group) = (self.peers.as_ref(), self.has_groups().then_some(GroupId::FIRST));
         for peer in self.pressure.poll(now, has_space, || connected(peers)) {

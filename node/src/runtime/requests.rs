@@ -44,7 +44,7 @@ impl<P: NativeProtocol> Replica<P> {
             Control::Timeout => self.executor.on_timeout_request(),
             Control::Snapshot => self.executor.on_snapshot_request(),
             Control::Transfer(to, response) => {
-                tracing::info!(peer = %to, "was asked to hand over");
+                tracing::info!(peer = %to, "leadership transfer requested");
                 let _ = response.send(self.transfer_leadership(to));
             }
             Control::Change(change, response) => drop(response.send(self.executor.on_change_request(change))),

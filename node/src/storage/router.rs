@@ -64,13 +64,14 @@ pub(crate) struct Router {
 pub(crate) struct Lane {
     /// Writes that have not been routed yet.
     held: Vec<Write<HardState>>,
-    /// Entries that are in the shared log but not yet in the group's store, merged into one write with the last ticket.
+    /// Entries that are in the shared log but not yet in the group's store, merged into one write with the last write
+    /// ID.
     copies: Option<Write<HardState>>,
     /// The first shared log entry that recovery would need.
     needs: Option<LogIndex>,
     /// The in-flight write that moves `copies` to the group's store.
     copying: Option<WriteId>,
-    /// In-flight shared log entries, each with the last ticket that it contains.
+    /// In-flight shared log entries, each with the last write ID that it contains.
     shared: VecDeque<(LogIndex, WriteId)>,
     /// The last in-flight write to the group's store.
     own: Option<WriteId>,
@@ -78,8 +79,8 @@ pub(crate) struct Lane {
 }
 
 impl Lane {
-    /// Records the last durable tickets of the group's store and the shared log. Returns the
-    /// group's last durable ticket.
+    /// Records the last durable writes of the group's store and the shared log. Returns the
+    /// group's last durable write.
     pub(crate) fn on_written(&mut self, own: Option<WriteId>, shared: Option<WriteId>) -> Option<WriteId> {
         self.own.take_if(|last| own >= Some(*last));
         if self.copying.take_if(|copying| own >= Some(*copying)).is_some() {
@@ -100,7 +101,7 @@ impl Lane {
 
     fn holds_small_appends(&self) -> bool {
         let only_appends = |write: &Write<HardState>| {
-            let Write { ticket: _, hard, truncate, append, snapshot, compact } = write;
+            let Write { write_id: _, hard, truncate, append, snapshot, compact } = write;
             hard.is_none() && truncate.is_none() && snapshot.is_none() && compact.is_none() && !append.is_empty()
         };
         let bytes = self.held.iter().flat_map(|write| write.append.iter()).map(|entry| entry.payload.len());
@@ -129,16 +130,16 @@ impl Router {
         let must_leave = lane.copies.is_some() && lane.needs <= self.ended;
         let is_full = self.ended.is_some() && self.bytes >= self.round_bytes;
         let Some(after) = mark.filter(|_| !is_alone && !must_leave && !is_full && lane.holds_small_appends()) else {
-            lane.copying = lane.copies.as_ref().map(|copies| copies.ticket).or(lane.copying);
+            lane.copying = lane.copies.as_ref().map(|copies| copies.write_id).or(lane.copying);
             let own: Vec<_> = lane.copies.take().into_iter().chain(lane.held.drain(..)).collect();
-            lane.own = own.last().map(|last| last.ticket).or(lane.own);
+            lane.own = own.last().map(|last| last.write_id).or(lane.own);
             return own;
         };
-        if let Some(write_id) = lane.held.last().map(|last| last.ticket).filter(|_| lane.own.is_none()) {
+        if let Some(write_id) = lane.held.last().map(|last| last.write_id).filter(|_| lane.own.is_none()) {
             let mut entries = Entries::new();
             lane.held.drain(..).for_each(|write| entries.append(write.append));
             let copies = lane.copies.get_or_insert_with(|| append(write_id, Entries::new()));
-            copies.ticket = write_id;
+            copies.write_id = write_id;
             copies.append.append(entries.clone());
             lane.needs.get_or_insert(self.last.next());
             lane.shared.push_back((self.last.next(), write_id));
@@ -148,7 +149,7 @@ impl Router {
     }
 
     /// Ends an event loop iteration and returns its write to the shared log, if any. `needed` is the first entry that
-    /// any group needs, and `written` is the shared log's last durable ticket.
+    /// any group needs, and `written` is the shared log's last durable write.
     ///
     /// If `is_tight` (disk space is low), the round ends immediately so that the shared log releases its space.
     pub(crate) fn end_turn(
@@ -197,7 +198,7 @@ impl Router {
     }
 }
 
-/// Each write to the shared log has one entry, whose index is the ticket's sequence number.
+/// Each write to the shared log has one entry, whose index is the write ID's sequence number.
 fn index_of(write_id: Option<WriteId>) -> LogIndex {
     LogIndex(write_id.map_or(0, |write_id| write_id.sequence))
 }

@@ -1,6 +1,6 @@
 //! Storage for the hard state, snapshot and log.
 //!
-//! A store accepts batches of writes in ticket order. A batch is durable when the call returns. If a write fails, the
+//! A store accepts batches of writes in ID order. A batch is durable when the call returns. If a write fails, the
 //! node stops instead of retrying, because the disk's contents are unknown after a failed sync.
 //!
 //! [`MemoryStore`] survives a node restart but not a process exit. [`DiskStore`](super::disk::DiskStore)
@@ -185,7 +185,7 @@ impl<H: Hard> MemoryStore<H> {
         lock(&self.contents).image.clone()
     }
 
-    /// The ticket of the last write.
+    /// The ID of the last write.
     #[must_use]
     pub fn last_write_id(&self) -> Option<WriteId> {
         lock(&self.contents).last
@@ -204,7 +204,7 @@ impl<H: Hard + Send + 'static> Store<H> for MemoryStore<H> {
             let mut kept = lock(&self.contents);
             for write in batch {
                 kept.image.apply(write)?;
-                kept.last = Some(write.ticket);
+                kept.last = Some(write.write_id);
             }
             Ok(())
         })
@@ -224,7 +224,7 @@ mod tests {
 
     fn write(sequence: u64, term: u64) -> Write<HardState> {
         Write {
-            ticket: WriteId { incarnation: Incarnation(1), sequence },
+            write_id: WriteId { incarnation: Incarnation(1), sequence },
             hard: Some(HardState { current_term: Term(term), voted_for: None, ..HardState::default() }),
             truncate: None,
             append: Default::default(),

@@ -31,7 +31,7 @@ const BATCH_BYTES: usize = 4 << 20;
 /// Retry delay for a snapshot that did not fit on disk. Each attempt takes time proportional to the state size.
 const SNAPSHOT_RETRY_DELAY: Duration = Duration::from_secs(2);
 
-/// The writer's progress: the last durable ticket, and the error that stopped it, if any.
+/// The writer's progress: the last durable write, and the error that stopped it, if any.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct WriteProgress {
     pub(crate) through: Option<WriteId>,
@@ -43,7 +43,7 @@ pub(crate) struct WriteProgress {
 pub(crate) struct Writer<H> {
     shared: Arc<Shared<H>>,
     disk: Disk,
-    /// For each unfinished call to `track`, its last ticket and start time.
+    /// For each unfinished call to `track`, its last write ID and start time.
     unwritten: VecDeque<(WriteId, MonoTime)>,
 }
 
@@ -90,7 +90,7 @@ impl<H> Writer<H> {
 
     /// Starts tracking writes as pending, whichever store they are routed to.
     pub(crate) fn track(&mut self, now: MonoTime, writes: &[Write<H>]) {
-        self.unwritten.extend(writes.last().map(|last| (last.ticket, now)));
+        self.unwritten.extend(writes.last().map(|last| (last.write_id, now)));
     }
 
     /// Queues writes that `track` already tracks.
@@ -174,7 +174,7 @@ impl<H> Shared<H> {
             if let Some(upgrade) = format {
                 upgrade.apply(&mut store)?;
             }
-            match batch.last().map(|last| last.ticket) {
+            match batch.last().map(|last| last.write_id) {
                 Some(write_id) => {
                     let began = Instant::now();
                     store.write(&batch)?;
@@ -216,7 +216,7 @@ fn stage_snapshot(
 ) -> Result<Option<TakenSnapshot>, StopReason> {
     match disk.stage_snapshot(index, digest, write) {
         Ok(data) => return Ok(Some(TakenSnapshot { index, digest, data })),
-        Err(StoreError::Full(error)) => tracing::debug!(error, "a snapshot waits for room"),
+        Err(StoreError::Full(error)) => tracing::debug!(error, "a snapshot is waiting for free space"),
         Err(error) => return Err(StopReason::Storage(error.to_string())),
     }
     let began = Instant::now();

@@ -95,7 +95,7 @@ impl Switch {
 
     /// Returns the switch's metrics in the Prometheus text format. `connections` counts all of the relay's sockets.
     pub(crate) fn metrics(&self, connections: usize) -> String {
-        let Counters { frames, bytes, dropped, rejected: refused } = &self.counters;
+        let Counters { frames, bytes, dropped, rejected } = &self.counters;
         let websockets = self.settings.max_connections - self.permits.available_permits();
         let gauge = |value: usize| ConstGauge::new(value as u64);
         // The registry appends a full stop to each help text, and `_total` to each counter's name.
@@ -113,7 +113,7 @@ impl Switch {
         registry.register("bytes", "Bytes of those frames", bytes.clone());
         let help = "Frames dropped because a queue was full or NATS was unavailable";
         registry.register("dropped_frames", help, dropped.clone());
-        registry.register("refused_connections", "Connections closed with an error", refused.clone());
+        registry.register("refused_connections", "Connections closed with an error", rejected.clone());
         let mut text = String::new();
         prometheus_text::encode(&mut text, &registry).expect("writing to a String cannot fail");
         text

@@ -51,7 +51,7 @@ pub(crate) fn open(switch: Arc<Switch>, upgrade: WebSocketUpgrade, mut stop: wat
         let goodbye = async {
             if let Some(rejection) = close_reason {
                 switch.counters.rejected.inc();
-                sink.send(Message::Binary(frame::encode(&DownFrame::Refused(rejection)))).await?;
+                sink.send(Message::Binary(frame::encode(&DownFrame::Rejected(rejection)))).await?;
             }
             sink.close().await
         };

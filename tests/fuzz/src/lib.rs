@@ -207,11 +207,7 @@ impl Source<'_> {
                     1 => AppendOutcome::StaleTerm,
                     _ => {
                         let (rejected, first) = (LogIndex(self.number()), LogIndex(self.number()));
-                        AppendOutcome::Conflict {
-                            refused: rejected,
-                            term: self.flag().then(|| Term(self.number())),
-                            first,
-                        }
+                        AppendOutcome::Conflict { rejected, term: self.flag().then(|| Term(self.number())), first }
                     }
                 };
                 Message::AppendEntriesReply(AppendEntriesReply {
@@ -305,7 +301,7 @@ impl Node {
             2..=4 => {
                 let write = self.writes.pop_front()?;
                 assert_eq!(self.image.apply(&write), Ok(()), "a write continues the log");
-                Input::Written(write.ticket)
+                Input::Written(write.write_id)
             }
             5 => {
                 let proposal = |bytes: &mut Source<'_>| Proposal {
@@ -318,10 +314,10 @@ impl Node {
                 Input::Propose((0..bytes.below(4)).map(|_| proposal(bytes)).collect())
             }
             6 => {
-                let how = [ReadConsistency::Index, ReadConsistency::Lease, ReadConsistency::Stale]
+                let consistency = [ReadConsistency::Index, ReadConsistency::Lease, ReadConsistency::Stale]
                     [usize::from(bytes.below(3))];
                 let (client, number) = (ClientId(bytes.number()), RequestNumber(bytes.number()));
-                Input::Read(vec![ReadRequest { client, number, how, query: bytes.bytes().into() }])
+                Input::Read(vec![ReadRequest { client, number, consistency, query: bytes.bytes().into() }])
             }
             7 => Input::Reconfigure(Box::new(MembershipChange {
                 add: bytes.nodes(),

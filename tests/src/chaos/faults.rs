@@ -149,7 +149,7 @@ impl Nemesis<'_> {
     fn endure(&mut self, fault: Fault, begin: impl FnOnce(&mut Cluster)) {
         let start = Instant::now();
         begin(self.cluster);
-        // A leader with a full disk refuses writes by design.
+        // A leader with a full disk rejects writes by design.
         if fault != Fault::FullDisk {
             let failover = self.progress("during the fault") - start;
             self.report.kinds.entry(fault).or_default().failovers.extend(fault.hits_leader().then_some(failover));

@@ -59,7 +59,7 @@ impl Report {
         for line in log.lines().filter_map(|line| serde_json::from_str::<Value>(line).ok()) {
             match line["message"].as_str() {
                 Some("started") => on_disk = line["last_index"].as_u64(),
-                Some("made a snapshot") => self.snapshots_made += 1,
+                Some("created a snapshot") => self.snapshots_made += 1,
                 Some("restored a snapshot") if line["index"].as_u64() > on_disk => self.snapshots_installed += 1,
                 _ => {}
             }

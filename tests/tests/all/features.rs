@@ -48,7 +48,7 @@ fn edit_operations(scenario: &mut Scenario, mut edit: impl FnMut(&mut AnyCommand
         if let Some(
             StepCommand::Propose { operation, .. }
             | StepCommand::ProposeAs { operation, .. }
-            | StepCommand::Ask { operation, how: None, .. },
+            | StepCommand::Ask { operation, consistency: None, .. },
         ) = &mut step.command
         {
             let mut decoded = AnyCommand::decode(operation).expect("a command");
@@ -184,8 +184,11 @@ const CASES: [Case; 75] = [
     ("reads", "no lease", |scenario| scenario.settings.raft.config.check_quorum = false),
     ("reads", "stale reads only", |scenario| {
         for step in &mut scenario.steps {
-            if let Some(StepCommand::Read { how, .. } | StepCommand::Ask { how: Some(how), .. }) = &mut step.command {
-                *how = ReadConsistency::Stale;
+            if let Some(
+                StepCommand::Read { consistency, .. } | StepCommand::Ask { consistency: Some(consistency), .. },
+            ) = &mut step.command
+            {
+                *consistency = ReadConsistency::Stale;
             }
         }
     }),
@@ -236,8 +239,11 @@ const CASES: [Case; 75] = [
     ("observers", "observers that prove who leads", |scenario| scenario.rules_off.push(Rule::VotersConfirm)),
     ("observers", "reads that promise nothing", |scenario| {
         for step in &mut scenario.steps {
-            if let Some(StepCommand::Read { how, .. } | StepCommand::Ask { how: Some(how), .. }) = &mut step.command {
-                *how = ReadConsistency::Stale;
+            if let Some(
+                StepCommand::Read { consistency, .. } | StepCommand::Ask { consistency: Some(consistency), .. },
+            ) = &mut step.command
+            {
+                *consistency = ReadConsistency::Stale;
             }
         }
     }),

@@ -78,15 +78,15 @@ function record(row) {
   write(root, { [REPORT]: `${head}${rows.join("\n")}\n` });
 }
 
-function refuse(message) {
+function reject(message) {
   console.error(`error: ${message}`);
   process.exit(2);
 }
 
 const names = process.argv.length > 2 ? process.argv.slice(2) : Object.keys(ROWS);
 const unknown = names.find((name) => !Object.hasOwn(ROWS, name));
-if (unknown) refuse(`there is no row "${unknown}"; the rows are ${Object.keys(ROWS).join(", ")}`);
-if (!existsSync(PACKAGE)) refuse("build the package first: cargo xtask package");
+if (unknown) reject(`there is no row "${unknown}"; the rows are ${Object.keys(ROWS).join(", ")}`);
+if (!existsSync(PACKAGE)) reject("build the package first: cargo xtask package");
 
 await install("node24");
 const browser = await launch();

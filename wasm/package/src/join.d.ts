@@ -54,7 +54,7 @@ export function isPbft(invitation: string): boolean;
 
 /** The error of a failed operation. A write may still take effect after `unknown`, but not after any other code. */
 export interface Failure extends Error {
-  code: "no-node" | "no-seat" | "read-only" | "too-large" | "not-allowed" | "refused" | "unknown";
+  code: "no-node" | "no-seat" | "read-only" | "too-large" | "not-allowed" | "rejected" | "unknown";
 }
 
 export interface Options {

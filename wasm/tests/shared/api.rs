@@ -33,7 +33,7 @@ fn leader(simulation: &Simulation) -> Option<String> {
 
 /// Returns the `code` and `message` of the error that JavaScript would catch.
 fn caught(error: Option<quorumscope_wasm::Error>) -> (String, String) {
-    let value = JsValue::from(error.expect("this must be refused"));
+    let value = JsValue::from(error.expect("this must be rejected"));
     let error: &Error = value.dyn_ref().expect("what is thrown is an Error");
     (text(&value, "code"), error.message().into())
 }
@@ -96,7 +96,7 @@ fn invalid_arguments_throw_without_side_effects() {
         ("5", "bad-options", ""),
     ] {
         let found = Simulation::new(&js(json)).err();
-        assert!(found.is_some(), "{json} is not refused");
+        assert!(found.is_some(), "{json} is not rejected");
         let (found, message) = caught(found);
         assert!(found == code && message.contains(says), "{json}: {found}: {message}");
     }

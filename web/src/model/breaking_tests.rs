@@ -296,8 +296,8 @@ fn live_and_recorded_runs_ignore_rule_switches() {
 #[test]
 fn rule_link_selects_protocol_and_rejects_unknown_rule() {
     assert_eq!(without(Rule::PaxosPersistPromise).model.cursor.view.protocol_name(), ProtocolName::Paxos);
-    let refused = link::open("#without=raft.nothing").expect("a link").expect_err("there is no such rule");
-    assert!(refused.contains("Unknown rule “raft.nothing”"), "{refused}");
+    let rejected = link::open("#without=raft.nothing").expect("a link").expect_err("there is no such rule");
+    assert!(rejected.contains("Unknown rule “raft.nothing”"), "{rejected}");
     for (reason, told) in [("no rule", "No rule. Go."), ("No rule.", "No rule. Go."), ("this one?", "This one? Go.")] {
         assert_eq!(words::notice::and(reason, "Go."), told);
     }

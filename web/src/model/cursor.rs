@@ -391,7 +391,7 @@ impl Cursor {
         let mut count = 0;
         for record in (0..self.timeline.len()).filter_map(|position| self.timeline.record(position)) {
             // A broadcast has one record for each recipient.
-            if let Body::Asked { client, number, attempt: 1, .. } = record.body
+            if let Body::RequestSent { client, number, attempt: 1, .. } = record.body
                 && previous != Some((client, number))
             {
                 previous = Some((client, number));

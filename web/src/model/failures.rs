@@ -82,7 +82,7 @@ fn failure(predicate: &str, reason: &str) -> Failure {
 
 /// The rejection of a candidate or a proposal that `record` reports.
 fn rejection(record: &Record, view: &View) -> Option<Failure> {
-    let Body::Noted(event) = &record.body else { return None };
+    let Body::Event(event) = &record.body else { return None };
     match event {
         Event::Raft(event) => rejected_vote(event, record.node?, view),
         Event::Paxos(event) => {
@@ -92,18 +92,18 @@ fn rejection(record: &Record, view: &View) -> Option<Failure> {
             Some(Failure { sender, ..failure(&predicate, &reason) })
         }
         Event::Pbft(event) | Event::Opening(event) => {
-            if let pbft::Event::NewViewRefused { reason, .. } = event {
+            if let pbft::Event::NewViewRejected { reason, .. } = event {
                 return Some(failure(words::REJECTED_VIEW, words::new_view(*reason)));
             }
-            let pbft::Event::PrePrepareRefused { reason, .. } = event else { return None };
+            let pbft::Event::PrePrepareRejected { reason, .. } = event else { return None };
             Some(failure(words::REJECTED_PROPOSAL, words::pre_prepare(reason)))
         }
         Event::HotStuff(event) => {
-            let hotstuff::Event::VoteRefused { reason, .. } = event else { return None };
+            let hotstuff::Event::VoteRejected { reason, .. } = event else { return None };
             Some(failure(words::REJECTED_PROPOSAL, words::block(reason)))
         }
         Event::Rounds(event) => {
-            let rounds::Event::LinkRefused { reason, .. } = event else { return None };
+            let rounds::Event::LinkRejected { reason, .. } = event else { return None };
             Some(failure(words::REJECTED_PROPOSAL, words::link(reason)))
         }
         Event::Hybrid(_) | Event::Evidence(_) | Event::Epoch(_) => None,
@@ -113,7 +113,12 @@ fn rejection(record: &Record, view: &View) -> Option<Failure> {
 /// A Raft vote that `voter` denied, unless the candidate has since won, found a leader or started another election.
 fn rejected_vote(event: &raft::Event, voter: NodeId, view: &View) -> Option<Failure> {
     let raft::Event::VoteDecided {
-        term, candidate, own_last: (index, last_term), refusal: Some(reason), pre_vote, ..
+        term,
+        candidate,
+        own_last: (index, last_term),
+        rejection: Some(reason),
+        pre_vote,
+        ..
     } = *event
     else {
         return None;
@@ -132,7 +137,7 @@ fn rejected_vote(event: &raft::Event, voter: NodeId, view: &View) -> Option<Fail
 
 /// A request at a node that does not lead. Outside a challenge this is routine, because clients retry.
 fn redirection(record: &Record) -> Option<Failure> {
-    let Body::Answered { client, outcome: Outcome::NotLeader { .. }, .. } = record.body else { return None };
+    let Body::ResponseSent { client, outcome: Outcome::NotLeader { .. }, .. } = record.body else { return None };
     Some(Failure { sender: Some(Endpoint::Client(client)), ..failure(words::REJECTED_REQUEST, words::NOT_LEADER) })
 }
 

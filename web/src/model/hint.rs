@@ -22,7 +22,7 @@ pub fn next(view: &View, playing: bool, offers: Capabilities, device: Device) ->
     // Only members count: a removed node would learn nothing from a restart.
     let stopped = |paused: bool| {
         let is = |node: &NodeView| match node.liveness {
-            Liveness::Crashed | Liveness::Broken => !paused,
+            Liveness::Crashed | Liveness::Halted => !paused,
             Liveness::Paused => paused,
             Liveness::Up | Liveness::Down => false,
         };

@@ -282,9 +282,9 @@ fn marked(timeline: &Timeline, position: u64, kind: MarkKind) -> impl Iterator<I
 fn lies(timeline: &Timeline, position: u64, node: NodeId) -> Option<AttackState> {
     let mut told: Option<AttackState> = None;
     for record in marked(timeline, position, MarkKind::Lie).filter(|record| record.node == Some(node)) {
-        if let Body::Lies { tricks, against } = &record.body {
+        if let Body::BecameByzantine { attacks, against } = &record.body {
             let since = told.as_ref().map_or(record.at, |before| before.since);
-            told = Some(AttackState { since, at: record.at, attacks: tricks.clone(), against: against.clone() });
+            told = Some(AttackState { since, at: record.at, attacks: attacks.clone(), against: against.clone() });
         }
     }
     told

@@ -159,7 +159,7 @@ impl Model {
         if offers.crash {
             items.push(match node.liveness {
                 Liveness::Up | Liveness::Paused => command("menu-crash", act::CRASH, Command::Crash(id)),
-                Liveness::Down | Liveness::Crashed | Liveness::Broken => {
+                Liveness::Down | Liveness::Crashed | Liveness::Halted => {
                     command("menu-restart", act::RESTART, Command::Restart(id))
                 }
             });

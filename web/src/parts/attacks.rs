@@ -26,7 +26,7 @@ pub fn attacks(id: NodeId, lies: Option<&AttackState>, view: &View, on: &Callbac
         Callback::from(move |_: MouseEvent| {
             let chosen = js::field::checked_values(&format!("[data-victims={name}]"));
             let against = victims.iter().filter(|victim| chosen.contains(&victim.to_string())).copied().collect();
-            on.emit(Action::Act(Command::Byzantine { nodes: nodes.clone(), tricks: vec![name.into()], against }));
+            on.emit(Action::Act(Command::Byzantine { nodes: nodes.clone(), attacks: vec![name.into()], against }));
         })
     };
     let trick = |(name, words): (&'static str, &'static str)| {

@@ -90,8 +90,8 @@ pub(super) fn outcome_mark(sign: Option<Glyph>) -> (&'static str, &'static str) 
 fn line(client: ClientId, operation: &OperationView, props: &ClientsProps) -> Html {
     let machine = props.machine;
     let (mut sign, verdict) = view_model::operation(operation);
-    let refused = operation.completion.as_ref().is_some_and(|(_, _, result)| view_model::is_rejection(result));
-    if machine != MachineKind::Kv && refused {
+    let rejected = operation.completion.as_ref().is_some_and(|(_, _, result)| view_model::is_rejection(result));
+    if machine != MachineKind::Kv && rejected {
         sign = Some(Glyph::Minus);
     }
     let (class, mark) = outcome_mark(sign);
@@ -200,8 +200,8 @@ fn RequestForms(props: &RequestProps) -> Html {
     let send = Callback::from(move |kind: RequestKind| {
         let Ok(request) = parse_fields(machine, kind) else { return };
         let encoded = request.encode();
-        let command = if let RequestKind::Read(how) = kind {
-            Command::Read { to, how, query: encoded }
+        let command = if let RequestKind::Read(consistency) = kind {
+            Command::Read { to, consistency, query: encoded }
         } else {
             Command::Propose { to, operation: encoded }
         };
@@ -225,8 +225,8 @@ fn RequestForms(props: &RequestProps) -> Html {
     };
     let read_buttons: Html = READS
         .into_iter()
-        .filter(|(how, ..)| protocol.reads(*how))
-        .map(|(how, test, label)| button(RequestKind::Read(how), test, label, read_disabled))
+        .filter(|(consistency, ..)| protocol.reads(*consistency))
+        .map(|(consistency, test, label)| button(RequestKind::Read(consistency), test, label, read_disabled))
         .collect();
     let routing = to.map_or_else(|| protocol.presentation().request_routing.to_owned(), act::to);
     let hint = html! { <p class="quiet">{ command_error.unwrap_or(routing) }</p> };

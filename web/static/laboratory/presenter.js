@@ -193,10 +193,10 @@ function openClass() {
 }
 
 function onMessage(message) {
-  if (message.refused) {
-    rejection = message.refused;
+  if (message.rejected) {
+    rejection = message.rejected;
     setTimeout(() => {
-      if (rejection !== message.refused) return;
+      if (rejection !== message.rejected) return;
       rejection = undefined;
       draw();
     }, REJECTION_MS);

@@ -262,7 +262,7 @@ function draw(slow) {
 function appendLog(entries) {
   log.append(entries);
   if (timeline.append(entries) && state.stopsAtMark) Object.assign(state, { stopsAtMark: false, playing: false, seekTarget: null });
-  const rejection = entries.findLast(({ kind }) => kind === "refusal");
+  const rejection = entries.findLast(({ kind }) => kind === "rejection");
   if (rejection && state.seekTarget === null) notify(rejection.text);
 }
 

@@ -63,7 +63,7 @@ export function procedure({ frame: { moving, clients, up } }) {
   const names = Object.keys(STAGES);
   const step = (name, index) => html`<li data-state="${outcome || index < names.indexOf(stage) ? "reached" : name === stage ? "current" : "ahead"}">${name}</li>`;
   const progress = up[driver - 1] ? STAGES[stage](moving) : "The global group's next leader continues the move.";
-  const description = { done: `g${to} serves them.`, refused: `g${to} rejected them, and g${from} serves them again.` }[outcome] ?? progress;
+  const description = { done: `g${to} serves them.`, rejected: `g${to} rejected them, and g${from} serves them again.` }[outcome] ?? progress;
   return html`<p><b>${slots(range)} from g${from} to g${to}</b> ${!outcome && html`<span class="quiet">n${driver} ${up[driver - 1] ? "coordinates" : "is off"}</span>`}</p>
     <ol>${names.map(step)}</ol><p class="doing">${description}${waiting}</p>`;
 }

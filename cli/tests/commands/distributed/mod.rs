@@ -61,7 +61,7 @@ fn merge_accepts_concatenated_reports_and_empty_shards() {
 
 #[test]
 fn merge_rejects_inconsistent_reports() {
-    let dir = test_dir("shards-refused");
+    let dir = test_dir("shards-rejected");
     let part = |name: &str, more: &str| shard(&dir, name, &format!("{QUIET} {more}"));
     let (one, two) = (part("one", "--seeds 0..4 --shard 1/4"), part("two", "--seeds 0..4 --shard 2/4"));
     let whole = fs::read_to_string(&two).unwrap();

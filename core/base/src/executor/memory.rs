@@ -80,7 +80,7 @@ impl<P: Protocol, M: LogApplier> Executor<P, M> {
     fn complete_next(&mut self) -> Option<Input<P::Message>> {
         let outbox = &mut self.0.outbox;
         if let Some(last) = outbox.writes.last() {
-            let report = Input::Written(last.ticket);
+            let report = Input::Written(last.write_id);
             outbox.writes.clear();
             return Some(report);
         }

@@ -221,7 +221,7 @@ impl RawStateMachine for ClusterMachine {
             None => return self.query(command),
             Some(command) => match self.execute(index, log_time, command) {
                 Ok(()) => CommandResult::Value(None),
-                Err(rejection) => CommandResult::Refused(rejection),
+                Err(rejection) => CommandResult::Rejected(rejection),
             },
         };
         response.encode()
@@ -341,9 +341,9 @@ mod tests {
         let before = machine.digest();
         assert_eq!(
             apply_text(&mut machine, 0, "epoch 1 kill agent a1"),
-            CommandResult::Refused(CommandRejection::Epoch(2))
+            CommandResult::Rejected(CommandRejection::Epoch(2))
         );
-        assert_eq!(apply_text(&mut machine, 0, "kill agent a1"), CommandResult::Refused(CommandRejection::Epoch(2)));
+        assert_eq!(apply_text(&mut machine, 0, "kill agent a1"), CommandResult::Rejected(CommandRejection::Epoch(2)));
         assert_eq!(machine.digest(), before);
         assert_eq!(machine.lookup("epoch").as_deref(), Some("2"));
     }
@@ -354,7 +354,7 @@ mod tests {
         assert_eq!(apply_text(&mut machine, 0, "allocate resource r1 a1 5 for 1"), DONE);
         assert_eq!(
             apply_text(&mut machine, 500, "allocate resource r2 a1 4"),
-            CommandResult::Refused(CommandRejection::Full(3))
+            CommandResult::Rejected(CommandRejection::Full(3))
         );
         assert_eq!(apply_text(&mut machine, 500, "allocate resource r1 a1 5 for 1"), DONE);
         machine.advance(WallTime(1_499));
@@ -368,7 +368,7 @@ mod tests {
     fn killing_agent_frees_resources_and_node() {
         let mut machine = with_agent();
         apply_text(&mut machine, 0, "allocate resource r1 a1 5 for 9");
-        assert_eq!(apply_text(&mut machine, 0, "leave node n1"), CommandResult::Refused(CommandRejection::InUse));
+        assert_eq!(apply_text(&mut machine, 0, "leave node n1"), CommandResult::Rejected(CommandRejection::InUse));
         assert_eq!(apply_text(&mut machine, 0, "kill agent a1"), DONE);
         assert_eq!((machine.lookup("node/n1").as_deref(), machine.next_expiry()), (Some("zone-a 0/8"), None));
         assert_eq!(apply_text(&mut machine, 0, "leave node n1"), DONE);
@@ -409,13 +409,13 @@ mod tests {
         let mut machine = ClusterMachine::default();
         assert_eq!(
             apply_text(&mut machine, 0, "configure setting size big 2"),
-            CommandResult::Refused(CommandRejection::Version(0))
+            CommandResult::Rejected(CommandRejection::Version(0))
         );
         assert_eq!(apply_text(&mut machine, 0, "configure setting size big 1"), DONE);
         assert_eq!(apply_text(&mut machine, 0, "configure setting size big 1"), DONE);
         assert_eq!(
             apply_text(&mut machine, 0, "configure setting size small 1"),
-            CommandResult::Refused(CommandRejection::Version(1))
+            CommandResult::Rejected(CommandRejection::Version(1))
         );
         assert_eq!(machine.lookup("setting/size").as_deref(), Some("big v1"));
     }
@@ -426,15 +426,15 @@ mod tests {
         apply_text(&mut machine, 0, "quarantine node n1 lied");
         assert_eq!(
             apply_text(&mut machine, 0, "spawn agent a2 n1"),
-            CommandResult::Refused(CommandRejection::Quarantined)
+            CommandResult::Rejected(CommandRejection::Quarantined)
         );
         assert_eq!(
             apply_text(&mut machine, 0, "allocate resource r1 a1 1"),
-            CommandResult::Refused(CommandRejection::Quarantined)
+            CommandResult::Rejected(CommandRejection::Quarantined)
         );
         assert_eq!(apply_text(&mut machine, 0, "slash node n1 e1 5"), DONE);
         assert_eq!(apply_text(&mut machine, 0, "slash node n1 e1 5"), DONE);
-        assert_eq!(apply_text(&mut machine, 0, "slash node n1 e1 6"), CommandResult::Refused(CommandRejection::Taken));
+        assert_eq!(apply_text(&mut machine, 0, "slash node n1 e1 6"), CommandResult::Rejected(CommandRejection::Taken));
         assert_eq!(machine.lookup("node/n1").as_deref(), Some("zone-a 0/8 slashed 5 quarantined lied"));
         assert_eq!(apply_text(&mut machine, 0, "release node n1"), DONE);
         assert_eq!(apply_text(&mut machine, 0, "spawn agent a2 n1"), DONE);

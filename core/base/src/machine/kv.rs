@@ -79,7 +79,7 @@ pub enum Operation {
 const GET_VARIANT: u32 = 1;
 const READ_VARIANT: u32 = 5;
 
-/// The result of a command. Shared by all state machines; the key-value store never returns `Refused`.
+/// The result of a command. Shared by all state machines; the key-value store never returns `Rejected`.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum CommandResult {
     /// The current value for a get, or the previous value for a set or delete.
@@ -87,7 +87,7 @@ pub enum CommandResult {
     /// The command could not be decoded. Nothing changed.
     Malformed,
     /// The command is invalid in the current state and was rejected.
-    Refused(CommandRejection),
+    Rejected(CommandRejection),
     /// The result of an update.
     Written {
         /// The outcome of the update.
@@ -198,7 +198,7 @@ impl CommandResult {
             Self::Value(Some(value)) => 3 + value.len(),
             Self::Written { previous, .. } => 16 + previous.as_ref().map_or(0, Bytes::len),
             Self::Item(Some(item)) => 24 + item.value.len(),
-            Self::Value(None) | Self::Item(None) | Self::Malformed | Self::Refused(_) => 2,
+            Self::Value(None) | Self::Item(None) | Self::Malformed | Self::Rejected(_) => 2,
         };
         encode(self, bytes)
     }

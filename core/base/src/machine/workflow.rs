@@ -249,7 +249,7 @@ impl RawStateMachine for Workflow {
         match Command::decode(command) {
             Some(command) => self
                 .execute(&command)
-                .map_or_else(CommandResult::Refused, |case| CommandResult::Value(Some(case)))
+                .map_or_else(CommandResult::Rejected, |case| CommandResult::Value(Some(case)))
                 .encode(),
             None => self.query(command),
         }
@@ -333,12 +333,12 @@ mod tests {
         let mut machine = Workflow::default();
         assert_eq!(
             apply_text(&mut machine, "update case c1 v1 open"),
-            CommandResult::Refused(CommandRejection::Unknown)
+            CommandResult::Rejected(CommandRejection::Unknown)
         );
         assert_eq!(apply_text(&mut machine, "create case c1 open"), value("open v1"));
         assert_eq!(
             apply_text(&mut machine, "update case c1 v3 done"),
-            CommandResult::Refused(CommandRejection::Version(1))
+            CommandResult::Rejected(CommandRejection::Version(1))
         );
         assert_eq!(apply_text(&mut machine, "update case c1 v2 done"), value("done v2"));
         assert_eq!(apply_text(&mut machine, "apply policy c1 v3 strict"), value("done v3"));
@@ -361,9 +361,9 @@ mod tests {
         assert_eq!(apply_text(&mut machine, "update case c1 v2 done"), value("done v2"));
         assert_eq!(
             apply_text(&mut machine, "update case c1 v2 lost"),
-            CommandResult::Refused(CommandRejection::Version(2))
+            CommandResult::Rejected(CommandRejection::Version(2))
         );
-        assert_eq!(apply_text(&mut machine, "create case c1 other"), CommandResult::Refused(CommandRejection::Taken));
+        assert_eq!(apply_text(&mut machine, "create case c1 other"), CommandResult::Rejected(CommandRejection::Taken));
         assert_eq!(machine.digest(), before);
     }
 
@@ -379,7 +379,7 @@ mod tests {
         apply_text(&mut machine, &format!("update case c1 v{} late", now + 1));
         assert_eq!(
             apply_text(&mut machine, "update case c1 v2 s2"),
-            CommandResult::Refused(CommandRejection::Version(now + 1))
+            CommandResult::Rejected(CommandRejection::Version(now + 1))
         );
     }
 

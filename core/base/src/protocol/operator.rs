@@ -24,7 +24,7 @@ pub enum OperatorResponse {
         term: Term,
     },
     /// The membership change was rejected. Nothing was appended.
-    ChangeRefused(ChangeRejection),
+    ChangeRejected(ChangeRejection),
     /// A previously accepted membership change has finished.
     ChangeOver {
         /// The log index at which the change was accepted.
@@ -38,7 +38,7 @@ pub enum OperatorResponse {
         to: NodeId,
     },
     /// The leadership transfer was rejected.
-    TransferRefused(TransferRejection),
+    TransferRejected(TransferRejection),
     /// The leadership transfer has finished. It failed if `leader` differs from `to`.
     TransferOver {
         /// The transfer target.
@@ -77,7 +77,6 @@ pub enum ChangeRejection {
     /// This learner has not caught up, so promoting it could stall commits (thesis §4.2.1).
     NotCaughtUp(NodeId),
     /// The change is invalid for the current configuration.
-    #[serde(rename = "Nonsense")]
     Invalid(InvalidMembershipChange),
 }
 

@@ -67,7 +67,7 @@ pub enum KernelEvent {
         bytes: u64,
     },
     /// A part of the fetched state did not match the certified hash and was discarded.
-    TransferSpoilt {
+    InvalidChunk {
         /// The checkpoint's sequence number.
         sequence: Sequence,
         /// The sender.

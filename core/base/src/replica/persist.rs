@@ -48,7 +48,7 @@ impl<H: Default> Persist<H> {
         let write_id = self.write_id(self.issued);
         self.open.get_or_insert_with(|| {
             let (append, hard) = (Entries::new(), None);
-            Box::new(Write { ticket: write_id, hard, truncate: None, append, snapshot: None, compact: None })
+            Box::new(Write { write_id, hard, truncate: None, append, snapshot: None, compact: None })
         })
     }
 
@@ -66,7 +66,7 @@ impl<H: Default> Persist<H> {
     pub fn snapshot(&mut self, snapshot: Arc<Snapshot>, base: LogBase) -> WriteId {
         let open = self.open();
         (open.snapshot, open.compact) = (Some(snapshot), Some(base));
-        open.ticket
+        open.write_id
     }
 
     /// Marks the entries after `known` as not durable, because a snapshot replaces them.
@@ -79,7 +79,7 @@ impl<H: Default> Persist<H> {
         self.open.is_some()
     }
 
-    /// The ticket whose completion makes all writes so far durable. `None` if they already are.
+    /// The write whose completion makes all writes so far durable. `None` if they already are.
     pub fn barrier(&self) -> Option<WriteId> {
         (self.issued > self.completed).then(|| self.write_id(self.issued))
     }
@@ -93,12 +93,12 @@ impl<H: Default> Persist<H> {
     pub fn flush<M, E>(&mut self, numbers: impl FnOnce(&mut H), last: LogIndex, out: &mut Effects<M, H, E>) {
         let Some(mut write) = self.open.take() else { return };
         numbers(write.hard.get_or_insert_default());
-        let write_id = write.ticket;
+        let write_id = write.write_id;
         self.outstanding.push_back((write_id.sequence, last));
         out.write(|| *write);
     }
 
-    /// Allocates a ticket for a write without entries that the caller issues itself.
+    /// Allocates an ID for a write without entries that the caller issues itself.
     pub fn issue(&mut self) -> WriteId {
         self.issued += 1;
         self.outstanding.push_back((self.issued, LogIndex::ZERO));

@@ -1,6 +1,6 @@
 //! A simulated disk with sync latency and crashes.
 //!
-//! A sync covers all writes that were queued when it began (group commit). Writes become durable in ticket order. A
+//! A sync covers all writes that were queued when it began (group commit). Writes become durable in ID order. A
 //! crash keeps a random prefix of the unsynced writes.
 
 use std::collections::VecDeque;
@@ -27,7 +27,7 @@ pub struct PendingWrite<H> {
 pub struct Disk<H> {
     /// The durable content. Forked simulations share it copy-on-write.
     pub image: Arc<DiskImage<H>>,
-    /// The writes that are not yet durable, in ticket order.
+    /// The writes that are not yet durable, in ID order.
     pub pending: VecDeque<PendingWrite<H>>,
     /// The number of pending writes that the current sync covers; 0 while the disk is idle.
     syncing: usize,
@@ -37,7 +37,7 @@ pub struct Disk<H> {
     due: Time,
     /// The minimum and maximum duration of a sync.
     pub latency: (TimeDelta, TimeDelta),
-    /// The last durable ticket of this incarnation.
+    /// The last durable write of this incarnation.
     pub durable: Option<WriteId>,
     /// Whether a hard state was ever written durably.
     pub has_hard: bool,
@@ -128,19 +128,19 @@ impl<H: Hard> Disk<H> {
                 return Some(Err(gap));
             }
             self.has_hard |= has_hard;
-            self.durable = Some(write.ticket);
+            self.durable = Some(write.write_id);
             let earlier = last.as_ref().and_then(|completed| completed.from);
             let from = match (from, earlier) {
                 (Some(a), Some(b)) => Some(a.min(b)),
                 (a, b) => a.or(b),
             };
-            last = Some(CompletedSync { write_id: write.ticket, began, from });
+            last = Some(CompletedSync { write_id: write.write_id, began, from });
         }
         last.map(Ok)
     }
 
     /// Simulates a power failure: a random prefix of the pending writes becomes durable and the rest is lost. Returns
-    /// the last surviving ticket (`None` if no write was pending) and the number of lost writes.
+    /// the last surviving write (`None` if no write was pending) and the number of lost writes.
     pub fn crash(&mut self, rng: &mut Rng) -> Result<(Option<WriteId>, u64), LogGap> {
         self.syncing = 0;
         if self.pending.is_empty() {
@@ -181,7 +181,7 @@ mod tests {
     fn write(sequence: u64) -> Write<Last> {
         let write_id = WriteId { incarnation: Incarnation(1), sequence };
         let append = Entries::new();
-        Write { ticket: write_id, hard: Some(Last(sequence)), truncate: None, append, snapshot: None, compact: None }
+        Write { write_id, hard: Some(Last(sequence)), truncate: None, append, snapshot: None, compact: None }
     }
 
     fn disk() -> Disk<Last> {

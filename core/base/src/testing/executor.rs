@@ -81,11 +81,11 @@ impl<P: Protocol, M: LogApplier + Clone> TestNode<P, M> {
         &self.hook.disk
     }
 
-    /// Makes the oldest write durable. The test passes the ticket to the node, unless the node crashes.
+    /// Makes the oldest write durable. The test passes the write ID to the node, unless the node crashes.
     pub fn sync(&mut self) -> Option<WriteId> {
         let write = (!self.outbox.writes.is_empty()).then(|| self.outbox.writes.remove(0))?;
         self.hook.disk.apply(&write).expect("a write continues the log");
-        Some(write.ticket)
+        Some(write.write_id)
     }
 }
 

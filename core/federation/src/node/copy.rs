@@ -213,7 +213,7 @@ impl AgentCopy {
             }
             *last = last.next();
         }
-        reply(request, Reply::Answered { answer: response, seq, epoch, stale: false }, cx);
+        reply(request, Reply::Completed { answer: response, seq, epoch, stale: false }, cx);
     }
 
     /// Returns whether any state has been loaded from the data group.
@@ -308,10 +308,10 @@ impl AgentCopy {
         if request.read {
             let covered = cx.global_lease.covers(cx.now, self.assignment.agent, epoch);
             let stale = !cx.leased || !covered && cx.config.rules.on(Rule::RegionLease);
-            return reply(&request, Reply::Answered { answer: response, seq: *last, epoch, stale }, cx);
+            return reply(&request, Reply::Completed { answer: response, seq: *last, epoch, stale }, cx);
         }
         if !cx.config.rules.on(Rule::AcceptFirst) {
-            reply(&request, Reply::Answered { answer: response.clone(), seq, epoch, stale: false }, cx);
+            reply(&request, Reply::Completed { answer: response.clone(), seq, epoch, stale: false }, cx);
         }
         let (client, number, before) = (request.client, request.number, state.digest());
         let record = Record {

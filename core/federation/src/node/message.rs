@@ -70,7 +70,7 @@ pub enum Message {
     /// A request from a client or the agent's previous host, or a mailbox message from the data group's leader.
     Request(Request),
     /// A voter's response to a [`GroupRequest`].
-    Told {
+    Response {
         /// The low 20 bits of the requester's incarnation.
         start: u32,
         /// The request number.
@@ -90,7 +90,7 @@ impl Message {
     /// Converts the protocol's response to [`GroupRequest::input`] into a receiver and a message.
     #[must_use]
     pub fn response(client: ClientId, number: RequestNumber, outcome: Outcome) -> (NodeId, Self) {
-        (sender(client), Self::Told { start: (client.0 & START_MASK) as u32, number, outcome })
+        (sender(client), Self::Response { start: (client.0 & START_MASK) as u32, number, outcome })
     }
 }
 
@@ -116,7 +116,7 @@ pub struct Request {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Reply {
     /// The program has run.
-    Answered {
+    Completed {
         /// The program's response.
         answer: AgentResponse,
         /// For a write, its record. For a read, the last record that it observed.

@@ -212,31 +212,35 @@ impl AgentHost {
                     None => reply(&request, Reply::Elsewhere(None), &mut cx),
                 }
             }
-            Message::Told { start, number, outcome } => match self.link.on_response(now, (start, number), outcome, out)
-            {
-                Some((Topic::Registration, _, response)) => self.on_registration(now, decode(&response), out),
-                Some((Topic::View, sent, response)) => {
-                    decode::<Option<LocalView>>(&response)
-                        .flatten()
-                        .into_iter()
-                        .for_each(|view| self.on_view(now, sent, view, out));
-                    self.renew(now, out);
+            Message::Response { start, number, outcome } => {
+                match self.link.on_response(now, (start, number), outcome, out) {
+                    Some((Topic::Registration, _, response)) => self.on_registration(now, decode(&response), out),
+                    Some((Topic::View, sent, response)) => {
+                        decode::<Option<LocalView>>(&response)
+                            .flatten()
+                            .into_iter()
+                            .for_each(|view| self.on_view(now, sent, view, out));
+                        self.renew(now, out);
+                    }
+                    Some((Topic::History(agent), _, response)) => {
+                        let (copies, mut cx) = self.context(now, out);
+                        copies.entry(agent).and_modify(|copy| copy.on_response(&response, &mut cx));
+                    }
+                    Some((Topic::DataTask(task), _, response)) => self.on_task_response(now, task, &response, out),
+                    Some((Topic::GlobalView, sent, response)) => self.on_global_view(sent, &response),
+                    Some((topic @ (Topic::Mirror | Topic::Region), _, response)) => {
+                        self.on_region_response(now, topic, &response, out)
+                    }
+                    Some((Topic::Voters, sent, response)) => self.on_voters_read(sent, &response),
+                    Some((Topic::Aligned(_), ..)) => {}
+                    Some((Topic::Reach, ..)) => self.on_reached(now, out),
+                    Some((
+                        Topic::Report(_) | Topic::Health(_) | Topic::Resign | Topic::Version | Topic::Done(_),
+                        ..,
+                    ))
+                    | None => {}
                 }
-                Some((Topic::History(agent), _, response)) => {
-                    let (copies, mut cx) = self.context(now, out);
-                    copies.entry(agent).and_modify(|copy| copy.on_response(&response, &mut cx));
-                }
-                Some((Topic::DataTask(task), _, response)) => self.on_task_response(now, task, &response, out),
-                Some((Topic::GlobalView, sent, response)) => self.on_global_view(sent, &response),
-                Some((topic @ (Topic::Mirror | Topic::Region), _, response)) => {
-                    self.on_region_response(now, topic, &response, out)
-                }
-                Some((Topic::Voters, sent, response)) => self.on_voters_read(sent, &response),
-                Some((Topic::Aligned(_), ..)) => {}
-                Some((Topic::Reach, ..)) => self.on_reached(now, out),
-                Some((Topic::Report(_) | Topic::Health(_) | Topic::Resign | Topic::Version | Topic::Done(_), ..))
-                | None => {}
-            },
+            }
         }
     }
 

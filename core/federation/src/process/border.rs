@@ -123,7 +123,7 @@ impl Process {
 
     /// Accepts a response only if the request went to the other level, so that it cannot forge a lease at this level.
     fn on_remote_response(&mut self, from: NodeId, message: Message, cx: &Context) {
-        if let Message::Told { number, .. } = message
+        if let Message::Response { number, .. } = message
             && self.guard(Rule::AnswersByLevel, self.node.is_remote_request(number))
         {
             self.node.receive(cx.now.mono, from, message, &mut self.effects);

@@ -124,7 +124,7 @@ impl Process {
         let is_final = match reply {
             Reply::Elsewhere(Some(holder)) if !open.redirected => return self.route(key, Some(holder), cx),
             Reply::Elsewhere(_) => false,
-            Reply::Answered { stale, .. } => !stale || open.accepts_stale,
+            Reply::Completed { stale, .. } => !stale || open.accepts_stale,
             // Only final on the first attempt. Otherwise an earlier attempt may still run despite the rejection.
             Reply::Overloaded => open.sent == 1,
             Reply::TooLarge | Reply::Expired(_) | Reply::Outdated => true,

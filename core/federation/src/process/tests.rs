@@ -220,7 +220,7 @@ fn group_request(group: Group, read: bool, bytes: Bytes) -> GroupRequest {
 }
 
 fn response(number: RequestNumber, result: Bytes) -> Packet {
-    Packet::Node(Message::Told { start: 1, number, outcome: Outcome::Applied { index: LogIndex(1), result } })
+    Packet::Node(Message::Response { start: 1, number, outcome: Outcome::Applied { index: LogIndex(1), result } })
 }
 
 fn in_region() -> Site {
@@ -281,7 +281,7 @@ fn probes_require_member_and_forwarding_requires_voter() {
 #[test]
 fn call_ignores_unwanted_stale_read_and_rejected_retry() {
     let mut site = Site::start(Level::Standalone);
-    let read = |stale| Reply::Answered { answer: Ok(Bytes::new()), seq: Seq(0), epoch: Epoch(1), stale };
+    let read = |stale| Reply::Completed { answer: Ok(Bytes::new()), seq: Seq(0), epoch: Epoch(1), stale };
     assert_eq!([true, false].map(|stale| site.ends_call(MEMBER, request(), read(stale))), [false, true]);
     assert!(site.ends_call(MEMBER, request(), Reply::Overloaded));
     (0..2).for_each(|_| site.run(Input::Call { request: request(), takes_stale: true }));

@@ -48,7 +48,7 @@ impl Process {
             Packet::Node(Message::Probe(Probe::Ping { .. })) if self.ignores_probes(cx) => {}
             Packet::Node(Message::Request(_)) => {}
             Packet::Node(Message::Voters(voters)) => self.on_announcement(from, voters, cx),
-            Packet::Node(message @ (Message::Told { .. } | Message::Hint)) => {
+            Packet::Node(message @ (Message::Response { .. } | Message::Hint)) => {
                 if self.guard(Rule::AnswersFromVoters, votes) {
                     self.node.receive(cx.now.mono, from, message, &mut self.effects);
                 }

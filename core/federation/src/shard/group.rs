@@ -75,14 +75,14 @@ impl Group {
             (Command::Expect(id, range), _) => store.expect(id, range),
             (Command::Freeze(id, range), _) => store.freeze(id, range),
             (Command::Install(id, chunk), _) => store.install(id, *chunk, settings),
-            (Command::Refuse(id), _) => store.reject(id),
+            (Command::Reject(id), _) => store.reject(id),
             (Command::Release(id, verdict), _) => store.release(id, verdict),
             (Command::Open, Some(_)) => ShardResponse::Opened(index),
             (Command::Split(at), Some(map)) => {
-                map.split(at).map_or_else(ShardResponse::Refused, |()| ShardResponse::Map(map.clone()))
+                map.split(at).map_or_else(ShardResponse::Rejected, |()| ShardResponse::Map(map.clone()))
             }
             (Command::Move(slot, to), Some(map)) => {
-                map.start_move(MoveId(index.0), slot, to).map_or_else(ShardResponse::Refused, ShardResponse::Ordered)
+                map.start_move(MoveId(index.0), slot, to).map_or_else(ShardResponse::Rejected, ShardResponse::Ordered)
             }
             (Command::Record(id, verdict), Some(map)) => map.record(id, verdict),
             (Command::Finish(id), Some(map)) => map.finish(id),

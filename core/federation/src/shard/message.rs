@@ -29,7 +29,7 @@ pub enum MoveOutcome {
     /// The target serves the range.
     Installed,
     /// The target has permanently rejected this move.
-    Refused,
+    Rejected,
 }
 
 /// Sets or deletes a key.
@@ -102,7 +102,7 @@ pub enum Command {
     /// Installs the next chunk on a move's target. The last chunk commits the move.
     Install(MoveId, Box<Chunk>),
     /// Makes a move's target reject the range, unless it is already installed.
-    Refuse(MoveId),
+    Reject(MoveId),
     /// Records the target's verdict in the map. Sent to the global group.
     Record(MoveId, MoveOutcome),
     /// Makes a move's source drop the range if it was installed, or resume serving it otherwise.
@@ -185,7 +185,7 @@ pub enum ShardResponse {
     /// The move has begun.
     Ordered(MoveId),
     /// The split or move was rejected, and the map is unchanged.
-    Refused(MapRejection),
+    Rejected(MapRejection),
     /// The target needs the chunk that starts at this cursor.
     Wants(Cursor),
     /// The source has stopped serving the range.

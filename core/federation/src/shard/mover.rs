@@ -72,9 +72,9 @@ impl Mover {
         if self.order.verdict.is_none() && self.next.is_some() && now >= self.last_response + RESPONSE_TIMEOUT {
             if self.rules.on(Rule::ThawAfterRefuse) {
                 // The last chunk may be in flight, so only the target's log can decide that the move has failed.
-                self.command(Stage::Install, Command::Refuse(self.order.id));
+                self.command(Stage::Install, Command::Reject(self.order.id));
             } else {
-                self.on_response(now, ShardResponse::Decided(MoveOutcome::Refused));
+                self.on_response(now, ShardResponse::Decided(MoveOutcome::Rejected));
             }
         }
         let (stage, request) = self.next.clone()?;
@@ -120,7 +120,7 @@ impl Mover {
             | ShardResponse::Opened(_)
             | ShardResponse::Map(_)
             | ShardResponse::Ordered(_)
-            | ShardResponse::Refused(_) => self.next = None,
+            | ShardResponse::Rejected(_) => self.next = None,
         }
     }
 

@@ -163,7 +163,7 @@ impl Store {
     pub(super) fn release(&mut self, id: MoveId, verdict: MoveOutcome) -> ShardResponse {
         match (self.frozen(id), verdict) {
             (Some(range), MoveOutcome::Installed) => self.delete(range),
-            (Some(range), MoveOutcome::Refused) => self.toggle(range),
+            (Some(range), MoveOutcome::Rejected) => self.toggle(range),
             (None, _) => {}
         }
         if id >= self.latest {
@@ -207,10 +207,10 @@ impl Store {
 
     pub(super) fn reject(&mut self, id: MoveId) -> ShardResponse {
         if id > self.latest {
-            (self.latest, self.part) = (id, MoveState::Decided(MoveOutcome::Refused));
+            (self.latest, self.part) = (id, MoveState::Decided(MoveOutcome::Rejected));
         } else if let (true, MoveState::Receiving(range, _)) = (id == self.latest, &self.part) {
             self.delete(*range);
-            self.part = MoveState::Decided(MoveOutcome::Refused);
+            self.part = MoveState::Decided(MoveOutcome::Rejected);
         }
         self.progress(id)
     }

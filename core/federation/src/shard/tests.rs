@@ -106,7 +106,7 @@ fn replayed_move_steps_are_ignored() {
 fn freeze_after_aborted_move_is_ignored() {
     let mut groups = Groups::new(Settings::new(2));
     let (range, source) = groups.map().ranges().next().unwrap();
-    groups.execute(source, Command::Release(MoveId(1), MoveOutcome::Refused));
+    groups.execute(source, Command::Release(MoveId(1), MoveOutcome::Rejected));
     assert_eq!(groups.execute(source, Command::Freeze(MoveId(1), range)), ShardResponse::Over);
     assert!(groups.groups[1].store.serves(range.start));
 }

@@ -191,6 +191,6 @@ fn voter_rejects_requests_far_beyond_stable_checkpoint() {
         cluster.deliver(n(2), n(ALONE), Message::Blocks(known.iter().rev().cloned().collect()));
     }
     propose(&mut cluster, &blocks[48], None);
-    let is_rejection = |event: &Event| matches!(event, Event::VoteRefused { reason: VoteRejection::TooLong, .. });
+    let is_rejection = |event: &Event| matches!(event, Event::VoteRejected { reason: VoteRejection::TooLong, .. });
     assert_eq!(cluster.count(ALONE, is_rejection), 1);
 }

@@ -20,7 +20,7 @@ fn without(rule: Rule, off: bool) -> Cluster {
 
 fn rejections(cluster: &Cluster) -> Vec<VoteRejection> {
     let of = |event| match event {
-        Event::VoteRefused { reason, .. } => Some(reason),
+        Event::VoteRejected { reason, .. } => Some(reason),
         _ => None,
     };
     cluster.own_events(ALONE).filter_map(of).collect()

@@ -33,7 +33,7 @@ impl<R: Rules> Rounds<R> {
     /// Broadcasts a status report, and retransmits messages that peers may have missed.
     pub(super) fn poll_peers(&mut self, now: Now, out: &mut Effects) {
         if self.is_waiting() {
-            out.note(|| Event::AskedForMissing { committed: self.committed }.into());
+            out.note(|| Event::MissingRequested { committed: self.committed }.into());
         }
         let report = StatusReport {
             term: self.term,

@@ -41,7 +41,7 @@ pub enum Event {
         hash: Hash256,
     },
     /// A follower rejected a link from the leader.
-    LinkRefused {
+    LinkRejected {
         /// The current term.
         term: Term,
         /// The link's sequence number.
@@ -124,7 +124,7 @@ pub enum Event {
         goes_on: Option<(Term, Sequence)>,
     },
     /// The replica is waiting for its peers, and broadcast a status report to request missing messages.
-    AskedForMissing {
+    MissingRequested {
         /// The last executed sequence number.
         committed: Sequence,
     },

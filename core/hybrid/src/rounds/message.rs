@@ -283,7 +283,6 @@ pub enum Message {
     /// A signed vote for a checkpoint.
     Checkpoint(Box<(ChainCheckpoint, Signature)>),
     /// Reports the sender's progress, so that peers can send the missing data.
-    #[serde(rename = "Standing")]
     StatusReport(StatusReport),
     /// A response to a status report: committed links.
     Decided(Box<Decided>),

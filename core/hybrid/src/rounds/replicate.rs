@@ -303,7 +303,7 @@ impl<R: Rules> Rounds<R> {
     /// history.
     fn accept_link(&mut self, now: Now, link: &Arc<ChainLink>, out: &mut Effects) -> bool {
         let (term, sequence) = (self.term, link.sequence());
-        let rejected = |reason| Event::LinkRefused { term, sequence, reason }.into();
+        let rejected = |reason| Event::LinkRejected { term, sequence, reason }.into();
         match self.chain.hash_at(sequence) {
             Some(known) if known == link.hash() => return true,
             Some(accepted) if self.on(Rule::HybridOneHashPerIndex) || sequence <= self.committed => {

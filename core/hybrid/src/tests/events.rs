@@ -72,9 +72,9 @@ fn switch_emits_events_in_order() {
     assert_eq!(told[..2], [critical, Event::Alarmed { count: 1, needed: 2 }]);
     let by = |event: &Event| matches!(event, Event::Stopped { reason: StopReason::Alarms(by) } if *by == [2, 3].map(n));
     let places: Vec<Option<usize>> = vec![
-        told.iter().position(|event| *event == Event::AlarmHeard { from: n(3), count: 2, needed: 2 }),
+        told.iter().position(|event| *event == Event::AlarmReceived { from: n(3), count: 2, needed: 2 }),
         told.iter().position(by),
-        told.iter().position(|event| matches!(event, Event::StopHeard { count: 3, needed: 3, shows: Some(_), .. })),
+        told.iter().position(|event| matches!(event, Event::StopReceived { count: 3, needed: 3, shows: Some(_), .. })),
         told.iter().position(|event| matches!(event, Event::Opened { goes_on: Some((Term(0), _)), .. })),
         told.iter().position(|event| {
             matches!(event, Event::Switched { last: quorumscope_base::types::LogIndex(10), held: false })

@@ -72,7 +72,7 @@ impl Host {
         match message {
             Message::Apply { secret } => match self.admit(key, &secret) {
                 Ok(node) => self.grant(address, node, !self.is_tab(node)),
-                Err(rejection) => _ = self.endpoint.send(self.now.mono, address, &Message::Refused(rejection)),
+                Err(rejection) => _ = self.endpoint.send(self.now.mono, address, &Message::Rejected(rejection)),
             },
             Message::Predict { secret, ballot, question, choice } if self.is_invited(&secret) => {
                 self.on_prediction(address, ballot, question, choice);

@@ -297,7 +297,7 @@ impl Host {
                 }
                 None => Rejection::Unknown,
             };
-            self.send(node, &Message::Refused(rejection));
+            self.send(node, &Message::Rejected(rejection));
             return;
         };
         match message {

@@ -257,7 +257,7 @@ impl Host {
 }
 
 fn lies(attack: Option<Attack>) -> Body {
-    Body::Lies { tricks: attack.iter().map(|attack| attack.name().into()).collect(), against: Vec::new() }
+    Body::BecameByzantine { attacks: attack.iter().map(|attack| attack.name().into()).collect(), against: Vec::new() }
 }
 
 fn violation(fork: &Fork) -> Body {

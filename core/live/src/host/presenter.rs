@@ -155,7 +155,7 @@ impl Host {
                 }
                 self.remove_tab(tab);
                 self.presenter.remember(tab, DepartureReason::Removed);
-                self.send(tab, &Message::Refused(crate::message::Rejection::Removed));
+                self.send(tab, &Message::Rejected(crate::message::Rejection::Removed));
             }
             PresenterCommand::Start if self.learners().next().is_none() => {
                 return Err("No tab has joined yet. Wait for one to join.".into());

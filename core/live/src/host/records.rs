@@ -23,7 +23,7 @@ impl Host {
             known.resync += 1;
             let down = known.stored.clone().filter(|stored| !stored.up);
             self.output.notes.extend(down.map(|stored| (tab, Body::NodeState(stored))));
-            self.output.notes.extend(known.halted.clone().map(|fact| (tab, Body::Broke { fact })));
+            self.output.notes.extend(known.halted.clone().map(|fault| (tab, Body::Halted { fault })));
             self.notify(tab);
         }
         self.resync_pbft();
@@ -76,12 +76,12 @@ impl Host {
         let records: Vec<Record> = records.into_iter().flatten().filter(|record| is_own(record, tab)).collect();
         for record in &records {
             update_stored(&mut known.stored, &record.body);
-            if let Body::Broke { fact } = &record.body {
-                known.halted = Some(fact.clone());
+            if let Body::Halted { fault } = &record.body {
+                known.halted = Some(fault.clone());
             } else if let Body::NodeState(state) = &record.body {
                 // A state says only that the node is down, which the live view takes for a crash.
                 known.halted = known.halted.take().filter(|_| !state.up);
-                self.output.notes.extend(known.halted.clone().map(|fact| (tab, Body::Broke { fact })));
+                self.output.notes.extend(known.halted.clone().map(|fault| (tab, Body::Halted { fault })));
             }
         }
         for mut record in records {
@@ -98,14 +98,14 @@ fn is_own(record: &Record, tab: NodeId) -> bool {
     let is_of_others = matches!(
         record.body,
         Body::Began(_)
-            | Body::Asked { .. }
-            | Body::Told { .. }
-            | Body::Heard { .. }
+            | Body::RequestSent { .. }
+            | Body::RequestCompleted { .. }
+            | Body::ReplyReceived { .. }
             | Body::Roster(_)
             | Body::LinksCut { .. }
             | Body::Decided { .. }
             | Body::Violated { .. }
-            | Body::Lies { .. }
+            | Body::BecameByzantine { .. }
             | Body::Gap { .. }
             | Body::Ended
     );

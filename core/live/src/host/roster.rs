@@ -37,20 +37,20 @@ impl Host {
         }
         let short = |text: String| text.chars().take(MAX_TEXT_CHARS).collect();
         let body = match activity {
-            Activity::Asked { to, operation } => {
+            Activity::RequestSent { to, operation } => {
                 self.roster.clients.retain(|known| *known != client);
                 self.roster.clients.push_front(client);
                 self.roster.clients.truncate(MAX_CLIENTS);
                 self.roster.pending.push_front((tab, client, number));
                 self.roster.pending.truncate(MAX_PENDING);
-                Body::Asked { client, number, to, operation: short(operation), attempt: 1 }
+                Body::RequestSent { client, number, to, operation: short(operation), attempt: 1 }
             }
-            Activity::Heard { by, result, equal, needed } => {
-                Body::Heard { client, number, by, result: short(result), equal, needed }
+            Activity::ReplyReceived { by, result, equal, needed } => {
+                Body::ReplyReceived { client, number, by, result: short(result), equal, needed }
             }
-            Activity::Told { verdict, result } => {
+            Activity::RequestCompleted { verdict, result } => {
                 self.roster.pending.retain(|request| *request != (tab, client, number));
-                Body::Told { client, number, verdict, result: short(result) }
+                Body::RequestCompleted { client, number, verdict, result: short(result) }
             }
         };
         self.output.notes.push((tab, body));
@@ -63,7 +63,9 @@ impl Host {
             let is_responsive = known.is_responsive(self.now.mono);
             if !is_responsive {
                 let result = "the tab stopped responding".into();
-                self.output.notes.push((tab, Body::Told { client, number, verdict: Verdict::Unknown, result }));
+                self.output
+                    .notes
+                    .push((tab, Body::RequestCompleted { client, number, verdict: Verdict::Unknown, result }));
             }
             is_responsive
         });

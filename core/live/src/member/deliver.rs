@@ -184,6 +184,7 @@ fn may_come_from_learner<C, M>(node: &RaftNode<C, M>, message: &raft::Message) -
 /// Turns a lease read into ReadIndex. A tab's clock may stop during device sleep, so its lease could outlast its
 /// leadership.
 fn without_lease(request: ReadRequest) -> ReadRequest {
-    let consistency = if request.how == ReadConsistency::Lease { ReadConsistency::Index } else { request.how };
-    ReadRequest { how: consistency, ..request }
+    let consistency =
+        if request.consistency == ReadConsistency::Lease { ReadConsistency::Index } else { request.consistency };
+    ReadRequest { consistency, ..request }
 }

@@ -184,7 +184,7 @@ impl Attacker {
             match &response.outcome {
                 Outcome::Replied(reply) if has_value(reply) => {
                     let lie = Reply { result: result.clone(), ..(**reply).clone() }.signed(self.cluster, &*self.signer);
-                    node.on_undelivered(response.id, DropReason::Hand);
+                    node.on_undelivered(response.id, DropReason::Manual);
                     node.inject_response(response.client, response.number, Outcome::Replied(Box::new(lie)));
                 }
                 _ => node.outbox().responses.push(response),
@@ -320,7 +320,7 @@ impl Split {
 fn stay_silent<C: Clock>(node: &mut PbftNode<C>) {
     withhold(node, |_, _| true);
     for response in core::mem::take(&mut node.outbox().responses) {
-        node.on_undelivered(response.id, DropReason::Hand);
+        node.on_undelivered(response.id, DropReason::Manual);
     }
 }
 
@@ -328,7 +328,7 @@ fn stay_silent<C: Clock>(node: &mut PbftNode<C>) {
 fn withhold<C: Clock>(node: &mut PbftNode<C>, matches: impl Fn(NodeId, &Message) -> bool) -> Vec<(NodeId, Message)> {
     let withheld: Vec<_> = node.outbox().messages.extract_if(.., |it| matches(it.to, inner(&it.message))).collect();
     for outgoing in &withheld {
-        node.on_undelivered(outgoing.id, DropReason::Hand);
+        node.on_undelivered(outgoing.id, DropReason::Manual);
     }
     withheld.into_iter().map(|outgoing| (outgoing.to, outgoing.message)).collect()
 }

@@ -53,7 +53,7 @@ impl<P: TabProtocol> Tab<P> {
                 self.admission.rejection.take_if(|problem| problem.is_relay_problem());
                 self.member.on_registered(now);
             }
-            Event::Rejected(refusal) => self.on_relay_rejection(refusal),
+            Event::Rejected(rejection) => self.on_relay_rejection(rejection),
             Event::Seen(by, mark)
                 if self.running.is_some()
                     && self.member.trusts_rollback_claim(&by)
@@ -64,7 +64,7 @@ impl<P: TabProtocol> Tab<P> {
             }
             Event::Broadcast(bytes) => self.on_bulletin(bytes),
             Event::Message(Credential::Host(_), Message::Granted(admission)) => self.on_granted(*admission),
-            Event::Message(Credential::Host(_), Message::Refused(rejection)) => self.on_rejection(rejection),
+            Event::Message(Credential::Host(_), Message::Rejected(rejection)) => self.on_rejection(rejection),
             Event::Message(Credential::Host(_), Message::Counted { question, choice }) => {
                 if self.admission.prediction == Some((question, choice, false)) {
                     self.admission.prediction = Some((question, choice, true));

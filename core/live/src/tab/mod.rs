@@ -100,7 +100,7 @@ pub enum Failure {
     NotAllowed,
     /// The request was rejected, or too many requests are pending.
     #[error("No leader accepted the request. Try again when the cluster has a leader and is less busy.")]
-    Refused,
+    Rejected,
     /// The outcome is unknown: the operation may have been executed, or may still be.
     #[error("No response. A write may still take effect, so read the key before retrying.")]
     Unknown,
@@ -290,7 +290,7 @@ impl<P: TabProtocol> Tab<P> {
         self.deliver_delayed();
         self.on_wake();
         let writes = self.running.as_mut().map(|running| core::mem::take(&mut running.node.outbox().writes));
-        self.writing = writes.as_ref().and_then(|writes| writes.last()).map(|write| write.ticket);
+        self.writing = writes.as_ref().and_then(|writes| writes.last()).map(|write| write.write_id);
         let frame = match (self.due.take(), writes) {
             (Some(Due::Retired), _) => Frame::Retired,
             (None, Some(writes)) if !self.journal.wants_checkpoint() => Frame::Turn(writes),
@@ -433,7 +433,7 @@ impl<P: TabProtocol> Tab<P> {
         let is_logged = !is_read || P::KIND == RoomProtocol::Pbft;
         match operation {
             _ if operation.encode().len() > MAX_OPERATION_BYTES => return Err(Failure::TooLarge),
-            _ if !P::client(local).has_capacity() => return Err(Failure::Refused),
+            _ if !P::client(local).has_capacity() => return Err(Failure::Rejected),
             _ if is_logged && !rights.may_write => return Err(Failure::ReadOnly),
             _ if is_logged && !may_execute(node, &operation) => return Err(Failure::NotAllowed),
             operation => P::submit(self, number, operation),
@@ -456,7 +456,7 @@ impl<P: TabProtocol> Tab<P> {
 fn outcome(verdict: Verdict, response: Option<kv::CommandResult>) -> Result<Option<String>, Failure> {
     match (verdict, response) {
         (Verdict::Ok, Some(kv::CommandResult::Value(value))) => Ok(value),
-        (Verdict::Ok | Verdict::Failed, _) => Err(Failure::Refused),
+        (Verdict::Ok | Verdict::Failed, _) => Err(Failure::Rejected),
         (Verdict::Unknown | Verdict::Early, _) => Err(Failure::Unknown),
     }
 }

@@ -307,7 +307,7 @@ impl LatestRequest {
             ClientAction::Send { ref recipients, ref request, ref text, .. } if request.number() > self.number => {
                 let to = *recipients.first()?;
                 *self = Self { number: request.number(), ..Self::default() };
-                Some((self.number, Activity::Asked { to, operation: String::from(&**text) }))
+                Some((self.number, Activity::RequestSent { to, operation: String::from(&**text) }))
             }
             ClientAction::Send { .. } | ClientAction::ReportEarlyAck { .. } => None,
             ClientAction::ReportReply { number, by, ref result, equal, needed } => {
@@ -315,13 +315,13 @@ impl LatestRequest {
                     self.replies.retain(|(voter, _)| *voter != by);
                     self.replies.push((by, result.clone()));
                 }
-                Some((number, Activity::Heard { by, result: result.clone(), equal, needed }))
+                Some((number, Activity::ReplyReceived { by, result: result.clone(), equal, needed }))
             }
             ClientAction::Complete(Completion { number, verdict, ref result, .. }) => {
                 if number == self.number && verdict == Verdict::Ok {
                     self.accepted = Some(result.clone());
                 }
-                Some((number, Activity::Told { verdict, result: result.clone() }))
+                Some((number, Activity::RequestCompleted { verdict, result: result.clone() }))
             }
         }
     }

@@ -167,12 +167,13 @@ impl Tab {
 /// The step that the live view shows: a request's first attempt, or its outcome.
 fn activity(action: &ClientAction<u64>) -> Option<(RequestNumber, Activity)> {
     match action {
-        ClientAction::Send { recipients, text, attempt: 1, request } => {
-            Some((request.number(), Activity::Asked { to: *recipients.first()?, operation: String::from(&**text) }))
-        }
+        ClientAction::Send { recipients, text, attempt: 1, request } => Some((
+            request.number(),
+            Activity::RequestSent { to: *recipients.first()?, operation: String::from(&**text) },
+        )),
         ClientAction::Send { .. } | ClientAction::ReportReply { .. } | ClientAction::ReportEarlyAck { .. } => None,
         ClientAction::Complete(Completion { number, verdict, result, .. }) => {
-            Some((*number, Activity::Told { verdict: *verdict, result: result.clone() }))
+            Some((*number, Activity::RequestCompleted { verdict: *verdict, result: result.clone() }))
         }
     }
 }

@@ -57,7 +57,7 @@ pub enum Problem {
     #[error("You have left the cluster. Reload this page to join as a new node.")]
     Left,
     #[error("This node stopped because its state is corrupt. Leave the cluster and join again.")]
-    Broken,
+    Halted,
 }
 
 impl Problem {
@@ -201,7 +201,7 @@ impl<P: TabProtocol> Tab<P> {
     fn problem(&self) -> Option<Problem> {
         let is_silent = self.clock.mono - self.admission.last_contact >= GONE_AFTER;
         match self.admission.rejection {
-            _ if self.running.as_ref().is_some_and(|it| it.node.stop_reason().is_some()) => Some(Problem::Broken),
+            _ if self.running.as_ref().is_some_and(|it| it.node.stop_reason().is_some()) => Some(Problem::Halted),
             Some(Problem::Full | Problem::ClassFull | Problem::NoLeader) | None
                 if is_silent && !self.member.endpoint.is_registered() =>
             {

@@ -94,7 +94,7 @@ fn halted_tab_joins_the_next_round() {
     world.pass(2);
     world.phones[0].tab.halt();
     world.pass(5);
-    assert_eq!(problem(&world, 0), Some(Problem::Broken));
+    assert_eq!(problem(&world, 0), Some(Problem::Halted));
     world.host.begin_round(8, vec![(NodeId(1), key_of(8, NodeId(1)).public())], None);
     world.start_native(8, NodeId(1), &[NodeId(1)]);
     world.until("new seats", |world| world.voters().len() == 3);
@@ -109,7 +109,7 @@ fn halted_tab_is_not_shown_as_crashed() {
     world.pass(5);
     world.host.resync();
     world.step();
-    assert!(matches!(world.notes[..], [.., (_, Body::NodeState(_)), (_, Body::Broke { .. })]));
+    assert!(matches!(world.notes[..], [.., (_, Body::NodeState(_)), (_, Body::Halted { .. })]));
     assert!(!world.notes.iter().any(|(_, body)| matches!(body, Body::Crashed { .. })));
 
     let reloaded = world.reload(0);
@@ -127,7 +127,8 @@ fn request_of_locked_phone_becomes_unknown() {
     world.step();
     world.phones[0].runs = false;
     world.pass(5);
-    let unknown = world.notes.iter().filter(|(_, body)| matches!(body, Body::Told { verdict: Verdict::Unknown, .. }));
+    let unknown =
+        world.notes.iter().filter(|(_, body)| matches!(body, Body::RequestCompleted { verdict: Verdict::Unknown, .. }));
     assert_eq!(unknown.count(), 1);
 }
 

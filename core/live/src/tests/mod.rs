@@ -294,7 +294,7 @@ impl<P: TestProtocol> World<P> {
         let Native { node, runs: true, .. } = &mut self.natives[at] else { return };
         node.on_wake();
         while let Some(write) = core::mem::take(&mut node.outbox().writes).pop() {
-            node.on_written(write.ticket);
+            node.on_written(write.write_id);
         }
         let frames = P::flush_native(&mut self.natives[at], self.now);
         let from = self.natives[at].id;

@@ -230,7 +230,7 @@ fn seat_passes_to_a_client_with_the_state() {
     room.behave(&[1, 2], Some(Attack::Silent));
     room.join();
     assert_eq!(room.get(8).as_deref(), Some("free"), "the quorum needs the new voter");
-    let is_forgery = |record: &Record| matches!(record.body, Body::Noted(Event::Pbft(pbft::Event::Forged { .. })));
+    let is_forgery = |record: &Record| matches!(record.body, Body::Event(Event::Pbft(pbft::Event::Forged { .. })));
     assert!(!room.records.iter().any(is_forgery), "no replica lacks a key");
 }
 

@@ -107,13 +107,14 @@ fn relayed_lease_read_uses_read_index() {
     let Native { node, member, .. } = &mut world.natives[0];
     assert_eq!(node.status().role, Role::Leader);
     let query = Operation::Get { key: "x".into() }.encode();
-    let request = ReadRequest { client: ClientId(1), number: RequestNumber(1), how: ReadConsistency::Lease, query };
+    let request =
+        ReadRequest { client: ClientId(1), number: RequestNumber(1), consistency: ReadConsistency::Lease, query };
     member.deliver(
         node,
         &Credential::Host(HostState::new([0; 32]).key()),
         Message::Read(Some(RecordId::default()), request),
     );
-    assert!(matches!(node.outbox().responses[0].outcome, Outcome::Read { how: ReadConsistency::Index, .. }));
+    assert!(matches!(node.outbox().responses[0].outcome, Outcome::Read { consistency: ReadConsistency::Index, .. }));
 }
 
 #[test]

@@ -81,7 +81,7 @@ impl Falsifiable for Pbft<Switches> {
 
 #[test]
 fn tolerates_one_byzantine_replica_of_four() {
-    let kinds = ["PrePrepareRefused", "NewViewRefused", "Forged", "Ignored"];
+    let kinds = ["PrePrepareRejected", "NewViewRejected", "Forged", "Ignored"];
     properties::rough_runs(150, 25, |seed| Cluster::new(4, seed).with_f_byzantine(), &kinds);
 }
 

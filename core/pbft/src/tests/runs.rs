@@ -22,7 +22,7 @@ fn four_replicas_are_safe_and_live_under_faults() {
         "ViewEntered",
         "TransferBegan",
         "Transferred",
-        "AskedForMissing",
+        "MissingRequested",
     ];
     properties::rough_runs(300, 30, |seed| Cluster::new(4, seed), &kinds);
 }

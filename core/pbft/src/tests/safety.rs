@@ -290,7 +290,7 @@ fn forged_snapshot_is_discarded() {
         }));
         cluster.restart(4);
         cluster.run(3_000);
-        assert_eq!(cluster.noted(4, |event| matches!(event, Event::Kernel(KernelEvent::TransferSpoilt { .. }))), on);
+        assert_eq!(cluster.noted(4, |event| matches!(event, Event::Kernel(KernelEvent::InvalidChunk { .. }))), on);
         assert_eq!((cluster.has_one_state(), cluster.agrees()), (on, on));
     }
 }

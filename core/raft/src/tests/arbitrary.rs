@@ -131,7 +131,7 @@ fn message(rng: &mut Rng) -> Message {
                 1 => AppendOutcome::StaleTerm,
                 _ => {
                     let term = (rng.below(2) == 0).then_some(other);
-                    AppendOutcome::Conflict { refused: index, term, first: LogIndex(number(rng)) }
+                    AppendOutcome::Conflict { rejected: index, term, first: LogIndex(number(rng)) }
                 }
             };
             Message::AppendEntriesReply(AppendEntriesReply {

@@ -343,7 +343,7 @@ impl Cluster {
     pub(super) fn read(&mut self, node: u32, consistency: ReadConsistency) -> RequestNumber {
         self.number += 1;
         let number = RequestNumber(self.number);
-        let request = ReadRequest { client: ClientId(1), number, how: consistency, query: Bytes::from_static(b"x") };
+        let request = ReadRequest { client: ClientId(1), number, consistency, query: Bytes::from_static(b"x") };
         self.step(n(node), Input::Read(vec![request]));
         number
     }

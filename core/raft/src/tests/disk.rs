@@ -133,7 +133,8 @@ fn follower_with_stalled_disk_rejects_pre_vote() {
     cluster.advance(TimeDelta::from_millis(400));
     cluster.time_out(2);
     cluster.deliver_among(&[2, 3]);
-    let rejected = |event: &Event| matches!(event, Event::VoteDecided { refusal: Some(VoteRejection::DiskHangs), .. });
+    let rejected =
+        |event: &Event| matches!(event, Event::VoteDecided { rejection: Some(VoteRejection::DiskHangs), .. });
     assert!(cluster.noted(3, rejected));
     assert_eq!(cluster.term(2), 1, "no node increases its term");
 }

@@ -76,10 +76,10 @@ fn edge_cannot_be_promoted_or_resubscribed() {
     let mut cluster = with_edge(|_| {});
     cluster.reconfigure(1, &[], &[4], &[]);
     let rejected = ChangeRejection::Invalid(InvalidMembershipChange::IsObserver(n(4)));
-    assert!(cluster.noted(1, |event| *event == Event::ChangeRefused { reason: rejected }));
+    assert!(cluster.noted(1, |event| *event == Event::ChangeRejected { reason: rejected }));
     cluster.subscribe(1, 4, 8);
     let rejected = ChangeRejection::Invalid(InvalidMembershipChange::IsMember(n(4)));
-    assert!(cluster.noted(1, |event| *event == Event::ChangeRefused { reason: rejected }));
+    assert!(cluster.noted(1, |event| *event == Event::ChangeRejected { reason: rejected }));
 }
 
 #[test]
@@ -148,7 +148,7 @@ fn former_edge_rejects_full_log_and_promotion() {
     let rejected = |e: &Event| matches!(e, Event::MessageIgnored { reason: IgnoreReason::PartialStore, .. });
     assert!(cluster.noted(4, rejected));
     cluster.reconfigure(1, &[], &[4], &[]);
-    assert!(cluster.noted(1, |e| *e == Event::ChangeRefused { reason: ChangeRejection::NotCaughtUp(n(4)) }));
+    assert!(cluster.noted(1, |e| *e == Event::ChangeRejected { reason: ChangeRejection::NotCaughtUp(n(4)) }));
     cluster.snapshot(1);
     cluster.time_out(1);
     cluster.deliver();

@@ -107,7 +107,7 @@ fn remote_learner_catches_up_and_is_promoted() {
         cluster.deliver_among(&[1, 2, 3]);
     }
     cluster.reconfigure(1, &[], &[4], &[]);
-    assert!(cluster.noted(1, |e| *e == Event::ChangeRefused { reason: ChangeRejection::NotCaughtUp(n(4)) }));
+    assert!(cluster.noted(1, |e| *e == Event::ChangeRejected { reason: ChangeRejection::NotCaughtUp(n(4)) }));
     for _ in 0..3 {
         heartbeat(&mut cluster);
     }

@@ -113,7 +113,7 @@ fn uncommitted_byte_limit_rejects_until_commit() {
         cluster.propose_batch(1, &[40]);
         assert_eq!(rejected(&cluster, 1), expected, "the limit rejects the proposal");
         let limit = Some(Limit::Bytes(100));
-        let noted = |event: &Event| matches!(event, Event::ProposalRefused { limit: found, .. } if *found == limit);
+        let noted = |event: &Event| matches!(event, Event::ProposalRejected { limit: found, .. } if *found == limit);
         assert_eq!(cluster.noted(1, noted), bound == 100);
         for _ in 0..5 {
             cluster.deliver();

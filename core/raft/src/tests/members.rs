@@ -20,7 +20,7 @@ fn rule(rule: Rule, on: bool) -> impl FnOnce(&mut Config<Switches>) {
 
 fn rejected(cluster: &Cluster, node: u32) -> Option<ChangeRejection> {
     cluster.node(node).hook.events.iter().rev().find_map(|event| match event {
-        Event::ChangeRefused { reason } => Some(*reason),
+        Event::ChangeRejected { reason } => Some(*reason),
         _ => None,
     })
 }
@@ -287,7 +287,7 @@ fn node_unaware_of_promotion_still_votes() {
     cluster.advance(quorumscope_base::types::TimeDelta::from_millis(400));
     cluster.time_out(2);
     cluster.deliver_among(&[2, 4, 3]);
-    let by_learner = |e: &Event| matches!(e, Event::VoteDecided { pre_vote: false, refusal: None, .. });
+    let by_learner = |e: &Event| matches!(e, Event::VoteDecided { pre_vote: false, rejection: None, .. });
     assert!(cluster.noted(4, by_learner));
     assert_eq!(cluster.role(2), Role::Leader);
 }

@@ -73,7 +73,7 @@ fn observer_never_campaigns_and_is_never_promoted() {
     assert!(cluster.noted(4, ignored));
     cluster.reconfigure(1, &[], &[4], &[]);
     let rejected = ChangeRejection::Invalid(InvalidMembershipChange::IsObserver(n(4)));
-    assert!(cluster.noted(1, |event| *event == Event::ChangeRefused { reason: rejected }));
+    assert!(cluster.noted(1, |event| *event == Event::ChangeRejected { reason: rejected }));
     cluster.advance(TimeDelta::from_millis(400));
     cluster.time_out(4);
     assert_eq!((cluster.role(4), cluster.node(4).protocol().leader()), (Role::Observer, None));

@@ -36,12 +36,12 @@ fn change_reports_accepted_committed_or_rejected() {
     cluster.reconfigure(1, &[4], &NONE, &NONE);
     assert_eq!(cluster.node(1).outbox.operator, [accepted(2)]);
     cluster.reconfigure(1, &NONE, &NONE, &[3]);
-    let pending = OperatorResponse::ChangeRefused(ChangeRejection::Pending { index: LogIndex(2) });
+    let pending = OperatorResponse::ChangeRejected(ChangeRejection::Pending { index: LogIndex(2) });
     assert_eq!(cluster.node(1).outbox.operator, [accepted(2), pending]);
     cluster.deliver();
     assert_eq!(cluster.node(1).outbox.operator[2..], [over(2, ChangeOutcome::Committed)]);
     cluster.reconfigure(2, &NONE, &NONE, &[3]);
-    let elsewhere = OperatorResponse::ChangeRefused(ChangeRejection::NotLeader { leader: Some(n(1)) });
+    let elsewhere = OperatorResponse::ChangeRejected(ChangeRejection::NotLeader { leader: Some(n(1)) });
     assert_eq!(cluster.node(2).outbox.operator, [elsewhere]);
 }
 
@@ -97,7 +97,7 @@ fn change_covered_by_snapshot_reports_unknown() {
 fn transfer_reports_start_rejection_and_final_leader() {
     let mut cluster = led();
     cluster.transfer(2, 3);
-    assert_eq!(cluster.node(2).outbox.operator, [OperatorResponse::TransferRefused(TransferRejection::NotLeader)]);
+    assert_eq!(cluster.node(2).outbox.operator, [OperatorResponse::TransferRejected(TransferRejection::NotLeader)]);
     let began = OperatorResponse::TransferBegan { to: n(3) };
     let over = |leader| OperatorResponse::TransferOver { to: n(3), leader: n(leader) };
     cluster.transfer(1, 3);

@@ -141,14 +141,14 @@ fn same(log: &Log, plain: &PlainLog) -> Result<(), TestCaseError> {
 enum ProgressUpdate {
     Sent(u64),
     Matched(u64),
-    Refused(u64, u64),
+    Rejected(u64, u64),
 }
 
 fn news() -> impl Strategy<Value = ProgressUpdate> {
     prop_oneof![
         (0..5_u64).prop_map(ProgressUpdate::Sent),
         (0..30_u64).prop_map(ProgressUpdate::Matched),
-        (0..30_u64, 0..30_u64).prop_map(|(rejected, next)| ProgressUpdate::Refused(rejected, next)),
+        (0..30_u64, 0..30_u64).prop_map(|(rejected, next)| ProgressUpdate::Rejected(rejected, next)),
     ]
 }
 
@@ -188,7 +188,7 @@ proptest! {
                 ProgressUpdate::Matched(index) => {
                     prop_assert_eq!(progress.match_to(LogIndex(index), LogIndex::ZERO), LogIndex(index) > matched);
                 }
-                ProgressUpdate::Refused(rejected, next) => {
+                ProgressUpdate::Rejected(rejected, next) => {
                     let before = progress.next;
                     if progress.back_up(LogIndex(rejected), LogIndex(next)) {
                         prop_assert!(progress.next <= before);

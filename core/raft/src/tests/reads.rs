@@ -222,7 +222,7 @@ fn excess_reads_are_rejected_as_overloaded() {
     let read = |number| ReadRequest {
         client: ClientId(1),
         number: RequestNumber(number),
-        how: ReadConsistency::Index,
+        consistency: ReadConsistency::Index,
         query: bytes::Bytes::new(),
     };
     cluster.step(n(1), Input::Read((1..=16_385).map(read).collect()));

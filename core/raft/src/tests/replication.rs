@@ -92,7 +92,7 @@ fn append_rejects_missing_prev_entry() {
     let mut cluster = Cluster::with_logs(1, &[&[], &[1]], |_| {});
     cluster.hand(1, 2, append(1, (3, 1), &[(4, 1)], 0));
     let reply = cluster.network.pop_back().expect("an answer").message;
-    let conflict = AppendOutcome::Conflict { refused: LogIndex(3), term: None, first: LogIndex(2) };
+    let conflict = AppendOutcome::Conflict { rejected: LogIndex(3), term: None, first: LogIndex(2) };
     assert_eq!(
         reply,
         Message::AppendEntriesReply(AppendEntriesReply {
@@ -139,7 +139,7 @@ fn figure_7_repair_takes_one_rejection_per_term() {
     let rejected = RefCell::new(vec![Vec::new(); 8]);
     cluster.deliver_where(|envelope| {
         if let Message::AppendEntriesReply(reply) = &envelope.message
-            && let AppendOutcome::Conflict { refused: at, term, first } = reply.outcome
+            && let AppendOutcome::Conflict { rejected: at, term, first } = reply.outcome
         {
             rejected.borrow_mut()[envelope.from.0 as usize].push((at.0, term.map(|term| term.0), first.0));
         }

@@ -42,7 +42,7 @@ fn snapshot_of_the_learner(asked: RequestPoint) -> DiskImage<HardState> {
             match effect {
                 Effect::Write(write) => {
                     image.apply(&write).expect("a write continues the log");
-                    inputs.push_back(Input::Written(write.ticket));
+                    inputs.push_back(Input::Written(write.write_id));
                 }
                 Effect::Apply { through, .. } => {
                     applied = through;

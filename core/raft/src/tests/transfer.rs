@@ -139,7 +139,7 @@ fn invalid_transfer_is_rejected_with_reason() {
     cluster.transfer(1, 2);
     cluster.transfer(1, 3);
     let rejected = |node, wanted| {
-        cluster.noted(node, |event| matches!(event, Event::TransferRefused { reason, .. } if *reason == wanted))
+        cluster.noted(node, |event| matches!(event, Event::TransferRejected { reason, .. } if *reason == wanted))
     };
     assert!(rejected(2, TransferRejection::NotLeader));
     assert!(rejected(1, TransferRejection::LeadsAlready));

@@ -286,7 +286,7 @@ impl<P: Recordable, C: Clock, M: LogApplier> RecordingExecutor<P, C, M> {
 
     /// Reports that this write and all earlier writes are durable.
     pub fn on_written(&mut self, write_id: WriteId) {
-        let now = self.begin(None, Body::Written { ticket: write_id });
+        let now = self.begin(None, Body::Written { write_id });
         self.step(now, Input::Written(write_id));
     }
 
@@ -305,7 +305,7 @@ impl<P: Recordable, C: Clock, M: LogApplier> RecordingExecutor<P, C, M> {
 
     /// Handles a snapshot request.
     pub fn on_snapshot_request(&mut self) {
-        let now = self.begin(None, Body::SnapshotAsked);
+        let now = self.begin(None, Body::SnapshotRequested);
         self.step(now, Input::TakeSnapshot);
     }
 
@@ -375,7 +375,7 @@ impl<P: Recordable, C: Clock, M: LogApplier> RecordingExecutor<P, C, M> {
         self.record_cause(None, Body::NodeState(Box::new(state)));
         if let Some(write_id) = writing {
             let write = Write {
-                ticket: write_id,
+                write_id,
                 hard: None,
                 truncate: None,
                 append: Entries::from_iter(append),

@@ -71,13 +71,13 @@ impl<P: Recordable, C: Clock, M: LogApplier> Hook<P, M> for Recorder<C> {
                 return self.record_effect(|| Body::Sent { to: *to, message: message.clone().into(), after: *after });
             }
             &Effect::Respond { client, number, ref outcome } => {
-                return self.record_effect(|| Body::Answered { client, number, outcome: outcome.clone() });
+                return self.record_effect(|| Body::ResponseSent { client, number, outcome: outcome.clone() });
             }
             Effect::Write(write) => {
                 self.tags |= write.append.iter().any(|entry| has_edges(entry));
                 self.record_effect(|| Body::WriteBegan(write.recorded()));
             }
-            Effect::Note(event) => _ = self.record_effect(|| Body::Noted(event.clone().into())),
+            Effect::Note(event) => _ = self.record_effect(|| Body::Event(event.clone().into())),
             Effect::Apply { .. } => self.applying.0 = self.clock.now().mono,
             Effect::Snapshot { .. }
             | Effect::Checkpoint { .. }
@@ -109,7 +109,7 @@ impl<P: Recordable, C: Clock, M: LogApplier> Hook<P, M> for Recorder<C> {
     }
 
     fn on_halted(&mut self, reason: &StopReason) {
-        self.record_effect(|| Body::Broke { fact: reason.fault() });
+        self.record_effect(|| Body::Halted { fault: reason.fault() });
     }
 
     /// Discards the results of the entries that are replayed at startup, which could be larger than the log.

@@ -66,7 +66,7 @@ fn sync(node: &mut Node, image: &mut DiskImage<HardState>) -> (Vec<Record>, Vec<
             return (std::mem::take(&mut node.recorder().records), std::mem::take(&mut node.outbox().responses));
         };
         writes.iter().for_each(|write| image.apply(write).expect("writes continue the log"));
-        node.on_written(last.ticket);
+        node.on_written(last.write_id);
     }
 }
 
@@ -88,7 +88,7 @@ fn single_node_elects_itself_commits_and_responds() {
     let [response] = responses.as_slice() else { panic!("expected one response, got {responses:?}") };
     assert!(matches!(response.outcome, Outcome::Applied { .. }));
     let answered = records.iter().find(|record| record.id == response.id).expect("the response's record");
-    assert!(matches!(answered.body, Body::Answered { .. }));
+    assert!(matches!(answered.body, Body::ResponseSent { .. }));
     assert_eq!(image.log.len(), 2, "the leader's own entry, and the session");
 }
 
@@ -105,7 +105,7 @@ fn vote_reply_is_sent_after_write_is_durable() {
     let (output, records) = take(&mut node);
     assert!(output.messages.is_empty(), "a vote waits for its write: {:?}", output.messages);
     assert!(records.iter().any(|record| matches!(record.body, Body::Sent { after: Some(_), .. })));
-    node.on_written(output.writes.last().expect("the vote is written").ticket);
+    node.on_written(output.writes.last().expect("the vote is written").write_id);
     let (output, records) = take(&mut node);
     assert!(matches!(output.messages.as_slice(), [message] if message.to == N2));
     assert!(records.iter().any(|record| matches!(record.body, Body::Departed { .. })));

@@ -66,7 +66,7 @@ fn invalid_epoch_proofs_are_rejected<P: EpochProtocol>() {
         cluster.run(200);
         assert!((1..=5).all(|node| cluster.epoch(node) == 0), "{false_proof:?}");
     }
-    assert!(cluster.epoch_events(1, |event| matches!(event, Event::ProofRefused { .. })) > 0);
+    assert!(cluster.epoch_events(1, |event| matches!(event, Event::ProofRejected { .. })) > 0);
     let quorum = ByzantineQuorum::of(&old.voters, false);
     assert!(sound.follows(0, &quorum, true) && !sound.follows(1, &quorum, true), "the genuine proof is valid");
     cluster.serves(1, 2);

@@ -151,7 +151,7 @@ fn only_operator_can_change_membership<P: EpochProtocol>() {
         cluster.serves(1, 1);
     }
     assert!((1..=5).all(|node| cluster.epoch(node) == 0));
-    assert!(cluster.epoch_events(1, |event| *event == Event::ChangeRefused) > 0);
+    assert!(cluster.epoch_events(1, |event| *event == Event::ChangeRejected) > 0);
     let forged = ChangeRequest { epoch: 0, change: swap(&[5], &[1]) };
     let forged = forged.signed(CLUSTER, RequestNumber(1), &TestSigner(Identity::Node(n(3))));
     cluster.deliver_to_all(&Arc::new(forged));

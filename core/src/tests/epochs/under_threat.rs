@@ -3,7 +3,7 @@
 use quorumscope_hybrid::testing::hybrid_config;
 
 use super::*;
-use crate::event::Event as Noted;
+use crate::event::Event as AnyEvent;
 use crate::protocol::Input;
 use crate::protocols::hybrid::{self, Hybrid, Phase, threat};
 use crate::protocols::pbft;
@@ -42,12 +42,12 @@ fn switch(cluster: &mut Cluster<Replica>) {
     cluster.wait_for(5_000, |cluster| all_in(cluster, Phase::Bft));
 }
 
-fn events(cluster: &Cluster<Replica>, node: u32) -> Vec<Noted> {
-    cluster.events(node).iter().cloned().map(Noted::from).collect()
+fn events(cluster: &Cluster<Replica>, node: u32) -> Vec<AnyEvent> {
+    cluster.events(node).iter().cloned().map(AnyEvent::from).collect()
 }
 
 fn has_switched(cluster: &Cluster<Replica>, node: u32) -> bool {
-    let is = |event: &Noted| matches!(event, Noted::Hybrid(hybrid::Event::Switched { .. }));
+    let is = |event: &AnyEvent| matches!(event, AnyEvent::Hybrid(hybrid::Event::Switched { .. }));
     events(cluster, node).iter().any(is)
 }
 
@@ -105,7 +105,7 @@ fn change_takes_precedence_over_leaving_pbft() {
         message => vec![message],
     }));
     cluster.wait_for(5_000, has_replaced_4_by_5);
-    assert!(!events(&cluster, 2).iter().any(|event| matches!(event, Noted::Hybrid(hybrid::Event::Returned { .. }))));
+    assert!(!events(&cluster, 2).iter().any(|event| matches!(event, AnyEvent::Hybrid(hybrid::Event::Returned { .. }))));
 }
 
 /// Two voters detect a threat at each possible point of a membership change. If the surviving history contains the
@@ -131,14 +131,14 @@ fn change_in_stopped_history_ends_epoch_on_conclusion() {
         cluster.assert_acks_retained(&before);
         cluster.assert_terms_rise();
         let events = events(&cluster, 2);
-        let index = |wanted: fn(&Noted) -> bool| events.iter().position(wanted);
-        let ended = index(|event| matches!(event, Noted::Epoch(Event::Ended { .. })));
-        let stopped = index(|event| matches!(event, Noted::Hybrid(hybrid::Event::Stopped { .. })));
-        let switched = index(|event| matches!(event, Noted::Hybrid(hybrid::Event::Switched { .. })));
+        let index = |wanted: fn(&AnyEvent) -> bool| events.iter().position(wanted);
+        let ended = index(|event| matches!(event, AnyEvent::Epoch(Event::Ended { .. })));
+        let stopped = index(|event| matches!(event, AnyEvent::Hybrid(hybrid::Event::Stopped { .. })));
+        let switched = index(|event| matches!(event, AnyEvent::Hybrid(hybrid::Event::Switched { .. })));
         let in_order = |first: Option<usize>, second: Option<usize>| first.zip(second).is_some_and(|(a, b)| a < b);
         let by_conclusion = in_order(stopped, ended) && switched.is_none();
         let is_told =
-            events.iter().any(|event| matches!(event, Noted::Hybrid(hybrid::Event::EndedByConclusion { .. })));
+            events.iter().any(|event| matches!(event, AnyEvent::Hybrid(hybrid::Event::EndedByConclusion { .. })));
         assert_eq!(is_told, by_conclusion, "after {happenings}");
         concluded += u64::from(by_conclusion);
         waited += u64::from(in_order(switched, ended));

@@ -98,7 +98,8 @@ impl World {
                 let outcome =
                     Outcome::Applied { index: LogIndex(FAR), result: encode(&data::Outcome::Recorded(receipt)) };
                 let start = cluster.members.get(&node)?.process.start.0;
-                let told = |number| Message::Told { start, number: RequestNumber(number), outcome: outcome.clone() };
+                let told =
+                    |number| Message::Response { start, number: RequestNumber(number), outcome: outcome.clone() };
                 (1..=GUESSES).map(|number| (node, Peer::Node(told(number)))).collect()
             }
             Forgery::Rumour(node) => {
@@ -112,7 +113,7 @@ impl World {
                 vec![(cluster.agents.get(&agent)?.holder()?, Peer::Call(request))]
             }
             Forgery::Reply => {
-                let reply = Reply::Answered { answer: response(), seq: Seq(FAR), epoch: Epoch(1), stale: false };
+                let reply = Reply::Completed { answer: response(), seq: Seq(FAR), epoch: Epoch(1), stale: false };
                 let calls = self.clients.iter().filter_map(|client| client.open_call());
                 let writes = calls.filter(|(_, request)| !request.read);
                 writes.map(|(voter, it)| (voter, Peer::Reply(it.client, it.number, reply.clone()))).collect()

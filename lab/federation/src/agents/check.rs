@@ -294,9 +294,9 @@ impl Checker {
                         == (&expected.response, &expected.change, &expected.messages);
                 let first = client == MAILBOX || model.done.insert((client, number));
                 let outcome = applied.and_then(|applied| decode(&applied.result));
-                let refused = matches!(outcome, Some(Outcome::Recorded(Receipt { answer: Err(Fault::Full), .. })));
+                let rejected = matches!(outcome, Some(Outcome::Recorded(Receipt { answer: Err(Fault::Full), .. })));
                 let name = model.spec.as_ref().map_or("", |(name, _)| name);
-                let sent = self.mailboxes.accepted((name, agent, epoch), &mut record, refused, group.mail());
+                let sent = self.mailboxes.accepted((name, agent, epoch), &mut record, rejected, group.mail());
                 state.apply(&record.change);
                 model.epoch = epoch;
                 model.records.push((record, state));
@@ -351,7 +351,7 @@ impl Checker {
 
     /// Checks a reply as a host sends it.
     pub fn replied(&mut self, host: (NodeId, ProcessId), asked: (ClientId, RequestNumber), reply: &Reply) {
-        let (Reply::Answered { answer: response, seq, epoch, stale }, Some((request, _))) =
+        let (Reply::Completed { answer: response, seq, epoch, stale }, Some((request, _))) =
             (reply, self.requests.get(&asked))
         else {
             return;

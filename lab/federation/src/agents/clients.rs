@@ -130,16 +130,16 @@ impl World {
             return;
         };
         client.connection = None;
-        client.stale = matches!(reply, Reply::Answered { stale: true, .. });
+        client.stale = matches!(reply, Reply::Completed { stale: true, .. });
         let wait = match reply {
-            Reply::Answered { seq, stale: false, .. } => {
+            Reply::Completed { seq, stale: false, .. } => {
                 client.served = client.open.take().map(|(_, began)| began);
                 client.seen = client.seen.max(*seq);
                 self.checker.borrow_mut().completed((id, number), *seq);
                 self.coverage.answers += 1;
                 self.sim.rng.duration(THINK_TIME)
             }
-            Reply::Answered { .. } => {
+            Reply::Completed { .. } => {
                 self.coverage.stale_reads += 1;
                 REJECTION_BACKOFF
             }

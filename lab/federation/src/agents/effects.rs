@@ -48,17 +48,17 @@ pub struct Mailboxes {
 }
 
 impl Mailboxes {
-    /// Processes a record that the data group has accepted. If its effects were `refused`, the record's result becomes
+    /// Processes a record that the data group has accepted. If its effects were `rejected`, the record's result becomes
     /// `Fault::Full`.
     pub fn accepted(
         &mut self,
         (name, from, epoch): (&str, AgentId, Epoch),
         record: &mut Record,
-        refused: bool,
+        rejected: bool,
         mail: &Mail,
     ) -> Checked {
         let (effects, number) = (core::mem::take(&mut record.effects), record.number);
-        if refused {
+        if rejected {
             (record.answer, record.change) = (Err(Fault::Full), WriteSet::default());
             let is_full = effects.iter().any(|effect| self.bytes(&effect.to) >= self.limit);
             require(is_full, Invariant::MailboxFits, || format!("{from} cannot send although no mailbox is full"))?;
@@ -69,24 +69,24 @@ impl Mailboxes {
             require(is_first, Invariant::EffectRunsOnce, || {
                 format!("{from} processed message {} out of order", number.0)
             })?;
-            own.waits_for = effects.iter().filter(|_| refused).map(|effect| effect.to.clone()).collect();
-            if refused && mail.get(name).and_then(|it| it.effects.front()).is_some_and(|it| it.number == number) {
+            own.waits_for = effects.iter().filter(|_| rejected).map(|effect| effect.to.clone()).collect();
+            if rejected && mail.get(name).and_then(|it| it.effects.front()).is_some_and(|it| it.number == number) {
                 self.coverage.effects_waited += 1;
                 return Ok(());
             }
-            let may_go = !refused || self.waits_for(name, self.boxes.len(), &|other| other == name);
+            let may_go = !rejected || self.waits_for(name, self.boxes.len(), &|other| other == name);
             require(may_go, Invariant::EffectRunsOnce, || {
                 format!("{from} dropped message {}, which should have stayed queued", number.0)
             })?;
             let own = self.boxes.entry(name.into()).or_default();
             own.effects.pop_front();
             own.waits_for.clear();
-            *if refused { &mut self.coverage.effects_failed } else { &mut self.coverage.effects_run } += 1;
+            *if rejected { &mut self.coverage.effects_failed } else { &mut self.coverage.effects_run } += 1;
         } else {
-            self.coverage.mailbox_full += u64::from(refused);
+            self.coverage.mailbox_full += u64::from(rejected);
         }
         self.largest = self.largest.max(effects.iter().map(|effect| message_bytes(&effect.bytes)).sum());
-        for effect in effects.into_iter().filter(|_| !refused) {
+        for effect in effects.into_iter().filter(|_| !rejected) {
             self.posted.0 += 1;
             let posted = QueuedMessage { number: self.posted, from, epoch, seq: record.seq, bytes: effect.bytes };
             self.device.1.extend((effect.to == DEVICE).then(|| posted.clone()));

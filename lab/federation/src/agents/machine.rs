@@ -288,8 +288,8 @@ fn traffic(packet: &process::Packet, responding: Option<Group>) -> Traffic {
     match packet {
         Ask(ask) => traffic_of(ask),
         Node(Message::Probe(_)) => Traffic::Probes,
-        Node(Message::Told { .. }) if responding != Some(Group::Cluster) => Traffic::Data,
-        Node(Message::Told { .. } | Message::Hint | Message::Voters(_)) => Traffic::Views,
+        Node(Message::Response { .. }) if responding != Some(Group::Cluster) => Traffic::Data,
+        Node(Message::Response { .. } | Message::Hint | Message::Voters(_)) => Traffic::Views,
         Node(Message::Rumours(_) | Message::Request(_) | Message::TryData | Message::DataAnswers)
         | Call(_)
         | Reply(..)

@@ -135,7 +135,7 @@ counters! {
     /// Nodes that stopped being voters in all groups.
     votes_lost,
     /// Nodes that were rejected because they had lost their disk.
-    disks_refused,
+    disks_rejected,
     /// Global agents that a region started to run.
     adoptions,
     /// Messages that an agent processed.
@@ -162,7 +162,7 @@ impl Coverage {
     fn count(&mut self, line: &TimelineEntry) {
         let counter = match line {
             TimelineEntry::Node(_, Event::Fenced(..)) => &mut self.fenced,
-            TimelineEntry::Node(_, Event::Rejected(ClusterRejection::OtherDisk(_))) => &mut self.disks_refused,
+            TimelineEntry::Node(_, Event::Rejected(ClusterRejection::OtherDisk(_))) => &mut self.disks_rejected,
             TimelineEntry::Action(script::Action::Lie(..)) => &mut self.lies,
             TimelineEntry::Action(_)
             | TimelineEntry::Node(..)

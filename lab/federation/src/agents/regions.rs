@@ -44,7 +44,7 @@ pub(super) fn gateway(node: NodeId) -> NodeId {
 fn rename(mut packet: Packet, level: u32) -> Packet {
     if let Packet::Peer(
         _,
-        Peer::Node(Message::Told { outcome: Outcome::NotLeader { leader: Some(node) }, .. })
+        Peer::Node(Message::Response { outcome: Outcome::NotLeader { leader: Some(node) }, .. })
         | Peer::Reply(_, _, Reply::Elsewhere(Some(node))),
     ) = &mut packet
     {

@@ -348,7 +348,7 @@ impl World {
     fn on_outside(&mut self, packet: Packet) {
         if let Packet::Peer(_, Peer::Reply(client, number, reply)) = packet {
             self.on_reply(client, number, &reply);
-        } else if let Packet::Peer(Traffic::Views, Peer::Node(Message::Told { outcome, .. })) = packet
+        } else if let Packet::Peer(Traffic::Views, Peer::Node(Message::Response { outcome, .. })) = packet
             && let Outcome::Applied { result, .. } = outcome
             && let Some(Err(rejection)) = decode::<Result<(), ClusterRejection>>(&result)
         {

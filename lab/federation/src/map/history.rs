@@ -27,7 +27,7 @@ const MAX_SCORES: usize = 5;
 pub struct Entry {
     /// The time in milliseconds.
     pub time: u32,
-    /// `action`, `decision` of the cluster group, `refusal` of an action, or `event` of a node.
+    /// `action`, `decision` of the cluster group, `rejection` of an action, or `event` of a node.
     pub kind: &'static str,
     /// The description, as one sentence.
     pub text: String,
@@ -375,8 +375,8 @@ fn entry(time: u32, line: &TimelineEntry) -> Entry {
         TimelineEntry::Action(action) => ("action", action.to_string()),
         TimelineEntry::Decided(decision) => ("decision", decision.to_string().lines().take(1).collect()),
         TimelineEntry::Node(node, event) => ("event", format!("{node} {event}")),
-        TimelineEntry::Rejected(rejection) => ("refusal", format!("the cluster rejects the command: {rejection}")),
-        TimelineEntry::NoLeader => ("refusal", crate::agents::NO_LEADER.to_owned()),
+        TimelineEntry::Rejected(rejection) => ("rejection", format!("the cluster rejects the command: {rejection}")),
+        TimelineEntry::NoLeader => ("rejection", crate::agents::NO_LEADER.to_owned()),
     };
     Entry { time, kind, text }
 }

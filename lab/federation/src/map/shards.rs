@@ -63,7 +63,7 @@ pub(crate) struct MoveView {
     to: u16,
     pub driver: u32,
     stage: &'static str,
-    /// `done` or `refused`, once the move has been removed from the shard map.
+    /// `done` or `rejected`, once the move has been removed from the shard map.
     pub outcome: Option<&'static str>,
 }
 
@@ -96,7 +96,7 @@ impl Shards {
         let is_open = |it: &&ActiveMove| map.iter().flat_map(|map| map.moves()).any(|open| open.id == it.order.id);
         let open = live.driven.values().find(is_open);
         let moving = open.or(live.driven.values().next_back()).map(|&ActiveMove { order, driver, stage, .. }| {
-            let outcome = if checker.installed.contains(&order.id) { "done" } else { "refused" };
+            let outcome = if checker.installed.contains(&order.id) { "done" } else { "rejected" };
             let (range, from, to, outcome) =
                 (ends(order.range), order.from, order.to, open.is_none().then_some(outcome));
             MoveView { range, from, to, driver: driver.0, stage: stage.name(), outcome }
@@ -150,7 +150,7 @@ impl Run for Shards {
                 TimelineEntry::Action(action) => ("action", format!("{action:#}")),
                 TimelineEntry::Drives(node, order) => ("event", format!("{node} coordinates {order}")),
                 TimelineEntry::Decided(group, decision) => {
-                    let kind = if matches!(decision, Decision::Declined(_)) { "refusal" } else { "decision" };
+                    let kind = if matches!(decision, Decision::Declined(_)) { "rejection" } else { "decision" };
                     let who = if *group == GroupId::Global { "the global group".into() } else { group.to_string() };
                     (kind, format!("{who} {decision}"))
                 }

@@ -131,7 +131,7 @@ impl Checker {
             (Some(Command::Update(update, request)), Some(ShardResponse::Written(written))) => {
                 self.wrote(id, *update, request, written, ran);
             }
-            (Some(command), Some(response)) if changed || matches!(response, ShardResponse::Refused(_)) => {
+            (Some(command), Some(response)) if changed || matches!(response, ShardResponse::Rejected(_)) => {
                 self.describe(id, group, &command, &response);
             }
             _ => {}
@@ -257,7 +257,7 @@ impl Checker {
 
     fn describe(&mut self, id: GroupId, group: &Group, command: &Command, response: &ShardResponse) {
         let decision = match (command, response) {
-            (_, ShardResponse::Refused(rejection)) => Decision::Declined(*rejection),
+            (_, ShardResponse::Rejected(rejection)) => Decision::Declined(*rejection),
             (Command::Split(at), _) => {
                 self.coverage.splits += 1;
                 Decision::Split(*at)
@@ -268,8 +268,8 @@ impl Checker {
             }
             (Command::Expect(order, _), _) => Decision::Expected(*order),
             (Command::Freeze(order, range), _) => Decision::Frozen(*order, *range),
-            (Command::Refuse(order) | Command::Install(order, _), ShardResponse::Decided(MoveOutcome::Refused)) => {
-                self.coverage.moves_refused += 1;
+            (Command::Reject(order) | Command::Install(order, _), ShardResponse::Decided(MoveOutcome::Rejected)) => {
+                self.coverage.moves_rejected += 1;
                 Decision::Rejected(*order)
             }
             (Command::Install(order, chunk), _) => {
@@ -287,7 +287,7 @@ impl Checker {
                 | Command::Upgrade(_)
                 | Command::Open
                 | Command::Close(_)
-                | Command::Refuse(_),
+                | Command::Reject(_),
                 _,
             ) => {
                 return;

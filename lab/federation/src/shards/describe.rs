@@ -82,9 +82,9 @@ impl Display for Decision {
                 write!(f, "receives a chunk of {order} (keys: {keys}, sessions: {sessions}){end}")
             }
             Self::Recorded(order, MoveOutcome::Installed) => write!(f, "assigns the range of {order} to the target"),
-            Self::Recorded(order, MoveOutcome::Refused) => write!(f, "leaves the range of {order} with the source"),
+            Self::Recorded(order, MoveOutcome::Rejected) => write!(f, "leaves the range of {order} with the source"),
             Self::Released(order, MoveOutcome::Installed) => write!(f, "drops the range of {order}"),
-            Self::Released(order, MoveOutcome::Refused) => write!(f, "serves the range of {order} again"),
+            Self::Released(order, MoveOutcome::Rejected) => write!(f, "serves the range of {order} again"),
             Self::Finished(order) => write!(f, "finishes {order}"),
         }
     }

@@ -97,7 +97,7 @@ counters! {
     /// Moves whose target installed the range.
     moves_done,
     /// Moves whose target rejected the range.
-    moves_refused,
+    moves_rejected,
     /// Movers that took over a move from an earlier one.
     moves_resumed,
     /// Faults triggered by a stage of a move.

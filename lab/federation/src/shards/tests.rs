@@ -80,7 +80,7 @@ fn local_keys_stay_available_while_peers_are_down() {
 fn target_without_quorum_does_not_freeze_range() {
     let (mut script, _) = witness(Rule::CheckAtApply);
     script.steps[0].1 = Action::Crash(NodeSet::of(&[3]), TimeDelta::from_secs(8));
-    assert_eq!(passes(&script, "").coverage.moves_refused, 1);
+    assert_eq!(passes(&script, "").coverage.moves_rejected, 1);
     assert!(waits(&script)[0] < TimeDelta::from_millis(50));
 }
 

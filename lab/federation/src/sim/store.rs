@@ -75,7 +75,7 @@ impl Store {
     }
 
     pub fn write(&mut self, now: MonoTime, write: Write<HardState>) {
-        self.unwritten.push_back((write.ticket, now));
+        self.unwritten.push_back((write.write_id, now));
         self.disk.write(write, RecordId::default());
     }
 

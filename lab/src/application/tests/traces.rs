@@ -96,5 +96,5 @@ fn check_writes_trace_and_names_it() {
     let trace = std::fs::read_to_string(path).unwrap();
     std::fs::remove_file(path).unwrap();
     let view = last_view(&mut load(&trace).1);
-    assert!(view.nodes.values().any(|node| node.liveness == Liveness::Broken), "a panic stops the node");
+    assert!(view.nodes.values().any(|node| node.liveness == Liveness::Halted), "a panic stops the node");
 }

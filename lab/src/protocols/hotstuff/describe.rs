@@ -93,7 +93,7 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
             .because(VOTE)
             .by(&[Rule::HotStuffVoteOncePerView, Rule::HotStuffSafeNode])
             .step(&BLOCK, *view, view.0, 1),
-        Event::VoteRefused { view, block, reason } => {
+        Event::VoteRejected { view, block, reason } => {
             with!(out, view, block)
                 .set_sentence("{node} did not vote for block {block} of view {view}: {reason}.")
                 .headline("{node} did not vote for block {block}");
@@ -202,7 +202,7 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
             .headline("{node} fetches the state after entry {index}")
             .mark(MarkKind::SnapshotSent)
             .because(CHECKPOINT),
-        Event::TransferSpoilt { by } => bad_state(*by, out).because(CHECKPOINT),
+        Event::InvalidChunk { by } => bad_state(*by, out).because(CHECKPOINT),
         Event::StateInstalled { index } => with!(out, index)
             .set_sentence("{node} installed the checkpoint at entry {index}.")
             .headline("{node} installed the checkpoint at entry {index}")
@@ -215,7 +215,7 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
                 IgnoreReason::Malformed => "it is malformed",
                 IgnoreReason::NotTheLeader => "the sender does not lead that view",
                 IgnoreReason::CertificateOfAnotherView => "its certificate and its block are for different views",
-                IgnoreReason::NotAsked => "it was not requested",
+                IgnoreReason::Unsolicited => "it was not requested",
             })
         }
         Event::Forged { from } => forged(*from, out),

@@ -89,7 +89,7 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
             .headline("{node} raised an alarm: {count} of {needed}")
             .because(ALARM)
             .by(&[Rule::HybridAlarmsOfSeveral]),
-        Event::AlarmHeard { from, count, needed } => with!(out, from, count, needed)
+        Event::AlarmReceived { from, count, needed } => with!(out, from, count, needed)
             .set_sentence("{node} received an alarm from {from}: {count} of the {needed} needed to end two-round mode.")
             .because(ALARM)
             .by(&[Rule::HybridAlarmsOfSeveral]),
@@ -105,10 +105,12 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
                 StopReason::Decided => out.reason("the switch to PBFT is already decided"),
             }
         }
-        Event::StopHeard { from, shows, count, needed } => with!(out, from, count, needed, shows = certificate(*shows))
-            .set_sentence("{node} received {from}'s stop statement, which shows {shows}: {count} of {needed}.")
-            .because(STOPPED)
-            .by(&[Rule::HybridStopEndsAcks]),
+        Event::StopReceived { from, shows, count, needed } => {
+            with!(out, from, count, needed, shows = certificate(*shows))
+                .set_sentence("{node} received {from}'s stop statement, which shows {shows}: {count} of {needed}.")
+                .because(STOPPED)
+                .by(&[Rule::HybridStopEndsAcks])
+        }
         Event::Opened { by, goes_on } => with!(out, by, start = certificate(*goes_on))
             .set_sentence("{node} learned the decision: PBFT starts from the statements of {by}, which show {start}.")
             .headline("{node} learned PBFT's initial state")
@@ -177,7 +179,7 @@ pub(crate) fn rounds(event: &rounds::Event, out: &mut Description) {
             .because(ONE_HISTORY)
             .by(&[Rule::HybridOneHashPerIndex])
             .step(&BATCH, *term, sequence.0, 1),
-        Event::LinkRefused { term, sequence, .. } => with!(out, term, sequence)
+        Event::LinkRejected { term, sequence, .. } => with!(out, term, sequence)
             .set_sentence("{node} rejected the leader's batch for sequence number {sequence} in term {term}.")
             .headline("{node} rejected the leader's batch for sequence number {sequence}")
             .because(ONE_HISTORY)
@@ -249,13 +251,13 @@ pub(crate) fn rounds(event: &rounds::Event, out: &mut Description) {
             .headline("{node} fetches checkpoint {sequence}")
             .mark(MarkKind::SnapshotSent)
             .because(CHECKPOINT),
-        Event::Kernel(KernelEvent::TransferSpoilt { sequence, by }) => bad_state(*by, out).because(CHECKPOINT).shows("n", sequence),
+        Event::Kernel(KernelEvent::InvalidChunk { sequence, by }) => bad_state(*by, out).because(CHECKPOINT).shows("n", sequence),
         Event::Kernel(KernelEvent::Transferred { sequence, index }) => with!(out, sequence, index)
             .set_sentence("{node} installed the state at sequence number {sequence} and continues after index {index}.")
             .headline("{node} installed checkpoint {sequence}")
             .mark(MarkKind::SnapshotInstalled)
             .because(CHECKPOINT),
-        Event::AskedForMissing { committed } => with!(out, sequence = committed)
+        Event::MissingRequested { committed } => with!(out, sequence = committed)
             .set_sentence("{node} has committed up to sequence number {sequence} and requests the missing batches.")
             .because(RETRY),
         Event::Stopped { .. } => out

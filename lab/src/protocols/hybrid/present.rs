@@ -60,8 +60,8 @@ fn role_cause<'a>(records: Records<'_, 'a>, node: &NodeView) -> Option<&'a Recor
         return stop_cause(records);
     }
     role::latest_change(&mut records.filter(|record| match record.body {
-        Body::Noted(Event::Pbft(_)) => phase != Some(Phase::Rounds),
-        Body::Noted(Event::Rounds(_)) => phase != Some(Phase::Bft),
+        Body::Event(Event::Pbft(_)) => phase != Some(Phase::Rounds),
+        Body::Event(Event::Rounds(_)) => phase != Some(Phase::Bft),
         _ => true,
     }))
 }
@@ -72,8 +72,8 @@ fn stop_cause<'a>(newest_first: Records<'_, 'a>) -> Option<&'a Record> {
     let mut latest = None;
     for record in newest_first {
         match &record.body {
-            Body::Noted(Event::Hybrid(hybrid::Event::Stopped { .. })) => return Some(record),
-            Body::Noted(Event::Rounds(rounds::Event::Stopped { .. })) | Body::Started { .. } => {
+            Body::Event(Event::Hybrid(hybrid::Event::Stopped { .. })) => return Some(record),
+            Body::Event(Event::Rounds(rounds::Event::Stopped { .. })) | Body::Started { .. } => {
                 latest = latest.or(Some(record));
             }
             _ => {}

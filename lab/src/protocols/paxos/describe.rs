@@ -148,7 +148,7 @@ fn stepped_down(reason: StepDownReason, out: &mut Description) -> &mut Descripti
 
 fn changed<'a>(change: &ChangeStage, out: &'a mut Description) -> &'a mut Description {
     match change {
-        ChangeStage::Refused(rejection) => match rejection {
+        ChangeStage::Rejected(rejection) => match rejection {
             ChangeRejection::NotLeader { .. } => out.reason("it is not the leader"),
             ChangeRejection::Pending { .. } | ChangeRejection::NothingCommittedInTerm => {
                 out.reason("earlier instances are still undecided")

@@ -89,7 +89,7 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
             .shows("n", sequence)
             .shows("d", hash)
             .step(&SLOT, *view, sequence.0, 1),
-        Event::PrePrepareRefused { view, sequence, reason } => {
+        Event::PrePrepareRejected { view, sequence, reason } => {
             with!(out, view, sequence)
                 .set_sentence("{node} rejected the pre-prepare for sequence number {sequence} in view {view}: {reason}.")
                 .headline("{node} rejected the pre-prepare for sequence number {sequence}");
@@ -142,7 +142,7 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
             .mark(MarkKind::SnapshotSent)
             .because(TRANSFER)
             .by(&[Rule::PbftSnapshotMatchesProof]),
-        Event::Kernel(KernelEvent::TransferSpoilt { sequence, by }) => {
+        Event::Kernel(KernelEvent::InvalidChunk { sequence, by }) => {
             bad_state(*by, out).because(TRANSFER).by(&[Rule::PbftSnapshotMatchesProof]).shows("n", sequence)
         }
         Event::Kernel(KernelEvent::Transferred { sequence, index }) => with!(out, sequence, index)
@@ -205,7 +205,7 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
             .headline("{node} became primary of view {view}")
             .because(NEW_VIEW)
             .by(&[Rule::PbftNewViewFollows]),
-        Event::NewViewRefused { view, reason } => with!(out, view)
+        Event::NewViewRejected { view, reason } => with!(out, view)
             .reason(match reason {
                 NewViewRejection::ViewChanges => "its view changes do not form a quorum for this view",
                 NewViewRejection::DoesNotFollow => "it does not follow from its view changes",
@@ -225,7 +225,7 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
             .by(&[Rule::PbftNewViewFollows])
             .role(RoleCause::Change)
             .succession(Succession::TurnOf(*primary)),
-        Event::AskedForMissing { executed } => {
+        Event::MissingRequested { executed } => {
             with!(out, executed)
                 .set_sentence("{node} has executed up to sequence number {executed} and requests the missing batches.")
                 .because(RETRY)

@@ -75,7 +75,7 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
             .shows("votes", votes)
             .role(RoleCause::Change)
             .succession(Succession::Elected("It won term {term} with {count}: {votes}.")),
-        Event::VoteDecided { pre_vote, term, candidate, candidate_last, own_last, refusal: rejection } => {
+        Event::VoteDecided { pre_vote, term, candidate, candidate_last, own_last, rejection } => {
             with!(out, term, candidate).shows("request term", term);
             reasons::compare_logs(*candidate_last, *own_last, out);
             match (pre_vote, rejection) {
@@ -132,7 +132,7 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
             .by(&[Rule::KeepMatchingSuffix])
             .shows("first removed", from)
             .shows("last removed", through),
-        Event::AppendRefused { leader, expected, found } => {
+        Event::AppendRejected { leader, expected, found } => {
             let expected = of_term(expected.0, expected.1);
             with!(out, leader, expected, found)
                 .reason(match found {
@@ -162,7 +162,7 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
                     .reason("a quorum has these entries on disk")
                     .because(rationale::COMMIT)
                     .by(&[Rule::MajorityQuorum, Rule::CommitOwnTermOnly]),
-                CommitReason::LeaderSaid(leader) => with!(out, leader)
+                CommitReason::LeaderCommit(leader) => with!(out, leader)
                     .reason("{leader} reported those entries as committed")
                     .because(rationale::LEADER_COMMIT)
                     .by(&[Rule::CommitVerifiedPrefix]),
@@ -183,7 +183,7 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
         Event::MessageIgnored { from, reason } => {
             reasons::ignored(*reason, with!(out, from)).set_sentence("{node} ignored a message from {from}: {reason}.")
         }
-        Event::ProposalRefused { leader, overloaded, limit } => {
+        Event::ProposalRejected { leader, overloaded, limit } => {
             with!(out, leader, limit).set_sentence("{node} rejected a client's proposal: {reason}.").cites("Raft §8");
             match (overloaded, limit, leader) {
                 (true, Some(_), _) => out.reason("too many proposals are uncommitted; the limit is {limit}"),
@@ -196,7 +196,7 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
                 }
             }
         }
-        Event::ProposalRefusedInTransfer { to } => with!(out, to)
+        Event::ProposalRejectedInTransfer { to } => with!(out, to)
             .set_sentence("{node} rejected a client's proposal: it is transferring leadership to {to}.")
             .because(rationale::TRANSFER),
         Event::ProposalTooLarge { bytes, limit } => with!(out, bytes = Bytes(*bytes), limit = Bytes((*limit).into()))
@@ -205,7 +205,7 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
         Event::WindowFull { follower, limit } => with!(out, follower, limit)
             .set_sentence("{node} pauses replication to {follower}: its in-flight window of {limit} is full.")
             .shows("window", limit),
-        Event::AnsweredEarly { index, term, commit } => with!(out, index, term, commit)
+        Event::AcknowledgedEarly { index, term, commit } => with!(out, index, term, commit)
             .set_sentence(
                 "{node} acknowledged a relaxed command early: entry {index} of term {term} is on its own disk, and its \
                  commit index is {commit}.",
@@ -215,13 +215,13 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
             .shows("entry", &pair(*index, *term))
             .shows("committed up to", commit),
 
-        Event::MembershipActs { index, members } => reasons::part(members, with!(out, index, members))
+        Event::MembershipActivated { index, members } => reasons::part(members, with!(out, index, members))
             .clause("which", if index.0 == 0 { "that it started with" } else { "at index {index}" })
             .set_sentence("{node} uses the configuration {which}{part}: {members}.")
             .detail("{node} uses the configuration with {members}")
             .shows("members", members)
             .adopts(members),
-        Event::ChangeRefused { reason } => reasons::change(*reason, out)
+        Event::ChangeRejected { reason } => reasons::change(*reason, out)
             .set_sentence("{node} rejected the membership change: {reason}.")
             .headline("{node} rejected the membership change")
             .responds(OperatorOutcome::Rejected),
@@ -371,7 +371,7 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
             .cites("thesis §3.10")
             .by(&[Rule::LeaderDiskWorks])
             .shows("waited", waited),
-        Event::QuorumUnheard { heard, within } => with!(out, heard, span = within)
+        Event::CheckQuorumFailed { heard, within } => with!(out, heard, span = within)
             .set_sentence("{node} has heard only from {heard} for {span}, which is not a quorum.")
             .because(rationale::CHECK_QUORUM)
             .by(&[Rule::CheckQuorum, Rule::VotersConfirm])
@@ -406,16 +406,16 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
             .by(&[Rule::LeaseFromSend, Rule::LeaseDriftBound, Rule::LeaseEndsAtTransfer, Rule::VoteLease])
             .shows("read index", index)
             .shows("lease left", left),
-        Event::ReadServed { index, how: ReadConsistency::Index } => with!(out, index)
+        Event::ReadServed { index, consistency: ReadConsistency::Index } => with!(out, index)
             .set_sentence("{node} served a read from its state machine after applying index {index}.")
             .because(rationale::READ_INDEX),
-        Event::ReadServed { index, how: ReadConsistency::Lease } => with!(out, index)
+        Event::ReadServed { index, consistency: ReadConsistency::Lease } => with!(out, index)
             .set_sentence("{node} served a read under its lease, after applying index {index}.")
             .because(rationale::LEASE),
-        Event::ReadServed { index, how: ReadConsistency::Stale } => with!(out, index)
+        Event::ReadServed { index, consistency: ReadConsistency::Stale } => with!(out, index)
             .set_sentence("{node} served a stale read at its applied index {index}.")
             .because(rationale::STALE),
-        Event::ReadsRefused { reads, leader } => with!(out, leader, reads = Reads(*reads))
+        Event::ReadsRejected { reads, leader } => with!(out, leader, reads = Reads(*reads))
             .set_sentence(match leader {
                 Some(_) => "{node} rejected {reads}: it believes that {leader} is the leader.",
                 None => "{node} rejected {reads}: it is not the leader and does not know of one.",
@@ -447,7 +447,7 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
             .headline("{node} remains leader: {to} did not take over")
             .because(rationale::TRANSFER)
             .by(&[Rule::TransferHasDeadline]),
-        Event::TransferRefused { to, reason } => reasons::transfer(*reason, with!(out, to))
+        Event::TransferRejected { to, reason } => reasons::transfer(*reason, with!(out, to))
             .set_sentence("{node} does not transfer leadership to {to}: {reason}.")
             .headline("{node} does not transfer leadership to {to}")
             .cites("thesis §3.10")

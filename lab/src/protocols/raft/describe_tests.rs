@@ -25,7 +25,7 @@ fn vote(rejection: Option<VoteRejection>, candidate_last: (u64, u64), own_last: 
         candidate: NodeId(1),
         candidate_last: last(candidate_last),
         own_last: last(own_last),
-        refusal: rejection,
+        rejection,
     }
 }
 
@@ -45,31 +45,31 @@ fn one_of_each() -> Vec<Event> {
         Event::AppendAccepted { leader: NodeId(1), matched: LogIndex(4), new: 2 },
         Event::AppendAccepted { leader: NodeId(1), matched: LogIndex(4), new: 0 },
         Event::LogTruncated { from: LogIndex(5), through: LogIndex(6), leader: NodeId(1) },
-        Event::AppendRefused { leader: NodeId(1), expected: (LogIndex(5), Term(1)), found: None },
-        Event::AppendRefused { leader: NodeId(1), expected: (LogIndex(5), Term(1)), found: Some(Term(2)) },
+        Event::AppendRejected { leader: NodeId(1), expected: (LogIndex(5), Term(1)), found: None },
+        Event::AppendRejected { leader: NodeId(1), expected: (LogIndex(5), Term(1)), found: Some(Term(2)) },
         Event::NextIndexMoved { follower: NodeId(1), from: LogIndex(6), to: LogIndex(3) },
         Event::CommitAdvanced { from: LogIndex(1), to: LogIndex(2), reason: CommitReason::QuorumHolds },
-        Event::CommitAdvanced { from: LogIndex(1), to: LogIndex(2), reason: CommitReason::LeaderSaid(NodeId(1)) },
+        Event::CommitAdvanced { from: LogIndex(1), to: LogIndex(2), reason: CommitReason::LeaderCommit(NodeId(1)) },
         Event::CommitHeld { quorum_index: LogIndex(2), entry_term: Term(2), current_term: Term(4) },
-        Event::ProposalRefused { leader: None, overloaded: false, limit: None },
-        Event::ProposalRefused { leader: Some(NodeId(1)), overloaded: false, limit: None },
-        Event::ProposalRefused { leader: Some(NodeId(1)), overloaded: true, limit: None },
-        Event::ProposalRefused { leader: Some(NodeId(1)), overloaded: true, limit: Some(Limit::Entries(9)) },
+        Event::ProposalRejected { leader: None, overloaded: false, limit: None },
+        Event::ProposalRejected { leader: Some(NodeId(1)), overloaded: false, limit: None },
+        Event::ProposalRejected { leader: Some(NodeId(1)), overloaded: true, limit: None },
+        Event::ProposalRejected { leader: Some(NodeId(1)), overloaded: true, limit: Some(Limit::Entries(9)) },
         Event::ProposalTooLarge { bytes: 8, limit: 7 },
         Event::WindowFull { follower: NodeId(1), limit: Limit::Bytes(9) },
         Event::LeadershipPreferred { to: NodeId(1), zone: 0, own: None, calm: TimeDelta(1_200_000) },
         Event::LeadershipPreferred { to: NodeId(1), zone: 0, own: Some(1), calm: TimeDelta(1_200_000) },
-        Event::AnsweredEarly { index: LogIndex(3), term: Term(2), commit: LogIndex(1) },
+        Event::AcknowledgedEarly { index: LogIndex(3), term: Term(2), commit: LogIndex(1) },
         vote(None, (7, 1), (7, 1)),
         Event::DiskHangs { waited: TimeDelta(300_000) },
-        Event::QuorumUnheard { heard: vec![NODE], within: TimeDelta(300_000) },
+        Event::CheckQuorumFailed { heard: vec![NODE], within: TimeDelta(300_000) },
         Event::ReadsForwarded { leader: NodeId(1), reads: 2 },
         Event::ReadsHeld { reads: 1, term: Term(2) },
         Event::ReadRoundBegan { round: 3, reads: 2, index: LogIndex(4) },
         Event::ReadRoundConfirmed { round: 3, reads: 2, index: LogIndex(4) },
         Event::ReadByLease { index: LogIndex(4), left: TimeDelta(20_000) },
-        Event::ReadsRefused { reads: 1, leader: None },
-        Event::ReadsRefused { reads: 1, leader: Some(NodeId(1)) },
+        Event::ReadsRejected { reads: 1, leader: None },
+        Event::ReadsRejected { reads: 1, leader: Some(NodeId(1)) },
         Event::TransferBegan { to: NodeId(1), lacks: 2, within: TimeDelta(300_000) },
         Event::TimeoutNowSent { to: NodeId(1) },
         Event::TimeoutNowTaken { from: NodeId(1) },
@@ -81,10 +81,10 @@ fn one_of_each() -> Vec<Event> {
         Event::ChangeOver { index: LogIndex(3), fate: ChangeOutcome::RolledBack },
         Event::ChangeOver { index: LogIndex(3), fate: ChangeOutcome::Unknown },
         Event::LearnerCaughtUp { learner: NodeId(1), index: LogIndex(3) },
-        Event::ProposalRefusedInTransfer { to: NodeId(1) },
+        Event::ProposalRejectedInTransfer { to: NodeId(1) },
     ];
-    for how in [ReadConsistency::Index, ReadConsistency::Lease, ReadConsistency::Stale] {
-        events.push(Event::ReadServed { index: LogIndex(4), how });
+    for consistency in [ReadConsistency::Index, ReadConsistency::Lease, ReadConsistency::Stale] {
+        events.push(Event::ReadServed { index: LogIndex(4), consistency });
     }
     for reason in [
         TransferRejection::NotLeader,
@@ -92,11 +92,11 @@ fn one_of_each() -> Vec<Event> {
         TransferRejection::NotAVoter,
         TransferRejection::UnderWay(NodeId(2)),
     ] {
-        events.push(Event::TransferRefused { to: NodeId(1), reason });
+        events.push(Event::TransferRejected { to: NodeId(1), reason });
     }
     for reason in [
         TimerReason::Started,
-        TimerReason::HeardLeader,
+        TimerReason::LeaderContact,
         TimerReason::GrantedVote,
         TimerReason::ElectionBegan,
         TimerReason::SteppedDown,
@@ -152,7 +152,7 @@ fn one_of_each() -> Vec<Event> {
         SnapshotReason::Entries(5),
         SnapshotReason::Bytes(5),
         SnapshotReason::Interval(TimeDelta(5)),
-        SnapshotReason::ByHand,
+        SnapshotReason::Manual,
     ] {
         events.push(Event::SnapshotStarted { index, previous: base, reason });
     }
@@ -174,10 +174,10 @@ fn one_of_each() -> Vec<Event> {
         Event::SnapshotPartsDropped { leader, index: base, received: 40, by: None },
         Event::SnapshotAccepted { leader, last: (index, Term(2)), bytes: 80, superseded: base },
         Event::SnapshotRestored { index },
-        Event::MembershipActs { index, members: observed(NodeId(3)).into() },
-        Event::MembershipActs { index: LogIndex::ZERO, members: observed(NodeId(3)).into() },
-        Event::MembershipActs { index, members: observed(NODE).into() },
-        Event::ChangeRefused { reason: ChangeRejection::Invalid(InvalidMembershipChange::IsObserver(NODE)) },
+        Event::MembershipActivated { index, members: observed(NodeId(3)).into() },
+        Event::MembershipActivated { index: LogIndex::ZERO, members: observed(NodeId(3)).into() },
+        Event::MembershipActivated { index, members: observed(NODE).into() },
+        Event::ChangeRejected { reason: ChangeRejection::Invalid(InvalidMembershipChange::IsObserver(NODE)) },
     ]);
     events
 }
@@ -233,8 +233,7 @@ fn pre_vote_uses_conditional_wording() {
         unreachable!("vote makes a vote")
     };
     for rejection in [None, Some(VoteRejection::LeaderAlive(NodeId(3)))] {
-        let event =
-            Event::VoteDecided { pre_vote: true, term, candidate, candidate_last, own_last, refusal: rejection };
+        let event = Event::VoteDecided { pre_vote: true, term, candidate, candidate_last, own_last, rejection };
         let reason = explain(NODE, &event);
         assert!(reason.sentence.starts_with("n4 would "), "{}", reason.sentence);
         assert_eq!(reason.paper, "thesis §9.6");
@@ -254,8 +253,9 @@ fn held_commit_cites_figure_8() {
 
 #[test]
 fn configuration_principle_depends_on_own_role() {
-    let reason =
-        |observer| explain(NODE, &Event::MembershipActs { index: LogIndex(9), members: observed(observer).into() });
+    let reason = |observer| {
+        explain(NODE, &Event::MembershipActivated { index: LogIndex(9), members: observed(observer).into() })
+    };
     let own = reason(NODE);
     assert_eq!(
         own.sentence,

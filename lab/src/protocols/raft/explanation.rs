@@ -44,7 +44,7 @@ pub(super) fn explain_vote<'a>(
                 left.insert(*message);
             }
             Body::Sent { .. } if reply_to(record, voter).is_some() => responses.push(record),
-            Body::Noted(AnyEvent::Raft(Event::VoteDecided { pre_vote: false, candidate: asked, term: of, .. }))
+            Body::Event(AnyEvent::Raft(Event::VoteDecided { pre_vote: false, candidate: asked, term: of, .. }))
                 if decided.is_none()
                     && record.node == Some(voter)
                     && candidate.is_none_or(|candidate| candidate == *asked)
@@ -52,7 +52,7 @@ pub(super) fn explain_vote<'a>(
             {
                 decided = Some((record, *asked));
             }
-            Body::Noted(AnyEvent::Raft(Event::BecameCandidate { term: of }))
+            Body::Event(AnyEvent::Raft(Event::BecameCandidate { term: of }))
                 if decided.is_none()
                     && record.node == Some(voter)
                     && candidate.is_none_or(|candidate| candidate == voter)
@@ -72,15 +72,15 @@ pub(super) fn explain_vote<'a>(
     let response = responses.iter().find(|record| vote.cause.is_some() && record.cause == vote.cause);
     if let Some((record, (to, after))) = response.and_then(|record| Some((record, reply_to(record, voter)?)))
         && to == asked
-        && matches!(&vote.body, Body::Noted(AnyEvent::Raft(Event::VoteDecided { refusal: None, .. })))
+        && matches!(&vote.body, Body::Event(AnyEvent::Raft(Event::VoteDecided { rejection: None, .. })))
     {
         let template = match after {
             None => " The reply did not wait for a write.",
-            Some(_) if left.contains(&record.id) => " The reply was sent after write {ticket} reached the disk.",
-            Some(_) => " The reply is held until write {ticket} is on disk.",
+            Some(_) if left.contains(&record.id) => " The reply was sent after write {write_id} reached the disk.",
+            Some(_) => " The reply is held until write {write_id} is on disk.",
         };
-        let ticket = after.map_or(0, |ticket| ticket.sequence);
-        explanation.sentence.push_str(&text!(template, ticket));
+        let write_id = after.map_or(0, |write_id| write_id.sequence);
+        explanation.sentence.push_str(&text!(template, write_id));
         explanation.rules.push(Rule::PersistVoteBeforeReply.name());
     }
     Some(ExplainedRecord { record: vote.id, explanation })
@@ -195,7 +195,7 @@ fn counted_with<'a>(
                     return Some((with, Some(of_leader)));
                 }
             }
-            Body::Noted(AnyEvent::Raft(Event::CommitAdvanced { from, to, reason: CommitReason::QuorumHolds }))
+            Body::Event(AnyEvent::Raft(Event::CommitAdvanced { from, to, reason: CommitReason::QuorumHolds }))
                 if *from < index && index <= *to =>
             {
                 counted = Some((*to, None));

@@ -115,12 +115,12 @@ fn append_reply(reply: &AppendEntriesReply) -> MessageDisplay {
                 LogIndex::ZERO => "{from} acknowledges {to}'s heartbeat",
                 _ => "{from} tells {to} that entry {matchIndex} is on its disk",
             }),
-        AppendOutcome::Conflict { refused, term, first } => {
+        AppendOutcome::Conflict { rejected, term, first } => {
             let term = term.map_or("log too short".into(), |term| term.0.to_string());
             display
-                .with(&[("refused prevLogIndex", &refused), ("conflictTerm", &term), ("conflictIndex", &first)])
-                .named("AppendEntries conflict at {refused prevLogIndex}")
-                .with_summary("{from} tells {to} that its entry {refused prevLogIndex} is missing or conflicts")
+                .with(&[("rejected prevLogIndex", &rejected), ("conflictTerm", &term), ("conflictIndex", &first)])
+                .named("AppendEntries conflict at {rejected prevLogIndex}")
+                .with_summary("{from} tells {to} that its entry {rejected prevLogIndex} is missing or conflicts")
         }
         AppendOutcome::StaleTerm => display
             .with(values![reason = "older term"])

@@ -27,7 +27,7 @@ pub(super) fn timer(reason: TimerReason, out: &mut Description) -> &mut Descript
     out.set_sentence("{node} set its election timer to {timeout} because {reason}.");
     match reason {
         TimerReason::Started => out.reason("it has just started"),
-        TimerReason::HeardLeader => out.reason("it heard from the leader").succession(Succession::HeardLeader),
+        TimerReason::LeaderContact => out.reason("it heard from the leader").succession(Succession::LeaderContact),
         TimerReason::GrantedVote => out.reason("it granted a vote"),
         TimerReason::ElectionBegan => out.reason("it started an election"),
         TimerReason::SteppedDown => out.reason("it stopped leading or campaigning"),
@@ -194,7 +194,7 @@ pub(super) fn snapshot(reason: SnapshotReason, out: &mut Description) -> &mut De
             with!(out, bytes).reason("its log has grown by {bytes} bytes since the last one")
         }
         SnapshotReason::Interval(age) => with!(out, age).reason("the last one is {age} old"),
-        SnapshotReason::ByHand => out.reason("an operator requested it"),
+        SnapshotReason::Manual => out.reason("an operator requested it"),
     }
 }
 

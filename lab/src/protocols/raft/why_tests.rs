@@ -27,13 +27,13 @@ fn record(sequence: u64, node: u32, body: Body) -> Record {
 }
 
 fn vote(candidate: u32, term: u64, pre_vote: bool, rejection: Option<VoteRejection>) -> Body {
-    Body::Noted(AnyEvent::Raft(Event::VoteDecided {
+    Body::Event(AnyEvent::Raft(Event::VoteDecided {
         pre_vote,
         term: Term(term),
         candidate: NodeId(candidate),
         candidate_last: (LogIndex(7), Term(1)),
         own_last: (LogIndex(7), Term(1)),
-        refusal: rejection,
+        rejection,
     }))
 }
 
@@ -55,7 +55,7 @@ fn why_vote_skips_pre_votes_and_other_candidates() {
 
 #[test]
 fn why_vote_reports_self_vote() {
-    let stands = |term| Body::Noted(AnyEvent::Raft(Event::BecameCandidate { term: Term(term) }));
+    let stands = |term| Body::Event(AnyEvent::Raft(Event::BecameCandidate { term: Term(term) }));
     let records = [record(1, 2, vote(4, 1, false, None)), record(2, 2, stands(2)), record(3, 5, stands(3))];
     let explained = explain_vote(records.iter().rev(), |_| None, NodeId(2), None, None).expect("n2 voted");
     assert_eq!(explained.explanation.sentence, "n2 voted for itself in term 2.");
@@ -91,7 +91,7 @@ fn dropped_message_names_endpoints_and_reason() {
     let sent = record(
         1,
         1,
-        Body::Answered {
+        Body::ResponseSent {
             client: ClientId(2),
             number: RequestNumber(3),
             outcome: quorumscope_core::protocol::Outcome::Unknown,

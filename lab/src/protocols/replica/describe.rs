@@ -54,13 +54,13 @@ pub(crate) fn epoch(event: &epoch::Event, out: &mut Description) {
             .detail("{node}: a membership change has no effect: {reason}")
             .because(ONE_EPOCH)
             .responds(OperatorOutcome::Invalid),
-        Event::ChangeRefused => out
+        Event::ChangeRejected => out
             .set_sentence("{node} dropped a membership change that the operator has not signed.")
             .headline("{node} dropped a change not signed by the operator")
             .because(OPERATOR)
             .by(&[Rule::EpochChangeByOperatorOnly])
             .responds(OperatorOutcome::Rejected),
-        Event::ChangeUnheard { votes } => out
+        Event::ChangeIgnored { votes } => out
             .reason(if *votes {
                 "it lost its store and no longer participates"
             } else {
@@ -116,7 +116,7 @@ pub(crate) fn epoch(event: &epoch::Event, out: &mut Description) {
                     .headline("{node} is not a voter in epoch {epoch} (voters {voters}; {may})"),
             }
         }
-        Event::ProofRefused { from } => with!(out, from)
+        Event::ProofRejected { from } => with!(out, from)
             .set_sentence("{node} rejected an epoch certificate from {from}: it is out of order, or lacks a quorum.")
             .headline("{node} rejected an epoch certificate from {from}")
             .because(CERTIFICATE)
@@ -134,7 +134,7 @@ pub(crate) fn evidence(event: &evidence::Event, out: &mut Description) {
         Event::Found(conviction) => convicts(conviction, EQUIVOCATION, out)
             .set_sentence("{node} detected that {culprit} is Byzantine: it {offence}.")
             .headline("{node} detected that {culprit} is Byzantine"),
-        Event::Heard { from, conviction } => convicts(conviction, EQUIVOCATION, with!(out, from))
+        Event::Received { from, conviction } => convicts(conviction, EQUIVOCATION, with!(out, from))
             .set_sentence("{from} proves to {node} that {culprit} is Byzantine: it {offence}."),
         Event::Unfounded { from } => with!(out, from)
             .set_sentence("{from} sent {node} evidence that proves no misbehaviour.")

@@ -58,7 +58,7 @@ fn explain_committed(records: Records<'_, '_>, view: &View, index: LogIndex, _: 
     let (of, needed) = (view.voters.len(), ByzantineQuorum::of(&view.voters, false).needed());
     with!(out, of, needed).shows("quorum", &text!("{needed} of {of}", needed, of));
     match proof(records, Some(out.node), index) {
-        Some((Record { body: Body::Noted(event), .. }, template)) => {
+        Some((Record { body: Body::Event(event), .. }, template)) => {
             let mut certificate = Description::new(out.node, true);
             describe(event, &mut certificate);
             out.reason(&certificate.fill(template)).set_sentence("{reason}")

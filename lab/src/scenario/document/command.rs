@@ -118,7 +118,9 @@ pub(crate) fn unsupported(command: &StepCommand, protocol: ProtocolName) -> Opti
         StepCommand::Transfer { .. } => {
             needs(Feature::Transfers, "leadership transfer: the protocol chooses its own leader")
         }
-        StepCommand::Read { how, .. } | StepCommand::Ask { how: Some(how), .. } if !protocol.reads(*how) => {
+        StepCommand::Read { consistency, .. } | StepCommand::Ask { consistency: Some(consistency), .. }
+            if !protocol.reads(*consistency) =>
+        {
             needs(Feature::IndexReads, "reads that bypass the log").or(Some("reads of this kind: use how = \"index\""))
         }
         StepCommand::ProposeAs { class: DurabilityClass::Relaxed, .. }

@@ -91,7 +91,7 @@ enum Syntax {
         #[serde(rename = "node")]
         nodes: Targets,
         #[serde(rename = "as", with = "forms::texts")]
-        tricks: Vec<String>,
+        attacks: Vec<String>,
         #[serde(default, deserialize_with = "forms::ends")]
         against: Targets,
     },
@@ -122,7 +122,8 @@ struct Read {
     client: Option<ClientId>,
     to: Option<Selector>,
     key: String,
-    how: Option<ReadConsistency>,
+    #[serde(rename = "how")]
+    consistency: Option<ReadConsistency>,
 }
 
 fn leader() -> Selector {
@@ -157,18 +158,20 @@ pub(super) fn read(value: Value<'_>) -> Result<StepCommand> {
             let Propose { client, to, operation, class } = Propose::deserialize(value)?;
             let operation = AnyCommand::from(operation).encode();
             match (client, class) {
-                (Some(client), class) => StepCommand::Ask { client, to, operation, class, how: None },
+                (Some(client), class) => StepCommand::Ask { client, to, operation, class, consistency: None },
                 (None, Some(class)) => StepCommand::ProposeAs { to, operation, class },
                 (None, None) => StepCommand::Propose { to, operation },
             }
         }
         "read" => {
-            let Read { client, to, how, .. } = Read::deserialize(value)?;
+            let Read { client, to, consistency, .. } = Read::deserialize(value)?;
             let query = value.require("key")?.parse(|key| AnyCommand::lookup(value.names.machine, key))?.encode();
-            let how = how.unwrap_or(ReadConsistency::Index);
+            let consistency = consistency.unwrap_or(ReadConsistency::Index);
             match client {
-                Some(client) => StepCommand::Ask { client, to, operation: query, class: None, how: Some(how) },
-                None => StepCommand::Read { to, how, query },
+                Some(client) => {
+                    StepCommand::Ask { client, to, operation: query, class: None, consistency: Some(consistency) }
+                }
+                None => StepCommand::Read { to, consistency, query },
             }
         }
         _ => Syntax::deserialize(Variant::entry(value))?,
@@ -191,31 +194,36 @@ fn check(value: Value<'_>, command: &StepCommand) -> Result<()> {
             Err(value
                 .error("a duplicate with a duration would duplicate its own copies; use duplication = 0.1 instead"))
         }
-        StepCommand::Byzantine { nodes, tricks: attacks, against } => {
-            byzantine::check_victims(value, nodes, attacks, against)
-        }
+        StepCommand::Byzantine { nodes, attacks, against } => byzantine::check_victims(value, nodes, attacks, against),
         _ => Ok(()),
     }
 }
 
 /// Formats a command as one line of TOML.
 pub(super) fn write(command: &StepCommand) -> String {
-    let (client, to, operation, class, how) = match command {
+    let (client, to, operation, class, consistency) = match command {
         StepCommand::Propose { to, operation } => (None, to, operation, None, None),
         StepCommand::ProposeAs { to, operation, class } => (None, to, operation, Some(*class), None),
-        StepCommand::Read { to, how, query } => (None, to, query, None, Some(*how)),
-        StepCommand::Ask { client, to, operation, class, how } => (Some(*client), to, operation, *class, *how),
+        StepCommand::Read { to, consistency, query } => (None, to, query, None, Some(*consistency)),
+        StepCommand::Ask { client, to, operation, class, consistency } => {
+            (Some(*client), to, operation, *class, *consistency)
+        }
         StepCommand::Partition(Groups::Bridge(node)) => return format!("bridge = {}", line(node)),
         _ => return entries(&Syntax::serialize(command, LineSerializer).unwrap_or_default()).into(),
     };
     // An undecodable operation is written in a form that the parser rejects, just as a run would reject it.
     let Some(operation) = AnyCommand::decode(operation) else { return "propose = {}".into() };
-    if how.is_none() {
+    if consistency.is_none() {
         return format!("propose = {}", line(&Propose { client, to: to.clone(), operation: operation.into(), class }));
     }
     let key = operation.queried_name().unwrap_or_default().into();
     format!(
         "read = {}",
-        line(&Read { client, to: to.clone(), key, how: how.filter(|how| *how != ReadConsistency::Index) })
+        line(&Read {
+            client,
+            to: to.clone(),
+            key,
+            consistency: consistency.filter(|consistency| *consistency != ReadConsistency::Index)
+        })
     )
 }

@@ -93,7 +93,7 @@ fn colluding_twins(byzantine: &[NodeId], honest: &[NodeId]) -> Vec<Step> {
     let (one, other) = honest.split_at(honest.len() / 2);
     let lie = |against| StepCommand::Byzantine {
         nodes: named(byzantine),
-        tricks: vec![Attack::Twins.name().into()],
+        attacks: vec![Attack::Twins.name().into()],
         against,
     };
     // A single honest node cannot be split into two sides.
@@ -130,5 +130,5 @@ fn with_delay(scenario: &Scenario, attack: Attack, rng: &mut Rng) -> String {
 
 fn step(at: Time, nodes: &[NodeId], attacks: Vec<String>) -> Step {
     let nodes = nodes.iter().copied().map(Selector::Node).collect();
-    Step::new(at, StepCommand::Byzantine { nodes, tricks: attacks, against: Vec::new() })
+    Step::new(at, StepCommand::Byzantine { nodes, attacks, against: Vec::new() })
 }

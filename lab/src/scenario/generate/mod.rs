@@ -225,8 +225,9 @@ fn constrain_leases(mut plan: FaultPlan, protocol: ProtocolName, drawn: &Variati
     if by_lease && has_leases && jumps && drawn.leases {
         (plan.skews, plan.timeouts) = (0, 0);
     } else if by_lease && (jumps || !has_leases) {
-        plan.reads =
-            plan.reads.map(|how| if how == Some(ReadConsistency::Lease) { Some(ReadConsistency::Index) } else { how });
+        plan.reads = plan.reads.map(|consistency| {
+            if consistency == Some(ReadConsistency::Lease) { Some(ReadConsistency::Index) } else { consistency }
+        });
     }
     plan
 }

@@ -191,7 +191,7 @@ impl Drivers {
                 next = clock.time_of(self.nodes[index].next_sweep).clamp(Time(world.now.0 + 1), next);
             }
             Liveness::Paused => {}
-            Liveness::Down | Liveness::Crashed | Liveness::Broken => self.fail_calls(world, index),
+            Liveness::Down | Liveness::Crashed | Liveness::Halted => self.fail_calls(world, index),
         }
         self.schedule(world, next, Due::Sweep { node: index });
     }

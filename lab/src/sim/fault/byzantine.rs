@@ -80,7 +80,7 @@ impl<P: SimProtocol> World<P> {
         let starts = matches!(node.liveness, Liveness::Up | Liveness::Paused);
         self.coverage.liars += u64::from(!goes_on);
         let stamp = self.stamp(index, None);
-        self.recorder.emit(stamp, || Body::Lies { tricks: words.to_vec(), against: plan.against.clone() });
+        self.recorder.emit(stamp, || Body::BecameByzantine { attacks: words.to_vec(), against: plan.against.clone() });
         if starts && !goes_on {
             self.start_adversary(index);
             self.arm(index);

@@ -91,7 +91,7 @@ impl<P: SimProtocol> World<P> {
         let slot = self.resolve_slot(message)?;
         let flight = self.links.take(slot).ok_or(CommandError::NoMessage(message))?;
         self.admit_message(2, flight.number, flight.copy);
-        self.lose(message, flight.number, DropReason::Hand, message);
+        self.lose(message, flight.number, DropReason::Manual, message);
         Ok(())
     }
 

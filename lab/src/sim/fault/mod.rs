@@ -73,7 +73,7 @@ fn word(liveness: Liveness) -> &'static str {
         Liveness::Up => "running",
         Liveness::Paused => "paused",
         Liveness::Crashed => "crashed",
-        Liveness::Broken => "halted by an invariant violation",
+        Liveness::Halted => "halted by an invariant violation",
     }
 }
 
@@ -90,7 +90,7 @@ impl<P: SimProtocol> World<P> {
                     command,
                 )?;
             }
-            Command::Ask { client, to, operation, class, how: consistency } => {
+            Command::Ask { client, to, operation, class, consistency } => {
                 let request = ManualRequest {
                     client: Some(*client),
                     to: *to,
@@ -152,7 +152,7 @@ impl<P: SimProtocol> World<P> {
             Command::Subscribe { node, edges, keys } => self.subscribe(*node, edges, keys, command)?,
             Command::Snapshot(node) => self.take_snapshot(*node, command)?,
             Command::Transfer { from, to } => self.transfer(*from, *to, command)?,
-            Command::Read { to, how: consistency, query } => {
+            Command::Read { to, consistency, query } => {
                 self.submit_manual(
                     &ManualRequest {
                         to: *to,
@@ -163,9 +163,7 @@ impl<P: SimProtocol> World<P> {
                     command,
                 )?;
             }
-            Command::Byzantine { nodes, tricks: attacks, against } => {
-                self.make_byzantine(nodes, attacks, against, command)?
-            }
+            Command::Byzantine { nodes, attacks, against } => self.make_byzantine(nodes, attacks, against, command)?,
         }
         self.progress.on_command(command);
         self.settle();

@@ -134,7 +134,7 @@ impl<P: SimProtocol> World<P> {
     pub(super) fn take_snapshot(&mut self, node: NodeId, command: &Command) -> Result<(), CommandError> {
         let index = self.require(node, &[Liveness::Up], "only a running node can take a snapshot")?;
         self.admit(command);
-        let first = self.recorder.emit(self.stamp(index, None), || Body::SnapshotAsked);
+        let first = self.recorder.emit(self.stamp(index, None), || Body::SnapshotRequested);
         self.step_node(index, first, Input::TakeSnapshot);
         Ok(())
     }

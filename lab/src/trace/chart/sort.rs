@@ -119,7 +119,7 @@ impl Scan {
     fn observe(&mut self, position: u64, record: &Record) -> Option<()> {
         let (here, left) = (record.node.map(Endpoint::Node), Some(FlightEnd::InFlight(None)));
         let (from, to, step, key, requests, end) = match &record.body {
-            Body::Asked { client, number, to, .. } => (
+            Body::RequestSent { client, number, to, .. } => (
                 Endpoint::Client(*client),
                 Endpoint::Node(*to),
                 ColumnKind::Request,
@@ -128,7 +128,7 @@ impl Scan {
                 left,
             ),
             // Skip rejections: the rejecting node is not part of the round that later orders the request.
-            Body::Answered { client, number, outcome: Outcome::Applied { .. } | Outcome::Replied(_) } => {
+            Body::ResponseSent { client, number, outcome: Outcome::Applied { .. } | Outcome::Replied(_) } => {
                 (here?, Endpoint::Client(*client), ColumnKind::Reply, None, vec![(*client, *number)], left)
             }
             Body::Sent { to, message, .. } => {

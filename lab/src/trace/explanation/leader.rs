@@ -128,9 +128,9 @@ impl<'a> Transition<'a> {
                 self.note_fate("{before} left the relay", record)
             }
             Body::Crashed { .. } if node == Some(before) => self.note_fate("{before} crashed", record),
-            Body::Broke { .. } if node == Some(before) => self.note_fate("{before} halted", record),
+            Body::Halted { .. } if node == Some(before) => self.note_fate("{before} halted", record),
             Body::Paused if node == Some(before) => self.note_fate("{before} was paused", record),
-            Body::Lies { .. } if node == Some(before) => self.note_fate("{before} is Byzantine", record),
+            Body::BecameByzantine { .. } if node == Some(before) => self.note_fate("{before} is Byzantine", record),
             _ => {}
         }
         let unheard = node == Some(now) && self.last_contact.is_none() && !self.has_gap;
@@ -138,7 +138,7 @@ impl<'a> Transition<'a> {
             Some(Succession::SteppedDown(explanation)) if node == Some(before) => self.note_fate(explanation, record),
             Some(Succession::Campaigned) if unheard => self.campaign = Some(record),
             Some(Succession::Transferred) if unheard => self.transferred = true,
-            Some(Succession::HeardLeader) if unheard => self.last_contact = Some(record),
+            Some(Succession::LeaderContact) if unheard => self.last_contact = Some(record),
             // The first replica that abandoned the view has the original reason.
             Some(Succession::GaveUp) => self.campaign = Some(record),
             _ => {}

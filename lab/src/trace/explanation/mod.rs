@@ -147,7 +147,7 @@ mod tests {
         }
     }
 
-    fn a_refused_vote() -> Vec<Record> {
+    fn a_rejected_vote() -> Vec<Record> {
         let request =
             RequestVote { term: Term(2), last_log_index: LogIndex(5), last_log_term: Term(1), transfer: false };
         let message = AnyMessage::Raft(Message::RequestVote(request));
@@ -157,13 +157,13 @@ mod tests {
             candidate: NodeId(5),
             candidate_last: (LogIndex(5), Term(1)),
             own_last: (LogIndex(7), Term(1)),
-            refusal: Some(VoteRejection::LogBehind),
+            rejection: Some(VoteRejection::LogBehind),
         };
         vec![
             record(1, None, 5, Body::DeadlineReached),
             record(2, Some(1), 5, Body::Sent { to: NodeId(4), message, after: None }),
             record(3, Some(2), 4, Body::Delivered { message: RecordId { origin: NodeId(0), sequence: 2 } }),
-            record(4, Some(3), 4, Body::Noted(decided.into())),
+            record(4, Some(3), 4, Body::Event(decided.into())),
         ]
     }
 
@@ -173,7 +173,7 @@ mod tests {
 
     #[test]
     fn chain_follows_causes_to_origin() {
-        let records = a_refused_vote();
+        let records = a_rejected_vote();
         let chain = chain(records[3].id, ProtocolName::Raft, find(&records)).expect("the record is there");
         assert_eq!(chain.origin, ChainEnd::Found);
         let sentences: Vec<_> = chain.links.iter().map(|link| link.explanation.sentence.as_str()).collect();
@@ -192,7 +192,7 @@ mod tests {
 
     #[test]
     fn chain_reports_missing_records() {
-        let records = a_refused_vote();
+        let records = a_rejected_vote();
         let chain_without = chain(records[3].id, ProtocolName::Raft, find(&records[2..])).expect("the record is there");
         assert_eq!(chain_without.origin, ChainEnd::Missing(records[1].id));
         assert_eq!(

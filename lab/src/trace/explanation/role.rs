@@ -27,8 +27,8 @@ pub fn explain_role<'a>(
     let own = |record: &&Record| record.node == Some(node);
     let record = match shown.liveness {
         Liveness::Down => None,
-        Liveness::Crashed | Liveness::Broken => {
-            newest_first.find(|record| own(record) && matches!(record.body, Body::Crashed { .. } | Body::Broke { .. }))
+        Liveness::Crashed | Liveness::Halted => {
+            newest_first.find(|record| own(record) && matches!(record.body, Body::Crashed { .. } | Body::Halted { .. }))
         }
         Liveness::Paused => newest_first.find(|record| own(record) && matches!(record.body, Body::Paused)),
         Liveness::Up if view.abstains(shown) => {

@@ -53,9 +53,9 @@ fn asked(records: &[Record], view: &View, node: u32) -> Option<u64> {
 #[test]
 fn role_is_explained_by_latest_change_or_crash() {
     let leader =
-        Body::Noted(Event::Raft(raft::Event::BecameLeader { term: Term(1), votes: vec![NodeId(1), NodeId(2)] }));
+        Body::Event(Event::Raft(raft::Event::BecameLeader { term: Term(1), votes: vec![NodeId(1), NodeId(2)] }));
     let reason = FollowerReason::HigherTerm;
-    let follower = Body::Noted(Event::Raft(raft::Event::BecameFollower { term: Term(2), leader: None, reason }));
+    let follower = Body::Event(Event::Raft(raft::Event::BecameFollower { term: Term(2), leader: None, reason }));
     let records = [record(1, 1, leader), record(2, 1, follower), record(3, 2, Body::Crashed { survived: None })];
     let mut view = view(3, &[1, 2, 3]);
     assert_eq!(asked(&records[..1], &view, 1), Some(1));
@@ -68,7 +68,7 @@ fn role_is_explained_by_latest_change_or_crash() {
 #[test]
 fn pause_explains_role_until_resumed() {
     let leader =
-        Body::Noted(Event::Raft(raft::Event::BecameLeader { term: Term(1), votes: vec![NodeId(1), NodeId(2)] }));
+        Body::Event(Event::Raft(raft::Event::BecameLeader { term: Term(1), votes: vec![NodeId(1), NodeId(2)] }));
     let records = [record(1, 1, leader), record(2, 1, Body::Paused), record(3, 1, Body::Resumed)];
     let mut view = view(2, &[1, 2]);
     assert_eq!((asked(&records[..1], &view, 1), asked(&records, &view, 1)), (Some(1), Some(1)));
@@ -77,7 +77,10 @@ fn pause_explains_role_until_resumed() {
 }
 
 fn acts(index: u64, members: &Membership) -> Body {
-    Body::Noted(Event::Raft(raft::Event::MembershipActs { index: LogIndex(index), members: members.clone().into() }))
+    Body::Event(Event::Raft(raft::Event::MembershipActivated {
+        index: LogIndex(index),
+        members: members.clone().into(),
+    }))
 }
 
 /// A view in which n1 leads with this configuration.
@@ -103,7 +106,7 @@ fn non_voter_role_cites_first_matching_configuration() {
     let wider = Membership { observers: vec![NodeId(3)], ..edge.clone() };
     let reason = FollowerReason::LeaderOfThisTerm;
     let follows =
-        Body::Noted(Event::Raft(raft::Event::BecameFollower { term: Term(2), leader: Some(NodeId(1)), reason }));
+        Body::Event(Event::Raft(raft::Event::BecameFollower { term: Term(2), leader: Some(NodeId(1)), reason }));
     let bodies = [acts(0, &spare), follows.clone(), acts(5, &edge), follows.clone(), acts(8, &wider), follows];
     let mut records: Vec<Record> = (1..).zip(bodies).map(|(sequence, body)| record(sequence, 4, body)).collect();
     let (made_so, sentence) = answered(&records, &view_with(4, &wider), 4).expect("it is told");
@@ -127,7 +130,7 @@ fn unaware_removed_node_cites_peer_configuration() {
     let after = Membership { voters: vec![NodeId(1), NodeId(2)], ..Membership::default() };
     let reason = FollowerReason::LeaderOfThisTerm;
     let follows =
-        Body::Noted(Event::Raft(raft::Event::BecameFollower { term: Term(2), leader: Some(NodeId(1)), reason }));
+        Body::Event(Event::Raft(raft::Event::BecameFollower { term: Term(2), leader: Some(NodeId(1)), reason }));
     let acts_again = acts(0, &before);
     let bodies = [(3, acts(0, &before)), (1, acts(4, &after)), (2, acts(4, &after)), (3, follows), (3, acts_again)];
     let records: Vec<Record> = (1..).zip(bodies).map(|(sequence, (node, body))| record(sequence, node, body)).collect();

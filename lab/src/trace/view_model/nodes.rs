@@ -68,7 +68,7 @@ pub fn role(protocol: ProtocolName, liveness: Liveness, role: Role) -> RoleDispl
         Liveness::Paused => RoleDisplay { ring: RingStyle::Paused, votes, text: "paused" },
         Liveness::Down => RoleDisplay { ring: RingStyle::Crossed, votes: false, text: "not started" },
         Liveness::Crashed => RoleDisplay { ring: RingStyle::Crossed, votes: false, text: "crashed" },
-        Liveness::Broken => RoleDisplay { ring: RingStyle::Crossed, votes: false, text: "halted" },
+        Liveness::Halted => RoleDisplay { ring: RingStyle::Crossed, votes: false, text: "halted" },
     }
 }
 

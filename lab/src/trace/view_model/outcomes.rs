@@ -41,8 +41,8 @@ pub fn outcome(outcome: &Outcome) -> OutcomeDisplay {
                 text: text!("entry {index} of term {term}, not yet safe", index, term),
             }
         }
-        Outcome::Read { how: ReadConsistency::Index | ReadConsistency::Lease, result, .. } => applied(result),
-        Outcome::Read { how: ReadConsistency::Stale, result, .. } => {
+        Outcome::Read { consistency: ReadConsistency::Index | ReadConsistency::Lease, result, .. } => applied(result),
+        Outcome::Read { consistency: ReadConsistency::Stale, result, .. } => {
             let OutcomeDisplay { glyph: sign, text: value } = applied(result);
             OutcomeDisplay { glyph: sign, text: text!("{value} (stale)", value) }
         }
@@ -71,8 +71,8 @@ fn applied(result: &[u8]) -> OutcomeDisplay {
                 Some(CommandResult::Value(None) | CommandResult::Item(None)) => {
                     (Glyph::Plus, OperationResult::Nothing.to_string())
                 }
-                Some(CommandResult::Refused(rejection)) => {
-                    (Glyph::Minus, text!("refused: {reason}", reason = rejection.to_string()))
+                Some(CommandResult::Rejected(rejection)) => {
+                    (Glyph::Minus, text!("rejected: {reason}", reason = rejection.to_string()))
                 }
                 Some(CommandResult::Malformed) => (Glyph::Minus, "malformed request".into()),
                 None => (Glyph::Plus, "done".into()),

@@ -86,7 +86,7 @@ fn replies_are_hollow_and_show_outcome() {
         let display = peer(&AnyMessage::Raft(Message::RequestVoteReply(reply)));
         assert_eq!((display.shape, display.filled, display.glyph), (Shape::Diamond, false, Some(sign)));
     }
-    let outcome = AppendOutcome::Conflict { refused: LogIndex(5), term: None, first: LogIndex(3) };
+    let outcome = AppendOutcome::Conflict { rejected: LogIndex(5), term: None, first: LogIndex(3) };
     let display = peer(&AnyMessage::Raft(Message::AppendEntriesReply(AppendEntriesReply {
         term: Term(2),
         outcome,

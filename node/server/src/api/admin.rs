@@ -163,7 +163,7 @@ impl Api {
         }
         let index = match self.with_timeout(self.context.node.change_members(change.clone())).await? {
             Some(OperatorResponse::ChangeAccepted { index, .. }) => index,
-            Some(OperatorResponse::ChangeRefused(rejection)) => return Err(rejected(rejection)),
+            Some(OperatorResponse::ChangeRejected(rejection)) => return Err(rejected(rejection)),
             _ => return Err(self.no_response("membership changes").await),
         };
         let now = self.until(|now| now.status.applied >= index && !now.members.is_joint()).await?;
@@ -178,7 +178,7 @@ impl Api {
     async fn transfer(&self, TransferRequest { to: NodeName(to) }: TransferRequest) -> Result<Response, Problem> {
         let rejection = match self.with_timeout(self.context.node.transfer(to)).await? {
             Some(OperatorResponse::TransferBegan { .. }) => None,
-            Some(OperatorResponse::TransferRefused(rejection)) => Some(rejection),
+            Some(OperatorResponse::TransferRejected(rejection)) => Some(rejection),
             _ => return Err(self.no_response("leadership transfers").await),
         };
         match rejection {

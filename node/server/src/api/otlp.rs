@@ -63,8 +63,8 @@ pub(super) async fn export<S: Routes>(api: &Api<S>, mut spans: Option<mpsc::Rece
         let sent = tokio::time::timeout(EXPORT_TIMEOUT, exporter.send(&batch, metrics));
         let error = sent.await.unwrap_or_else(|_| Err("the request timed out".into())).err();
         match &error {
-            Some(error) if !failing => tracing::warn!(error, "the OTLP collector fails; telemetry is dropped"),
-            None if failing => tracing::info!("the OTLP collector works again"),
+            Some(error) if !failing => tracing::warn!(error, "OTLP export failed; dropping telemetry"),
+            None if failing => tracing::info!("OTLP export recovered"),
             Some(_) | None => {}
         }
         (failing, round) = (error.is_some(), round + 1);

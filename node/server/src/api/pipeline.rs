@@ -227,6 +227,6 @@ impl<S: Routes> Api<S> {
 /// Writes an admin request and its outcome to the log, for auditing.
 pub(super) fn audit<T>(by: &Capability, route: impl Debug, response: Result<T, Problem>) -> Result<T, Problem> {
     let outcome = response.as_ref().map_or_else(Problem::code, |_| "done");
-    tracing::info!(subject = by.subject, request = ?route, outcome, "answered an admin request");
+    tracing::info!(subject = by.subject, request = ?route, outcome, "handled an admin request");
     response
 }

@@ -216,7 +216,7 @@ impl LocalNode<'_> {
                 let voters = self.member.process.voters();
                 self.groups.admit_only(voters.to_vec());
                 let voters: Vec<_> = voters.iter().map(NodeId::to_string).collect();
-                tracing::info!(?voters, "the voters have changed");
+                tracing::info!(?voters, "the voter set changed");
             }
         }
     }

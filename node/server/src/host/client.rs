@@ -104,7 +104,8 @@ impl HostLoop {
                     let number = request.number();
                     let bundle = self.sign_request(&request);
                     for to in recipients {
-                        let asked = Body::Asked { client: CLIENT, number, to, operation: text.to_string(), attempt };
+                        let asked =
+                            Body::RequestSent { client: CLIENT, number, to, operation: text.to_string(), attempt };
                         self.record_and_send(cause, asked, to, |host, id| match &bundle {
                             Some(bundle) => host.send_signed(to, id, Arc::clone(bundle)),
                             None => host.send_unsigned(to, id, request.clone()),
@@ -112,12 +113,12 @@ impl HostLoop {
                     }
                 }
                 ClientAction::ReportReply { number, by, result, equal, needed } => {
-                    self.record(None, cause, Body::Heard { client: CLIENT, number, by, result, equal, needed });
+                    self.record(None, cause, Body::ReplyReceived { client: CLIENT, number, by, result, equal, needed });
                 }
                 // The host submits no relaxed commands.
                 ClientAction::ReportEarlyAck { .. } => {}
                 ClientAction::Complete(Completion { number, verdict, result, .. }) => {
-                    self.record(None, cause, Body::Told { client: CLIENT, number, verdict, result });
+                    self.record(None, cause, Body::RequestCompleted { client: CLIENT, number, verdict, result });
                 }
             }
         }

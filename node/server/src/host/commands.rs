@@ -37,7 +37,7 @@ impl HostLoop {
             Command::Disk { node, latency: (_, longest) } => self.slow_disk(node, longest)?,
             Command::Transfer { from, to } => self.transfer(from, to).await?,
             Command::Reconfigure { node, change } => self.change_members(node, change).await?,
-            Command::Read { to, how: consistency, query } => self.read(to, consistency, &query)?,
+            Command::Read { to, consistency, query } => self.read(to, consistency, &query)?,
             Command::Cut(Direction { from, to }) => {
                 self.check_known(from)?;
                 self.check_known(to)?;
@@ -216,13 +216,13 @@ pub(super) enum CommandProgress {
     Pending,
 }
 
-/// Converts a node's response to an operator request into a result. `deed` names the action for the error message.
-fn to_result(node: NodeId, deed: &str, response: Option<OperatorResponse>) -> Result<(), Problem> {
+/// Converts a node's response to an operator request into a result. `action` names the action for the error message.
+fn to_result(node: NodeId, action: &str, response: Option<OperatorResponse>) -> Result<(), Problem> {
     let rejection = match response {
-        Some(OperatorResponse::ChangeRefused(reason)) => {
+        Some(OperatorResponse::ChangeRejected(reason)) => {
             format!("{node} rejected the membership change: {}", change_error(reason))
         }
-        Some(OperatorResponse::TransferRefused(reason)) => {
+        Some(OperatorResponse::TransferRejected(reason)) => {
             format!("{node} rejected the leadership transfer: {}", transfer_error(reason))
         }
         Some(
@@ -231,7 +231,7 @@ fn to_result(node: NodeId, deed: &str, response: Option<OperatorResponse>) -> Re
             | OperatorResponse::TransferBegan { .. }
             | OperatorResponse::TransferOver { .. },
         ) => return Ok(()),
-        None => format!("only a running node can {deed}, and {node} is not running"),
+        None => format!("only a running node can {action}, and {node} is not running"),
     };
     Err(ErrorCode::WrongState.with(rejection))
 }

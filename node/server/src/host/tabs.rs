@@ -132,7 +132,7 @@ pub(super) async fn next(hosted: Option<&mut TabHost>) -> Event {
     let Some(hosted) = hosted else { return std::future::pending().await };
     tokio::select! {
         Some(frame) = hosted.socket.events.recv() => Event::Frame(frame),
-        Some((command, refuse)) = hosted.presenter.commands.recv() => Event::PresenterCommand(command, refuse),
+        Some((command, reject)) = hosted.presenter.commands.recv() => Event::PresenterCommand(command, reject),
         _ = hosted.ticks.tick() => Event::Tick,
     }
 }
@@ -228,7 +228,7 @@ impl HostLoop {
                 let more = std::iter::from_fn(|| hosted.socket.events.try_recv().ok()).take(FRAMES_PER_TURN);
                 [frame].into_iter().chain(more).for_each(|frame| hosted.host.on_frame(frame.as_deref()));
             }
-            Event::PresenterCommand(command, refuse) => self.on_presenter_command(&command, refuse).await,
+            Event::PresenterCommand(command, reject) => self.on_presenter_command(&command, reject).await,
             Event::Tick => {
                 self.stop_bootstrap_node().await;
                 self.publish_overview();

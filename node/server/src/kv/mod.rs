@@ -176,6 +176,6 @@ fn decode(CommandResponse { index, term, result }: CommandResponse) -> Result<Ex
             Ok(ExecuteResponse { index, term, value: None, result })
         }
         // The request number was already used for a request that is not an operation.
-        Some(CommandResult::Malformed | CommandResult::Refused(_)) | None => Err(ProposeError::Forgotten),
+        Some(CommandResult::Malformed | CommandResult::Rejected(_)) | None => Err(ProposeError::Forgotten),
     }
 }

@@ -148,7 +148,7 @@ impl Handle {
     }
 
     pub(super) async fn drive(self, order: RangeMove) {
-        tracing::info!(id = order.id.0, range = %order.range, from = order.from, to = order.to, "drives a move");
+        tracing::info!(id = order.id.0, range = %order.range, from = order.from, to = order.to, "coordinating a range move");
         let clock = Clock::since_epoch(0);
         let mut mover = Mover::new(order, Rules::default(), clock.now().mono);
         while let Some((_, group, question)) = mover.next_request(clock.now().mono) {

@@ -163,7 +163,7 @@ impl ClockMonitor {
                 _ if !is_logged => {}
                 ClockFinding::Opposed => tracing::info!("a quorum agrees with the clock of {} again", self.node),
                 ClockFinding::Lead => tracing::info!("the wall clocks have caught up with log time"),
-                ClockFinding::Skew(node) => tracing::info!("the wall clock of {node} is right again"),
+                ClockFinding::Skew(node) => tracing::info!("the wall clock of {node} is back in sync"),
             };
         };
         let (since, is_logged) = self.open.entry(finding).or_insert((now, false));

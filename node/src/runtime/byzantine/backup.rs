@@ -199,7 +199,7 @@ impl Round {
                 signature,
             }]) {
                 Ok(()) => signatures.push((voter, signature)),
-                Err(_) => tracing::warn!(peer = %voter, "a replica signed another state for a backup"),
+                Err(_) => tracing::warn!(peer = %voter, "a replica signed a different state for a backup"),
             }
         }
         let certificate = Certificate::of(signatures.into_iter(), quorum.needed());

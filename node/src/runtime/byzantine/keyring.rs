@@ -53,7 +53,7 @@ impl Keyring {
         let issuer = Issuer::new(&config.federation.tls.ca, config.cluster.id).ok();
         let operator = issuer.as_ref().and_then(Issuer::key);
         if operator.is_none_or(|key| members.register(Identity::Client(ClientId::OPERATOR), key).is_err()) {
-            tracing::warn!("the authority has no Ed25519 key of its own, so this replica takes no change of voters");
+            tracing::warn!("the authority has no Ed25519 key of its own, so this replica rejects membership changes");
         }
         let founders = config.cluster.members.iter().filter(|member| member.role != Role::Joining);
         let mut keyring = Self {

@@ -204,5 +204,5 @@ fn merge_records<'a>(
 
 /// Builds a write that only appends entries.
 pub(crate) fn append(write_id: WriteId, append: Entries) -> Write<HardState> {
-    Write { ticket: write_id, hard: None, truncate: None, append, snapshot: None, compact: None }
+    Write { write_id, hard: None, truncate: None, append, snapshot: None, compact: None }
 }

@@ -51,7 +51,7 @@ impl Spool for Disk {
                 }
                 files.stage_when_fits(index, digest, data, &|| wait_for_space(&queue, &report))
             };
-            let staged = staged.inspect_err(|error| tracing::debug!(%error, "a received snapshot was not written"));
+            let staged = staged.inspect_err(|error| tracing::debug!(%error, "failed to write a received snapshot"));
             *lock(&report) = staged.map_or(SpoolStatus::Failed, SpoolStatus::Complete);
         };
         std::thread::Builder::new().name("spool".into()).spawn(write).ok()?;

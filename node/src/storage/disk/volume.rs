@@ -171,13 +171,13 @@ impl Files {
             && !self.gauges.abandoned.load(Relaxed)
         {
             if !stalled.swap(true, Relaxed) {
-                tracing::error!(error = what, "the disk is full; the node acknowledges nothing until it has room");
+                tracing::error!(error = what, "the disk is full; writes are not acknowledged until space is freed");
             }
             self.dir.pause().and_then(|()| self.measure()).context("waiting for", "room")?;
             result = work();
         }
         if result.is_ok() && stalled.swap(false, Relaxed) {
-            tracing::info!("the disk takes writes again");
+            tracing::info!("the disk is writable again");
         }
         result
     }

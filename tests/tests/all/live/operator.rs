@@ -120,11 +120,11 @@ async fn reads_complete_without_log_entries() {
     watcher.set("1").await;
     let follower = [1, 2, 3].map(NodeId).into_iter().find(|node| *node != leader).unwrap();
     let query = Operation::Get { key: "x".into() }.encode();
-    for (to, how, asked, wanted) in [
+    for (to, consistency, asked, wanted) in [
         (follower, ReadConsistency::Index, "get x (read index)", "1"),
         (leader, ReadConsistency::Lease, "get x (lease)", "1 (by lease)"),
     ] {
-        watcher.command(Command::Read { to: Some(to), how, query: query.clone() }).await.unwrap();
+        watcher.command(Command::Read { to: Some(to), consistency, query: query.clone() }).await.unwrap();
         watcher
             .until(asked, |view| {
                 let mut operations = view.clients.values().flat_map(|client| &client.operations);
@@ -139,7 +139,7 @@ async fn reads_complete_without_log_entries() {
         let told = told.and_then(|seen| seen.completion.clone()).map(|(_, _, told)| told);
         // A leader whose lease has briefly expired confirms its leadership with the others.
         assert!(
-            told.as_deref() == Some(wanted) || how == ReadConsistency::Lease && told.as_deref() == Some("1"),
+            told.as_deref() == Some(wanted) || consistency == ReadConsistency::Lease && told.as_deref() == Some("1"),
             "{told:?}"
         );
     }
@@ -147,8 +147,8 @@ async fn reads_complete_without_log_entries() {
     // The no-op, the session and the one command. Reads append no entries.
     assert_eq!(last(&watcher.view), LogIndex(3));
     let set = Operation::Set { key: "x".into(), value: "2".into() }.encode();
-    let how = ReadConsistency::Index;
-    let rejected = watcher.command(Command::Read { to: None, how, query: set }).await.unwrap_err();
+    let consistency = ReadConsistency::Index;
+    let rejected = watcher.command(Command::Read { to: None, consistency, query: set }).await.unwrap_err();
     assert_eq!(rejected.code, ErrorCode::Malformed);
     host.stop().await;
     hub.stop().await;

@@ -26,7 +26,8 @@ async fn survives_crash_and_partition(protocol: ProtocolKind) {
     let mut watcher = Watcher::controller(&hub).await;
     write_everywhere(&mut watcher, &host, "1").await;
     assert_eq!(watcher.view.protocol, protocol.name());
-    let has_reply_quorum = watcher.records.iter().any(|it| matches!(it.body, Body::Heard { equal: 2, needed: 2, .. }));
+    let has_reply_quorum =
+        watcher.records.iter().any(|it| matches!(it.body, Body::ReplyReceived { equal: 2, needed: 2, .. }));
     assert_eq!(has_reply_quorum, protocol.is_byzantine());
 
     // HotStuff may be between two leaders.

@@ -82,27 +82,30 @@ fn guest(byte: u8) -> (Credential, Key) {
 #[tokio::test]
 async fn relay_reports_distinct_close_reasons() {
     let (url, stop) = switch(8).await;
-    assert_eq!(Party::enter(&url, "another token", host(), 1).await.1, DownFrame::Refused(RelayRejection::NotAdmitted));
+    assert_eq!(
+        Party::enter(&url, "another token", host(), 1).await.1,
+        DownFrame::Rejected(RelayRejection::NotAdmitted)
+    );
     assert_eq!(
         Party::enter(&url, TOKEN, (node().0, key(9)), 1).await.1,
-        DownFrame::Refused(RelayRejection::NotAdmitted)
+        DownFrame::Rejected(RelayRejection::NotAdmitted)
     );
     let mut host = Party::of(&url, host()).await;
     drop(stop);
-    assert_eq!(host.next().await, DownFrame::Refused(RelayRejection::Stopping));
+    assert_eq!(host.next().await, DownFrame::Rejected(RelayRejection::Stopping));
 
     let (url, _stop) = switch(1).await;
     let _first = Party::of(&url, guest(8)).await;
-    assert_eq!(Party::enter(&url, TOKEN, guest(9), 1).await.1, DownFrame::Refused(RelayRejection::Full));
+    assert_eq!(Party::enter(&url, TOKEN, guest(9), 1).await.1, DownFrame::Rejected(RelayRejection::Full));
 }
 
 #[tokio::test]
 async fn only_newer_incarnation_replaces_connection() {
     let (url, _stop) = switch(8).await;
     let (mut host, mut frozen) = (Party::of(&url, host()).await, Party::of(&url, node()).await);
-    assert_eq!(Party::enter(&url, TOKEN, node(), 4).await.1, DownFrame::Refused(RelayRejection::Replaced));
+    assert_eq!(Party::enter(&url, TOKEN, node(), 4).await.1, DownFrame::Rejected(RelayRejection::Replaced));
     let (mut next, _) = Party::enter(&url, TOKEN, node(), 6).await;
-    assert_eq!(frozen.next().await, DownFrame::Refused(RelayRejection::Replaced));
+    assert_eq!(frozen.next().await, DownFrame::Rejected(RelayRejection::Replaced));
     next.send_packet(Address::Host, "here").await;
     assert_eq!(host.next().await, DownFrame::Deliver { from: N4, packet: "here".into() }, "the node has not left");
     drop(next);
@@ -116,7 +119,7 @@ async fn guest_is_rate_limited_and_reaches_only_host() {
     let (mut stranger, mut flooder) = (Party::of(&url, guest(8)).await, Party::of(&url, guest(9)).await);
     stranger.send_packet(N4, "not for a node").await;
     stranger.send(&UpFrame::Broadcast("not for all".into())).await;
-    assert_eq!(stranger.next().await, DownFrame::Refused(RelayRejection::Malformed));
+    assert_eq!(stranger.next().await, DownFrame::Rejected(RelayRejection::Malformed));
     host.send_packet(N4, "first").await;
     assert_eq!(node.next().await, DownFrame::Deliver { from: Address::Host, packet: "first".into() });
 
@@ -125,7 +128,7 @@ async fn guest_is_rate_limited_and_reaches_only_host() {
         flooder.0.0.feed(frame.clone()).await.unwrap();
     }
     flooder.0.0.flush().await.unwrap();
-    assert_eq!(flooder.next().await, DownFrame::Refused(RelayRejection::TooFast));
+    assert_eq!(flooder.next().await, DownFrame::Rejected(RelayRejection::TooFast));
 }
 
 #[tokio::test]

@@ -108,7 +108,7 @@ fn sharded_node_replacement_survives_crashes() {
     fs::remove_dir_all(cluster.sandbox.dir.join("cluster/n3/data")).unwrap();
     assert!(cluster.try_run("admin status").is_err());
     let rejected = |cluster: &Cluster, command: &str, sentence: &str| {
-        eventually(&format!("`{command}` is refused"), || {
+        eventually(&format!("`{command}` is rejected"), || {
             cluster.try_run(&format!("admin {command} --timeout 100ms")).unwrap_err().contains(sentence).then_some(())
         });
     };

@@ -26,7 +26,7 @@ fn assert_tokens_are_checked(cluster: &Cluster, open: &[&str], any: &[&str], nam
             let request = format!("{} {}", method.to_uppercase(), own.join("/"));
             // A watch with a valid cursor would never end.
             let line = format!("{request}{}", if path.starts_with("/watch") { "?after=none" } else { "" });
-            let refusals = tokens.each_ref().map(|token| {
+            let rejections = tokens.each_ref().map(|token| {
                 let reply = Connection::new(cluster.sandbox.port + 1, token.trim(), TIMEOUT).request(&line, "{}");
                 Some(reply.unwrap().status).filter(|status| matches!(status, 401 | 403))
             });
@@ -37,7 +37,7 @@ fn assert_tokens_are_checked(cluster: &Cluster, open: &[&str], any: &[&str], nam
                 request if named.contains(&request) => [Some(401), Some(403), None],
                 _ => [Some(401), Some(403), Some(403)],
             };
-            assert_eq!(refusals, expected, "{request}");
+            assert_eq!(rejections, expected, "{request}");
         }
     }
 }

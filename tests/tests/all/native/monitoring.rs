@@ -92,7 +92,7 @@ fn federation_monitoring_tracks_migration_and_quorum_loss() {
         "POST /federation/agents",
         &json!({ "name": "large", "program": "counter", "cpu_milli": 1 << 30 }),
     );
-    eventually("a call to the pending agent is refused", || {
+    eventually("a call to the pending agent is rejected", || {
         let reply = cluster.connect(watcher, TIMEOUT).request("POST /federation/agents/large/call", "{}").ok()?;
         (reply.status == 503 && reply.text("code")? == "no-host").then_some(())
     });

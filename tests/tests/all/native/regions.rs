@@ -20,7 +20,7 @@ fn retry(cluster: &Cluster, region: &str, command: &str) -> String {
 }
 
 fn await_rejection(cluster: &Cluster, command: &str, sentence: &str) {
-    eventually(&format!("`{command}` is refused with `{sentence}`"), || {
+    eventually(&format!("`{command}` is rejected with `{sentence}`"), || {
         cluster.try_run(command).unwrap_err().contains(sentence).then_some(())
     });
 }

@@ -126,21 +126,24 @@ fn paused_leader_serves_no_stale_read() {
     let mut cluster = Cluster::launch(raft());
     cluster.set("x", "old");
     let old = cluster.leader();
-    let mut readers = ["linearizable", "lease"].map(|how| (how, cluster.connect(old, SILENCE)));
-    for (how, connection) in &mut readers {
+    let mut readers = ["linearizable", "lease"].map(|consistency| (consistency, cluster.connect(old, SILENCE)));
+    for (consistency, connection) in &mut readers {
         // The node accepts the connection before the pause. Any answer will do.
-        let _ = connection.request(&format!("GET /kv/x?consistency={how}"), "");
+        let _ = connection.request(&format!("GET /kv/x?consistency={consistency}"), "");
     }
     cluster.pause(old);
     cluster.others(old).into_iter().for_each(|node| cluster.inject(node, &json!({ "cut": [format!("n{old}")] })));
     set_elsewhere(&cluster, old, "PUT /kv/x", "new");
-    for (how, connection) in &mut readers {
-        connection.send(&format!("GET /kv/x?consistency={how}"), "", "").expect("the kernel takes the request");
+    for (consistency, connection) in &mut readers {
+        connection.send(&format!("GET /kv/x?consistency={consistency}"), "", "").expect("the kernel takes the request");
     }
     cluster.resume();
-    for (how, connection) in &mut readers {
+    for (consistency, connection) in &mut readers {
         let reply = connection.receive();
-        assert!(!reply.as_ref().is_ok_and(|reply| matches!(reply.status, 200 | 404)), "a {how} read got {reply:?}");
+        assert!(
+            !reply.as_ref().is_ok_and(|reply| matches!(reply.status, 200 | 404)),
+            "a {consistency} read got {reply:?}"
+        );
     }
     let stale =
         eventually("it answers", || cluster.connect(old, SILENCE).request("GET /kv/x?consistency=stale", "").ok());
@@ -204,7 +207,7 @@ fn wiped_follower_fails_to_start_and_is_replaced() {
     cluster.assert_holds(4, index, &pairs);
 }
 
-/// hashicorp/raft#696: a transfer never ended after its leader stepped down. When that node led again, it refused all
+/// hashicorp/raft#696: a transfer never ended after its leader stepped down. When that node led again, it rejected all
 /// writes. Here the target dies during the transfer, and the old leader loses its quorum and later leads again.
 #[test]
 fn transfer_to_crashing_node_terminates() {

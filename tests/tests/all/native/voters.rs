@@ -48,7 +48,7 @@ fn agents_survive_replacing_all_initial_voters() {
     assert!(cluster.log(2).contains("n2 has lost its data directory"));
     eventually("n2 is down", || (status(&cluster)["nodes"][1]["health"] == "down").then_some(()));
     let rejected = |command| {
-        eventually("the refusal is known", || {
+        eventually("the rejection is known", || {
             Some(cluster.try_run(command).unwrap_err())
                 .filter(|error| error.contains(": n2 ") || error.contains("without"))
         })
@@ -128,7 +128,7 @@ fn voter_is_kept_despite_undetected_peer_failure() {
         });
         let (dead, other) = (leader % 3 + 1, (leader + 1) % 3 + 1);
         cluster.kill(&[dead]);
-        eventually("the leader refuses", || {
+        eventually("the leader rejects", || {
             cluster.try_run(&format!("federation {command} n{other}")).unwrap_err().contains("majority").then_some(())
         });
         cluster.start(dead);

@@ -204,12 +204,12 @@ fn stretch(stretch: &StateInterval, frame: &LanesLayout) -> Option<Shape> {
         Liveness::Up if state.leads => ("leads", stroke(colour, 3.0)),
         Liveness::Up => ("up", stroke(LINE, 1.4)),
         Liveness::Paused => ("paused", stroke(LINE, 1.4).dashed(3.0, 5.0)),
-        Liveness::Down | Liveness::Crashed | Liveness::Broken => ("down", stroke(FAINT, 1.4).dashed(0.5, 6.0)),
+        Liveness::Down | Liveness::Crashed | Liveness::Halted => ("down", stroke(FAINT, 1.4).dashed(0.5, 6.0)),
     };
     let lies = state.is_byzantine && state.liveness == Liveness::Up;
     let line = Shape::line(from, to, if lies { stroke(BAD, 1.8).dashed(7.0, 5.0) } else { paint });
     let sign = match state.liveness {
-        Liveness::Crashed | Liveness::Broken => Some(Shape::path(glyph::cross(from, 4.5), stroke(BAD, 2.3))),
+        Liveness::Crashed | Liveness::Halted => Some(Shape::path(glyph::cross(from, 4.5), stroke(BAD, 2.3))),
         Liveness::Paused => Some(Shape::path(format!("M{from}m0-5v10m4.5-10v10"), stroke(FOREGROUND, 2.2))),
         Liveness::Up if state.leads => Some(Shape::glyph(glyph::CROWN, from.moved(7.0, -8.0), 0.55, fill(colour))),
         Liveness::Up | Liveness::Down => None,

@@ -182,7 +182,7 @@ fn votes(votes: &[VoteDot], radius: f64, colour: Colour) -> impl Iterator<Item =
             VoteDot::Granted => Shape::circle(at, size, fill(colour).stroke(colour, 1.2)).class("vote have"),
             VoteDot::InFlight => Shape::circle(at, size, tint(colour, 0.4).stroke(colour, 1.2)).class("vote coming"),
             VoteDot::Open => Shape::circle(at, size, fill(BACKGROUND).stroke(colour, 1.2)).class("vote"),
-            VoteDot::Rejected => Shape::path(glyph::cross(at, size * 0.8), stroke(MUTED, 1.4)).class("vote refused"),
+            VoteDot::Rejected => Shape::path(glyph::cross(at, size * 0.8), stroke(MUTED, 1.4)).class("vote rejected"),
         }
     })
 }

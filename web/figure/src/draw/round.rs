@@ -88,8 +88,8 @@ fn rejects(flight: &Flight) -> bool {
 fn heading(column: &PhaseColumn, steps: &RoundLayout, index: usize) -> Shape {
     let (colour, left, width) = (colour(column), steps.x(index), steps.width);
     let (top, middle, bottom) = (steps.top, left + width / 2.0, steps.frame.ends.1 - 2.0);
-    let refused = !steps.is_ahead(index) && !column.flights.is_empty() && column.flights.iter().all(rejects);
-    let name = if refused { wording::REJECTED } else { column.phase };
+    let rejected = !steps.is_ahead(index) && !column.flights.is_empty() && column.flights.iter().all(rejects);
+    let name = if rejected { wording::REJECTED } else { column.phase };
     let mut shapes = vec![
         Shape::rect(Point::new(left + 1.0, top), (width - 2.0, bottom - top), 5.0, tint(colour, 0.07)),
         Shape::rect(Point::new(left + 1.0, top), (width - 2.0, 3.0), 1.5, fill(colour)),
@@ -102,7 +102,7 @@ fn heading(column: &PhaseColumn, steps: &RoundLayout, index: usize) -> Shape {
         shapes.push(label(Point::new(x, at.y + (index % 2) as f64 * 13.0), name, font));
     } else {
         // Columns are sized for the phase names, so the replacement text may need to shrink.
-        let font = if refused { shrunk(name, font, width - 2.0) } else { font };
+        let font = if rejected { shrunk(name, font, width - 2.0) } else { font };
         shapes.extend(lines(at, name, font, width - 2.0, if column.round.is_empty() { 2 } else { 1 }));
     }
     let below = crate::shape::font(SOFT, SMALL);

@@ -160,6 +160,6 @@ fn reason(reason: DropReason) -> &'static str {
         DropReason::Cut => "link is cut",
         DropReason::ReceiverDown => "receiver is down",
         DropReason::SenderCrashed => "sender crashed first",
-        DropReason::Hand => "dropped manually",
+        DropReason::Manual => "dropped manually",
     }
 }

@@ -138,7 +138,7 @@ fn lines(records: &[Record], protocol: ProtocolName) -> Vec<(Time, String)> {
     let by_id: BTreeMap<_, _> = records.iter().map(|record| (record.id, record)).collect();
     let lookup = |id| by_id.get(&id).copied();
     let is_told =
-        |record: &&Record| matches!(record.body, Body::Noted(_)) || narrate::line(record, protocol, lookup).is_some();
+        |record: &&Record| matches!(record.body, Body::Event(_)) || narrate::line(record, protocol, lookup).is_some();
     records
         .iter()
         .filter(is_told)

@@ -126,8 +126,8 @@ impl Loss {
         let sent = find(message)?;
         let (from, to) = match (&sent.body, sent.node) {
             (Body::Sent { to, .. }, Some(from)) => (Endpoint::Node(from), Endpoint::Node(*to)),
-            (Body::Answered { client, .. }, Some(from)) => (Endpoint::Node(from), Endpoint::Client(*client)),
-            (Body::Asked { client, to, .. }, _) => (Endpoint::Client(*client), Endpoint::Node(*to)),
+            (Body::ResponseSent { client, .. }, Some(from)) => (Endpoint::Node(from), Endpoint::Client(*client)),
+            (Body::RequestSent { client, to, .. }, _) => (Endpoint::Client(*client), Endpoint::Node(*to)),
             _ => return None,
         };
         Some(Self { from, to, at: record.at.0 as f64, reason })
@@ -157,7 +157,7 @@ pub fn losses(recent: &[Loss], layout: &Layout, routes: &Routes, time: Micros, l
             let share = match loss.reason {
                 DropReason::SenderCrashed => 0.15,
                 DropReason::Cut => crossing(&lane, loss.from, layout).unwrap_or(0.5),
-                DropReason::Loss | DropReason::Hand => 0.5,
+                DropReason::Loss | DropReason::Manual => 0.5,
                 DropReason::ReceiverDown => 0.85,
             };
             marks.push(LossMark { at: lane.at(share), strength, reason: loss.reason });

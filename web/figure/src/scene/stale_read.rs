@@ -174,7 +174,7 @@ mod tests {
             ("set y = 2", 4, 6, "nothing"),
             ("set x (old) = 2", 4, 6, "nothing"),
             ("set x y = 2", 4, 6, "nothing"),
-            ("set x = 2 if absent", 4, 6, "refused: it exists"),
+            ("set x = 2 if absent", 4, 6, "rejected: it exists"),
             ("renew x for 5 ms", 4, 6, "revision 4"),
         ] {
             assert!(!is_stale(&[old, write, read]), "{write:?}");

@@ -79,7 +79,7 @@ fn attack(view: &View, nodes: Vec<NodeId>) -> Option<Command> {
     let against = vec![Endpoint::Node(*victim)];
     Some(Command::Byzantine {
         nodes,
-        tricks: vec![Attack::Twins.name().into(), Attack::FalseReply.name().into()],
+        attacks: vec![Attack::Twins.name().into(), Attack::FalseReply.name().into()],
         against,
     })
 }

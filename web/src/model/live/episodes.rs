@@ -90,7 +90,7 @@ impl Detector {
     fn observe_request(&mut self, record: &Record) -> Option<(EpisodeKind, Time)> {
         let start = record.at;
         let request = match &record.body {
-            Body::Asked { client, number, operation, attempt, .. } => {
+            Body::RequestSent { client, number, operation, attempt, .. } => {
                 self.last_attempt = Some(start);
                 self.last_client = Some(*client);
                 if *attempt <= 1 && operation != OPENS_SESSION {
@@ -113,12 +113,12 @@ impl Detector {
                 }
                 return None;
             }
-            Body::Told { client, number, verdict, .. } => {
+            Body::RequestCompleted { client, number, verdict, .. } => {
                 self.last_attempt = None;
                 let request = self.take_request((*client, *number), true)?;
                 (*verdict == Verdict::Ok).then_some(request)?
             }
-            Body::Answered { client, number, outcome } => {
+            Body::ResponseSent { client, number, outcome } => {
                 let request = self.take_request((*client, *number), false)?;
                 matches!(outcome, Outcome::Applied { .. } | Outcome::Replied(_)).then_some(request)?
             }

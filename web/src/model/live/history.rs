@@ -46,7 +46,7 @@ impl History {
     /// causes such flights, because it gives a late record the time of its predecessor.
     fn adjust_time(&mut self, record: &mut Record) {
         self.latest = self.latest.max(record.at);
-        if matches!(record.body, Body::Departed { .. } | Body::Asked { .. }) {
+        if matches!(record.body, Body::Departed { .. } | Body::RequestSent { .. }) {
             self.last_departure = Some(self.latest);
         } else if matches!(record.body, Body::Delivered { .. }) && self.last_departure == Some(self.latest) {
             self.latest = self.latest + TimeDelta(1);

@@ -268,7 +268,7 @@ mod tests {
     #[test]
     fn gap_ends_at_next_routine_record() {
         let bodies =
-            [Body::DeadlineReached, Body::Gap { missing: Some(9) }, Body::SnapshotAsked, Body::DeadlineReached];
+            [Body::DeadlineReached, Body::Gap { missing: Some(9) }, Body::SnapshotRequested, Body::DeadlineReached];
         let record = |(sequence, body)| {
             let id = RecordId { origin: NodeId(0), sequence };
             Record { id, cause: None, at: Time(sequence * 10), node: None, mono: MonoTime(0), body }

@@ -98,7 +98,10 @@ impl Fixture {
             if let Body::Departed { arrives, .. } = &mut record.body {
                 *arrives = None;
             }
-            let is_of_client = matches!(record.body, Body::Asked { .. } | Body::Told { .. } | Body::Heard { .. });
+            let is_of_client = matches!(
+                record.body,
+                Body::RequestSent { .. } | Body::RequestCompleted { .. } | Body::ReplyReceived { .. }
+            );
             !matches!(record.body, Body::Decided { .. }) && (self.has_client_records || !is_of_client)
         });
         if let Some(known) = records.last().map(|record| record.at) {

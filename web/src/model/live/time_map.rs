@@ -87,7 +87,7 @@ fn flights(timeline: &Timeline, kind: &EpisodeKind, from: Time, to: Time) -> Vec
 
 fn sends_message_of(record: &Record, episode: &EpisodeKind, unrelated_delivery: Option<RecordId>) -> bool {
     let Body::Sent { message, .. } = &record.body else {
-        let is_of_client = matches!(record.body, Body::Asked { .. } | Body::Answered { .. });
+        let is_of_client = matches!(record.body, Body::RequestSent { .. } | Body::ResponseSent { .. });
         return is_of_client && matches!(episode, EpisodeKind::Request(Some(_)));
     };
     let kind = view_model::peer(message).kind;

@@ -68,7 +68,7 @@ pub(super) fn of_events(cursors: [&Cursor; 2], same: &mut u64) -> Option<Differe
 /// write that it causes, so prefer a note that the other run lacks.
 fn describe(timeline: &Timeline, from: u64, at: Time, own: &[&Record], other: &[&Record]) -> String {
     let is_new = |record: &&&Record| {
-        matches!(record.body, Body::Noted(_)) && !other.iter().any(|other| other.body == record.body)
+        matches!(record.body, Body::Event(_)) && !other.iter().any(|other| other.body == record.body)
     };
     let before = from.checked_sub(1).and_then(|before| timeline.record(before));
     match own.iter().find(is_new).or(own.first()) {

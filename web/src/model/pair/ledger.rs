@@ -116,19 +116,19 @@ impl Ledger {
                     self.sent.push_back((position, messages, bytes + encode_message(message).len() as u64));
                 }
                 // A client may send the same attempt to several nodes.
-                Body::Asked { client, number, operation, attempt: 1, .. }
+                Body::RequestSent { client, number, operation, attempt: 1, .. }
                     if operation == OPENS_SESSION
                         && self.sessions.last().is_none_or(|last| (last.1, last.2) != (*client, *number)) =>
                 {
                     self.sessions.push((position, *client, *number));
                 }
-                Body::Asked { client, number, operation, attempt: 1, .. }
+                Body::RequestSent { client, number, operation, attempt: 1, .. }
                     if operation != OPENS_SESSION && self.find(*client, *number).is_none() =>
                 {
                     let (client, number, operation) = (*client, *number, operation.clone());
                     self.requests.push(Request { client, number, operation, sent_at: record.at, position });
                 }
-                Body::Told { client, number, verdict, result } => {
+                Body::RequestCompleted { client, number, verdict, result } => {
                     let (at, verdict, result) = (record.at, *verdict, result.clone());
                     let request = self.find(*client, *number);
                     self.replies.extend(request.map(|request| Reply { request, at, position, verdict, result }));

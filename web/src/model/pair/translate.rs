@@ -72,7 +72,7 @@ fn setup(from: &Scenario, protocol: ProtocolName) -> Scenario {
     for client in &mut to.clients {
         client.class = if early { client.class } else { DurabilityClass::Critical };
         if let Some(workload) = &mut client.workload {
-            workload.reads = workload.reads.filter(|how| protocol.reads(*how));
+            workload.reads = workload.reads.filter(|consistency| protocol.reads(*consistency));
             workload.mixed &= early;
         }
     }
@@ -85,11 +85,14 @@ fn adapted(command: StepCommand, protocol: ProtocolName) -> Option<StepCommand> 
     let early = protocol.supports(Feature::EarlyAcks);
     Some(match command {
         _ if names_a_message(&command) => return None,
-        StepCommand::Read { to, how, query } if !protocol.reads(how) => StepCommand::Propose { to, operation: query },
+        StepCommand::Read { to, consistency, query } if !protocol.reads(consistency) => {
+            StepCommand::Propose { to, operation: query }
+        }
         StepCommand::ProposeAs { to, operation, .. } if !early => StepCommand::Propose { to, operation },
-        StepCommand::Ask { client, to, operation, class, how } => {
-            let (class, how) = (class.filter(|_| early), how.filter(|how| protocol.reads(*how)));
-            StepCommand::Ask { client, to, operation, class, how }
+        StepCommand::Ask { client, to, operation, class, consistency } => {
+            let (class, consistency) =
+                (class.filter(|_| early), consistency.filter(|consistency| protocol.reads(*consistency)));
+            StepCommand::Ask { client, to, operation, class, consistency }
         }
         other => other,
     })

@@ -182,7 +182,8 @@ fn last_leader_change(history: &History, before: Time) -> Option<Caption> {
 
 /// The last crash, link change or Byzantine node before the time `before`.
 fn last_fault(history: &History, before: Time) -> Option<Caption> {
-    let is_fault = |body: &Body| matches!(body, Body::Crashed { .. } | Body::LinksCut { .. } | Body::Lies { .. });
+    let is_fault =
+        |body: &Body| matches!(body, Body::Crashed { .. } | Body::LinksCut { .. } | Body::BecameByzantine { .. });
     let record = history.records.iter().rfind(|record| record.at < before && is_fault(&record.body))?;
     Some(Caption { at: record.at, kind: CaptionKind::Context, text: history.sentence(record) })
 }

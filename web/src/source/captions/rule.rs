@@ -51,7 +51,7 @@ fn detector(rule: Rule) -> Option<Detector> {
 
 /// The protocol event in a record.
 fn event(record: &Record) -> Option<&Event> {
-    if let Body::Noted(event) = &record.body { Some(event) } else { None }
+    if let Body::Event(event) = &record.body { Some(event) } else { None }
 }
 
 /// The protocol events of `node` in `records`, newest first.
@@ -62,7 +62,7 @@ fn events_of(records: &[Record], node: NodeId) -> impl Iterator<Item = &Event> {
 /// The term and the candidate of a Raft vote that `node` casts in `event`, including its vote for itself.
 fn vote(event: &Event, node: NodeId) -> Option<(Term, NodeId)> {
     match *event {
-        Event::Raft(raft::Event::VoteDecided { pre_vote: false, refusal: None, term, candidate, .. }) => {
+        Event::Raft(raft::Event::VoteDecided { pre_vote: false, rejection: None, term, candidate, .. }) => {
             Some((term, candidate))
         }
         Event::Raft(raft::Event::BecameCandidate { term }) => Some((term, node)),
@@ -76,7 +76,7 @@ fn minority_leader(history: &mut History, position: usize, node: NodeId) -> Opti
     };
     let (term, votes) = (*term, votes.len() as u32);
     // After a membership change, the initial voters no longer say what a majority is.
-    let is_change = |event: &Event| matches!(event, Event::Raft(raft::Event::MembershipActs { .. }));
+    let is_change = |event: &Event| matches!(event, Event::Raft(raft::Event::MembershipActivated { .. }));
     if events_of(&history.records[..position], node).any(is_change) {
         return None;
     }
@@ -94,7 +94,7 @@ fn second_vote(history: &mut History, position: usize, node: NodeId) -> Option<S
 fn vote_for_stale_log(history: &mut History, position: usize, node: NodeId) -> Option<String> {
     let Event::Raft(raft::Event::VoteDecided {
         pre_vote: false,
-        refusal: None,
+        rejection: None,
         candidate,
         candidate_last,
         own_last,

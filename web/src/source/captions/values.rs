@@ -94,7 +94,7 @@ fn write(entry: &Entry) -> Option<AnyCommand> {
 /// The time and the result of the successful response to `request`.
 fn response(records: &[Record], request: RequestId) -> Option<(Time, &str)> {
     records.iter().find_map(|record| match &record.body {
-        Body::Told { client, number, verdict: Verdict::Ok, result } if (*client, *number) == request => {
+        Body::RequestCompleted { client, number, verdict: Verdict::Ok, result } if (*client, *number) == request => {
             Some((record.at, result.as_str()))
         }
         _ => None,
@@ -142,7 +142,7 @@ fn stale_read(records: &[Record], lost: &Entry, since: Time) -> Option<(Time, St
     let AnyCommand::Kv(Operation::Set { key, value }) = write(lost)? else { return None };
     // Records spell operations as scenario files do: the verb, then the key.
     let (request, verb) = records.iter().filter(|record| record.at >= since).find_map(|record| {
-        let Body::Asked { client, number, operation, attempt: 1, .. } = &record.body else { return None };
+        let Body::RequestSent { client, number, operation, attempt: 1, .. } = &record.body else { return None };
         let (verb, rest) = operation.split_once(' ')?;
         (rest.split(' ').next() == Some(key.as_str())).then_some(((*client, *number), verb))
     })?;

@@ -311,7 +311,7 @@ impl<P: Protocol, M: LogApplier, H: Hook<P, M>> DurableExecutor<P, M, H> {
         }
         let bytes = backlog::write_bytes(&write);
         self.backlog_bytes += bytes;
-        self.pending_writes.push_back((write.ticket, bytes));
+        self.pending_writes.push_back((write.write_id, bytes));
         self.outbox.writes.push(write);
         Ok(())
     }

@@ -127,7 +127,7 @@ impl<P: Protocol, M: LogApplier, H: Hook<P, M>> DurableExecutor<P, M, H> {
             }
             MachineTask::Read(request, consistency) => {
                 let result = self.machine.read(&request.query);
-                let outcome = Outcome::Read { index: self.applied, how: consistency, result };
+                let outcome = Outcome::Read { index: self.applied, consistency, result };
                 self.execute(Effect::Respond { client: request.client, number: request.number, outcome });
             }
         }

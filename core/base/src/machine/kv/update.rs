@@ -170,9 +170,9 @@ impl fmt::Display for WriteResult {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Done { revision, .. } => write!(f, "revision {revision}"),
-            Self::Full => f.write_str("refused: the group is full"),
-            Self::Unmet { current: Some(revision) } => write!(f, "refused: the key has revision {revision}"),
-            Self::Unmet { current: None } | Self::NoKey => f.write_str("refused: the key does not exist"),
+            Self::Full => f.write_str("rejected: the group is full"),
+            Self::Unmet { current: Some(revision) } => write!(f, "rejected: the key has revision {revision}"),
+            Self::Unmet { current: None } | Self::NoKey => f.write_str("rejected: the key does not exist"),
         }
     }
 }

@@ -160,7 +160,7 @@ impl<P: Instance> Epochs<P> {
         }
         match taken.len() {
             0 if newest > self.epoch() + 1 => self.request_proofs(now, from, newest, out),
-            0 if newest == self.epoch() + 1 => out.note(|| Event::ProofRefused { from }.into()),
+            0 if newest == self.epoch() + 1 => out.note(|| Event::ProofRejected { from }.into()),
             0 => _ = self.send_epoch(now, from, out),
             1 if self.signer.is_some() => {
                 let proof = taken.remove(0);

@@ -144,7 +144,7 @@ impl<P: Instance> Epochs<P> {
         let compact = state.as_ref().map(|state| state.meta.base());
         let truncate = compact.filter(|base| base.index < end).map(|base| base.index.next());
         let (hard, append) = (Some(image.hard), Default::default());
-        out.write(|| Write { ticket: write_id, hard, truncate, append, snapshot: state, compact });
+        out.write(|| Write { write_id, hard, truncate, append, snapshot: state, compact });
         self.epoch_write = Some(write_id);
         self.announcer = Announcer::new(&self.members, self.id, true, now.mono + self.settings.pause);
         self.announce(proof.members.voters.iter().filter(|voter| !old.is_voter(**voter)), out);

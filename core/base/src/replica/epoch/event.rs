@@ -17,7 +17,7 @@ pub enum Event {
         reason: InvalidChange,
     },
     /// The replica dropped a membership change from a client other than the operator.
-    ChangeRefused,
+    ChangeRejected,
     /// A membership change was executed, which ends the epoch.
     Ended {
         /// The epoch that ended.
@@ -28,7 +28,6 @@ pub enum Event {
         voters: Vec<NodeId>,
     },
     /// The replica has taken the final snapshot and signed the proof of the next epoch.
-    #[serde(rename = "LinkSigned")]
     ProofSigned {
         /// The new epoch.
         epoch: u64,
@@ -51,8 +50,7 @@ pub enum Event {
         votes: bool,
     },
     /// The replica rejected epoch proofs: they lack a quorum, or do not follow its epoch.
-    #[serde(rename = "LinkRefused")]
-    ProofRefused {
+    ProofRejected {
         /// The sender.
         from: NodeId,
     },
@@ -64,7 +62,7 @@ pub enum Event {
         epoch: u64,
     },
     /// A membership change reached a replica that neither orders nor forwards requests.
-    ChangeUnheard {
+    ChangeIgnored {
         /// Whether the replica is a voter that has lost its key or its store.
         votes: bool,
     },

@@ -19,7 +19,6 @@ pub struct HardState {
     /// The epoch number, or 0 in a write that does not change it.
     pub number: u64,
     /// All epoch proofs, in order. A write holds only the new ones.
-    #[serde(rename = "links")]
     pub proofs: Vec<Arc<EpochProof>>,
     /// The last sequence number and the next members, if the epoch has ended.
     pub ended: Option<Box<(Sequence, Membership)>>,

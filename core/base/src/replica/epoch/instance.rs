@@ -77,11 +77,11 @@ pub trait Instance: Protocol<Message: Envelope, Hard: EpochStorage, Event: From<
     fn begin(config: &Self::Config, root: &Root, state: Option<&Arc<Snapshot>>, before: &Self)
     -> DiskImage<Self::Hard>;
 
-    /// Takes over the disk and the state machine from the previous instance. Ticket numbering continues, and in-flight
+    /// Takes over the disk and the state machine from the previous instance. Write numbering continues, and in-flight
     /// writes and applies are not reissued. Convictions and the next expiry carry over.
     fn succeed(&mut self, before: &Self);
 
-    /// Allocates the instance's next ticket for a write that `Epochs` issues itself.
+    /// Allocates the instance's next write ID for a write that `Epochs` issues itself.
     fn issue(&mut self) -> WriteId;
 
     /// The last sequence number and the next members, if the instance has ended.

@@ -16,10 +16,8 @@ pub const MAX_PROOFS: usize = 8;
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Message {
     /// The sender's vote for the epoch's final state, sent to the other voters.
-    #[serde(rename = "Word")]
     EndVote(Box<EndVote>),
     /// Consecutive epoch proofs, sent to a lagging node.
-    #[serde(rename = "Links")]
     Proofs(Vec<Arc<EpochProof>>),
     /// A report of the sender's epoch. A peer that is ahead responds with the missing proofs.
     Here {

@@ -144,7 +144,7 @@ impl<P: Instance> Protocol for Epochs<P> {
                 let bundles = self.without_unauthorized(bundles, out);
                 if self.signer.is_none() && bundles.iter().any(|bundle| change::has_change(bundle)) {
                     let votes = self.quorum.is_voter(self.id);
-                    out.note(|| Event::ChangeUnheard { votes }.into());
+                    out.note(|| Event::ChangeIgnored { votes }.into());
                 }
                 self.step_instance(now, Input::Requests(bundles), out);
             }
@@ -284,7 +284,7 @@ impl<P: Instance> Epochs<P> {
             bundles.retain(|bundle| {
                 let is_usurped = change::is_unauthorized(bundle);
                 if is_usurped {
-                    out.note(|| Event::ChangeRefused.into());
+                    out.note(|| Event::ChangeRejected.into());
                 }
                 !is_usurped
             });

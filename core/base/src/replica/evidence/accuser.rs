@@ -169,7 +169,7 @@ impl Accuser {
                 let conviction = *conviction;
                 out.note(|| match *from {
                     None => Event::Found(conviction).into(),
-                    Some(from) => Event::Heard { from, conviction }.into(),
+                    Some(from) => Event::Received { from, conviction }.into(),
                 });
             }
             let ask = || Arc::new(submission::request(self.cluster, self.me, evidence, signer));

@@ -117,7 +117,6 @@ pub struct NewViewSummary {
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct SignedAttestation {
     /// The attestation.
-    #[serde(rename = "word")]
     pub attestation: Attestation,
     /// The signer's signature.
     pub signature: Signature,

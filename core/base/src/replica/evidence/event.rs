@@ -13,7 +13,7 @@ pub enum Event {
     /// The replica detected misbehaviour in a peer's attestations.
     Found(Conviction),
     /// A peer sent valid evidence.
-    Heard {
+    Received {
         /// The sender.
         from: NodeId,
         /// The culprit and the offence.

@@ -347,9 +347,9 @@ proptest! {
         prop_assert!(found.judge(CLUSTER, &TestRing).is_ok());
         let bytes = found.encode();
         prop_assert_eq!(Evidence::decode(&bytes), Ok(found));
-        let mut spoilt_bytes = bytes.to_vec();
-        spoilt_bytes[corrupt.index(bytes.len())] ^= 1;
-        if let Ok(changed) = Evidence::decode(&spoilt_bytes) {
+        let mut corrupt_bytes = bytes.to_vec();
+        corrupt_bytes[corrupt.index(bytes.len())] ^= 1;
+        if let Ok(changed) = Evidence::decode(&corrupt_bytes) {
             prop_assert!(changed.judge(CLUSTER, &TestRing).is_err());
         }
     }

@@ -74,7 +74,7 @@ impl Snapshots {
         let outcome = self.on_chunk(now, from, chunk);
         if outcome == ChunkOutcome::Forged {
             let sequence = self.fetching().unwrap_or_default();
-            out.note(|| KernelEvent::TransferSpoilt { sequence, by: from }.into());
+            out.note(|| KernelEvent::InvalidChunk { sequence, by: from }.into());
         }
         outcome != ChunkOutcome::Ignored
     }

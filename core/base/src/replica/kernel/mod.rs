@@ -187,10 +187,10 @@ impl<H: Default> Kernel<H> {
 
 /// Rejects unsigned commands and reads that bypass the log, because no single replica can be trusted with either.
 pub fn reject_unsigned<M, H, E>(input: &Input<M>, out: &mut Effects<M, H, E>) {
-    let mut refuse = |client, number| out.respond(client, number, Outcome::NotLeader { leader: None });
+    let mut reject = |client, number| out.respond(client, number, Outcome::NotLeader { leader: None });
     if let Input::Propose(proposals) = input {
-        proposals.iter().for_each(|proposal| refuse(proposal.client, proposal.number));
+        proposals.iter().for_each(|proposal| reject(proposal.client, proposal.number));
     } else if let Input::Read(reads) = input {
-        reads.iter().for_each(|read| refuse(read.client, read.number));
+        reads.iter().for_each(|read| reject(read.client, read.number));
     }
 }

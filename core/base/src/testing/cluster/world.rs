@@ -143,7 +143,7 @@ impl<S: TestProtocol> Cluster<S> {
 
     fn schedule_syncs(&mut self, node: NodeId) {
         while let Some(write) = self.nodes[&node].outbox.writes.get(self.nodes[&node].syncing) {
-            let is_slow = self.slow.contains(&node) && !(self.slow_after_first_write && write.ticket.sequence == 1);
+            let is_slow = self.slow.contains(&node) && !(self.slow_after_first_write && write.write_id.sequence == 1);
             let delay = if is_slow { 10_000_000 } else { self.sample(self.network.sync) };
             self.node_mut(node).syncing += 1;
             self.schedule(delay, SimEvent::Synced { node, incarnation: self.nodes[&node].disk().incarnation });

@@ -23,13 +23,13 @@ fn history(keys: &[String]) -> Vec<Moment> {
     };
     note(&mut groups);
     groups.execute(GroupId::Global, Command::Split(Slot(Slot::of(&keys[1]).0 + 1)));
-    for (to, refused_at) in [(2, None), (1, Some(4)), (1, None)] {
+    for (to, rejected_at) in [(2, None), (1, Some(4)), (1, None)] {
         note(&mut groups);
         groups.execute(GroupId::Global, Command::Move(Slot(0), to));
         let mut mover = Mover::new(groups.map().moves()[0], Rules::default(), MonoTime(0));
         for step in 0.. {
             note(&mut groups);
-            let now = MonoTime(if refused_at == Some(step) { 60_000_000 } else { 0 });
+            let now = MonoTime(if rejected_at == Some(step) { 60_000_000 } else { 0 });
             let Some((_, id, request)) = mover.next_request(now) else { break };
             let response = match request {
                 ShardRequest::Query(query) => groups.of(id).query(query),
@@ -37,7 +37,7 @@ fn history(keys: &[String]) -> Vec<Moment> {
             };
             mover.on_response(MonoTime(0), response);
         }
-        assert_eq!(groups.map().group_of(Slot(0)) == GroupId::Shard(to), refused_at.is_none());
+        assert_eq!(groups.map().group_of(Slot(0)) == GroupId::Shard(to), rejected_at.is_none());
     }
     moments
 }

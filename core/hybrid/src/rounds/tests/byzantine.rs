@@ -118,7 +118,7 @@ impl Falsifiable for Rounds<Switches> {
 
 #[test]
 fn tolerates_one_byzantine_replica_of_four() {
-    let kinds = ["LinkRefused", "Forged", "Ignored", "TransferSpoilt", "TermEntered"];
+    let kinds = ["LinkRejected", "Forged", "Ignored", "InvalidChunk", "TermEntered"];
     properties::rough_runs(300, 25, |seed| Cluster::new(4, seed).with_f_byzantine(), &kinds);
 }
 

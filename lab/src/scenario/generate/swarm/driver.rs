@@ -54,7 +54,8 @@ fn repeat_proposals(scenario: &mut Scenario, client: ClientId) {
         } else {
             operation.clone()
         };
-        requests.push(Step::new(step.at, StepCommand::Ask { client, to: None, operation, class: None, how: None }));
+        requests
+            .push(Step::new(step.at, StepCommand::Ask { client, to: None, operation, class: None, consistency: None }));
     }
     scenario.steps.append(&mut requests);
 }

@@ -204,8 +204,9 @@ fn probe_partitions(scenario: &mut Scenario, rng: &mut Rng) {
             let write = AnyCommand::from(Operation::Set { key: key.clone(), value: format!("{number}.{probe}") });
             let write = StepCommand::Propose { to: Some(Selector::Foremost), operation: write.encode() };
             scenario.steps.push(Step::new(written, write));
-            for how in modes.iter().copied() {
-                let read = StepCommand::Read { to: Some(Selector::Bound(name.clone())), how, query: query.clone() };
+            for consistency in modes.iter().copied() {
+                let read =
+                    StepCommand::Read { to: Some(Selector::Bound(name.clone())), consistency, query: query.clone() };
                 scenario.steps.push(Step::new(written + TimeDelta(slot / 2), read));
             }
         }

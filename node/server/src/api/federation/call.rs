@@ -139,7 +139,7 @@ impl Api {
         lock(&self.sessions).idle.extend(borrowed);
         let CallResult { host, reply } = answered?;
         match reply {
-            Reply::Answered { answer: Ok(response), seq, epoch, stale } => Ok(body::json(&CallResponse {
+            Reply::Completed { answer: Ok(response), seq, epoch, stale } => Ok(body::json(&CallResponse {
                 payload: Payload::of(&response),
                 number: response[..].try_into().ok().map(u64::from_le_bytes),
                 host: NodeName(host),
@@ -147,7 +147,7 @@ impl Api {
                 record: seq.0,
                 stale,
             })),
-            Reply::Answered { answer: Err(fault), .. } => {
+            Reply::Completed { answer: Err(fault), .. } => {
                 Err(Problem::new(StatusCode::UNPROCESSABLE_ENTITY, "fault", fault.to_string()))
             }
             Reply::Expired(_) => {

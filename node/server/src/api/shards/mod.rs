@@ -219,7 +219,7 @@ impl Api {
     /// Commits a command in the global group.
     async fn commit(&self, command: Command) -> Result<ShardResponse, Problem> {
         match self.node.request(|_| GroupId::Global, ShardRequest::Command(command), self.deadline()).await?.1 {
-            ShardResponse::Refused(rejection) => Err(rejection.into()),
+            ShardResponse::Rejected(rejection) => Err(rejection.into()),
             response => Ok(response),
         }
     }
@@ -236,10 +236,10 @@ impl Api {
         let order = ShardRequest::Command(Command::Move(slot, to));
         let id = match self.node.request(|_| GroupId::Global, order, self.deadline()).await?.1 {
             ShardResponse::Ordered(id) => id,
-            ShardResponse::Refused(MapRejection::AlreadyThere) => {
+            ShardResponse::Rejected(MapRejection::AlreadyThere) => {
                 return Ok(self.node.catch_up(self.deadline()).await?);
             }
-            ShardResponse::Refused(rejection) => return Err(rejection.into()),
+            ShardResponse::Rejected(rejection) => return Err(rejection.into()),
             _ => return Err(RequestError::Unknown.into()),
         };
         let mut map = self.node.map.clone();

@@ -80,7 +80,7 @@ async fn rejects_unsupported_input<S: Routes>(plan: ClusterPlan) {
     assert_eq!(send(url, "GET /openapi.json", &[], "").await.json, document);
     let parameters: BTreeSet<_> = all.iter().flat_map(|it| it.query).chain(&["prevValue"]).collect();
     let headers: BTreeSet<_> = all.iter().flat_map(|it| it.headers).chain(&STANDARD).collect();
-    let refuses = async |line: &str, headers: &[&'static str], body: &'static str, named: &str| {
+    let rejects = async |line: &str, headers: &[&'static str], body: &'static str, named: &str| {
         let sent = Vec::from_iter(headers.iter().map(|name| (*name, "1".to_owned())).chain([bearer(&nodes.admin)]));
         let response = send(url, line, &sent, body).await;
         assert_eq!(response.problem(), (400, "malformed"), "{line} {headers:?} {body}");
@@ -91,24 +91,24 @@ async fn rejects_unsupported_input<S: Routes>(plan: ClusterPlan) {
             (line_of(&operation), &document["paths"][operation.path][operation.method.to_lowercase()]);
         for name in &parameters {
             match operation.query.contains(name) {
-                true => refuses(&format!("{line}?{name}=1&{name}=1"), &[], "", &format!("{name} is repeated")).await,
+                true => rejects(&format!("{line}?{name}=1&{name}=1"), &[], "", &format!("{name} is repeated")).await,
                 false => {
-                    refuses(&format!("{line}?{name}=1"), &[], "", &format!("accept the query parameter {name}")).await
+                    rejects(&format!("{line}?{name}=1"), &[], "", &format!("accept the query parameter {name}")).await
                 }
             }
         }
         for name in &headers {
             match operation.headers.contains(name) {
-                true if name.ends_with("-match") => refuses(&line, &[name], "", &format!("{name} takes *")).await,
-                true => refuses(&line, &[name, name], "", &format!("{name} is repeated")).await,
-                false => refuses(&line, &[name], "", &format!("accept the header {name}")).await,
+                true if name.ends_with("-match") => rejects(&line, &[name], "", &format!("{name} takes *")).await,
+                true => rejects(&line, &[name, name], "", &format!("{name} is repeated")).await,
+                false => rejects(&line, &[name], "", &format!("accept the header {name}")).await,
             }
         }
-        refuses(&line, &["authorization"], "", "authorization is repeated").await;
+        rejects(&line, &["authorization"], "", "authorization is repeated").await;
         if !operation.has_body {
-            refuses(&line, &[], "1", "does not accept a request body").await;
+            rejects(&line, &[], "1", "does not accept a request body").await;
         } else if described["requestBody"]["content"]["application/json"].is_object() {
-            refuses(&line, &[], r#"{"misspelt":1}"#, "unknown field misspelt").await;
+            rejects(&line, &[], r#"{"misspelt":1}"#, "unknown field misspelt").await;
         }
         let anonymous = send(url, &line, &[], "").await.status;
         assert_eq!(anonymous == 401, described["security"] != json!([]), "{line}");

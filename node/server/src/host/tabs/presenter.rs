@@ -19,7 +19,7 @@ pub struct Presenter {
     /// The latest `quorumscope_live::host::Overview` as JSON, extended with `link`, `code`, `round` and `trouble`.
     pub overview: watch::Receiver<String>,
     /// Accepts a `quorumscope_live::host::PresenterCommand` as JSON, with a reply channel. If the command is rejected,
-    /// the reply is `{"refused": REASON}`.
+    /// the reply is `{"rejected": REASON}`.
     pub commands: mpsc::Sender<(String, oneshot::Sender<String>)>,
     /// The error that currently prevents tabs from joining, if any.
     pub error: watch::Receiver<Option<String>>,
@@ -67,7 +67,7 @@ impl HostLoop {
         };
         if let Err(rejection) = done {
             // The presenter may have disconnected.
-            let _ = reject.send(json!({ "refused": rejection }).to_string());
+            let _ = reject.send(json!({ "rejected": rejection }).to_string());
         }
         self.publish_overview();
     }

@@ -91,7 +91,7 @@ impl Generate for IncrementalState {
 
 fn nothing<H>() -> Write<H> {
     let write_id = WriteId { incarnation: Incarnation(1), sequence: 1 };
-    Write { ticket: write_id, hard: None, truncate: None, append: Default::default(), snapshot: None, compact: None }
+    Write { write_id, hard: None, truncate: None, append: Default::default(), snapshot: None, compact: None }
 }
 
 fn entry(index: u64, term: Term, payload: Vec<u8>) -> Arc<Entry> {

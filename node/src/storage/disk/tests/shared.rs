@@ -87,7 +87,7 @@ impl Node {
             let (sequence, mut image) = allowed.back().unwrap().clone();
             let write_id = WriteId { incarnation: Incarnation(1), sequence: sequence + 1 };
             let mut writes =
-                Vec::from_iter(draw(group, &image, &mut self.rng).map(|write| Write { ticket: write_id, ..write }));
+                Vec::from_iter(draw(group, &image, &mut self.rng).map(|write| Write { write_id, ..write }));
             if let Some(write) = writes.first() {
                 image.apply(write).unwrap();
                 allowed.push_back((write_id.sequence, image));
@@ -141,7 +141,7 @@ impl QueuedStore {
         let batch: Vec<_> = self.queue.drain(..count.min(self.queue.len())).collect();
         let Some(last) = batch.last() else { return Ok(()) };
         self.store.write(&batch)?;
-        (self.through, self.syncs) = (Some(last.ticket), self.syncs + 1);
+        (self.through, self.syncs) = (Some(last.write_id), self.syncs + 1);
         Ok(())
     }
 }

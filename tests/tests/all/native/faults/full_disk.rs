@@ -135,8 +135,8 @@ fn fill(trial: &mut Trial, mib: u64) -> Reply {
         let letters = (0..length / 8).flat_map(|_| draws.next_u64().to_le_bytes()).map(|byte| b'?' + byte % 64);
         let value =
             String::from_utf8(letters.map(|letter| if letter == b'\\' { b'0' } else { letter }).collect()).unwrap();
-        let ((request, body), mut refused_since) = (trial.request(key, Some(&value)), None);
-        let reply = eventually("a write is taken or refused", || {
+        let ((request, body), mut rejected_since) = (trial.request(key, Some(&value)), None);
+        let reply = eventually("a write is taken or rejected", || {
             trial.cluster.assert_alive();
             let reply = trial.send(node, &request, &body);
             if reply.as_ref().is_some_and(|reply| reply.status == 200) {
@@ -145,7 +145,7 @@ fn fill(trial: &mut Trial, mib: u64) -> Reply {
             node = nodes.next()?;
             let rejection = reply.filter(|reply| reply.text("code").as_deref() == Some("disk-full"))?;
             std::thread::sleep(Duration::from_millis(100));
-            (refused_since.get_or_insert_with(Instant::now).elapsed() > REJECTION_TIMEOUT).then_some(rejection)
+            (rejected_since.get_or_insert_with(Instant::now).elapsed() > REJECTION_TIMEOUT).then_some(rejection)
         });
         if reply.status != 200 {
             return reply;
