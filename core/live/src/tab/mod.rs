@@ -247,7 +247,7 @@ impl<P: TabProtocol> Tab<P> {
             .as_mut()
             .expect("the tab is a node")
             .node
-            .halt(quorumscope_core::executor::StopReason::InvalidSnapshot);
+            .halt(executor::StopReason::InvalidSnapshot);
     }
 
     /// Queues an input for the next turn.

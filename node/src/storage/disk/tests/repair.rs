@@ -156,7 +156,7 @@ impl Run {
                 self.network.push((node, to.0 as usize - 1, message));
             }
         };
-        executor.step(self.now, input, send).map_err(|reason| reason.fault())?;
+        executor.step(self.now, input, send).map_err(|_| "a node violated an invariant")?;
         let (raft, image) = (executor.protocol(), executor.image());
         for entry in image.entries(before.max(image.base.index).next(), raft.commit_index()) {
             if self.committed.entry(entry.index).or_insert((entry.term, raft.current_term())).0 != entry.term {
