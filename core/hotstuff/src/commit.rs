@@ -158,14 +158,24 @@ impl<R: Rules> HotStuff<R> {
 
     /// Shrinks an oversized tree by dropping the blocks that conflict with the highest QC's chain. A dropped block is
     /// fetched again if it later turns out to be certified.
-    pub(super) fn drop_forks(&mut self) {
+    ///
+    /// Blocks above the highest QC stay, because a later QC may need them. So does the block that was just `stored`,
+    /// which the rest of a fetched chain may extend. The ancestors of both stay too, because they commit with them.
+    pub(super) fn drop_forks(&mut self, stored: &Block) {
         let high = self.high.view;
         let chain: Vec<_> = self.tree.chain(self.high.block).collect();
         let is_fork = |block: &&Arc<Block>| {
             let position = chain.partition_point(|ancestor| ancestor.view() > block.view());
             block.view() < high && chain.get(position).is_none_or(|ancestor| ancestor.hash() != block.hash())
         };
-        let forks: Vec<_> = self.tree.iter().filter(is_fork).map(|block| block.hash()).collect();
+        let mut forks: Vec<_> = self.tree.iter().filter(is_fork).map(|block| block.hash()).collect();
+        let parents = self.tree.iter().filter(|block| block.view() >= high).map(|block| block.parent());
+        for needed in parents.chain([stored.hash()]) {
+            for block in self.tree.chain(needed) {
+                let Some(position) = forks.iter().position(|fork| *fork == block.hash()) else { break };
+                forks.remove(position);
+            }
+        }
         if !forks.is_empty() {
             self.tree.retain(|block| !forks.contains(&block.hash()));
             self.kernel.persist.dropped(forks);

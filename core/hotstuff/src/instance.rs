@@ -12,8 +12,8 @@
 //!
 //! **Start.** The genesis block has view 0, and its hash covers the state and the instance. Sequence numbers and log
 //! indexes continue from the previous instance, and terms keep increasing ([`Term::in_instance`]). A node that has the
-//! initial state continues immediately. A node without it is *held*: it votes, because votes depend only on blocks, and
-//! it accepts blocks until the tree is full, but it executes nothing. Once it has fetched the state from the state's
+//! initial state continues immediately. A node without it is *held*: it proposes and votes until its tree is full,
+//! because votes depend only on blocks, but it executes nothing. Once it has fetched the state from the state's
 //! signers or from the other voters, it commits the blocks that were certified in the meantime.
 
 use std::sync::Arc;

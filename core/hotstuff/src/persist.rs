@@ -35,7 +35,10 @@ impl PersistExt for Persist {
     }
 
     fn block(&mut self, block: &Arc<Block>) {
-        self.hard().blocks.push(Arc::clone(block));
+        let hard = self.hard();
+        // A write applies its drops last, so an earlier drop in this step would remove the block again.
+        hard.dropped.retain(|dropped| *dropped != block.hash());
+        hard.blocks.push(Arc::clone(block));
     }
 
     fn dropped(&mut self, blocks: Vec<Hash256>) {

@@ -46,6 +46,10 @@ impl<R: Rules> HotStuff<R> {
         if !may || view >= Term::MAX || !self.wants_progress(now) || !self.tree.contains(&self.high.block) {
             return;
         }
+        if self.is_full() {
+            // The leader could not store its own block.
+            return;
+        }
         let entered_by = match &self.entered_by {
             _ if self.high.view.next() == view => None,
             Some(proof) if proof.view.next() == view && self.high.view >= proof.highest() => Some(Arc::clone(proof)),
@@ -113,7 +117,7 @@ impl<R: Rules> HotStuff<R> {
             self.kernel.persist.block(block);
             self.set_root_hash();
             if self.is_tree_oversized() {
-                self.drop_forks();
+                self.drop_forks(block);
             }
         }
     }
@@ -156,6 +160,9 @@ impl<R: Rules> HotStuff<R> {
         let is_other = |known: &Arc<Block>| known.view() == block.view() && known.hash() != block.hash();
         let rejection = if self.tree.iter().any(is_other) && self.on(Rule::HotStuffVoteOncePerView) {
             Some(VoteRejection::Equivocation)
+        } else if self.is_full() && !self.tree.contains(&block.hash()) {
+            // The voters of a certified block must be able to supply it.
+            Some(VoteRejection::TooLong)
         } else {
             self.store_block(block);
             self.mark_announced(block);
@@ -177,7 +184,7 @@ impl<R: Rules> HotStuff<R> {
     fn check_backlog(&self, block: &Block) -> Option<VoteRejection> {
         let committed = self.committed.view;
         let before = self.tree.chain(block.parent()).take_while(|block| block.view() > committed).count();
-        let too_long = (!block.batch().is_null() || self.held) && before > self.config.settings.max_blocks as usize;
+        let too_long = !block.batch().is_null() && before > self.config.settings.max_blocks as usize;
         let too_large =
             !block.batch().is_null() && self.uncommitted_bytes(block.parent()) > self.max_uncommitted_bytes();
         let is_far_ahead = self.tree.len() > self.voting_window() || self.snapshots.full_windows() >= 2;

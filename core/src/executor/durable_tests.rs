@@ -5,15 +5,15 @@ use std::sync::Arc;
 use quorumscope_base::testing::entries::entry;
 
 use super::*;
-use crate::entry::{Entry, Proposal};
+use crate::entry::{Entry, EntryKind, Proposal};
 use crate::machine::kv::KeyValue;
-use crate::machine::session::Sessions;
+use crate::machine::session::{SESSION_IDLE_LIMIT, Sessions};
 use crate::membership::Membership;
 use crate::protocol::{EffectsOf, Input, Outcome, ReadConsistency, ReadRequest};
 use crate::protocols::raft::{AllOn, Config, HardState, Message, Raft, RequestVoteReply};
 use crate::snapshot::LogBase;
 use crate::storage::{DiskImage, Write};
-use crate::types::{ClientId, Incarnation, LogIndex, NodeId, Now, RequestNumber, Term, WriteId};
+use crate::types::{ClientId, Incarnation, LogIndex, NodeId, Now, RequestNumber, Term, WallTime, WriteId};
 
 const N1: NodeId = NodeId(1);
 
@@ -193,6 +193,27 @@ fn first_stop_reason_names_fault_and_remedy() {
     node.halt(StopReason::WriterExited);
     let message = node.stop_reason().unwrap().to_string();
     assert_eq!(message, "the store failed: I/O error; check the disk, then restart or replace the node");
+}
+
+#[test]
+fn postponed_expiry_is_reported_once_earlier_one_is_close() {
+    let mut node = start();
+    let mut reports = Vec::new();
+    for index in 1..=2 {
+        let Proposal { client, number, payload, .. } = Proposal::open_session(ClientId(1), RequestNumber(1));
+        let kind = EntryKind::Command;
+        let open = Entry { kind, client, number, payload, log_time: WallTime(index), ..entry(index, 1) };
+        node.act(|_, effects| {
+            effects.write(|| Write { ticket: write_id(index), ..appending(open) });
+            effects.apply(LogIndex(index), LogIndex(index));
+        });
+        reports.extend(std::iter::from_fn(|| node.next_report()).filter(|report| matches!(report, Input::ExpiryAt(_))));
+    }
+    let first = WallTime(1) + SESSION_IDLE_LIMIT;
+    assert_eq!(reports, [Input::ExpiryAt(Some(first))]);
+    node.step_once(Now { wall: first, ..Now::default() }, Input::DeadlineReached);
+    assert_eq!(node.next_report(), Some(Input::ExpiryAt(Some(WallTime(2) + SESSION_IDLE_LIMIT))));
+    assert_eq!(node.next_report(), None);
 }
 
 #[test]

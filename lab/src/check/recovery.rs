@@ -251,10 +251,7 @@ impl VoterState {
     }
 
     fn update(&mut self, voter: &VoterSample, sample: &Sample, has_commits: bool) {
-        // The bound for sessions is a local cache, so voters with the same state may differ. The latest is the tightest.
-        let peers = sample.voters.iter().filter(|peer| peer.applied == voter.applied);
-        let next_expiry = peers.filter_map(|peer| peer.next_expiry).max();
-        let due = next_expiry.filter(|expiry| *expiry <= sample.wall);
+        let due = voter.next_expiry.filter(|expiry| *expiry <= sample.wall);
         if due != self.overdue.map(|(expiry, _)| expiry) {
             self.overdue = due.map(|expiry| (expiry, sample.at));
         }

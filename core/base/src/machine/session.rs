@@ -37,12 +37,14 @@ use crate::replica::epoch::change;
 use crate::replica::evidence::{Evidence, submission};
 use crate::types::{ClientId, Digest, LogIndex, RequestNumber, TimeDelta, WallTime};
 
+mod last_uses;
 mod owner;
 mod payload;
 mod stream;
 mod switches;
 mod tree;
 
+use last_uses::LastUses;
 pub use owner::{Fingerprint, MAX_OWNED_SESSIONS, Owner};
 use payload::PayloadRef;
 pub use payload::{Payload, SIGNED_SESSION, SessionResponse, ranges, session_of, signed_as};
@@ -92,9 +94,8 @@ pub struct Sessions<S> {
     format: u8,
     /// The idle timeout of a session, or `None` for `SESSION_IDLE_LIMIT`.
     idle_limit: Option<TimeDelta>,
-    /// A lower bound on the log time of the next session expiry. Last-use times only increase, so the bound remains
-    /// valid for any later state.
-    quiet_until: WallTime,
+    /// An index of `sessions` by `last_used_at`.
+    last_uses: LastUses,
     /// Disables deduplication of retries. Used only to demonstrate the resulting violation.
     deduplication_off: bool,
     /// Treats any request number below the highest as a retry. Used only to demonstrate the resulting violation.
@@ -135,7 +136,7 @@ impl<S: RawStateMachine> Sessions<S> {
         for session in self.sessions.values_mut() {
             session.last_used_at = WallTime(session.last_used_at.0.saturating_sub(by.0));
         }
-        self.quiet_until = WallTime(0);
+        self.index_last_uses();
     }
 
     /// The disk format that the cluster was upgraded to, or 0 if it was never upgraded.
@@ -159,7 +160,7 @@ impl<S: RawStateMachine> Sessions<S> {
             convicted: Vec::new(),
             format: 0,
             idle_limit: None,
-            quiet_until: WallTime(0),
+            last_uses: LastUses::default(),
             deduplication_off: false,
             swallows_late: false,
             any_session: false,
@@ -202,6 +203,7 @@ impl<S: RawStateMachine> Sessions<S> {
             machine: self.machine.project(ranges),
             subscription: Some(ranges.to_vec()),
             convicted: self.convicted.clone(),
+            last_uses: self.last_uses.clone(),
             ..*self
         }
     }
@@ -232,6 +234,7 @@ impl<S: RawStateMachine> Sessions<S> {
             owners: self.owners.clone(),
             convicted: self.convicted.clone(),
             subscription: self.subscription.clone(),
+            last_uses: self.last_uses.clone(),
             ..*self
         })
     }
@@ -260,13 +263,13 @@ impl<S: RawStateMachine> Sessions<S> {
         self.machine.restore(machine)?;
         (self.subscription, self.convicted, self.owners) = (ranges, convicted, owners);
         (self.sessions, self.format) = (sessions, format);
-        self.quiet_until = self.oldest_use().unwrap_or_default() + self.limit();
+        self.index_last_uses();
         Ok(())
     }
 
     /// Sets the idle timeout of sessions, in log time.
     pub fn with_idle_limit(mut self, limit: TimeDelta) -> Self {
-        (self.idle_limit, self.quiet_until) = (Some(limit), WallTime(0));
+        self.idle_limit = Some(limit);
         self
     }
 
@@ -276,16 +279,18 @@ impl<S: RawStateMachine> Sessions<S> {
         self.machine.advance(log_time);
     }
 
-    /// A lower bound on the log time at which the next session or value expires.
+    /// The log time at which the next session or value expires. Replicas with equal states return the same time.
     pub fn next_expiry(&self) -> Option<WallTime> {
-        let session = (!self.sessions.is_empty()).then_some(self.quiet_until);
-        session.into_iter().chain(self.machine.next_expiry()).min()
+        self.next_session_expiry().into_iter().chain(self.machine.next_expiry()).min()
     }
 
-    /// Closes idle sessions. Scans the table only once `quiet_until` is reached, because activity only postpones
-    /// expiry.
+    fn next_session_expiry(&self) -> Option<WallTime> {
+        Some(self.last_uses.oldest()? + self.limit())
+    }
+
+    /// Closes idle sessions. Scans the table only if one is due.
     fn expire_sessions(&mut self, log_time: WallTime) {
-        if log_time < self.quiet_until {
+        if self.next_session_expiry().is_none_or(|expiry| log_time < expiry) {
             return;
         }
         let limit = self.limit();
@@ -293,21 +298,25 @@ impl<S: RawStateMachine> Sessions<S> {
         while let Some(client) = self.sessions.iter().find(due).map(|(client, _)| *client) {
             self.close(client);
         }
-        self.quiet_until = self.oldest_use().unwrap_or(log_time) + limit;
     }
 
     /// Ends a session. Returns whether it was open.
     fn close(&mut self, client: ClientId) -> bool {
         self.owners.remove(&client);
-        self.sessions.remove(&client).is_some()
+        let Some(session) = self.sessions.remove(&client) else { return false };
+        self.last_uses.remove(session.last_used_at);
+        true
     }
 
     fn limit(&self) -> TimeDelta {
         self.idle_limit.unwrap_or(SESSION_IDLE_LIMIT)
     }
 
-    fn oldest_use(&self) -> Option<WallTime> {
-        self.sessions.values().map(|session| session.last_used_at).min()
+    fn index_last_uses(&mut self) {
+        self.last_uses = LastUses::default();
+        for session in self.sessions.values() {
+            self.last_uses.insert(session.last_used_at);
+        }
     }
 
     /// Applies one command entry from `client` and returns the response.
@@ -406,6 +415,7 @@ impl<S: RawStateMachine> Sessions<S> {
         log_time: WallTime,
     ) -> LogIndex {
         if let Some(session) = self.sessions.get_mut(&client) {
+            self.last_uses.replace(session.last_used_at, log_time);
             (session.last_used, session.last_used_at) = (index, log_time);
             return session.opened;
         }
@@ -417,6 +427,7 @@ impl<S: RawStateMachine> Sessions<S> {
         let results = Vec::new();
         let session = Session { opened: index, acknowledged, last_used: index, last_used_at: log_time, results };
         self.sessions.insert(client, session);
+        self.last_uses.insert(log_time);
         index
     }
 
@@ -433,6 +444,7 @@ impl<S: RawStateMachine> Sessions<S> {
         let Some(session) = self.sessions.get_mut(&client).filter(|session| any || session.opened == named) else {
             return SessionResponse::NoSession;
         };
+        self.last_uses.replace(session.last_used_at, log_time);
         (session.last_used, session.last_used_at) = (index, log_time);
         if acknowledged > session.acknowledged {
             session.acknowledged = acknowledged;

@@ -11,6 +11,7 @@ mod craft;
 mod epochs;
 mod evidence;
 mod forks;
+mod limits;
 mod live;
 mod paper;
 mod random;

@@ -7,9 +7,9 @@ use quorumscope_base::crypto::{Domain, Family, Hash256};
 use quorumscope_base::replica::{Batch, Checkpoint};
 use quorumscope_base::rng::Rng;
 use quorumscope_base::rules::Switches;
-use quorumscope_base::testing::cluster::{Falsifiable, n, settings};
+use quorumscope_base::testing::cluster::{self, Falsifiable, n, settings};
 use quorumscope_base::testing::{costly_seeds, sign};
-use quorumscope_base::types::{NodeId, WallTime};
+use quorumscope_base::types::{NodeId, Sequence, Term, WallTime};
 use quorumscope_pbft::testing::pbft_settings;
 use quorumscope_pbft::{self as pbft, PrePrepare, Value, Vote, VoteTarget};
 
@@ -106,5 +106,21 @@ fn switch_tolerates_one_byzantine_replica_of_four() {
 fn switch_tolerates_two_byzantine_replicas_of_seven() {
     for seed in costly_seeds(0..40) {
         run_with_switch(&mut Cluster::new(7, seed).with_f_byzantine());
+    }
+}
+
+/// Each vote within the window allocates a slot.
+#[test]
+fn opening_ignores_votes_beyond_small_window() {
+    let config = Cluster::new(4, 1).config.opening(0);
+    let domain = config.settings.domain();
+    let mut opening = cluster::Cluster::<pbft::Pbft<Switches>>::of(4, 1, config);
+    let is_outside =
+        |event: &pbft::Event| matches!(event, pbft::Event::Ignored { reason: pbft::IgnoreReason::OutsideWindow, .. });
+    for (sequence, is_ignored) in [(1, false), (1_000, true)] {
+        let subject = VoteTarget { view: Term(0), sequence: Sequence(sequence), hash: Hash256([7; 32]) };
+        let signature = sign(n(4), &subject.prepare(&domain));
+        opening.deliver(n(4), n(2), pbft::Message::Prepare(Vote { subject, signature }));
+        assert_eq!(opening.noted(2, is_outside), is_ignored);
     }
 }

@@ -87,7 +87,12 @@ pub struct DurableExecutor<P: Protocol, M, H = ()> {
     projected: Option<Input<P::Message>>,
     /// Whether the state machine's next expiry or convictions may have changed since they were last reported.
     changed: bool,
+    /// The last reported expiry.
     expiry: Option<WallTime>,
+    /// Whether the state machine's next expiry is later than the reported one.
+    is_expiry_postponed: bool,
+    /// The highest wall-clock time or applied log time so far.
+    latest_time: WallTime,
     convictions: usize,
 }
 
@@ -132,6 +137,8 @@ impl<P: Protocol, M: LogApplier, H: Hook<P, M>> DurableExecutor<P, M, H> {
             // The initial state may already contain something that expires.
             changed: true,
             expiry: None,
+            is_expiry_postponed: false,
+            latest_time: now.wall,
             convictions: 0,
         };
         if let Some(snapshot) = &image.snapshot
@@ -171,6 +178,7 @@ impl<P: Protocol, M: LogApplier, H: Hook<P, M>> DurableExecutor<P, M, H> {
         if !self.is_running() {
             return;
         }
+        self.latest_time = self.latest_time.max(now.wall);
         if self.is_backlogged() {
             return self.step_backlogged(now, input, out);
         }

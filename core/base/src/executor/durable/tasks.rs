@@ -12,7 +12,11 @@ use crate::executor::{LogApplier, StopReason};
 use crate::membership::{Edge, Membership};
 use crate::protocol::{Effect, Input, Outcome, Protocol, ReadConsistency, ReadRequest};
 use crate::snapshot::Snapshot;
-use crate::types::LogIndex;
+use crate::types::{LogIndex, TimeDelta};
+
+/// A postponement is reported only once the reported expiry is this close. Each command postpones its session's expiry,
+/// and would otherwise cost another step. A protocol that wakes for the earlier time is corrected after that step.
+const EXPIRY_HORIZON: TimeDelta = TimeDelta::from_secs(60);
 
 /// Work for the state machine. See the [`Effect`] of the same name.
 #[derive(Clone, Debug)]
@@ -67,9 +71,11 @@ impl<P: Protocol, M: LogApplier, H: Hook<P, M>> DurableExecutor<P, M, H> {
         if let Some((through, results)) = self.unreported.take() {
             return Some(Input::Applied { through, results });
         }
-        if self.changed {
+        let is_distant = self.expiry.is_some_and(|reported| reported > self.latest_time + EXPIRY_HORIZON);
+        if self.changed || (self.is_expiry_postponed && !is_distant) {
             let expiry = self.machine.next_expiry();
-            if expiry != self.expiry {
+            self.is_expiry_postponed = is_distant && expiry > self.expiry;
+            if expiry != self.expiry && !self.is_expiry_postponed {
                 self.expiry = expiry;
                 return Some(Input::ExpiryAt(expiry));
             }
@@ -138,6 +144,7 @@ impl<P: Protocol, M: LogApplier, H: Hook<P, M>> DurableExecutor<P, M, H> {
     fn apply(&mut self, entries: &Entries, through: LogIndex) {
         let (last, results) = self.unreported.get_or_insert_default();
         let mut apply_entry = |entry: EntryRef<'_>| {
+            self.latest_time = self.latest_time.max(entry.log_time);
             if let Some(result) = self.hook.apply(&mut self.machine, entry) {
                 results.push(result);
             }

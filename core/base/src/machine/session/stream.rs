@@ -12,7 +12,7 @@ impl<S: RawStateMachine> Sessions<S> {
         self.machine.restore_from(&mut reader)?;
         let rest = reader.take_bytes(reader.remaining())?;
         (self.subscription, self.convicted, self.owners, self.format) = read_state(&rest)?;
-        self.quiet_until = self.oldest_use().unwrap_or_default() + self.limit();
+        self.index_last_uses();
         Ok(())
     }
 }

@@ -178,6 +178,25 @@ fn next_expiry_is_never_late() {
     assert_eq!((sessions.sessions.len(), sessions.next_expiry()), (0, None));
 }
 
+/// A backup suspects a leader that ignores an expiry, so replicas with equal states must agree on it.
+#[test]
+fn next_expiry_depends_only_on_state() {
+    let mut sessions = opened();
+    let steps = [
+        (CLIENT, set("1", 0), 2),
+        (ClientId(8), Payload::Open.encode(), 2),
+        (CLIENT, Payload::Open.encode(), 3),
+        (ClientId(8), Payload::Close.encode(), 4),
+    ];
+    for (time, (client, payload, oldest_use)) in (2..).zip(steps) {
+        sessions.apply(LogIndex(time), WallTime(time), client, RequestNumber(time), &payload);
+        let mut restored = opened();
+        restored.restore(&sessions.snapshot()).unwrap();
+        assert_eq!(sessions.next_expiry(), restored.next_expiry());
+        assert_eq!(sessions.next_expiry(), Some(WallTime(oldest_use) + SESSION_IDLE_LIMIT));
+    }
+}
+
 #[test]
 fn full_table_evicts_least_recently_used_session() {
     let mut sessions = opened();

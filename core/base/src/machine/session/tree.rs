@@ -92,7 +92,7 @@ impl<S: RawStateMachine> Sessions<S> {
         self.machine.restore_tree(tree)?;
         (self.subscription, self.convicted, self.owners) = (None, convicted, owners);
         (self.sessions, self.format) = (sessions, format);
-        self.quiet_until = self.oldest_use().unwrap_or_default() + self.limit();
+        self.index_last_uses();
         Ok(())
     }
 }

@@ -1,6 +1,7 @@
 //! Tests of the two-round protocol alone, without the switch to PBFT.
 
 mod byzantine;
+mod limits;
 mod runs;
 mod safety;
 mod stopping;

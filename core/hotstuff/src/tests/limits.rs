@@ -1,0 +1,146 @@
+//! Tests of the limits on the number and the bytes of blocks.
+
+use std::sync::Arc;
+
+use quorumscope_base::replica::Batch;
+use quorumscope_base::replica::request::OPERATOR;
+use quorumscope_base::storage::Hard as _;
+use quorumscope_base::testing::bundle;
+use quorumscope_base::testing::epochs::{change_by, swap};
+
+use super::super::sync::{KeepLimits, SyncState};
+use super::super::{Block, Message, QuorumCertificate};
+use super::cluster::{Cluster, ClusterExt as _, n, small, start_with, unwrapped};
+use super::craft::{ALONE, alone, block, certified, committed, genesis, given_up, propose, votes};
+
+/// A replica whose limit is 1,200 uncommitted bytes.
+fn with_byte_limit() -> Cluster {
+    alone(|config| {
+        config.settings.checkpoint_bytes = 100;
+        config.settings.max_batch_bytes = 100;
+    })
+}
+
+/// A block with a request of `bytes` bytes, or an empty block for 0.
+fn sized(cluster: &Cluster, view: u64, justify: &Arc<QuorumCertificate>, bytes: usize) -> Arc<Block> {
+    if bytes == 0 {
+        return block(view, justify, Batch::null());
+    }
+    block(view, justify, Batch::new(Some(cluster.clock(0).wall), vec![bundle(1, &[view], bytes)]))
+}
+
+/// Proposes a block to the replica, and returns its QC.
+fn extend(cluster: &mut Cluster, view: u64, justify: &Arc<QuorumCertificate>, bytes: usize) -> Arc<QuorumCertificate> {
+    let next = sized(cluster, view, justify, bytes);
+    let entered_by = (justify.view.0 + 1 < view).then(|| given_up(cluster, view - 1, justify.view.0));
+    propose(cluster, &next, entered_by);
+    certified(cluster, &next)
+}
+
+#[test]
+fn oversized_tree_keeps_ancestors_of_later_blocks() {
+    let mut cluster = with_byte_limit();
+    let fork = extend(&mut cluster, 1, &genesis(), 700);
+    let high = extend(&mut cluster, 2, &genesis(), 0);
+    extend(&mut cluster, 3, &high, 0);
+    let mut tip = extend(&mut cluster, 5, &fork, 700);
+    for view in [6, 7, 9] {
+        tip = extend(&mut cluster, view, &tip, 0);
+    }
+    assert_eq!(committed(&cluster), 5);
+    assert!(!cluster.instance(ALONE).tree.contains(&high.block));
+}
+
+#[test]
+fn oversized_tree_accepts_fetched_fork() {
+    let mut cluster = with_byte_limit();
+    let high = extend(&mut cluster, 2, &genesis(), 700);
+    extend(&mut cluster, 3, &high, 0);
+    let fork = sized(&cluster, 1, &genesis(), 700);
+    let tip = sized(&cluster, 5, &certified(&cluster, &fork), 0);
+    cluster.deliver(n(2), n(ALONE), Message::Certificate(certified(&cluster, &tip)));
+    cluster.deliver(n(2), n(ALONE), Message::Blocks(vec![Arc::clone(&tip), fork]));
+    assert_eq!(cluster.instance(ALONE).high.block, tip.hash());
+}
+
+#[test]
+fn forks_are_dropped_beyond_byte_limit() {
+    for (bytes, is_kept) in [(400, true), (700, false)] {
+        let mut cluster = with_byte_limit();
+        let fork = extend(&mut cluster, 1, &genesis(), bytes);
+        let high = extend(&mut cluster, 2, &genesis(), bytes);
+        extend(&mut cluster, 3, &high, 0);
+        assert_eq!(cluster.instance(ALONE).tree.contains(&fork.block), is_kept);
+    }
+}
+
+#[test]
+fn voter_accepts_only_empty_blocks_beyond_byte_limit() {
+    let mut cluster = with_byte_limit();
+    let first = extend(&mut cluster, 1, &genesis(), 700);
+    let second = extend(&mut cluster, 2, &first, 700);
+    extend(&mut cluster, 3, &second, 700);
+    extend(&mut cluster, 5, &second, 0);
+    let views: Vec<u64> = votes(&cluster).iter().map(|(view, _)| *view).collect();
+    assert_eq!(views, [1, 2, 5]);
+}
+
+#[test]
+fn leader_holds_requests_beyond_half_of_byte_limit() {
+    for (bytes, requests) in [(400, 1), (700, 0)] {
+        let mut cluster = with_byte_limit();
+        let high = extend(&mut cluster, 3, &genesis(), bytes);
+        cluster.submit_to_all(2, 1);
+        cluster.run(5);
+        cluster.deliver(n(4), n(ALONE), Message::Certificate(high));
+        let proposed = cluster.instance(ALONE).tree.iter().find(|block| block.view().0 == 4);
+        assert_eq!(proposed.unwrap().requests(), requests);
+    }
+}
+
+#[test]
+fn catch_up_keeps_newest_blocks_within_byte_limit() {
+    let cluster = with_byte_limit();
+    let blocks = [1, 2, 3].map(|view| sized(&cluster, view, &genesis(), 700));
+    let mut sync = SyncState::default();
+    for block in &blocks {
+        sync.keep(block, KeepLimits { blocks: 8, bytes: 2_000 });
+    }
+    assert_eq!(sync.kept, blocks[1..]);
+}
+
+#[test]
+fn voters_without_initial_state_vote_only_for_stored_blocks() {
+    for voters in [&[2][..], &[2, 3, 4, 5]] {
+        let mut cluster = start_with(1, 1, small).with_new_nodes(4);
+        cluster.request_from_each(1..=2, 20);
+        cluster.lose(|_, _, message| matches!(unwrapped(message).1, Message::FetchChunk(_)));
+        cluster.submit(change_by(OPERATOR, 0, 1, swap(voters, &[1])));
+        cluster.run(500);
+        cluster.submit_to_all(1, 3);
+        cluster.wait_for(5_000, |cluster| cluster.instance(2).is_full());
+        cluster.run(200);
+        for voter in voters {
+            let replica = cluster.instance(*voter);
+            assert!(replica.tree.contains(&replica.voting.vote.unwrap().block), "n{voter} of {voters:?}");
+        }
+        cluster.tamper = None;
+        cluster.submit_to_all(1, 4);
+        cluster.wait_for(20_000, |cluster| cluster.is_done(1, 3) && cluster.is_done(1, 4));
+    }
+}
+
+#[test]
+fn block_dropped_and_stored_again_in_one_write_stays_on_disk() {
+    let mut cluster = with_byte_limit();
+    let high = extend(&mut cluster, 2, &genesis(), 700);
+    extend(&mut cluster, 3, &high, 0);
+    let fork = sized(&cluster, 1, &genesis(), 700);
+    let mut replica = cluster.instance(ALONE).clone();
+    for block in [&fork, &sized(&cluster, 5, &high, 0), &fork] {
+        replica.store_block(block);
+    }
+    let mut disk = cluster.node(ALONE).disk().hard.clone();
+    disk.merge(replica.kernel.persist.hard().clone());
+    assert!(disk.blocks.contains(&fork));
+}
