@@ -204,7 +204,7 @@ fn postponed_expiry_is_reported_once_earlier_one_is_close() {
         let kind = EntryKind::Command;
         let open = Entry { kind, client, number, payload, log_time: WallTime(index), ..entry(index, 1) };
         node.act(|_, effects| {
-            effects.write(|| Write { ticket: write_id(index), ..appending(open) });
+            effects.write(|| Write { write_id: write_id(index), ..appending(open) });
             effects.apply(LogIndex(index), LogIndex(index));
         });
         reports.extend(std::iter::from_fn(|| node.next_report()).filter(|report| matches!(report, Input::ExpiryAt(_))));

@@ -243,11 +243,7 @@ impl<P: TabProtocol> Tab<P> {
     /// Halts the node, as a checkpoint does to the victim of a fork.
     #[cfg(test)]
     pub(crate) fn halt(&mut self) {
-        self.running
-            .as_mut()
-            .expect("the tab is a node")
-            .node
-            .halt(executor::StopReason::InvalidSnapshot);
+        self.running.as_mut().expect("the tab is a node").node.halt(executor::StopReason::InvalidSnapshot);
     }
 
     /// Queues an input for the next turn.
