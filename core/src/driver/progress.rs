@@ -32,6 +32,8 @@ pub struct Health {
 pub(super) struct Probe {
     pub(super) is_pending: bool,
     next: MonoTime,
+    /// The applied index when the last probe was sent.
+    applied: LogIndex,
 }
 
 impl Driver {
@@ -140,10 +142,13 @@ impl Driver {
 
     /// Sends a no-op through the log, unless the last one is recent or still pending.
     fn probe(&mut self, cx: &Context<'_>, pressure: &DiskPressure) {
-        if self.probe.is_pending || cx.now < self.probe.next {
+        // A state transfer may have skipped the pending probe. The peers have executed it, so only a new request makes
+        // them notice a dead leader.
+        let is_in_flight = self.probe.is_pending && self.probe.applied == cx.applied;
+        if is_in_flight || cx.now < self.probe.next {
             return;
         }
-        self.probe = Probe { is_pending: true, next: cx.now + PROBE_INTERVAL };
+        self.probe = Probe { is_pending: true, next: cx.now + PROBE_INTERVAL, applied: cx.applied };
         self.on_request(cx, pressure, RequestId::PROBE, Request::Execute(Command::barrier(), None));
     }
 
