@@ -24,7 +24,9 @@ impl Driver {
             return Ok(());
         }
         let earlier = self.change_target.take().filter(|(since, _)| cx.now - *since < TARGET_TTL);
-        let (since, target) = earlier.unwrap_or((cx.now, cx.status.commit));
+        // Any Byzantine replica accepts a change, so this one may be the stalled voter.
+        let reported = self.reports.peers_commit(self.settings.node, cx.voters).unwrap_or_default();
+        let (since, target) = earlier.unwrap_or((cx.now, cx.status.commit.max(reported)));
 
         let size = next.len() as u32;
         // A live Byzantine quorum is not enough: HotStuff never commits if one in every three leaders is dead.

@@ -85,13 +85,18 @@ impl ProgressReports {
         voters: &[NodeId],
         tracker: &mut ProgressTracker,
     ) -> bool {
-        let reached = catch_up_target(voters, |voter| {
-            if voter == own { Some(LogIndex::ZERO) } else { self.latest.get(&voter).map(|(_, report)| report.commit) }
-        });
+        let reached = self.peers_commit(own, voters);
         let (earlier_target, earlier_commit) = std::mem::replace(&mut self.earlier, (reached, commit));
         let Some(target) = earlier_target.or(reached) else { return false };
         tracker.on_commit(target.max(commit), true, commit);
         target > commit && commit == earlier_commit
+    }
+
+    /// A commit index that an honest peer has reported. `None` until a quorum has reported.
+    pub(super) fn peers_commit(&self, own: NodeId, voters: &[NodeId]) -> Option<LogIndex> {
+        catch_up_target(voters, |voter| {
+            if voter == own { Some(LogIndex::ZERO) } else { self.latest.get(&voter).map(|(_, report)| report.commit) }
+        })
     }
 
     /// Whether `own` and the voters that have reported recently form a quorum.

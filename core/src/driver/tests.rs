@@ -119,6 +119,14 @@ fn byzantine_change_does_not_count_stalled_voter() {
 }
 
 #[test]
+fn stalled_replica_does_not_count_itself() {
+    let (mut replica, mut driver) = cluster(ProtocolFamily::HotStuff, &[10, 10, 10]);
+    replica.status = NodeStatus::default();
+    assert_eq!(replica.check(&mut driver, &[1, 2, 3]), Err(N1));
+    assert_eq!(replica.check(&mut driver, &[2, 3, 4]), Ok(()));
+}
+
+#[test]
 fn byzantine_change_does_not_count_silent_voter() {
     let (mut leader, mut driver) = cluster(ProtocolFamily::Pbft, &[10, 10, 10]);
     leader.now = leader.now + TimeDelta::from_secs(3);

@@ -11,7 +11,7 @@ use crate::sim::{ClientSetup, NodeSetup};
 
 /// Makes the honest workloads use the drivers.
 pub(super) fn add(scenario: &mut Scenario, faults_end: Time, rng: &mut Rng) {
-    use_complaints(scenario);
+    adapt_settings(scenario);
     // A request that never times out must succeed once the faults have ended.
     let never = TimeDelta(scenario.until.0);
     for client in &mut scenario.clients {
@@ -35,11 +35,15 @@ pub(super) fn add(scenario: &mut Scenario, faults_end: Time, rng: &mut Rng) {
 
 /// Configures PBFT as a native node does. Under the paper's rule, a replica that has left a view alone cannot have a
 /// command ordered again, so its driver never gets a result that a state transfer has skipped.
-fn use_complaints(scenario: &mut Scenario) {
+///
+/// Also enables batching in HotStuff. A caller that times out sends its next command while the last is still queued, so
+/// the load does not adapt to the cluster. With one command per block, a faulty leader's timeouts would overload it.
+fn adapt_settings(scenario: &mut Scenario) {
     let own = scenario.own.iter_mut().flat_map(|own| own.settings.iter_mut().chain(&mut own.restarts));
     for settings in own.chain([&mut scenario.settings]) {
         settings.pbft.complain_on_timeout |= scenario.protocol == ProtocolName::Pbft;
         settings.hybrid.bft.complain_on_timeout |= scenario.protocol == ProtocolName::Hybrid;
+        settings.hotstuff.max_batch_requests = settings.hotstuff.max_batch_requests.max(4);
     }
 }
 
