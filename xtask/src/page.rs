@@ -34,6 +34,12 @@ pub const EDITOR: &str = "laboratory/codemirror.js";
 /// The samples that `analysis.html` offers as its example.
 const EXAMPLE: [&str; 3] = ["hashicorp-raft-1.log", "hashicorp-raft-2.log", "hashicorp-raft-3.log"];
 
+/// Code generation options that shrink the optimised modules (see `docs/explanation/decisions/download-size.md`).
+///
+/// Stable Cargo has no `rustflags` in profiles, and those in `.cargo/config.toml` would also apply to `wasm-release`.
+const SIZE_OPTIONS: &str =
+    r#"target.wasm32-unknown-unknown.rustflags = ["-Cllvm-args=-max-store-memcpy=1", "-Cllvm-args=-disable-lsr"]"#;
+
 /// The build profile of the page.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Build {
@@ -56,6 +62,9 @@ fn compile_only(build: Build, targets: &[&str]) -> Result<PathBuf> {
     };
     let wasm = "wasm32-unknown-unknown";
     let mut command = paths::cargo_build(&["--target", wasm, "--profile", profile, "-p", features::PACKAGE]);
+    if build == Build::Release {
+        command.args(["--config", SIZE_OPTIONS]);
+    }
     for package in ["web", "analysis-page", "figure", "federation-lab", "tab"] {
         command.args(["-p", &format!("quorumscope-{package}")]);
     }
