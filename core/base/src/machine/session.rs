@@ -475,7 +475,9 @@ impl<S: RawStateMachine> Sessions<S> {
                 return SessionResponse::Forgotten;
             }
             let stored_bytes = || session.results.iter().map(|(_, result)| result.len()).sum::<usize>();
-            if session.results.len() >= MAX_RESULTS || (is_bound && stored_bytes() >= MAX_RESULT_BYTES) {
+            // The client cannot acknowledge any result until its oldest request has one.
+            let is_oldest = number.0 - 1 == session.acknowledged.0;
+            if session.results.len() >= MAX_RESULTS || (is_bound && !is_oldest && stored_bytes() >= MAX_RESULT_BYTES) {
                 return SessionResponse::TooManyOutstanding;
             }
         }

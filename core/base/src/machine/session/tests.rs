@@ -239,6 +239,10 @@ fn owned_session_bounds_bytes_of_results() {
     };
     assert_eq!(apply(3, 0), SessionResponse::TooManyOutstanding);
     assert!(matches!(apply(4, 2), SessionResponse::Bound { .. }));
+
+    sessions.sessions.get_mut(&CLIENT).unwrap().results.push((RequestNumber(5), vec![0; MAX_RESULT_BYTES].into()));
+    let overtaken = sessions.apply(LogIndex(5), WallTime(0), CLIENT, RequestNumber(4), &set("1", 3));
+    assert!(matches!(overtaken, SessionResponse::Bound { .. }), "the oldest request is accepted");
 }
 
 fn get(operation: &Operation) -> Bytes {
