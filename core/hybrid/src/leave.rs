@@ -201,7 +201,8 @@ impl<R: Rules> Hybrid<R> {
         let Some(sealed) = known().map(|(_, signed)| signed.0).find(is_enough) else { return };
         let signatures = same(sealed).map(|(voter, signed)| (voter, signed.1));
         let certificate = Certificate::of(signatures, self.quorum.needed());
-        let Some(from) = certificate.voters().find(|voter| *voter != self.id) else { return };
+        // A sole voter has the state itself.
+        let Some(from) = certificate.voters().find(|voter| *voter != self.id || voters.len() == 1) else { return };
         let proof = StableCheckpoint { checkpoint: sealed.checkpoint, certificate };
         let stable = Arc::new(Stable { proof, chain: sealed.chain });
         self.record_era_proof(now, EraProof { era: self.era + 1, from, stable });

@@ -189,10 +189,10 @@ fn slow_state_machine_fills_backlog() {
 #[test]
 fn first_stop_reason_names_fault_and_remedy() {
     let mut node = start();
-    node.halt(StopReason::Storage("I/O error".into()));
+    node.halt(StopReason::Invariant("the log has no gap"));
     node.halt(StopReason::WriterExited);
     let message = node.stop_reason().unwrap().to_string();
-    assert_eq!(message, "the store failed: I/O error; check the disk, then restart or replace the node");
+    assert!(message.starts_with("the invariant \"the log has no gap\" was violated; keep the data directory"));
 }
 
 #[test]

@@ -155,6 +155,11 @@ fn guarantees(run: &Run) -> Guarantees {
         .filter_map(|client| client.retry_timeout().max(Some(client.pause)))
         .max()
         .unwrap_or_default();
-    let search = attempt.0.saturating_mul(scenario.nodes.len() as u64);
+    let mut attempts = scenario.nodes.len();
+    // A leader with a short queue admits only a few of the accumulated requests at a time.
+    if run.simulation().coverage().overloaded > 0 {
+        attempts += run.simulation().waiting() / 2;
+    }
+    let search = attempt.0.saturating_mul(attempts as u64);
     Guarantees { within, response: TimeDelta(within.0.saturating_add(search)), is_byzantine: scenario.protocol.signs() }
 }

@@ -116,7 +116,7 @@ impl<P: SimProtocol> World<P> {
         self.nodes.iter().any(|node| node.id == id && node.adversary.is_some())
     }
 
-    /// Rejects links and disks for which the liveness bound does not hold.
+    /// Rejects links, disks and state machines for which the liveness bound does not hold.
     fn check_network(&self, healthy: &[&SimNode<P>]) -> Result<(), Unchecked> {
         let faults = self.active_faults();
         if faults.drop_ppm > 0 {
@@ -124,7 +124,8 @@ impl<P: SimProtocol> World<P> {
         }
         let protocol = self.setup.protocol;
         let sync = healthy.iter().map(|node| node.disk.latency.1).max().unwrap_or_default();
-        let hop = faults.latency.0.saturating_add(sync.0);
+        let (_, apply) = self.setup.machine.apply_latency.unwrap_or_default();
+        let hop = faults.latency.0.saturating_add(sync.max(apply).0);
         let hops = if protocol.signs() { VIEW_HOPS } else { ELECTION_HOPS };
         let timeout = self.setup.settings.of(protocol).longest_timeout();
         if self.links.conditions.bandwidth.is_some() || hop.saturating_mul(hops) > timeout.0 {

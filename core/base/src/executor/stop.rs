@@ -13,7 +13,7 @@ pub enum StopReason {
     StateMachine(String),
     /// The state machine cannot decode the node's snapshot, or the restored state has another digest.
     InvalidSnapshot,
-    /// A write or a sync failed with this error.
+    /// A write or a sync failed with this error, which includes the remedy.
     Storage(String),
     /// The thread that writes to the store ended without an error from the store.
     WriterExited,
@@ -38,10 +38,9 @@ impl StopReason {
 impl fmt::Display for StopReason {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         let remedy = match self {
-            Self::StateMachine(message) => return formatter.write_str(message),
+            Self::StateMachine(_) | Self::Storage(_) => return formatter.write_str(&self.fault()),
             Self::Invariant(_) => "keep the data directory and the node's log, and report a bug",
             Self::InvalidSnapshot => "run the state machine that wrote it, or replace the node",
-            Self::Storage(_) => "check the disk, then restart or replace the node",
             Self::WriterExited => "look for a panic in the node's log, and restart the node",
             Self::JoinRejected(_) => "join again with a new invitation",
         };

@@ -107,7 +107,8 @@ impl Gateway {
 
     /// Returns the proposals that a Byzantine replica should send to all replicas: the failed ones, or all if the
     /// oldest has been the oldest for `interval`. While requests complete in order, the others are only queued, and
-    /// copies would add to the load. If a later request has overtaken the oldest, only the overtaken ones are due.
+    /// copies would add to the load. If a later request has overtaken the oldest, only the overtaken ones are due
+    /// at first.
     ///
     /// Each group was first submitted together. Signing it again yields the same bundles, which replicas recognize.
     pub fn resubmit(&mut self, now: MonoTime, interval: TimeDelta) -> Vec<Vec<Proposal>> {
@@ -127,7 +128,8 @@ impl Gateway {
             timer.started = now;
             timer.doublings = (timer.doublings + 1).min(MAX_DOUBLINGS);
         }
-        let end = if is_overtaken { timer.committed } else { self.turn };
+        // A state transfer may have skipped the overtaken requests. Peers then run a timer only for the later ones.
+        let end = if is_overtaken && timer.doublings <= 1 { timer.committed } else { self.turn };
         let mut groups = LiteMap::<u64, Vec<Proposal>>::new();
         for pending in self.waiting.values_mut() {
             let is_due = is_stalled && pending.turn < end || matches!(pending.attempt, Attempt::Failed(_));

@@ -159,13 +159,19 @@ fn queued_commands_are_not_resubmitted() {
 #[test]
 fn overtaken_commands_are_resubmitted_despite_progress() {
     let (mut cluster, mut turns) = submitted_in_turns(20);
-    let _queued = turns.pop();
+    let queued = turns.pop();
     cluster.commit(turns.pop().unwrap());
     for now in 1..=2 {
         assert!(cluster.gateway.resubmit(MonoTime(now), TimeDelta(2)).is_empty(), "at {now}");
         cluster.commit(turns.remove(0));
     }
     assert_eq!(cluster.gateway.resubmit(MonoTime(3), TimeDelta(2)), turns);
+    turns.extend(queued);
+    assert_eq!(
+        cluster.gateway.resubmit(MonoTime(8), TimeDelta(2)),
+        turns,
+        "the second attempt includes later commands"
+    );
 }
 
 /// Another grouping would give the bundles new hashes, and replicas would order each command again.
