@@ -27,7 +27,8 @@ fn unsupported_expectation_lists_valid_names() {
         commit-is-decided, durability, log-time-passes, agreement, validity, integrity, no-conviction-of-the-honest, \
         linearizability, liveness-after-calm, somebody-asks-after-calm, commits-under-load, replicas-converge, \
         views-stabilize, latency-under-load, writes-continue-the-log, \
-        a-promise-waits-for-its-write, broken-invariant";
+        a-promise-waits-for-its-write, broken-invariant, bounded-memory, rejection-is-final, \
+        overtaken-commands-are-resent, readiness-matches-progress";
     assert_eq!(expecting("pbft", "invariant = \"election-safety\""), pbft);
     let roles =
         "line 6: is: pbft has no role \"candidate\"; expected one of: primary, leader, backup, follower, learner";
