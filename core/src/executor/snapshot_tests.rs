@@ -115,3 +115,14 @@ fn freeze_at_does_not_replay_by_default() {
     assert_eq!((meta.index, taken.digest, fixture.bank.balance()), (applied, Digest(5), 5));
     assert!(fixture.node.freeze_at(LogIndex(applied.0 - 1)).is_none(), "an earlier state needs a replay");
 }
+
+#[test]
+fn applied_meta_describes_last_applied_entry() {
+    let mut fixture = Fixture::start();
+    fixture.deposit(1);
+    fixture.node.defer_tasks();
+    fixture.deposit(2);
+    assert_eq!(fixture.node.log().last_index(), LogIndex(3));
+    let meta = fixture.node.applied_meta().unwrap();
+    assert_eq!((meta.index, meta.term.0, meta.membership), (LogIndex(2), 1, Membership::of(vec![N1])));
+}

@@ -45,6 +45,17 @@ impl LoneReplica {
         effects
     }
 
+    /// Passes an input to the replica, and returns the messages that it sends, each with its receiver.
+    pub(super) fn sent(&mut self, input: Input<Message>) -> Vec<(u32, Message)> {
+        let mut messages = Vec::new();
+        for effect in self.step(input).drain() {
+            if let Effect::Send { to, message, .. } = effect {
+                messages.push((to.0, message));
+            }
+        }
+        messages
+    }
+
     /// Passes a message to the replica, and returns its events.
     pub(super) fn receive(&mut self, from: u32, message: Message) -> Vec<Event> {
         let own = |effect| if let Effect::Note(ReplicaEvent::Own(event)) = effect { Some(event) } else { None };

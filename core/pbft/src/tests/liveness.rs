@@ -5,7 +5,8 @@ use quorumscope_base::rules::{Rule, Switches};
 use quorumscope_base::testing::properties::{self, stops_without};
 use quorumscope_base::types::{ClientId, Sequence, Term, WallTime};
 
-use super::cluster::{Cluster, ClusterExt as _, n};
+use super::cluster::{Cluster, ClusterExt as _, LoneReplica, n};
+use super::messages::{committed, ordered_at};
 use crate::{Message, Pbft};
 
 /// §4.5.2: the timeout doubles until it is long enough for the network.
@@ -48,6 +49,15 @@ fn primary_censoring_one_client_is_replaced() {
         }
         assert!((1..=40).all(|number| cluster.is_done(1, number)), "the other client is served");
     });
+}
+
+/// Without the rule, each execution resets the request timer, but no other step does.
+#[test]
+fn dead_primary_is_replaced_with_timer_of_any_request() {
+    let mut cluster = Cluster::without(4, 1, Rule::PbftTimerOfOneRequest);
+    cluster.crash(1);
+    cluster.submit_at(&[2, 3, 4].map(n), 1, &[1]);
+    cluster.wait_for(2_000, Cluster::all_done);
 }
 
 /// §4.4: a sequence number without a prepared batch gets the null request. Otherwise later batches would never execute.
@@ -135,4 +145,22 @@ fn lost_checkpoint_votes_are_retransmitted() {
 #[test]
 fn overdue_expiry_replaces_dead_primary() {
     properties::expiry_outlives_the_leader(&mut Cluster::new(4, 1));
+}
+
+#[test]
+fn primary_is_probed_only_until_instance_ends() {
+    for has_ended in [false, true] {
+        let mut backup = LoneReplica::new(2);
+        if has_ended {
+            backup.replica.ends_with(|_, _| true, None);
+        }
+        backup.receive(1, committed(1));
+        let mut sent = Vec::new();
+        for sequence in 2..=12 {
+            sent.extend(
+                backup.sent(Input::Receive { from: n(1), message: Message::PrePrepare(ordered_at(0, sequence)) }),
+            );
+        }
+        assert_eq!(sent.iter().any(|(_, message)| matches!(message, Message::Probe(_))), !has_ended);
+    }
 }

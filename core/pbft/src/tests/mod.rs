@@ -2,13 +2,17 @@
 
 mod arbitrary;
 mod byzantine;
+mod catch_up;
+mod checkpoint;
 mod cluster;
 mod complaints;
 mod evidence;
 mod liveness;
+mod messages;
 mod paper;
 mod restart;
 mod runs;
 mod safety;
 mod storage;
 mod traps;
+mod validation;

@@ -1,8 +1,12 @@
-//! Tests of what a replica writes during a view change.
+//! Tests of what a replica writes.
 
 use std::collections::BTreeSet;
 
+use quorumscope_base::storage::Hard as _;
+use quorumscope_base::testing::bundle;
+
 use super::cluster::{Cluster, ClusterExt as _, n};
+use crate::Message;
 
 /// The new view proposes the three executed batches again. Their bodies are not written a second time, and are still
 /// on disk.
@@ -25,4 +29,22 @@ fn view_change_writes_no_stored_body() {
     }
     assert!(cluster.all_done() && cluster.view(2) == 1);
     assert_eq!(with_body, BTreeSet::from([4]));
+}
+
+#[test]
+fn hard_state_reports_payloads_of_accepted_batches() {
+    let mut cluster = Cluster::new(4, 1);
+    cluster.request(n(1), &bundle(1, &[1, 2], 100));
+    cluster.run(20);
+    assert_eq!(cluster.node(2).disk().hard.payload_bytes(), 200);
+}
+
+#[test]
+fn body_learned_from_commit_certificate_is_stored() {
+    let mut cluster = Cluster::new(4, 1);
+    cluster.lose(|_, to, message| to == n(4) && matches!(message, Message::PrePrepare(_)));
+    cluster.submit_one(1, &[1]);
+    cluster.run(500);
+    let (_, slot) = &cluster.node(4).disk().hard.slots[0];
+    assert_eq!((cluster.executed(4), slot.accepted, slot.values.len()), (1, None, 1));
 }

@@ -3,51 +3,17 @@
 
 use std::sync::Arc;
 
-use quorumscope_base::crypto::{Hash256, Signature};
+use quorumscope_base::crypto::Hash256;
 use quorumscope_base::quorum::ByzantineQuorum;
-use quorumscope_base::replica::{Batch, Certificate, Checkpoint, StableCheckpoint};
-use quorumscope_base::testing::sign;
-use quorumscope_base::types::{Digest, LogIndex, NodeId, Sequence, Term, WallTime};
+use quorumscope_base::replica::StableCheckpoint;
+use quorumscope_base::types::{NodeId, Sequence, Term};
 
-use super::cluster::{Cluster, ClusterExt as _, LoneReplica, n, settings};
-use crate::testing::pbft_settings;
-use crate::{Event, Message, PrePrepare, Prepared, Stable, Value, ViewChange, Vote, VoteTarget, follows};
+use super::cluster::{Cluster, ClusterExt as _, LoneReplica, n};
+use super::messages::{certificate, change, hash, ordered, ordered_at, prepared, stable, vote};
+use crate::{Event, Message, PrePrepare, Stable, ViewChange, VoteTarget, follows};
 
 fn quorum() -> ByzantineQuorum {
     ByzantineQuorum::of(&[1, 2, 3, 4].map(NodeId), false)
-}
-
-fn certificate(voters: &[u32]) -> Certificate {
-    Certificate::of(voters.iter().map(|voter| (n(*voter), Signature([0; 64]))), 4)
-}
-
-fn hash(number: u8) -> Hash256 {
-    Hash256([number; 32])
-}
-
-fn prepared(view: u64, sequence: u64, value: u8, voters: &[u32]) -> Arc<Prepared> {
-    let subject = VoteTarget { view: Term(view), sequence: Sequence(sequence), hash: hash(value) };
-    Arc::new(Prepared { subject, certificate: certificate(voters) })
-}
-
-fn stable(sequence: u64) -> Arc<StableCheckpoint> {
-    let checkpoint = Checkpoint {
-        sequence: Sequence(sequence),
-        index: LogIndex(sequence),
-        term: Term(0),
-        log_time: WallTime(0),
-        membership: Hash256::ZERO,
-        digest: Digest(0),
-        bytes: 0,
-        snapshot: Hash256::ZERO,
-    };
-    Arc::new(StableCheckpoint { checkpoint, certificate: certificate(&[1, 2, 3]) })
-}
-
-fn change(replica: u32, low: u64, proofs: &[Arc<Prepared>]) -> Arc<ViewChange> {
-    let stable = (low > 0).then(|| stable(low));
-    let (view, signature) = (Term(5), Signature([0; 64]));
-    Arc::new(ViewChange { view, replica: n(replica), stable, prepared: proofs.to_vec(), signature })
 }
 
 /// The view-change messages report different low watermarks.
@@ -122,21 +88,6 @@ fn unprepared_request_is_reproposed_in_next_view() {
     cluster.assert_agreement();
 }
 
-/// Returns the first pre-prepare of view 0.
-fn ordered() -> PrePrepare {
-    ordered_at(0, 1)
-}
-
-/// Returns a signed pre-prepare for an empty batch at the given view and sequence number.
-fn ordered_at(view: u64, sequence: u64) -> PrePrepare {
-    let (view, sequence) = (Term(view), Sequence(sequence));
-    let value = Arc::new(Value::new(view, Batch::new(Some(WallTime(1_000_000)), Vec::new())));
-    let subject = VoteTarget { view, sequence, hash: value.hash() };
-    let primary = n(1 + u32::try_from(view.0 % 4).expect("the remainder is below four"));
-    let signature = sign(primary, &subject.pre_prepare(&pbft_settings(settings(4)).domain()));
-    PrePrepare { view, sequence, value, signature }
-}
-
 fn accepted(events: &[Event]) -> Vec<u64> {
     let accepted = events.iter().filter_map(|event| match event {
         Event::PrePrepareAccepted { sequence, .. } => Some(sequence.0),
@@ -169,10 +120,6 @@ fn early_pre_prepare_of_next_view_is_kept() {
         assert!(accepted(&replica.receive(2, Message::PrePrepare(ordered_at(view, 1)))).is_empty());
     }
     assert_eq!(replica.replica.early(Sequence(1)), Some(Term(1)));
-}
-
-fn vote(subject: VoteTarget) -> Vote {
-    Vote { subject, signature: Signature([0; 64]) }
 }
 
 fn is_prepared(events: &[Event]) -> bool {

@@ -138,3 +138,16 @@ fn follower_with_stalled_disk_rejects_pre_vote() {
     assert!(cluster.noted(3, rejected));
     assert_eq!(cluster.term(2), 1, "no node increases its term");
 }
+
+/// n2's log is as long as n3's, and ties go to the lower ID.
+#[test]
+fn stalled_leader_does_not_transfer_to_silent_voter() {
+    let mut cluster = hung(Cluster::new(5));
+    for _ in 0..20 {
+        if cluster.role(1) == Role::Leader {
+            cluster.time_out(1);
+            cluster.deliver_among(&[1, 3, 4, 5]);
+        }
+    }
+    assert_eq!(cluster.role(3), Role::Leader);
+}

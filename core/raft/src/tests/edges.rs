@@ -2,8 +2,8 @@
 
 use quorumscope_base::entry::EntryKind;
 use quorumscope_base::membership::InvalidMembershipChange;
-use quorumscope_base::protocol::{ChangeRejection, ReadConsistency, Role};
-use quorumscope_base::types::{LogIndex, Term};
+use quorumscope_base::protocol::{ChangeRejection, Effects, ReadConsistency, Role};
+use quorumscope_base::types::{Digest, LogIndex, Term};
 
 use super::cluster::{Cluster, n};
 use crate::{AppendEntries, Config, Event, IgnoreReason, Message, Rule, Switches};
@@ -218,4 +218,30 @@ fn edge_ignores_stale_leader() {
     let stale = |e: &Event| matches!(e, Event::MessageIgnored { reason: IgnoreReason::StaleTerm, .. });
     assert!(cluster.noted(4, stale));
     assert_eq!(cluster.node(4).protocol().leader(), Some(n(1)));
+}
+
+#[test]
+fn projection_carries_digest_of_its_state() {
+    let cluster = with_edge(|_| {});
+    assert_eq!(cluster.node(4).disk().snapshot.as_ref().map(|snapshot| snapshot.meta.digest), Some(Digest(3)));
+}
+
+#[test]
+fn pending_projection_retains_configurations_from_its_index() {
+    let mut leader = with_edge(|_| {}).node(1).protocol().clone();
+    let (position, _) = leader.progress_of(n(4)).expect("a member");
+    assert_eq!(leader.snapshots.needs_members_from(LogIndex(9)), LogIndex(9));
+    leader.project_for(position, &mut Effects::new());
+    assert_eq!(leader.snapshots.needs_members_from(LogIndex(9)), LogIndex(3));
+}
+
+/// The leader still has the edge's progress under the old subscription.
+#[test]
+fn edge_resubscribed_before_removal_commits_gets_new_range() {
+    let mut cluster = with_edge(|config| config.rules = config.rules.without(Rule::OneChangeAtATime));
+    cluster.reconfigure(1, &[], &[], &[4]);
+    subscribe(&mut cluster, 4, 8);
+    cluster.propose_in(1, 8);
+    cluster.deliver();
+    assert_eq!((snapshots_sent(&cluster), kinds(&cluster, 4)), (2, vec![EntryKind::Command]));
 }

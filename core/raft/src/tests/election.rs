@@ -216,3 +216,14 @@ fn split_vote_resolves_on_next_timeout() {
     cluster.deliver();
     assert_eq!((cluster.role(1), cluster.term(1)), (Role::Leader, 2));
 }
+
+#[test]
+fn candidate_reports_votes_received_so_far() {
+    let mut cluster = Cluster::with(5, |config| config.pre_vote = false);
+    cluster.time_out(1);
+    for (voter, vote_granted) in [(3, false), (2, true)] {
+        cluster.hand(voter, 1, Message::RequestVoteReply(RequestVoteReply { term: Term(1), vote_granted }));
+    }
+    assert_eq!(cluster.node(1).protocol().status().votes, [(n(1), true), (n(2), true), (n(3), false)]);
+    assert!(cluster.noted(1, |event| matches!(event, Event::VoteCounted { granted_total: 2, needed: 3, .. })));
+}

@@ -153,6 +153,19 @@ fn leader_takes_over_from_removed_feeder() {
     assert_eq!(cluster.commit(4), cluster.commit(1));
 }
 
+#[test]
+fn membership_change_clears_feeders_until_next_heartbeat() {
+    let mut cluster = two_zones(|_| {});
+    cluster.observe(1, &[4]);
+    cluster.deliver();
+    heartbeat(&mut cluster);
+    cluster.observe(1, &[5]);
+    assert_eq!(senders_to(&mut cluster, 4), [1]);
+    heartbeat(&mut cluster);
+    cluster.propose(1);
+    assert_eq!(senders_to(&mut cluster, 4), [3]);
+}
+
 /// A feeder's log may contain entries that the leader has overwritten.
 #[test]
 fn feeder_sends_only_entries_matching_leader() {

@@ -2,7 +2,7 @@
 //! to show that the limit causes the behaviour.
 
 use proptest::prelude::*;
-use quorumscope_base::protocol::{Input, Outcome, Protocol as _, Role};
+use quorumscope_base::protocol::{Input, Outcome, Protocol as _, ReadConsistency, Role};
 use quorumscope_base::testing::sweep;
 use quorumscope_base::types::{NodeId, RequestNumber};
 
@@ -121,6 +121,22 @@ fn uncommitted_byte_limit_rejects_until_commit() {
         }
         assert_eq!(rejected(&cluster, 1), expected, "committed entries no longer count");
     }
+}
+
+#[test]
+fn leader_reports_bytes_of_pending_reads_and_commands() {
+    let buffers = |cluster: &Cluster| {
+        let mut usage = Vec::new();
+        cluster.node(1).protocol().buffers(&mut usage);
+        Vec::from_iter(usage.iter().map(|buffer| (buffer.name, buffer.bytes)))
+    };
+    let mut cluster = Cluster::new(3);
+    cluster.elect(1);
+    cluster.read(1, ReadConsistency::Index);
+    cluster.propose_batch(1, &[40, 2]);
+    assert_eq!(buffers(&cluster), [("pending reads", 1), ("uncommitted commands", 42)]);
+    cluster.deliver();
+    assert_eq!(buffers(&cluster), [("pending reads", 0), ("uncommitted commands", 0)]);
 }
 
 /// Uncommitted entries of older leaders count at the new leader too.

@@ -304,6 +304,15 @@ fn longer_promise_is_durable_before_reply() {
 }
 
 #[test]
+fn unchanged_promise_is_not_written_again() {
+    let mut cluster = led(DEFAULTS);
+    cluster.slow_disks.push(n(2));
+    cluster.time_out(1);
+    cluster.deliver();
+    assert!(cluster.node(2).outbox.writes.is_empty());
+}
+
+#[test]
 fn expired_promise_does_not_delay_later_restarts() {
     let mut cluster = led_with([LONG_TIMEOUT; 3]);
     cluster.restart(n(2));

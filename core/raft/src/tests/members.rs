@@ -309,3 +309,17 @@ fn append_rejects_malformed_config_entry() {
     cluster.hand(1, 2, Message::AppendEntries(append));
     assert_eq!(cluster.terms(2), NONE.map(u64::from));
 }
+
+/// Under the discarded joint configuration, n1 would need n2's vote.
+#[test]
+fn truncated_configuration_no_longer_defines_quorum() {
+    let mut cluster = Cluster::new(3);
+    cluster.elect(1);
+    cluster.reconfigure(1, &[], &[], &[3]);
+    cluster.network.clear();
+    cluster.elect(2);
+    assert_eq!(cluster.terms(1), [1, 2]);
+    cluster.time_out(1);
+    cluster.deliver_among(&[1, 3]);
+    assert_eq!(cluster.role(1), Role::Leader);
+}

@@ -64,6 +64,19 @@ fn observer_acks_do_not_confirm_leadership() {
     }
 }
 
+/// Disabling the rule changes who counts, but not how many are needed.
+#[test]
+fn confirmation_by_any_member_still_needs_majority() {
+    let mut cluster = observed(|config| config.rules = config.rules.without(Rule::VotersConfirm));
+    let number = cluster.read(1, ReadConsistency::Index);
+    cluster.time_out(1);
+    cluster.deliver_among(&[1, 4]);
+    assert_eq!(cluster.read_at(1, number), None);
+    cluster.time_out(1);
+    cluster.deliver_among(&[1, 4, 5]);
+    assert!(cluster.read_at(1, number).is_some());
+}
+
 #[test]
 fn observer_never_campaigns_and_is_never_promoted() {
     let mut cluster = observed(|_| {});
@@ -202,4 +215,15 @@ fn removed_members_rejoin_in_other_roles() {
     cluster.time_out(1);
     cluster.deliver();
     assert!((2..=5).all(|node| cluster.terms(node) == cluster.terms(1) && cluster.commit(node) == cluster.commit(1)));
+}
+
+#[test]
+fn status_lists_followers_and_observers_by_node_id() {
+    let mut cluster = Cluster::with_spares(3, 5, |_| {});
+    cluster.elect(1);
+    cluster.observe(1, &[4]);
+    cluster.deliver();
+    cluster.reconfigure(1, &[5], &[], &[]);
+    let status = cluster.node(1).protocol().status();
+    assert_eq!(Vec::from_iter(status.progress.iter().map(|progress| progress.node.0)), [2, 3, 4, 5]);
 }

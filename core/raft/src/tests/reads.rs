@@ -253,3 +253,17 @@ fn pending_reads_are_limited_in_bytes() {
     cluster.step(n(1), Input::Read(vec![read(4)]));
     assert_eq!(cluster.node(1).protocol().read_usage().bytes, 12 << 20, "served reads no longer count");
 }
+
+#[test]
+fn forwarded_read_expires_only_after_maximum_election_timeout() {
+    let mut cluster = led();
+    let number = cluster.read(2, ReadConsistency::Index);
+    cluster.network.clear();
+    // The sixth heartbeat arrives exactly at the timeout.
+    for _ in 0..7 {
+        assert_eq!(cluster.responses(2), []);
+        cluster.time_out(1);
+        cluster.deliver();
+    }
+    assert_eq!(cluster.responses(2), [(number, Outcome::NotLeader { leader: Some(n(1)) })]);
+}

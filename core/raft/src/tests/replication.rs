@@ -289,3 +289,20 @@ fn malformed_appends_are_ignored() {
     }
     assert!(cluster.network.is_empty() && cluster.node(2).stop_reason().is_none());
 }
+
+/// The acknowledged index may have held another entry in that term.
+#[test]
+fn ack_from_earlier_term_commits_nothing() {
+    let mut cluster = Cluster::with_logs(1, &[&[1], &[1], &[1]], |_| {});
+    cluster.elect(1);
+    cluster.propose(1);
+    let append = cluster.network.drain(..).find(|sent| sent.to == n(2)).expect("an append");
+    cluster.hand(1, 2, append.message);
+    let Message::AppendEntriesReply(ack) = cluster.network.pop_front().expect("a reply").message else {
+        panic!("expected an acknowledgement");
+    };
+    for (term, commit) in [(1, 2), (2, 3)] {
+        cluster.hand(2, 1, Message::AppendEntriesReply(AppendEntriesReply { term: Term(term), ..ack.clone() }));
+        assert_eq!(cluster.commit(1), commit);
+    }
+}
