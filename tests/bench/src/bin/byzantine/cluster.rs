@@ -316,7 +316,7 @@ impl<P: BenchProtocol> Cluster<P> {
                 Output::Response(_, _, Outcome::Replied(reply)) => self.on_reply(*reply),
                 Output::Response(_, number, Outcome::Applied { .. }) => self.applied(number),
                 Output::Response(_, _, other) => panic!("a request failed: {other:?}"),
-                Output::Operator(_) | Output::Note(_) => {}
+                Output::Operator(_) => {}
             }
         }
     }
