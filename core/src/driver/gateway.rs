@@ -18,7 +18,7 @@ use crate::protocol::{ReadConsistency, ReadRequest};
 use crate::rng::Rng;
 use crate::types::{ClientId, LogIndex, MonoTime, NodeId, RequestNumber, TimeDelta};
 
-use super::request::{Command, DEFAULT_TIMEOUT, RequestId, Session, SessionRequest};
+use super::request::{Command, DEFAULT_TIMEOUT, Request, RequestId, Session, SessionRequest};
 use super::response::{CommandResponse, ProposeError, ProposeResponse, Response};
 use crate::usage::BufferUsage;
 use retry::Attempt;
@@ -511,6 +511,17 @@ impl Gateway {
     fn next_name(&mut self) -> RequestName {
         self.last_unnamed.1.0 += 1;
         self.last_unnamed
+    }
+
+    /// A request that passes through the log and changes nothing.
+    ///
+    /// A barrier would wait while the internal session is being opened. In that case, the request closes a session that
+    /// does not exist.
+    pub(super) fn no_op(&mut self) -> Request {
+        if self.own.as_ref().is_some_and(|own| own.opened.is_none()) {
+            return Request::CloseSession(Session { client: self.new_client(), opened: LogIndex::ZERO });
+        }
+        Request::Execute(Command::barrier(), None)
     }
 
     fn new_client(&mut self) -> ClientId {

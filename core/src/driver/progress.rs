@@ -6,7 +6,7 @@ use super::Driver;
 use super::disk_pressure::DiskPressure;
 use super::interface::{Context, Output, Packet, ProtocolFamily};
 use super::reports::ProgressReport;
-use super::request::{Command, Request, RequestId};
+use super::request::RequestId;
 use super::tracker::{LogLoss, ProgressHint};
 use super::watchdog::{Sample, Stall};
 use crate::log::Log;
@@ -149,7 +149,8 @@ impl Driver {
             return;
         }
         self.probe = Probe { is_pending: true, next: cx.now + PROBE_INTERVAL, applied: cx.applied };
-        self.on_request(cx, pressure, RequestId::PROBE, Request::Execute(Command::barrier(), None));
+        let request = self.gateway.no_op();
+        self.on_request(cx, pressure, RequestId::PROBE, request);
     }
 
     fn sample(&self, cx: &Context<'_>) -> Sample {
