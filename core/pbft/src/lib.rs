@@ -375,7 +375,9 @@ impl<R: Rules> Pbft<R> {
         self.snapshots.stage_if_due(&self.kernel, out);
         let low = self.low();
         self.snapshots.apply_ready(&mut self.kernel, low, self.ended, out);
-        let (view, changing, executed) = (self.view, self.changing, self.executed);
+        let view = self.view;
+        let changing = self.changing;
+        let executed = self.executed;
         let numbers = |hard: &mut HardState| (hard.view, hard.changing, hard.executed) = (view, changing, executed);
         let ended = self.ended_with();
         let hard = |hard: &mut HardState| {

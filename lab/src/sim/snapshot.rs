@@ -41,7 +41,8 @@ impl<P: SimProtocol> World<P> {
     /// Returns a read-only view of a node, for scenario expectations.
     pub(crate) fn node_ref(&self, node: NodeId) -> Option<NodeRef<'_>> {
         let node = self.nodes.get(self.position(node)?)?;
-        let (protocol, image) = (node.protocol(), &node.disk.image);
+        let protocol = node.protocol();
+        let image = &node.disk.image;
         Some(NodeRef {
             liveness: node.liveness,
             is_byzantine: node.adversary.is_some(),

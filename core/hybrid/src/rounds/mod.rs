@@ -341,7 +341,8 @@ impl<R: Rules> Rounds<R> {
         if !self.retired {
             self.continue_transfer(now, out);
             self.stage_if_due(out);
-            let (low, end) = (self.low(), self.ended().map(|(end, _)| end));
+            let low = self.low();
+            let end = self.ended().map(|(end, _)| end);
             self.snapshots.apply_ready(&mut self.kernel, low, end, out);
         }
         self.flush(out);

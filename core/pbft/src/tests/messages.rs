@@ -42,7 +42,8 @@ pub(super) fn stable(sequence: u64) -> Arc<StableCheckpoint> {
 
 pub(super) fn change(replica: u32, low: u64, proofs: &[Arc<Prepared>]) -> Arc<ViewChange> {
     let stable = (low > 0).then(|| stable(low));
-    let (view, signature) = (Term(5), Signature([0; 64]));
+    let view = Term(5);
+    let signature = Signature([0; 64]);
     Arc::new(ViewChange { view, replica: n(replica), stable, prepared: proofs.to_vec(), signature })
 }
 
@@ -53,7 +54,8 @@ pub(super) fn ordered() -> PrePrepare {
 
 /// Returns a signed pre-prepare for an empty batch at the given view and sequence number.
 pub(super) fn ordered_at(view: u64, sequence: u64) -> PrePrepare {
-    let (view, sequence) = (Term(view), Sequence(sequence));
+    let view = Term(view);
+    let sequence = Sequence(sequence);
     let value = Arc::new(Value::new(view, Batch::new(Some(WallTime(1_000_000)), Vec::new())));
     let subject = VoteTarget { view, sequence, hash: value.hash() };
     let primary = n(1 + u32::try_from(view.0 % 4).expect("the remainder is below four"));

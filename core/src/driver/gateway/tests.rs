@@ -122,7 +122,8 @@ fn resubmitted_command_executes_once() {
     let mut cluster = Cluster::new();
     cluster.set(1, None);
     cluster.settle();
-    let (once, rejected) = (cluster.set(2, None), cluster.set(3, None));
+    let once = cluster.set(2, None);
+    let rejected = cluster.set(3, None);
     let mut first = cluster.gateway.take_proposals(MonoTime(0), &|_| false);
     let last = first.pop().unwrap();
     assert_eq!(cluster.gateway.resubmit(MonoTime(2), TimeDelta(1)).concat().len(), 2);
@@ -198,7 +199,8 @@ fn retry_replaces_in_flight_attempt() {
     let session = cluster.session(caller);
     assert!(session.is_valid() && gateway_of(session.client) == Some(NodeId(1)));
     let request = Some(SessionRequest { session, number: RequestNumber(2), acknowledged: RequestNumber(1) });
-    let (first, second) = (cluster.set(1, request), cluster.set(1, request));
+    let first = cluster.set(1, request);
+    let second = cluster.set(1, request);
     cluster.settle();
     assert_eq!(cluster.result(first).unwrap(), Err(ProposeError::TimedOut));
     assert_eq!((cluster.previous(second), cluster.index), (None, LogIndex(2)));
@@ -214,7 +216,8 @@ fn session_rejects_other_owner_and_reused_number() {
     let by = |owner| {
         Some(SessionRequest { session: name.of(owner), number: RequestNumber(2), acknowledged: RequestNumber(1) })
     };
-    let (first, meanwhile) = (cluster.set(1, by(owner)), cluster.set(2, by(owner)));
+    let first = cluster.set(1, by(owner));
+    let meanwhile = cluster.set(2, by(owner));
     cluster.settle();
     assert_eq!((cluster.previous(first), cluster.result(meanwhile).unwrap()), (None, Err(ProposeError::NumberReused)));
     let mut rejection = |value, in_session| {
