@@ -199,10 +199,11 @@ impl<P: SimProtocol> World<P> {
     /// Passes the contents of the executor's outbox to the network, the disk and the checkers. Returns false if the
     /// node has halted.
     pub(super) fn take_outputs(&mut self, index: usize, first: RecordId) -> bool {
+        let Some(executor) = self.executor_mut(index) else { return false };
+        executor.outbox.messages.reverse();
         while let Some(executor) = self.executor_mut(index) {
             let outbox = &mut executor.outbox;
-            if !outbox.messages.is_empty() {
-                let outgoing = outbox.messages.remove(0);
+            if let Some(outgoing) = outbox.messages.pop() {
                 self.transmit(index, outgoing, first);
             } else if let Some(write) = outbox.writes.pop() {
                 self.start_write(index, first, write);
