@@ -70,6 +70,7 @@ pub mod event;
 pub mod executor;
 pub mod protocols;
 pub mod record;
+pub mod recovery;
 #[cfg(test)]
 mod tests;
 pub mod wire;

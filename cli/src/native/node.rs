@@ -99,16 +99,16 @@ fn retire(config: &NodeConfig, lost: &[NodeId], path: &Path) -> Result<(), Failu
     #[cfg(unix)]
     std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
     let mut file = options.write(true).create_new(true).open(path).map_err(|error| Failure::writing(path, &error))?;
-    let RetiredState { backup, last, survivors } = Daemon::retire(config, lost).map_err(|error| {
+    let RetiredState { backup, rank, survivors } = Daemon::retire(config, lost).map_err(|error| {
         // Remove the empty file created above.
         drop(std::fs::remove_file(path));
         failure(config, &error)
     })?;
     file.write_all(&backup).and_then(|()| file.sync_all()).map_err(|error| Failure::writing(path, &error))?;
-    println!("retired {}; {} ends at term {}, index {}", config.node.id, path.display(), last.term.0, last.index.0);
+    println!("retired {}; {} has the rank {rank:?}", config.node.id, path.display());
     if !survivors.is_empty() {
         let names: Vec<String> = survivors.iter().map(NodeId::to_string).collect();
-        println!("Retire {} too. Restore the backup with the highest term, then index.", names.join(", "));
+        println!("Retire {} too. Restore the backup with the highest rank.", names.join(", "));
     }
     Ok(())
 }

@@ -21,7 +21,8 @@ impl Driver {
     }
 
     /// Whether the replica forwards commands to the leader, and accepts forwarded commands.
-    pub(super) fn forwards(&self) -> bool {
+    #[must_use]
+    pub fn forwards(&self) -> bool {
         self.settings.retries && !self.is_byzantine()
     }
 

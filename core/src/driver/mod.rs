@@ -10,12 +10,13 @@
 //!
 //! `submit` admits requests, and `gateway` holds them until their outcome is known. `forward` connects a follower's
 //! gateway to the leader. `progress` decides readiness, from `tracker`, `reports` and `watchdog`. `availability` guards
-//! membership changes. `reclaim` reacts to `disk_pressure`.
+//! membership changes, and `goal` plans them. `reclaim` reacts to `disk_pressure`.
 
 mod availability;
 mod disk_pressure;
 mod forward;
 mod gateway;
+mod goal;
 mod interface;
 mod progress;
 mod reclaim;
@@ -32,6 +33,7 @@ use std::collections::VecDeque;
 
 pub use disk_pressure::DiskPressure;
 pub use gateway::{Completion, RequestName, client_of, gateway_of, is_internal};
+pub use goal::{MembershipGoal, is_applied};
 pub use interface::{Context, Host, Output, Packet, ProtocolFamily, Settings, SnapshotState};
 pub use progress::Health;
 pub use reclaim::{SLOW_DISK, STATE_QUOTA_BYTES};

@@ -24,10 +24,31 @@ const STUCK_AFTER: TimeDelta = TimeDelta::from_secs(1);
 /// further apart are unrelated: the first may have been a late copy of an executed request.
 const PROBE_AFTER: TimeDelta = TimeDelta::from_secs(2);
 
-/// The reason why a running node has not kept up with its cluster for 5 seconds.
+/// The reason why a node is not keeping up with its cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum Stall {
+    /// The node has stopped after a fatal error.
+    #[error("the node has stopped; see its log for the reason")]
+    Stopped,
+    /// The node has not been added yet, or was removed.
+    #[error("the node is not a member of the cluster")]
+    NotAMember,
+    /// The node knows no leader at the moment.
+    #[error("the node knows no leader")]
+    NoLeader,
+    /// The connected voters that accept entries do not form a quorum.
+    #[error("the node cannot reach a quorum")]
+    Disconnected,
+    /// The node has not reached the cluster's commit index since it started or fell behind.
+    #[error("the node is catching up")]
+    CatchingUp,
+    /// No quorum accepts this node's time.
+    #[error("the voters' clocks disagree; synchronize them")]
+    Clock,
+    /// A write is blocked for lack of disk space.
+    #[error("the disk is full and a write is blocked; free up disk space")]
+    DiskFull,
     /// A write has not reached the disk.
     #[error("a write has been waiting for the disk for over 5 s")]
     Disk,

@@ -10,9 +10,7 @@
 mod admin;
 mod auth;
 mod body;
-mod capacity;
 pub mod client;
-mod clock;
 mod commits;
 mod connections;
 mod endpoint;
@@ -21,7 +19,6 @@ pub(crate) mod federation;
 mod health;
 mod keys;
 mod kv;
-mod losses;
 mod metrics;
 mod openapi;
 mod otlp;

@@ -1,8 +1,7 @@
 //! Runs a node as a server, with disk storage, direct peer connections and the REST API.
 //!
-//! `offline` formats, restores and retires data directories, using `bootstrap` for Byzantine protocols.
+//! `offline` formats, restores and retires data directories.
 
-mod bootstrap;
 mod offline;
 
 use std::net::SocketAddr;

@@ -1,5 +1,6 @@
 //! The errors of an application's requests.
 
+use quorumscope_core::driver::Stall;
 use quorumscope_core::machine::EncodingError;
 use quorumscope_core::types::{LogIndex, NodeId};
 
@@ -55,12 +56,27 @@ pub enum Rejection {
     /// Under a Byzantine protocol, this node has not been added yet, or was removed.
     #[error("this node is not a voter; use another node")]
     NotAVoter,
-    /// Under Raft and Paxos, only the leader changes the membership. Holds the leader, if known.
-    #[error("only the leader changes the membership{}", .0.map(|leader| format!("; use {leader}")).unwrap_or_default())]
+    /// The leader changed during the last attempt before the timeout. Holds the new leader, if known.
+    #[error("the leader has changed; try again")]
     NotLeader(Option<NodeId>),
     /// The membership change is invalid or unsafe, for this reason.
     #[error("{0}")]
     Membership(String),
+    /// Leadership cannot be transferred to that node, for this reason.
+    #[error("{0}")]
+    Transfer(String),
+    /// The cluster's protocol lacks the operation.
+    #[error("{0}")]
+    Unsupported(String),
+    /// The backup was not written, for this reason.
+    #[error("{0}")]
+    Backup(String),
+    /// The node did not apply the entry at this index before the timeout.
+    #[error("the node did not apply entry {0} before the timeout; check `Status::stall`")]
+    NotApplied(LogIndex),
+    /// The node was not ready at the timeout, for this reason.
+    #[error("the node is not ready: {0}")]
+    NotReady(Stall),
     /// The node has stopped, for this reason.
     #[error("the node has stopped: {0}")]
     Stopped(String),

@@ -96,7 +96,7 @@ fn other_voters(own: NodeId, mut disks: Vec<DiskSettings>) -> Result<Vec<NodeId>
             Err(OpenError { group: Some(position), error: StoreError::Damaged(_) }) => drop(disks.remove(position)),
             Err(failed) => return Err(failed.error),
             Ok((_, stores)) => {
-                let members = stores.first().and_then(|(_, image)| repair::last_members(image));
+                let members = stores.first().and_then(|(_, image)| quorumscope_core::recovery::last_members(image));
                 return Ok(members
                     .into_iter()
                     .flat_map(|members| members.voters)

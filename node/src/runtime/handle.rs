@@ -25,6 +25,7 @@ use super::callers::Caller;
 use super::event_loop::LoopRequest;
 use super::groups::Groups;
 use super::observed::Observation;
+use super::operator::{OperatorReport, OperatorRequest};
 
 /// How often a membership change checks that the voters have caught up, and the interval between two checks. Together
 /// they cover several heartbeats or progress reports.
@@ -61,7 +62,8 @@ pub(super) enum Control {
     Requests(Vec<(Request, Caller)>),
     CheckChange(MembershipChange, oneshot::Sender<Result<(), NodeId>>),
     Backup(oneshot::Sender<Arc<Snapshot>>),
-    Transfer(NodeId, oneshot::Sender<Option<OperatorResponse>>),
+    /// A request for this peer's replica, or else for the local one.
+    Operate(Option<NodeId>, OperatorRequest, oneshot::Sender<OperatorReport>),
     Change(MembershipChange, oneshot::Sender<Option<OperatorResponse>>),
     Observe(oneshot::Sender<Observation>),
     LocalRead(Box<dyn FnOnce(&ReplicaView<'_>) + Send>),
@@ -197,7 +199,7 @@ impl Handle {
     /// Requests a leadership transfer. Returns `None` if the node is not running or its protocol does not support
     /// transfers.
     pub async fn transfer(&self, to: NodeId) -> Option<OperatorResponse> {
-        self.call(|response| Control::Transfer(to, response)).await?
+        self.operate(None, OperatorRequest::Transfer(to)).await?.response
     }
 
     /// Requests a membership change. [`Observation::members`] reflects the change once it has committed. Returns `None`

@@ -7,6 +7,8 @@ use quorumscope_core::record::Role;
 use quorumscope_core::types::{LogIndex, NodeId, Term};
 
 /// Callbacks for node events. All methods default to no-ops.
+///
+/// Under a Byzantine protocol, a term is the view within the current [epoch](crate::Status::epoch).
 pub trait Hooks: Send + 'static {
     /// Called at startup if the initial voters in the store differ from the settings. The store takes precedence.
     fn on_settings_differ(&mut self, _why: &str) {}

@@ -175,7 +175,7 @@ pub fn open_store<H: StorableState>(config: &NodeConfig) -> Result<(DiskStore<H>
 }
 
 /// Formats the data directory of a new node. Only Raft and Paxos can start from a `snapshot` this way.
-pub fn format(config: &NodeConfig, snapshot: Option<Snapshot>) -> Result<(), NodeError> {
+pub(super) fn format(config: &NodeConfig, snapshot: Option<Snapshot>) -> Result<(), NodeError> {
     match config.cluster.protocol {
         ProtocolKind::Raft => format_as::<raft::HardState>(config, snapshot),
         ProtocolKind::Paxos => format_as::<paxos::HardState>(config, snapshot),

@@ -6,7 +6,10 @@
 //! Start reading at `event_loop`, then `replica`. `driver` connects a replica to the core's
 //! [`Driver`](quorumscope_core::driver::Driver), which makes the decisions. `launch` starts a node with one group, and
 //! `groups` one with many. `hosted` starts the nodes of a cluster that runs in one process.
+//!
+//! `admin`, `health`, `metrics` and `offline` are the operations that the library and the servers share.
 
+pub mod admin;
 pub mod byzantine;
 mod callers;
 mod checkpoints;
@@ -15,12 +18,16 @@ mod error;
 mod event_loop;
 pub mod groups;
 pub mod handle;
+pub mod health;
 pub mod hooks;
 pub mod hosted;
 mod launch;
 mod machine;
+pub mod metrics;
 mod monitor;
 pub mod observed;
+pub mod offline;
+mod operator;
 pub mod packet;
 mod protocols;
 mod relay;
@@ -35,10 +42,9 @@ pub mod tabs;
 
 pub use error::{NodeError, StartError};
 pub use event_loop::{Event, Extension, RunningNode};
-pub use launch::{NodeSettings, OpenedNode, Options, format, open, open_store, start_relayed};
+pub use launch::{NodeSettings, OpenedNode, Options, open, open_store, start_relayed};
 pub use machine::{Machine, StateCopy};
 pub use monitor::Tracing;
 pub use packet::GroupId;
-pub use repair::last_members;
 pub use replica::Replica;
 pub use replicas::Replicas;

@@ -30,8 +30,8 @@ pub struct Monitor {
     is_byzantine: bool,
     /// `None` on a node with one group. Only such a node logs role changes and snapshots.
     group: Option<GroupId>,
-    /// When the current election campaign began.
-    campaigns_since: Option<MonoTime>,
+    /// When the current election campaign began, and the `tracing` span that lasts until it ends.
+    campaigns_since: Option<(MonoTime, tracing::Span)>,
     elections: ElectionCounter,
 }
 
@@ -66,7 +66,7 @@ impl Monitor {
         let rotates = matches!(self.detail(), Some(Detail::HotStuff(_)));
         let is_news = !rotates && self.group.is_none();
         if (before.role, before.term) != (role, term) {
-            self.hooks.on_state(role, term);
+            self.hooks.on_state(role, term.within_instance());
             if is_news {
                 if (before.role, before.term) == (Role::Leader, term) {
                     tracing::warn!(term = term.0, "stepped down");
@@ -78,7 +78,7 @@ impl Monitor {
             }
         }
         if before.leader != leader {
-            self.hooks.on_leader(leader, term);
+            self.hooks.on_leader(leader, term.within_instance());
             if let (None, Some(lost), true) = (leader, before.leader, is_news) {
                 tracing::warn!(leader = %lost, term = term.0, "lost the leader");
             }
@@ -101,8 +101,8 @@ impl Monitor {
 
     fn on_role(&mut self, now: MonoTime, role: Role, term: Term) {
         if matches!(role, Role::PreCandidate | Role::Candidate) {
-            self.campaigns_since.get_or_insert(now);
-        } else if let Some(since) = self.campaigns_since.take() {
+            self.campaigns_since.get_or_insert_with(|| (now, tracing::info_span!("consensus.raft.election")));
+        } else if let Some((since, _span)) = self.campaigns_since.take() {
             self.root("consensus.raft.election", (since, now), role == Role::Leader, &[("consensus.term", term.0)]);
         }
     }

@@ -55,6 +55,16 @@ pub struct Observation {
 }
 
 impl Observation {
+    /// On a leader, the highest index known to be replicated on `peer`.
+    pub fn matched_by(&self, peer: NodeId) -> Option<LogIndex> {
+        self.status.progress.iter().find(|progress| progress.node == peer).map(|progress| progress.matched)
+    }
+
+    /// The last index that `peer` acknowledged to this node, in any term.
+    pub fn acknowledged_by(&self, peer: NodeId) -> Option<LogIndex> {
+        self.acknowledged.iter().find(|(node, _)| *node == peer).map(|(_, index)| *index)
+    }
+
     /// The threat level. The hybrid protocol computes its own. For PBFT and `HotStuff` it is `Critical` if there is
     /// proof of misbehaviour and `None` otherwise.
     pub fn threat(&self) -> Level {

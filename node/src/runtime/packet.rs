@@ -16,6 +16,7 @@ use serde::{Deserialize, Serialize};
 
 use super::Replica;
 use super::byzantine::Notice;
+use super::operator::OperatorPacket;
 use super::protocols::NativeProtocol;
 use crate::net::peers::Peers;
 
@@ -56,6 +57,8 @@ pub enum Packet<M> {
     Driver(driver::Packet),
     /// A message for the receiver's extension.
     Extension(Bytes),
+    /// An operator's request that a follower forwards to its leader, or the response.
+    Operator(OperatorPacket),
 }
 
 impl<M: Serialize> Packet<M> {
@@ -155,6 +158,7 @@ impl<P: NativeProtocol> Replica<P> {
                     self.executor.on_bundle(from, bundle);
                 }
             }
+            Packet::Operator(packet) => self.on_operator_packet(now, from, packet),
             Packet::Fetch(offset) => self.send_chunk(from, offset),
             // Only a node under repair receives chunks, and `Replicas` handles the packets that concern the whole node.
             Packet::Part { .. } | Packet::DiskSpace(_) | Packet::Extension(_) => {}

@@ -5,8 +5,6 @@
 
 use std::time::Duration;
 
-use quorumscope_core::entry::EntryKind;
-use quorumscope_core::membership::Membership;
 use quorumscope_core::protocols::raft;
 use quorumscope_core::storage::DiskImage;
 use quorumscope_core::types::{Incarnation, NodeId};
@@ -99,13 +97,4 @@ async fn fetch(
             return postcard::from_bytes(&image).ok();
         }
     }
-}
-
-/// The latest membership in a store, whether or not it is committed.
-#[must_use]
-pub fn last_members(image: &DiskImage<raft::HardState>) -> Option<Membership> {
-    let changes = image.log.iter().filter(|entry| entry.kind == EntryKind::Configuration);
-    let logged = changes.rev().find_map(|entry| Membership::decode(&entry.payload));
-    let earlier = || image.snapshot.as_ref().map(|snapshot| &snapshot.meta.membership).or(image.initial_members());
-    logged.or_else(|| earlier().cloned())
 }

@@ -24,6 +24,7 @@ use super::byzantine::ByzantineState;
 use super::callers::Callers;
 use super::checkpoints::CheckpointState;
 use super::monitor::Monitor;
+use super::operator::ForwardedRequests;
 use super::packet::Outbound;
 use super::protocols::NativeProtocol;
 use super::shared_log::SharedWriter;
@@ -126,6 +127,7 @@ pub(super) struct ReplicaState {
     pub(super) snapshot_finished: Option<MonoTime>,
     pub(super) checkpoints: CheckpointState,
     pub(super) callers: Callers,
+    pub(super) forwarded: ForwardedRequests,
     /// The last durable write to the replica's own store, and the last that the executor knows to be durable.
     durable: (Option<WriteId>, Option<WriteId>),
 }

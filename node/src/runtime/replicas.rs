@@ -10,6 +10,7 @@ use quorumscope_core::executor::StopReason;
 use quorumscope_core::storage::DiskImage;
 use quorumscope_core::types::{MonoTime, NodeId};
 use tokio::sync::{Notify, mpsc, watch};
+use tracing::Instrument as _;
 
 use super::driver::connected;
 use super::event_loop::{Event, EventLoop, Extension, LoopRequest, RunningNode};
@@ -106,7 +107,7 @@ impl<P: NativeProtocol> Replicas<P> {
             first.zip(self.inboxes.take()).expect("a node has a replica and is spawned once");
         let writers = self.all.iter().map(|replica| replica.written.clone());
         let writers = writers.chain(self.shared_log.as_ref().map(SharedWriter::reports)).collect();
-        let task = tokio::spawn(EventLoop { replicas: self, extension }.run(requests, packets));
+        let task = tokio::spawn(EventLoop { replicas: self, extension }.run(requests, packets).in_current_span());
         RunningNode { handle, task, writers }
     }
 

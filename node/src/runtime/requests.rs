@@ -40,13 +40,11 @@ impl<P: NativeProtocol> Replica<P> {
             }),
             Control::SetPaused(paused) => self.set_paused(paused),
             Control::Byzantine(request) => self.on_replica_request(request),
-            Control::Timeout | Control::Snapshot | Control::Transfer(..) | Control::Change(..) if self.work.paused => {}
+            Control::Timeout | Control::Snapshot | Control::Operate(..) | Control::Change(..) if self.work.paused => {}
             Control::Timeout => self.executor.on_timeout_request(),
             Control::Snapshot => self.executor.on_snapshot_request(),
-            Control::Transfer(to, response) => {
-                tracing::info!(peer = %to, "leadership transfer requested");
-                let _ = response.send(self.transfer_leadership(to));
-            }
+            Control::Operate(Some(peer), request, caller) => self.forward_to(peer, request, caller),
+            Control::Operate(None, request, caller) => drop(caller.send(self.serve_operator(now, request))),
             Control::Change(change, response) => drop(response.send(self.executor.on_change_request(change))),
         }
     }

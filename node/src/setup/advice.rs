@@ -33,10 +33,9 @@ fn steps_for(kind: ClusterKind) -> RecoverySteps {
         last_resort: RESTORE,
     };
     match kind {
-        ClusterKind::Keys(ProtocolKind::Raft) => {
+        ClusterKind::Keys(ProtocolKind::Raft | ProtocolKind::Paxos) => {
             RecoverySteps { last_resort: "retire the survivors with `node --retire`, or restore a backup", ..learner }
         }
-        ClusterKind::Keys(ProtocolKind::Paxos) => learner,
         ClusterKind::Keys(ProtocolKind::Pbft | ProtocolKind::HotStuff | ProtocolKind::Hybrid) => {
             RecoverySteps { admit: &["admin add NEW"], replace: &["admin add NEW --replaces OLD"], ..learner }
         }
@@ -103,8 +102,7 @@ mod tests {
                 ClusterKind::Keys(protocol) => (
                     ClusterPlan { protocol, ..ClusterPlan::default() },
                     match protocol {
-                        ProtocolKind::Raft => &["--init", "admin add", "admin promote", "admin remove n2", "--retire"],
-                        ProtocolKind::Paxos => &["--init", "admin add", "admin promote", "admin remove n2"],
+                        ProtocolKind::Raft | ProtocolKind::Paxos => &["--init", "admin add", "admin promote", "admin remove n2", "--retire"],
                         _ => &["--init", "admin add", "--replaces n2"],
                     },
                 ),

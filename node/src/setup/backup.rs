@@ -4,6 +4,7 @@
 //! all of these. The body starts with the name of the cluster's [`ClusterKind`]. The checksum detects corruption but
 //! does not authenticate the file, and the file is not encrypted. See `signed` for backups of Byzantine clusters.
 
+pub(crate) mod application;
 pub mod groups;
 mod signed;
 #[cfg(test)]
@@ -46,6 +47,9 @@ pub enum BackupError {
     /// The file was written by an older or a newer release.
     #[error("the backup has version {0}, which this release cannot read; use the release that wrote it")]
     Version(u8),
+    /// The file holds the state of an application that uses the library.
+    #[error("the backup holds an application's state; restore it with `Node::restore` in that application")]
+    Application,
     /// The checksum does not match or the content is malformed.
     #[error("the backup is damaged or incomplete; use another copy")]
     Corrupt,
@@ -107,6 +111,9 @@ pub fn seal(layout: Layout, body: &impl Serialize) -> Bytes {
 pub fn unseal(bytes: &[u8]) -> Result<(Layout, &[u8]), BackupError> {
     let rest = bytes.strip_prefix(MAGIC).ok_or(BackupError::NotABackup)?;
     let (&version, rest) = rest.split_first().ok_or(BackupError::Corrupt)?;
+    if version == application::LAYOUT {
+        return Err(BackupError::Application);
+    }
     let layout = [Layout::Plain, Layout::Signed, Layout::Groups].into_iter().find(|layout| *layout as u8 == version);
     let layout = layout.ok_or(BackupError::Version(version))?;
     let (body, checksum) = rest.split_last_chunk::<CHECKSUM_BYTES>().ok_or(BackupError::Corrupt)?;

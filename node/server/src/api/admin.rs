@@ -1,15 +1,14 @@
 //! Admin endpoints: membership changes, leadership transfer, snapshots, backups, disk format upgrades and fault
 //! injection.
 //!
-//! The event loop responds as soon as it starts an operation. These handlers then poll the node's status until the
-//! operation completes, so a script can safely run its next step once the request returns.
+//! Each handler returns once its operation has completed, so a script can safely run its next step.
 
 use std::time::Duration;
 
 use hyper::body::Incoming;
 use quorumscope_core::driver::ProposeError;
 use quorumscope_core::membership::{Membership, MembershipChange};
-use quorumscope_core::protocol::{ChangeRejection, OperatorResponse, Role, TransferRejection};
+use quorumscope_core::protocol::Role;
 use quorumscope_core::types::NodeId;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use utoipa::ToSchema;
@@ -20,13 +19,10 @@ use super::route::Admin;
 use super::status::MemberLists;
 use super::{Api, auth, pipeline};
 use quorumscope_node::net::peers::Peers;
-use quorumscope_node::runtime::observed::Observation;
+use quorumscope_node::runtime::admin::{AdminError, Administrator};
 use quorumscope_node::setup::config::NodeConfig;
 use quorumscope_node::setup::token::{Capability, Operation};
 use quorumscope_node::storage::disk::{Disk, DiskFaults};
-
-/// Interval at which a handler polls for the completion of its operation.
-const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Backups have their own timeout, because copying a large state can exceed the request timeout.
 const BACKUP_TIMEOUT: Duration = Duration::from_secs(300);
@@ -159,58 +155,25 @@ impl Api {
             return self.change_voters(change, requested.operator).await;
         }
         if requested.operator.is_some() {
-            return Err(self.unsupported("signed membership changes; omit `operator`"));
+            let feature = "signed membership changes; omit `operator`";
+            return Err(AdminError::Unsupported(self.context.config.cluster.protocol, feature).into());
         }
-        let index = match self.with_timeout(self.context.node.change_members(change.clone())).await? {
-            Some(OperatorResponse::ChangeAccepted { index, .. }) => index,
-            Some(OperatorResponse::ChangeRejected(rejection)) => return Err(rejected(rejection)),
-            _ => return Err(self.no_response("membership changes").await),
-        };
-        let now = self.until(|now| now.status.applied >= index && !now.members.is_joint()).await?;
-        if !is_applied(&now.members, &change) {
-            // Either another leader overwrote the entry, or a later membership change reverted it.
-            return Err(ProposeError::LeadershipLost.into());
-        }
-        let members = MemberLists::of(&now.members);
+        let administrator = self.administrator();
+        let index = self.with_timeout(administrator.begin_change(&change)).await??;
+        let (index, members) = self.with_timeout(administrator.complete_change(&change, index)).await??;
+        let members = MemberLists::of(&members);
         Ok(body::json(&MembersResponse { members, index: Some(index.0), epoch: None, pending: None }))
     }
 
     async fn transfer(&self, TransferRequest { to: NodeName(to) }: TransferRequest) -> Result<Response, Problem> {
-        let rejection = match self.with_timeout(self.context.node.transfer(to)).await? {
-            Some(OperatorResponse::TransferBegan { .. }) => None,
-            Some(OperatorResponse::TransferRejected(rejection)) => Some(rejection),
-            _ => return Err(self.no_response("leadership transfers").await),
-        };
-        match rejection {
-            None | Some(TransferRejection::LeadsAlready) => {}
-            Some(TransferRejection::NotLeader) => return Err(Problem::not_leader(self.observe().await?.status.leader)),
-            Some(TransferRejection::NotAVoter) => {
-                return Err(Problem::conflict("refused", format!("{to} is not a voter; choose a voter")));
-            }
-            Some(TransferRejection::UnderWay(other)) if other == to => {}
-            Some(TransferRejection::UnderWay(other)) => {
-                return Err(Problem::conflict(
-                    "refused",
-                    format!("a leadership transfer to {other} is in progress; try again later"),
-                ));
-            }
-        }
-        let now = self.until(|now| now.status.leader == Some(to)).await?;
+        let now = self.with_timeout(self.administrator().transfer(to)).await??;
         Ok(body::json(&TransferResponse { leader: NodeName(to), term: now.status.term.0 }))
     }
 
     async fn snapshot(&self) -> Result<Response, Problem> {
-        self.require_crash_tolerant("on-demand snapshots; it takes snapshots at checkpoints")?;
-        let mut now = self.observe().await?;
-        let applied = now.status.applied;
-        // Raft ignores the request while an older snapshot is in progress, so retry when that one completes.
-        while now.snapshot_index < applied {
-            if !self.with_timeout(self.context.node.take_snapshot()).await? {
-                return Err(Problem::stopped());
-            }
-            let older = now.snapshot_index;
-            now = self.until(|now| now.snapshot_index > older).await?;
-        }
+        // An older snapshot may have to complete first.
+        let now = tokio::time::timeout(self.timeout().saturating_mul(2), self.administrator().snapshot()).await;
+        let now = now.map_err(|_| ProposeError::TimedOut)??;
         Ok(body::json(&SnapshotResponse { index: now.snapshot_index.0, bytes: now.snapshot_bytes }))
     }
 
@@ -241,37 +204,23 @@ impl Api {
         Ok(body::json(&FormatResponse { index: executed.index.0, level }))
     }
 
-    async fn until(&self, done: impl Fn(&Observation) -> bool) -> Result<Observation, Problem> {
-        self.with_timeout(async {
-            loop {
-                let now = self.context.node.observe().await.ok_or(ProposeError::Stopped)?;
-                if done(&now) {
-                    return Ok(now);
-                }
-                tokio::time::sleep(POLL_INTERVAL).await;
-            }
-        })
-        .await?
+    fn administrator(&self) -> Administrator<'_> {
+        Administrator { replica: &self.context.node, protocol: self.context.config.cluster.protocol, leader: None }
     }
+}
 
-    fn require_crash_tolerant(&self, feature: &str) -> Result<(), Problem> {
-        if self.context.config.cluster.protocol.is_byzantine() { Err(self.unsupported(feature)) } else { Ok(()) }
-    }
-
-    /// Builds the error for a request that got no response from the event loop: either the node has stopped, or the
-    /// protocol does not support `feature`.
-    async fn no_response(&self, feature: &str) -> Problem {
-        match self.observe().await {
-            Ok(now) if now.fatal.is_none() => self.unsupported(feature),
-            _ => Problem::stopped(),
+impl From<AdminError> for Problem {
+    fn from(error: AdminError) -> Self {
+        match error {
+            AdminError::NotLeader(leader) => Self::not_leader(leader),
+            AdminError::NotYet(detail) => Self::unavailable("not-yet", detail),
+            AdminError::Rejected(detail) => Self::conflict("refused", detail),
+            AdminError::Unsupported(..) => Self::conflict("unsupported", error.to_string()),
+            AdminError::InvalidSignature => Self::forbidden(error.to_string()),
+            AdminError::NotAVoter => ProposeError::NoVote.into(),
+            AdminError::Unconfirmed => ProposeError::LeadershipLost.into(),
+            AdminError::Stopped => Self::stopped(),
         }
-    }
-
-    fn unsupported(&self, feature: &str) -> Problem {
-        Problem::conflict(
-            "unsupported",
-            format!("a {} node does not support {feature}", self.context.config.cluster.protocol),
-        )
     }
 }
 
@@ -294,31 +243,6 @@ pub(super) fn inject(
     peers.set_cut(&cut);
     disks.iter().for_each(|disk| disk.set_faults(DiskFaults { delay, hangs: disk_hangs, full: disk_full }));
     Ok(body::json(requested))
-}
-
-fn rejected(rejection: ChangeRejection) -> Problem {
-    match rejection {
-        ChangeRejection::NotLeader { leader } => Problem::not_leader(leader),
-        ChangeRejection::Pending { .. } => {
-            Problem::unavailable("not-yet", "another membership change is in progress; try again")
-        }
-        ChangeRejection::NothingCommittedInTerm => {
-            Problem::unavailable("not-yet", "the leader was just elected; try again")
-        }
-        ChangeRejection::NotCaughtUp(node) => Problem::unavailable(
-            "not-yet",
-            format!("{node} has not caught up; check that it is running, and try again"),
-        ),
-        ChangeRejection::Invalid(invalid) => Problem::conflict("refused", invalid.to_string()),
-    }
-}
-
-fn is_applied(members: &Membership, change: &MembershipChange) -> bool {
-    change.add.iter().all(|node| members.contains(*node))
-        && change.promote.iter().all(|node| members.is_voter(*node))
-        && change.remove.iter().all(|node| !members.contains(*node))
-        && change.observe.iter().all(|node| members.is_observer(*node))
-        && change.demote.iter().all(|node| !members.is_voter(*node))
 }
 
 /// Checks that the disk format can go from `current` to `level`: every member must be connected and support it.

@@ -1,18 +1,9 @@
 //! The `/health` and `/ready` endpoints.
-//!
-//! Each check is a function of one `ReplicaReading`, and the worst result determines the node's health. Checks never
-//! send messages or write to disk. On a node with several groups, each check reports the worst group.
-//! docs/how-to/monitoring.md lists the thresholds.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
+use std::collections::BTreeMap;
 
 use hyper::StatusCode;
-use quorumscope_core::driver::{SLOW_DISK, STALL_TIMEOUT, Stall};
-use quorumscope_core::membership::Membership;
-use quorumscope_core::protocols::hybrid::threat::Level;
-use quorumscope_core::quorum;
-use quorumscope_core::types::NodeId;
+use quorumscope_node::runtime::health::{self, Checks};
 use serde::Serialize;
 use utoipa::openapi::{ObjectBuilder, Type};
 use utoipa::{PartialSchema as _, ToSchema};
@@ -20,13 +11,6 @@ use utoipa::{PartialSchema as _, ToSchema};
 use super::body::{self, Response};
 use super::openapi::uniform_object;
 use super::problem::Problem;
-use super::{clock, losses, status};
-use quorumscope_node::net::peers::Peers;
-use quorumscope_node::runtime::observed::{Observation, ReplicaReading};
-use quorumscope_node::setup::config::NodeConfig;
-
-/// Lag in log entries above which a node is reported as behind. A healthy node lags by a few batches at most.
-const MAX_LAG: u64 = 10_000;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, ToSchema)]
 #[serde(rename_all = "lowercase")]
@@ -40,9 +24,6 @@ pub(super) enum Health {
 pub(super) struct Check {
     status: Health,
     detail: String,
-    /// Whether this finding fails `/ready`.
-    #[serde(skip)]
-    blocks: bool,
 }
 
 #[derive(Serialize, ToSchema)]
@@ -59,100 +40,40 @@ pub(super) struct Readiness {
     ready: bool,
 }
 
-/// Node-wide inputs to a check, in addition to the replica's `ReplicaReading`.
-pub(super) struct CheckContext<'a> {
-    pub(super) config: &'a NodeConfig,
-    pub(super) peers: &'a Peers,
-}
-
-/// A health check definition. If several rows share a name, the worst result is reported.
-struct CheckSpec {
-    name: &'static str,
-    check: fn(&CheckContext<'_>, &ReplicaReading) -> Check,
-    /// Whether a critical result fails `/ready`.
-    gates_ready: bool,
-}
-
-/// Low disk space does not fail `/ready`, because the node still serves reads and deletes.
-#[rustfmt::skip]
-const CHECKS: &[CheckSpec] = &[
-    CheckSpec { name: "consensus", check: |node, reading| consensus(node.config.node.id, &reading.now), gates_ready: true },
-    CheckSpec { name: "connectivity", check: reaches_quorum, gates_ready: true },
-    CheckSpec { name: "replication", check: |_, reading| replication(&reading.now), gates_ready: false },
-    CheckSpec { name: "replication", check: losses::check, gates_ready: false },
-    CheckSpec { name: "replication", check: lagging_voters, gates_ready: false },
-    CheckSpec { name: "capacity", check: |_, reading| super::capacity::check(reading), gates_ready: false },
-    CheckSpec { name: "capacity", check: |_, reading| disk_wait(reading.now.disk_wait), gates_ready: true },
-    CheckSpec { name: "clock", check: |node, _| clock::check(&node.peers.clock_report()), gates_ready: true },
-];
-
-/// The worst result under each name, and the first reason why the node is not ready.
-#[derive(Default)]
-pub(super) struct Checks {
-    named: BTreeMap<&'static str, Check>,
-    not_ready: Option<String>,
-}
-
-impl Health {
-    pub(super) fn because(self, detail: impl Into<String>) -> Check {
-        Check { status: self, detail: detail.into(), blocks: false }
+impl From<health::Check> for Check {
+    fn from(check: health::Check) -> Self {
+        let status = match check.status {
+            health::Health::Healthy => Health::Healthy,
+            health::Health::Warning => Health::Warning,
+            health::Health::Critical => Health::Critical,
+        };
+        Self { status, detail: check.detail }
     }
 }
 
-impl Check {
-    /// Makes this result fail `/ready`.
-    pub(super) fn blocking(self) -> Self {
-        Self { blocks: true, ..self }
-    }
-
-    pub(super) fn blocking_if_critical(self) -> Self {
-        Self { blocks: self.blocks || self.status == Health::Critical, ..self }
-    }
-}
-
-impl Checks {
-    /// Runs all checks on each replica's reading.
-    pub(super) fn of(config: &NodeConfig, peers: &Peers, readings: &[ReplicaReading]) -> Self {
-        let (mut checks, node) = (Self::default(), CheckContext { config, peers });
-        for (row, reading) in CHECKS.iter().flat_map(|row| readings.iter().map(move |reading| (row, reading))) {
-            let mut check = (row.check)(&node, reading);
-            if let Some(group) = &reading.group {
-                check.detail = format!("{group}: {}", check.detail);
-            }
-            checks.add(row.name, if row.gates_ready { check.blocking_if_critical() } else { check });
-        }
-        checks
-    }
-
-    /// Records a result, keeping only the worst one for each name.
-    pub(super) fn add(&mut self, name: &'static str, check: Check) {
-        if check.blocks {
-            self.not_ready.get_or_insert_with(|| check.detail.clone());
-        }
-        if self.named.get(name).is_none_or(|known| check.status > known.status) {
-            self.named.insert(name, check);
-        }
-    }
-
-    /// Builds the response to `GET /ready`.
-    pub(super) fn ready_response(self) -> Result<Response, Problem> {
-        match self.not_ready {
-            Some(reason) => Err(Problem::unavailable("not-ready", reason)),
-            None => Ok(body::json(&Readiness { ready: true })),
-        }
+/// Builds the response to `GET /ready`.
+pub(super) fn ready_response(checks: Checks) -> Result<Response, Problem> {
+    match checks.not_ready {
+        Some((_, reason)) => Err(Problem::unavailable("not-ready", reason)),
+        None => Ok(body::json(&Readiness { ready: true })),
     }
 }
 
 /// Builds the response to `GET /health`. `checks` is `None` if the node's event loop is unresponsive.
 pub(super) fn health_response(checks: Option<Checks>) -> Response {
-    let (health, detail) = match checks {
+    let (status, detail) = match checks {
         Some(_) => (Health::Healthy, "the node has no replica"),
         None => (Health::Critical, "the node is not responding"),
     };
-    let mut checks = checks.unwrap_or_default();
-    CHECKS.iter().for_each(|row| checks.add(row.name, health.because(detail)));
-    let worst = checks.named.values().map(|check| check.status).max().unwrap_or(health);
-    let mut response = body::json(&HealthReport { status: worst, checks: checks.named });
+    let mut named = BTreeMap::new();
+    for name in Checks::names() {
+        named.insert(name, Check { status, detail: detail.into() });
+    }
+    for (name, check) in checks.unwrap_or_default().named {
+        named.insert(name, check.into());
+    }
+    let worst = named.values().map(|check| check.status).max().unwrap_or(status);
+    let mut response = body::json(&HealthReport { status: worst, checks: named });
     if worst == Health::Critical {
         *response.status_mut() = StatusCode::SERVICE_UNAVAILABLE;
     }
@@ -160,117 +81,9 @@ pub(super) fn health_response(checks: Option<Checks>) -> Response {
 }
 
 fn checks_schema() -> ObjectBuilder {
-    uniform_object(CHECKS.iter().map(|row| row.name).collect::<BTreeSet<_>>(), Check::schema())
+    uniform_object(Checks::names(), Check::schema())
 }
 
 fn always_true() -> ObjectBuilder {
     ObjectBuilder::new().schema_type(Type::Boolean).enum_values(Some([true]))
-}
-
-fn consensus(own: NodeId, now: &Observation) -> Check {
-    let stall = now.stall.filter(|stall| matches!(stall, Stall::NoQuorum | Stall::Ordering));
-    match now.status.leader {
-        _ if now.fatal.is_some() => Health::Critical.because("the node has stopped; see its log for the reason"),
-        _ if !now.members.contains(own) => Health::Critical.because("the node is not a member of the cluster"),
-        None if !now.peers_have_leader => Health::Critical.because("the node knows no leader"),
-        _ if let Some(stall) = stall => Health::Critical.because(stall.to_string()),
-        None => Health::Warning.because(
-            "only this node has left the view; it still executes commands, and will vote again after the \
-                next view change",
-        ),
-        Some(_) if now.threat() >= Level::Medium => {
-            Health::Warning.because("the threat level is medium or higher; see /bft/status")
-        }
-        Some(leader) => Health::Healthy.because(format!("{leader} leads")),
-    }
-}
-
-/// Checks for a quorum of usable voters. A connected follower that rejects all entries does not count.
-fn reaches_quorum(node: &CheckContext<'_>, reading: &ReplicaReading) -> Check {
-    let (members, findings) = (&reading.now.members, losses::findings(node, reading));
-    let check = connectivity(node.config, node.peers, members);
-    let Some(first) = findings.iter().find(|it| it.stalls).filter(|_| check.status < Health::Critical) else {
-        return check;
-    };
-    let peers = node.peers.list();
-    let helps = |voter: &&NodeId| {
-        let is_connected = **voter == node.config.node.id || peers.iter().any(|it| it.node == **voter && it.connected);
-        is_connected && !findings.iter().any(|it| it.stalls && it.node == **voter)
-    };
-    match members.voters.iter().filter(helps).count() as u32 >= quorum::majority(members.voters.len() as u32) {
-        true => check,
-        false => {
-            Health::Critical.because(format!("the node cannot reach a quorum that accepts entries: {}", first.detail))
-        }
-    }
-}
-
-pub(super) fn connectivity(config: &NodeConfig, peers: &Peers, members: &Membership) -> Check {
-    let peers = peers.list();
-    let reaches =
-        |node: &NodeId| *node == config.node.id || peers.iter().any(|peer| peer.node == *node && peer.connected);
-    let needed = if config.cluster.protocol.is_byzantine() { quorum::byzantine_quorum } else { quorum::majority };
-    let has_quorum = |voters: &[NodeId]| {
-        voters.is_empty() || voters.iter().filter(|node| reaches(node)).count() as u32 >= needed(voters.len() as u32)
-    };
-    let missing: Vec<_> = members.members().filter(|node| !reaches(node)).collect();
-    let missing = status::names(&missing).join(", ");
-    if !has_quorum(&members.voters) || !has_quorum(&members.outgoing) {
-        Health::Critical.because(format!("the node cannot reach a quorum; not connected: {missing}"))
-    } else if missing.is_empty() {
-        Health::Healthy.because("all members are connected")
-    } else {
-        Health::Warning.because(format!("not connected: {missing}"))
-    }
-}
-
-fn disk_wait(wait: Duration) -> Check {
-    let health = match wait {
-        _ if wait >= STALL_TIMEOUT => Health::Critical,
-        _ if wait >= SLOW_DISK => Health::Warning,
-        _ => Health::Healthy,
-    };
-    health.because(format!("a write has been pending for {} ms", wait.as_millis()))
-}
-
-/// Checks replication lag. Only a leader can report follower lag. The result is critical if the local log is far ahead
-/// of the commit index.
-fn replication(now: &Observation) -> Check {
-    let status = &now.status;
-    let uncommitted = now.last_index.0.saturating_sub(status.commit.0);
-    let lags =
-        status.progress.iter().map(|follower| (status.commit.0.saturating_sub(follower.matched.0), follower.node));
-    if now.catching_up_to == Some(status.applied) {
-        Health::Warning.because("the node is catching up and is waiting for the cluster's commit index").blocking()
-    } else if uncommitted > MAX_LAG && now.catching_up_to.is_none() {
-        Health::Critical.because(format!("{uncommitted} entries are not committed"))
-    } else if let Some(target) = now.catching_up_to {
-        Health::Warning.because(format!("the node is catching up, at index {} of {target}", status.applied)).blocking()
-    } else if apply_lag(now) > MAX_LAG {
-        Health::Warning.because(format!("{} committed entries are not applied", apply_lag(now))).blocking()
-    } else if now.stall == Some(Stall::Behind) {
-        Health::Warning.because(Stall::Behind.to_string()).blocking()
-    } else if let Some((lag, node)) = lags.max().filter(|(lag, _)| *lag > MAX_LAG) {
-        Health::Warning.because(format!("{node} is {lag} entries behind"))
-    } else {
-        Health::Healthy.because(format!("applied through index {}", status.applied))
-    }
-}
-
-/// Names the connected voters that have been behind for too long. `connectivity` names the disconnected ones.
-fn lagging_voters(node: &CheckContext<'_>, reading: &ReplicaReading) -> Check {
-    let mut lagging = reading.now.lagging_voters.clone();
-    lagging.retain(|voter| node.peers.list().iter().any(|peer| peer.node == *voter && peer.connected));
-    if lagging.is_empty() {
-        return Health::Healthy.because("no voter is behind");
-    }
-    Health::Warning.because(format!(
-        "entries that were committed over {} s ago have not been acknowledged by {}; check /health there",
-        STALL_TIMEOUT.as_secs(),
-        status::names(&lagging).join(", ")
-    ))
-}
-
-fn apply_lag(now: &Observation) -> u64 {
-    now.status.commit.0.saturating_sub(now.status.applied.0)
 }

@@ -7,8 +7,7 @@ use prometheus_client::encoding::prometheus_text::CONTENT_TYPE;
 
 use super::body::{self, Response};
 use super::problem::Problem;
-use crate::telemetry::Meter;
-use crate::telemetry::metrics::{self, Metric, Value};
+use quorumscope_node::runtime::metrics::{self, Meter, Metric, Value};
 use quorumscope_node::net::peers::Peers;
 
 /// HTTP error statuses that are counted. Each series exists from startup, so that Prometheus sees its first increment.
@@ -21,7 +20,7 @@ pub(super) struct Metrics {
 
 impl Metrics {
     pub(super) fn new() -> Self {
-        Self { meter: Meter::new(), errors: Default::default() }
+        Self { meter: Meter::default(), errors: Default::default() }
     }
 
     /// Converts a `Problem` to a response and counts the error. Redirects and failed `/ready` probes are not counted.

@@ -15,7 +15,7 @@ use tokio::sync::mpsc;
 
 use super::client::Connection;
 use super::pipeline::{Api, Routes};
-use crate::telemetry::metrics::{Metric, Value, seconds};
+use quorumscope_node::runtime::metrics::{Metric, Value, seconds};
 use quorumscope_node::os::clock::unix_now_us;
 use quorumscope_node::runtime::observed::{LATENCY_BOUNDS_US, TraceSpan};
 use quorumscope_node::setup::config::NodeConfig;

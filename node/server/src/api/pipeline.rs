@@ -20,12 +20,13 @@ use tokio::sync::{Semaphore, mpsc};
 use super::body::{self, Budget, Response};
 use super::connections::{self, Activity, Service};
 use super::endpoint::{self, Endpoint, op};
-use super::health::{self, Checks};
+use super::health;
+use quorumscope_node::runtime::health::Checks;
 use super::metrics::Metrics;
 use super::problem::Problem;
 use super::streams::Streams;
 use super::{Limits, admin, auth, fallback, otlp, status};
-use crate::telemetry::metrics::Metric;
+use quorumscope_node::runtime::metrics::Metric;
 use quorumscope_node::net::peers::Peers;
 use quorumscope_node::runtime::observed::{ReplicaReading, TraceSpan};
 use quorumscope_node::setup::config::NodeConfig;
@@ -206,7 +207,7 @@ impl<S: Routes> Api<S> {
         match route {
             CommonRoute::Status => Ok(status::raft_status(&self.config, &self.peers, &S::status_readings(self).await?)),
             CommonRoute::Health => Ok(health::health_response(S::checks(self).await.ok())),
-            CommonRoute::Ready => S::checks(self).await?.ready_response(),
+            CommonRoute::Ready => health::ready_response(S::checks(self).await?),
             CommonRoute::Metrics => Ok(self.metrics.to_response(S::measure(self).await?)),
             CommonRoute::Document => Ok(body::full(body::JSON, Bytes::from_static(S::document().as_bytes()))),
             CommonRoute::Faults => {

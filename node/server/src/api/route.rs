@@ -13,7 +13,7 @@ use super::keys::Request;
 use super::pipeline::Routes;
 use super::problem::Problem;
 use super::{Api, KvService, spec};
-use crate::telemetry::metrics::Metric;
+use quorumscope_node::runtime::metrics::Metric;
 use quorumscope_node::runtime::observed::ReplicaReading;
 
 #[derive(Clone, Copy, Debug)]

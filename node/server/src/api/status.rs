@@ -19,10 +19,10 @@ use utoipa::openapi::{ObjectBuilder, Type};
 
 use super::admin::NodeName;
 use super::body::{self, Response};
-use super::health::CheckContext;
+use quorumscope_node::runtime::health::{CheckContext, losses};
 use super::openapi::one_of;
 use super::problem::Problem;
-use super::{Api, losses};
+use super::Api;
 use quorumscope_node::net::peers::Peers;
 use quorumscope_node::runtime::observed::ReplicaReading;
 use quorumscope_node::setup::config::NodeConfig;
@@ -165,14 +165,13 @@ pub(super) fn raft_status(config: &NodeConfig, links: &Peers, readings: &[Replic
 fn replica(node: NodeInfo, links: &Peers, ReplicaReading { now, disk, .. }: &ReplicaReading) -> ReplicaStatus {
     let status = &now.status;
     let peers = links.list().into_iter().map(|peer| {
-        let progress = status.progress.iter().find(|progress| progress.node == peer.node);
         PeerStatus {
             node: NodeName(peer.node),
             api: peer.api,
             connected: peer.connected,
             max_format: peer.max_format,
-            matched: progress.map(|progress| progress.matched.0),
-            acknowledged: now.acknowledged.iter().find(|(node, _)| *node == peer.node).map(|(_, index)| index.0),
+            matched: now.matched_by(peer.node).map(|index| index.0),
+            acknowledged: now.acknowledged_by(peer.node).map(|index| index.0),
         }
     });
     ReplicaStatus {
@@ -222,10 +221,6 @@ impl Api {
             convictions: convictions.collect(),
         }))
     }
-}
-
-pub(super) fn names(nodes: &[NodeId]) -> Vec<String> {
-    nodes.iter().map(NodeId::to_string).collect()
 }
 
 fn protocols() -> ObjectBuilder {

@@ -13,7 +13,7 @@ use super::body::{self, Response};
 use super::problem::Problem;
 use super::status::MemberLists;
 use quorumscope_node::runtime::byzantine::Epoch;
-use quorumscope_node::runtime::byzantine::change::{VoterChange, VoterChangeError};
+use quorumscope_node::runtime::byzantine::change::VoterChange;
 
 /// The signature of `ca.key` on the membership change that ends `epoch`. `quorumscope admin` creates it.
 #[derive(Deserialize, Serialize, ToSchema)]
@@ -45,14 +45,7 @@ impl Api {
             return Err(Problem::forbidden(detail));
         };
         let change = VoterChange { add, remove, epoch, number };
-        let next = self.with_timeout(node.change_voters(&change, signature, config, &self.context.peers)).await?;
-        let next = next.map_err(|error| match error {
-            VoterChangeError::NotYet(detail) => Problem::unavailable("not-yet", detail),
-            VoterChangeError::Rejected(detail) => Problem::conflict("refused", detail),
-            VoterChangeError::InvalidSignature => Problem::forbidden(error.to_string()),
-            VoterChangeError::NotAVoter => ProposeError::NoVote.into(),
-            VoterChangeError::Stopped => Problem::stopped(),
-        })?;
+        let next = self.with_timeout(node.change_voters(&change, signature, config, &self.context.peers)).await??;
         let members = MemberLists::of(&next);
         Ok(body::json(&MembersResponse { members, index: None, epoch: Some(epoch + 1), pending: None }))
     }

@@ -3,20 +3,15 @@
 use bytes::Bytes;
 use quorumscope_core::machine::kv::{self, KeyValue};
 use quorumscope_core::machine::session::Sessions;
-use quorumscope_core::membership::Membership;
-use quorumscope_core::protocols::raft;
-use quorumscope_core::quorum::{Majority, QuorumSystem as _};
-use quorumscope_core::snapshot::{LogBase, Snapshot, SnapshotMeta};
-use quorumscope_core::storage::DiskImage;
-use quorumscope_core::types::{LogIndex, NodeId, Term, WallTime};
+use quorumscope_core::snapshot::{Snapshot, SnapshotMeta};
+use quorumscope_core::types::{NodeId, WallTime};
 
 use super::Daemon;
 use crate::{federation, shards};
-use quorumscope_node::runtime::{self, NodeError, settings};
+use quorumscope_node::runtime::{NodeError, offline};
 use quorumscope_node::setup::backup::groups::GroupsBackup;
-use quorumscope_node::setup::backup::{self, RESTORE_INDEX_GAP};
-use quorumscope_node::setup::config::{NodeConfig, ProtocolKind, Role};
-use quorumscope_node::storage::disk::DiskStore;
+use quorumscope_node::setup::backup;
+use quorumscope_node::setup::config::NodeConfig;
 use quorumscope_node::storage::store::StoreError;
 
 /// The state salvaged from a retired node.
@@ -24,9 +19,8 @@ use quorumscope_node::storage::store::StoreError;
 pub struct RetiredState {
     /// A backup with all of the node's log entries applied, whether committed or not.
     pub backup: Bytes,
-    /// Index and term of the node's last log entry. Restore from the survivor with the highest term, breaking ties by
-    /// the highest index.
-    pub last: LogBase,
+    /// Restore from the survivor with the highest [rank](quorumscope_core::recovery::Salvage::rank).
+    pub rank: (u64, u64),
     /// The other surviving voters. Each must be retired before the new cluster starts.
     pub survivors: Vec<NodeId>,
 }
@@ -38,8 +32,7 @@ impl Daemon {
     /// Fails if the directory already contains a store or is not writable, or if the node must be restored from a
     /// backup.
     pub fn init(config: &NodeConfig) -> Result<(), NodeError> {
-        let joins = config.cluster.with_role(Role::Joining).contains(&config.node.id);
-        if config.cluster.backup.is_some() && !joins {
+        if offline::needs_backup(config) {
             return Err(NodeError::input("this cluster must be restored from a backup; use --restore with that file"));
         }
         if config.cluster.agents.is_some() {
@@ -48,10 +41,7 @@ impl Daemon {
         if let Some(count) = config.cluster.shards {
             return shards::init(config, count);
         }
-        if config.cluster.backup.is_some() && config.cluster.protocol.is_byzantine() {
-            return super::bootstrap::format(config, None);
-        }
-        runtime::format(config, None)
+        offline::format(config, None)
     }
 
     /// Formats the data directory of a node in a new cluster, seeding it with a backup's state and sessions.
@@ -81,22 +71,15 @@ impl Daemon {
             };
         }
         let (_, old) = backup::decode(backup).map_err(NodeError::input)?;
-        let index = LogIndex(old.meta.index.0.saturating_add(RESTORE_INDEX_GAP));
+        let meta = offline::restored_meta(config, &old.meta);
         let rewind = config.cluster.restore_rewind(old.meta.log_time);
         let (digest, data) =
-            kv::restored(&old, index, config.cluster.revision_floor(), rewind).map_err(NodeError::input)?;
+            kv::restored(&old, meta.index, config.cluster.revision_floor(), rewind).map_err(NodeError::input)?;
         let log_time = WallTime(old.meta.log_time.0 - rewind.0);
-        let membership = settings::initial_members(config);
-        let meta = SnapshotMeta { index, term: Term(0), log_time, membership, digest, ..old.meta };
-        let first = Some(Snapshot { meta, data: data.into() });
-        if config.cluster.protocol.is_byzantine() {
-            super::bootstrap::format(config, first)
-        } else {
-            runtime::format(config, first)
-        }
+        offline::format(config, Some(Snapshot { meta: SnapshotMeta { log_time, digest, ..meta }, data: data.into() }))
     }
 
-    /// Retires a surviving node of a Raft cluster that has permanently lost its majority, and returns its state as a
+    /// Retires a surviving node of a Raft or Paxos cluster that has lost its majority, and returns its state as a
     /// backup. A retired node can never start again.
     ///
     /// # Errors
@@ -106,61 +89,20 @@ impl Daemon {
             let kind = config.cluster.kind();
             return Err(NodeError::Input(format!("a node of {kind} cannot be retired; restore a backup instead")));
         }
-        if config.cluster.protocol != ProtocolKind::Raft {
-            return Err(NodeError::input("only a raft node can be retired; restore a backup instead"));
+        let protocol = config.cluster.protocol;
+        let hint = "If the node runs your own state machine, call `Node::retire` in that application";
+        if protocol.is_byzantine() {
+            let reason = format!("a {protocol} server restores only backups that a quorum has signed; use the last one");
+            return Err(NodeError::Input(format!("{reason}. {hint}")));
         }
-        match runtime::open_store::<raft::HardState>(config) {
-            Ok((_, image)) => check_lost(&last_members(config, &image), config.node.id, lost)?,
-            Err(StoreError::Retired) => {}
-            Err(StoreError::Damaged(damage)) => {
-                let advice = "retire another survivor, or restore a backup";
-                return Err(NodeError::Input(format!("the store is damaged: {}; {advice}", damage.detail)));
-            }
-            Err(error) => return Err(error.into()),
-        }
-        let image = DiskStore::<raft::HardState>::retire(&settings::disk(config))?;
-        let membership = last_members(config, &image);
-        let survives = |node: &NodeId| membership.is_voter(*node) && *node != config.node.id && !lost.contains(node);
-        let survivors = membership.members().filter(survives).collect();
-        let snapshot = apply_all(&image, membership)?;
-        Ok(RetiredState {
-            last: snapshot.meta.base(),
-            backup: backup::encode(ProtocolKind::Raft, &snapshot),
-            survivors,
-        })
+        let (salvage, survivors) = offline::retire(config, lost).map_err(|error| match error {
+            NodeError::Store(StoreError::Foreign(_)) => NodeError::Input(format!("{error}. {hint}")),
+            error => error,
+        })?;
+        let mut machine = Sessions::<KeyValue>::default();
+        let meta = offline::replay(&mut machine, &salvage)?;
+        let meta = SnapshotMeta { digest: machine.snapshot_digest(), ..meta };
+        let backup = backup::encode(protocol, &Snapshot { meta, data: machine.snapshot().into() });
+        Ok(RetiredState { backup, rank: salvage.rank, survivors })
     }
-}
-
-fn last_members(config: &NodeConfig, image: &DiskImage<raft::HardState>) -> Membership {
-    runtime::last_members(image).unwrap_or_else(|| settings::initial_members(config))
-}
-
-/// Checks that no majority remains without the `lost` nodes. A dead majority is indistinguishable from a partitioned
-/// one, so the operator must name the lost nodes.
-fn check_lost(members: &Membership, node: NodeId, lost: &[NodeId]) -> Result<(), NodeError> {
-    if let Some(wrong) = lost.iter().find(|other| **other == node || !members.contains(**other)) {
-        return Err(NodeError::Input(format!("{wrong} is not another member of this cluster; check the lost nodes")));
-    }
-    if Majority::of(members, false).is_quorum(|voter| !lost.contains(&voter)) {
-        let advice = "a majority survives without these nodes; replace them instead of retiring this node";
-        return Err(NodeError::input(advice));
-    }
-    Ok(())
-}
-
-/// Applies the entire log, because the survivor may hold entries that were committed without its knowledge.
-fn apply_all(image: &DiskImage<raft::HardState>, membership: Membership) -> Result<Snapshot, NodeError> {
-    let mut machine = Sessions::<KeyValue>::default();
-    let mut last = (LogBase::NONE, Default::default());
-    if let Some(snapshot) = &image.snapshot {
-        snapshot.data.load().and_then(|data| machine.restore(&data)).map_err(NodeError::input)?;
-        last = (snapshot.meta.base(), snapshot.meta.log_time);
-    }
-    for entry in image.entries(last.0.index.next(), image.last_index()) {
-        machine.apply_entry(entry.borrowed());
-        last = (LogBase { index: entry.index, term: entry.term }, entry.log_time);
-    }
-    let ((LogBase { index, term }, log_time), digest) = (last, machine.snapshot_digest());
-    let meta = SnapshotMeta { index, term, log_time, membership, digest, subscription: None };
-    Ok(Snapshot { meta, data: machine.snapshot().into() })
 }

@@ -22,7 +22,7 @@ mod tests;
 
 use std::io;
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::{Arc, Mutex, MutexGuard, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -56,7 +56,14 @@ pub type Inbox = mpsc::Receiver<(NodeId, Bytes)>;
 #[derive(Clone)]
 pub struct Peers {
     shared: Arc<Shared>,
-    _tasks: Arc<JoinSet<()>>,
+    tasks: Arc<JoinSet<()>>,
+}
+
+/// A reference to [`Peers`] that does not keep the connections open.
+#[derive(Clone, Debug)]
+pub(crate) struct WeakPeers {
+    shared: Weak<Shared>,
+    tasks: Weak<JoinSet<()>>,
 }
 
 /// The status of one peer.
@@ -154,7 +161,7 @@ impl Peers {
         for member in config.cluster.dialled().filter(|member| member.id != config.node.id) {
             tasks.spawn(connect::dial(Arc::clone(&shared), member.id, member.peer.clone()));
         }
-        Ok((Self { shared, _tasks: Arc::new(tasks) }, receiver))
+        Ok((Self { shared, tasks: Arc::new(tasks) }, receiver))
     }
 
     /// Queues a payload without blocking. Everything queued before the caller yields is sent in one flush.
@@ -163,6 +170,10 @@ impl Peers {
     /// payload exceeds [`MAX_PAYLOAD_BYTES`]. `true` does not guarantee delivery.
     pub fn send(&self, to: NodeId, payload: Bytes) -> bool {
         self.shared.table().send(to, payload)
+    }
+
+    pub(crate) fn downgrade(&self) -> WeakPeers {
+        WeakPeers { shared: Arc::downgrade(&self.shared), tasks: Arc::downgrade(&self.tasks) }
     }
 
     /// Whether [`Self::send`] currently has a usable link to this peer.
@@ -197,6 +208,13 @@ impl Peers {
     pub fn api_of(&self, node: NodeId) -> Option<String> {
         let own = &self.shared.hello;
         if node == own.node { own.api.clone() } else { self.shared.table().api_of(node) }
+    }
+}
+
+impl WeakPeers {
+    /// Returns `None` if the connections are closed.
+    pub(crate) fn upgrade(&self) -> Option<Peers> {
+        Some(Peers { shared: self.shared.upgrade()?, tasks: self.tasks.upgrade()? })
     }
 }
 

@@ -18,6 +18,7 @@ use quorumscope_core::types::{NodeId, RequestNumber};
 
 use super::{Epoch, Request};
 use crate::net::peers::{PeerInfo, Peers};
+use crate::runtime::admin::AdminError;
 use crate::runtime::handle::{Control, Handle};
 use crate::runtime::protocols::NativeProtocol;
 use crate::runtime::replica::Replica;
@@ -26,26 +27,6 @@ use crate::setup::keys::SecretKey;
 
 /// Polling interval while waiting for a membership change, and the number of polls between resubmissions.
 const POLL: (Duration, u32) = (Duration::from_millis(10), 50);
-
-/// Why the voters were not changed.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum VoterChangeError {
-    /// The change is not possible now, for this reason.
-    #[error("{0}")]
-    NotYet(String),
-    /// The change is invalid, for this reason.
-    #[error("{0}")]
-    Rejected(String),
-    /// The signature is not the operator's.
-    #[error("the change is not signed by this cluster's authority; use its ca.key")]
-    InvalidSignature,
-    /// This replica has not joined yet, or was removed.
-    #[error("this replica is not a voter")]
-    NotAVoter,
-    /// The node stopped. The change may still commit.
-    #[error("the node has stopped")]
-    Stopped,
-}
 
 /// A membership change for PBFT, `HotStuff` or the hybrid protocol.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -108,13 +89,13 @@ impl Handle {
         signature: Signature,
         config: &NodeConfig,
         peers: &Peers,
-    ) -> Result<Membership, VoterChangeError> {
-        let (epoch, mut now) = (change.epoch, self.epoch().await.ok_or(VoterChangeError::Stopped)?);
+    ) -> Result<Membership, AdminError> {
+        let (epoch, mut now) = (change.epoch, self.epoch().await.ok_or(AdminError::Stopped)?);
         if !now.members.is_voter(config.node.id) {
-            return Err(VoterChangeError::NotAVoter);
+            return Err(AdminError::NotAVoter);
         }
         if now.number() < epoch {
-            return Err(VoterChangeError::NotYet("this replica has not reached that epoch; try again".into()));
+            return Err(AdminError::NotYet("this replica has not reached that epoch; try again".into()));
         }
         let first = Membership::of(config.cluster.with_role(Role::Voter));
         // The membership of each epoch, oldest first.
@@ -125,14 +106,14 @@ impl Handle {
         let next = epoch::change::validate(&change.request(), epoch, earlier.last().unwrap_or(&first));
         let next = next.map_err(|invalid| match invalid {
             epoch::change::InvalidChange::IsNoVoter(node) => {
-                VoterChangeError::Rejected(format!("{node} is not a member"))
+                AdminError::Rejected(format!("{node} is not a member"))
             }
-            invalid => VoterChangeError::Rejected(invalid.to_string()),
+            invalid => AdminError::Rejected(invalid.to_string()),
         })?;
         if now.number() == epoch {
             check_new_voters(change, &earlier, &peers.list())?;
             if let Some(node) = self.unavailable_voter(&change.request().change).await {
-                return Err(VoterChangeError::NotYet(format!(
+                return Err(AdminError::NotYet(format!(
                     "the new voter set could not tolerate {node} being down or behind; repair or replace it first"
                 )));
             }
@@ -142,15 +123,15 @@ impl Handle {
             if now.number() > epoch {
                 break;
             }
-            if poll == 0 && !self.submit_change(bundle.clone()).await.ok_or(VoterChangeError::Stopped)? {
-                return Err(VoterChangeError::InvalidSignature);
+            if poll == 0 && !self.submit_change(bundle.clone()).await.ok_or(AdminError::Stopped)? {
+                return Err(AdminError::InvalidSignature);
             }
             tokio::time::sleep(POLL.0).await;
-            now = self.epoch().await.ok_or(VoterChangeError::Stopped)?;
+            now = self.epoch().await.ok_or(AdminError::Stopped)?;
         }
         // This check also passes for a retry of a change that has already completed.
         if history(&now).get(epoch as usize + 1) != Some(&next) {
-            return Err(VoterChangeError::Rejected(format!(
+            return Err(AdminError::Rejected(format!(
                 "another membership change has ended epoch {epoch}; check the voters and try again"
             )));
         }
@@ -179,15 +160,15 @@ impl<P: NativeProtocol> Replica<P> {
 }
 
 /// Rejects a new voter that reuses a removed ID or is not connected. `earlier` holds the membership of each epoch so far.
-fn check_new_voters(change: &VoterChange, earlier: &[Membership], peers: &[PeerInfo]) -> Result<(), VoterChangeError> {
+fn check_new_voters(change: &VoterChange, earlier: &[Membership], peers: &[PeerInfo]) -> Result<(), AdminError> {
     let runs = |node: &NodeId| peers.iter().any(|peer| peer.node == *node && peer.connected);
     if let Some(node) = change.add.iter().find(|node| earlier.iter().any(|members| members.is_voter(**node))) {
-        return Err(VoterChangeError::Rejected(format!(
+        return Err(AdminError::Rejected(format!(
             "{node} was permanently removed; create a node with a new id with `config add-node`"
         )));
     }
     if let Some(node) = change.add.iter().find(|node| !runs(node)) {
-        return Err(VoterChangeError::NotYet(format!(
+        return Err(AdminError::NotYet(format!(
             "{node} is not connected; create it with `config add-node`, start it, and try again"
         )));
     }
@@ -200,5 +181,5 @@ fn new_voter_must_be_connected() {
     let peers = [PeerInfo { node: NodeId(5), connected: true, ..PeerInfo::default() }];
     let add = |node| VoterChange { add: vec![NodeId(node)], remove: Vec::new(), epoch: 0, number: 1 };
     assert_eq!(check_new_voters(&add(5), &[], &peers), Ok(()));
-    assert!(matches!(check_new_voters(&add(6), &[], &peers), Err(VoterChangeError::NotYet(_))));
+    assert!(matches!(check_new_voters(&add(6), &[], &peers), Err(AdminError::NotYet(_))));
 }

@@ -9,10 +9,11 @@ use quorumscope_core::types::LogIndex;
 use quorumscope_federation::cluster::ClusterState;
 
 use super::{Api, agents, nodes};
-use crate::api::health::{self, Checks, Health};
+use quorumscope_core::driver::Stall;
+use quorumscope_node::runtime::health::{self, Checks, Health};
 use crate::api::problem::Problem;
 use crate::federation::{DecisionCounts, NodeStats};
-use crate::telemetry::metrics::{Metric, Row, Value, counter, gauge, latency, seconds};
+use quorumscope_node::runtime::metrics::{Metric, Row, Value, counter, gauge, latency, seconds};
 use quorumscope_node::os::lock;
 
 /// Cached counts of nodes by health and of agents by state, as of one log index.
@@ -55,7 +56,7 @@ impl Api {
         let (stats, census) = self.stats().await?;
         let mut checks = Checks::of(&self.config, &self.peers, &stats.readings);
         let lease = match stats.lease.0 {
-            0 => Health::Critical.because("the node has no lease from the cluster group").blocking(),
+            0 => Health::Critical.because("the node has no lease from the cluster group").blocking(Stall::NoQuorum),
             _ => Health::Healthy.because("the node has a lease"),
         };
         checks.add("consensus", lease);

@@ -30,7 +30,7 @@ use super::pipeline::{self, Routes};
 use super::problem::Problem;
 use super::{Limits, auth};
 use crate::shards::{GroupStatus, Handle, RequestError, Scope};
-use crate::telemetry::metrics::{Metric, gauge};
+use quorumscope_node::runtime::metrics::{Metric, gauge};
 use quorumscope_core::driver::ProposeError;
 use quorumscope_node::net::peers::Peers;
 use quorumscope_node::runtime::observed::{ReplicaReading, TraceSpan};

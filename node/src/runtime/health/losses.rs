@@ -8,20 +8,20 @@ use quorumscope_core::driver::LogLoss;
 use quorumscope_core::protocol::Role;
 use quorumscope_core::types::NodeId;
 
-use super::health::{Check, CheckContext, Health};
-use quorumscope_node::runtime::observed::ReplicaReading;
-use quorumscope_node::setup::advice;
+use super::{Check, CheckContext, Health};
+use crate::runtime::observed::ReplicaReading;
+use crate::setup::advice;
 
-pub(super) struct LossFinding {
-    pub(super) node: NodeId,
-    pub(super) detail: String,
+pub struct LossFinding {
+    pub node: NodeId,
+    pub detail: String,
     /// True if this node is the leader and cannot count the member toward a quorum. Always false under Byzantine
     /// protocols: a replica fetches missing entries itself, and a Byzantine node must not be able to make other nodes
     /// report critical health.
     pub(super) stalls: bool,
 }
 
-pub(super) fn findings(
+pub fn findings(
     CheckContext { config, peers }: &CheckContext<'_>,
     ReplicaReading { now, .. }: &ReplicaReading,
 ) -> Vec<LossFinding> {

@@ -15,10 +15,10 @@ use quorumscope_core::snapshot::{Snapshot, SnapshotMeta};
 use quorumscope_core::storage::DiskImage;
 use quorumscope_core::types::{Digest, LogIndex, Sequence, Term, WallTime};
 
-use quorumscope_node::os::clock::Clock;
-use quorumscope_node::runtime::{NodeError, settings};
-use quorumscope_node::setup::config::{NodeConfig, ProtocolKind};
-use quorumscope_node::storage::disk::{DiskStore, StorableState};
+use crate::os::clock::Clock;
+use crate::runtime::{NodeError, settings};
+use crate::setup::config::{NodeConfig, ProtocolKind};
+use crate::storage::disk::{DiskStore, StorableState};
 
 /// Formats the data directory of a node in a restored cluster. `state` is `None` for a node that joins later.
 pub(super) fn format(config: &NodeConfig, state: Option<Snapshot>) -> Result<(), NodeError> {

@@ -1,8 +1,7 @@
 //! Health check for free disk space.
 
-use super::health::{Check, Health};
-use super::status;
-use quorumscope_node::runtime::observed::ReplicaReading;
+use super::{Check, Health, Stall, names};
+use crate::runtime::observed::ReplicaReading;
 
 /// The check warns if fewer than this many bytes can be written before the node starts rejecting writes.
 const LOW_SPACE_BYTES: u64 = 1 << 30;
@@ -12,13 +11,13 @@ const LOW_SPACE_BYTES: u64 = 1 << 30;
 pub(super) fn check(ReplicaReading { now, disk, .. }: &ReplicaReading) -> Check {
     let usage = disk.usage();
     if disk.is_stalled() {
-        Health::Critical.because("the disk is full and a write is blocked; free up disk space").blocking()
+        Health::Critical.stalled(Stall::DiskFull)
     } else if !disk.has_free_space() {
         Health::Critical.because(
             "the disk is nearly full, so the node rejects writes that add data; free up disk space or delete data",
         )
     } else if !now.full_peers.is_empty() {
-        Health::Warning.because(format!("insufficient disk space on {}", status::names(&now.full_peers).join(", ")))
+        Health::Warning.because(format!("insufficient disk space on {}", names(&now.full_peers)))
     } else {
         let health = if usage.available_bytes < LOW_SPACE_BYTES { Health::Warning } else { Health::Healthy };
         health.because(format!(

@@ -16,10 +16,10 @@ use prometheus_client::registry::{Registry, Unit};
 use quorumscope_core::protocol::Role;
 use quorumscope_core::record::Detail;
 
-use quorumscope_node::net::peers::{ClockReport, Peers};
-use quorumscope_node::os::lock;
-use quorumscope_node::runtime::observed::{Counters, LATENCY_BOUNDS_US, Observation, ReplicaReading};
-use quorumscope_node::runtime::signatures;
+use crate::net::peers::{ClockReport, Peers};
+use crate::os::lock;
+use crate::runtime::observed::{Counters, LATENCY_BOUNDS_US, Observation, ReplicaReading};
+use crate::runtime::signatures;
 
 /// Minimum time window covered by the latency and throughput gauges.
 const WINDOW: Duration = Duration::from_secs(10);
@@ -28,17 +28,17 @@ const ROLES: [Role; 6] =
     [Role::Follower, Role::PreCandidate, Role::Candidate, Role::Leader, Role::Learner, Role::Observer];
 
 #[derive(Debug)]
-pub(crate) struct Metric {
-    pub(crate) name: &'static str,
+pub struct Metric {
+    pub name: &'static str,
     /// UCUM unit: `s`, `By`, or empty.
-    pub(crate) unit: &'static str,
-    pub(crate) help: &'static str,
-    pub(crate) value: Value,
-    pub(crate) group: Option<String>,
+    pub unit: &'static str,
+    pub help: &'static str,
+    pub value: Value,
+    pub group: Option<String>,
 }
 
 #[derive(Debug)]
-pub(crate) enum Value {
+pub enum Value {
     Counter(f64),
     Gauge(f64),
     /// A label name, and one counter per label value.
@@ -50,13 +50,13 @@ pub(crate) enum Value {
 }
 
 /// A metric's name, unit, help and value.
-pub(crate) type Row = (&'static str, &'static str, &'static str, Value);
+pub type Row = (&'static str, &'static str, &'static str, Value);
 
 /// The two most recent timestamped samples of a replica's counters, older first.
 type Samples = [(Instant, Counters); 2];
 
 /// Collects metrics. Keeps two earlier counter samples per group to compute the sliding-window gauges.
-pub(crate) struct Meter {
+pub struct Meter {
     started: Instant,
     samples: Mutex<BTreeMap<Option<String>, Samples>>,
 }
@@ -69,20 +69,22 @@ struct RecentStats {
     per_second: f64,
 }
 
-impl Meter {
-    pub(crate) fn new() -> Self {
+impl Default for Meter {
+    fn default() -> Self {
         Self { started: Instant::now(), samples: Mutex::default() }
     }
+}
 
-    /// All metrics of a key-value node.
-    pub(crate) fn read(&self, peers: &Peers, reading: ReplicaReading) -> Vec<Metric> {
+impl Meter {
+    /// All metrics of a node with one group.
+    pub fn read(&self, peers: &Peers, reading: ReplicaReading) -> Vec<Metric> {
         let mut metrics = Metric::all(None, byzantine(&reading.now));
         metrics.extend(self.replicas(peers, &[reading]));
         metrics
     }
 
     /// Returns the metrics common to all kinds of node.
-    pub(crate) fn replicas(&self, peers: &Peers, readings: &[ReplicaReading]) -> Vec<Metric> {
+    pub fn replicas(&self, peers: &Peers, readings: &[ReplicaReading]) -> Vec<Metric> {
         let clocks = Metric::all(None, clocks(&peers.clock_report()));
         let peers = peers.list().into_iter().map(|peer| (peer.node.to_string(), f64::from(peer.connected)));
         let links =
@@ -126,7 +128,7 @@ fn replica(ReplicaReading { now, disk, .. }: &ReplicaReading, recent: &RecentSta
     let roles = ROLES.map(|role| (role.name().to_owned(), f64::from(role == status.role)));
     let lags = status.progress.iter().map(|peer| (peer.node.to_string(), status.commit.0.saturating_sub(peer.matched.0) as f64));
     vec![
-        ("consensus.term", "", "The node's term or view.", gauge(status.term.0)),
+        ("consensus.term", "", "The node's term or view.", gauge(status.term.within_instance().0)),
         ("consensus.role", "", "1 for the node's role.", Value::Gauges("role", roles.into())),
         ("consensus.has_leader", "", "1 if the node knows a leader.", gauge(status.leader.is_some().into())),
         ("consensus.commit_index", "", "The highest index known to be committed.", gauge(status.commit.0)),
@@ -175,6 +177,7 @@ fn clocks(ClockReport { survey, jumps, .. }: &ClockReport) -> Vec<Row> {
 fn byzantine(now: &Observation) -> Vec<Row> {
     let (totals, convicted) = (&now.counters, now.status.detail.as_deref().map_or(&[][..], Detail::convictions).len() as u64);
     vec![
+        ("consensus.epoch", "", "Rises whenever the views of a Byzantine protocol restart from 0.", gauge(now.status.term.instance())),
         ("consensus.byzantine.failures", "", "Messages dropped for a bad signature.", counter(totals.forged)),
         ("consensus.byzantine.convictions", "", "Replicas proven to be Byzantine.", gauge(convicted)),
         ("consensus.signature", "s", "Processor time spent on signing and verifying under a Byzantine protocol.", Value::Counter(signatures::time_spent().as_secs_f64())),
@@ -184,10 +187,9 @@ fn byzantine(now: &Observation) -> Vec<Row> {
 }
 
 /// Encodes metrics in the Prometheus text format 0.0.4.
-pub(crate) fn prometheus(mut metrics: Vec<Metric>) -> String {
-    metrics.sort_by_key(|metric| (metric.name, metric.unit));
+pub fn prometheus(metrics: Vec<Metric>) -> String {
     let mut registry = Registry::default();
-    registry.register_collector(Box::new(Scrape(metrics)));
+    registry.register_collector(Box::new(Scrape::new(metrics)));
     let mut text = String::new();
     prometheus_text::encode(&mut text, &registry).expect("writing to a String cannot fail");
     text
@@ -195,7 +197,14 @@ pub(crate) fn prometheus(mut metrics: Vec<Metric>) -> String {
 
 /// The metrics of one scrape, sorted so that all series of a metric share one `HELP` and `TYPE` header.
 #[derive(Debug)]
-struct Scrape(Vec<Metric>);
+pub(crate) struct Scrape(Vec<Metric>);
+
+impl Scrape {
+    pub(crate) fn new(mut metrics: Vec<Metric>) -> Self {
+        metrics.sort_by_key(|metric| (metric.name, metric.unit));
+        Self(metrics)
+    }
+}
 
 impl Collector for Scrape {
     fn encode(&self, mut encoder: DescriptorEncoder) -> fmt::Result {
@@ -218,7 +227,7 @@ impl Collector for Scrape {
 
 impl Metric {
     /// Converts rows to metrics labelled with `group`, or to node-wide metrics if `group` is `None`.
-    pub(crate) fn all(group: Option<&str>, rows: impl IntoIterator<Item = Row>) -> Vec<Self> {
+    pub fn all(group: Option<&str>, rows: impl IntoIterator<Item = Row>) -> Vec<Self> {
         let metric = |(name, unit, help, value)| Self { name, unit, help, value, group: group.map(str::to_owned) };
         rows.into_iter().map(metric).collect()
     }
@@ -242,8 +251,9 @@ impl Metric {
                 })
             }
             Value::Latency(counts, sum) => {
-                // The encoder adds the `+Inf` bucket from the total count.
-                let buckets: Vec<_> = LATENCY_BOUNDS_US.into_iter().map(seconds).zip(*counts).collect();
+                // The OpenMetrics encoder does not add the `+Inf` bucket by itself.
+                let bounds = LATENCY_BOUNDS_US.into_iter().map(seconds).chain([f64::INFINITY]);
+                let buckets: Vec<_> = bounds.zip(*counts).collect();
                 encoder.encode_family(&group)?.encode_histogram::<NoLabelSet>(*sum, counts.iter().sum(), &buckets, None)
             }
         }
@@ -261,19 +271,19 @@ impl Metric {
     }
 }
 
-pub(crate) fn counter(count: u64) -> Value {
+pub fn counter(count: u64) -> Value {
     Value::Counter(count as f64)
 }
 
-pub(crate) fn gauge(count: u64) -> Value {
+pub fn gauge(count: u64) -> Value {
     Value::Gauge(count as f64)
 }
 
-pub(crate) fn latency(totals: &Counters) -> Value {
+pub fn latency(totals: &Counters) -> Value {
     Value::Latency(totals.latency, seconds(totals.latency_us))
 }
 
-pub(crate) fn seconds(micros: u64) -> f64 {
+pub fn seconds(micros: u64) -> f64 {
     micros as f64 / 1e6
 }
 
@@ -318,7 +328,7 @@ a_seconds_count{group="g1"} 3
 
     #[test]
     fn recent_gauges_exclude_samples_before_window() {
-        let meter = Meter::new();
+        let meter = Meter::default();
         let recent = |windows: u32, counters: &Counters| meter.recent(meter.started + windows * WINDOW, None, counters);
         let mut counters = Counters { latency_us: 1_000_000, ..Counters::default() };
         (counters.latency[0], counters.latency[3], counters.latency[12]) = (98, 1, 1);

@@ -3,8 +3,8 @@
 //! A single wrong clock is outvoted by the others, so it only causes a warning. The check is critical only if clock
 //! disagreement prevents the node from reaching a quorum.
 
-use super::health::{Check, Health};
-use quorumscope_node::net::peers::{ClockFinding, ClockReport};
+use super::{Check, Health};
+use crate::net::peers::{ClockFinding, ClockReport};
 
 /// Maximum number of findings listed in the check's detail message.
 const MAX_LISTED: usize = 4;

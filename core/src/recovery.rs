@@ -1,0 +1,233 @@
+//! Decides what one survivor contributes to a cluster that replaces one without a quorum.
+//!
+//! A survivor may hold entries that were committed, and acknowledged to a client, without its knowledge. Raft keeps
+//! them in its log, and the other protocols in their hard state. [`Salvage`] includes all of them up to the first gap.
+//! Some may never have committed, but no client was told that they were rejected.
+
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use crate::entry::{Entry, EntryKind};
+use crate::membership::Membership;
+use crate::protocols::{hotstuff, hybrid, paxos, pbft, raft};
+use crate::quorum::{ByzantineQuorum, Majority, QuorumSystem as _};
+use crate::replica::{Batch, epoch};
+use crate::snapshot::{LogBase, Snapshot};
+use crate::storage::{DiskImage, Hard};
+use crate::types::{LogIndex, NodeId, WallTime};
+
+/// The history in a survivor's store.
+#[derive(Clone, Debug)]
+pub struct Salvage {
+    /// The stored snapshot.
+    pub snapshot: Option<Arc<Snapshot>>,
+    /// The entries after the snapshot, whether committed or not.
+    pub entries: Vec<Arc<Entry>>,
+    /// The position of the last entry, or else of the snapshot.
+    pub last: LogBase,
+    /// The log time at `last`.
+    pub log_time: WallTime,
+    /// The latest membership.
+    pub members: Membership,
+    /// Of several survivors, the one with the highest rank has the most recent history. Under Raft this is the last
+    /// term and index (§5.4.1). Otherwise it is the commit index and the last index.
+    pub rank: (u64, u64),
+    is_byzantine: bool,
+}
+
+/// The reason why a node must not be retired.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum RetireError {
+    /// A lost node is the survivor itself, or is not a member.
+    #[error("{0} is not another member of this cluster; check the lost nodes")]
+    NotAMember(NodeId),
+    /// The cluster can still change its membership.
+    #[error("a quorum survives without these nodes; replace them instead of retiring this node")]
+    QuorumSurvives,
+    /// The survivor has neither a snapshot nor an entry.
+    #[error("this node has never received the cluster's state; retire another survivor, or restore a backup")]
+    Empty,
+}
+
+impl Salvage {
+    /// Salvages a Raft store.
+    #[must_use]
+    pub fn of_raft(image: &DiskImage<raft::HardState>) -> Self {
+        let salvage = Self::of_log(image);
+        Self { rank: (salvage.last.term.0, salvage.last.index.0), ..salvage }
+    }
+
+    /// Salvages a Paxos store, including its votes.
+    #[must_use]
+    pub fn of_paxos(image: &DiskImage<paxos::HardState>) -> Self {
+        let mut salvage = Self::of_log(image);
+        while let Some(vote) = image.hard.vote(salvage.last.index.next()) {
+            let previous = (salvage.last.index > LogIndex::ZERO).then_some(salvage.log_time);
+            let log_time = paxos::log_time_after(previous, &vote.value);
+            salvage.push(Arc::new(Entry { log_time, ..Entry::clone(&vote.value) }));
+        }
+        salvage
+    }
+
+    /// Salvages a PBFT store, including the batches that it has accepted.
+    #[must_use]
+    pub fn of_pbft(image: &DiskImage<pbft::HardState>) -> Self {
+        Self::of_epoch(image, &image.hard.epoch, &pbft_batches(&image.hard, image.last_index()))
+    }
+
+    /// Salvages a HotStuff store, including the branch with the highest QC.
+    #[must_use]
+    pub fn of_hotstuff(image: &DiskImage<hotstuff::HardState>) -> Self {
+        Self::of_epoch(image, &image.hard.epoch, &hotstuff_batches(&image.hard, image.last_index()))
+    }
+
+    /// Salvages a store of the hybrid, including the batches that its current protocol has accepted.
+    #[must_use]
+    pub fn of_hybrid(image: &DiskImage<hybrid::HardState>) -> Self {
+        let hard = &image.hard;
+        let batches = if hard.held || hard.ended.is_some() {
+            None
+        } else if hard.begun {
+            hard.bft.as_ref().map(|bft| pbft_batches(bft, image.last_index()))
+        } else {
+            hard.rounds.as_ref().map(|rounds| rounds_batches(rounds, image.last_index()))
+        };
+        Self::of_epoch(image, &hard.epoch, &batches.unwrap_or_default())
+    }
+
+    /// Checks that `own` may be retired, and returns the other surviving voters. Lost nodes are indistinguishable from
+    /// partitioned ones, so the operator must name them.
+    ///
+    /// # Errors
+    /// Fails if `lost` is invalid or leaves a quorum, or if the store is empty.
+    pub fn check_lost(&self, own: NodeId, lost: &[NodeId]) -> Result<Vec<NodeId>, RetireError> {
+        let members = &self.members;
+        if let Some(wrong) = lost.iter().find(|node| **node == own || !members.contains(**node)) {
+            return Err(RetireError::NotAMember(*wrong));
+        }
+        let survivors = || members.members().filter(|node| members.is_voter(*node) && !lost.contains(node));
+        let has_quorum = if self.is_byzantine {
+            ByzantineQuorum::of(&members.voters, false).is_quorum(survivors())
+        } else {
+            Majority::of(members, false).is_quorum(|voter| !lost.contains(&voter))
+        };
+        if has_quorum {
+            return Err(RetireError::QuorumSurvives);
+        }
+        if self.last.index == LogIndex::ZERO {
+            return Err(RetireError::Empty);
+        }
+        Ok(survivors().filter(|node| *node != own).collect())
+    }
+
+    fn of_log<H: Hard>(image: &DiskImage<H>) -> Self {
+        let meta = image.snapshot.as_ref().map(|snapshot| &snapshot.meta);
+        let mut salvage = Self {
+            snapshot: image.snapshot.clone(),
+            entries: Vec::new(),
+            last: meta.map_or(LogBase::NONE, |meta| meta.base()),
+            log_time: meta.map_or(WallTime(0), |meta| meta.log_time),
+            members: last_members(image).unwrap_or_default(),
+            rank: (image.last_index().0, image.last_index().0),
+            is_byzantine: false,
+        };
+        for entry in image.entries(salvage.last.index.next(), image.last_index()) {
+            salvage.push(Arc::clone(entry));
+        }
+        salvage
+    }
+
+    fn of_epoch<H: Hard>(image: &DiskImage<H>, epoch: &epoch::HardState, batches: &[&Batch]) -> Self {
+        let mut salvage = Self { is_byzantine: true, ..Self::of_log(image) };
+        let proof = epoch.proofs.last();
+        if let Some(members) = proof.map(|proof| &proof.members).or(image.initial_members()) {
+            salvage.members.clone_from(members);
+        }
+        let lacks_root = proof.is_some_and(|proof| proof.checkpoint.index > image.last_index());
+        if lacks_root || epoch.ended.is_some() {
+            return salvage;
+        }
+        for batch in batches {
+            let entries = batch.entries_after(salvage.last.index, salvage.last.term, salvage.log_time);
+            for entry in entries.shared() {
+                salvage.push(entry);
+            }
+        }
+        salvage
+    }
+
+    fn push(&mut self, entry: Arc<Entry>) {
+        self.last = LogBase { index: entry.index, term: entry.term };
+        self.log_time = entry.log_time;
+        self.rank.1 = entry.index.0;
+        self.entries.push(entry);
+    }
+}
+
+/// The latest membership in a Raft or Paxos store, whether or not it is committed.
+#[must_use]
+pub fn last_members<H>(image: &DiskImage<H>) -> Option<Membership> {
+    let changes = image.log.iter().filter(|entry| entry.kind == EntryKind::Configuration);
+    let logged = changes.rev().find_map(|entry| Membership::decode(&entry.payload));
+    let earlier = || image.snapshot.as_ref().map(|snapshot| &snapshot.meta.membership).or(image.initial_members());
+    logged.or_else(|| earlier().cloned())
+}
+
+// The following functions return the batches that continue a log that ends at `last`. A replica that waits for a state
+// transfer has none: its batches follow a state that it lacks.
+
+fn pbft_batches(hard: &pbft::HardState, last: LogIndex) -> Vec<&Batch> {
+    let mut batches = Vec::new();
+    if hard.stable.as_ref().is_some_and(|stable| stable.checkpoint.index > last) {
+        return batches;
+    }
+    let unexecuted = hard.slots.iter().filter(|(sequence, _)| *sequence > hard.executed);
+    for ((sequence, slot), expected) in unexecuted.zip(hard.executed.next().0..) {
+        // If a value has committed, every later view proposes it again (PBFT §4.4).
+        let prepared = slot.prepared.as_ref().map(|prepared| prepared.subject);
+        let accepted = slot.accepted.map(|(subject, _)| subject);
+        let latest = accepted.into_iter().chain(prepared).max_by_key(|subject| subject.view);
+        let subject = slot.decided.as_ref().map(|decided| decided.subject).or(latest);
+        match subject.and_then(|subject| slot.value(subject.hash)) {
+            Some(value) if sequence.0 == expected => batches.push(value.batch()),
+            Some(_) | None => break,
+        }
+    }
+    batches
+}
+
+fn hotstuff_batches(hard: &hotstuff::HardState, last: LogIndex) -> Vec<&Batch> {
+    if hard.committed.index != last {
+        return Vec::new();
+    }
+    let mut blocks: Vec<_> = hard.blocks.iter().collect();
+    blocks.sort_by_key(|block| block.view());
+    // At most one block is certified in a view, so the QC's view identifies the committed block.
+    let mut descendants = BTreeMap::new();
+    for block in blocks {
+        if block.justify().view == hard.committed.view || descendants.contains_key(&block.parent()) {
+            descendants.insert(block.hash(), block);
+        }
+    }
+    let tip = descendants.values().copied().max_by_key(|block| (block.justify().view, block.view()));
+    let branch = core::iter::successors(tip, |block| descendants.get(&block.parent()).copied());
+    let mut batches: Vec<_> = branch.map(|block| block.batch()).collect();
+    batches.reverse();
+    batches
+}
+
+fn rounds_batches(hard: &hybrid::rounds::HardState, last: LogIndex) -> Vec<&Batch> {
+    let mut batches = Vec::new();
+    if hard.stable.as_ref().is_some_and(|stable| stable.proof.checkpoint.index > last) {
+        return batches;
+    }
+    let mut previous = hard.committed_hash;
+    while let Some(link) = hard.links.iter().chain(hard.kept.iter().rev()).find(|link| link.previous() == previous) {
+        batches.push(link.batch());
+        previous = link.hash();
+    }
+    batches
+}

@@ -1,0 +1,305 @@
+//! Membership changes, leadership transfers and snapshots. This module retries the runtime's operations until the
+//! timeout, at whichever node is the leader.
+
+use std::time::Duration;
+
+use quorumscope_core::driver::{MembershipGoal, is_applied};
+use quorumscope_core::machine::StateMachine;
+use quorumscope_core::membership::MembershipChange;
+use quorumscope_core::types::{LogIndex, NodeId};
+use tokio::time::{Instant, sleep, timeout, timeout_at};
+use tracing::{Instrument as _, info_span};
+
+use super::error::{Rejection, RequestError, UnknownOutcome};
+use super::handle::{Connection, Handle, RETRY_DELAY};
+use crate::os::clock::unix_now_us;
+use crate::runtime::admin::{AdminError, Administrator};
+use crate::runtime::byzantine::change::VoterChange;
+use crate::runtime::observed::Observation;
+use crate::runtime::settings;
+use crate::setup::secret::SecretKey;
+
+/// The interval between two attempts. Each starts with a linearizable read.
+const ATTEMPT_INTERVAL: Duration = Duration::from_millis(100);
+
+/// How long an attempt may outlast the timeout. It covers the availability check, so that a rejection is not reported
+/// as an unknown outcome.
+const GRACE_PERIOD: Duration = Duration::from_secs(3);
+
+/// A leadership transfer is repeated after this many election timeouts. The leader accepts no command during the first.
+const TRANSFER_TIMEOUTS: u32 = 4;
+
+const TIMED_OUT: RequestError = RequestError::OutcomeUnknown(UnknownOutcome::TimedOut);
+
+/// An operation that needs the leader.
+enum Operation<'a> {
+    ChangeMembers(MembershipGoal),
+    ChangeEpoch(MembershipGoal, &'a SecretKey),
+    RemoveObserver(NodeId),
+    Transfer(NodeId),
+}
+
+impl<S: StateMachine> Handle<S> {
+    /// Adds and removes voters, and waits until the change has committed. It works on any member.
+    ///
+    /// Initialize and start each new node before you add it. Shut a removed node down afterwards, and never reuse its
+    /// ID.
+    ///
+    /// - Under Raft and Paxos, new nodes first catch up as learners (Ongaro's thesis §4.2.1). `authority` is not needed.
+    /// - Under a Byzantine protocol, `authority` must be the key of the cluster's certificate authority, because no
+    ///   node may change the membership by itself.
+    ///
+    /// # Errors
+    /// After any error the voters are unchanged, unless the outcome is unknown. New nodes may remain as learners. It is
+    /// safe to repeat the call on a node that is still a voter. The call may outlast its timeout by 3 seconds.
+    ///
+    /// # Examples
+    /// ```
+    /// # use quorumscope_node::*;
+    /// # async fn example<S: StateMachine>(node: Node<S>) -> Result<(), Box<dyn std::error::Error>> {
+    /// // Replace n2 with n4.
+    /// node.change_voters(&[NodeId(4)], &[NodeId(2)], None).await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub async fn change_voters(
+        &self,
+        add: &[NodeId],
+        remove: &[NodeId],
+        authority: Option<&SecretKey>,
+    ) -> Result<(), RequestError> {
+        if let Some(node) = add.iter().find(|node| remove.contains(node)) {
+            return Err(Rejection::Membership(format!("{node} is both added and removed; choose one")).into());
+        }
+        let goal = MembershipGoal { voters: add.to_vec(), removed: remove.to_vec(), observers: Vec::new() };
+        let protocol = self.connection.config.cluster.protocol;
+        let operation = if protocol.is_byzantine() {
+            let unsigned = || Rejection::Membership(format!("{protocol} needs the operator's signature; pass ca.key"));
+            Operation::ChangeEpoch(goal, authority.ok_or_else(unsigned)?)
+        } else {
+            Operation::ChangeMembers(goal)
+        };
+        let span = info_span!("consensus.change_voters", node = %self.id(), ?add, ?remove);
+        self.connection.administer(operation, self.deadline()).instrument(span).await
+    }
+
+    /// Adds a new node as an observer, which applies all commands and serves requests, but never votes.
+    ///
+    /// # Errors
+    /// [`Rejection::Unsupported`] under a Byzantine protocol, and [`Rejection::Membership`] if the node has another
+    /// role. Otherwise as for [`Self::change_voters`].
+    ///
+    /// # Examples
+    /// ```
+    /// # use quorumscope_node::*;
+    /// # async fn example<S: StateMachine>(node: Node<S>) -> Result<(), Box<dyn std::error::Error>> {
+    /// node.add_observer(NodeId(4)).await?;
+    /// assert!(node.status().await?.observers.contains(&NodeId(4)));
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub async fn add_observer(&self, observer: NodeId) -> Result<(), RequestError> {
+        self.connection.check_observers()?;
+        let goal = MembershipGoal { observers: vec![observer], ..MembershipGoal::default() };
+        let span = info_span!("consensus.add_observer", node = %self.id(), %observer);
+        self.connection.administer(Operation::ChangeMembers(goal), self.deadline()).instrument(span).await
+    }
+
+    /// Removes an observer. Does nothing if the node is not a member.
+    ///
+    /// # Errors
+    /// As for [`Self::add_observer`].
+    ///
+    /// # Examples
+    /// ```
+    /// # use quorumscope_node::*;
+    /// # async fn example<S: StateMachine>(node: Node<S>) -> Result<(), Box<dyn std::error::Error>> {
+    /// node.remove_observer(NodeId(4)).await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub async fn remove_observer(&self, observer: NodeId) -> Result<(), RequestError> {
+        self.connection.check_observers()?;
+        let span = info_span!("consensus.remove_observer", node = %self.id(), %observer);
+        self.connection.administer(Operation::RemoveObserver(observer), self.deadline()).instrument(span).await
+    }
+
+    /// Makes `to` the leader (thesis §3.10), and waits until this node knows that. It works on any member.
+    ///
+    /// # Errors
+    /// [`Rejection::Unsupported`] unless the protocol is Raft, and [`Rejection::Transfer`] if `to` is not a connected
+    /// voter. The call may outlast its timeout by 3 seconds.
+    ///
+    /// # Examples
+    /// ```
+    /// # use quorumscope_node::*;
+    /// # async fn example<S: StateMachine>(node: Node<S>) -> Result<(), Box<dyn std::error::Error>> {
+    /// // Make this node the leader.
+    /// node.transfer_leadership(node.id()).await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub async fn transfer_leadership(&self, to: NodeId) -> Result<(), RequestError> {
+        self.connection.administrator(None).check_transfer().map_err(|error| unsupported(&error))?;
+        let span = info_span!("consensus.transfer_leadership", node = %self.id(), %to);
+        self.connection.administer(Operation::Transfer(to), self.deadline()).instrument(span).await
+    }
+
+    /// Takes a snapshot of everything that this node has applied, which compacts its log. Returns the snapshot's index.
+    ///
+    /// # Errors
+    /// [`Rejection::Unsupported`] under a Byzantine protocol, whose replicas take snapshots together. After a timeout,
+    /// the snapshot continues in the background.
+    ///
+    /// # Examples
+    /// ```
+    /// # use quorumscope_node::*;
+    /// # async fn example<S: StateMachine>(node: Node<S>) -> Result<(), Box<dyn std::error::Error>> {
+    /// let index = node.take_snapshot().await?;
+    /// assert!(node.status().await?.snapshot_index >= index);
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub async fn take_snapshot(&self) -> Result<LogIndex, RequestError> {
+        self.connection.check_running()?;
+        let administrator = self.connection.administrator(None);
+        let snapshot = administrator.snapshot().instrument(info_span!("consensus.take_snapshot", node = %self.id()));
+        match timeout_at(self.deadline(), snapshot).await.map_err(|_| TIMED_OUT)? {
+            Ok(now) => Ok(now.snapshot_index),
+            Err(AdminError::Stopped) => Err(self.connection.stopped_meanwhile().await),
+            Err(error) => Err(unsupported(&error).into()),
+        }
+    }
+}
+
+impl Operation<'_> {
+    fn rejection(&self, error: &AdminError) -> Rejection {
+        match self {
+            Self::ChangeMembers(_) | Self::ChangeEpoch(..) | Self::RemoveObserver(_) => {
+                Rejection::Membership(error.to_string())
+            }
+            Self::Transfer(_) => Rejection::Transfer(error.to_string()),
+        }
+    }
+}
+
+impl Connection {
+    async fn administer(&self, operation: Operation<'_>, deadline: Instant) -> Result<(), RequestError> {
+        // Whether an earlier attempt may still take effect.
+        let mut is_in_doubt = false;
+        let mut last_rejection = Rejection::Unavailable;
+        let rejection = loop {
+            // A stale view could make the operation look complete.
+            let now = match self.observe_after_barrier(deadline).await {
+                Ok(now) => now,
+                Err(Rejection::Unavailable) => break last_rejection,
+                Err(rejection) => break rejection,
+            };
+            let attempt = timeout_at(deadline + GRACE_PERIOD, self.attempt(&operation, now));
+            let Err(error) = attempt.await.map_err(|_| TIMED_OUT)? else { return Ok(()) };
+            match error {
+                AdminError::Unconfirmed => is_in_doubt = true,
+                AdminError::NotLeader(leader) => last_rejection = Rejection::NotLeader(leader),
+                AdminError::NotYet(_) => last_rejection = operation.rejection(&error),
+                // The earlier attempt may have made this one invalid.
+                AdminError::Rejected(_) if is_in_doubt => {}
+                AdminError::Rejected(_) | AdminError::InvalidSignature => break operation.rejection(&error),
+                AdminError::Unsupported(..) => break unsupported(&error),
+                AdminError::NotAVoter => break Rejection::NotAVoter,
+                AdminError::Stopped => return Err(self.stopped_meanwhile().await),
+            }
+            sleep(ATTEMPT_INTERVAL).await;
+            if Instant::now() >= deadline {
+                break last_rejection;
+            }
+        };
+        if !is_in_doubt {
+            return Err(rejection.into());
+        }
+        let cause = self.replica.stop_reason().map_or(UnknownOutcome::TimedOut, UnknownOutcome::Stopped);
+        Err(RequestError::OutcomeUnknown(cause))
+    }
+
+    async fn attempt(&self, operation: &Operation<'_>, now: Observation) -> Result<(), AdminError> {
+        match operation {
+            Operation::ChangeMembers(goal) => self.change_members(goal, now).await,
+            Operation::ChangeEpoch(goal, authority) => self.change_epoch(goal, authority, now).await,
+            Operation::RemoveObserver(node) if now.members.is_full_member(*node) => {
+                Err(AdminError::Rejected(format!("{node} is not an observer; remove it with `change_voters`")))
+            }
+            Operation::RemoveObserver(node) => {
+                self.change_members(&MembershipGoal { removed: vec![*node], ..MembershipGoal::default() }, now).await
+            }
+            Operation::Transfer(to) => self.transfer(*to, now).await,
+        }
+    }
+
+    async fn change_members(&self, goal: &MembershipGoal, now: Observation) -> Result<(), AdminError> {
+        let administrator = self.administrator(now.status.leader);
+        let mut members = now.members;
+        if members.is_joint() {
+            return Err(AdminError::NotYet("another membership change is in progress; try again".into()));
+        }
+        while let Some(change) = goal.next_change(&members) {
+            let index = administrator.begin_change(&change).await?;
+            members = administrator.complete_change(&change, index).await?.1;
+            self.learn_of(&change).await;
+        }
+        Ok(())
+    }
+
+    /// Waits briefly until this node's own status shows a committed change. A removed node may never learn of it.
+    async fn learn_of(&self, change: &MembershipChange) {
+        if change.remove.contains(&self.config.node.id) {
+            return;
+        }
+        let deadline = Instant::now() + GRACE_PERIOD;
+        while Instant::now() < deadline && self.observe().await.is_ok_and(|now| !is_applied(&now.members, change)) {
+            sleep(RETRY_DELAY).await;
+        }
+    }
+
+    async fn change_epoch(
+        &self,
+        goal: &MembershipGoal,
+        authority: &SecretKey,
+        now: Observation,
+    ) -> Result<(), AdminError> {
+        let Some(MembershipChange { promote, remove, .. }) = goal.remaining(&now.members) else { return Ok(()) };
+        let change = VoterChange { add: promote, remove, epoch: now.epoch.unwrap_or_default(), number: unix_now_us() };
+        let signature = change.sign(self.config.cluster.id, authority);
+        let peers = self.peers.upgrade().ok_or(AdminError::Stopped)?;
+        self.replica.change_voters(&change, signature, &self.config, &peers).await.map(drop)
+    }
+
+    async fn transfer(&self, to: NodeId, now: Observation) -> Result<(), AdminError> {
+        let is_connected = to == self.config.node.id || self.peers.upgrade().is_some_and(|peers| peers.is_linked(to));
+        if now.members.is_voter(to) && !is_connected {
+            return Err(AdminError::NotYet(format!("{to} is not connected; start it, or choose another voter")));
+        }
+        let limit = TRANSFER_TIMEOUTS * settings::max_election_timeout(&self.config);
+        let administrator = self.administrator(now.status.leader);
+        timeout(limit, administrator.transfer(to)).await.map_err(|_| AdminError::Unconfirmed)?.map(drop)
+    }
+
+    fn administrator(&self, leader: Option<NodeId>) -> Administrator<'_> {
+        let leader = leader.filter(|leader| *leader != self.config.node.id);
+        Administrator { replica: &self.replica, protocol: self.config.cluster.protocol, leader }
+    }
+
+    fn check_observers(&self) -> Result<(), Rejection> {
+        let protocol = self.config.cluster.protocol;
+        if protocol.is_byzantine() {
+            return Err(unsupported(&AdminError::Unsupported(protocol, "observers; all its members are voters")));
+        }
+        Ok(())
+    }
+
+    async fn stopped_meanwhile(&self) -> RequestError {
+        RequestError::OutcomeUnknown(UnknownOutcome::Stopped(self.replica.failure().await))
+    }
+}
+
+fn unsupported(error: &AdminError) -> Rejection {
+    Rejection::Unsupported(error.to_string())
+}

@@ -1,0 +1,83 @@
+//! Exports the runtime's metrics through an application's registry.
+//!
+//! A registry is encoded synchronously and cannot wait for the event loop, so a task keeps a recent sample.
+
+use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
+
+use prometheus_client::collector::Collector;
+use prometheus_client::encoding::DescriptorEncoder;
+use prometheus_client::registry::Registry;
+use quorumscope_core::machine::StateMachine;
+use tokio::sync::watch;
+
+use super::error::Rejection;
+use super::handle::{Connection, Handle};
+use crate::runtime::handle as replica;
+use crate::runtime::metrics::{Meter, Scrape};
+
+const SAMPLE_INTERVAL: Duration = Duration::from_millis(250);
+
+#[derive(Debug)]
+struct NodeCollector {
+    replica: replica::Handle,
+    latest: watch::Receiver<Arc<Scrape>>,
+}
+
+impl<S: StateMachine> Handle<S> {
+    /// Adds the node's `consensus_*` metrics to `registry`. They are sampled every 250 ms, and disappear when the node
+    /// stops. Give each node in one process its own registry or prefix.
+    ///
+    /// # Errors
+    /// [`Rejection::Stopped`] if the node has stopped.
+    ///
+    /// # Examples
+    /// ```
+    /// # use quorumscope_node::*;
+    /// # async fn example<S: StateMachine>(node: Node<S>) -> Result<(), Box<dyn std::error::Error>> {
+    /// use quorumscope_node::prometheus_client::{encoding::text, registry::Registry};
+    ///
+    /// let mut registry = Registry::default();
+    /// node.register_metrics(&mut registry).await?;
+    ///
+    /// let mut page = String::new();
+    /// text::encode(&mut page, &registry)?;
+    /// assert!(page.contains("consensus_commit_index"));
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub async fn register_metrics(&self, registry: &mut Registry) -> Result<(), Rejection> {
+        let meter = Meter::default();
+        let (samples, latest) = watch::channel(self.connection.sample(&meter).await?);
+        registry.register_collector(Box::new(NodeCollector { replica: self.connection.replica.clone(), latest }));
+        tokio::spawn(Arc::clone(&self.connection).keep_sampling(meter, samples));
+        Ok(())
+    }
+}
+
+impl Connection {
+    async fn sample(&self, meter: &Meter) -> Result<Arc<Scrape>, Rejection> {
+        let (peers, reading) = self.reading().await?;
+        Ok(Arc::new(Scrape::new(meter.read(&peers, reading))))
+    }
+
+    /// Ends when the node stops or the registry is dropped.
+    async fn keep_sampling(self: Arc<Self>, meter: Meter, samples: watch::Sender<Arc<Scrape>>) {
+        while !samples.is_closed() {
+            tokio::time::sleep(SAMPLE_INTERVAL).await;
+            let Ok(sample) = self.sample(&meter).await else { return };
+            samples.send_replace(sample);
+        }
+    }
+}
+
+impl Collector for NodeCollector {
+    fn encode(&self, encoder: DescriptorEncoder) -> fmt::Result {
+        if self.replica.stop_reason().is_some() {
+            return Ok(());
+        }
+        let sample = Arc::clone(&self.latest.borrow());
+        sample.encode(encoder)
+    }
+}

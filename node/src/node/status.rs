@@ -1,0 +1,217 @@
+//! A node's status, and waiting for it to change.
+
+use quorumscope_core::driver::Stall;
+use quorumscope_core::machine::StateMachine;
+use quorumscope_core::protocol::Role;
+use quorumscope_core::protocols::hybrid::threat::Level;
+use quorumscope_core::types::{LogIndex, NodeId, Term};
+use tokio::time::{Instant, sleep, sleep_until};
+
+use super::error::Rejection;
+use super::handle::{Connection, Handle, RETRY_DELAY};
+use crate::net::peers::Peers;
+use crate::runtime::health::Checks;
+use crate::runtime::observed::{Counters, Observation, ReplicaReading};
+
+/// A node's own view of the cluster, which may be out of date.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Status {
+    /// This node's ID.
+    pub id: NodeId,
+    /// This node's role.
+    pub role: Role,
+    /// Rises whenever the views of a Byzantine protocol restart from 0: at each membership change, and when the hybrid
+    /// switches its protocol. Always 0 under Raft and Paxos. Compare `(epoch, term)` to order two statuses.
+    pub epoch: u64,
+    /// The current term, or the view within `epoch`.
+    pub term: Term,
+    /// The leader, if known.
+    pub leader: Option<NodeId>,
+    /// The index of the last entry known to be committed.
+    pub commit_index: LogIndex,
+    /// The index of the last applied entry.
+    pub applied_index: LogIndex,
+    /// The index of the last snapshot, or 0 if there is none.
+    pub snapshot_index: LogIndex,
+    /// The voting members.
+    pub voters: Vec<NodeId>,
+    /// The members that are catching up before they become voters.
+    pub learners: Vec<NodeId>,
+    /// The members that apply commands but never vote.
+    pub observers: Vec<NodeId>,
+    /// The progress of all other members, sorted by ID.
+    pub peers: Vec<PeerStatus>,
+    /// The peers whose last handshake failed, each with the reason, such as another state machine or cluster.
+    pub rejected_peers: Vec<(NodeId, String)>,
+    /// Why the node is not ready for requests, or `None` if it is. After each start, a node is not ready until it has
+    /// reached a quorum and caught up.
+    pub stall: Option<Stall>,
+    /// The hybrid's threat level. PBFT and HotStuff report `Critical` once a replica is proven faulty, and otherwise
+    /// `None`, as Raft and Paxos always do.
+    pub threat_level: Level,
+    /// Totals since the node started. [`Handle::register_metrics`] exports them.
+    pub counters: Counters,
+}
+
+/// Another member, as seen by this node.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct PeerStatus {
+    /// The member's ID.
+    pub id: NodeId,
+    /// Whether this node has a connection to the member.
+    pub is_connected: bool,
+    /// The last index that the member has acknowledged, if known. Under Raft and Paxos only the leader knows it.
+    pub match_index: Option<LogIndex>,
+    /// Whether the member is a voter that lacks an entry committed over 5 seconds ago. Under Raft and Paxos only the
+    /// leader sets it.
+    pub is_lagging: bool,
+}
+
+impl<S: StateMachine> Handle<S> {
+    /// Returns the node's status, without contacting other nodes.
+    ///
+    /// # Errors
+    /// [`Rejection::Stopped`] if the node has stopped.
+    ///
+    /// # Examples
+    /// ```
+    /// # use quorumscope_node::*;
+    /// # async fn example<S: StateMachine>(node: Node<S>) -> Result<(), Box<dyn std::error::Error>> {
+    /// let status = node.status().await?;
+    /// if let Some(reason) = status.stall {
+    ///     println!("not ready: {reason}");
+    /// }
+    /// for peer in status.peers.iter().filter(|peer| !peer.is_connected || peer.is_lagging) {
+    ///     println!("check {}", peer.id);
+    /// }
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub async fn status(&self) -> Result<Status, Rejection> {
+        self.connection.status().await
+    }
+
+    /// Waits until this node has applied the entry at `index`. [`Self::read_stale`] then sees its effect.
+    ///
+    /// # Errors
+    /// [`Rejection::NotApplied`] after the [timeout](Self::with_timeout), or [`Rejection::Stopped`].
+    ///
+    /// # Examples
+    /// ```
+    /// # use quorumscope_node::*;
+    /// # async fn example<S: StateMachine>(node: Node<S>) -> Result<(), Box<dyn std::error::Error>> {
+    /// # let index = LogIndex(7);
+    /// // `index` is the `Applied::index` of a command that another node proposed.
+    /// node.wait_for_index(index).await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub async fn wait_for_index(&self, index: LogIndex) -> Result<(), Rejection> {
+        let mut applied = self.connection.replica.applied.clone();
+        let is_applied = async { applied.wait_for(|applied| *applied >= index).await.is_ok() };
+        tokio::select! {
+            biased;
+            reason = self.stopped() => Err(Rejection::Stopped(reason)),
+            true = is_applied => Ok(()),
+            () = sleep_until(self.deadline()) => Err(Rejection::NotApplied(index)),
+        }
+    }
+
+    /// Waits until the cluster has a leader with a quorum, and returns its ID. This costs a linearizable read. HotStuff
+    /// changes its leader with every block.
+    ///
+    /// # Errors
+    /// As for [`Self::read`].
+    ///
+    /// # Examples
+    /// ```
+    /// # use quorumscope_node::*;
+    /// # async fn example<S: StateMachine>(node: Node<S>) -> Result<(), Box<dyn std::error::Error>> {
+    /// println!("{} leads", node.wait_for_leader().await?);
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub async fn wait_for_leader(&self) -> Result<NodeId, Rejection> {
+        let deadline = self.deadline();
+        while Instant::now() < deadline {
+            if let Some(leader) = self.connection.observe_after_barrier(deadline).await?.status.leader {
+                return Ok(leader);
+            }
+            sleep(RETRY_DELAY).await;
+        }
+        Err(Rejection::Unavailable)
+    }
+
+    /// Waits until [`Status::stall`] is `None`: the node is a member, reaches a quorum and has caught up.
+    ///
+    /// # Errors
+    /// [`Rejection::NotReady`] after the [timeout](Self::with_timeout), or [`Rejection::Stopped`].
+    ///
+    /// # Examples
+    /// ```
+    /// # use quorumscope_node::*;
+    /// # async fn example<S: StateMachine>(node: Node<S>) -> Result<(), Box<dyn std::error::Error>> {
+    /// node.with_timeout(std::time::Duration::from_secs(60)).wait_until_ready().await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub async fn wait_until_ready(&self) -> Result<(), Rejection> {
+        let deadline = self.deadline();
+        while let Some(stall) = self.status().await?.stall {
+            if Instant::now() >= deadline {
+                return Err(Rejection::NotReady(stall));
+            }
+            sleep(RETRY_DELAY).await;
+        }
+        Ok(())
+    }
+}
+
+impl Connection {
+    pub(super) async fn observe_after_barrier(&self, deadline: Instant) -> Result<Observation, Rejection> {
+        self.barrier(deadline).await?;
+        self.observe().await
+    }
+
+    /// The inputs of health checks and metrics.
+    pub(super) async fn reading(&self) -> Result<(Peers, ReplicaReading), Rejection> {
+        let now = self.observe().await?;
+        let Some(peers) = self.peers.upgrade() else { return Err(Rejection::Stopped(self.replica.failure().await)) };
+        Ok((peers, ReplicaReading { group: None, now, disk: self.disk.clone() }))
+    }
+
+    async fn status(&self) -> Result<Status, Rejection> {
+        let (links, reading) = self.reading().await?;
+        let not_ready = Checks::of(&self.config, &links, std::slice::from_ref(&reading)).not_ready;
+        let now = reading.now;
+        let others = now.members.members().filter(|member| *member != self.config.node.id);
+        let sees_peers = self.config.cluster.protocol.is_byzantine() || now.status.role == Role::Leader;
+        let peers = others.map(|id| PeerStatus {
+            id,
+            is_connected: links.is_linked(id),
+            match_index: if sees_peers { now.matched_by(id).or(now.acknowledged_by(id)) } else { None },
+            is_lagging: now.lagging_voters.contains(&id),
+        });
+        Ok(Status {
+            id: self.config.node.id,
+            role: now.status.role,
+            epoch: now.status.term.instance(),
+            term: now.status.term.within_instance(),
+            leader: now.status.leader,
+            commit_index: now.status.commit,
+            applied_index: now.status.applied,
+            snapshot_index: now.snapshot_index,
+            peers: peers.collect(),
+            threat_level: now.threat(),
+            // A condition that has lasted says more than a momentary one.
+            stall: now.stall.or(not_ready.map(|(stall, _)| stall)),
+            voters: now.members.voters,
+            learners: now.members.learners,
+            observers: now.members.observers,
+            rejected_peers: now.rejected_peers,
+            counters: now.counters,
+        })
+    }
+}

@@ -1,0 +1,194 @@
+//! Membership changes, leadership transfers and snapshots, for both the library and the server.
+//!
+//! The event loop responds as soon as it starts an operation. These functions then poll until the operation has
+//! completed. The caller sets the timeout. `byzantine::change` changes the voters of a Byzantine cluster.
+
+use std::time::Duration;
+
+use quorumscope_core::driver::is_applied;
+use quorumscope_core::membership::{Membership, MembershipChange};
+use quorumscope_core::protocol::{ChangeRejection, OperatorResponse, TransferRejection};
+use quorumscope_core::types::{LogIndex, NodeId};
+use tokio::time::{sleep, timeout};
+
+use super::handle::Handle;
+use super::observed::Observation;
+use super::operator::{OperatorReport, OperatorRequest};
+use crate::setup::config::ProtocolKind;
+
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
+
+/// The interval at which a snapshot is requested again. A protocol ignores the request while it is busy.
+const SNAPSHOT_RETRY: Duration = Duration::from_secs(1);
+
+/// How long to wait for a change that a Paxos leader has queued. The leader may reject it later, without a response.
+const QUEUED_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Why an administrative operation did not complete.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum AdminError {
+    /// The request went to a node that is not the leader. Holds the leader, if known.
+    #[error("the node is not the leader")]
+    NotLeader(Option<NodeId>),
+    /// The operation is not possible now, for this reason.
+    #[error("{0}")]
+    NotYet(String),
+    /// The operation is invalid, for this reason.
+    #[error("{0}")]
+    Rejected(String),
+    /// The protocol lacks this feature.
+    #[error("a {0} node does not support {1}")]
+    Unsupported(ProtocolKind, &'static str),
+    /// The signature is not the operator's.
+    #[error("the change is not signed by this cluster's authority; use its ca.key")]
+    InvalidSignature,
+    /// This Byzantine replica has not joined yet, or was removed.
+    #[error("this replica is not a voter")]
+    NotAVoter,
+    /// The operation has not taken effect, but may still do so.
+    #[error("the leader did not confirm the operation")]
+    Unconfirmed,
+    /// The node stopped. The operation may still take effect.
+    #[error("the node has stopped")]
+    Stopped,
+}
+
+/// Runs administrative operations through one replica.
+#[derive(Clone, Copy, Debug)]
+pub struct Administrator<'a> {
+    pub replica: &'a Handle,
+    pub protocol: ProtocolKind,
+    /// The peer to forward requests to. With `None`, they go to the local replica.
+    pub leader: Option<NodeId>,
+}
+
+impl Administrator<'_> {
+    /// Requests one change under Raft or Paxos. Returns its index, or `None` if a Paxos leader has queued it.
+    pub async fn begin_change(&self, change: &MembershipChange) -> Result<Option<LogIndex>, AdminError> {
+        let response = match self.leader {
+            Some(_) => self.send(OperatorRequest::Change(Box::new(change.clone()))).await?.response,
+            None => self.replica.change_members(change.clone()).await,
+        };
+        if let Some(OperatorResponse::ChangeRejected(rejection)) = response {
+            return Err(rejection.into());
+        }
+        let Some(OperatorResponse::ChangeAccepted { index, .. }) = response else { return Ok(None) };
+        Ok(Some(index))
+    }
+
+    /// Waits for the change that [`Self::begin_change`] returned `index` for. Returns an index at which it is applied,
+    /// and the new members.
+    pub async fn complete_change(
+        &self,
+        change: &MembershipChange,
+        index: Option<LogIndex>,
+    ) -> Result<(LogIndex, Membership), AdminError> {
+        let Some(index) = index else {
+            let applied = timeout(QUEUED_TIMEOUT, self.poll_members(|now| is_applied(&now.members, change)));
+            let report = applied.await.map_err(|_| AdminError::Unconfirmed)??;
+            return Ok((report.applied, report.members));
+        };
+        let report = self.poll_members(|now| now.applied >= index && !now.members.is_joint()).await?;
+        if !is_applied(&report.members, change) {
+            // Either another leader overwrote the entry, or a later membership change reverted it.
+            return Err(AdminError::Unconfirmed);
+        }
+        Ok((index, report.members))
+    }
+
+    /// Checks that the protocol can transfer leadership.
+    pub fn check_transfer(&self) -> Result<(), AdminError> {
+        if self.protocol != ProtocolKind::Raft {
+            return Err(AdminError::Unsupported(self.protocol, "leadership transfers; only raft does"));
+        }
+        Ok(())
+    }
+
+    /// Transfers leadership, and waits until this node knows `to` as the leader.
+    pub async fn transfer(&self, to: NodeId) -> Result<Observation, AdminError> {
+        self.check_transfer()?;
+        let report = self.send(OperatorRequest::Transfer(to)).await?;
+        if let Some(OperatorResponse::TransferRejected(rejection)) = report.response {
+            match rejection {
+                TransferRejection::LeadsAlready => {}
+                TransferRejection::UnderWay(other) if other == to => {}
+                TransferRejection::UnderWay(other) => {
+                    let reason = format!("a leadership transfer to {other} is in progress; try again later");
+                    return Err(AdminError::Rejected(reason));
+                }
+                TransferRejection::NotLeader => return Err(AdminError::NotLeader(self.observe().await?.status.leader)),
+                TransferRejection::NotAVoter => {
+                    return Err(AdminError::Rejected(format!("{to} is not a voter; choose a voter")));
+                }
+            }
+        }
+        self.until(|now| now.status.leader == Some(to)).await
+    }
+
+    /// Waits until the local replica has a snapshot of everything that it had applied before the call.
+    pub async fn snapshot(&self) -> Result<Observation, AdminError> {
+        if self.protocol.is_byzantine() {
+            let feature = "on-demand snapshots; it takes snapshots at checkpoints";
+            return Err(AdminError::Unsupported(self.protocol, feature));
+        }
+        let applied = self.observe().await?.status.applied;
+        loop {
+            let before = self.observe().await?;
+            if before.snapshot_index >= applied {
+                return Ok(before);
+            }
+            self.replica.take_snapshot().await;
+            let newer = self.until(|now| now.snapshot_index > before.snapshot_index);
+            if let Ok(Err(error)) = timeout(SNAPSHOT_RETRY, newer).await {
+                return Err(error);
+            }
+        }
+    }
+
+    async fn until(&self, is_done: impl Fn(&Observation) -> bool) -> Result<Observation, AdminError> {
+        loop {
+            let now = self.observe().await?;
+            if is_done(&now) {
+                return Ok(now);
+            }
+            sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    /// Polls the replica that received the request, because a follower may never learn of its own removal.
+    async fn poll_members(&self, is_done: impl Fn(&OperatorReport) -> bool) -> Result<OperatorReport, AdminError> {
+        loop {
+            let report = self.send(OperatorRequest::Members).await?;
+            if is_done(&report) {
+                return Ok(report);
+            }
+            sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    async fn observe(&self) -> Result<Observation, AdminError> {
+        self.replica.observe().await.filter(|now| now.fatal.is_none()).ok_or(AdminError::Stopped)
+    }
+
+    async fn send(&self, request: OperatorRequest) -> Result<OperatorReport, AdminError> {
+        let report = self.replica.operate(self.leader, request).await;
+        if self.replica.stop_reason().is_some() {
+            return Err(AdminError::Stopped);
+        }
+        report.ok_or(AdminError::Unconfirmed)
+    }
+}
+
+impl From<ChangeRejection> for AdminError {
+    fn from(rejection: ChangeRejection) -> Self {
+        match rejection {
+            ChangeRejection::NotLeader { leader } => Self::NotLeader(leader),
+            ChangeRejection::Pending { .. } => Self::NotYet("another membership change is in progress; try again".into()),
+            ChangeRejection::NothingCommittedInTerm => Self::NotYet("the leader was just elected; try again".into()),
+            ChangeRejection::NotCaughtUp(node) => {
+                Self::NotYet(format!("{node} has not caught up; check that it is running, and try again"))
+            }
+            ChangeRejection::Invalid(invalid) => Self::Rejected(invalid.to_string()),
+        }
+    }
+}

@@ -1,0 +1,100 @@
+//! Initializes, restores and retires the data directory of a stopped node, for both the library and the server.
+//!
+//! A restore always creates a new cluster, with its own ID and certificate authority. Members of the old cluster
+//! therefore fail the handshake, even at the same addresses.
+
+mod bootstrap;
+
+use quorumscope_core::executor::LogApplier;
+use quorumscope_core::recovery::Salvage;
+use quorumscope_core::snapshot::{Snapshot, SnapshotMeta};
+use quorumscope_core::storage::DiskImage;
+use quorumscope_core::types::{Digest, LogIndex, NodeId, Term};
+
+use super::{NodeError, launch, settings};
+use crate::setup::backup::RESTORE_INDEX_GAP;
+use crate::setup::config::{NodeConfig, ProtocolKind};
+use crate::storage::disk::{DiskStore, StorableState};
+use crate::storage::store::StoreError;
+
+/// Whether the node must be restored from a backup, instead of being initialized empty.
+#[must_use]
+pub fn needs_backup(config: &NodeConfig) -> bool {
+    config.cluster.backup.is_some() && config.cluster.is_initial_member(config.node.id)
+}
+
+/// Formats the data directory of a new node. `state` is set if the node [needs a backup](needs_backup).
+pub fn format(config: &NodeConfig, state: Option<Snapshot>) -> Result<(), NodeError> {
+    if config.cluster.backup.is_some() && config.cluster.protocol.is_byzantine() {
+        return bootstrap::format(config, state);
+    }
+    launch::format(config, state)
+}
+
+/// The metadata of a restored cluster's first snapshot. The caller updates the digest.
+#[must_use]
+pub fn restored_meta(config: &NodeConfig, backup: &SnapshotMeta) -> SnapshotMeta {
+    let index = LogIndex(backup.index.0.saturating_add(RESTORE_INDEX_GAP));
+    SnapshotMeta { index, term: Term(0), membership: settings::initial_members(config), ..*backup }
+}
+
+/// Retires a node whose cluster has no quorum without the `lost` nodes, so that it never starts again. Returns its
+/// history and the other surviving voters. The call can be repeated.
+pub fn retire(config: &NodeConfig, lost: &[NodeId]) -> Result<(Salvage, Vec<NodeId>), NodeError> {
+    match config.cluster.protocol {
+        ProtocolKind::Raft => retire_as(config, lost, Salvage::of_raft),
+        ProtocolKind::Paxos => retire_as(config, lost, Salvage::of_paxos),
+        ProtocolKind::Pbft => retire_as(config, lost, Salvage::of_pbft),
+        ProtocolKind::HotStuff => retire_as(config, lost, Salvage::of_hotstuff),
+        ProtocolKind::Hybrid => retire_as(config, lost, Salvage::of_hybrid),
+    }
+}
+
+fn retire_as<H: StorableState>(
+    config: &NodeConfig,
+    lost: &[NodeId],
+    salvage: fn(&DiskImage<H>) -> Salvage,
+) -> Result<(Salvage, Vec<NodeId>), NodeError> {
+    let check = |salvaged: &Salvage| salvaged.check_lost(config.node.id, lost).map_err(NodeError::input);
+    match launch::open_store(config) {
+        Ok((_, image)) => drop(check(&salvage(&image))?),
+        Err(StoreError::Retired) => {}
+        Err(StoreError::Locked) => return Err(NodeError::input("the node is running; shut it down first")),
+        Err(error) if error.is_loss() => {
+            return Err(NodeError::Input(format!("{error}; retire another survivor, or restore a backup")));
+        }
+        Err(error) => return Err(error.into()),
+    }
+    let salvaged = salvage(&DiskStore::retire(&settings::disk(config))?);
+    let survivors = check(&salvaged)?;
+    Ok((salvaged, survivors))
+}
+
+/// Brings a new state machine to the end of a salvaged history. Returns the state's metadata, except for the digest.
+pub fn replay(machine: &mut dyn LogApplier, salvage: &Salvage) -> Result<SnapshotMeta, NodeError> {
+    if let Some(snapshot) = &salvage.snapshot {
+        install(machine, snapshot)?;
+    }
+    for entry in &salvage.entries {
+        machine.apply(entry.borrowed());
+    }
+    check_failure(machine)?;
+    Ok(SnapshotMeta {
+        index: salvage.last.index,
+        term: salvage.last.term,
+        log_time: salvage.log_time,
+        membership: salvage.members.clone(),
+        digest: Digest(0),
+        subscription: None,
+    })
+}
+
+pub(crate) fn install(machine: &mut dyn LogApplier, snapshot: &Snapshot) -> Result<(), NodeError> {
+    let installed = machine.install(snapshot);
+    check_failure(machine)?;
+    installed.map_err(|error| NodeError::StateMachine(error.to_string()))
+}
+
+pub(crate) fn check_failure(machine: &dyn LogApplier) -> Result<(), NodeError> {
+    machine.failure().map_or(Ok(()), |reason| Err(NodeError::StateMachine(reason.into())))
+}

@@ -1,0 +1,117 @@
+//! Carries an operator's request to a replica: the local one or, under Raft and Paxos, a peer's.
+//!
+//! The replica responds at once and keeps nothing. `admin` waits for the outcome.
+
+use std::time::Duration;
+
+use quorumscope_core::membership::{Membership, MembershipChange};
+use quorumscope_core::protocol::{ChangeRejection, OperatorResponse};
+use quorumscope_core::types::{LogIndex, MonoTime, NodeId};
+use serde::{Deserialize, Serialize};
+use tokio::sync::oneshot;
+
+use super::Replica;
+use super::handle::{Control, Handle};
+use super::packet::Packet;
+use super::protocols::NativeProtocol;
+
+/// How long a caller waits for a peer's response before it assumes that a packet was lost.
+const FORWARD_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// An operator's request.
+#[derive(Debug, Serialize, Deserialize)]
+pub enum OperatorRequest {
+    Change(Box<MembershipChange>),
+    Transfer(NodeId),
+    /// Changes nothing. Every report contains the members.
+    Members,
+}
+
+/// A replica's response to an [`OperatorRequest`].
+#[derive(Debug, Serialize, Deserialize)]
+pub struct OperatorReport {
+    /// `None` if the protocol did not respond at once.
+    pub(super) response: Option<OperatorResponse>,
+    pub(super) applied: LogIndex,
+    /// The members as of `applied`.
+    pub(super) members: Membership,
+}
+
+/// A forwarded request or its report, with the ID that connects the two.
+#[derive(Debug, Serialize, Deserialize)]
+pub enum OperatorPacket {
+    Request(u64, OperatorRequest),
+    Report(u64, Box<OperatorReport>),
+}
+
+/// The forwarded requests that await a report. Each lasts only while its caller waits.
+#[derive(Debug, Default)]
+pub(super) struct ForwardedRequests {
+    last_id: u64,
+    pending: Vec<(NodeId, u64, oneshot::Sender<OperatorReport>)>,
+}
+
+impl Handle {
+    /// Sends a request to the replica of `peer`, or else to the local one. Returns `None` if no report arrives.
+    pub(super) async fn operate(&self, peer: Option<NodeId>, request: OperatorRequest) -> Option<OperatorReport> {
+        let report = self.call(|caller| Control::Operate(peer, request, caller));
+        if peer.is_none() {
+            return report.await;
+        }
+        tokio::time::timeout(FORWARD_TIMEOUT, report).await.ok()?
+    }
+}
+
+impl<P: NativeProtocol> Replica<P> {
+    pub(super) fn serve_operator(&mut self, now: MonoTime, request: OperatorRequest) -> OperatorReport {
+        let response = match request {
+            OperatorRequest::Change(change) => match self.check_availability(now, &change) {
+                Ok(()) => self.executor.on_change_request(*change),
+                Err(voter) => Some(OperatorResponse::ChangeRejected(ChangeRejection::NotCaughtUp(voter))),
+            },
+            OperatorRequest::Transfer(to) => {
+                tracing::info!(peer = %to, "leadership transfer requested");
+                self.transfer_leadership(to)
+            }
+            OperatorRequest::Members => None,
+        };
+        OperatorReport { response, applied: self.executor.applied(), members: self.members().clone() }
+    }
+
+    pub(super) fn forward_to(&mut self, peer: NodeId, request: OperatorRequest, caller: oneshot::Sender<OperatorReport>) {
+        let forwarded = &mut self.work.forwarded;
+        // IDs follow the clock, so that a report for an earlier incarnation matches no request.
+        let id = (forwarded.last_id + 1).max(crate::os::clock::unix_now_us());
+        forwarded.last_id = id;
+        forwarded.pending.retain(|(.., caller)| !caller.is_closed());
+        forwarded.pending.push((peer, id, caller));
+        self.send_operator_packet(peer, OperatorPacket::Request(id, request));
+    }
+
+    /// Only a node that accepts forwarded commands serves these requests. A server requires an administrator's token.
+    pub(super) fn on_operator_packet(&mut self, now: MonoTime, from: NodeId, packet: OperatorPacket) {
+        if !self.driver.forwards() {
+            return;
+        }
+        match packet {
+            OperatorPacket::Request(id, request) => {
+                let request = if self.members().contains(from) { request } else { OperatorRequest::Members };
+                let report = self.serve_operator(now, request);
+                self.send_operator_packet(from, OperatorPacket::Report(id, Box::new(report)));
+            }
+            OperatorPacket::Report(id, report) => {
+                let pending = &mut self.work.forwarded.pending;
+                if let Some(position) = pending.iter().position(|(peer, sent, _)| *peer == from && *sent == id) {
+                    let (.., caller) = pending.swap_remove(position);
+                    drop(caller.send(*report));
+                }
+            }
+        }
+    }
+
+    fn send_operator_packet(&self, to: NodeId, packet: OperatorPacket) {
+        if let Some(peers) = &self.peers {
+            peers.send(to, Packet::<()>::Operator(packet).encode_for(self.group));
+        }
+    }
+}
