@@ -33,8 +33,8 @@
 //! # }
 //! ```
 //!
-//! In production, create each node's files with `quorumscope config generate` or [`Config::generate`], call
-//! [`Node::init`] once, and then [`Node::start`] on every start.
+//! In production, build each node's configuration with [`Config::new`] or [`Config::generate`], call [`Node::init`]
+//! once, and then [`Node::start`] on every start.
 //!
 //! `quorumscope-lab` runs the same state machine in a deterministic simulator, under crashes and partitions.
 
@@ -72,7 +72,21 @@ pub use {
     runtime::NodeError,
     runtime::hooks::Hooks,
     runtime::observed::{Counters, LATENCY_BOUNDS_US},
-    setup::config::{self, NodeConfig as Config, ProtocolKind},
-    setup::keys::{ClusterPlan, KeysError, SecretKey},
+    setup::config::library::{Config, Member},
+    setup::config::{ConfigError, ProtocolKind},
+    setup::keys::library::ClusterPlan,
+    setup::keys::{Authority, KeysError, SecretKey},
+    setup::tls::Credentials,
     storage::store::StoreError,
 };
+
+/// The types of the fields of a [`Config`].
+pub mod config {
+    #[doc(inline)]
+    pub use {
+        crate::setup::config::library::{Cluster, Local},
+        crate::setup::config::{Consensus, Role},
+        quorumscope_core::crypto::PublicKey,
+        quorumscope_core::protocols::raft::Profile,
+    };
+}

@@ -61,9 +61,9 @@ impl Daemon {
         if config.cluster.agents.is_some() {
             return Err(NodeError::input("this node belongs to a federation; start it as a `GroupDaemon`"));
         }
-        let opened = runtime::open(&config).await?;
+        let opened = runtime::open(&config.replica()).await?;
         let (listener, api) = listen(&config)?;
-        let (peers, packets) = Peers::start(&config, opened.incarnation).await?;
+        let (peers, packets) = Peers::start(&config.replica(), opened.incarnation).await?;
         let ((tracing, spans), tabs) = (span_queue(&config), tabs::connect_if_configured(&config)?);
         tracing::info!(
             node = %config.node.id,

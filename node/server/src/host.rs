@@ -133,7 +133,7 @@ impl Host {
         daemon: &NodeConfig,
         cluster: ClusterInfo,
     ) -> Result<(Self, Presenter), HostError> {
-        let config = quorumscope_node::runtime::settings::timed(daemon);
+        let config = quorumscope_node::runtime::settings::timed(&daemon.replica());
         let stored = StoredCluster { id: cluster.id, secret: random_secret()?, stores: Vec::new() };
         let mut owner = HostLoop::of(HostSettings { config, ..settings }, cluster, stored)?;
         let keys = daemon.cluster.members.iter().map(|member| (member.id, member.key));

@@ -19,7 +19,7 @@ use super::error::{Rejection, RequestError, UnknownOutcome};
 use super::subscription::{Subscribers, Subscription};
 use crate::runtime::handle::{self as replica, Command, CommandResponse};
 use crate::runtime::observed::{Counters, Observation};
-use crate::setup::config::NodeConfig;
+use crate::setup::config::ReplicaConfig;
 
 /// The maximum size of an encoded command, in bytes.
 pub const MAX_COMMAND_BYTES: usize = 1 << 20;
@@ -43,7 +43,7 @@ pub struct Handle<S> {
 /// The part of a handle that does not depend on the state machine's type.
 pub(super) struct Connection {
     pub(super) replica: replica::Handle,
-    pub(super) config: NodeConfig,
+    pub(super) config: ReplicaConfig,
     pub(super) subscribers: Weak<Subscribers>,
 }
 

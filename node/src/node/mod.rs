@@ -23,7 +23,8 @@ use quorumscope_core::machine::user::UserMachine;
 use crate::net::peers::Peers;
 use crate::runtime::hooks::{Hooks, NoHooks};
 use crate::runtime::{self, Machine, NodeError, Options, RunningNode};
-use crate::setup::config::NodeConfig;
+use crate::setup::config::ReplicaConfig;
+use crate::setup::config::library::Config;
 use crate::storage::store::StoreError;
 use handle::{Connection, Handle};
 use subscription::Subscribers;
@@ -50,7 +51,7 @@ impl<S: StateMachine> Node<S> {
     ///
     /// # Errors
     /// Fails if the directory already contains a store or is not writable.
-    pub fn init(config: &NodeConfig) -> Result<(), NodeError> {
+    pub fn init(config: &Config) -> Result<(), NodeError> {
         runtime::format(&for_machine(config.clone(), S::name())?, None)
     }
 
@@ -63,7 +64,7 @@ impl<S: StateMachine> Node<S> {
     /// # Errors
     /// Fails if the configuration is invalid, the peer address is in use, or the data directory is not initialized, is
     /// in use, or belongs to another node or state machine.
-    pub async fn start(config: NodeConfig, initial: impl FnOnce() -> S) -> Result<Self, NodeError> {
+    pub async fn start(config: Config, initial: impl FnOnce() -> S) -> Result<Self, NodeError> {
         Self::start_with_hooks(config, initial, NoHooks).await
     }
 
@@ -72,7 +73,7 @@ impl<S: StateMachine> Node<S> {
     /// # Errors
     /// As for [`Node::start`].
     pub async fn start_with_hooks(
-        config: NodeConfig,
+        config: Config,
         initial: impl FnOnce() -> S,
         hooks: impl Hooks,
     ) -> Result<Self, NodeError> {
@@ -81,7 +82,7 @@ impl<S: StateMachine> Node<S> {
 
     async fn start_on(
         listener: Option<&TcpListener>,
-        config: NodeConfig,
+        config: Config,
         state: S,
         hooks: Box<dyn Hooks>,
     ) -> Result<Self, NodeError> {
@@ -125,28 +126,18 @@ impl<S> fmt::Debug for Node<S> {
     }
 }
 
-/// Binds a configuration to a state machine, and rejects the settings that only the `quorumscope` server implements.
-fn for_machine(mut config: NodeConfig, name: &'static str) -> Result<NodeConfig, NodeError> {
-    let server_only = [
-        ("cluster.shards", config.cluster.shards.is_some()),
-        ("cluster.agents", config.cluster.agents.is_some()),
-        ("cluster.backup", config.cluster.backup.is_some()),
-        ("cluster.signed_writes_only", config.cluster.signed_writes_only),
-        ("relay.tabs_host", config.relay.tabs_host.is_some()),
-        ("telemetry.otlp_endpoint", config.telemetry.otlp_endpoint.is_some()),
-    ];
-    if let Some((key, _)) = server_only.into_iter().find(|(_, is_set)| *is_set) {
-        return Err(NodeError::Input(format!("{key} works only with `quorumscope node`, not with {name}; remove it")));
+/// Checks a configuration and binds it to a state machine.
+fn for_machine(config: Config, name: &'static str) -> Result<ReplicaConfig, NodeError> {
+    if config.cluster.backup.is_some() {
+        return Err(NodeError::input("cluster.backup works only with `quorumscope node`; remove it"));
     }
-    config.check().map_err(NodeError::input)?;
-    config.state_machine = Some(name);
-    Ok(config)
+    ReplicaConfig::for_application(config, name).map_err(NodeError::input)
 }
 
 /// The part of starting a node that does not depend on the state machine's type.
 fn start(
     listener: Option<&TcpListener>,
-    config: NodeConfig,
+    config: ReplicaConfig,
     state: UserMachine,
     hooks: Box<dyn Hooks>,
 ) -> BoxFuture<'_, Result<(RunningNode, Peers, Connection), NodeError>> {

@@ -1,23 +1,26 @@
 //! A cluster in one process, for an application's tests.
 
-use std::net::{Ipv4Addr, TcpListener};
+use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::path::Path;
 use std::time::Duration;
 use std::{fmt, io};
 
 use quorumscope_core::machine::StateMachine;
 use quorumscope_core::protocol::Role;
+use quorumscope_core::types::NodeId;
 use tempfile::TempDir;
 use tokio::time::{Instant, sleep};
 
 use super::Node;
 use super::error::{Rejection, RequestError};
 use super::handle::RETRY_DELAY;
+use crate::net::peers::PeerError;
 use crate::runtime::NodeError;
 use crate::runtime::hooks::NoHooks;
-use crate::setup::config::{NodeConfig, ProtocolKind};
-use crate::setup::keys::ClusterPlan;
-use crate::setup::secret::SecretKey;
+use crate::setup::config::ProtocolKind;
+use crate::setup::config::library::{Config, Member};
+use crate::setup::keys::Authority;
+use crate::setup::keys::library::check_size;
 
 /// Small segments keep the temporary directory small.
 const SEGMENT_BYTES: u64 = 1 << 20;
@@ -43,7 +46,10 @@ pub struct TestCluster<S> {
 
 /// The configuration and the peer socket of each node. A stopped node keeps its socket, so its port stays reserved.
 struct Files {
-    configs: Vec<NodeConfig>,
+    protocol: ProtocolKind,
+    authority: Authority,
+    members: Vec<Member>,
+    configs: Vec<Config>,
     listeners: Vec<TcpListener>,
     dir: TempDir,
 }
@@ -136,7 +142,7 @@ impl<S: StateMachine> TestCluster<S> {
     /// # Errors
     /// Fails if a file or socket cannot be created.
     pub async fn start_new_node(&mut self) -> Result<usize, NodeError> {
-        self.files.add(vec![NodeConfig::add_node(self.files.dir.path(), None).map_err(NodeError::input)?])?;
+        self.files.add(1, Member::joining)?;
         self.start_next().await
     }
 
@@ -149,9 +155,9 @@ impl<S: StateMachine> TestCluster<S> {
     /// Panics if a node does not exist.
     pub async fn change_voters(&self, add: &[usize], remove: &[usize]) -> Result<(), RequestError> {
         let ids = |nodes: &[usize]| nodes.iter().map(|index| self.config(*index).node.id).collect::<Vec<_>>();
-        let authority = SecretKey::read(&self.files.dir.path().join("ca.key")).ok();
+        let authority = Some(self.authority().key());
         loop {
-            match self.node(self.leader().await?).change_voters(&ids(add), &ids(remove), authority.as_ref()).await {
+            match self.node(self.leader().await?).change_voters(&ids(add), &ids(remove), authority).await {
                 Err(RequestError::Rejected(Rejection::NotLeader(_))) => {}
                 result => return result,
             }
@@ -163,8 +169,14 @@ impl<S: StateMachine> TestCluster<S> {
     /// # Panics
     /// Panics if the node does not exist.
     #[must_use]
-    pub fn config(&self, index: usize) -> &NodeConfig {
+    pub fn config(&self, index: usize) -> &Config {
         &self.files.configs[index]
+    }
+
+    /// Returns the authority that has issued the nodes' credentials.
+    #[must_use]
+    pub fn authority(&self) -> &Authority {
+        &self.files.authority
     }
 
     async fn start_next(&mut self) -> Result<usize, NodeError> {
@@ -184,23 +196,33 @@ impl<S> fmt::Debug for TestCluster<S> {
 impl Files {
     fn new(protocol: ProtocolKind, nodes: u16) -> Result<Self, NodeError> {
         let dir = TempDir::with_prefix("quorumscope-").map_err(|error| failed(&std::env::temp_dir(), &error))?;
-        let configs = NodeConfig::generate(dir.path(), &ClusterPlan { nodes, protocol, ..ClusterPlan::default() });
-        let mut files = Self { configs: Vec::new(), listeners: Vec::new(), dir };
-        files.add(configs.map_err(NodeError::input)?)?;
+        check_size(nodes, 0).map_err(NodeError::input)?;
+        let authority = Authority::generate().map_err(NodeError::input)?;
+        let mut files =
+            Self { protocol, authority, members: Vec::new(), configs: Vec::new(), listeners: Vec::new(), dir };
+        files.add(nodes, Member::voter)?;
         Ok(files)
     }
 
-    /// Binds a free port for each new node, and adapts the configurations to tests.
-    fn add(&mut self, configs: Vec<NodeConfig>) -> Result<(), NodeError> {
-        let any_port = (Ipv4Addr::LOCALHOST, 0).into();
-        let unavailable = |error| NodeError::from(crate::net::peers::PeerError::Listen(any_port, error));
-        for _ in &configs {
-            self.listeners.push(TcpListener::bind(any_port).map_err(unavailable)?);
+    /// Configures `count` more nodes, each on a free port.
+    fn add(&mut self, count: u16, new_member: fn(NodeId, String) -> Member) -> Result<(), NodeError> {
+        let any_port = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
+        let unavailable = |error| PeerError::Listen(any_port, error);
+        let mut issued = Vec::new();
+        for _ in 0..count {
+            let id = NodeId(self.members.len() as u32 + 1);
+            let listener = TcpListener::bind(any_port).map_err(unavailable)?;
+            let credentials = self.authority.issue(id).map_err(NodeError::input)?;
+            let member = new_member(id, listener.local_addr().map_err(unavailable)?.to_string());
+            self.members.push(member.with_certificate(credentials.certificate_pem()).map_err(NodeError::input)?);
+            self.listeners.push(listener);
+            issued.push((id, credentials));
         }
-        for mut config in configs {
-            for (member, listener) in config.cluster.members.iter_mut().zip(&self.listeners) {
-                member.peer = listener.local_addr().map_err(unavailable)?.to_string();
-            }
+        for (id, credentials) in issued {
+            let data = self.dir.path().join(id.to_string()).join("data");
+            let mut config =
+                Config::new(id, data, self.protocol, self.members.clone(), credentials).map_err(NodeError::input)?;
+            // The member's own port stays bound, so a test that starts this node by itself needs another.
             config.node.listen_peer = any_port;
             config.node.segment_bytes = Some(SEGMENT_BYTES);
             config.consensus.election_timeout = Some(ELECTION_TIMEOUT);

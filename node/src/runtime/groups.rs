@@ -24,7 +24,7 @@ use super::{StartError, repair, settings};
 use crate::net::peers::{Inbox, Peers};
 use crate::os::clock::Clock;
 use crate::os::entropy::random_seed;
-use crate::setup::config::NodeConfig;
+use crate::setup::config::ReplicaConfig;
 use crate::storage::disk::{DiskSettings, OpenError, OpenedStore, SharedLog};
 use crate::storage::store::StoreError;
 
@@ -60,7 +60,7 @@ pub struct OpenedGroups {
 
 /// Settings for the store in subdirectory `name` of a node's data directory. The store opens only under this name.
 #[must_use]
-pub fn disk_settings(config: &NodeConfig, name: &str) -> DiskSettings {
+pub fn disk_settings(config: &ReplicaConfig, name: &str) -> DiskSettings {
     let mut settings = settings::disk(config);
     settings.dir.push(name);
     settings.identity.protocol = name.into();
@@ -69,7 +69,7 @@ pub fn disk_settings(config: &NodeConfig, name: &str) -> DiskSettings {
 }
 
 /// Opens the stores of all groups. If a group's log is corrupt, waits until it has been repaired from a voter.
-pub async fn open(config: &NodeConfig, groups: Vec<GroupSpec>) -> Result<OpenedGroups, NodeError> {
+pub async fn open(config: &ReplicaConfig, groups: Vec<GroupSpec>) -> Result<OpenedGroups, NodeError> {
     groups.iter().try_for_each(|group| group.raft.validate()).map_err(StartError::from)?;
     let disks: Vec<_> = groups.iter().map(|group| group.disk.clone()).collect();
     let (log, stores) = loop {
@@ -110,7 +110,7 @@ fn other_voters(own: NodeId, mut disks: Vec<DiskSettings>) -> Result<Vec<NodeId>
 
 impl OpenedGroups {
     /// Recovers the replicas. They do nothing until [`Groups::run`].
-    pub fn recover(self, config: &NodeConfig, transport: (Peers, Inbox)) -> Result<Groups, NodeError> {
+    pub fn recover(self, config: &ReplicaConfig, transport: (Peers, Inbox)) -> Result<Groups, NodeError> {
         let (node, cluster, clock) = (config.node.id, config.cluster.id, Clock::since_epoch(0));
         let mut groups = Groups::new(node, clock, Some(transport));
         groups.shared_log = Some(SharedWriter::start(self.log, Arc::clone(&groups.work))?);

@@ -21,7 +21,7 @@ use crate::net::link::RelayAddress;
 use crate::net::peers::{Inbox, Peers};
 use crate::os::clock::Clock;
 use crate::os::entropy::random_seed;
-use crate::setup::config::{NodeConfig, ProtocolKind, Role};
+use crate::setup::config::{ProtocolKind, ReplicaConfig, Role};
 use crate::storage::disk::{Disk, DiskStore, StorableState};
 use crate::storage::store::{Store, StoreError};
 
@@ -90,7 +90,7 @@ impl OpenedNode {
 ///
 /// The future is boxed so that the five event loops are compiled in this crate, not in each caller.
 #[must_use]
-pub fn open(config: &NodeConfig) -> BoxFuture<'_, Result<OpenedNode, NodeError>> {
+pub fn open(config: &ReplicaConfig) -> BoxFuture<'_, Result<OpenedNode, NodeError>> {
     Box::pin(async move {
         match config.cluster.protocol {
             ProtocolKind::Raft => {
@@ -125,7 +125,7 @@ pub fn open(config: &NodeConfig) -> BoxFuture<'_, Result<OpenedNode, NodeError>>
 }
 
 fn opened<P: NativeProtocol>(
-    config: &NodeConfig,
+    config: &ReplicaConfig,
     (protocol, keys): (P::Config, Option<Keys>),
     (store, image): (DiskStore<P::Hard>, DiskImage<P::Hard>),
 ) -> OpenedNode
@@ -168,14 +168,14 @@ pub fn start_relayed(
 }
 
 /// Opens the store in a node's data directory.
-pub fn open_store<H: StorableState>(config: &NodeConfig) -> Result<(DiskStore<H>, DiskImage<H>), StoreError> {
+pub fn open_store<H: StorableState>(config: &ReplicaConfig) -> Result<(DiskStore<H>, DiskImage<H>), StoreError> {
     let mut store = DiskStore::new(settings::disk(config));
     let image = store.open()?;
     Ok((store, image))
 }
 
 /// Formats the data directory of a new node. Only Raft and Paxos can start from a `snapshot` this way.
-pub fn format(config: &NodeConfig, snapshot: Option<Snapshot>) -> Result<(), NodeError> {
+pub fn format(config: &ReplicaConfig, snapshot: Option<Snapshot>) -> Result<(), NodeError> {
     match config.cluster.protocol {
         ProtocolKind::Raft => format_as::<raft::HardState>(config, snapshot),
         ProtocolKind::Paxos => format_as::<paxos::HardState>(config, snapshot),
@@ -185,7 +185,7 @@ pub fn format(config: &NodeConfig, snapshot: Option<Snapshot>) -> Result<(), Nod
     }
 }
 
-fn format_as<H: StorableState>(config: &NodeConfig, snapshot: Option<Snapshot>) -> Result<(), NodeError> {
+fn format_as<H: StorableState>(config: &ReplicaConfig, snapshot: Option<Snapshot>) -> Result<(), NodeError> {
     let image = DiskImage::<H> {
         base: snapshot.as_ref().map_or(LogBase::NONE, |snapshot| snapshot.meta.base()),
         snapshot: snapshot.map(Arc::new),

@@ -14,7 +14,7 @@ use quorumscope_core::types::{Incarnation, NodeId};
 use crate::net::peers::{Inbox, Peers};
 use crate::runtime::packet::{Packet, take_packet};
 use crate::runtime::{GroupId, NodeError};
-use crate::setup::config::NodeConfig;
+use crate::setup::config::ReplicaConfig;
 use crate::storage::disk::Damage;
 use crate::storage::store::StoreError;
 
@@ -35,7 +35,7 @@ pub(super) struct Source {
 
 /// Requests images from peers until `install` accepts one.
 pub(super) async fn from_peer(
-    config: &NodeConfig,
+    config: &ReplicaConfig,
     damage: &Damage,
     Source { group, trusted }: Source,
     install: impl Fn(DiskImage<raft::HardState>) -> Result<(), StoreError>,
@@ -43,7 +43,7 @@ pub(super) async fn from_peer(
     if config.cluster.members.len() == 1 {
         return Err(StoreError::Unusable(format!("{}, and the node has no peer", damage.detail)).into());
     }
-    let otherwise = crate::setup::advice::remedy(&config.cluster, config.node.id);
+    let otherwise = config.remedy.as_str();
     tracing::error!(damage = damage.detail, otherwise, "the store is damaged; waiting for a peer that can repair it");
     let (peers, mut packets) = Peers::start(config, Incarnation(0)).await?;
     let mut pause = BACKOFF.0;

@@ -17,7 +17,7 @@ use quorumscope_core::wire::{self, Hello};
 use super::NodeError;
 use crate::net::link::RelayAddress;
 use crate::runtime::signatures::{Keys, OwnKey};
-use crate::setup::config::{NodeConfig, ProtocolKind, Role};
+use crate::setup::config::{ProtocolKind, ReplicaConfig, Role};
 use crate::storage::disk::{DiskSettings, Identity};
 
 /// Default snapshot thresholds: log entries and log bytes. Either one triggers a snapshot.
@@ -58,7 +58,7 @@ fn bounded(number: u64) -> u32 {
 }
 
 /// The profile's Raft settings, with the timeouts overridden by the configuration.
-pub fn timed(config: &NodeConfig) -> raft::Config<AllOn> {
+pub fn timed(config: &ReplicaConfig) -> raft::Config<AllOn> {
     let mut raft = raft::Config::of(config.consensus.profile, config.cluster.with_role(Role::Voter), AllOn);
     if let Some(shortest) = config.consensus.election_timeout.map(time_delta) {
         raft.election_timeout = (shortest, TimeDelta(shortest.0.saturating_mul(2)));
@@ -68,17 +68,17 @@ pub fn timed(config: &NodeConfig) -> raft::Config<AllOn> {
     raft
 }
 
-pub fn max_election_timeout(config: &NodeConfig) -> Duration {
+pub fn max_election_timeout(config: &ReplicaConfig) -> Duration {
     Duration::from_micros(timed(config).election_timeout.1.0)
 }
 
 /// The log size in bytes at which the event loop requests a snapshot. Only for Paxos, which counts only entries.
-pub fn log_limit(config: &NodeConfig) -> Option<u64> {
+pub fn log_limit(config: &ReplicaConfig) -> Option<u64> {
     let bytes = snapshots(config).threshold_bytes.into();
     (config.cluster.protocol == ProtocolKind::Paxos && bytes > 0).then_some(bytes)
 }
 
-fn snapshots(config: &NodeConfig) -> SnapshotConfig {
+fn snapshots(config: &ReplicaConfig) -> SnapshotConfig {
     let threshold = bounded(config.consensus.snapshot_threshold.unwrap_or(SNAPSHOT_AFTER.0));
     let bytes = config.consensus.snapshot_bytes.unwrap_or(SNAPSHOT_AFTER.1);
     SnapshotConfig {
@@ -94,7 +94,7 @@ fn snapshots(config: &NodeConfig) -> SnapshotConfig {
     }
 }
 
-pub fn raft(config: &NodeConfig) -> Result<raft::Config<AllOn>, NodeError> {
+pub fn raft(config: &ReplicaConfig) -> Result<raft::Config<AllOn>, NodeError> {
     let members = &config.cluster.members;
     let zone = |name: &str| members.iter().position(|member| member.zone.as_deref() == Some(name));
     let zones = members.iter().filter_map(|member| Some((member.id, bounded(zone(member.zone.as_deref()?)? as u64))));
@@ -111,7 +111,7 @@ pub fn raft(config: &NodeConfig) -> Result<raft::Config<AllOn>, NodeError> {
     Ok(raft)
 }
 
-pub fn paxos(config: &NodeConfig) -> Result<paxos::Config<AllOn>, NodeError> {
+pub fn paxos(config: &ReplicaConfig) -> Result<paxos::Config<AllOn>, NodeError> {
     let (raft::Config { voters, election_timeout, heartbeat, .. }, snapshots) = (timed(config), snapshots(config));
     let settings = paxos::Settings {
         election_timeout,
@@ -131,9 +131,12 @@ pub fn paxos(config: &NodeConfig) -> Result<paxos::Config<AllOn>, NodeError> {
     Ok(paxos::Config { voters, settings, rules: AllOn })
 }
 
-fn keys(config: &NodeConfig) -> Result<(Arc<OwnKey>, Keys), NodeError> {
-    let members: Vec<_> = config.cluster.members.iter().map(|member| (member.id, member.key)).collect();
-    let keys = Keys::new(config.node.id, config.secret(), &members).map_err(NodeError::input)?;
+fn keys(config: &ReplicaConfig) -> Result<(Arc<OwnKey>, Keys), NodeError> {
+    // The keyring learns the missing keys of joining nodes from their certificates.
+    let others = config.cluster.members.iter().filter(|member| member.id != config.node.id);
+    let mut members: Vec<_> = others.filter_map(|member| Some((member.id, member.key?))).collect();
+    members.push((config.node.id, config.key().public()));
+    let keys = Keys::new(config.node.id, config.key().bytes(), &members).map_err(NodeError::input)?;
     Ok((Arc::new(OwnKey::new(config.cluster.id, Arc::clone(&keys.own))), keys))
 }
 
@@ -142,7 +145,7 @@ fn limits() -> Limits {
 }
 
 /// A replica suspects the primary once a request has waited 1.5 times the maximum election timeout.
-fn pbft_settings(config: &NodeConfig) -> pbft::Settings {
+fn pbft_settings(config: &ReplicaConfig) -> pbft::Settings {
     let raft::Config { voters, election_timeout: (_, longest), heartbeat, .. } = timed(config);
     pbft::Settings {
         max_batch_requests: BATCH_REQUESTS,
@@ -160,18 +163,18 @@ fn pbft_settings(config: &NodeConfig) -> pbft::Settings {
     }
 }
 
-pub fn pbft(config: &NodeConfig) -> Result<(pbft::Config<AllOn>, Keys), NodeError> {
+pub fn pbft(config: &ReplicaConfig) -> Result<(pbft::Config<AllOn>, Keys), NodeError> {
     let (own, keys) = keys(config)?;
     Ok((pbft::Config::new(pbft_settings(config), AllOn, own).map_err(NodeError::input)?, keys))
 }
 
-pub fn hybrid(config: &NodeConfig) -> Result<(hybrid::Config<AllOn>, Keys), NodeError> {
+pub fn hybrid(config: &ReplicaConfig) -> Result<(hybrid::Config<AllOn>, Keys), NodeError> {
     let (own, keys) = keys(config)?;
     let settings = hybrid::Settings { bft: pbft_settings(config), threat: Default::default() };
     Ok((hybrid::Config::new(settings, AllOn, own).map_err(NodeError::input)?, keys))
 }
 
-pub fn hotstuff(config: &NodeConfig) -> Result<(hotstuff::Config<AllOn>, Keys), NodeError> {
+pub fn hotstuff(config: &ReplicaConfig) -> Result<(hotstuff::Config<AllOn>, Keys), NodeError> {
     let (own, keys) = keys(config)?;
     let raft::Config { voters, election_timeout: (shortest, longest), .. } = timed(config);
     let settings = hotstuff::Settings {
@@ -195,14 +198,14 @@ pub fn hotstuff(config: &NodeConfig) -> Result<(hotstuff::Config<AllOn>, Keys), 
 }
 
 /// The cluster's initial membership.
-pub fn initial_members(config: &NodeConfig) -> Membership {
+pub fn initial_members(config: &ReplicaConfig) -> Membership {
     let observers = config.cluster.with_role(Role::Observer);
     Membership { observers, ..Membership::of(config.cluster.with_role(Role::Voter)) }
 }
 
-pub fn disk(config: &NodeConfig) -> DiskSettings {
+pub fn disk(config: &ReplicaConfig) -> DiskSettings {
     let (cluster, node) = (config.cluster.id, config.node.id);
-    let key = Ed25519Signer::new(Signs::Node(node), config.secret()).public_key().0;
+    let key = Ed25519Signer::new(Signs::Node(node), config.key().bytes()).public_key().0;
     let identity = Identity { cluster, node, key, protocol: config.service_name() };
     let usual = DiskSettings::new(&config.node.data, identity);
     DiskSettings {
@@ -212,7 +215,7 @@ pub fn disk(config: &NodeConfig) -> DiskSettings {
     }
 }
 
-pub fn relay(config: &NodeConfig) -> Result<Option<RelayAddress>, NodeError> {
+pub fn relay(config: &ReplicaConfig) -> Result<Option<RelayAddress>, NodeError> {
     let (Some(url), Some(file)) = (&config.relay.url, &config.relay.token_file) else { return Ok(None) };
     let unreadable = |error| NodeError::Input(format!("{}: {error}; check `relay.token_file`", file.display()));
     let token = std::fs::read_to_string(file).map_err(unreadable)?.trim().into();

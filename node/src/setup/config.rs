@@ -1,13 +1,18 @@
-//! The configuration files `node.toml` and `client.toml`.
+//! The servers' configuration files `node.toml` and `client.toml`.
 //!
 //! The structs mirror the files. `config/read` parses a file and applies environment overrides. `config/check` rejects
 //! contradictory settings, and `config/ignored` rejects settings that would have no effect.
 //! `docs/reference/node-configuration.md` lists every key.
+//!
+//! `config/library` has the part that an application's node has too. The runtime takes a [`ReplicaConfig`], which
+//! contains that part.
 
 mod check;
 mod ignored;
+pub mod library;
 mod read;
 mod regions;
+mod replica;
 #[cfg(test)]
 mod tests;
 mod trust;
@@ -17,57 +22,57 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use quorumscope_core::crypto::{Family, Hash256, PublicKey};
+use quorumscope_core::crypto::{Family, PublicKey};
 use quorumscope_core::protocols::raft::Profile;
-use quorumscope_core::types::{NodeId, TimeDelta, WallTime};
+use quorumscope_core::types::NodeId;
 use serde::Deserialize;
 use strum::{Display, IntoStaticStr};
 
-use crate::setup::secret::SecretKey;
+pub use crate::setup::error::ConfigError;
+use crate::setup::tls::{Credentials, TlsAcceptor};
 use crate::setup::token::{self, Operation};
 pub use check::MAX_SHARDS;
 pub(crate) use check::{MAX_LATENCY, MAX_ZONE_BYTES, check_shards};
 use read::Source;
 pub use regions::Regions;
+pub use replica::ReplicaConfig;
 pub use trust::{Trust, TrustedReplica};
 #[doc(hidden)]
 pub use values::url as base_url;
+pub(crate) use values::{is_loopback, listen_address};
 pub use values::{parse_duration, split_address};
 
-/// An invalid configuration. The message gives the file and line, or the environment variable, and suggests a fix.
-#[derive(Debug, thiserror::Error)]
-#[error("{place}: {problem}")]
-pub struct ConfigError {
-    /// `file:line`, `file`, or the name of an environment variable.
-    pub place: String,
-    /// A description of the problem and its fix.
-    pub problem: String,
-}
-
-/// The contents of `node.toml`. Relative paths are resolved against the file's directory.
-#[derive(Clone, Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
+/// The contents of a server's `node.toml`. Relative paths are resolved against the file's directory.
+#[derive(Clone, Debug)]
 pub struct NodeConfig {
     /// Settings shared by all nodes.
     pub cluster: Cluster,
     /// Settings specific to this node.
     pub node: Local,
     /// Timeouts and thresholds.
-    #[serde(default)]
     pub consensus: Consensus,
     /// Certificates and keys.
     pub federation: Federation,
     /// Export of spans and metrics.
-    #[serde(default)]
     pub telemetry: Telemetry,
     /// The relay through which the web app displays this node.
-    #[serde(default)]
     pub relay: Relay,
-    #[serde(skip, default = "SecretKey::unset")]
-    secret: SecretKey,
-    /// The name of the application's state machine. `None` for the built-in servers.
-    #[serde(skip)]
-    pub(crate) state_machine: Option<&'static str>,
+    credentials: Credentials,
+}
+
+/// A server's `node.toml`, before the files that it names are read.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct NodeFile {
+    cluster: Cluster,
+    node: Local,
+    #[serde(default)]
+    consensus: Consensus,
+    federation: Federation,
+    #[serde(default)]
+    telemetry: Telemetry,
+    #[serde(default)]
+    relay: Relay,
 }
 
 /// The `[cluster]` section.
@@ -157,7 +162,7 @@ pub struct Member {
     pub role: Role,
 }
 
-/// A member's role in the initial membership. Later changes are recorded in the log, not in the file.
+/// A member's role in the initial membership. Later changes are recorded in the log, not in the configuration.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, IntoStaticStr)]
 #[serde(rename_all = "lowercase")]
 #[strum(serialize_all = "lowercase")]
@@ -200,7 +205,7 @@ pub struct Local {
     pub emulated_latency: Option<Duration>,
 }
 
-/// The `[consensus]` section. Missing keys take their values from the profile.
+/// Timeouts and thresholds: the `[consensus]` section. Unset values have defaults, which may depend on the profile.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Consensus {
@@ -317,8 +322,7 @@ impl NodeConfig {
     /// # Errors
     /// Fails if a file is unreadable, a key is unknown or a value is invalid.
     pub fn load(path: impl AsRef<Path>) -> Result<Self, ConfigError> {
-        let text = |text: std::ffi::OsString| text.to_string_lossy().into_owned();
-        Self::load_with(path, std::env::vars_os().map(|(name, value)| (text(name), text(value))))
+        Self::load_with(path, read::environment())
     }
 
     /// Like [`Self::load`], but uses `environment` instead of the process's environment.
@@ -329,48 +333,52 @@ impl NodeConfig {
         path: impl AsRef<Path>,
         environment: impl IntoIterator<Item = (String, String)>,
     ) -> Result<Self, ConfigError> {
-        let source = Source::read(path.as_ref(), environment)?;
-        let mut config: Self = source.parse()?;
-        let (node, tls) = (&mut config.node, &mut config.federation.tls);
-        let paths = [&mut node.data, &mut node.key_file, &mut tls.ca, &mut tls.certificate];
-        source.resolve(paths.into_iter().chain(&mut config.relay.token_file));
-        config.secret =
-            SecretKey::read(&config.node.key_file).map_err(|error| source.at("node.key_file", error.to_string()))?;
-        check::all(&config).map_err(|(key, problem)| source.at(&key, problem))?;
-        config.cluster = config.cluster.seen_by(config.node.id);
-        Ok(config)
+        Self::parse(&Source::read(path.as_ref(), environment)?)
     }
 
-    /// Checks a configuration that was changed after it was loaded.
-    pub(crate) fn check(&self) -> Result<(), ConfigError> {
-        check::all(self).map_err(|(place, problem)| ConfigError { place, problem })
+    fn parse(source: &Source<'_>) -> Result<Self, ConfigError> {
+        let locate = |error: ConfigError| {
+            let key = match error.place.as_str() {
+                "credentials.ca" => "federation.tls.ca",
+                "credentials.certificate" => "federation.tls.certificate",
+                "credentials.key" => "node.key_file",
+                key => key,
+            };
+            source.at(key, error.problem)
+        };
+        let NodeFile { cluster, mut node, consensus, mut federation, telemetry, mut relay } = source.parse()?;
+        let tls = &mut federation.tls;
+        let paths = [&mut node.data, &mut node.key_file, &mut tls.ca, &mut tls.certificate];
+        source.resolve(paths.into_iter().chain(&mut relay.token_file));
+        let credentials = Credentials::read(&tls.ca, &tls.certificate, &node.key_file).map_err(locate)?;
+        let mut config = Self { cluster, node, consensus, federation, telemetry, relay, credentials };
+        check::server(&config).map_err(locate)?;
+        config.cluster = config.cluster.seen_by(config.node.id);
+        Ok(config)
     }
 
     /// The node's Ed25519 secret key, used for both TLS and signing.
     #[must_use]
     pub fn secret(&self) -> [u8; 32] {
-        self.secret.bytes()
-    }
-
-    /// Names the protocol and the settings that decide an entry's result. A store and all peers must have the same name.
-    pub(crate) fn service_name(&self) -> String {
-        let protocol = self.cluster.protocol;
-        let mode = if self.cluster.signed_writes_only { ", signed_writes_only" } else { "" };
-        match (self.state_machine, self.cluster.client_authority) {
-            (Some(name), _) => format!("{protocol} `{name}`"),
-            (None, Some(key)) => format!("{protocol} (client_authority hash {}{mode})", Hash256::of(&key.0)),
-            (None, None) => protocol.to_string(),
-        }
+        self.credentials.key.bytes()
     }
 
     /// The highest disk format that both this release and `node.max_format` allow.
     pub fn offered_format(&self) -> u8 {
-        self.node.max_format.unwrap_or(u8::MAX).min(crate::storage::disk::NEWEST_FORMAT)
+        offered_format(self.node.max_format)
     }
 
-    pub(crate) fn key(&self) -> &SecretKey {
-        &self.secret
+    /// Builds the acceptor for the REST API, or returns `None` if the API uses plain HTTP.
+    ///
+    /// # Errors
+    /// Fails if TLS cannot use the node's certificate.
+    pub fn api_acceptor(&self) -> Result<Option<TlsAcceptor>, ConfigError> {
+        if self.federation.tls.api { self.credentials.http_acceptor().map(Some) } else { Ok(None) }
     }
+}
+
+fn offered_format(max_format: Option<u8>) -> u8 {
+    max_format.unwrap_or(u8::MAX).min(crate::storage::disk::NEWEST_FORMAT)
 }
 
 impl Cluster {
@@ -379,12 +387,6 @@ impl Cluster {
     pub fn revision_floor(&self) -> u64 {
         // Cap the value, so that a clock far in the future cannot exhaust the integers that JSON represents exactly.
         self.restored_us.unwrap_or(0).min(1 << 52)
-    }
-
-    /// How far a restore moves log time back from `saved`, the backup's log time, to start at the time of the restore.
-    #[must_use]
-    pub fn restore_rewind(&self, saved: WallTime) -> TimeDelta {
-        self.restored_us.map_or(TimeDelta(0), |restored| saved - WallTime(restored))
     }
 
     /// Returns the member with this ID.
@@ -404,12 +406,7 @@ impl Cluster {
 
     /// Reads a file that holds only a `[cluster]` section.
     pub(crate) fn load(path: &Path) -> Result<Self, ConfigError> {
-        #[derive(Deserialize)]
-        #[serde(deny_unknown_fields)]
-        struct File {
-            cluster: Cluster,
-        }
-        Ok(Source::read(path, [])?.parse::<File>()?.cluster)
+        read::cluster_file(path)
     }
 
     /// Reads the `[cluster]` section of a file, ignoring other sections.

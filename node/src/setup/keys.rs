@@ -2,10 +2,12 @@
 //!
 //! [`generate`] populates a directory. Each subdirectory `nK` contains everything that one machine needs. The rest
 //! stays with the operator: `ca.key` signs node certificates ([`add`]), `token.key` signs client tokens ([`token`]),
-//! and `cluster.toml` records every node ID issued so far, so that none is reused.
+//! and `cluster.toml` records every node ID issued so far, so that none is reused. `library` generates the smaller set of
+//! files that an application's cluster needs.
 
 mod authority;
 mod files;
+pub mod library;
 #[cfg(test)]
 mod tests;
 
@@ -20,13 +22,13 @@ use tokio_rustls::rustls::pki_types::ServerName;
 
 use crate::os::entropy::EntropyError;
 use crate::setup::config::{
-    Capacity, Cluster, ConfigError, MAX_LATENCY, MAX_ZONE_BYTES, Member, NodeConfig, ProtocolKind, Regions, Role,
+    Capacity, Cluster, ConfigError, MAX_LATENCY, MAX_ZONE_BYTES, Member, ProtocolKind, Regions, Role, is_loopback,
     split_address,
 };
 use crate::setup::credential::{Credential, MAX_CERTIFICATE_BYTES};
 pub use crate::setup::secret::{KeyFileError, SecretKey, verify};
 use crate::setup::token::{Capability, MAX_TOKEN_BYTES, Operation};
-pub(crate) use authority::Authority;
+pub use authority::Authority;
 use files::Files;
 
 /// Node K serves REST on the base port + K, and peers on that port plus this offset. Also limits a new cluster's size.
@@ -74,7 +76,7 @@ pub enum KeysError {
     /// A file to be created already exists.
     #[error("{} exists, and keys are never overwritten; choose another directory", .0.display())]
     Exists(PathBuf),
-    /// `cluster.toml` is missing or invalid.
+    /// A setting is invalid, or `cluster.toml` is missing.
     #[error(transparent)]
     Config(#[from] ConfigError),
     /// A key file is missing or invalid.
@@ -188,10 +190,11 @@ impl ClusterPlan {
 /// Fails if the plan is invalid, or if a file already exists or cannot be written. No files are changed in that case.
 pub fn generate(dir: &Path, plan: &ClusterPlan) -> Result<Vec<PathBuf>, KeysError> {
     plan.check()?;
-    let id = crate::os::entropy::random_seed()?;
+    let authority = Authority::generate()?;
+    let id = authority.cluster_id();
     let name =
         dir.file_name().map_or("quorumscope".into(), |name| name.to_string_lossy().replace(char::is_control, ""));
-    let ca_key = SecretKey::generate()?;
+    let ca_key = authority.key();
     let mut cluster = Cluster {
         id,
         name,
@@ -206,7 +209,7 @@ pub fn generate(dir: &Path, plan: &ClusterPlan) -> Result<Vec<PathBuf>, KeysErro
         members: Vec::new(),
         others: Vec::new(),
     };
-    let tls = !plan.hosts.iter().all(|host| files::is_loopback(host));
+    let tls = !plan.hosts.iter().all(|host| is_loopback(host));
     let mut keys = Vec::new();
     for ((number, (zone, role)), host) in (1..).zip(plan.placements()).zip(plan.hosts.iter().cycle()) {
         let key = SecretKey::generate()?;
@@ -216,16 +219,15 @@ pub fn generate(dir: &Path, plan: &ClusterPlan) -> Result<Vec<PathBuf>, KeysErro
     }
 
     let token_key = SecretKey::generate()?;
-    let authority = Authority::new(id, &ca_key)?;
     let ca = authority.certificate()?;
     let admin = capability(id, "admin", &Operation::ALL, &[String::new()], ADMIN_LIFETIME);
     let mut files = Files::default();
-    files.key(dir.join("ca.key"), &ca_key);
+    files.key(dir.join("ca.key"), ca_key);
     files.public(dir.join("ca.crt"), ca.clone());
     files.key(dir.join("token.key"), &token_key);
     files.secret(dir.join("admin.token"), admin.sign(&token_key) + "\n");
     if cluster.client_authority.is_some() {
-        let credential = Credential::issue(SecretKey::generate()?, admin, &ca_key);
+        let credential = Credential::issue(SecretKey::generate()?, admin, ca_key);
         files.secret(dir.join("admin.credential"), credential.to_text() + "\n");
     }
     let firsts = cluster.members.iter().take((2 * plan.regions.0.len()).max(1));
@@ -271,11 +273,11 @@ pub fn add(dir: &Path, host: Option<&str>, zone: Option<&str>, region: Option<&s
         ));
     }
     let (host, key) = (host.unwrap_or(last_host), SecretKey::generate()?);
-    let member = member(id, host, base, tls || !files::is_loopback(host), key.public())?;
+    let member = member(id, host, base, tls || !is_loopback(host), key.public())?;
     let member = Member { role: Role::Joining, zone: zone.map(str::to_owned), ..member };
     cluster.members.push(member.clone());
 
-    let authority = Authority::new(cluster.id, &SecretKey::read(&dir.join("ca.key"))?)?;
+    let authority = Authority::new(cluster.id, SecretKey::read(&dir.join("ca.key"))?);
     let ca = dir.join("ca.crt");
     let ca = std::fs::read_to_string(&ca).map_err(KeysError::at(&ca))?;
     let token_key = SecretKey::read(&dir.join("token.key"))?.public();
@@ -294,29 +296,6 @@ pub fn add(dir: &Path, host: Option<&str>, zone: Option<&str>, region: Option<&s
         files::replace(&client, &text)?;
     }
     Ok(path)
-}
-
-impl NodeConfig {
-    /// Creates a new cluster's keys, certificates and configuration files in `dir`, as `quorumscope config generate`
-    /// does, and returns each node's configuration.
-    ///
-    /// The subdirectory `nK` has everything that node K needs. Keep the other files away from the nodes.
-    ///
-    /// # Errors
-    /// Fails if the plan is invalid, or if a file already exists or cannot be written.
-    pub fn generate(dir: impl AsRef<Path>, plan: &ClusterPlan) -> Result<Vec<Self>, KeysError> {
-        generate(dir.as_ref(), plan)?.into_iter().map(|file| Ok(Self::load_with(file, [])?)).collect()
-    }
-
-    /// Creates the files of one more node in a directory from [`Self::generate`], and returns its configuration.
-    ///
-    /// `host` is the name or address that peers connect to. It may be omitted if all nodes share one host.
-    ///
-    /// # Errors
-    /// Fails if `dir` holds no cluster, the host is invalid, or a file cannot be written.
-    pub fn add_node(dir: impl AsRef<Path>, host: Option<&str>) -> Result<Self, KeysError> {
-        Ok(Self::load_with(add(dir.as_ref(), host, None, None)?, [])?)
-    }
 }
 
 /// The client configuration in `dir` for this node's federation: `client.toml`, or `client-REGION.toml` for a region.
@@ -424,7 +403,7 @@ impl Shared<'_> {
         let dir = self.dir.join(member.id.to_string());
         let (host, _) = split_address(&member.peer).unwrap_or_default();
         files.key(dir.join("node.key"), key);
-        files.public(dir.join("node.crt"), self.authority.issue(member.id, host, key)?);
+        files.public(dir.join("node.crt"), self.authority.certify(member.id, Some(host), key)?);
         files.public(dir.join("ca.crt"), self.ca.clone());
         files.public(dir.join("node.toml"), files::node(self.cluster, member, &self.token_key, self.latency));
         Ok(dir.join("node.toml"))
@@ -432,18 +411,23 @@ impl Shared<'_> {
 }
 
 fn member(id: NodeId, host: &str, base: u16, tls: bool, key: PublicKey) -> Result<Member, KeysError> {
-    if ServerName::try_from(host).is_err() || host.parse().is_ok_and(|ip: std::net::IpAddr| ip.is_unspecified()) {
-        let fix = "specify the DNS name or IP address that other machines connect to, without a port";
-        return Err(KeysError::Input(format!("\"{host}\" is not a host; {fix}")));
-    }
+    let host = url_host(host)?;
     let api_port = u32::from(base) + id.0;
     let peer_port = api_port + u32::from(PEER_PORT_OFFSET);
     if peer_port > u32::from(u16::MAX) {
         return Err(KeysError::Input(format!("{id} would need port {peer_port}; choose a lower --port")));
     }
-    let host = if host.contains(':') { format!("[{host}]") } else { host.to_owned() };
     let api = format!("{}://{host}:{api_port}", if tls { "https" } else { "http" });
     Ok(Member { id, peer: format!("{host}:{peer_port}"), api, key, zone: None, role: Role::Voter })
+}
+
+/// Validates a host, and puts an IPv6 address into brackets.
+fn url_host(host: &str) -> Result<String, KeysError> {
+    if ServerName::try_from(host).is_err() || host.parse().is_ok_and(|ip: std::net::IpAddr| ip.is_unspecified()) {
+        let fix = "specify the DNS name or IP address that other machines connect to, without a port";
+        return Err(KeysError::Input(format!("\"{host}\" is not a host; {fix}")));
+    }
+    Ok(if host.contains(':') { format!("[{host}]") } else { host.to_owned() })
 }
 
 fn capability(cluster: u64, subject: &str, allow: &[Operation], prefixes: &[String], lifetime: Duration) -> Capability {

@@ -4,6 +4,7 @@ pub mod advice;
 pub mod backup;
 pub mod config;
 pub mod credential;
+mod error;
 pub mod keys;
 pub mod kind;
 pub mod secret;

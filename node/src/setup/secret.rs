@@ -3,12 +3,15 @@
 use std::fmt;
 use std::path::{Path, PathBuf};
 
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
 use ed25519_dalek::{Signer as _, SigningKey, VerifyingKey};
 use quorumscope_core::crypto::{PublicKey, Signature};
 use tokio_rustls::rustls::pki_types::PrivatePkcs8KeyDer;
 use tokio_rustls::rustls::pki_types::pem::PemObject as _;
 
 use crate::os::entropy::{EntropyError, random_secret};
+use crate::setup::error::ConfigError;
 
 /// DER has one encoding for an Ed25519 key without attributes: these bytes, then the secret. OpenSSL writes the same.
 const PKCS8_PREFIX: [u8; 16] = [0x30, 46, 2, 1, 0, 0x30, 5, 6, 3, 0x2b, 0x65, 0x70, 4, 34, 4, 32];
@@ -47,9 +50,7 @@ impl SecretKey {
     pub fn read(path: &Path) -> Result<Self, KeyFileError> {
         let error = |problem| KeyFileError { path: path.to_owned(), problem };
         let text = std::fs::read(path).map_err(|reason| error(reason.to_string()))?;
-        let der = PrivatePkcs8KeyDer::from_pem_slice(&text).ok();
-        let bytes = der.and_then(|der| der.secret_pkcs8_der().strip_prefix(&PKCS8_PREFIX)?.try_into().ok());
-        bytes.map(Self::from_bytes).ok_or_else(|| {
+        Self::decode(&text).ok_or_else(|| {
             let fix = "use a key from `quorumscope config` or `openssl genpkey -algorithm ed25519`";
             error(format!("this file contains no Ed25519 key; {fix}"))
         })
@@ -67,11 +68,24 @@ impl SecretKey {
         Signature(self.0.sign(message).to_bytes())
     }
 
-    /// A placeholder, used until the key file has been read.
-    pub(crate) fn unset() -> Self {
-        Self::from_bytes([0; 32])
+    /// Parses PEM that was given in code. An error names the setting `place`.
+    pub(crate) fn parse(pem: &[u8], place: &str) -> Result<Self, ConfigError> {
+        Self::decode(pem)
+            .ok_or_else(|| ConfigError::new(place, "this is not an Ed25519 key in PEM; use the output of `key_pem`"))
     }
 
+    fn decode(pem: &[u8]) -> Option<Self> {
+        let der = PrivatePkcs8KeyDer::from_pem_slice(pem).ok()?;
+        let bytes = der.secret_pkcs8_der().strip_prefix(&PKCS8_PREFIX)?;
+        Some(Self::from_bytes(bytes.try_into().ok()?))
+    }
+
+    pub(crate) fn to_pem(&self) -> String {
+        pem("PRIVATE KEY", self.pkcs8().secret_pkcs8_der())
+    }
+
+    /// Returns the 32 secret bytes.
+    #[must_use]
     pub fn bytes(&self) -> [u8; 32] {
         self.0.to_bytes()
     }
@@ -92,4 +106,9 @@ impl fmt::Debug for SecretKey {
 pub fn verify(key: &PublicKey, message: &[u8], signature: &Signature) -> bool {
     let signature = ed25519_dalek::Signature::from_bytes(&signature.0);
     VerifyingKey::from_bytes(&key.0).is_ok_and(|key| key.verify_strict(message, &signature).is_ok())
+}
+
+pub(crate) fn pem(label: &str, der: &[u8]) -> String {
+    let lines: String = der.chunks(48).map(|chunk| STANDARD.encode(chunk) + "\n").collect();
+    format!("-----BEGIN {label}-----\n{lines}-----END {label}-----\n")
 }

@@ -4,22 +4,25 @@
 //! node and present a token. A node's certificate contains the DNS name `nK.<cluster id>.quorumscope.internal`, which
 //! is never resolved. Session resumption is disabled between peers, so each connection proves possession of the key.
 
+mod credentials;
+
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use quorumscope_core::crypto::PublicKey;
+use quorumscope_core::crypto::{Hasher256, PublicKey};
 use quorumscope_core::types::NodeId;
 use tokio_rustls::rustls::crypto::{CryptoProvider, ring};
 pub use tokio_rustls::rustls::pki_types::ServerName;
 use tokio_rustls::rustls::pki_types::pem::PemObject as _;
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer, UnixTime};
 use tokio_rustls::rustls::server::danger::ClientCertVerifier;
-use tokio_rustls::rustls::server::{NoServerSessionStorage, ParsedCertificate, WebPkiClientVerifier};
+use tokio_rustls::rustls::server::{ParsedCertificate, WebPkiClientVerifier};
 use tokio_rustls::rustls::version::TLS13;
 use tokio_rustls::rustls::{self, ClientConfig, ConfigBuilder, RootCertStore, ServerConfig, WantsVerifier, client};
 pub use tokio_rustls::{TlsAcceptor, TlsConnector};
 
-use crate::setup::config::NodeConfig;
+use crate::setup::error::ConfigError;
+pub use credentials::Credentials;
 
 /// The DER of an Ed25519 `SubjectPublicKeyInfo` is these bytes, then the key (RFC 8410).
 const KEY_INFO_PREFIX: [u8; 12] = [0x30, 42, 0x30, 5, 6, 3, 0x2b, 0x65, 0x70, 3, 33, 0];
@@ -34,22 +37,6 @@ pub struct TlsError {
     pub problem: String,
 }
 
-/// Builds the acceptor for the REST API, or returns `None` if the API uses plain HTTP.
-///
-/// # Errors
-/// Fails if the certificate is unreadable or does not match the node's key.
-pub fn api_acceptor(config: &NodeConfig) -> Result<Option<TlsAcceptor>, TlsError> {
-    let tls = &config.federation.tls;
-    if !tls.api {
-        return Ok(None);
-    }
-    let builder = server().with_no_client_auth();
-    let server = builder.with_single_cert(certificates(&tls.certificate)?, config.key().pkcs8().into());
-    let mut server = server.map_err(|error| invalid_certificate(config, &error))?;
-    server.alpn_protocols = vec![b"http/1.1".to_vec()];
-    Ok(Some(Arc::new(server).into()))
-}
-
 /// Builds an acceptor from a certificate chain and its key, both PEM files.
 ///
 /// # Errors
@@ -60,8 +47,15 @@ pub fn acceptor(chain: &Path, key: &Path) -> Result<TlsAcceptor, TlsError> {
     // Discard the parser's error, which may quote the key.
     let key = PrivateKeyDer::from_pem_slice(&text)
         .map_err(|_| error("this file contains no PEM key; specify the certificate's key".into()))?;
-    let server = server().with_no_client_auth().with_single_cert(certificates(chain)?, key);
-    let mut server = server.map_err(|reason| error(format!("{reason}; specify the key for {}", chain.display())))?;
+    http_acceptor(certificates(chain)?, key)
+        .map_err(|reason| error(format!("{reason}; specify the key for {}", chain.display())))
+}
+
+fn http_acceptor(
+    chain: Vec<CertificateDer<'static>>,
+    key: PrivateKeyDer<'static>,
+) -> Result<TlsAcceptor, rustls::Error> {
+    let mut server = server().with_no_client_auth().with_single_cert(chain, key)?;
     server.alpn_protocols = vec![b"http/1.1".to_vec()];
     Ok(Arc::new(server).into())
 }
@@ -74,33 +68,10 @@ pub fn connector(ca: &Path) -> Result<TlsConnector, TlsError> {
     Ok(Arc::new(client().with_root_certificates(roots(ca)?).with_no_client_auth()).into())
 }
 
-/// Builds the acceptor and connector for mutual TLS. Fails early if peers would reject this node's certificate.
-pub(crate) fn peer_tls(config: &NodeConfig) -> Result<(TlsAcceptor, TlsConnector), TlsError> {
-    let tls = &config.federation.tls;
-    let (roots, chain) = (roots(&tls.ca)?, certificates(&tls.certificate)?);
-    let verifier = WebPkiClientVerifier::builder_with_provider(Arc::clone(&roots), provider()).build();
-    let verifier = verifier.map_err(|error| invalid_certificate(config, &error))?;
-    if let Some((own, intermediates)) = chain.split_first() {
-        verifier
-            .verify_client_cert(own, intermediates, UnixTime::now())
-            .map_err(|error| invalid_certificate(config, &error))?;
-        if certified_key(own, config.node.id, config.cluster.id).is_none() {
-            return Err(invalid_certificate(
-                config,
-                &format!("it does not name {}", node_name(config.node.id, config.cluster.id)),
-            ));
-        }
-    }
-    let server = server().with_client_cert_verifier(verifier);
-    let server = server.with_single_cert(chain.clone(), config.key().pkcs8().into());
-    let mut server = server.map_err(|error| invalid_certificate(config, &error))?;
-    server.session_storage = Arc::new(NoServerSessionStorage {});
-    server.send_tls13_tickets = 0;
-    let client = client().with_root_certificates(roots);
-    let client = client.with_client_auth_cert(chain, config.key().pkcs8().into());
-    let mut client = client.map_err(|error| invalid_certificate(config, &error))?;
-    client.resumption = client::Resumption::disabled();
-    Ok((Arc::new(server).into(), Arc::new(client).into()))
+/// Derives a new cluster's ID from its authority's key, so that credentials identify their cluster.
+pub(crate) fn cluster_id(authority: &PublicKey) -> u64 {
+    let hash = Hasher256::new().update(b"quorumscope cluster\0").update(&authority.0).finish();
+    u64::from_be_bytes(std::array::from_fn(|position| hash.0[position]))
 }
 
 /// The DNS name that identifies a node in its certificate.
@@ -119,6 +90,7 @@ pub(crate) fn certified_key(certificate: &CertificateDer<'_>, node: NodeId, clus
 #[derive(Debug)]
 pub struct Issuer {
     cluster: u64,
+    roots: Arc<RootCertStore>,
     verifier: Arc<dyn ClientCertVerifier>,
     key: Option<PublicKey>,
 }
@@ -129,13 +101,14 @@ impl Issuer {
     /// # Errors
     /// Fails if the file is unreadable or contains no certificate.
     pub fn new(ca: &Path, cluster: u64) -> Result<Self, TlsError> {
-        let verifier = WebPkiClientVerifier::builder_with_provider(roots(ca)?, provider()).build();
-        let key = certificates(ca)?.first().and_then(|first| key_of(&ParsedCertificate::try_from(first).ok()?));
-        Ok(Self {
-            cluster,
-            verifier: verifier.map_err(|error| TlsError { path: ca.to_owned(), problem: error.to_string() })?,
-            key,
-        })
+        Self::trusting(&certificates(ca)?, cluster).map_err(|problem| TlsError { path: ca.to_owned(), problem })
+    }
+
+    fn trusting(ca: &[CertificateDer<'static>], cluster: u64) -> Result<Self, String> {
+        let roots = root_store(ca)?;
+        let verifier = WebPkiClientVerifier::builder_with_provider(Arc::clone(&roots), provider()).build();
+        let verifier = verifier.map_err(|error| error.to_string())?;
+        Ok(Self { cluster, roots, verifier, key: ca.first().and_then(public_key) })
     }
 
     /// The key of the first certificate in `ca.crt`, if it is an Ed25519 key.
@@ -152,12 +125,21 @@ impl Issuer {
     }
 }
 
+/// Returns a certificate's key if it is an Ed25519 key. Verifies nothing.
+pub(crate) fn public_key(certificate: &CertificateDer<'_>) -> Option<PublicKey> {
+    key_of(&ParsedCertificate::try_from(certificate).ok()?)
+}
+
 fn key_of(certificate: &ParsedCertificate<'_>) -> Option<PublicKey> {
     certificate.subject_public_key_info().strip_prefix(&KEY_INFO_PREFIX)?.try_into().ok().map(PublicKey)
 }
 
 /// Selects the provider explicitly, because a program that embeds the node may link a second one.
-fn provider() -> Arc<CryptoProvider> {
+///
+/// Since 0.23.48, rustls deprecates the `ring` provider because it has no post-quantum key exchange. The only built-in
+/// alternative is AWS-LC, a much larger C library that every application would have to compile.
+#[allow(deprecated, reason = "`ring` is a deliberate choice, and rustls has no other constructor for it")]
+pub fn provider() -> Arc<CryptoProvider> {
     Arc::new(ring::default_provider())
 }
 
@@ -169,32 +151,33 @@ pub(crate) fn client() -> ConfigBuilder<ClientConfig, WantsVerifier> {
     ClientConfig::builder_with_provider(provider()).with_protocol_versions(&[&TLS13]).expect("ring has TLS 1.3")
 }
 
-fn invalid_certificate(config: &NodeConfig, reason: &dyn std::fmt::Display) -> TlsError {
-    let fix = "use node.crt, node.key and ca.crt from the same directory of `quorumscope config`, and check the clock";
-    let problem = format!("this is not a valid certificate for {} ({reason}); {fix}", config.node.id);
-    TlsError { path: config.federation.tls.certificate.clone(), problem }
-}
-
 pub(crate) fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
     let error = |problem| TlsError { path: path.to_owned(), problem };
     let text = std::fs::read(path).map_err(|reason| error(reason.to_string()))?;
-    // Discard the parser's error: it may quote the file, which could be a key.
-    let found: Vec<_> = CertificateDer::pem_slice_iter(&text).collect::<Result<_, _>>().unwrap_or_default();
-    if found.is_empty() {
-        return Err(error(
-            "this file contains no PEM certificate; specify a .crt file from `quorumscope config`".into(),
-        ));
-    }
-    Ok(found)
+    decode_certificates(&text)
+        .ok_or_else(|| error("this file contains no PEM certificate; specify a generated .crt file".into()))
+}
+
+/// Parses PEM that was given in code into at least one certificate. An error names the setting `place`.
+pub(crate) fn parse_certificates(pem: &[u8], place: &str) -> Result<Vec<CertificateDer<'static>>, ConfigError> {
+    let problem = "this is not a certificate in PEM; pass the text that begins with -----BEGIN CERTIFICATE-----";
+    decode_certificates(pem).ok_or_else(|| ConfigError::new(place, problem))
+}
+
+fn decode_certificates(pem: &[u8]) -> Option<Vec<CertificateDer<'static>>> {
+    // Discard the parser's error: it may quote the input, which could be a key.
+    let found: Vec<_> = CertificateDer::pem_slice_iter(pem).collect::<Result<_, _>>().ok()?;
+    if found.is_empty() { None } else { Some(found) }
 }
 
 pub(crate) fn roots(path: &Path) -> Result<Arc<RootCertStore>, TlsError> {
+    root_store(&certificates(path)?).map_err(|problem| TlsError { path: path.to_owned(), problem })
+}
+
+fn root_store(certificates: &[CertificateDer<'static>]) -> Result<Arc<RootCertStore>, String> {
     let mut roots = RootCertStore::empty();
-    for certificate in certificates(path)? {
-        roots.add(certificate).map_err(|reason: rustls::Error| TlsError {
-            path: path.to_owned(),
-            problem: format!("{reason}; copy the cluster's ca.crt again"),
-        })?;
+    for certificate in certificates {
+        roots.add(certificate.clone()).map_err(|reason| format!("{reason}; copy the authority's certificate again"))?;
     }
     Ok(Arc::new(roots))
 }

@@ -143,7 +143,7 @@ impl<S: Routes> Api<S> {
         wrap: fn(Arc<Self>) -> Service,
         spans: Option<mpsc::Receiver<TraceSpan>>,
     ) -> io::Error {
-        let tls = match quorumscope_node::setup::tls::api_acceptor(&self.config) {
+        let tls = match self.config.api_acceptor() {
             Ok(tls) => tls,
             Err(error) => return io::Error::other(error),
         };

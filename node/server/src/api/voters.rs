@@ -45,7 +45,8 @@ impl Api {
             return Err(Problem::forbidden(detail));
         };
         let change = VoterChange { add, remove, epoch, number };
-        let next = self.with_timeout(node.change_voters(&change, signature, config, &self.context.peers)).await?;
+        let next =
+            self.with_timeout(node.change_voters(&change, signature, &config.replica(), &self.context.peers)).await?;
         let next = next.map_err(|error| match error {
             VoterChangeError::NotYet(detail) => Problem::unavailable("not-yet", detail),
             VoterChangeError::Rejected(detail) => Problem::conflict("refused", detail),

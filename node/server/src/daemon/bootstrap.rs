@@ -23,9 +23,13 @@ use quorumscope_node::storage::disk::{DiskStore, StorableState};
 /// Formats the data directory of a node in a restored cluster. `state` is `None` for a node that joins later.
 pub(super) fn format(config: &NodeConfig, state: Option<Snapshot>) -> Result<(), NodeError> {
     match config.cluster.protocol {
-        ProtocolKind::Pbft => format_as::<pbft::Pbft<AllOn>>(config, &settings::pbft(config)?.0, state),
-        ProtocolKind::HotStuff => format_as::<hotstuff::HotStuff<AllOn>>(config, &settings::hotstuff(config)?.0, state),
-        ProtocolKind::Hybrid => format_as::<hybrid::Hybrid<AllOn>>(config, &settings::hybrid(config)?.0, state),
+        ProtocolKind::Pbft => format_as::<pbft::Pbft<AllOn>>(config, &settings::pbft(&config.replica())?.0, state),
+        ProtocolKind::HotStuff => {
+            format_as::<hotstuff::HotStuff<AllOn>>(config, &settings::hotstuff(&config.replica())?.0, state)
+        }
+        ProtocolKind::Hybrid => {
+            format_as::<hybrid::Hybrid<AllOn>>(config, &settings::hybrid(&config.replica())?.0, state)
+        }
         ProtocolKind::Raft | ProtocolKind::Paxos => Err(NodeError::input("this protocol has no epochs")),
     }
 }
@@ -35,7 +39,7 @@ fn format_as<P: Instance<Hard: StorableState>>(
     first: &P::Config,
     state: Option<Snapshot>,
 ) -> Result<(), NodeError> {
-    let (node, members, state) = (config.node.id, settings::initial_members(config), state.map(Arc::new));
+    let (node, members, state) = (config.node.id, settings::initial_members(&config.replica()), state.map(Arc::new));
     let (index, term, log_time, digest) = (LogIndex(1), Term(0), WallTime(0), Digest(0));
     let meta = SnapshotMeta { index, term, log_time, membership: members.clone(), digest, subscription: None };
     let checkpoint =
@@ -47,7 +51,7 @@ fn format_as<P: Instance<Hard: StorableState>>(
     let (root, voters) = (proof.root(), &proof.members.voters);
     let mut image = P::begin(&P::in_epoch(first, 1, voters, Some(Arc::clone(&root))), &root, state.as_ref(), &before);
     *image.hard.epoch_mut() = HardState { number: 1, proofs: vec![Arc::new(proof)], ended: None };
-    Ok(DiskStore::init(&settings::disk(config), &DiskImage { format: blank.format, ..image })?)
+    Ok(DiskStore::init(&settings::disk(&config.replica()), &DiskImage { format: blank.format, ..image })?)
 }
 
 fn now() -> quorumscope_core::types::Now {

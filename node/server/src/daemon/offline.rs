@@ -51,7 +51,7 @@ impl Daemon {
         if config.cluster.backup.is_some() && config.cluster.protocol.is_byzantine() {
             return super::bootstrap::format(config, None);
         }
-        runtime::format(config, None)
+        runtime::format(&config.replica(), None)
     }
 
     /// Formats the data directory of a node in a new cluster, seeding it with a backup's state and sessions.
@@ -82,17 +82,17 @@ impl Daemon {
         }
         let (_, old) = backup::decode(backup).map_err(NodeError::input)?;
         let index = LogIndex(old.meta.index.0.saturating_add(RESTORE_INDEX_GAP));
-        let rewind = config.cluster.restore_rewind(old.meta.log_time);
+        let rewind = config.cluster.library().restore_rewind(old.meta.log_time);
         let (digest, data) =
             kv::restored(&old, index, config.cluster.revision_floor(), rewind).map_err(NodeError::input)?;
         let log_time = WallTime(old.meta.log_time.0 - rewind.0);
-        let membership = settings::initial_members(config);
+        let membership = settings::initial_members(&config.replica());
         let meta = SnapshotMeta { index, term: Term(0), log_time, membership, digest, ..old.meta };
         let first = Some(Snapshot { meta, data: data.into() });
         if config.cluster.protocol.is_byzantine() {
             super::bootstrap::format(config, first)
         } else {
-            runtime::format(config, first)
+            runtime::format(&config.replica(), first)
         }
     }
 
@@ -109,7 +109,7 @@ impl Daemon {
         if config.cluster.protocol != ProtocolKind::Raft {
             return Err(NodeError::input("only a raft node can be retired; restore a backup instead"));
         }
-        match runtime::open_store::<raft::HardState>(config) {
+        match runtime::open_store::<raft::HardState>(&config.replica()) {
             Ok((_, image)) => check_lost(&last_members(config, &image), config.node.id, lost)?,
             Err(StoreError::Retired) => {}
             Err(StoreError::Damaged(damage)) => {
@@ -118,7 +118,7 @@ impl Daemon {
             }
             Err(error) => return Err(error.into()),
         }
-        let image = DiskStore::<raft::HardState>::retire(&settings::disk(config))?;
+        let image = DiskStore::<raft::HardState>::retire(&settings::disk(&config.replica()))?;
         let membership = last_members(config, &image);
         let survives = |node: &NodeId| membership.is_voter(*node) && *node != config.node.id && !lost.contains(node);
         let survivors = membership.members().filter(survives).collect();
@@ -132,7 +132,7 @@ impl Daemon {
 }
 
 fn last_members(config: &NodeConfig, image: &DiskImage<raft::HardState>) -> Membership {
-    runtime::last_members(image).unwrap_or_else(|| settings::initial_members(config))
+    runtime::last_members(image).unwrap_or_else(|| settings::initial_members(&config.replica()))
 }
 
 /// Checks that no majority remains without the `lost` nodes. A dead majority is indistinguishable from a partitioned

@@ -69,7 +69,7 @@ pub(crate) fn init(config: &NodeConfig) -> Result<(), NodeError> {
 /// Starts a node from its formatted data directory.
 pub(crate) async fn start(config: &NodeConfig, tracing: Option<Tracing>) -> Result<RunningGroups<Handle>, NodeError> {
     let (id, genesis, voters) = (config.node.id, genesis(config)?, config.cluster.with_role(Role::Voter));
-    let (rules, raft) = (Rules::default(), settings::raft(config)?);
+    let (rules, raft) = (Rules::default(), settings::raft(&config.replica())?);
     let cluster = ClusterGroup::new(&genesis, rules).with_groups(GROUPS.len() as u8);
     let cluster = Box::new(regions::configure_level(cluster, config).explaining());
     let machines = [
@@ -81,9 +81,9 @@ pub(crate) async fn start(config: &NodeConfig, tracing: Option<Tracing>) -> Resu
         let options = Options { tracing: tracing.clone(), ..Options::new(Machine::cloning(machine)) };
         GroupSpec { id, disk: disk(config, name, genesis.id()), raft: raft.clone(), is_local: false, options }
     };
-    let opened = groups::open(config, GROUPS.into_iter().zip(machines).map(spec).collect()).await?;
+    let opened = groups::open(&config.replica(), GROUPS.into_iter().zip(machines).map(spec).collect()).await?;
     let ((listener, api), start) = (listen(config)?, (opened.incarnation, opened.store_id));
-    let mut groups = opened.recover(config, Peers::start(config, start.0).await?)?;
+    let mut groups = opened.recover(&config.replica(), Peers::start(&config.replica(), start.0).await?)?;
     let installed = Arc::new(InstalledPrograms::new());
     let host = Config {
         id,
@@ -112,7 +112,7 @@ pub(crate) fn genesis(config: &NodeConfig) -> Result<Genesis, NodeError> {
 
 /// The store's identity includes the genesis hash. With different founders, a replica's placements would diverge.
 fn disk(config: &NodeConfig, name: &str, genesis: Hash256) -> DiskSettings {
-    let mut settings = groups::disk_settings(config, name);
+    let mut settings = groups::disk_settings(&config.replica(), name);
     settings.identity.protocol = format!("federation {genesis} {name}");
     settings
 }

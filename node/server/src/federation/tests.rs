@@ -64,7 +64,8 @@ impl Fixture {
     /// Resends packets over a real link from `from` to `to` until they have arrived.
     async fn send(&self, from: NodeId, to: NodeId, packets: &[Bytes]) {
         let index = from.0 as usize - 1;
-        let (peers, mut inbox) = Peers::on(&self.listeners[index], &self.configs[index], Incarnation(1)).unwrap();
+        let (peers, mut inbox) =
+            Peers::on(&self.listeners[index], &self.configs[index].replica(), Incarnation(1)).unwrap();
         let is_ack = |mut payload: &[u8]| {
             std::iter::from_fn(|| take_packet::<raft::Message>(&mut payload, true)).any(|(_, packet)| {
                 let packet::Packet::Extension(message) = packet else { return false };

@@ -63,9 +63,9 @@ pub(crate) async fn start(
     };
     let node = config.node.id;
     let specs = groups_of(node, shards).map(spec).collect::<Result<_, NodeError>>()?;
-    let opened = groups::open(config, specs).await?;
+    let opened = groups::open(&config.replica(), specs).await?;
     let ((listener, api), incarnation) = (listen(config)?, opened.incarnation);
-    let groups = opened.recover(config, Peers::start(config, incarnation).await?)?;
+    let groups = opened.recover(&config.replica(), Peers::start(&config.replica(), incarnation).await?)?;
     let cluster = format!("{:016x}", config.cluster.id);
     tracing::info!(%node, cluster, shards, incarnation = incarnation.0, %api, "started");
 
@@ -94,7 +94,7 @@ fn voters(config: &NodeConfig, id: GroupId) -> Vec<NodeId> {
 
 /// Divides the snapshot thresholds among the shards, so that all logs together use as much memory as a single log.
 fn raft(config: &NodeConfig, id: GroupId, shards: u16) -> Result<raft::Config, NodeError> {
-    let (mut raft, voters) = (settings::raft(config)?, voters(config, id));
+    let (mut raft, voters) = (settings::raft(&config.replica())?, voters(config, id));
     raft.snapshots.threshold = raft.snapshots.threshold.div_ceil(shards.into());
     raft.snapshots.threshold_bytes = raft.snapshots.threshold_bytes.div_ceil(shards.into());
     raft.snapshots.retained_entries = raft.snapshots.retained_entries.min(raft.snapshots.threshold / 4);
@@ -108,7 +108,7 @@ fn raft(config: &NodeConfig, id: GroupId, shards: u16) -> Result<raft::Config, N
 /// The store's identity includes the shard count. With another count, a replica's initial slots
 /// would not match its peers'.
 fn disk(config: &NodeConfig, id: GroupId, shards: u16) -> DiskSettings {
-    let mut settings = groups::disk_settings(config, &id.to_string());
+    let mut settings = groups::disk_settings(&config.replica(), &id.to_string());
     settings.identity.protocol = format!("{id} with {shards} shards");
     settings.segment_bytes = config.node.segment_bytes.unwrap_or(SEGMENT_BYTES);
     settings

@@ -197,7 +197,11 @@ fn check_hello(shared: &Shared, hello: &Hello, key: PublicKey, dialled: Option<N
     if dialled.is_some_and(|node| node != hello.node) {
         return Err(HelloRejection::OtherNode);
     }
-    if shared.config.cluster.all_members().any(|member| member.id == hello.node && member.key != key) {
+    if shared
+        .config
+        .all_members()
+        .any(|member| member.id == hello.node && member.key.is_some_and(|listed| listed != key))
+    {
         return Err(HelloRejection::OtherKey);
     }
     let version = shared.hello.negotiate(hello)?;
@@ -210,11 +214,11 @@ pub(super) async fn exchange(socket: &mut Socket, own: Vec<u8>) -> Result<Bytes,
 }
 
 async fn serve(shared: Arc<Shared>, socket: Socket, hello: Hello, dialled: bool) {
-    let far = match [shared.hello.node, hello.node].map(|node| shared.config.cluster.regions.gateway_of(node)) {
+    let far = match [shared.hello.node, hello.node].map(|node| shared.config.regions.gateway_of(node)) {
         [Some(own), Some(theirs)] => own != theirs,
         _ => shared.hello.zone.as_ref().zip(hello.zone.as_ref()).is_some_and(|(own, theirs)| own != theirs),
     };
-    let link = Arc::new(PeerLink::new(shared.config.node.emulated_latency.filter(|_| far)));
+    let link = Arc::new(PeerLink::new(shared.config.emulated_latency.filter(|_| far)));
     if let Some(reading) = hello.clock {
         shared.time.on_reading(hello.node, reading);
     }

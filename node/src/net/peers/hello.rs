@@ -6,6 +6,8 @@
 //! The signature covers the sender's key and a nonce exported from the TLS session (RFC 8446 §7.5). Both sides
 //! contribute to the nonce, so a hello cannot be replayed on another connection.
 
+use std::collections::BTreeSet;
+
 use quorumscope_core::clocks::ClockReading;
 use quorumscope_core::crypto::{Hash256, Hasher256, PublicKey, Signature};
 use quorumscope_core::types::{Incarnation, NodeId};
@@ -14,7 +16,7 @@ use serde::{Deserialize, Serialize};
 use tokio_rustls::rustls::pki_types::CertificateDer;
 
 use crate::os::entropy::EntropyError;
-use crate::setup::config::{self, NodeConfig, Role};
+use crate::setup::config::{self, ReplicaConfig, Role};
 use crate::setup::secret::{self, SecretKey};
 use crate::setup::tls;
 
@@ -70,7 +72,8 @@ pub(super) enum HelloRejection {
     #[error("it speaks wire versions {} to {}, not {} to {}; upgrade one release at a time", has.0, has.1, needs.0, needs.1)]
     Version { has: (u8, u8), needs: (u8, u8) },
     #[error(
-        "its protocol, state machine, backup or initial voters differ; use the same [cluster] section on all nodes"
+        "its protocol, state machine, backup or initial members differ; use the same on all nodes, and list a later \
+         node as joining"
     )]
     OtherConfiguration,
     #[error(
@@ -84,30 +87,16 @@ pub(super) enum HelloRejection {
 }
 
 impl Hello {
-    pub(super) fn new(config: &NodeConfig, incarnation: Incarnation) -> Result<Self, EntropyError> {
+    pub(super) fn new(config: &ReplicaConfig, incarnation: Incarnation) -> Result<Self, EntropyError> {
         let mut digest = Hasher256::new();
         digest.update(config.service_name().as_bytes()).update(&[0]);
         // All regions and their gateways must agree on the layout.
-        let whole = config.cluster.whole();
-        for voter in whole.with_role(Role::Voter) {
+        let voters = config.all_members().filter(|member| member.role == Role::Voter);
+        let voters: BTreeSet<_> = voters.map(|member| member.id).collect();
+        for voter in voters {
             digest.number(voter.0.into());
         }
-        if let Some(capacity) = whole.agents {
-            // With different founders, the replicas of a federation would place agents differently.
-            digest.update(b"founders").number(capacity.cpu_milli.into()).number(capacity.memory_mib.into());
-            let mut founders: Vec<_> = whole.members.iter().filter(|member| member.role != Role::Joining).collect();
-            founders.sort_by_key(|founder| founder.id);
-            for founder in founders {
-                let zone = founder.zone.as_deref().unwrap_or_default();
-                digest.number(founder.id.0.into()).update(&founder.key.0).update(zone.as_bytes()).update(&[0]);
-            }
-        }
-        for region in &whole.regions.0 {
-            digest.update(region.as_bytes()).update(&[0]);
-        }
-        if let Some(shards) = config.cluster.shards {
-            digest.update(b"shard groups").number(shards.into());
-        }
+        digest.update(&config.layout.0);
         // Each node computes the restored state by itself, from the backup and the time of the restore.
         if let Some(backup) = &config.cluster.backup {
             digest.update(b"backup").update(backup.as_bytes()).update(&[0]);
@@ -124,7 +113,7 @@ impl Hello {
             incarnation,
             process: crate::os::entropy::random_seed()?,
             max_format: config.offered_format(),
-            api: own.map(|own| own.api.clone()),
+            api: config.api_urls.get(&config.node.id).cloned(),
             zone: own.and_then(|own| own.zone.clone()),
             clock: None,
         })

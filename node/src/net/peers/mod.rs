@@ -33,8 +33,8 @@ use tokio::task::JoinSet;
 
 use crate::os::entropy::EntropyError;
 use crate::os::lock;
-use crate::setup::config::NodeConfig;
-use crate::setup::tls::{self, TlsAcceptor, TlsConnector, TlsError};
+use crate::setup::config::{ConfigError, ReplicaConfig};
+use crate::setup::tls::{TlsAcceptor, TlsConnector};
 pub use clocks::{ClockFinding, ClockReport};
 use hello::Hello;
 use table::PeerTable;
@@ -91,7 +91,7 @@ pub enum PeerError {
     Listen(SocketAddr, io::Error),
     /// A certificate is invalid.
     #[error(transparent)]
-    Tls(#[from] TlsError),
+    Tls(#[from] ConfigError),
     /// The operating system's random number generator is unavailable.
     #[error(transparent)]
     Entropy(#[from] EntropyError),
@@ -99,7 +99,7 @@ pub enum PeerError {
 
 /// State shared by all connection tasks.
 struct Shared {
-    config: NodeConfig,
+    config: ReplicaConfig,
     hello: Hello,
     acceptor: TlsAcceptor,
     connector: TlsConnector,
@@ -115,7 +115,7 @@ impl Peers {
     ///
     /// # Errors
     /// Fails if the port is in use or a certificate is invalid.
-    pub async fn start(config: &NodeConfig, incarnation: Incarnation) -> Result<(Self, Inbox), PeerError> {
+    pub async fn start(config: &ReplicaConfig, incarnation: Incarnation) -> Result<(Self, Inbox), PeerError> {
         let address = config.node.listen_peer;
         let mut retries = 0..BIND_RETRIES;
         let listener = loop {
@@ -135,7 +135,7 @@ impl Peers {
     /// As for [`Self::start`].
     pub fn on(
         listener: &std::net::TcpListener,
-        config: &NodeConfig,
+        config: &ReplicaConfig,
         incarnation: Incarnation,
     ) -> Result<(Self, Inbox), PeerError> {
         let listener = listener.set_nonblocking(true).and_then(|()| TcpListener::from_std(listener.try_clone()?));
@@ -143,15 +143,15 @@ impl Peers {
         Self::start_on(listener, config, Hello::new(config, incarnation)?)
     }
 
-    fn start_on(listener: TcpListener, config: &NodeConfig, hello: Hello) -> Result<(Self, Inbox), PeerError> {
-        let (acceptor, connector) = tls::peer_tls(config)?;
+    fn start_on(listener: TcpListener, config: &ReplicaConfig, hello: Hello) -> Result<(Self, Inbox), PeerError> {
+        let (acceptor, connector) = config.credentials.peer_tls(config.cluster.id)?;
         let (inbox, receiver) = mpsc::channel(INBOX_PAYLOADS);
         let table = Mutex::new(PeerTable::new(config));
         let time = clocks::SharedClock::new(config.node.id, config.cluster.protocol);
         let shared = Arc::new(Shared { config: config.clone(), hello, acceptor, connector, inbox, table, time });
         let mut tasks = JoinSet::new();
         tasks.spawn(connect::accept(Arc::clone(&shared), listener));
-        for member in config.cluster.dialled().filter(|member| member.id != config.node.id) {
+        for member in config.dialled().filter(|member| member.id != config.node.id) {
             tasks.spawn(connect::dial(Arc::clone(&shared), member.id, member.peer.clone()));
         }
         Ok((Self { shared, _tasks: Arc::new(tasks) }, receiver))

@@ -15,7 +15,7 @@ use tokio::sync::Notify;
 use super::PeerInfo;
 use super::hello::{Hello, HelloRejection};
 use super::link::PeerLink;
-use crate::setup::config::NodeConfig;
+use crate::setup::config::ReplicaConfig;
 
 /// Log rate limit: lines per `LOG_WINDOW` for each peer, and for all unauthenticated clients combined.
 const LOG_LINES: u32 = 12;
@@ -49,10 +49,11 @@ struct LogBudget {
 }
 
 impl PeerTable {
-    pub(super) fn new(config: &NodeConfig) -> Self {
+    pub(super) fn new(config: &ReplicaConfig) -> Self {
         let own = config.node.id;
         let peers = config.cluster.members.iter().filter(|member| member.id != own).map(|member| {
-            let info = PeerInfo { api: Some(member.api.clone()), zone: member.zone.clone(), ..PeerInfo::default() };
+            let api = config.api_urls.get(&member.id).cloned();
+            let info = PeerInfo { api, zone: member.zone.clone(), ..PeerInfo::default() };
             (member.id, Peer { info, ..Peer::default() })
         });
         Self {

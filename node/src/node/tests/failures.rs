@@ -222,6 +222,5 @@ async fn start_rejects_missing_store_and_invalid_settings() {
         Node::start(config, Bank::default).await.unwrap_err().to_string()
     };
     assert!(error(|_| ()).await.contains("call `Node::init`"));
-    assert!(error(|config| config.cluster.shards = Some(2)).await.starts_with("cluster.shards works only with"));
     assert!(error(|config| config.consensus.snapshot_threshold = Some(0)).await.contains("is zero"));
 }

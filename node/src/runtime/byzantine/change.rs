@@ -21,7 +21,7 @@ use crate::net::peers::{PeerInfo, Peers};
 use crate::runtime::handle::{Control, Handle};
 use crate::runtime::protocols::NativeProtocol;
 use crate::runtime::replica::Replica;
-use crate::setup::config::{NodeConfig, Role};
+use crate::setup::config::{ReplicaConfig, Role};
 use crate::setup::keys::SecretKey;
 
 /// Polling interval while waiting for a membership change, and the number of polls between resubmissions.
@@ -106,7 +106,7 @@ impl Handle {
         &self,
         change: &VoterChange,
         signature: Signature,
-        config: &NodeConfig,
+        config: &ReplicaConfig,
         peers: &Peers,
     ) -> Result<Membership, VoterChangeError> {
         let (epoch, mut now) = (change.epoch, self.epoch().await.ok_or(VoterChangeError::Stopped)?);

@@ -20,7 +20,7 @@ use quorumscope_core::crypto::Identity;
 use quorumscope_core::types::{ClientId, MonoTime, NodeId, TimeDelta};
 
 use crate::runtime::signatures::MemberKeys;
-use crate::setup::config::{NodeConfig, Role};
+use crate::setup::config::{ReplicaConfig, Role};
 use crate::setup::tls::Issuer;
 
 type Certificates = Vec<(NodeId, Bytes)>;
@@ -34,7 +34,7 @@ const RESEND_INTERVAL: TimeDelta = TimeDelta::from_secs(5);
 #[derive(Debug)]
 pub(super) struct Keyring {
     members: Arc<MemberKeys>,
-    /// `None` if `ca.crt` is unreadable, in which case the peer transport fails to start.
+    /// `None` if the authority's certificate is invalid, in which case the peer transport fails to start.
     issuer: Option<Issuer>,
     /// The initial members, whose keys are in every configuration file.
     founders: Vec<NodeId>,
@@ -49,8 +49,8 @@ pub(super) struct Keyring {
 
 impl Keyring {
     /// Loads the stored certificates. A corrupt file is ignored, because peers resend its contents.
-    pub(super) fn load(config: &NodeConfig, members: Arc<MemberKeys>) -> Self {
-        let issuer = Issuer::new(&config.federation.tls.ca, config.cluster.id).ok();
+    pub(super) fn load(config: &ReplicaConfig, members: Arc<MemberKeys>) -> Self {
+        let issuer = config.credentials.issuer(config.cluster.id).ok();
         let operator = issuer.as_ref().and_then(Issuer::key);
         if operator.is_none_or(|key| members.register(Identity::Client(ClientId::OPERATOR), key).is_err()) {
             tracing::warn!("the authority has no Ed25519 key of its own, so this replica rejects membership changes");
@@ -145,24 +145,25 @@ mod tests {
 
     use super::*;
     use crate::runtime::settings;
-    use crate::setup::config::ProtocolKind;
+    use crate::setup::config::{NodeConfig, ProtocolKind};
     use crate::setup::keys::{self, ClusterPlan};
 
     /// The configurations of n1 and of n2, which joins later.
-    fn pair(dir: &Path) -> [NodeConfig; 2] {
+    fn pair(dir: &Path) -> [ReplicaConfig; 2] {
         let first =
             keys::generate(dir, &ClusterPlan { nodes: 1, protocol: ProtocolKind::Pbft, ..ClusterPlan::default() })
                 .unwrap();
-        [&first[0], &keys::add(dir, None, None, None).unwrap()].map(|file| NodeConfig::load_with(file, []).unwrap())
+        [&first[0], &keys::add(dir, None, None, None).unwrap()]
+            .map(|file| NodeConfig::load_with(file, []).unwrap().replica())
     }
 
-    fn certificate(config: &NodeConfig) -> Bytes {
-        crate::setup::tls::certificates(&config.federation.tls.certificate).unwrap()[0].to_vec().into()
+    fn certificate(config: &ReplicaConfig) -> Bytes {
+        config.credentials.chain[0].to_vec().into()
     }
 
-    fn verifies(keyring: &Keyring, node: NodeId, signer: &NodeConfig) -> bool {
+    fn verifies(keyring: &Keyring, node: NodeId, signer: &ReplicaConfig) -> bool {
         let (by, statement) = (Identity::Node(node), Statement::new(&session(1), 1));
-        let signature = Ed25519Signer::new(by, signer.secret()).sign(&statement);
+        let signature = Ed25519Signer::new(by, signer.key().bytes()).sign(&statement);
         keyring.members.verify(&[SignatureCheck { by, statement, signature }]).is_ok()
     }
 

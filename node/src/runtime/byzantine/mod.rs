@@ -27,7 +27,7 @@ use super::packet::Packet;
 use super::protocols::NativeProtocol;
 use super::replica::Replica;
 use super::signatures::MemberKeys;
-use crate::setup::config::{NodeConfig, ProtocolKind};
+use crate::setup::config::{ProtocolKind, ReplicaConfig};
 use keyring::Keyring;
 
 /// Replica state specific to Byzantine protocols.
@@ -75,7 +75,7 @@ pub enum Notice {
 
 impl ByzantineState {
     /// Also adds the keys stored in the data directory to `members`.
-    pub fn new(config: &NodeConfig, members: Arc<MemberKeys>) -> Self {
+    pub fn new(config: &ReplicaConfig, members: Arc<MemberKeys>) -> Self {
         let (protocol, keyring) = (config.cluster.protocol, Keyring::load(config, members));
         Self { protocol, keyring, signing: backup::SigningState::default(), receipts: Default::default() }
     }

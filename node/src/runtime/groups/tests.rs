@@ -19,7 +19,8 @@ use crate::runtime::Machine;
 use crate::runtime::handle::{Command, Handle};
 use crate::runtime::observed::TraceSpan;
 use crate::runtime::packet::BATCH_PACKETS;
-use crate::setup::keys::ClusterPlan;
+use crate::setup::config::NodeConfig;
+use crate::setup::keys::{self, ClusterPlan};
 use crate::storage::disk::{DiskFaults, DiskStore};
 
 const GROUPS: [GroupId; 2] = [GroupId(1), GroupId(7)];
@@ -63,7 +64,7 @@ impl Extension<Raft> for NoExtension {
 
 struct Fixture {
     nodes: BTreeMap<usize, (RunningNode, BTreeMap<GroupId, Handle>)>,
-    configs: Vec<NodeConfig>,
+    configs: Vec<ReplicaConfig>,
     listeners: Vec<TcpListener>,
     spans: (mpsc::Sender<TraceSpan>, mpsc::Receiver<TraceSpan>),
     _dir: tempfile::TempDir,
@@ -73,7 +74,8 @@ impl Fixture {
     fn new() -> Self {
         let dir = tempfile::tempdir().unwrap();
         let listeners: Vec<_> = (0..3).map(|_| TcpListener::bind("127.0.0.1:0").unwrap()).collect();
-        let mut configs = NodeConfig::generate(dir.path(), &ClusterPlan::default()).unwrap();
+        let files = keys::generate(dir.path(), &ClusterPlan::default()).unwrap();
+        let mut configs: Vec<_> = files.iter().map(|file| NodeConfig::load_with(file, []).unwrap().replica()).collect();
         for config in &mut configs {
             for (member, listener) in config.cluster.members.iter_mut().zip(&listeners) {
                 member.peer = listener.local_addr().unwrap().to_string();

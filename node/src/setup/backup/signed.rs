@@ -21,7 +21,8 @@ use quorumscope_core::types::NodeId;
 use serde::{Deserialize, Serialize};
 
 use super::{BackupError, Layout, seal};
-use crate::setup::config::{Cluster, ConfigError, ProtocolKind, Role};
+use crate::setup::config::library::Cluster;
+use crate::setup::config::{self, ConfigError, ProtocolKind, Role};
 
 /// The statement kind for backups within a protocol's signature domain. Not used by any protocol.
 const BACKUP: u8 = 64;
@@ -59,7 +60,7 @@ impl TrustAnchor {
     /// # Errors
     /// Fails if the file is unreadable or the section is invalid.
     pub fn load(path: &Path) -> Result<Self, ConfigError> {
-        Ok(Self { cluster: Cluster::section_of(path)?, voters: None })
+        Ok(Self { cluster: config::Cluster::section_of(path)?.library(), voters: None })
     }
 }
 
@@ -125,7 +126,7 @@ fn check(cluster: &Cluster, claims: &[SignatureCheck]) -> Result<(), BackupError
     let mut ring = Ed25519Ring::default();
     for claim in claims {
         let Identity::Node(node) = claim.by else { return Err(BackupError::Forged) };
-        let key = cluster.member(node).ok_or(BackupError::UnknownSigner(node))?.key;
+        let key = cluster.member(node).and_then(|member| member.key).ok_or(BackupError::UnknownSigner(node))?;
         ring.register(claim.by, key).map_err(|_| BackupError::UnknownSigner(node))?;
     }
     ring.verify(claims).map_err(|_| BackupError::Forged)

@@ -1,12 +1,23 @@
 //! Validates that the settings are consistent with each other.
+//!
+//! The `place` of each error is a key such as `cluster.member.2.id`. Loading a file replaces it with the line.
 
 use std::time::Duration;
 
-use super::{NodeConfig, ProtocolKind, Role};
+use quorumscope_core::protocols::raft::{self, AllOn};
+use quorumscope_core::types::NodeId;
+
+use super::library::{Cluster, Config, Member};
+use super::values::MAX_DURATION;
+use super::{ConfigError, Consensus, NodeConfig, ProtocolKind, Role, ignored, split_address};
+use crate::setup::tls;
 use crate::storage::disk::OLDEST_FORMAT;
 
-/// A key such as `cluster.member.2.id`, and the problem with its value.
-type InvalidSetting = (String, String);
+/// The ID of a node's session holds 16 bits of the node ID.
+const MAX_NODE_ID: u32 = 0xffff;
+
+/// The resolution of the event loop's timer.
+const MIN_TIMEOUT: Duration = Duration::from_millis(1);
 
 /// A longer delay would keep more messages in flight than a peer's queue holds.
 pub(crate) const MAX_LATENCY: Duration = Duration::from_secs(1);
@@ -17,17 +28,34 @@ pub const MAX_SHARDS: u16 = 64;
 /// The zone is sent in the hello, whose size is limited.
 pub(crate) const MAX_ZONE_BYTES: usize = 64;
 
-pub(super) fn all(config: &NodeConfig) -> Result<(), InvalidSetting> {
-    members(config)?;
+/// The checks for every node.
+pub(super) fn common(config: &Config) -> Result<(), ConfigError> {
+    members(&config.cluster)?;
     identity(config)?;
+    member_keys(&config.cluster)?;
+    numbers(config)?;
+    ignored::by_protocol(config)?;
+    timeouts(&config.consensus)
+}
+
+/// The checks for every node, then those of a server's own settings.
+pub(super) fn server(config: &NodeConfig) -> Result<(), ConfigError> {
+    common(&config.library())?;
+    signers(config)?;
+    let node = &config.node;
+    let apart = node.listen_api != node.listen_peer || node.listen_api.port() == 0;
+    require(apart, "node.listen_api", "listen_api equals listen_peer; give each its own port")?;
+    let short = node.emulated_latency.is_none_or(|latency| latency <= MAX_LATENCY);
+    require(short, "node.emulated_latency", "emulated_latency is too long; the maximum is 1s")?;
+    reject_zero("telemetry.sample_one_in", config.telemetry.sample_one_in == Some(0))?;
     let fits = config.cluster.agents.is_none() || config.cluster.protocol == ProtocolKind::Raft;
     require(fits, "cluster.protocol", "a federation requires raft; change the protocol, or remove [cluster.agents]")?;
     let cluster = &config.cluster;
     let is_plain = cluster.agents.is_none() && cluster.members.iter().all(|member| member.role != Role::Observer);
-    check_shards(cluster.shards, cluster.protocol, is_plain).map_err(|reason| ("cluster.shards".into(), reason))?;
+    check_shards(cluster.shards, cluster.protocol, is_plain)
+        .map_err(|reason| ConfigError::new("cluster.shards", reason))?;
     regions(config)?;
-    numbers(config)?;
-    super::ignored::first(config).map_or(Ok(()), Err)?;
+    ignored::by_server(config)?;
     let (relay, is_url) = (&config.relay, |url: &String| url.starts_with("ws://") || url.starts_with("wss://"));
     let has_relay = relay.tabs_host.is_none() || relay.url.is_some();
     require(has_relay, "tabs_host", "tabs connect through a relay; also set url and token_file in [relay]")?;
@@ -53,29 +81,93 @@ pub(crate) fn check_shards(shards: Option<u16>, protocol: ProtocolKind, is_plain
     }
 }
 
-fn require(holds: bool, key: &str, problem: impl Into<String>) -> Result<(), InvalidSetting> {
-    if holds { Ok(()) } else { Err((key.to_owned(), problem.into())) }
+/// Checks that a joining node lists all nodes that joined before it.
+///
+/// Those nodes do not know the new one, so an unlisted one would never be connected to it. The cluster would seem
+/// healthy until one of the two became the leader. A server's list is generated, and its regions leave gaps in the IDs.
+pub(super) fn earlier_joiners(config: &Config) -> Result<(), ConfigError> {
+    let cluster = &config.cluster;
+    let own = config.node.id;
+    if cluster.is_initial_member(own) {
+        return Ok(());
+    }
+    let initial = cluster.members.iter().filter(|member| member.role != Role::Joining);
+    let last = initial.map(|member| member.id).max().unwrap_or_default();
+    require(own > last, "node.id", format!("{own} joins later, so give it the next unused ID after {last}"))?;
+    for earlier in (last.0 + 1..own.0).map(NodeId) {
+        let problem = format!(
+            "{own} could not connect to {earlier}, which is not listed; list it as joining even if it was removed, or \
+             use the ID {earlier} if that is unused"
+        );
+        require(cluster.member(earlier).is_some(), "cluster.member", problem)?;
+    }
+    Ok(())
 }
 
-fn members(config: &NodeConfig) -> Result<(), InvalidSetting> {
-    let members = &config.cluster.members;
-    for (index, member) in members.iter().enumerate() {
+pub(super) fn own_member(cluster: &Cluster, id: NodeId) -> Result<&Member, ConfigError> {
+    let missing =
+        || ConfigError::new("node.id", format!("{id} is not a member; list the node itself among the members"));
+    cluster.member(id).ok_or_else(missing)
+}
+
+fn require(holds: bool, key: &str, problem: impl ToString) -> Result<(), ConfigError> {
+    if holds { Ok(()) } else { Err(ConfigError::new(key, problem)) }
+}
+
+fn reject_zero(key: &str, is_zero: bool) -> Result<(), ConfigError> {
+    require(!is_zero, key, format!("{key} is zero; raise it, or remove it to get the default"))
+}
+
+fn members(cluster: &Cluster) -> Result<(), ConfigError> {
+    for (index, member) in cluster.members.iter().enumerate() {
         let key = |name| format!("cluster.member.{index}.{name}");
-        for earlier in members.iter().take(index) {
-            let (one, other) = (member.id, earlier.id);
-            require(one != other, &key("id"), format!("{one} is listed twice; give each member its own id"))?;
-            let problem = format!("{one} has the key of {other}; give each member its own key");
-            require(member.key != earlier.key, &key("key"), problem)?;
+        let Member { id, peer, .. } = member;
+        require(
+            (1..=MAX_NODE_ID).contains(&id.0),
+            &key("id"),
+            format!("{id} is out of range; use 1 to {MAX_NODE_ID}"),
+        )?;
+        let Some((_, port)) = split_address(peer) else {
+            return Err(ConfigError::new(key("peer"), format!("\"{peer}\" is not an address; expected host:port")));
+        };
+        let problem = format!("peers cannot connect to port 0; specify the port of {id}");
+        require(port != 0 || cluster.members.len() == 1, &key("peer"), problem)?;
+        for earlier in &cluster.members[..index] {
+            let other = earlier.id;
+            require(*id != other, &key("id"), format!("{id} is listed twice; give each member its own id"))?;
+            let problem = format!("{id} has the key of {other}; give each member its own key");
+            require(member.key.is_none() || member.key != earlier.key, &key("key"), problem)?;
+            // A replacement may take over the address of a lost node, which stays in the list.
+            let may_replace = member.role == Role::Joining || earlier.role == Role::Joining;
+            let problem = format!("{id} has the address of {other}; give each member its own address");
+            require(may_replace || !peer.eq_ignore_ascii_case(&earlier.peer), &key("peer"), problem)?;
         }
         let short = member.zone.as_ref().is_none_or(|zone| zone.len() <= MAX_ZONE_BYTES);
         require(short, &key("zone"), format!("the zone's name is too long; use at most {MAX_ZONE_BYTES} bytes"))?;
     }
-    let voters = config.cluster.with_role(Role::Voter);
-    require(
-        !voters.is_empty(),
-        "cluster.member",
-        "the cluster has no voters; set role = \"voter\" for the initial voters",
-    )?;
+    let has_voters = !cluster.with_role(Role::Voter).is_empty();
+    require(has_voters, "cluster.member", "the cluster has no voters; list its initial voters with the role voter")
+}
+
+fn member_keys(cluster: &Cluster) -> Result<(), ConfigError> {
+    let protocol = cluster.protocol;
+    for (index, member) in cluster.members.iter().enumerate() {
+        let place = format!("cluster.member.{index}.key");
+        let id = member.id;
+        if let Some(certificate) = &member.certificate {
+            let problem =
+                format!("the certificate is for another node or authority; use the one that was issued to {id}");
+            require(tls::certified_key(certificate, id, cluster.id).is_some(), &place, problem)?;
+        }
+        if protocol.is_byzantine() && member.role == Role::Voter {
+            let problem = format!("{protocol} needs the key of the initial voter {id}; use `Member::with_certificate`");
+            require(member.key.is_some(), &place, problem)?;
+        }
+    }
+    Ok(())
+}
+
+fn signers(config: &NodeConfig) -> Result<(), ConfigError> {
     let signers = &config.federation.security.signers;
     for (index, signer) in signers.iter().enumerate() {
         let new = signers.iter().take(index).all(|other| other.subject != signer.subject && other.key != signer.key);
@@ -85,8 +177,8 @@ fn members(config: &NodeConfig) -> Result<(), InvalidSetting> {
     Ok(())
 }
 
-fn regions(NodeConfig { cluster, .. }: &NodeConfig) -> Result<(), InvalidSetting> {
-    cluster.regions.check(cluster.agents.is_some()).map_err(|problem| ("cluster.regions".to_owned(), problem))?;
+fn regions(NodeConfig { cluster, .. }: &NodeConfig) -> Result<(), ConfigError> {
+    cluster.regions.check(cluster.agents.is_some()).map_err(|problem| ConfigError::new("cluster.regions", problem))?;
     let votes = |gateway| cluster.member(gateway).is_some_and(|member| member.role == Role::Voter);
     let whole = cluster.regions.gateways().all(|gateway| votes(gateway) && !cluster.region_voters(gateway).is_empty());
     require(
@@ -96,20 +188,16 @@ fn regions(NodeConfig { cluster, .. }: &NodeConfig) -> Result<(), InvalidSetting
     )
 }
 
-fn identity(config: &NodeConfig) -> Result<(), InvalidSetting> {
-    let node = &config.node;
-    let Some(own) = config.cluster.member(node.id) else {
-        return require(false, "node.id", format!("{} is not a member; add a [[cluster.member]] for it", node.id));
-    };
-    let problem =
-        format!("{} is not the key that [cluster] lists for {}; use its own", node.key_file.display(), node.id);
-    require(config.secret.public() == own.key, "node.key_file", problem)?;
-    let apart = node.listen_api != node.listen_peer || node.listen_api.port() == 0;
-    require(apart, "node.listen_api", "listen_api equals listen_peer; give each its own port")
+fn identity(config: &Config) -> Result<(), ConfigError> {
+    let id = config.node.id;
+    let listed = own_member(&config.cluster, id)?.key;
+    let problem = format!("this is not the key that the members list for {id}; use the node's own key");
+    require(listed.is_none_or(|key| key == config.credentials.key.public()), "credentials.key", problem)?;
+    config.credentials.check(id, config.cluster.id)
 }
 
-fn numbers(config: &NodeConfig) -> Result<(), InvalidSetting> {
-    let (node, consensus) = (&config.node, &config.consensus);
+fn numbers(config: &Config) -> Result<(), ConfigError> {
+    let Config { node, consensus, .. } = config;
     let zeros = [
         ("node.segment_bytes", node.segment_bytes == Some(0)),
         ("consensus.election_timeout", consensus.election_timeout == Some(Duration::ZERO)),
@@ -117,16 +205,24 @@ fn numbers(config: &NodeConfig) -> Result<(), InvalidSetting> {
         ("consensus.request_timeout", consensus.request_timeout == Some(Duration::ZERO)),
         ("consensus.snapshot_threshold", consensus.snapshot_threshold == Some(0)),
         ("consensus.snapshot_bytes", consensus.snapshot_bytes == Some(0)),
-        ("telemetry.sample_one_in", config.telemetry.sample_one_in == Some(0)),
     ];
-    for (key, zero) in zeros {
-        require(!zero, key, format!("{key} is zero; raise it, or remove it to get the default"))?;
+    for (key, is_zero) in zeros {
+        reject_zero(key, is_zero)?;
     }
     let is_supported = node.max_format.is_none_or(|format| format >= OLDEST_FORMAT);
     let advice = format!("node.max_format is below {OLDEST_FORMAT}; raise it, or remove it to get the default");
-    require(is_supported, "node.max_format", advice)?;
-    let timely = consensus.heartbeat.zip(consensus.election_timeout).is_none_or(|(beat, timeout)| beat < timeout);
-    require(timely, "consensus.heartbeat", "heartbeat is not below election_timeout; use a third of it or less")?;
-    let short = node.emulated_latency.is_none_or(|latency| latency <= MAX_LATENCY);
-    require(short, "node.emulated_latency", "emulated_latency is too long; the maximum is 1s")
+    require(is_supported, "node.max_format", advice)
+}
+
+fn timeouts(consensus: &Consensus) -> Result<(), ConfigError> {
+    let timers =
+        [("consensus.election_timeout", consensus.election_timeout), ("consensus.heartbeat", consensus.heartbeat)];
+    for (key, duration) in timers {
+        let is_in_range = duration.is_none_or(|duration| (MIN_TIMEOUT..=MAX_DURATION).contains(&duration));
+        require(is_in_range, key, format!("{key} is out of range; use 1ms to 3650d"))?;
+    }
+    let (default, _) = raft::Config::of(consensus.profile, Vec::new(), AllOn).election_timeout;
+    let timeout = consensus.election_timeout.unwrap_or(Duration::from_micros(default.0));
+    let problem = format!("heartbeat is not below election_timeout, which is {timeout:?}; use a third of it or less");
+    require(consensus.heartbeat.is_none_or(|heartbeat| heartbeat < timeout), "consensus.heartbeat", problem)
 }

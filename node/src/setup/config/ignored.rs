@@ -2,7 +2,8 @@
 //!
 //! An operator who sets a key expects it to take effect, so it is an error instead of being silently ignored.
 
-use super::{NodeConfig, ProtocolKind, Role};
+use super::library::Config;
+use super::{ConfigError, NodeConfig, ProtocolKind, Role};
 
 impl NodeConfig {
     /// Whether the node runs a single Raft group. Only such nodes accept browser tabs.
@@ -12,16 +13,59 @@ impl NodeConfig {
     }
 }
 
-/// Returns the first key that would have no effect, with its error message.
-pub(super) fn first(config: &NodeConfig) -> Option<(String, String)> {
-    let NodeConfig { cluster, node, consensus, telemetry, relay, .. } = config;
-    let (protocol, has_groups) = (cluster.protocol, cluster.shards.is_some() || cluster.agents.is_some());
-    let observes = cluster.members.iter().position(|member| member.id == node.id && member.role == Role::Observer);
-    if let Some(at) = observes.filter(|_| protocol.is_byzantine()) {
+/// A key, whether it is set without effect, and the reason.
+type Row = (&'static str, bool, &'static str);
+
+/// Rejects the settings that the node's protocol ignores.
+pub(super) fn by_protocol(config: &Config) -> Result<(), ConfigError> {
+    let Config { cluster, consensus, .. } = config;
+    let protocol = cluster.protocol;
+    if protocol.is_byzantine()
+        && let Some(index) = cluster.members.iter().position(|member| member.role == Role::Observer)
+    {
         let problem =
             format!("the role observer has no effect: {protocol} sends nothing to observers; run voters only");
-        return Some((format!("cluster.member.{at}.role"), problem));
+        return Err(ConfigError::new(format!("cluster.member.{index}.role"), problem));
     }
+    let checkpoints = "takes its snapshots at fixed checkpoints";
+    let all = [
+        (
+            "consensus.snapshot_threshold",
+            protocol.is_byzantine() && consensus.snapshot_threshold.is_some(),
+            checkpoints,
+        ),
+        ("consensus.snapshot_bytes", protocol.is_byzantine() && consensus.snapshot_bytes.is_some(), checkpoints),
+        (
+            "consensus.heartbeat",
+            protocol == ProtocolKind::HotStuff && consensus.heartbeat.is_some(),
+            "sends no heartbeats",
+        ),
+    ];
+    reject_first(&format!("a {protocol} node"), &all)
+}
+
+/// Rejects the settings of a server's file that an application's node ignores, except those that every such file has.
+pub(super) fn by_library(config: &NodeConfig) -> Result<(), ConfigError> {
+    let NodeConfig { cluster, node, federation, telemetry, relay, .. } = config;
+    let no_api = "has no REST API";
+    let all = [
+        ("cluster.shards", cluster.shards.is_some(), "runs a single group"),
+        ("cluster.agents", cluster.agents.is_some(), "runs no agents"),
+        ("cluster.signed_writes_only", cluster.signed_writes_only, no_api),
+        ("node.allow_faults", node.allow_faults, no_api),
+        ("node.emulated_latency", node.emulated_latency.is_some(), "does not emulate latency"),
+        ("federation.security.signers", !federation.security.signers.is_empty(), no_api),
+        ("telemetry.otlp_endpoint", telemetry.otlp_endpoint.is_some(), "has no OTLP exporter"),
+        ("relay.url", relay.url.is_some(), "does not report to a relay"),
+    ];
+    reject_first("an application's node", &all)
+}
+
+/// Rejects the settings that this kind of server ignores.
+pub(super) fn by_server(config: &NodeConfig) -> Result<(), ConfigError> {
+    let NodeConfig { cluster, node, telemetry, relay, .. } = config;
+    let protocol = cluster.protocol;
+    let has_groups = cluster.shards.is_some() || cluster.agents.is_some();
     let kind = match (cluster.shards, cluster.agents) {
         (Some(_), _) => "a sharded node".into(),
         (None, Some(_)) => "a federation's node".into(),
@@ -29,7 +73,6 @@ pub(super) fn first(config: &NodeConfig) -> Option<(String, String)> {
     };
     let (signs, samples) = (!config.federation.security.signers.is_empty(), telemetry.sample_one_in.is_some());
     let has_place = !cluster.regions.0.is_empty() || cluster.member(node.id).is_some_and(|own| own.zone.is_some());
-    let checkpoints = "takes its snapshots at fixed checkpoints";
     let all = [
         (
             "cluster.client_authority",
@@ -55,24 +98,21 @@ pub(super) fn first(config: &NodeConfig) -> Option<(String, String)> {
             "does not create spans without otlp_endpoint",
         ),
         (
-            "consensus.snapshot_threshold",
-            protocol.is_byzantine() && consensus.snapshot_threshold.is_some(),
-            checkpoints,
-        ),
-        ("consensus.snapshot_bytes", protocol.is_byzantine() && consensus.snapshot_bytes.is_some(), checkpoints),
-        (
-            "consensus.heartbeat",
-            protocol == ProtocolKind::HotStuff && consensus.heartbeat.is_some(),
-            "sends no heartbeats",
-        ),
-        (
             "node.emulated_latency",
             node.emulated_latency.is_some() && !has_place,
             "does not emulate latency without a zone",
         ),
     ];
-    let (key, _, reason) = all.into_iter().find(|(_, is_ignored, _)| *is_ignored)?;
-    Some((key.into(), format!("{key} has no effect: {kind} {reason}; remove it")))
+    reject_first(&kind, &all)
+}
+
+fn reject_first(node: &str, rows: &[Row]) -> Result<(), ConfigError> {
+    match rows.iter().find(|(_, is_ignored, _)| *is_ignored) {
+        Some((key, _, reason)) => {
+            Err(ConfigError::new(*key, format!("{key} has no effect: {node} {reason}; remove it")))
+        }
+        None => Ok(()),
+    }
 }
 
 #[cfg(test)]

@@ -6,6 +6,7 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
+use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue, Deserializer};
@@ -13,8 +14,8 @@ use toml::de::{DeTable, DeValue, Deserializer};
 use super::ConfigError;
 
 /// The sections that support environment overrides.
-const SECTIONS: [&str; 7] =
-    ["cluster", "node", "consensus", "federation.tls", "federation.security", "telemetry", "relay"];
+const SECTIONS: [&str; 8] =
+    ["cluster", "node", "consensus", "credentials", "federation.tls", "federation.security", "telemetry", "relay"];
 
 /// The keys whose overrides are TOML values. All other overrides are plain text.
 const NOT_TEXT: [&str; 10] = [
@@ -55,6 +56,21 @@ pub(super) fn text(path: &Path) -> Result<String, ConfigError> {
     })
 }
 
+/// The process's environment variables.
+pub(super) fn environment() -> impl Iterator<Item = (String, String)> {
+    std::env::vars_os().map(|(name, value)| (name.to_string_lossy().into(), value.to_string_lossy().into()))
+}
+
+/// Reads a file that holds only a `[cluster]` section.
+pub(super) fn cluster_file<T: DeserializeOwned>(path: &Path) -> Result<T, ConfigError> {
+    #[derive(Deserialize)]
+    #[serde(deny_unknown_fields)]
+    struct File<T> {
+        cluster: T,
+    }
+    Ok(Source::read(path, [])?.parse::<File<T>>()?.cluster)
+}
+
 impl<'a> Source<'a> {
     pub(super) fn read(
         path: &'a Path,
@@ -72,6 +88,11 @@ impl<'a> Source<'a> {
 
     pub(super) fn parse<T: DeserializeOwned>(&self) -> Result<T, ConfigError> {
         T::deserialize(Deserializer::from(self.table()?)).map_err(|error| self.explain(&error))
+    }
+
+    /// Whether the file itself, without overrides, has this top-level section.
+    pub(super) fn has_section(&self, name: &str) -> bool {
+        DeTable::parse(&self.text).is_ok_and(|table| table.get_ref().get(name).is_some())
     }
 
     /// Resolves relative paths against the file's directory.

@@ -80,18 +80,8 @@ impl Cluster {
         Self { members, others, ..self.clone() }
     }
 
-    /// Returns a copy with the nodes of all federations in `members`.
-    pub(crate) fn whole(&self) -> Self {
-        Self { members: self.all_members().cloned().collect(), others: Vec::new(), ..self.clone() }
-    }
-
     pub(crate) fn all_members(&self) -> impl Iterator<Item = &Member> {
         self.members.iter().chain(&self.others)
-    }
-
-    /// The nodes that this node dials, and the node itself: its own federation, and the gateways.
-    pub(crate) fn dialled(&self) -> impl Iterator<Item = &Member> {
-        self.members.iter().chain(self.others.iter().filter(|other| self.regions.is_gateway(other.id)))
     }
 
     /// The initial voters of this gateway's region.

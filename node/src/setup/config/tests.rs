@@ -76,7 +76,7 @@ fn invalid_file_error_names_line() {
         ("id = \"n3\"", "id = 3", "such as \"n1\""),
         ("peer = \"127.0.0.1:7202\"", "peer = \"here\"", "expected host:port"),
         ("http://127.0.0.1:7102", "127.0.0.1:7102", "expected http://host:port"),
-        ("\"node.key\"", "\"../n2/node.key\"", "is not the key that [cluster] lists for n1"),
+        ("\"node.key\"", "\"../n2/node.key\"", "is not the key that the members list for n1"),
         ("\"node.key\"", "\"node.crt\"", "contains no Ed25519 key"),
         ("profile = \"lan\"", "heartbeat = 50", "such as \"150ms\""),
         ("profile = \"lan\"", "heartbeat = \"1s\"\nelection_timeout = \"1s\"", "not below election_timeout"),

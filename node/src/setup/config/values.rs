@@ -1,7 +1,7 @@
 //! Parsers for IDs, addresses and durations. Each error message describes the expected format.
 
 use std::fmt::Display;
-use std::net::{Ipv6Addr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::Duration;
 
 use quorumscope_core::protocols::raft::Profile;
@@ -9,7 +9,7 @@ use quorumscope_core::types::{NodeId, TimeDelta};
 use serde::de::{Deserialize, Deserializer, Error};
 
 /// The maximum duration, ten years, chosen so that time arithmetic cannot overflow.
-const MAX_DURATION: Duration = Duration::from_secs(3_650 * 86_400);
+pub(super) const MAX_DURATION: Duration = Duration::from_secs(3_650 * 86_400);
 
 /// Parses a duration in the same syntax as [`TimeDelta`].
 ///
@@ -33,6 +33,22 @@ pub fn split_address(address: &str) -> Option<(&str, u16)> {
         None => return None,
     };
     Some((host, port.parse().ok()?))
+}
+
+pub(crate) fn is_loopback(host: &str) -> bool {
+    host == "localhost" || host.parse().is_ok_and(|address: IpAddr| address.is_loopback())
+}
+
+/// The bind address: the host's own for a loopback host, otherwise all interfaces.
+pub(crate) fn listen_address(address: &str) -> SocketAddr {
+    let (host, port) = split_address(address).unwrap_or_default();
+    let ip = match host.parse::<IpAddr>() {
+        Ok(ip) if ip.is_loopback() => ip,
+        Ok(IpAddr::V6(_)) => Ipv6Addr::UNSPECIFIED.into(),
+        _ if is_loopback(host) => Ipv4Addr::LOCALHOST.into(),
+        _ => Ipv4Addr::UNSPECIFIED.into(),
+    };
+    SocketAddr::new(ip, port)
 }
 
 fn parsed<'de, D: Deserializer<'de>, T, E: Display>(

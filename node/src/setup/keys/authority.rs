@@ -2,8 +2,6 @@
 
 use std::time::Duration;
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
 use quorumscope_core::types::NodeId;
 use rcgen::{
     BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,
@@ -11,42 +9,113 @@ use rcgen::{
 };
 
 use super::{KeysError, SecretKey};
-use crate::setup::tls;
+use crate::setup::error::ConfigError;
+use crate::setup::secret::pem;
+use crate::setup::tls::{self, Credentials};
 
 const DAY: Duration = Duration::from_secs(86_400);
 
 /// How long a certificate is valid.
 const VALID_DAYS: u32 = 3_650;
 
-/// Issues certificates. The CA's name is derived from the cluster ID, so the key and the ID are its only state.
-pub(crate) struct Authority {
+/// A cluster's certificate authority, which issues the [`Credentials`] of its nodes.
+///
+/// The authority is the cluster's identity, so create a new one for each cluster. Its key can admit any node: keep it
+/// away from the nodes. The `Debug` output shows only the public key.
+///
+/// # Examples
+///
+/// ```
+/// use quorumscope_node::{Authority, NodeId};
+///
+/// let authority = Authority::generate()?;
+/// let first = authority.issue(NodeId(1))?;
+/// let stored = authority.key_pem();
+///
+/// // Later, for a node that joins:
+/// let second = Authority::from_pem(stored)?.issue(NodeId(2))?;
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
+#[derive(Clone, Debug)]
+pub struct Authority {
     cluster: u64,
-    parameters: CertificateParams,
-    key: KeyPair,
+    key: SecretKey,
 }
 
 impl Authority {
-    pub(crate) fn new(cluster: u64, key: &SecretKey) -> Result<Self, KeysError> {
-        let mut parameters = parameters(&format!("quorumscope {cluster:016x} CA"), Vec::new())?;
-        parameters.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
-        parameters.key_usages = vec![KeyUsagePurpose::KeyCertSign];
-        Ok(Self { cluster, parameters, key: pair(key)? })
+    /// Creates the authority of a new cluster.
+    ///
+    /// # Errors
+    /// Fails if the operating system's random number generator is unavailable.
+    pub fn generate() -> Result<Self, KeysError> {
+        Ok(Self::from_key(SecretKey::generate()?))
+    }
+
+    /// Restores an authority from the output of [`Self::key_pem`], or from the contents of a generated `ca.key`.
+    ///
+    /// # Errors
+    /// Fails if `key` is not an Ed25519 key in PEM. The message never quotes the input.
+    pub fn from_pem(key: impl AsRef<[u8]>) -> Result<Self, ConfigError> {
+        Ok(Self::from_key(SecretKey::parse(key.as_ref(), "the authority's key")?))
+    }
+
+    /// The authority's key, which is **secret**. The authority has no other state.
+    #[must_use]
+    pub fn key_pem(&self) -> String {
+        self.key.to_pem()
+    }
+
+    /// The key that signs membership changes under the Byzantine protocols.
+    #[must_use]
+    pub fn key(&self) -> &SecretKey {
+        &self.key
+    }
+
+    /// Creates a new key for `node`, with a certificate that is valid for 3650 days. Call it once for each ID.
+    ///
+    /// # Errors
+    /// Fails if the operating system's random number generator is unavailable.
+    pub fn issue(&self, node: NodeId) -> Result<Credentials, KeysError> {
+        let key = SecretKey::generate()?;
+        Ok(Credentials::from_pem(self.certificate()?, self.certify(node, None, &key)?, key.to_pem())?)
+    }
+
+    /// An authority for a cluster whose ID is set in a file.
+    pub(crate) fn new(cluster: u64, key: SecretKey) -> Self {
+        Self { cluster, key }
+    }
+
+    pub(crate) fn from_key(key: SecretKey) -> Self {
+        Self::new(tls::cluster_id(&key.public()), key)
+    }
+
+    pub(crate) fn cluster_id(&self) -> u64 {
+        self.cluster
     }
 
     /// Returns the self-signed CA certificate, as PEM.
     pub(crate) fn certificate(&self) -> Result<String, KeysError> {
-        Ok(pem("CERTIFICATE", self.parameters.self_signed(&self.key)?.der()))
+        Ok(pem("CERTIFICATE", self.parameters()?.self_signed(&pair(&self.key)?)?.der()))
     }
 
     /// Issues a PEM certificate that names the node and cluster (for peers) and the host (for REST clients).
-    pub(crate) fn issue(&self, node: NodeId, host: &str, key: &SecretKey) -> Result<String, KeysError> {
+    pub(crate) fn certify(&self, node: NodeId, host: Option<&str>, key: &SecretKey) -> Result<String, KeysError> {
         let name = tls::node_name(node, self.cluster);
-        let mut parameters = parameters(&name, vec![name.clone(), host.to_owned()])?;
+        let mut names = vec![name.clone()];
+        names.extend(host.map(str::to_owned));
+        let mut parameters = parameters(&name, names)?;
         parameters.key_usages = vec![KeyUsagePurpose::DigitalSignature];
         parameters.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
         parameters.use_authority_key_identifier_extension = true;
-        let issuer = Issuer::from_params(&self.parameters, &self.key);
+        let issuer = Issuer::new(self.parameters()?, pair(&self.key)?);
         Ok(pem("CERTIFICATE", parameters.signed_by(&pair(key)?, &issuer)?.der()))
+    }
+
+    fn parameters(&self) -> Result<CertificateParams, KeysError> {
+        let mut parameters = parameters(&format!("quorumscope {:016x} CA", self.cluster), Vec::new())?;
+        parameters.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
+        parameters.key_usages = vec![KeyUsagePurpose::KeyCertSign];
+        Ok(parameters)
     }
 }
 
@@ -54,11 +123,6 @@ impl From<rcgen::Error> for KeysError {
     fn from(error: rcgen::Error) -> Self {
         Self::Crypto(error.to_string())
     }
-}
-
-pub(super) fn pem(label: &str, der: &[u8]) -> String {
-    let lines: String = der.chunks(48).map(|chunk| STANDARD.encode(chunk) + "\n").collect();
-    format!("-----BEGIN {label}-----\n{lines}-----END {label}-----\n")
 }
 
 fn pair(key: &SecretKey) -> Result<KeyPair, KeysError> {

@@ -2,15 +2,13 @@
 
 use std::fs::{self, OpenOptions};
 use std::io::Write as _;
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use quorumscope_core::crypto::PublicKey;
 
-use super::authority::pem;
 use super::{KeysError, SecretKey};
-use crate::setup::config::{Capacity, Cluster, Member, split_address};
+use crate::setup::config::{Capacity, Cluster, Member, library, listen_address};
 
 /// The `lan` profile suits links up to this delay.
 const LAN_LATENCY: Duration = Duration::from_millis(20);
@@ -29,7 +27,7 @@ impl Files {
     }
 
     pub(super) fn key(&mut self, path: PathBuf, key: &SecretKey) {
-        self.secret(path, pem("PRIVATE KEY", key.pkcs8().secret_pkcs8_der()));
+        self.secret(path, key.to_pem());
     }
 
     /// Writes all files, or none if any already exists. On failure, removes the files that it created.
@@ -61,10 +59,6 @@ fn create(path: &Path, text: &str, mode: u32) -> std::io::Result<()> {
 pub(super) fn replace(path: &Path, text: &str) -> Result<(), KeysError> {
     let new = path.with_extension("tmp");
     fs::write(&new, text).and_then(|()| fs::rename(&new, path)).map_err(KeysError::at(path))
-}
-
-pub(super) fn is_loopback(host: &str) -> bool {
-    host == "localhost" || host.parse().is_ok_and(|address: IpAddr| address.is_loopback())
 }
 
 /// Quotes a string for TOML, using the fact that a JSON string is also a TOML string.
@@ -128,8 +122,8 @@ token_key = "{token_key}"
 "#,
         cluster = cluster(all),
         id = member.id,
-        peer = listen(&member.peer),
-        api = listen(member.api.rsplit('/').next().unwrap_or_default()),
+        peer = listen_address(&member.peer),
+        api = listen_address(member.api.rsplit('/').next().unwrap_or_default()),
         latency = latency.unwrap_or_default(),
         tls = member.api.starts_with("https:"),
         token_key = hex(token_key),
@@ -169,14 +163,40 @@ pub(super) fn trusted_replica(Member { id, api, key, .. }: &Member) -> String {
     format!("\n[[trust.replica]]\nid = \"{id}\"\napi = \"{api}\"\nkey = \"{}\"\n", hex(key))
 }
 
-/// The bind address: the host's own for a loopback host, otherwise all interfaces.
-fn listen(address: &str) -> SocketAddr {
-    let (host, port) = split_address(address).unwrap_or_default();
-    let ip = match host.parse::<IpAddr>() {
-        Ok(ip) if ip.is_loopback() => ip,
-        Ok(IpAddr::V6(_)) => Ipv6Addr::UNSPECIFIED.into(),
-        _ if is_loopback(host) => Ipv4Addr::LOCALHOST.into(),
-        _ => Ipv4Addr::UNSPECIFIED.into(),
-    };
-    SocketAddr::new(ip, port)
+pub(super) fn library_cluster(cluster: &library::Cluster) -> String {
+    let library::Cluster { id, protocol, backup, restored_us, members } = cluster;
+    let mut text = format!("[cluster]\nid = \"{id:016x}\"\nprotocol = \"{protocol}\"\n");
+    text.extend(backup.as_deref().map(|backup| format!("backup = {}\n", quoted(backup))));
+    text.extend(restored_us.map(|at| format!("restored_us = {at}\n")));
+    for library::Member { id, peer, key, zone, role, .. } in members {
+        text += &format!("\n[[cluster.member]]\nid = \"{id}\"\npeer = \"{peer}\"\nrole = \"{}\"\n", role.name());
+        text.extend(key.map(|key| format!("key = \"{}\"\n", hex(&key))));
+        text.extend(zone.as_deref().map(|zone| format!("zone = {}\n", quoted(zone))));
+    }
+    text
+}
+
+pub(super) fn library_node(config: &library::Config) -> String {
+    format!(
+        r#"# Paths are relative to this file. The documentation of quorumscope_node::Config lists every key.
+
+{cluster}
+[node]
+id = "{id}"
+data = "data"
+listen_peer = "{listen_peer}"
+
+[consensus]
+profile = "{profile}"
+
+[credentials]
+ca = "ca.crt"
+certificate = "node.crt"
+key = "node.key"
+"#,
+        cluster = library_cluster(&config.cluster),
+        id = config.node.id,
+        listen_peer = config.node.listen_peer,
+        profile = config.consensus.profile.name(),
+    )
 }

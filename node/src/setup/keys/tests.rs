@@ -20,7 +20,7 @@ fn regional_node_dials_own_region_and_gateways() {
     let dir = tempfile::tempdir().unwrap();
     let hosts = ["eu.example", "us.example", "ap.example"].map(String::from).into();
     let files = generate(dir.path(), &ClusterPlan { nodes: 2, hosts, ..in_regions(&["eu", "us", "ap"]) }).unwrap();
-    let dialled = |file| load(file).cluster.dialled().map(|member| member.id.0).collect::<Vec<_>>();
+    let dialled = |file| load(file).replica().dialled().map(|member| member.id.0).collect::<Vec<_>>();
     assert_eq!((files.len(), dialled(&files[1]), dialled(&files[4])), (9, vec![1, 2, 3], vec![5, 8, 1, 2, 3]));
     assert!(matches!(add(dir.path(), Some("b.example"), None, None), Err(KeysError::Input(_))));
     let added = load(&add(dir.path(), Some("b.example"), None, Some("us")).unwrap());
@@ -97,7 +97,7 @@ fn add_never_reuses_node_id() {
     let config = load(&add(dir.path(), None, Some("z"), None).unwrap());
     assert_eq!((config.node.id, config.node.listen_peer.port()), (NodeId(5), 7205));
     assert_eq!(config.cluster.with_role(Role::Joining), [4, 5].map(NodeId));
-    assert!(tls::peer_tls(&config).is_ok());
+    assert!(config.replica().credentials.peer_tls(config.cluster.id).is_ok());
     assert_eq!(ClientConfig::load(dir.path().join("client.toml")).unwrap().endpoints[4], "http://127.0.0.1:7105");
     assert_eq!(node_files(dir.path()).unwrap().len(), 4);
 }
@@ -117,17 +117,16 @@ fn admin_and_issued_tokens_verify() {
 #[test]
 fn startup_rejects_certificate_of_other_node_or_ca() {
     let (dir, other) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
-    let config = load(&generate(dir.path(), &ClusterPlan::default()).unwrap()[0]);
+    let path = generate(dir.path(), &ClusterPlan::default()).unwrap().remove(0);
     generate(other.path(), &ClusterPlan::default()).unwrap();
     for (file, says) in [
         (dir.path().join("n2/node.crt"), "does not name n1."),
         (other.path().join("n1/node.crt"), "UnknownIssuer"),
         (dir.path().join("n1/node.key"), "contains no PEM certificate"),
     ] {
-        let mut config = config.clone();
-        config.federation.tls.certificate = file;
-        let error = tls::peer_tls(&config).err().unwrap();
-        assert!(error.problem.contains(says), "{error}");
+        let variable = "QUORUMSCOPE_FEDERATION_TLS_CERTIFICATE";
+        let error = NodeConfig::load_with(&path, [(variable.into(), file.display().to_string())]).unwrap_err();
+        assert!(error.place == variable && error.problem.contains(says), "{error}");
     }
 }
 
@@ -135,7 +134,7 @@ fn startup_rejects_certificate_of_other_node_or_ca() {
 async fn rest_client_verifies_host_name() {
     let dir = tempfile::tempdir().unwrap();
     let plan = ClusterPlan { hosts: vec!["db.example".into()], ..ClusterPlan::default() };
-    let acceptor = tls::api_acceptor(&load(&generate(dir.path(), &plan).unwrap()[0])).unwrap().unwrap();
+    let acceptor = load(&generate(dir.path(), &plan).unwrap()[0]).api_acceptor().unwrap().unwrap();
     let connector = tls::connector(&dir.path().join("ca.crt")).unwrap();
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     for (host, accepted) in [("db.example", true), ("other.example", false)] {

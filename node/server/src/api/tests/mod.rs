@@ -147,7 +147,7 @@ impl Cluster {
         let address = listener.local_addr().unwrap();
         let mut config = self.configs[0].clone();
         config.node.listen_peer.set_port(0);
-        let (peers, _) = Peers::start(&config, Incarnation(1)).await.unwrap();
+        let (peers, _) = Peers::start(&config.replica(), Incarnation(1)).await.unwrap();
         let node = crate::Handle::clone(self.daemons[0].as_ref().unwrap().node());
         let context = Context { config: config.into(), node, peers, disk: Disk::default() };
         tokio::spawn(context.api(limits).serve(listener, Service::Store, None));

@@ -225,7 +225,7 @@ async fn voter_change_requires_operator_signature() {
     assert_eq!(cluster.request(3, "PUT /kv/x", "1").await.status, 503);
 
     cluster.stop(3).await;
-    let (thief, mut packets) = Peers::start(&cluster.configs[3], Incarnation(9)).await.unwrap();
+    let (thief, mut packets) = Peers::start(&cluster.configs[3].replica(), Incarnation(9)).await.unwrap();
     let (id, client) = (cluster.configs[3].cluster.id, client_of(NodeId(4), 7));
     let signer = Ed25519Signer::new(Identity::Node(NodeId(4)), cluster.configs[3].secret());
     let bundle = Bundle::signed(id, [Proposal::open_session(client, RequestNumber(1))].into_iter().collect(), &signer);
@@ -246,7 +246,7 @@ async fn voter_change_requires_operator_signature() {
 async fn backup_excludes_invalid_byzantine_signature() {
     let mut cluster = Cluster::start(4, ProtocolKind::Pbft, shorten_timeouts).await;
     cluster.stop(1).await;
-    let (liar, mut packets) = Peers::start(&cluster.configs[1], Incarnation(9)).await.unwrap();
+    let (liar, mut packets) = Peers::start(&cluster.configs[1].replica(), Incarnation(9)).await.unwrap();
     // Honest voters must rebuild this large value first, so the Byzantine node usually responds before them.
     cluster.client_at(0).set("x", &"v".repeat(100_000), None).await.unwrap();
     let lies = async {

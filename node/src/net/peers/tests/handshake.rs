@@ -8,13 +8,12 @@ use crate::setup::config::{ProtocolKind, Role};
 use crate::setup::keys::{Authority, SecretKey};
 
 /// Issues a certificate for the key in `config` under another node or cluster ID, using the site's CA key.
-fn certify(site: &Fixture, config: &mut NodeConfig, node: NodeId) {
-    let authority = Authority::new(config.cluster.id, &SecretKey::read(&site.path().join("ca.key")).unwrap()).unwrap();
-    let (ca, certificate) = (site.path().join("both.crt"), site.path().join("other.crt"));
-    let trusted = std::fs::read_to_string(&config.federation.tls.ca).unwrap() + &authority.certificate().unwrap();
-    std::fs::write(&ca, trusted).unwrap();
-    std::fs::write(&certificate, authority.issue(node, "localhost", config.key()).unwrap()).unwrap();
-    (config.federation.tls.ca, config.federation.tls.certificate, config.node.id) = (ca, certificate, node);
+fn certify(site: &Fixture, config: &mut ReplicaConfig, node: NodeId) {
+    let authority = Authority::new(config.cluster.id, SecretKey::read(&site.path().join("ca.key")).unwrap());
+    let trusted = config.credentials.ca_pem() + &authority.certificate().unwrap();
+    let certificate = authority.certify(node, None, config.key()).unwrap();
+    config.credentials = tls::Credentials::from_pem(trusted, certificate, config.credentials.key_pem()).unwrap();
+    config.node.id = node;
 }
 
 #[tokio::test]
@@ -22,7 +21,7 @@ async fn tls_rejects_missing_or_foreign_certificate() {
     let (site, other) = (Fixture::new(), Fixture::new());
     let _n1 = site.start(N1, 1);
     let (ca, stranger) = (site.path().join("ca.crt"), other.config(N2));
-    let chain = tls::certificates(&stranger.federation.tls.certificate).unwrap();
+    let chain = stranger.credentials.chain.clone();
     let foreign = tls::client().with_root_certificates(tls::roots(&ca).unwrap());
     let foreign = Arc::new(foreign.with_client_auth_cert(chain, stranger.key().pkcs8().into()).unwrap());
     for (connector, alert) in [(tls::connector(&ca).unwrap(), "CertificateRequired"), (foreign.into(), "UnknownCA")] {
@@ -58,7 +57,7 @@ async fn certificate_is_bound_to_node_and_cluster() {
     certify(&site, &mut config, N2);
     // n1 trusts the CAs of both clusters, so only the name check can reject this certificate.
     let mut trusting = site.config(N1);
-    trusting.federation.tls.ca.clone_from(&config.federation.tls.ca);
+    trusting.credentials.ca.clone_from(&config.credentials.ca);
     let n1 = site.start_with(&trusting, hello(&trusting, 1));
     assert_eq!(site.verdict(&config, &hello(&config, 1)).await, Some(HelloRejection::OtherCluster));
     assert_eq!(site.verdict(&config, &honest).await, Some(HelloRejection::Certificate));

@@ -12,7 +12,9 @@ use super::connect::{self, HandshakeError};
 use super::hello::{HelloRejection, TlsSession};
 use super::link::Socket;
 use super::*;
+use crate::setup::config::NodeConfig;
 use crate::setup::keys::{self, ClusterPlan};
+use crate::setup::tls;
 
 const N1: NodeId = NodeId(1);
 const N2: NodeId = NodeId(2);
@@ -43,8 +45,9 @@ impl Fixture {
         self.listeners[node.0 as usize - 1].local_addr().unwrap()
     }
 
-    fn config(&self, node: NodeId) -> NodeConfig {
-        let mut config = NodeConfig::load_with(self.dir.path().join(format!("{node}/node.toml")), []).unwrap();
+    fn config(&self, node: NodeId) -> ReplicaConfig {
+        let mut config =
+            NodeConfig::load_with(self.dir.path().join(format!("{node}/node.toml")), []).unwrap().replica();
         config.cluster.members.iter_mut().for_each(|member| member.peer = self.address(member.id).to_string());
         config
     }
@@ -54,7 +57,7 @@ impl Fixture {
         self.start_with(&config, hello(&config, incarnation))
     }
 
-    fn start_with(&self, config: &NodeConfig, hello: Hello) -> TestNode {
+    fn start_with(&self, config: &ReplicaConfig, hello: Hello) -> TestNode {
         run(self.listeners[config.node.id.0 as usize - 1].try_clone().unwrap(), config, hello)
     }
 
@@ -67,16 +70,17 @@ impl Fixture {
     /// Sends n1 a hello under the certificate of `config`, and returns n1's verdict.
     async fn greet(
         &self,
-        config: &NodeConfig,
+        config: &ReplicaConfig,
         seal: impl FnOnce(&[u8; 32]) -> Vec<u8>,
     ) -> (Socket, Option<HelloRejection>) {
-        let (mut socket, session) = self.call(&tls::peer_tls(config).unwrap().1).await.unwrap();
+        let (mut socket, session) =
+            self.call(&config.credentials.peer_tls(config.cluster.id).unwrap().1).await.unwrap();
         connect::exchange(&mut socket, seal(&session.nonce)).await.unwrap();
         let verdict = connect::exchange(&mut socket, b"null".into()).await.unwrap();
         (socket, serde_json::from_slice(&verdict).unwrap())
     }
 
-    async fn verdict(&self, config: &NodeConfig, hello: &Hello) -> Option<HelloRejection> {
+    async fn verdict(&self, config: &ReplicaConfig, hello: &Hello) -> Option<HelloRejection> {
         self.greet(config, |nonce| hello.seal(config.key(), nonce)).await.1
     }
 
@@ -112,11 +116,11 @@ fn listener() -> std::net::TcpListener {
     std::net::TcpListener::bind("127.0.0.1:0").unwrap()
 }
 
-fn hello(config: &NodeConfig, incarnation: u32) -> Hello {
+fn hello(config: &ReplicaConfig, incarnation: u32) -> Hello {
     Hello::new(config, Incarnation(incarnation)).unwrap()
 }
 
-fn run(listener: std::net::TcpListener, config: &NodeConfig, hello: Hello) -> TestNode {
+fn run(listener: std::net::TcpListener, config: &ReplicaConfig, hello: Hello) -> TestNode {
     listener.set_nonblocking(true).unwrap();
     let (peers, inbox) = Peers::start_on(TcpListener::from_std(listener).unwrap(), config, hello).unwrap();
     TestNode { peers, inbox }

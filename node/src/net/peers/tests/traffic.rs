@@ -131,7 +131,7 @@ async fn emulated_latency_applies_only_across_zones() {
     let site = Fixture::new();
     let mut config = site.config(N1);
     let latency = Duration::from_millis(100);
-    config.node.emulated_latency = Some(latency);
+    config.emulated_latency = Some(latency);
     let (n1, mut far, near) =
         (site.start_with(&config, hello(&config, 1)), site.start(N2, 1), site.start(NodeId(3), 1));
     linked(&n1, &far).await;

@@ -1,0 +1,278 @@
+//! The configuration of a node that replicates an application's state machine.
+//!
+//! Every node has these settings. The servers' `node.toml` adds its own, and `replica` extracts this part from it.
+
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
+
+use quorumscope_core::crypto::PublicKey;
+use quorumscope_core::types::{NodeId, TimeDelta, WallTime};
+use serde::Deserialize;
+use tokio_rustls::rustls::pki_types::CertificateDer;
+
+use super::read::{self, Source};
+use super::{ConfigError, Consensus, NodeConfig, ProtocolKind, Role, check, ignored, values};
+use crate::setup::tls::{self, Credentials};
+
+/// The configuration of one [`Node`](crate::Node).
+///
+/// Build it in code with [`Config::new`], or keep it in files with [`Config::generate`] and [`Config::load`]. You may
+/// change the fields afterwards; the node checks them again when it starts.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Config {
+    /// Settings shared by all nodes.
+    pub cluster: Cluster,
+    /// Settings specific to this node.
+    pub node: Local,
+    /// Timeouts and thresholds.
+    pub consensus: Consensus,
+    /// This node's key and certificates.
+    pub credentials: Credentials,
+}
+
+/// The settings that all nodes share.
+#[derive(Clone, Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct Cluster {
+    /// The cluster ID, which is a hash of the [`Authority`](crate::Authority)'s public key.
+    #[serde(deserialize_with = "values::cluster_id")]
+    pub id: u64,
+    /// The consensus protocol.
+    #[serde(default)]
+    pub protocol: ProtocolKind,
+    /// The name of the backup that the cluster was restored from, if any.
+    pub backup: Option<String>,
+    /// When the cluster was created from that backup, in microseconds since the Unix epoch.
+    pub restored_us: Option<u64>,
+    /// The nodes that this node connects to, and the node itself.
+    #[serde(rename = "member")]
+    pub members: Vec<Member>,
+}
+
+/// A node of the cluster, as its peers know it.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Member {
+    /// The node ID, from 1 to 65535.
+    #[serde(deserialize_with = "values::node")]
+    pub id: NodeId,
+    /// The `host:port` that peers connect to.
+    #[serde(deserialize_with = "values::address")]
+    pub peer: String,
+    /// The member's public key. If it is `None`, peers accept any key that the authority has certified for `id`.
+    pub key: Option<PublicKey>,
+    /// The member's failure zone, at most 64 bytes long.
+    pub zone: Option<String>,
+    /// The member's role in the initial membership.
+    #[serde(default)]
+    pub role: Role,
+    /// The certificate that `key` was taken from, if any.
+    #[serde(skip)]
+    pub(super) certificate: Option<CertificateDer<'static>>,
+}
+
+/// The settings that are specific to one node.
+#[derive(Clone, Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct Local {
+    /// This node's ID, which must be one of the members.
+    #[serde(deserialize_with = "values::node")]
+    pub id: NodeId,
+    /// The directory for the log and snapshots.
+    pub data: PathBuf,
+    /// The address to listen on for peer connections.
+    #[serde(deserialize_with = "values::listen")]
+    pub listen_peer: SocketAddr,
+    /// The newest disk format that the node may use.
+    pub max_format: Option<u8>,
+    /// The size of a log segment in bytes. The default is 64 MiB.
+    pub segment_bytes: Option<u64>,
+}
+
+/// The `node.toml` that [`Config::generate`] writes.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct File {
+    cluster: Cluster,
+    node: Local,
+    #[serde(default)]
+    consensus: Consensus,
+    credentials: CredentialFiles,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct CredentialFiles {
+    ca: PathBuf,
+    certificate: PathBuf,
+    key: PathBuf,
+}
+
+impl Config {
+    /// Configures the node `id`, which keeps its log in the directory `data`. Reads and writes no file.
+    ///
+    /// `members` has the cluster's *initial* members, which are the same on all nodes and at every start. Later changes
+    /// are in the log. A node that joins later takes the next unused ID, and also lists itself and each node that joined
+    /// before it, as [`Member::joining`]. The running nodes need no new configuration.
+    ///
+    /// The node listens on the port of its own address: on all interfaces, unless that address is a loopback address.
+    ///
+    /// # Errors
+    /// Fails if `members` is invalid or lacks `id`, or if `credentials` were not issued to `id` by one authority.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// use quorumscope_node::{Authority, Config, Member, NodeId, ProtocolKind};
+    ///
+    /// let authority = Authority::generate()?;
+    /// let mut members = vec![
+    ///     Member::voter(NodeId(1), "db1.example:7201"),
+    ///     Member::voter(NodeId(2), "db2.example:7201"),
+    ///     Member::voter(NodeId(3), "db3.example:7201"),
+    /// ];
+    /// let credentials = authority.issue(NodeId(2))?;
+    /// let config = Config::new(NodeId(2), "/var/lib/bank", ProtocolKind::Raft, members.clone(), credentials)?;
+    /// assert_eq!(config.node.listen_peer.to_string(), "0.0.0.0:7201");
+    ///
+    /// // A node that is added later, as a voter or as an observer.
+    /// members.push(Member::joining(NodeId(4), "db4.example:7201"));
+    /// let credentials = authority.issue(NodeId(4))?;
+    /// let config = Config::new(NodeId(4), "/var/lib/bank", ProtocolKind::Raft, members, credentials)?;
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    pub fn new(
+        id: NodeId,
+        data: impl Into<PathBuf>,
+        protocol: ProtocolKind,
+        members: impl IntoIterator<Item = Member>,
+        credentials: Credentials,
+    ) -> Result<Self, ConfigError> {
+        let members = members.into_iter().collect();
+        let cluster = Cluster { id: credentials.cluster_id()?, protocol, backup: None, restored_us: None, members };
+        Self::in_cluster(id, data.into(), cluster, credentials)
+    }
+
+    /// Loads a `node.toml` from [`Config::generate`] or `quorumscope config generate`, and the credentials that it
+    /// names. An environment variable `QUORUMSCOPE_<SECTION>_<KEY>` overrides a key.
+    ///
+    /// # Errors
+    /// Fails if a file is unreadable, a key is unknown, a value is invalid, or a setting needs the `quorumscope` server.
+    pub fn load(path: impl AsRef<Path>) -> Result<Self, ConfigError> {
+        Self::load_with(path, read::environment())
+    }
+
+    /// Like [`Self::load`], but uses `environment` instead of the process's environment.
+    ///
+    /// # Errors
+    /// As for [`Self::load`].
+    pub fn load_with(
+        path: impl AsRef<Path>,
+        environment: impl IntoIterator<Item = (String, String)>,
+    ) -> Result<Self, ConfigError> {
+        let source = Source::read(path.as_ref(), environment)?;
+        let locate = |error: ConfigError| source.at(&error.place, error.problem);
+        let config = if source.has_section("federation") {
+            let server = NodeConfig::parse(&source)?;
+            ignored::by_library(&server).map_err(locate)?;
+            server.library()
+        } else {
+            let File { cluster, mut node, consensus, credentials: mut files } = source.parse()?;
+            source.resolve([&mut node.data, &mut files.ca, &mut files.certificate, &mut files.key].into_iter());
+            let credentials = Credentials::read(&files.ca, &files.certificate, &files.key).map_err(locate)?;
+            Self { cluster, node, consensus, credentials }
+        };
+        config.check().map_err(locate)?;
+        Ok(config)
+    }
+
+    /// Configures a member of `cluster` with the default settings.
+    pub(crate) fn in_cluster(
+        id: NodeId,
+        data: PathBuf,
+        cluster: Cluster,
+        credentials: Credentials,
+    ) -> Result<Self, ConfigError> {
+        let listen_peer = values::listen_address(&check::own_member(&cluster, id)?.peer);
+        let node = Local { id, data, listen_peer, max_format: None, segment_bytes: None };
+        let config = Self { cluster, node, consensus: Consensus::default(), credentials };
+        config.check()?;
+        Ok(config)
+    }
+
+    pub(crate) fn check(&self) -> Result<(), ConfigError> {
+        check::common(self)?;
+        check::earlier_joiners(self)
+    }
+}
+
+impl Cluster {
+    /// Returns the member with this ID.
+    #[must_use]
+    pub fn member(&self, id: NodeId) -> Option<&Member> {
+        self.members.iter().find(|member| member.id == id)
+    }
+
+    /// Returns the IDs of the members with this role, in ascending order.
+    #[must_use]
+    pub fn with_role(&self, role: Role) -> Vec<NodeId> {
+        let members = self.members.iter().filter(|member| member.role == role);
+        let mut ids: Vec<_> = members.map(|member| member.id).collect();
+        ids.sort_unstable();
+        ids
+    }
+
+    /// Whether `node` is in the initial membership.
+    #[must_use]
+    pub fn is_initial_member(&self, node: NodeId) -> bool {
+        self.member(node).is_some_and(|member| member.role != Role::Joining)
+    }
+
+    /// How far a restore moves log time back from `saved`, the backup's log time, to start at the time of the restore.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn restore_rewind(&self, saved: WallTime) -> TimeDelta {
+        self.restored_us.map_or(TimeDelta(0), |restored| saved - WallTime(restored))
+    }
+
+    /// Reads a file that holds only a `[cluster]` section.
+    pub(crate) fn load(path: &Path) -> Result<Self, ConfigError> {
+        read::cluster_file(path)
+    }
+}
+
+impl Member {
+    /// An initial voter that peers reach at `address`, a `host:port`.
+    #[must_use]
+    pub fn voter(id: NodeId, address: impl Into<String>) -> Self {
+        Self { id, peer: address.into(), key: None, zone: None, role: Role::Voter, certificate: None }
+    }
+
+    /// An initial observer, which receives the log and never votes. Only Raft and Paxos have observers.
+    #[must_use]
+    pub fn observer(id: NodeId, address: impl Into<String>) -> Self {
+        Self { role: Role::Observer, ..Self::voter(id, address) }
+    }
+
+    /// A node that is added to a running cluster, as a voter or as an observer. Keep listing it this way afterwards.
+    #[must_use]
+    pub fn joining(id: NodeId, address: impl Into<String>) -> Self {
+        Self { role: Role::Joining, ..Self::voter(id, address) }
+    }
+
+    /// Sets `key` from the member's [certificate](Credentials::certificate_pem).
+    ///
+    /// The Byzantine protocols need this for each initial voter, because a node verifies forwarded signatures of voters
+    /// that it has never connected to.
+    ///
+    /// # Errors
+    /// Fails if `pem` contains no certificate.
+    pub fn with_certificate(self, pem: impl AsRef<[u8]>) -> Result<Self, ConfigError> {
+        let place = format!("the certificate of {}", self.id);
+        let certificate = tls::parse_certificates(pem.as_ref(), &place)?.remove(0);
+        Ok(Self { key: tls::public_key(&certificate), certificate: Some(certificate), ..self })
+    }
+}

@@ -1,0 +1,170 @@
+//! The runtime's configuration: the library's, and the additions of the program that runs the node.
+
+use std::collections::BTreeMap;
+use std::ops::{Deref, DerefMut};
+use std::time::Duration;
+
+use quorumscope_core::crypto::{Hash256, Hasher256};
+use quorumscope_core::types::NodeId;
+
+use super::library::{self, Config};
+use super::{Cluster, ConfigError, Member, NodeConfig, Regions, Relay, Role};
+use crate::setup::advice;
+use crate::setup::secret::SecretKey;
+
+/// A [`Config`] that is bound to an application or to a server. It dereferences to that `Config`.
+#[derive(Clone, Debug)]
+pub struct ReplicaConfig {
+    library: Config,
+    /// Describes the state machine, for [`Self::service_name`].
+    service: Option<String>,
+    /// A hash of the program's further settings on which all nodes must agree.
+    pub(crate) layout: Hash256,
+    /// The advice for an operator if the store is lost.
+    pub(crate) remedy: String,
+    /// The base URL of each member that has a REST API.
+    pub(crate) api_urls: BTreeMap<NodeId, String>,
+    pub(crate) regions: Regions,
+    /// The members outside this node's own region or level.
+    others: Vec<library::Member>,
+    pub(crate) emulated_latency: Option<Duration>,
+    pub(crate) relay: Relay,
+}
+
+impl ReplicaConfig {
+    /// Checks `config` and binds it to the state machine `name`.
+    pub(crate) fn for_application(config: Config, name: &str) -> Result<Self, ConfigError> {
+        config.check()?;
+        // Peers thus reject a later node that lists itself as an initial observer, to which no leader would replicate.
+        let mut layout = Hasher256::new();
+        for observer in config.cluster.with_role(Role::Observer) {
+            layout.number(observer.0.into());
+        }
+        Ok(Self {
+            service: Some(format!("`{name}`")),
+            layout: layout.finish(),
+            remedy: format!("replace {} with a node under a new ID, through `change_voters`", config.node.id),
+            api_urls: BTreeMap::new(),
+            regions: Regions::default(),
+            others: Vec::new(),
+            emulated_latency: None,
+            relay: Relay::default(),
+            library: config,
+        })
+    }
+
+    /// Names the protocol and the settings that decide an entry's result. A store and all peers must have the same name.
+    pub(crate) fn service_name(&self) -> String {
+        let protocol = self.cluster.protocol;
+        match &self.service {
+            Some(service) => format!("{protocol} {service}"),
+            None => protocol.to_string(),
+        }
+    }
+
+    pub(crate) fn key(&self) -> &SecretKey {
+        &self.credentials.key
+    }
+
+    pub(crate) fn offered_format(&self) -> u8 {
+        super::offered_format(self.node.max_format)
+    }
+
+    pub(crate) fn all_members(&self) -> impl Iterator<Item = &library::Member> {
+        self.cluster.members.iter().chain(&self.others)
+    }
+
+    /// The nodes that this node dials, and the node itself: its own federation, and the gateways.
+    pub(crate) fn dialled(&self) -> impl Iterator<Item = &library::Member> {
+        self.cluster.members.iter().chain(self.others.iter().filter(|other| self.regions.is_gateway(other.id)))
+    }
+}
+
+impl Deref for ReplicaConfig {
+    type Target = Config;
+
+    fn deref(&self) -> &Config {
+        &self.library
+    }
+}
+
+impl DerefMut for ReplicaConfig {
+    fn deref_mut(&mut self) -> &mut Config {
+        &mut self.library
+    }
+}
+
+impl NodeConfig {
+    /// Returns the settings that the runtime needs.
+    #[must_use]
+    pub fn replica(&self) -> ReplicaConfig {
+        let cluster = &self.cluster;
+        let mode = if cluster.signed_writes_only { ", signed_writes_only" } else { "" };
+        ReplicaConfig {
+            library: self.library(),
+            service: cluster
+                .client_authority
+                .map(|key| format!("(client_authority hash {}{mode})", Hash256::of(&key.0))),
+            layout: cluster.layout(),
+            remedy: advice::remedy(cluster, self.node.id),
+            api_urls: cluster.members.iter().map(|member| (member.id, member.api.clone())).collect(),
+            regions: cluster.regions.clone(),
+            others: cluster.others.iter().map(Member::library).collect(),
+            emulated_latency: self.node.emulated_latency,
+            relay: self.relay.clone(),
+        }
+    }
+
+    /// Returns the settings that an application's node has too.
+    pub(super) fn library(&self) -> Config {
+        let super::Local { id, listen_peer, max_format, segment_bytes, .. } = self.node;
+        Config {
+            cluster: self.cluster.library(),
+            node: library::Local { id, data: self.node.data.clone(), listen_peer, max_format, segment_bytes },
+            consensus: self.consensus.clone(),
+            credentials: self.credentials.clone(),
+        }
+    }
+}
+
+impl Cluster {
+    /// Returns the settings that an application's cluster has too.
+    #[must_use]
+    pub fn library(&self) -> library::Cluster {
+        library::Cluster {
+            id: self.id,
+            protocol: self.protocol,
+            backup: self.backup.clone(),
+            restored_us: self.restored_us,
+            members: self.members.iter().map(Member::library).collect(),
+        }
+    }
+
+    fn layout(&self) -> Hash256 {
+        let mut digest = Hasher256::new();
+        if let Some(capacity) = self.agents {
+            // With different founders, the replicas of a federation would place agents differently.
+            digest.update(b"founders").number(capacity.cpu_milli.into()).number(capacity.memory_mib.into());
+            let mut founders: Vec<_> = self.all_members().filter(|member| member.role != Role::Joining).collect();
+            founders.sort_by_key(|founder| founder.id);
+            for founder in founders {
+                let zone = founder.zone.as_deref().unwrap_or_default();
+                digest.number(founder.id.0.into()).update(&founder.key.0).update(zone.as_bytes()).update(&[0]);
+            }
+        }
+        for region in &self.regions.0 {
+            digest.update(region.as_bytes()).update(&[0]);
+        }
+        if let Some(shards) = self.shards {
+            digest.update(b"shard groups").number(shards.into());
+        }
+        digest.finish()
+    }
+}
+
+impl Member {
+    fn library(&self) -> library::Member {
+        let Self { id, peer, key, zone, role, .. } = self.clone();
+        library::Member { id, peer, key: Some(key), zone, role, certificate: None }
+    }
+}
