@@ -11,7 +11,6 @@ use quorumscope_analysis::watch::{Status, etcd, nats};
 use quorumscope_server::api::client::Connection;
 use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
-use tokio_rustls::rustls::crypto::ring;
 use tokio_rustls::rustls::pki_types::pem::PemObject;
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use tokio_rustls::rustls::{ClientConfig, RootCertStore};
@@ -46,7 +45,7 @@ impl TlsOptions {
         let mut roots = RootCertStore::empty();
         roots.add_parsable_certificates(pem::<CertificateDer<'_>>(cacert, "certificate")?);
         let unfit = |error| Failure::input(format!("--cert and --key cannot be used together: {error}"));
-        let builder = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()));
+        let builder = ClientConfig::builder_with_provider(quorumscope_server::tls::provider());
         let builder = builder.with_safe_default_protocol_versions().map_err(unfit)?.with_root_certificates(roots);
         let config = match self.cert.as_ref().zip(self.key.as_ref()) {
             None => builder.with_no_client_auth(),

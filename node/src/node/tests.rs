@@ -1,6 +1,7 @@
 //! Tests of the typed interface, on real sockets and disks.
 
 mod failures;
+mod in_code;
 mod tutorial;
 
 use std::collections::BTreeMap;

@@ -10,6 +10,8 @@
 mod check;
 mod ignored;
 pub mod library;
+#[cfg(test)]
+mod library_tests;
 mod read;
 mod regions;
 mod replica;
