@@ -63,7 +63,7 @@ pub type EffectsOf<P> = Effects<<P as Protocol>::Message, <P as Protocol>::Hard,
 ///    covers all earlier writes.
 /// 2. A message with `after: Some(t)` is sent only after write `t` is durable.
 /// 3. Entries are applied in log order, and each [`Effect::Apply`] is reported with [`Input::Applied`] in the same
-///    order. One report may cover several effects, and other inputs may precede it.
+///    order. One report may cover several effects or a part of one, and other inputs may precede it.
 /// 4. The report's `results` are those of the applied commands, in log order. A client whose result is missing gets no
 ///    response. `results` may be empty if no command was applied, or on a non-leader, which does not respond to
 ///    clients.
@@ -113,6 +113,13 @@ pub trait Protocol: Clone {
     /// skipped time did not really elapse and must not count as waiting time.
     fn clock_skipped(&mut self, time: TimeDelta) {
         let _ = time;
+    }
+
+    /// Called before a message is delivered to a node whose state machine is far behind. Removes from it whatever would
+    /// add to the log, and returns whether to deliver the rest. By default every message is dropped.
+    fn throttle(&self, message: &mut Self::Message) -> bool {
+        let _ = message;
+        false
     }
 
     /// The node's current status, for observers.

@@ -173,6 +173,23 @@ impl<R: Rules> Protocol for Paxos<R> {
         (takes_part && !self.store_lost).then_some(self.timer.deadline)
     }
 
+    fn throttle(&self, message: &mut Message) -> bool {
+        match message.body {
+            Body::Accept(_) | Body::Chosen | Body::Values(_) | Body::Chunk { .. } => false,
+            Body::Heartbeat(_) => {
+                // A longer prefix would make this node learn and fetch values.
+                message.chosen = message.chosen.min(self.chosen());
+                true
+            }
+            Body::Prepare
+            | Body::Promise(_)
+            | Body::Accepted(_)
+            | Body::Rejected
+            | Body::HeartbeatReply { .. }
+            | Body::Fetch { .. } => true,
+        }
+    }
+
     fn status(&self) -> Status<ReplicaStatus> {
         let proposer = self.proposer.as_deref();
         let ahead = proposer.map(|proposer| proposer.chosen_after(self.chosen())).unwrap_or_default();

@@ -68,6 +68,38 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         self.commit_to(leader_commit.min(verified), CommitReason::LeaderCommit(leader), out);
     }
 
+    /// Turns a leader's request into a heartbeat at the commit index, up to which every later leader's log matches.
+    /// Returns whether to deliver the message.
+    ///
+    /// The reply confirms the leader and leaves its window full. After a rejection, it would send the entries again.
+    pub(super) fn strip_entries(&self, message: &mut Message) -> bool {
+        let (term, round) = match message {
+            Message::AppendEntries(append) => (append.term, append.round),
+            Message::InstallSnapshot(install) => (install.term, install.round),
+            Message::FeedEdge(_) | Message::Relayed(_) => return false,
+            Message::PreVote(_)
+            | Message::PreVoteReply(_)
+            | Message::RequestVote(_)
+            | Message::RequestVoteReply(_)
+            | Message::AppendEntriesReply(_)
+            | Message::InstallSnapshotReply(_)
+            | Message::ReadIndex(_)
+            | Message::ReadIndexReply(_)
+            | Message::TimeoutNow(_)
+            | Message::Relay(_) => return true,
+        };
+        let Some(prev_log_term) = self.log.term_at(self.commit_index) else { return false };
+        *message = Message::AppendEntries(AppendEntries {
+            term,
+            prev_log_index: self.commit_index,
+            prev_log_term,
+            entries: Entries::new(),
+            leader_commit: self.commit_index,
+            round,
+        });
+        true
+    }
+
     /// Drops entries of a delayed request that are already covered by the snapshot. They are committed, so they must
     /// match the leader's (Leader Completeness) and need no consistency check.
     fn skip_compacted(&self, append: &mut AppendEntries) {

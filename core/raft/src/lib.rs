@@ -222,6 +222,10 @@ impl<R: Rules, Q: QuorumSystem> Protocol for Raft<R, Q> {
         self.discount_clock_jump(time);
     }
 
+    fn throttle(&self, message: &mut Message) -> bool {
+        self.strip_entries(message)
+    }
+
     fn status(&self) -> protocol::Status<Infallible> {
         protocol::Status {
             role: if self.store_lost { protocol::Role::Learner } else { self.role() },

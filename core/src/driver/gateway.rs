@@ -2,7 +2,8 @@
 //!
 //! The gateway converts commands into proposals and responses into results. It does no I/O. A request without a
 //! session runs in the gateway's internal session, which is opened on demand. At most `WINDOW` such requests are in
-//! flight, because a session caches no more results than that. The rest wait in a bounded backlog.
+//! flight, because a session caches no more results than that. A slow state machine lowers that limit. The rest
+//! wait in a bounded backlog.
 //!
 //! `retry` decides when a request is sent again or times out, and `owned` binds sessions to authenticated subjects.
 
@@ -18,6 +19,7 @@ use crate::protocol::{ReadConsistency, ReadRequest};
 use crate::rng::Rng;
 use crate::types::{ClientId, LogIndex, MonoTime, NodeId, RequestNumber, TimeDelta};
 
+use super::load::CommandWindow;
 use super::request::{Command, DEFAULT_TIMEOUT, Request, RequestId, Session, SessionRequest};
 use super::response::{CommandResponse, ProposeError, ProposeResponse, Response};
 use crate::usage::BufferUsage;
@@ -119,6 +121,12 @@ struct Queued {
     deadline: MonoTime,
 }
 
+impl Queued {
+    fn fits(&self, window: &CommandWindow) -> bool {
+        self.command.is_barrier() || window.is_open()
+    }
+}
+
 /// The gateway's internal session.
 #[derive(Clone, Debug)]
 struct InternalSession {
@@ -157,6 +165,7 @@ pub(super) struct Gateway {
     /// The last name given to a request outside any session. Its client ID is marked as `INTERNAL` too.
     last_unnamed: RequestName,
     backlog: VecDeque<Queued>,
+    pub(super) window: CommandWindow,
     waiting: BTreeMap<RequestName, Box<PendingEntry>>,
     bytes: usize,
     proposals: Vec<Proposal>,
@@ -181,6 +190,7 @@ impl Gateway {
             retries,
             own: None,
             backlog: VecDeque::new(),
+            window: CommandWindow::default(),
             waiting: BTreeMap::new(),
             bytes: 0,
             proposals: Vec::new(),
@@ -230,14 +240,21 @@ impl Gateway {
     /// Whether [`Self::take_proposals`] would return a proposal.
     pub fn has_unsubmitted(&self) -> bool {
         let is_ready = |own: &InternalSession| own.opened.is_some() && own.completed.len() < WINDOW;
-        !self.proposals.is_empty() || !self.backlog.is_empty() && self.own.as_ref().is_none_or(is_ready)
+        let has_next = self.backlog.front().is_some_and(|queued| queued.fits(&self.window));
+        !self.proposals.is_empty() || has_next && self.own.as_ref().is_none_or(is_ready)
     }
 
     pub fn execute(&mut self, now: MonoTime, command: Command, session: Option<SessionRequest>, caller: RequestId) {
         let Some(SessionRequest { session, number, acknowledged }) = session else {
             self.bytes += command.bytes.len();
             let deadline = deadline(now, command.timeout);
-            return self.backlog.push_back(Queued { command, caller, since: now, deadline });
+            // A read does not wait behind the commands that a slow state machine holds back.
+            let position = if command.is_barrier() && self.window.load.is_some() {
+                self.backlog.partition_point(|queued| queued.command.is_barrier())
+            } else {
+                self.backlog.len()
+            };
+            return self.backlog.insert(position, Queued { command, caller, since: now, deadline });
         };
         match self.waiting.get_mut(&(session.client, number)).map(Box::as_mut) {
             Some(PendingEntry { proposal, .. })
@@ -341,12 +358,18 @@ impl Gateway {
         }
         while let Some(InternalSession { client, opened: Some(opened), acknowledged, completed }) = &mut self.own
             && completed.len() < WINDOW
-            && let Some(Queued { command, caller, since, .. }) = self.backlog.pop_front()
+            && let Some(Queued { command, caller, since, deadline }) =
+                self.backlog.pop_front_if(|queued| queued.fits(&self.window))
         {
             self.bytes -= command.bytes.len();
             if !caller.is_reserved() && is_abandoned(caller) {
                 self.respond(caller, Err(ProposeError::TimedOut));
+            } else if self.window.is_too_late(now - since, deadline - now) {
+                self.respond(caller, Err(ProposeError::Overloaded));
             } else {
+                if !command.is_barrier() {
+                    self.window.on_submitted();
+                }
                 completed.push_back(false);
                 let number = RequestNumber(*acknowledged + completed.len() as u64);
                 let low = RequestNumber(*acknowledged);
@@ -431,6 +454,9 @@ impl Gateway {
         match request {
             PendingRequest::Anonymous(command, caller) => {
                 let result = executed(result);
+                if !command.is_barrier() {
+                    self.window.on_finished(result.is_ok());
+                }
                 if result == Err(ProposeError::NoSession) {
                     self.own.take_if(|own| own.client == client);
                 }

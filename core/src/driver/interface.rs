@@ -6,6 +6,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::gateway::Completion;
+use super::load::MachineLoad;
 use super::reports::ProgressReport;
 use super::request::RequestId;
 use super::response::{ProposeError, Response};
@@ -130,13 +131,19 @@ pub trait Host {
 
     /// The size of the stored log and snapshot in bytes.
     fn stored_bytes(&self) -> u64;
+
+    /// The load of a state machine that runs beside the event loop. `None` if the machine runs on it.
+    fn machine_load(&self) -> Option<MachineLoad> {
+        None
+    }
 }
 
 /// A packet between the drivers of two nodes. The transport may lose, delay and reorder packets, but must not
 /// duplicate them: the rejection of one copy of a command would say nothing about the other.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum Packet {
-    /// Asks the receiver to start an election, because the sender is a leader that is low on disk space.
+    /// Asks the receiver to start an election, because the sender is a leader that is low on disk space or whose state
+    /// machine hangs.
     TakeOver,
     /// A Byzantine replica's progress.
     Progress(ProgressReport),
@@ -158,6 +165,8 @@ pub enum Packet {
     },
     /// Rejects the forwarded command with this client ID and request number, for lack of disk space.
     DiskFull((ClientId, RequestNumber)),
+    /// The load of a busy leader's state machine.
+    Load(MachineLoad),
 }
 
 /// An action for the host.

@@ -10,13 +10,15 @@
 //!
 //! `submit` admits requests, and `gateway` holds them until their outcome is known. `forward` connects a follower's
 //! gateway to the leader. `progress` decides readiness, from `tracker`, `reports` and `watchdog`. `availability` guards
-//! membership changes. `reclaim` reacts to `disk_pressure`.
+//! membership changes. `reclaim` reacts to `disk_pressure`, and `backpressure` to the state machine's `load`.
 
 mod availability;
+mod backpressure;
 mod disk_pressure;
 mod forward;
 mod gateway;
 mod interface;
+mod load;
 mod progress;
 mod reclaim;
 mod reports;
@@ -33,6 +35,7 @@ use std::collections::VecDeque;
 pub use disk_pressure::DiskPressure;
 pub use gateway::{Completion, RequestName, client_of, gateway_of, is_internal};
 pub use interface::{Context, Host, Output, Packet, ProtocolFamily, Settings, SnapshotState};
+pub use load::{EntryTimer, MachineLoad};
 pub use progress::Health;
 pub use reclaim::{SLOW_DISK, STATE_QUOTA_BYTES};
 pub use reports::ProgressReport;
@@ -54,6 +57,7 @@ pub struct Driver {
     watchdog: watchdog::Watchdog,
     probe: progress::Probe,
     reclaim: reclaim::ReclaimState,
+    backpressure: backpressure::BackpressureState,
     /// When a membership change was first checked, and the commit index at that time.
     change_target: Option<(MonoTime, LogIndex)>,
     /// The leader at the end of the last turn.
@@ -77,6 +81,7 @@ impl Driver {
             watchdog: Default::default(),
             probe: Default::default(),
             reclaim: Default::default(),
+            backpressure: Default::default(),
             change_target: None,
             leader: None,
             stopped: None,
@@ -97,6 +102,7 @@ impl Driver {
             Packet::Forward { proposal, adds_data } => self.on_forwarded(cx, pressure, from, proposal, adds_data),
             Packet::Response { name, outcome, term } => self.complete(name, response::to_response(outcome, |_| term)),
             Packet::DiskFull(name) => self.complete(name, Err(ProposeError::DiskFull)),
+            Packet::Load(load) => self.on_leader_load(cx, from, load),
             Packet::TakeOver | Packet::Progress(_) if !self.accepts_input(cx) => {}
             Packet::TakeOver => self.on_take_over(cx, pressure, from),
             Packet::Progress(report) => self.on_report(cx, from, report),
@@ -106,6 +112,7 @@ impl Driver {
     /// Periodic maintenance: expires and retransmits requests, reclaims disk space, and samples progress.
     pub fn sweep(&mut self, cx: &Context<'_>, pressure: &DiskPressure) {
         self.gateway.expire(cx.now);
+        self.check_machine(cx);
         self.retransmit(cx);
         self.check_disk_space(cx, pressure);
         if self.is_byzantine() {

@@ -105,8 +105,8 @@ impl Driver {
         }
         if let Some(usual) = &self.settings.leader_zones {
             self.outputs.push_back(Output::PreferLeaders(pressure.leader_zones(cx.now, usual, cx.voters)));
-        } else if cx.is_leader() && cx.now >= self.reclaim.next_transfer {
-            self.yield_leadership(cx, pressure);
+        } else if cx.is_leader() {
+            self.yield_leadership(cx, &pressure.successors(cx.now, cx.voters));
         }
         let is_long = self.settings.log_limit_bytes.is_some_and(|limit| cx.log.bytes_after(cx.snapshots.index) > limit);
         // Only a snapshot frees log space and reveals that deletes have shrunk the state.
@@ -145,8 +145,11 @@ impl Driver {
         is_due && is_possible && (cx.host.is_disk_tight() || self.is_over_quota(cx))
     }
 
-    fn yield_leadership(&mut self, cx: &Context<'_>, pressure: &DiskPressure) {
-        let successors = pressure.successors(cx.now, cx.voters);
+    /// Offers leadership to the next of `successors`, unless the last offer is recent.
+    pub(super) fn yield_leadership(&mut self, cx: &Context<'_>, successors: &[NodeId]) {
+        if cx.now < self.reclaim.next_transfer {
+            return;
+        }
         let Some(successor) = successors.get(self.reclaim.transfers % successors.len().max(1)).copied() else {
             return;
         };

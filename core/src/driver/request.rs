@@ -90,4 +90,8 @@ impl Command {
     pub fn barrier() -> Self {
         Self::new(Bytes::new())
     }
+
+    pub(super) fn is_barrier(&self) -> bool {
+        self.bytes.is_empty()
+    }
 }

@@ -50,6 +50,7 @@ impl Driver {
         if !reads.is_empty() {
             self.outputs.push_back(Output::Read(reads));
         }
+        self.update_window(cx);
         let mut proposals = self.gateway.take_proposals(cx.now, &|request| cx.host.is_abandoned(request));
         if self.is_byzantine() {
             // Backups forward bundles to the primary themselves. But any HotStuff replica may lead next, and a replica

@@ -31,6 +31,9 @@ pub enum Stall {
     /// A write has not reached the disk.
     #[error("a write has been waiting for the disk for over 5 s")]
     Disk,
+    /// One call of the application has not returned: `apply`, `expire`, `save`, `restore` or a read.
+    #[error("the state machine has been busy with one command, read or snapshot for over 5 s; check it for a deadlock")]
+    StateMachine,
     /// The node has not applied an entry that it knows to be committed.
     #[error("the node has not applied entries that were committed over 5 s ago")]
     Behind,
@@ -53,6 +56,8 @@ pub(super) struct Sample {
     /// Whether the replica's peers report their progress to it.
     pub(super) sees_peers: bool,
     pub(super) disk_wait: Duration,
+    /// How long the state machine's current call has been running.
+    pub(super) machine_busy: TimeDelta,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -105,6 +110,8 @@ impl Watchdog {
         let has_lasted = |since: Option<MonoTime>| since.is_some_and(|since| sample.now - since >= TIMEOUT);
         if sample.disk_wait >= STALL_TIMEOUT {
             Some(Stall::Disk)
+        } else if sample.machine_busy >= TIMEOUT {
+            Some(Stall::StateMachine)
         } else if !sample.has_quorum && has_lasted(self.isolated_since) {
             Some(Stall::NoQuorum)
         } else if sample.applied < self.overdue {

@@ -14,4 +14,4 @@ mod snapshot_tests;
 mod tests;
 
 pub use quorumscope_base::executor::*;
-pub use recording::{Clock, NodeReport, Recorder, RecordingExecutor};
+pub use recording::{Clock, LiveApplier, NodeReport, Recorder, RecordingExecutor};

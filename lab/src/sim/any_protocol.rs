@@ -160,6 +160,15 @@ macro_rules! one_of {
                 }
             }
 
+            fn throttle(&self, message: &mut AnyMessage) -> bool {
+                match self {
+                    $(Self::$name(protocol) => {
+                        let AnyMessage::$name(message) = message else { return false };
+                        protocol.throttle(message)
+                    })+
+                }
+            }
+
             fn buffers(&self, usage: &mut Vec<BufferUsage>) {
                 match self {
                     $(Self::$name(protocol) => protocol.buffers(usage),)+

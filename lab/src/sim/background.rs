@@ -55,7 +55,7 @@ impl<P: SimProtocol> World<P> {
             Job::Snapshot(state, digest) => {
                 let taken = match state.make(node.blank.clone()) {
                     Ok(taken) => taken,
-                    Err(error) => return self.halt(index, cause, error.into()),
+                    Err(reason) => return self.halt(index, cause, reason),
                 };
                 let bytes = taken.data.len() as u64;
                 self.coverage.snapshots_taken += 1;

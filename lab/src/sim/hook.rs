@@ -5,7 +5,7 @@ use std::hash::{Hash as _, Hasher as _};
 
 use quorumscope_core::digest::DigestChain;
 use quorumscope_core::entry::EntryRef;
-use quorumscope_core::executor::{DurableExecutor, Hook, LogApplier as _, StopReason};
+use quorumscope_core::executor::{ApplyHook, DurableExecutor, Hook, LogApplier as _, StopReason};
 use quorumscope_core::machine::InvalidSnapshot;
 use quorumscope_core::protocol::{ApplyResult, EffectOf, Protocol};
 use quorumscope_core::snapshot::Snapshot;
@@ -67,7 +67,9 @@ impl<P: Protocol> Hook<P, SimMachine> for SimHook {
     fn on_halted(&mut self, reason: &StopReason) {
         self.observations.push_back(Observation::Halted(reason.clone()));
     }
+}
 
+impl ApplyHook<SimMachine> for SimHook {
     fn apply(&mut self, machine: &mut SimMachine, entry: EntryRef<'_>) -> Option<ApplyResult> {
         // An edge does not count, because its state is partial.
         let is_first = entry.index > self.counted && machine.0.subscription().is_none();

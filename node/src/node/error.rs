@@ -34,6 +34,9 @@ pub enum Rejection {
     /// Too many requests are pending.
     #[error("too many requests are pending; try again later")]
     Overloaded,
+    /// This node's state machine did not finish a read before the timeout.
+    #[error("the state machine was busy until the timeout; raise the timeout, or check `Status::stall`")]
+    Busy,
     /// The encoded command exceeds [`MAX_COMMAND_BYTES`](crate::MAX_COMMAND_BYTES).
     #[error("the command is {bytes} bytes, but the limit is {limit}; split it into smaller commands")]
     TooLarge {

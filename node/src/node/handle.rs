@@ -18,6 +18,7 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 use super::error::{Rejection, RequestError, UnknownOutcome};
 use super::subscription::{Subscribers, Subscription};
 use crate::runtime::handle::{self as replica, Command, CommandResponse};
+use crate::runtime::machine_thread::{CallError, MachineHandle};
 use crate::runtime::observed::{Counters, Observation};
 use crate::setup::config::ReplicaConfig;
 
@@ -43,6 +44,7 @@ pub struct Handle<S> {
 /// The part of a handle that does not depend on the state machine's type.
 pub(super) struct Connection {
     pub(super) replica: replica::Handle,
+    pub(super) machine: MachineHandle,
     pub(super) config: ReplicaConfig,
     pub(super) subscribers: Weak<Subscribers>,
 }
@@ -117,16 +119,21 @@ impl<S: StateMachine> Handle<S> {
     /// Reads the state linearizably: `read` sees every command that completed, on any node, before the call.
     ///
     /// Raft confirms the commit index with a quorum (thesis §6.4). A Paxos follower and the Byzantine protocols commit
-    /// an empty entry. `read` runs on the node's event loop, so keep it short.
+    /// an empty entry. `read` runs on the state machine's thread, and this node applies no command meanwhile.
     ///
     /// # Errors
-    /// [`Rejection::Unavailable`] if no quorum responds before the [timeout](Self::with_timeout).
+    /// [`Rejection::Unavailable`] if no quorum responds before the [timeout](Self::with_timeout). Otherwise as for
+    /// [`Self::read_stale`].
     ///
     /// # Panics
     /// A panic in `read` is passed on to the caller. The node keeps running.
     pub async fn read<T: Send + 'static>(&self, read: impl FnOnce(&S) -> T + Send + 'static) -> Result<T, Rejection> {
-        self.connection.barrier(self.deadline()).await?;
-        self.read_stale(read).await
+        let deadline = self.deadline();
+        match self.connection.barrier(deadline).await {
+            Ok(()) => self.read_until(deadline, read).await,
+            Err(Rejection::Unavailable) if self.connection.machine.is_busy() => Err(Rejection::Busy),
+            Err(rejection) => Err(rejection),
+        }
     }
 
     /// Reads this node's copy of the state without contacting other nodes.
@@ -135,7 +142,8 @@ impl<S: StateMachine> Handle<S> {
     /// as the last snapshot.
     ///
     /// # Errors
-    /// [`Rejection::Stopped`] if the node has stopped.
+    /// [`Rejection::Busy`] if `read` has not finished at the [timeout](Self::with_timeout), [`Rejection::Overloaded`]
+    /// if 16,384 reads are waiting, and [`Rejection::Stopped`] if the node has stopped.
     ///
     /// # Panics
     /// As for [`Self::read`].
@@ -143,14 +151,23 @@ impl<S: StateMachine> Handle<S> {
         &self,
         read: impl FnOnce(&S) -> T + Send + 'static,
     ) -> Result<T, Rejection> {
+        self.read_until(self.deadline(), read).await
+    }
+
+    async fn read_until<T: Send + 'static>(
+        &self,
+        deadline: Instant,
+        read: impl FnOnce(&S) -> T + Send + 'static,
+    ) -> Result<T, Rejection> {
         self.connection.check_running()?;
-        let result = self.connection.replica.local_read(|view| {
-            let state = view.machine.get::<Sessions<UserMachine>>()?.machine().state()?;
+        let call = self.connection.machine.call(|machine, _| {
+            let state = machine.get::<Sessions<UserMachine>>()?.machine().state()?;
             Some(catch_unwind(AssertUnwindSafe(|| read(state))))
         });
-        match result.await.flatten() {
-            Some(result) => Ok(result.unwrap_or_else(|panic| resume_unwind(panic))),
-            None => Err(Rejection::Stopped(self.stopped().await)),
+        match timeout_at(deadline, call).await.map_err(|_| Rejection::Busy)? {
+            Ok(Some(result)) => Ok(result.unwrap_or_else(|panic| resume_unwind(panic))),
+            Ok(None) | Err(CallError::Stopped) => Err(Rejection::Stopped(self.stopped().await)),
+            Err(CallError::Overloaded) => Err(Rejection::Overloaded),
         }
     }
 
@@ -159,7 +176,7 @@ impl<S: StateMachine> Handle<S> {
     /// `read` sees the state just before the first update, so that a cache can start from it. Pass `|_| ()` otherwise.
     ///
     /// # Errors
-    /// [`Rejection::Stopped`] if the node has stopped.
+    /// As for [`Self::read_stale`].
     pub async fn subscribe<T: Send + 'static>(
         &self,
         read: impl FnOnce(&S) -> T + Send + 'static,

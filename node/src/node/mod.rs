@@ -12,17 +12,21 @@ use std::fmt;
 use std::marker::PhantomData;
 use std::net::TcpListener;
 use std::ops::Deref;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
+use quorumscope_core::driver::STALL_TIMEOUT;
+use quorumscope_core::executor::{LogApplier as _, StopReason};
 use quorumscope_core::machine::StateMachine;
 use quorumscope_core::machine::session::Sessions;
 use quorumscope_core::machine::user::UserMachine;
+use quorumscope_core::snapshot::Snapshot;
 
 use crate::net::peers::Peers;
 use crate::runtime::hooks::{Hooks, NoHooks};
-use crate::runtime::{self, Machine, NodeError, Options, RunningNode};
+use crate::runtime::machine_thread::{MachineHandle, MachineLock, MachineThread};
+use crate::runtime::{self, Machine, NodeError, OpenedNode, Options, RunningNode};
 use crate::setup::config::ReplicaConfig;
 use crate::setup::config::library::Config;
 use crate::storage::store::StoreError;
@@ -77,18 +81,23 @@ impl<S: StateMachine> Node<S> {
         initial: impl FnOnce() -> S,
         hooks: impl Hooks,
     ) -> Result<Self, NodeError> {
-        Self::start_on(None, config, initial(), Box::new(hooks)).await
+        Self::start_on(None, config, initial, Box::new(hooks)).await
     }
 
     async fn start_on(
         listener: Option<&TcpListener>,
         config: Config,
-        state: S,
+        initial: impl FnOnce() -> S,
         hooks: Box<dyn Hooks>,
     ) -> Result<Self, NodeError> {
         let config = for_machine(config, S::name())?;
         let timeout = config.consensus.request_timeout.unwrap_or(REQUEST_TIMEOUT);
-        let (running, peers, connection) = start(listener, config, UserMachine::new(state), hooks).await?;
+        let (opened, lock) = open(&config, timeout).await?;
+        let state = initial();
+        let (subscribers, observer) = Subscribers::new();
+        let build = move || machine_of(UserMachine::new(state).with_observer(observer));
+        let thread = MachineThread::start(lock, Box::new(build))?;
+        let (running, peers, connection) = start(listener, config, opened, thread, subscribers, hooks).await?;
         Ok(Self { running, peers, handle: Handle { connection: Arc::new(connection), timeout, machine: PhantomData } })
     }
 
@@ -104,11 +113,16 @@ impl<S: StateMachine> Node<S> {
     /// [`RequestError::OutcomeUnknown`](crate::RequestError::OutcomeUnknown).
     pub async fn shutdown(self) {
         self.running.stop().await;
+        wait_for_exit(&self.handle.connection.machine).await;
     }
 
     /// Stops the node as a crash would, and waits until its data directory is unlocked.
+    ///
+    /// Application code cannot be interrupted. This method and [`Node::shutdown`] wait at most 5 seconds until it has
+    /// returned and the state is dropped. The next [`Node::start`] waits for that too, or else fails.
     pub async fn kill(self) {
         self.running.kill().await;
+        wait_for_exit(&self.handle.connection.machine).await;
     }
 }
 
@@ -134,33 +148,66 @@ fn for_machine(config: Config, name: &'static str) -> Result<ReplicaConfig, Node
     ReplicaConfig::for_application(config, name).map_err(NodeError::input)
 }
 
+/// Opens the data directory, and waits at most `timeout` for its previous state machine to end.
+async fn open(config: &NodeConfig, timeout: Duration) -> Result<(OpenedNode, MachineLock), NodeError> {
+    let opened = runtime::open(config).await.map_err(|error| match error {
+        NodeError::Store(StoreError::NotFormatted) => NodeError::NotInitialized(config.node.data.clone()),
+        error => error,
+    })?;
+    Ok((opened, MachineLock::acquire(&config.node.data, timeout).await?))
+}
+
+fn machine_of(state: UserMachine) -> Machine {
+    Machine::new(Sessions::of(state), || Sessions::of(UserMachine::placeholder()))
+}
+
+/// Restores the snapshot in the data directory. Runs on the machine's thread, before the node starts.
+fn restore_stored(machine: &mut Machine, snapshot: &Snapshot, is_byzantine: bool) -> Result<(), StopReason> {
+    if is_byzantine {
+        // The protocol would otherwise load and hash the snapshot on the caller's task.
+        let _ = snapshot.data.tree()?.root();
+    }
+    if machine.install(snapshot).is_err() {
+        let failure = machine.failure().map(|failure| StopReason::StateMachine(failure.into()));
+        return Err(failure.unwrap_or(StopReason::InvalidSnapshot));
+    }
+    Ok(())
+}
+
 /// The part of starting a node that does not depend on the state machine's type.
 fn start(
     listener: Option<&TcpListener>,
     config: ReplicaConfig,
-    state: UserMachine,
+    opened: OpenedNode,
+    thread: MachineThread,
+    subscribers: Weak<Subscribers>,
     hooks: Box<dyn Hooks>,
 ) -> BoxFuture<'_, Result<(RunningNode, Peers, Connection), NodeError>> {
     Box::pin(async move {
-        let opened = runtime::open(&config).await.map_err(|error| match error {
-            NodeError::Store(StoreError::NotFormatted) => NodeError::NotInitialized(config.node.data.clone()),
-            error => error,
-        })?;
+        let machine = thread.handle();
+        if let Some(snapshot) = opened.snapshot.clone() {
+            let is_byzantine = config.cluster.protocol.is_byzantine();
+            let restored = machine.call(move |machine, _| restore_stored(machine, &snapshot, is_byzantine)).await?;
+            restored.map_err(|reason| NodeError::StateMachine(reason.to_string()))?;
+        }
+        let options = Options { hooks, forwards: true, ..thread.into_options().await? };
         let (peers, packets) = match listener {
             Some(listener) => Peers::on(listener, &config, opened.incarnation)?,
             None => Peers::start(&config, opened.incarnation).await?,
         };
-        let (subscribers, observer) = Subscribers::new();
-        let machine =
-            Machine::new(Sessions::of(state.with_observer(observer)), || Sessions::of(UserMachine::placeholder()));
-        let options = Options { hooks, forwards: true, ..Options::new(machine) };
         let running = opened.start((peers.clone(), packets), options)?;
         if let Some(reason) = running.observe().await.and_then(|first| first.fatal) {
             running.kill().await;
             return Err(NodeError::StateMachine(reason));
         }
         tokio::spawn(Subscribers::supervise(subscribers.clone(), running.clone()));
-        let connection = Connection { replica: running.clone(), config, subscribers };
+        let connection = Connection { replica: running.clone(), machine, config, subscribers };
         Ok((running, peers, connection))
     })
+}
+
+async fn wait_for_exit(machine: &MachineHandle) {
+    if tokio::time::timeout(STALL_TIMEOUT, machine.exited()).await.is_err() {
+        tracing::warn!("the node has stopped, but its state machine has not returned from a call");
+    }
 }

@@ -133,7 +133,7 @@ impl<S: StateMachine> TestCluster<S> {
     pub async fn restart(&mut self, index: usize) -> Result<(), NodeError> {
         self.kill(index).await;
         let (listener, config) = (&self.files.listeners[index], self.files.configs[index].clone());
-        self.nodes[index] = Some(Node::start_on(Some(listener), config, (self.initial)(), Box::new(NoHooks)).await?);
+        self.nodes[index] = Some(Node::start_on(Some(listener), config, &self.initial, Box::new(NoHooks)).await?);
         Ok(())
     }
 

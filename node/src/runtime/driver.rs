@@ -4,11 +4,14 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use quorumscope_core::client::request::Bundle;
-use quorumscope_core::driver::{self, Context, Driver, Host, LogLoss, Output, RequestId, SnapshotState, Stall};
+use quorumscope_core::driver::{
+    self, Context, Driver, Host, LogLoss, MachineLoad, Output, RequestId, SnapshotState, Stall,
+};
 use quorumscope_core::entry::Proposal;
 use quorumscope_core::executor::{LogApplier as _, RecordingExecutor};
 use quorumscope_core::types::{LogIndex, MonoTime, NodeId};
 
+use super::machine_thread::AttachedThread;
 use super::monitor::Monitor;
 use super::packet::{Outbound, Packet};
 use super::protocols::NativeProtocol;
@@ -27,6 +30,7 @@ struct NodeHost<'a, P: NativeProtocol> {
     disk: &'a Disk,
     peers: Option<&'a Peers>,
     work: &'a ReplicaState,
+    machine_thread: &'a Option<AttachedThread>,
 }
 
 impl<P: NativeProtocol> NodeHost<'_, P> {
@@ -87,6 +91,10 @@ impl<P: NativeProtocol> Host for NodeHost<'_, P> {
         let usage = self.disk.usage();
         usage.log_bytes + usage.snapshot_bytes
     }
+
+    fn machine_load(&self) -> Option<MachineLoad> {
+        self.machine_thread.as_ref().map(|thread| thread.load)
+    }
 }
 
 impl<P: NativeProtocol> Replica<P> {
@@ -98,16 +106,16 @@ impl<P: NativeProtocol> Replica<P> {
 
     /// Queries the driver about the replica's current state.
     pub(super) fn query_driver<T>(&self, query: impl FnOnce(&Driver, &Context<'_>) -> T) -> T {
-        let Self { driver, executor, monitor, writer, disk, peers, work, .. } = self;
-        let host = NodeHost { executor, monitor, writer, disk, peers: peers.as_ref(), work };
+        let Self { driver, executor, monitor, writer, disk, peers, work, machine_thread, .. } = self;
+        let host = NodeHost { executor, monitor, writer, disk, peers: peers.as_ref(), work, machine_thread };
         query(driver, &host.context(self.clock.now().mono, self.is_draining()))
     }
 
     /// Passes input to the driver. Its outputs are carried out later in this turn.
     pub(super) fn drive<T>(&mut self, now: MonoTime, input: impl FnOnce(&mut Driver, &Context<'_>) -> T) -> T {
         let is_draining = self.is_draining();
-        let Self { driver, executor, monitor, writer, disk, peers, work, .. } = self;
-        let host = NodeHost { executor, monitor, writer, disk, peers: peers.as_ref(), work };
+        let Self { driver, executor, monitor, writer, disk, peers, work, machine_thread, .. } = self;
+        let host = NodeHost { executor, monitor, writer, disk, peers: peers.as_ref(), work, machine_thread };
         input(driver, &host.context(now, is_draining))
     }
 

@@ -22,8 +22,8 @@ pub enum StartError {
     /// The store is unreadable or belongs to another node.
     #[error(transparent)]
     Store(#[from] StoreError),
-    /// The writer thread could not be spawned.
-    #[error("the node cannot start its writer thread: {0}")]
+    /// A thread could not be spawned.
+    #[error("the node cannot start a thread: {0}")]
     Thread(io::ErrorKind),
 }
 
@@ -43,6 +43,12 @@ pub enum NodeError {
     /// The state machine cannot read the snapshot in the data directory.
     #[error("{0}")]
     StateMachine(String),
+    /// The state machine of a stopped node with this data directory has not returned from a call.
+    #[error(
+        "the previous state machine of {} is still running a command, a read or a snapshot; wait for it, or restart the process",
+        .0.display()
+    )]
+    StillRunning(PathBuf),
     /// The data directory is unusable.
     #[error(transparent)]
     Store(#[from] StoreError),

@@ -12,6 +12,7 @@ use quorumscope_core::types::{Incarnation, LogIndex, NodeId};
 
 use super::byzantine::ByzantineState;
 use super::hooks::{Hooks, NoHooks};
+use super::machine_thread::MachineThread;
 use super::protocols::NativeProtocol;
 use super::replica::ReplicaSettings;
 use super::signatures::Keys;
@@ -48,6 +49,8 @@ pub struct NodeSettings<C = raft::Config<AllOn>> {
 pub struct Options {
     /// The state before the first entry.
     pub machine: Machine,
+    /// If set, the state machine runs on this thread, and `machine` is its summary.
+    pub thread: Option<MachineThread>,
     /// Callbacks for the replica's events.
     pub hooks: Box<dyn Hooks>,
     /// Whether a Raft or Paxos follower forwards commands to the leader. Otherwise it rejects them.
@@ -62,7 +65,7 @@ impl Options {
     /// Runs `machine` without hooks, forwarding, spans or tabs.
     #[must_use]
     pub fn new(machine: Machine) -> Self {
-        Self { machine, hooks: Box::new(NoHooks), forwards: false, tracing: None, tabs: None }
+        Self { machine, thread: None, hooks: Box::new(NoHooks), forwards: false, tracing: None, tabs: None }
     }
 }
 
@@ -72,6 +75,8 @@ pub struct OpenedNode {
     pub incarnation: Incarnation,
     /// The index of the last entry in the store.
     pub last_index: LogIndex,
+    /// The store's snapshot.
+    pub snapshot: Option<Arc<Snapshot>>,
     /// The store's disk.
     pub disk: Disk,
     start: Box<Starter>,
@@ -95,30 +100,34 @@ pub fn open(config: &ReplicaConfig) -> BoxFuture<'_, Result<OpenedNode, NodeErro
         match config.cluster.protocol {
             ProtocolKind::Raft => {
                 let raft = settings::raft(config)?;
-                let store = match open_store(config) {
+                let store = match load_store(config).await {
                     Err(StoreError::Damaged(damage)) => {
                         let install = |image| DiskStore::repair(&settings::disk(config), image);
                         repair::from_peer(config, &damage, repair::Source::default(), install).await?;
-                        open_store(config)
+                        load_store(config).await
                     }
                     store => store,
                 };
                 Ok(opened::<Raft>(config, (raft, None), store?))
             }
             ProtocolKind::Paxos => {
-                Ok(opened::<paxos::Paxos<AllOn>>(config, (settings::paxos(config)?, None), open_store(config)?))
+                Ok(opened::<paxos::Paxos<AllOn>>(config, (settings::paxos(config)?, None), load_store(config).await?))
             }
             ProtocolKind::Pbft => {
                 let (pbft, keys) = settings::pbft(config)?;
-                Ok(opened::<Epochs<pbft::Pbft<AllOn>>>(config, (pbft, Some(keys)), open_store(config)?))
+                Ok(opened::<Epochs<pbft::Pbft<AllOn>>>(config, (pbft, Some(keys)), load_store(config).await?))
             }
             ProtocolKind::HotStuff => {
                 let (hotstuff, keys) = settings::hotstuff(config)?;
-                Ok(opened::<Epochs<hotstuff::HotStuff<AllOn>>>(config, (hotstuff, Some(keys)), open_store(config)?))
+                Ok(opened::<Epochs<hotstuff::HotStuff<AllOn>>>(
+                    config,
+                    (hotstuff, Some(keys)),
+                    load_store(config).await?,
+                ))
             }
             ProtocolKind::Hybrid => {
                 let (hybrid, keys) = settings::hybrid(config)?;
-                Ok(opened::<Epochs<hybrid::Hybrid<AllOn>>>(config, (hybrid, Some(keys)), open_store(config)?))
+                Ok(opened::<Epochs<hybrid::Hybrid<AllOn>>>(config, (hybrid, Some(keys)), load_store(config).await?))
             }
         }
     })
@@ -133,6 +142,7 @@ where
     P::Hard: StorableState,
 {
     let (incarnation, last_index, disk, config) = (image.incarnation, image.last_index(), store.disk(), config.clone());
+    let snapshot = image.snapshot.clone();
     let start = move |(peers, packets), options| {
         let (node, cluster, clock) = (config.node.id, config.cluster.id, Clock::since_epoch(0));
         let (relay, seed) = (settings::relay(&config)?, random_seed()?);
@@ -151,7 +161,7 @@ where
         replicas.add(settings, (store, &image), options)?;
         Ok(replicas.spawn(None))
     };
-    OpenedNode { incarnation, last_index, disk, start: Box::new(start) }
+    OpenedNode { incarnation, last_index, snapshot, disk, start: Box::new(start) }
 }
 
 /// Starts a Raft node without direct peer connections. Its relay, if it has one, carries its messages.
@@ -172,6 +182,13 @@ pub fn open_store<H: StorableState>(config: &ReplicaConfig) -> Result<(DiskStore
     let mut store = DiskStore::new(settings::disk(config));
     let image = store.open()?;
     Ok((store, image))
+}
+
+/// Like [`open_store`], on a blocking thread, because it reads the whole log and snapshot.
+async fn load_store<H: StorableState>(config: &NodeConfig) -> Result<(DiskStore<H>, DiskImage<H>), StoreError> {
+    let config = config.clone();
+    let opening = tokio::task::spawn_blocking(move || open_store(&config));
+    opening.await.map_err(|error| StoreError::Io(format!("opening the data directory: {error}")))?
 }
 
 /// Formats the data directory of a new node. Only Raft and Paxos can start from a `snapshot` this way.

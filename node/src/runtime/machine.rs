@@ -50,6 +50,11 @@ impl Machine {
         (&*self.state as &dyn Any).downcast_ref()
     }
 
+    /// Wraps another state, which stands for the same state machine.
+    pub(super) fn with_state(&self, state: impl LogApplier + Any + Send) -> Self {
+        Self { state: Box::new(state), blank: Arc::clone(&self.blank) }
+    }
+
     pub(super) fn blank(&self) -> Self {
         Self { state: (self.blank)(), blank: Arc::clone(&self.blank) }
     }
@@ -58,6 +63,10 @@ impl Machine {
 impl LogApplier for Machine {
     fn apply(&mut self, entry: EntryRef<'_>) -> Option<ApplyResult> {
         self.state.apply(entry)
+    }
+
+    fn end_batch(&mut self) {
+        self.state.end_batch();
     }
 
     fn read(&self, query: &[u8]) -> Bytes {
@@ -137,7 +146,7 @@ pub struct StateCopy {
 
 impl StateCopy {
     /// Builds the snapshot, blocking for a time proportional to the state size. Returns `None` if the state machine
-    /// cannot decode its own last snapshot.
+    /// fails, or cannot decode its own last snapshot.
     #[must_use]
     pub fn build_snapshot(self) -> Option<Snapshot> {
         let made = self.state.make(self.blank).ok()?;

@@ -5,7 +5,8 @@
 //!
 //! Start reading at `event_loop`, then `replica`. `driver` connects a replica to the core's
 //! [`Driver`](quorumscope_core::driver::Driver), which makes the decisions. `launch` starts a node with one group, and
-//! `groups` one with many. `hosted` starts the nodes of a cluster that runs in one process.
+//! `groups` one with many. `hosted` starts the nodes of a cluster that runs in one process. `machine_thread` runs an
+//! application's state machine.
 
 pub mod byzantine;
 mod callers;
@@ -19,6 +20,7 @@ pub mod hooks;
 pub mod hosted;
 mod launch;
 mod machine;
+pub mod machine_thread;
 mod monitor;
 pub mod observed;
 pub mod packet;

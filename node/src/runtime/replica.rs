@@ -23,6 +23,7 @@ use tokio::time::Instant;
 use super::byzantine::ByzantineState;
 use super::callers::Callers;
 use super::checkpoints::CheckpointState;
+use super::machine_thread::AttachedThread;
 use super::monitor::Monitor;
 use super::packet::Outbound;
 use super::protocols::NativeProtocol;
@@ -81,6 +82,8 @@ pub struct Replica<P: NativeProtocol> {
     pub(super) group: Option<GroupId>,
     pub(super) clock: Clock,
     pub(super) executor: RecordingExecutor<P, Clock, Machine>,
+    /// If set, the executor holds only a summary of the state machine.
+    pub(super) machine_thread: Option<AttachedThread>,
     pub(super) driver: Driver,
     pub(super) monitor: Monitor,
     /// Whether the replica has had input since its outputs were last handled. Idle replicas skip most of a turn.
@@ -135,7 +138,7 @@ impl<P: NativeProtocol> Replica<P> {
     pub(super) fn start(
         settings: ReplicaSettings<P::Config>,
         (store, image): (impl Store<P::Hard>, &DiskImage<P::Hard>),
-        Options { machine, mut hooks, forwards, tracing, tabs }: Options,
+        Options { machine, thread, mut hooks, forwards, tracing, tabs }: Options,
         peers: Option<Peers>,
         wakeup: Arc<Notify>,
     ) -> Result<Self, StartError> {
@@ -151,6 +154,11 @@ impl<P: NativeProtocol> Replica<P> {
             tracing::warn!("{reason}");
             hooks.on_settings_differ(&reason);
             executor.record(Body::ConditionChanged { text: reason });
+        }
+        let mut machine_thread = None;
+        if let Some(thread) = thread {
+            let applier = executor.defer_tasks();
+            machine_thread = Some(thread.attach(applier, executor.applied(), Arc::clone(&wakeup)));
         }
         let disk = store.disk();
         executor.configure(|protocol: &mut P| protocol.spool_to(Arc::new(disk.clone())));
@@ -172,6 +180,7 @@ impl<P: NativeProtocol> Replica<P> {
             monitor: Monitor::new(hooks, clock, tracing, seed, group),
             applied: watch::Sender::new(LogIndex::ZERO),
             executor,
+            machine_thread,
             has_input: true,
             signer,
             byzantine: byzantine.flatten(),
@@ -219,9 +228,13 @@ impl<P: NativeProtocol> Replica<P> {
         &self.disk
     }
 
-    /// Captures the applied state. Returns `None` before the first entry and while a snapshot is being installed.
+    /// Captures the applied state. Returns `None` before the first entry, while a snapshot is being installed, and if
+    /// the state machine has its own thread.
     #[must_use]
     pub fn copy(&self) -> Option<StateCopy> {
+        if self.machine_thread.is_some() {
+            return None;
+        }
         let meta = self.executor.applied_meta()?;
         Some(StateCopy { meta, state: self.executor.freeze(), blank: self.executor.machine().blank() })
     }
@@ -274,6 +287,7 @@ impl<P: NativeProtocol> Replica<P> {
             return;
         }
         self.poll_writes(shared);
+        self.poll_machine(now);
         if self.work.snapshotting
             && let Ok(made) = self.snapshots.1.try_recv()
         {
@@ -313,10 +327,7 @@ impl<P: NativeProtocol> Replica<P> {
         self.work.snapshotting = false;
         self.work.snapshot_finished = Some(self.clock.now().mono);
         match made {
-            Ok(None) => {
-                let state = self.executor.freeze();
-                self.executor.outbox().snapshots.push(state);
-            }
+            Ok(None) => self.executor.retry_snapshot(),
             Ok(Some((since, made))) => {
                 self.monitor.on_snapshot(true, (since, self.clock.now().mono), made.index, made.data.len() as u64);
                 self.executor.on_snapshot_made(made);
@@ -338,6 +349,7 @@ impl<P: NativeProtocol> Replica<P> {
     /// Executes the rest of the executor's output. Records are published before messages are sent, so that a receive is
     /// never recorded before its send.
     pub(super) fn handle_outputs(&mut self, now: MonoTime, outbound: &mut Outbound, events: &mut Vec<Event>) {
+        self.dispatch_tasks(now);
         self.start_snapshots(now);
         if P::FAMILY.is_byzantine() {
             self.start_checkpoints(now);

@@ -71,14 +71,18 @@ impl<P: NativeProtocol> Replica<P> {
 
     /// Starts a backup. Only one runs at a time, because each needs as much memory as the state.
     fn back_up(&mut self, response: oneshot::Sender<Arc<Snapshot>>) {
-        let is_idle = Arc::strong_count(&self.work.backup) == 1;
-        let Some(copy) = is_idle.then(|| self.copy()).flatten() else { return };
-        self.executor.record(Body::BackupBegan { index: copy.meta.index });
+        if Arc::strong_count(&self.work.backup) > 1 {
+            return;
+        }
         let busy = Arc::clone(&self.work.backup);
-        tokio::task::spawn_blocking(move || {
-            let snapshot = copy.build_snapshot();
-            drop(busy);
-            snapshot.map(|snapshot| response.send(Arc::new(snapshot)))
+        self.request_copy(move |replica, copy| {
+            let Some(copy) = copy else { return };
+            replica.executor.record(Body::BackupBegan { index: copy.meta.index });
+            tokio::task::spawn_blocking(move || {
+                let snapshot = copy.build_snapshot();
+                drop(busy);
+                snapshot.map(|snapshot| response.send(Arc::new(snapshot)))
+            });
         });
     }
 

@@ -49,7 +49,7 @@ const BATCH_REQUESTS: u32 = 1_024;
 /// The name of the relay's only room.
 pub const ROOM: &str = "main";
 
-fn time_delta(duration: Duration) -> TimeDelta {
+pub(super) fn time_delta(duration: Duration) -> TimeDelta {
     TimeDelta(u64::try_from(duration.as_micros()).unwrap_or(u64::MAX))
 }
 

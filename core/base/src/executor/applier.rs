@@ -19,6 +19,10 @@ pub trait LogApplier {
     /// Applies the next entry, of any kind. Returns the result if the entry is a client command.
     fn apply(&mut self, entry: EntryRef<'_>) -> Option<ApplyResult>;
 
+    /// Called after a batch of entries, before their results are reported and before the state is read, captured or
+    /// replaced. A machine can commit a transaction here, and report an error through [`LogApplier::failure`].
+    fn end_batch(&mut self) {}
+
     /// Evaluates a read-only query against the current state.
     fn read(&self, query: &[u8]) -> Bytes;
 

@@ -91,7 +91,13 @@ impl<P: Protocol, M: LogApplier> Executor<P, M> {
             Some((state, _)) => state,
             None => outbox.snapshots.pop()?,
         };
-        let taken = state.make_with(None).expect("only a replay can fail, and this executor forbids replay");
+        let taken = match state.make_with(None) {
+            Ok(taken) => taken,
+            Err(reason) => {
+                self.0.halt(reason);
+                return None;
+            }
+        };
         Some(Input::SnapshotTaken(Box::new(taken)))
     }
 }

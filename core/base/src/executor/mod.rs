@@ -8,6 +8,9 @@ mod stop;
 
 pub use applier::LogApplier;
 pub use cluster::MemoryCluster;
-pub use durable::{ClientResponse, DurableExecutor, FrozenState, Hook, MAX_BACKLOG_BYTES, Outbox, Outgoing};
+pub use durable::{
+    ApplyHook, ClientResponse, DurableExecutor, FinishedBatch, FrozenState, Hook, MAX_BACKLOG_BYTES, Outbox, Outgoing,
+    TaskQueue,
+};
 pub use memory::{Executor, Output};
 pub use stop::StopReason;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use crate::entry::{Entry, EntryRef};
-use crate::executor::{DurableExecutor, Hook, LogApplier, StopReason};
+use crate::executor::{ApplyHook, DurableExecutor, Hook, LogApplier, StopReason};
 use crate::machine::InvalidSnapshot;
 use crate::protocol::{ApplyResult, Effect, EffectOf, Protocol, ReadConsistency};
 use crate::snapshot::Snapshot;
@@ -30,6 +30,8 @@ pub struct Probe<P: Protocol> {
     /// Whether the node may halt without failing the test. Set when the protocol itself emits `Effect::Fatal`.
     pub may_halt: bool,
 }
+
+impl<P: Protocol, M: LogApplier> ApplyHook<M> for Probe<P> {}
 
 impl<P: Protocol, M: LogApplier> Hook<P, M> for Probe<P> {
     fn on_effect(&mut self, effect: &EffectOf<P>) -> RecordId {

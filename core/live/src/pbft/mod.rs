@@ -122,7 +122,7 @@ pub(crate) fn build_checkpoints<C: Clock>(node: &mut PbftNode<C>) {
     for (state, _) in core::mem::take(&mut node.outbox().checkpoints) {
         match state.make(Sessions::default()) {
             Ok(taken) => node.on_snapshot_made(taken),
-            Err(error) => node.halt(error.into()),
+            Err(reason) => node.halt(reason),
         }
     }
     for snapshot in core::mem::take(&mut node.outbox().staging) {

@@ -69,7 +69,7 @@ impl TabProtocol for Raft {
         for state in core::mem::take(&mut node.outbox().snapshots) {
             match state.make(Sessions::default()) {
                 Ok(taken) => node.on_snapshot_made(taken),
-                Err(error) => node.halt(error.into()),
+                Err(reason) => node.halt(reason),
             }
         }
     }

@@ -94,9 +94,10 @@ impl Gateway {
 
     /// Queues another attempt for each request that has failed, or that the leader has not answered in time.
     pub fn retry_forwarded(&mut self, now: MonoTime) {
+        let delay = self.window.response_delay();
         for pending in self.waiting.values_mut() {
             let is_due = match pending.attempt {
-                Attempt::InFlight(sent, to) => to.is_some() && sent + FORWARD_TIMEOUT < now,
+                Attempt::InFlight(sent, to) => to.is_some() && sent + FORWARD_TIMEOUT + delay < now,
                 Attempt::Failed(_) => true,
             };
             if is_due && pending.is_retryable() {
@@ -123,7 +124,8 @@ impl Gateway {
             timer.started = since.max(if is_overtaken { timer.started } else { polled });
             timer.doublings = 0;
         }
-        let is_stalled = (now - timer.started).0 > interval.0.saturating_mul(1 << timer.doublings);
+        let waited = now - (timer.started + self.window.response_delay());
+        let is_stalled = waited.0 > interval.0.saturating_mul(1 << timer.doublings);
         if is_stalled {
             timer.started = now;
             timer.doublings = (timer.doublings + 1).min(MAX_DOUBLINGS);

@@ -4,6 +4,7 @@
 //! steps the node. The caller supplies the [`Clock`] and the keys. This file records inputs, and `recorder` records
 //! effects.
 
+mod batch;
 mod recorder;
 #[cfg(test)]
 mod tests;
@@ -11,8 +12,8 @@ mod tests;
 use std::ops::Deref;
 use std::sync::Arc;
 
-pub use recorder::Recorder;
 use recorder::has_edges;
+pub use recorder::{LiveApplier, Recorder};
 
 use super::{DurableExecutor, LogApplier, Outbox, StopReason};
 use crate::client::request::Bundle;
@@ -138,7 +139,9 @@ impl<P: Recordable, C: Clock, M: LogApplier> RecordingExecutor<P, C, M> {
             ahead: TimeDelta(0),
             recording: watched,
             cause: None,
-            replayed: last.map_or(LogBase::NONE, |entry| LogBase { index: entry.index, term: entry.term }),
+            applier: LiveApplier {
+                replayed: last.map_or(LogBase::NONE, |entry| LogBase { index: entry.index, term: entry.term }),
+            },
             tags: image.snapshot.as_ref().is_some_and(|snapshot| !snapshot.meta.membership.edges.is_empty())
                 || image.log.iter().any(|entry| has_edges(entry.borrowed())),
         };
@@ -307,6 +310,12 @@ impl<P: Recordable, C: Clock, M: LogApplier> RecordingExecutor<P, C, M> {
     pub fn on_snapshot_request(&mut self) {
         let now = self.begin(None, Body::SnapshotRequested);
         self.step(now, Input::TakeSnapshot);
+    }
+
+    /// Captures the state again, because the caller could not store the last snapshot.
+    pub fn retry_snapshot(&mut self) {
+        let applied = self.applied();
+        self.node.act(|_, effects| effects.snapshot(applied));
     }
 
     /// Changes a setting of the protocol that needs no step.

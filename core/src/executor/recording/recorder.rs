@@ -2,7 +2,7 @@
 
 use super::Clock;
 use crate::entry::{EntryKind, EntryRef};
-use crate::executor::{Hook, LogApplier, StopReason};
+use crate::executor::{ApplyHook, Hook, LogApplier, StopReason};
 use crate::machine::InvalidSnapshot;
 use crate::membership::Membership;
 use crate::protocol::{ApplyResult, Effect, EffectOf};
@@ -30,10 +30,16 @@ pub struct Recorder<C> {
     pub(super) sequence: u64,
     /// The first record of the current step.
     pub(super) cause: Option<RecordId>,
-    /// The last entry in the log at startup. No client of this process waits for the results of entries up to it.
-    pub(super) replayed: LogBase,
+    pub(super) applier: LiveApplier,
     /// Whether any configuration has included an edge. Once set, proposals are tagged.
     pub(super) tags: bool,
+}
+
+/// The [`ApplyHook`] of a live node, without the records.
+#[derive(Clone, Copy, Debug)]
+pub struct LiveApplier {
+    /// The last entry in the log at startup. No client of this process waits for the results of entries up to it.
+    pub(super) replayed: LogBase,
 }
 
 impl<C: Clock> Recorder<C> {
@@ -111,7 +117,9 @@ impl<P: Recordable, C: Clock, M: LogApplier> Hook<P, M> for Recorder<C> {
     fn on_halted(&mut self, reason: &StopReason) {
         self.record_effect(|| Body::Halted { fault: reason.fault() });
     }
+}
 
+impl<M: LogApplier> ApplyHook<M> for LiveApplier {
     /// Discards the results of the entries that are replayed at startup, which could be larger than the log.
     fn apply(&mut self, machine: &mut M, entry: EntryRef<'_>) -> Option<ApplyResult> {
         let result = machine.apply(entry);
@@ -120,8 +128,18 @@ impl<P: Recordable, C: Clock, M: LogApplier> Hook<P, M> for Recorder<C> {
     }
 
     fn restore(&mut self, machine: &mut M, snapshot: &Snapshot) -> Result<(), InvalidSnapshot> {
+        machine.install(snapshot)
+    }
+}
+
+impl<C: Clock, M: LogApplier> ApplyHook<M> for Recorder<C> {
+    fn apply(&mut self, machine: &mut M, entry: EntryRef<'_>) -> Option<ApplyResult> {
+        self.applier.apply(machine, entry)
+    }
+
+    fn restore(&mut self, machine: &mut M, snapshot: &Snapshot) -> Result<(), InvalidSnapshot> {
         let began = self.clock.now().mono;
-        machine.install(snapshot)?;
+        self.applier.restore(machine, snapshot)?;
         self.restoring = Some((began, self.clock.now().mono));
         self.record_effect(|| applied(snapshot.meta.index, machine));
         Ok(())

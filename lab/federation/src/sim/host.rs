@@ -102,7 +102,7 @@ impl Replica {
                 Some(written) => written.map(Input::Written).map_err(|gap| StopReason::Storage(gap.to_string())),
                 None => {
                     let Some(state) = executor.outbox.snapshots.pop() else { return };
-                    let taken = state.make(blank.clone()).map_err(StopReason::from);
+                    let taken = state.make(blank.clone());
                     taken.map(|taken| Input::SnapshotTaken(Box::new(taken)))
                 }
             };

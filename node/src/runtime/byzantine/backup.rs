@@ -110,6 +110,9 @@ impl Job {
 impl<P: NativeProtocol> Replica<P> {
     /// Returns `None` unless this replica is a voter in `epoch` and can rebuild the state at `index`.
     fn job(&self, BackupTarget { epoch, index }: BackupTarget) -> Option<Job> {
+        if self.machine_thread.is_some() {
+            return None;
+        }
         let (proofs, members) = self.executor.protocol().epochs()?;
         let (cluster, signer) = self.signer.clone().filter(|_| members.is_voter(self.node))?;
         let (meta, state) = self.executor.freeze_at(index).filter(|_| proofs.len() as u64 == epoch)?;

@@ -6,6 +6,9 @@
 //! Above the limit, the node drops its peers' messages and rejects requests. To the protocol this is message loss, and
 //! it catches up afterwards. Timers keep running, so that a leader can step down. They cause writes too, so they are
 //! suspended at twice the limit.
+//!
+//! A slow state machine must not cause an election. If the writes alone are within the limit, the node still receives
+//! heartbeats and votes ([`Protocol::throttle`]), up to twice the limit.
 
 use super::DurableExecutor;
 use super::tasks::MachineTask;
@@ -70,7 +73,14 @@ impl<P: Protocol, M, H> DurableExecutor<P, M, H> {
     /// Steps the protocol, unless the input would add new work.
     #[cold]
     pub(super) fn step_backlogged(&mut self, now: Now, input: Input<P::Message>, out: &mut EffectsOf<P>) {
+        let is_disk_slow = self.backlog_bytes - self.task_bytes > self.max_backlog_bytes;
+        let is_throttled = !is_disk_slow && self.backlog_bytes <= self.timer_limit();
         match input {
+            Input::Receive { from, mut message } if is_throttled => {
+                if self.protocol.throttle(&mut message) {
+                    self.protocol.step(now, Input::Receive { from, message }, out);
+                }
+            }
             // A Byzantine protocol's client sends its request to the other replicas after a timeout.
             Input::Receive { .. } | Input::Forged { .. } | Input::Requests(_) => {}
             Input::Propose(proposals) => {
@@ -79,7 +89,7 @@ impl<P: Protocol, M, H> DurableExecutor<P, M, H> {
                 }
             }
             // Reads only add to the state machine's queue, so a node with a hung disk still serves stale reads.
-            Input::Read(reads) if !self.tasks.is_empty() => {
+            Input::Read(reads) if self.task_bytes > 0 => {
                 for read in reads {
                     out.respond(read.client, read.number, Outcome::Overloaded);
                 }

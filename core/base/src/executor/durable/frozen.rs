@@ -16,7 +16,7 @@ use bytes::Bytes;
 
 use super::DurableExecutor;
 use crate::entry::{Entries, EntryRef};
-use crate::executor::LogApplier;
+use crate::executor::{LogApplier, StopReason};
 use crate::machine::InvalidSnapshot;
 use crate::machine::stream::Stream;
 use crate::protocol::Protocol;
@@ -32,7 +32,7 @@ pub struct FrozenState<M> {
 }
 
 #[derive(Clone, Debug)]
-enum Source<M> {
+pub(super) enum Source<M> {
     Serialized(Digest, Bytes),
     Copy(M),
     Tree(StateTree),
@@ -40,22 +40,47 @@ enum Source<M> {
     Replay(Option<Arc<Snapshot>>, Entries),
 }
 
+impl<M: LogApplier> Source<M> {
+    /// Copies or serializes the state. Returns `None` if there is no cheap copy and the machine allows replay.
+    pub(super) fn capture(machine: &M) -> Option<Self> {
+        match machine.freeze() {
+            Some(copy) => Some(Self::Copy(copy)),
+            None if machine.allows_replay() => None,
+            None => Some(Self::serialize(machine)),
+        }
+    }
+
+    pub(super) fn serialize(machine: &M) -> Self {
+        let (digest, data) = machine.snapshot(None);
+        Self::Serialized(digest, data)
+    }
+}
+
 impl<M: LogApplier> FrozenState<M> {
+    /// Captures a machine outside an executor, which has applied the entries up to `index`.
+    pub fn of(machine: &M, index: LogIndex) -> Self {
+        Self { index, source: Source::capture(machine).unwrap_or_else(|| Source::serialize(machine)) }
+    }
+
     /// Makes the snapshot in memory, in time proportional to the state, or to the changes if the state is a tree.
     ///
     /// `blank` is the state before the first entry. It is used only if the machine allows replay.
     ///
     /// # Errors
-    /// Fails if the state machine cannot decode the previous snapshot.
-    pub fn make(self, blank: M) -> Result<TakenSnapshot, InvalidSnapshot> {
+    /// Fails if the state machine cannot decode the previous snapshot, or [fails](LogApplier::failure) to serialize.
+    pub fn make(self, blank: M) -> Result<TakenSnapshot, StopReason> {
         self.make_with(Some(blank))
     }
 
     /// Like [`Self::make`], but a replay fails without `blank`.
-    pub(crate) fn make_with(self, blank: Option<M>) -> Result<TakenSnapshot, InvalidSnapshot> {
+    pub(crate) fn make_with(self, blank: Option<M>) -> Result<TakenSnapshot, StopReason> {
         let (digest, data) = match self.source {
             Source::Serialized(digest, data) => (digest, data),
-            Source::Copy(machine) => machine.snapshot(None),
+            Source::Copy(machine) => {
+                let snapshot = machine.snapshot(None);
+                check_failure(&machine)?;
+                snapshot
+            }
             Source::Tree(tree) => return Ok(TakenSnapshot::of_tree(self.index, tree)),
             Source::Replay(snapshot, entries) => {
                 replay(blank.ok_or(InvalidSnapshot)?, snapshot, &entries)?.snapshot(None)
@@ -68,12 +93,8 @@ impl<M: LogApplier> FrozenState<M> {
     /// [`Self::make`].
     ///
     /// # Errors
-    /// The machine cannot read the last snapshot.
-    pub fn stream<T>(
-        self,
-        blank: M,
-        write: impl FnOnce(LogIndex, Digest, Stream<'_>) -> T,
-    ) -> Result<T, InvalidSnapshot> {
+    /// As for [`Self::make`]. The caller must then discard what was written.
+    pub fn stream<T>(self, blank: M, write: impl FnOnce(LogIndex, Digest, Stream<'_>) -> T) -> Result<T, StopReason> {
         let machine = match self.source {
             Source::Serialized(digest, data) => return Ok(write(self.index, digest, Box::new(move |out| out(&data)))),
             Source::Tree(tree) => return Ok(write(self.index, tree.digest(), Box::new(move |out| tree.write_to(out)))),
@@ -81,8 +102,14 @@ impl<M: LogApplier> FrozenState<M> {
             Source::Replay(snapshot, entries) => replay(blank, snapshot, &entries)?,
         };
         let (digest, stream) = machine.stream();
-        Ok(write(self.index, digest, stream))
+        let written = write(self.index, digest, stream);
+        check_failure(&machine)?;
+        Ok(written)
     }
+}
+
+fn check_failure(machine: &impl LogApplier) -> Result<(), StopReason> {
+    machine.failure().map_or(Ok(()), |failure| Err(StopReason::StateMachine(failure.into())))
 }
 
 fn replay<M: LogApplier>(
@@ -107,20 +134,13 @@ impl<P: Protocol, M: LogApplier, H> DurableExecutor<P, M, H> {
 
     /// The applied state, for another thread.
     pub fn freeze(&self) -> FrozenState<M> {
-        let source = self.machine.freeze().map(Source::Copy).or_else(|| self.replay_to(self.applied));
-        let source = source.unwrap_or_else(|| {
-            let (digest, data) = self.machine.snapshot(None);
-            Source::Serialized(digest, data)
-        });
-        FrozenState { index: self.applied, source }
+        self.frozen(Source::capture(&self.machine))
     }
 
-    /// Like [`Self::freeze`], but prefers the machine's [tree](LogApplier::checkpoint).
-    pub(super) fn freeze_tree(&mut self) -> FrozenState<M> {
-        match self.machine.checkpoint() {
-            Some(tree) => FrozenState { index: self.applied, source: Source::Tree(tree) },
-            None => self.freeze(),
-        }
+    /// Completes the result of [`Source::capture`] for the applied state.
+    pub(super) fn frozen(&self, captured: Option<Source<M>>) -> FrozenState<M> {
+        let source = captured.or_else(|| self.replay_to(self.applied));
+        FrozenState { index: self.applied, source: source.unwrap_or_else(|| Source::serialize(&self.machine)) }
     }
 
     /// The state at an applied index, and its description without the digest.

@@ -9,7 +9,7 @@ use crate::types::{LogIndex, RecordId};
 
 /// Callbacks that a [`DurableExecutor`](super::DurableExecutor) invokes in execution order. Every method has a default,
 /// and `()` implements the trait with only the defaults.
-pub trait Hook<P: Protocol, M: LogApplier> {
+pub trait Hook<P: Protocol, M: LogApplier>: ApplyHook<M> {
     /// Called before each effect is executed. Returns the record id to assign to a message or a client response.
     fn on_effect(&mut self, _effect: &EffectOf<P>) -> RecordId {
         RecordId::default()
@@ -31,7 +31,10 @@ pub trait Hook<P: Protocol, M: LogApplier> {
 
     /// Called when the node stops.
     fn on_halted(&mut self, _reason: &StopReason) {}
+}
 
+/// The callbacks that change the state machine. They run on the machine's thread, if it has one.
+pub trait ApplyHook<M: LogApplier> {
     /// Applies one entry. Returns its result, unless no client can be waiting for it.
     #[inline]
     fn apply(&mut self, machine: &mut M, entry: EntryRef<'_>) -> Option<ApplyResult> {
@@ -48,3 +51,5 @@ pub trait Hook<P: Protocol, M: LogApplier> {
 }
 
 impl<P: Protocol, M: LogApplier> Hook<P, M> for () {}
+
+impl<M: LogApplier> ApplyHook<M> for () {}

@@ -7,10 +7,11 @@
 //! 3. Pass [`Input::Written`] once a write is durable.
 //!
 //! **A message is held until the write that it depends on is durable**: see `DurableExecutor::send_or_hold` and
-//! `DurableExecutor::release`. See `tasks` for the state machine, `backlog` for the limit on pending work, `hook` for
-//! callbacks and `frozen` for snapshots.
+//! `DurableExecutor::release`. See `tasks` for the state machine, `batch` for one on another thread, `backlog` for the
+//! limit on pending work, `hook` for callbacks and `frozen` for snapshots.
 
 mod backlog;
+mod batch;
 mod frozen;
 mod hook;
 mod outbox;
@@ -20,8 +21,9 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 pub use backlog::MAX_BACKLOG_BYTES;
+pub use batch::{FinishedBatch, TaskQueue};
 pub use frozen::FrozenState;
-pub use hook::Hook;
+pub use hook::{ApplyHook, Hook};
 pub use outbox::{ClientResponse, Outbox, Outgoing};
 
 use self::tasks::MachineTask;
@@ -69,7 +71,9 @@ pub struct DurableExecutor<P: Protocol, M, H = ()> {
     /// The state machine's deferred tasks, oldest first.
     tasks: VecDeque<MachineTask>,
     defers_tasks: bool,
-    /// The total size of `pending_writes` and `tasks`.
+    /// The total size of the unfinished tasks, including those that the caller has taken.
+    task_bytes: u64,
+    /// The total size of `pending_writes`, plus `task_bytes`.
     backlog_bytes: u64,
     max_backlog_bytes: u64,
 
@@ -125,6 +129,7 @@ impl<P: Protocol, M: LogApplier, H: Hook<P, M>> DurableExecutor<P, M, H> {
             held: VecDeque::new(),
             tasks: VecDeque::new(),
             defers_tasks: false,
+            task_bytes: 0,
             backlog_bytes: 0,
             max_backlog_bytes: MAX_BACKLOG_BYTES,
             machine,
@@ -141,10 +146,11 @@ impl<P: Protocol, M: LogApplier, H: Hook<P, M>> DurableExecutor<P, M, H> {
             latest_time: now.wall,
             convictions: 0,
         };
-        if let Some(snapshot) = &image.snapshot
-            && let Err(reason) = node.restore(snapshot)
-        {
-            node.halt(reason);
+        if let Some(snapshot) = &image.snapshot {
+            match node.hook.restore(&mut node.machine, snapshot) {
+                Ok(()) => node.on_restored(snapshot),
+                Err(error) => node.halt(error.into()),
+            }
         }
         node.apply_requested = node.applied;
         node
@@ -254,7 +260,9 @@ impl<P: Protocol, M: LogApplier, H: Hook<P, M>> DurableExecutor<P, M, H> {
             Effect::Read { index, .. } if index > self.apply_requested => {
                 return Err(StopReason::Invariant("a read is served only after its index is applied"));
             }
-            Effect::Read { request, consistency, .. } => self.submit(MachineTask::Read(request, consistency))?,
+            Effect::Read { request, index, consistency } => {
+                self.submit(MachineTask::Read { request, index, consistency })?
+            }
             Effect::Respond { client, number, outcome } => {
                 self.outbox.responses.push(ClientResponse { from: self.id, client, number, id, outcome });
             }
@@ -359,6 +367,11 @@ impl<P: Protocol, M, H> DurableExecutor<P, M, H> {
     /// The last entry that the state machine has applied.
     pub fn applied(&self) -> LogIndex {
         self.applied
+    }
+
+    /// The applied index once all tasks have run.
+    pub fn apply_requested(&self) -> LogIndex {
+        self.apply_requested
     }
 
     /// The membership as of the last applied entry.

@@ -2,17 +2,24 @@
 //!
 //! Each becomes a task that owns its input, because the log may be compacted before the task runs. Tasks run in the
 //! order of their effects: at once by default, or when the caller chooses.
+//!
+//! `MachineTask::run` needs only the machine, and `DurableExecutor::finish` only its output. `batch` therefore runs the
+//! same code with the two on different threads.
 
 use std::sync::Arc;
 
+use bytes::Bytes;
+
 use super::backlog::ITEM_BYTES;
-use super::{DurableExecutor, Hook};
+use super::frozen::Source;
+use super::{ApplyHook, DurableExecutor, Hook};
 use crate::entry::{Entries, EntryKind, EntryRef};
 use crate::executor::{LogApplier, StopReason};
+use crate::machine::InvalidSnapshot;
 use crate::membership::{Edge, Membership};
-use crate::protocol::{Effect, Input, Outcome, Protocol, ReadConsistency, ReadRequest};
+use crate::protocol::{ApplyResult, Effect, Input, Outcome, Protocol, ReadConsistency, ReadRequest};
 use crate::snapshot::Snapshot;
-use crate::types::{LogIndex, TimeDelta};
+use crate::types::{ClientId, Digest, LogIndex, RequestNumber, TimeDelta, WallTime};
 
 /// A postponement is reported only once the reported expiry is this close. Each command postpones its session's expiry,
 /// and would otherwise cost another step. A protocol that wakes for the earlier time is corrected after that step.
@@ -26,7 +33,28 @@ pub(super) enum MachineTask {
     Snapshot,
     Checkpoint { is_final: bool },
     Project(Arc<Edge>),
-    Read(ReadRequest, ReadConsistency),
+    Read { request: ReadRequest, index: LogIndex, consistency: ReadConsistency },
+}
+
+/// The result of the [`MachineTask`] of the same name. A state is `None` if it [can be replayed](Source::capture).
+#[derive(Debug)]
+pub(super) enum TaskOutput<M> {
+    Apply(AppliedEntries),
+    Restore(Result<Arc<Snapshot>, InvalidSnapshot>),
+    Snapshot(Option<Source<M>>),
+    Checkpoint { state: Option<Source<M>>, is_final: bool },
+    Project(Digest, Bytes),
+    Read { client: ClientId, number: RequestNumber, consistency: ReadConsistency, result: Bytes },
+}
+
+#[derive(Debug, Default)]
+pub(super) struct AppliedEntries {
+    pub(super) through: LogIndex,
+    results: Vec<ApplyResult>,
+    /// The highest log time of the entries.
+    log_time: WallTime,
+    /// The membership in the last configuration among the entries.
+    members: Option<Membership>,
 }
 
 impl MachineTask {
@@ -34,16 +62,83 @@ impl MachineTask {
     pub(super) fn bytes(&self) -> u64 {
         let payloads = match self {
             Self::Apply { entries, .. } => entries.payload_bytes(),
-            Self::Read(request, _) => request.query.len() as u64,
+            Self::Read { request, .. } => request.query.len() as u64,
             Self::Restore(_) | Self::Snapshot | Self::Checkpoint { .. } | Self::Project(_) => 0,
         };
         ITEM_BYTES + payloads
     }
+
+    /// Runs the task. `is_due` is called after each entry, and the remaining entries are left out once it returns true.
+    #[inline]
+    pub(super) fn run<M: LogApplier>(
+        &self,
+        machine: &mut M,
+        hook: &mut impl ApplyHook<M>,
+        is_due: impl FnMut() -> bool,
+    ) -> TaskOutput<M> {
+        match self {
+            Self::Apply { entries, through } => TaskOutput::Apply(apply(entries, *through, machine, hook, is_due)),
+            Self::Restore(snapshot) => {
+                TaskOutput::Restore(hook.restore(machine, snapshot).map(|()| Arc::clone(snapshot)))
+            }
+            Self::Snapshot => TaskOutput::Snapshot(Source::capture(machine)),
+            &Self::Checkpoint { is_final } => {
+                let state = machine.checkpoint().map(Source::Tree).or_else(|| Source::capture(machine));
+                TaskOutput::Checkpoint { state, is_final }
+            }
+            Self::Project(edge) => {
+                let (digest, data) = machine.snapshot(Some(&edge.ranges));
+                TaskOutput::Project(digest, data)
+            }
+            Self::Read { request, consistency, .. } => TaskOutput::Read {
+                client: request.client,
+                number: request.number,
+                consistency: *consistency,
+                result: machine.read(&request.query),
+            },
+        }
+    }
+}
+
+#[inline]
+fn apply<M: LogApplier>(
+    entries: &Entries,
+    through: LogIndex,
+    machine: &mut M,
+    hook: &mut impl ApplyHook<M>,
+    mut is_due: impl FnMut() -> bool,
+) -> AppliedEntries {
+    let mut applied = AppliedEntries { through, ..AppliedEntries::default() };
+    let mut is_interrupted = false;
+    for run in entries.runs() {
+        run.visit(0..run.count(), |entry: EntryRef<'_>| {
+            if is_interrupted {
+                return;
+            }
+            applied.log_time = applied.log_time.max(entry.log_time);
+            if let Some(result) = hook.apply(machine, entry) {
+                applied.results.push(result);
+            }
+            if entry.kind == EntryKind::Configuration
+                && let Some(members) = Membership::decode(entry.payload)
+            {
+                applied.members = Some(members);
+            }
+            if is_due() {
+                is_interrupted = true;
+                applied.through = entry.index;
+            }
+        });
+        if is_interrupted {
+            break;
+        }
+    }
+    applied
 }
 
 impl<P: Protocol, M: LogApplier, H: Hook<P, M>> DurableExecutor<P, M, H> {
-    /// From now on, applies, restores, reads and snapshots wait for [`Self::run_next_task`]. The protocol continues to
-    /// vote and to replicate meanwhile.
+    /// From now on, applies, restores, reads and snapshots wait for [`Self::run_next_task`] or [`Self::take_tasks`].
+    /// The protocol continues to vote and to replicate meanwhile.
     pub fn defer_tasks(&mut self) {
         self.defers_tasks = true;
     }
@@ -57,9 +152,9 @@ impl<P: Protocol, M: LogApplier, H: Hook<P, M>> DurableExecutor<P, M, H> {
     /// node.
     pub fn run_next_task(&mut self) {
         let Some(task) = self.tasks.pop_front() else { return };
-        self.backlog_bytes -= task.bytes();
+        self.release_task_bytes(task.bytes());
         if self.is_running()
-            && let Err(reason) = self.run(task)
+            && let Err(reason) = self.run(&task)
         {
             self.halt(reason);
         }
@@ -108,69 +203,75 @@ impl<P: Protocol, M: LogApplier, H: Hook<P, M>> DurableExecutor<P, M, H> {
     #[inline]
     pub(super) fn submit(&mut self, task: MachineTask) -> Result<(), StopReason> {
         if !self.defers_tasks {
-            return self.run(task);
+            return self.run(&task);
         }
-        self.backlog_bytes += task.bytes();
+        let bytes = task.bytes();
+        self.task_bytes += bytes;
+        self.backlog_bytes += bytes;
         self.tasks.push_back(task);
         Ok(())
     }
 
-    fn run(&mut self, task: MachineTask) -> Result<(), StopReason> {
-        match task {
-            MachineTask::Apply { entries, through } => self.apply(&entries, through),
-            MachineTask::Restore(snapshot) => {
-                self.restore(&snapshot)?;
-                self.unreported.get_or_insert_default().0 = snapshot.meta.index;
+    pub(super) fn release_task_bytes(&mut self, bytes: u64) {
+        self.task_bytes -= bytes;
+        self.backlog_bytes -= bytes;
+    }
+
+    fn run(&mut self, task: &MachineTask) -> Result<(), StopReason> {
+        let output = task.run(&mut self.machine, &mut self.hook, || false);
+        if let TaskOutput::Apply(_) = output {
+            self.machine.end_batch();
+        }
+        self.finish(output)
+    }
+
+    /// Takes the output of the oldest unfinished task.
+    #[inline]
+    pub(super) fn finish(&mut self, output: TaskOutput<M>) -> Result<(), StopReason> {
+        match output {
+            TaskOutput::Apply(applied) => self.on_applied(applied),
+            TaskOutput::Restore(snapshot) => {
+                self.on_restored(&*snapshot?);
+                self.unreported.get_or_insert_default().0 = self.applied;
             }
-            MachineTask::Snapshot => self.outbox.snapshots.push(self.freeze()),
-            MachineTask::Checkpoint { is_final } => {
-                let state = self.freeze_tree();
-                self.outbox.checkpoints.push((state, is_final));
-            }
-            MachineTask::Project(edge) => {
-                let (digest, data) = self.machine.snapshot(Some(&edge.ranges));
+            TaskOutput::Snapshot(state) => self.outbox.snapshots.push(self.frozen(state)),
+            TaskOutput::Checkpoint { state, is_final } => self.outbox.checkpoints.push((self.frozen(state), is_final)),
+            TaskOutput::Project(digest, data) => {
                 self.projected = Some(Input::Projected { index: self.applied, digest, data });
             }
-            MachineTask::Read(request, consistency) => {
-                let result = self.machine.read(&request.query);
+            TaskOutput::Read { client, number, consistency, result } => {
                 let outcome = Outcome::Read { index: self.applied, consistency, result };
-                self.execute(Effect::Respond { client: request.client, number: request.number, outcome });
+                self.execute(Effect::Respond { client, number, outcome });
             }
         }
         Ok(())
     }
 
     #[inline]
-    fn apply(&mut self, entries: &Entries, through: LogIndex) {
-        let (last, results) = self.unreported.get_or_insert_default();
-        let mut apply_entry = |entry: EntryRef<'_>| {
-            self.latest_time = self.latest_time.max(entry.log_time);
-            if let Some(result) = self.hook.apply(&mut self.machine, entry) {
-                results.push(result);
-            }
-            if entry.kind == EntryKind::Configuration
-                && let Some(members) = Membership::decode(entry.payload)
-            {
-                self.members = members;
-            }
-        };
-        for run in entries.runs() {
-            run.visit(0..run.count(), &mut apply_entry);
+    fn on_applied(&mut self, AppliedEntries { through, mut results, log_time, members }: AppliedEntries) {
+        if !self.is_running() {
+            return;
         }
-        *last = through;
-        if self.is_running() {
-            self.applied = through;
-            self.changed = true;
-            self.hook.on_applied(through, &self.machine);
+        match &mut self.unreported {
+            Some((last, earlier)) => {
+                *last = through;
+                earlier.append(&mut results);
+            }
+            None => self.unreported = Some((through, results)),
         }
+        if let Some(members) = members {
+            self.members = members;
+        }
+        self.latest_time = self.latest_time.max(log_time);
+        self.applied = through;
+        self.changed = true;
+        self.hook.on_applied(through, &self.machine);
     }
 
-    pub(super) fn restore(&mut self, snapshot: &Snapshot) -> Result<(), StopReason> {
-        self.hook.restore(&mut self.machine, snapshot)?;
+    pub(super) fn on_restored(&mut self, snapshot: &Snapshot) {
         snapshot.data.release();
         self.applied = snapshot.meta.index;
         self.members = snapshot.meta.membership.clone();
         self.changed = true;
-        Ok(())
     }
 }

@@ -1,0 +1,67 @@
+//! Adapts a node to a state machine that is slow or hangs. `load` has the limits.
+//!
+//! A Raft or Paxos follower gets its responses from the leader's machine, so a busy leader announces its load. A slow
+//! follower does not slow the cluster down. It falls behind, until its executor stops accepting entries.
+
+use super::Driver;
+use super::interface::{Context, Packet};
+use super::load::MachineLoad;
+use crate::types::{MonoTime, NodeId, TimeDelta};
+
+/// How long an announced load is valid. The leader repeats it at every sweep.
+const LOAD_TTL: TimeDelta = TimeDelta::from_secs(1);
+
+/// A leader transfers leadership once a single call of its machine has blocked committed entries for this long.
+const HUNG_AFTER: TimeDelta = TimeDelta::from_secs(20);
+
+#[derive(Clone, Debug, Default)]
+pub(super) struct BackpressureState {
+    /// The last announcement, with its sender and its time of arrival.
+    announced: Option<(NodeId, MonoTime, MachineLoad)>,
+    /// Whether this leader's load was high at the last sweep.
+    was_high: bool,
+    /// The last sweep at which the node was not the leader. If all machines hang, it limits the rate of transfers.
+    followed: MonoTime,
+}
+
+impl Driver {
+    pub(super) fn on_leader_load(&mut self, cx: &Context<'_>, from: NodeId, load: MachineLoad) {
+        if cx.status.leader == Some(from) {
+            self.backpressure.announced = Some((from, cx.now, load));
+        }
+    }
+
+    /// Passes to the gateway the load of the machine that responds to its commands.
+    pub(super) fn update_window(&mut self, cx: &Context<'_>) {
+        let Some(mut load) = cx.host.machine_load() else { return };
+        if self.forwards() && !cx.is_leader() {
+            load = match self.backpressure.announced {
+                Some((from, at, announced)) if cx.status.leader == Some(from) && cx.now - at < LOAD_TTL => announced,
+                Some(_) | None => MachineLoad::default(),
+            };
+        }
+        self.gateway.window.load = Some(load);
+    }
+
+    pub(super) fn check_machine(&mut self, cx: &Context<'_>) {
+        let Some(load) = cx.host.machine_load() else { return };
+        self.update_window(cx);
+        self.gateway.window.on_sweep();
+        if !self.forwards() || !cx.is_leader() {
+            self.backpressure.followed = cx.now;
+            return;
+        }
+        let was_high = std::mem::replace(&mut self.backpressure.was_high, load.is_high());
+        if was_high || load.is_high() {
+            for peer in cx.host.connected() {
+                self.send(peer, Packet::Load(load));
+            }
+        }
+        let blocked = load.busy.min(load.queue_wait).min(cx.now - self.backpressure.followed);
+        if blocked >= HUNG_AFTER {
+            let mut successors = cx.host.connected();
+            successors.retain(|peer| cx.voters.contains(peer));
+            self.yield_leadership(cx, &successors);
+        }
+    }
+}

@@ -1,0 +1,78 @@
+//! The event loop's view of a state machine on another thread.
+
+use std::cell::OnceCell;
+
+use bytes::Bytes;
+use quorumscope_core::conviction::Conviction;
+use quorumscope_core::entry::EntryRef;
+use quorumscope_core::executor::LogApplier;
+use quorumscope_core::machine::InvalidSnapshot;
+use quorumscope_core::machine::session::SessionResponse;
+use quorumscope_core::protocol::ApplyResult;
+use quorumscope_core::snapshot::Snapshot;
+use quorumscope_core::types::{Digest, WallTime};
+
+use crate::runtime::Machine;
+
+/// Takes the machine's place in the executor. It is computed after every batch, so each field must be cheap.
+#[derive(Clone, Debug, PartialEq)]
+pub(super) struct MachineSummary {
+    next_expiry: Option<WallTime>,
+    convicted: Vec<Conviction>,
+    failure: OnceCell<String>,
+    format: u8,
+}
+
+impl MachineSummary {
+    pub(super) fn of(machine: &Machine) -> Self {
+        Self {
+            next_expiry: machine.next_expiry(),
+            convicted: machine.convicted().to_vec(),
+            failure: machine.failure().map_or_else(OnceCell::new, |failure| failure.to_owned().into()),
+            format: machine.format(),
+        }
+    }
+
+    /// Stops the node before it can take the summary for the state.
+    fn fail(&self) {
+        self.failure.get_or_init(|| "the event loop accessed a state machine on another thread; report a bug".into());
+    }
+}
+
+impl LogApplier for MachineSummary {
+    fn apply(&mut self, _: EntryRef<'_>) -> Option<ApplyResult> {
+        self.fail();
+        None
+    }
+
+    fn read(&self, query: &[u8]) -> Bytes {
+        let response = if query.is_empty() { SessionResponse::Result(Bytes::new()) } else { SessionResponse::NotHere };
+        response.encode()
+    }
+
+    fn snapshot(&self, _: Option<&[u64]>) -> (Digest, Bytes) {
+        self.fail();
+        (Digest(0), Bytes::new())
+    }
+
+    /// Called only at startup, after the machine has restored the same snapshot.
+    fn restore(&mut self, _: &Snapshot) -> Result<(), InvalidSnapshot> {
+        Ok(())
+    }
+
+    fn next_expiry(&self) -> Option<WallTime> {
+        self.next_expiry
+    }
+
+    fn convicted(&self) -> &[Conviction] {
+        &self.convicted
+    }
+
+    fn failure(&self) -> Option<&str> {
+        self.failure.get().map(String::as_str)
+    }
+
+    fn format(&self) -> u8 {
+        self.format
+    }
+}

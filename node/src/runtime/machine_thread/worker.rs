@@ -1,0 +1,225 @@
+//! The code that runs on a state machine's thread, and the queues that feed it.
+
+use std::any::Any;
+use std::collections::BTreeMap;
+use std::sync::{Arc, Condvar, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::time::{Duration, Instant};
+
+use quorumscope_core::executor::{FinishedBatch, LiveApplier, TaskQueue};
+use quorumscope_core::types::LogIndex;
+use tokio::sync::Notify;
+
+use super::summary::MachineSummary;
+use crate::os::lock;
+use crate::runtime::Machine;
+
+/// A batch ends with the first entry that finishes after this time, so that responses and reads wait no longer.
+const TIME_SLICE: Duration = Duration::from_millis(10);
+
+/// Receives the machine and its applied index between two batches. May return a value for the event loop.
+pub(super) type Call = Box<dyn FnOnce(&mut Machine, LogIndex) -> Option<Box<dyn Any + Send>> + Send>;
+
+/// A message to the event loop.
+pub(super) enum Report {
+    /// The summary has changed. Precedes the batch or the call that changed it.
+    Summary(MachineSummary),
+    Batch(FinishedBatch<Machine>, Duration),
+    Returned(Box<dyn Any + Send>),
+}
+
+#[derive(Default)]
+pub(super) struct Shared {
+    pub(super) queues: Mutex<Queues>,
+    changed: Condvar,
+    /// Set before the first task.
+    pub(super) event_loop: OnceLock<LoopLink>,
+}
+
+pub(super) struct LoopLink {
+    pub(super) wakeup: Arc<Notify>,
+    pub(super) applier: LiveApplier,
+    /// The applied index at startup.
+    pub(super) applied: LogIndex,
+}
+
+#[derive(Default)]
+pub(super) struct Queues {
+    pub(super) tasks: TaskQueue,
+    /// The calls by their order of arrival.
+    pub(super) calls: BTreeMap<u64, Call>,
+    last_call: u64,
+    /// Each report completes queued work, and the event loop takes all of them in every turn.
+    pub(super) reports: Vec<Report>,
+    /// When the current batch or call began. `None` while the thread waits for work.
+    pub(super) busy_since: Option<Instant>,
+    /// Whether the thread starts no more work.
+    pub(super) is_closed: bool,
+}
+
+impl Queues {
+    /// Returns the call's key in `calls`.
+    pub(super) fn push_call(&mut self, call: Call) -> u64 {
+        self.last_call += 1;
+        self.calls.insert(self.last_call, call);
+        self.last_call
+    }
+}
+
+impl Shared {
+    /// Releases the lock after work was added. Spares the system call if the thread is busy.
+    pub(super) fn wake_worker(&self, queues: MutexGuard<'_, Queues>) {
+        let is_idle = queues.busy_since.is_none();
+        drop(queues);
+        if is_idle {
+            self.changed.notify_one();
+        }
+    }
+
+    /// Closes the queues because the node has stopped. Frees their contents, which the handles would keep alive.
+    pub(super) fn abandon(&self) {
+        self.close();
+        let mut queues = lock(&self.queues);
+        queues.tasks = TaskQueue::default();
+        let reports = std::mem::take(&mut queues.reports);
+        drop(queues);
+        drop(reports);
+    }
+
+    /// Fails the queued calls, and makes the thread exit after its current batch or call.
+    fn close(&self) {
+        let mut queues = lock(&self.queues);
+        queues.is_closed = true;
+        // The calls own application values, whose destructors must not run under the lock.
+        let calls = std::mem::take(&mut queues.calls);
+        self.wake_worker(queues);
+        drop(calls);
+    }
+
+    fn wake_event_loop(&self) {
+        if let Some(link) = self.event_loop.get() {
+            link.wakeup.notify_one();
+        }
+    }
+}
+
+/// Closes the queues when the thread ends, even by a panic.
+struct CloseOnExit<'a>(&'a Shared);
+
+impl Drop for CloseOnExit<'_> {
+    fn drop(&mut self) {
+        self.0.close();
+        self.0.wake_event_loop();
+    }
+}
+
+enum Work {
+    Batch,
+    Call(Call),
+}
+
+struct Worker<'a> {
+    shared: &'a Shared,
+    machine: Machine,
+    /// `None` until a task has changed the state.
+    applied: Option<LogIndex>,
+    /// The last summary that was reported.
+    summary: Option<MachineSummary>,
+    tasks: TaskQueue,
+    /// The time spent on batches and on calls since one kind last had no work. The kind with less runs next, so that
+    /// neither can starve the other.
+    batch_time: Duration,
+    call_time: Duration,
+}
+
+/// Builds the machine, runs it until the queues are closed or it fails, and drops it.
+pub(super) fn run(shared: &Shared, build: impl FnOnce() -> Machine) {
+    let _close = CloseOnExit(shared);
+    let mut worker = Worker {
+        shared,
+        machine: build(),
+        applied: None,
+        summary: None,
+        tasks: TaskQueue::default(),
+        batch_time: Duration::ZERO,
+        call_time: Duration::ZERO,
+    };
+    while let Some((work, began)) = worker.next_work() {
+        match work {
+            Work::Batch => worker.run_batch(began),
+            Work::Call(call) => worker.run_call(call, began),
+        }
+    }
+}
+
+impl Worker<'_> {
+    /// Waits for work, and returns it with its start time. Returns `None` once the queues are closed.
+    fn next_work(&mut self) -> Option<(Work, Instant)> {
+        let mut queues = lock(&self.shared.queues);
+        loop {
+            if queues.is_closed {
+                return None;
+            }
+            self.tasks.append(&mut queues.tasks);
+            if self.tasks.is_empty() || queues.calls.is_empty() {
+                self.batch_time = Duration::ZERO;
+                self.call_time = Duration::ZERO;
+            }
+            let work = if self.call_time <= self.batch_time
+                && let Some((_, call)) = queues.calls.pop_first()
+            {
+                Work::Call(call)
+            } else if !self.tasks.is_empty() {
+                Work::Batch
+            } else {
+                queues.busy_since = None;
+                queues = self.shared.changed.wait(queues).unwrap_or_else(PoisonError::into_inner);
+                continue;
+            };
+            return Some((work, *queues.busy_since.insert(Instant::now())));
+        }
+    }
+
+    fn run_batch(&mut self, began: Instant) {
+        let Some(link) = self.shared.event_loop.get() else { return self.shared.close() };
+        let mut applier = link.applier;
+        let end = began + TIME_SLICE;
+        let batch = self.tasks.run_batch(&mut self.machine, &mut applier, || Instant::now() >= end);
+        let took = began.elapsed();
+        let has_failed = batch.has_failed;
+        self.batch_time += took;
+        self.applied = batch.applied.or(self.applied);
+        self.report(Some(Report::Batch(batch, took)));
+        if has_failed {
+            self.shared.close();
+        }
+    }
+
+    fn run_call(&mut self, call: Call, began: Instant) {
+        let at_startup = self.shared.event_loop.get().map_or(LogIndex::ZERO, |link| link.applied);
+        let returned = call(&mut self.machine, self.applied.unwrap_or(at_startup));
+        self.call_time += began.elapsed();
+        self.report(returned.map(Report::Returned));
+    }
+
+    fn report(&mut self, report: Option<Report>) {
+        if self.shared.event_loop.get().is_none() {
+            return;
+        }
+        let summary = Some(MachineSummary::of(&self.machine));
+        let has_changed = summary != self.summary;
+        if !has_changed && report.is_none() {
+            return;
+        }
+        let mut queues = lock(&self.shared.queues);
+        if queues.is_closed {
+            return;
+        }
+        if has_changed {
+            self.summary.clone_from(&summary);
+            queues.reports.extend(summary.map(Report::Summary));
+        }
+        queues.reports.extend(report);
+        drop(queues);
+        self.shared.wake_event_loop();
+    }
+}
