@@ -6,7 +6,7 @@
 //! # Example
 //!
 //! A Raft cluster of one node elects itself and commits a command. The loop stands in for a disk.
-//! `examples/three_nodes.rs` runs a cluster in memory.
+//! `examples/own_io/` runs a cluster over files and sockets.
 //!
 //! ```
 //! use quorumscope_core::entry::Proposal;

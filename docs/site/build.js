@@ -25,6 +25,9 @@ const APPLICATIONS = { "web/index.html": "", "web/static/analysis.html": "analys
 
 /** Converts a link between repository files into a relative link within the site. "/" is the site's root. */
 function resolve(href, { source, base }) {
+  // A page that rustdoc also shows links to repository files by their URLs.
+  const files = `${reference.repository}/blob/main/`;
+  if (href.startsWith(files)) return resolve("../".repeat(source.split("/").length - 1) + href.slice(files.length), { source, base });
   if (/^([a-z]+:|#)/.test(href)) return href;
   if (href.startsWith("/")) return base + href.slice(1);
   const [, file, fragment] = href.match(/^([^#]*?)\/?(#.*|)$/);
@@ -33,7 +36,7 @@ function resolve(href, { source, base }) {
   if (path in APPLICATIONS) return `${base}../${APPLICATIONS[path]}${fragment}`;
   if (page && (page.source === path || path.startsWith("docs/"))) return base + page.url + fragment;
   if (!existsSync(join(root, path))) throw new Error(`${source} links to ${href}, which does not exist`);
-  return `${reference.repository}/blob/main/${path}${fragment}`;
+  return files + path + fragment;
 }
 
 /** Points an image at its copy in the site, and sets its width and height to prevent layout shift. */
@@ -52,7 +55,7 @@ function amend(markdown) {
       if (token.type === "image") place(token, env);
     }
     for (const [index, token] of tokens.entries()) {
-      if (token.type === "fence") token.info = { "": "text", cjs: "js", vue: "html", svelte: "html" }[token.info] ?? token.info;
+      if (token.type === "fence") token.info = { "": "text", cjs: "js", vue: "html", svelte: "html" }[token.info] ?? token.info.split(",")[0];
       // Screen readers expect text in a header cell.
       if (token.type === "th_open" && !tokens[index + 1].content) token.tag = tokens[index + 2].tag = "td";
     }

@@ -28,7 +28,7 @@ export const documents = () => [
 export function blocks(markdown) {
   const found = [];
   let section;
-  const pattern = /^#+ (?<heading>.*)$|(?:`(?<file>[^`\s]+)`:\n\n)?^(?<fence>`{3,})(?<language>\w*)\n(?<code>[\s\S]*?)^\k<fence>$/gm;
+  const pattern = /^#+ (?<heading>.*)$|(?:`(?<file>[^`\s]+)`:\n\n)?^(?<fence>`{3,})(?<language>\w*)(?:,\w+)*\n(?<code>[\s\S]*?)^\k<fence>$/gm;
   for (const { groups } of markdown.matchAll(pattern)) {
     if (groups.heading) section = groups.heading;
     else found.push({ section, file: groups.file, language: groups.language, code: groups.code });

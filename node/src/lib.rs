@@ -4,6 +4,8 @@
 //! The node supplies the log and the snapshots on disk, mutual TLS between peers, and exactly-once retries. The state
 //! itself lives in memory.
 //!
+//! Start with the [`tutorial`].
+//!
 //! # Examples
 //!
 //! [`testing::TestCluster`] runs real nodes in one process.
@@ -37,6 +39,9 @@
 //! once, and then [`Node::start`] on every start.
 //!
 //! `quorumscope-lab` runs the same state machine in a deterministic simulator, under crashes and partitions.
+
+#[macro_use]
+mod doctest;
 
 // Each layer imports only the layers listed before it. The hidden ones are public only for `quorumscope-server`, and
 // may change in any release.
@@ -90,3 +95,8 @@ pub mod config {
         quorumscope_core::protocols::raft::Profile,
     };
 }
+
+// The file is a symbolic link into `docs/`, which `cargo package` replaces with a copy.
+#[cfg(any(doc, doctest))]
+#[doc = include_str!("../tutorial.md")]
+pub mod tutorial {}

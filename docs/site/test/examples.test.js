@@ -18,7 +18,7 @@ test.beforeAll(() => {
 
 const MATRIX = read("wasm/package/matrix/generators.mjs") + read("wasm/package/matrix/runtimes.mjs");
 
-/** Rust tests compare the Rust blocks of these pages with code that is compiled. */
+/** The Rust blocks of these pages are doctests, or Rust tests compare them with code that is compiled. */
 const RUST_GUIDES = ["README.md", "docs/how-to/test-a-state-machine.md", "docs/tutorials/library.md", "docs/tutorials/state-machine.md"];
 
 function isTestedElsewhere(path, { section, language }) {

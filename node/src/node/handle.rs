@@ -100,6 +100,25 @@ impl<S: StateMachine> Handle<S> {
     ///
     /// # Errors
     /// The [`RequestError`] says whether the command may still be applied.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    #[doc = counter!()]
+    /// # #[tokio::main]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// # let cluster = testing::TestCluster::start(ProtocolKind::Raft, 1, Counter::default).await?;
+    /// # let node = cluster.node(0);
+    /// assert_eq!(node.propose(5).await?.output, 5);
+    ///
+    /// match node.propose(1).await {
+    ///     Ok(applied) => assert_eq!(applied.output, 6),
+    ///     Err(RequestError::Rejected(reason)) => println!("safe to send again: {reason}"),
+    ///     Err(error) => println!("the command may have been applied: {error}"),
+    /// }
+    /// # Ok(())
+    /// # }
+    /// ```
     pub fn propose(
         &self,
         command: S::Command,
@@ -124,6 +143,20 @@ impl<S: StateMachine> Handle<S> {
     ///
     /// # Panics
     /// A panic in `read` is passed on to the caller. The node keeps running.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    #[doc = counter!()]
+    /// # #[tokio::main]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// # let cluster = testing::TestCluster::start(ProtocolKind::Raft, 1, Counter::default).await?;
+    /// # let node = cluster.node(0);
+    /// node.propose(5).await?;
+    /// assert_eq!(node.read(|counter| counter.0).await?, 5);
+    /// # Ok(())
+    /// # }
+    /// ```
     pub async fn read<T: Send + 'static>(&self, read: impl FnOnce(&S) -> T + Send + 'static) -> Result<T, Rejection> {
         self.connection.barrier(self.deadline()).await?;
         self.read_stale(read).await
@@ -139,6 +172,17 @@ impl<S: StateMachine> Handle<S> {
     ///
     /// # Panics
     /// As for [`Self::read`].
+    ///
+    /// # Examples
+    ///
+    /// ```
+    #[doc = counter!()]
+    /// # async fn example(node: Node<Counter>) -> Result<(), Box<dyn std::error::Error>> {
+    /// let count = node.read_stale(|counter| counter.0).await?;
+    /// println!("the count is at least {count}");
+    /// # Ok(())
+    /// # }
+    /// ```
     pub async fn read_stale<T: Send + 'static>(
         &self,
         read: impl FnOnce(&S) -> T + Send + 'static,
@@ -160,6 +204,24 @@ impl<S: StateMachine> Handle<S> {
     ///
     /// # Errors
     /// [`Rejection::Stopped`] if the node has stopped.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    #[doc = counter!()]
+    /// # async fn example(node: Node<Counter>) -> Result<(), Box<dyn std::error::Error>> {
+    /// let (before, mut updates) = node.subscribe(|counter| counter.0).await?;
+    /// node.propose(5).await?;
+    ///
+    /// while let Some(update) = updates.next().await {
+    ///     if let Update::Applied { command, output, .. } = update? {
+    ///         assert_eq!(output, before + command);
+    ///         break;
+    ///     }
+    /// }
+    /// # Ok(())
+    /// # }
+    /// ```
     pub async fn subscribe<T: Send + 'static>(
         &self,
         read: impl FnOnce(&S) -> T + Send + 'static,
@@ -195,6 +257,17 @@ impl<S: StateMachine> Handle<S> {
     ///
     /// A node stops by itself after a disk error, a panic in the state machine, or a command or snapshot that it cannot
     /// decode. Its data stays intact. The program should log the reason and exit.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    #[doc = counter!()]
+    /// # async fn example(node: Node<Counter>) -> Result<(), Box<dyn std::error::Error>> {
+    /// let reason = node.stopped().await;
+    /// eprintln!("{} has stopped: {reason}", node.id());
+    /// # Ok(())
+    /// # }
+    /// ```
     pub async fn stopped(&self) -> String {
         self.connection.replica.failure().await
     }
@@ -210,6 +283,16 @@ impl<S> Handle<S> {
     /// Returns a handle whose requests have this timeout. A proposal may return up to 100 ms after it.
     ///
     /// The default is `consensus.request_timeout` in the configuration, or else 10 seconds.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    #[doc = counter!()]
+    /// # async fn example(node: Node<Counter>) -> Result<(), Box<dyn std::error::Error>> {
+    /// node.with_timeout(std::time::Duration::from_secs(30)).propose(5).await?;
+    /// # Ok(())
+    /// # }
+    /// ```
     #[must_use]
     pub fn with_timeout(&self, timeout: Duration) -> Self {
         Self { timeout, ..self.clone() }

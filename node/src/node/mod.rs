@@ -51,6 +51,19 @@ impl<S: StateMachine> Node<S> {
     ///
     /// # Errors
     /// Fails if the directory already contains a store or is not writable.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    #[doc = counter!()]
+    /// # async fn example(config: Config) -> Result<(), Box<dyn std::error::Error>> {
+    /// // Let the operator decide. A missing directory may also be a disk that is not mounted.
+    /// if std::env::args().any(|argument| argument == "--init") {
+    ///     Node::<Counter>::init(&config)?;
+    /// }
+    /// # Ok(())
+    /// # }
+    /// ```
     pub fn init(config: &Config) -> Result<(), NodeError> {
         runtime::format(&for_machine(config.clone(), S::name())?, None)
     }
@@ -64,6 +77,23 @@ impl<S: StateMachine> Node<S> {
     /// # Errors
     /// Fails if the configuration is invalid, the peer address is in use, or the data directory is not initialized, is
     /// in use, or belongs to another node or state machine.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    #[doc = counter!()]
+    /// # async fn example(ca: &str, certificate: &str, key: &str) -> Result<(), Box<dyn std::error::Error>> {
+    /// let members = [
+    ///     Member::voter(NodeId(1), "db1.example:7201"),
+    ///     Member::voter(NodeId(2), "db2.example:7201"),
+    ///     Member::voter(NodeId(3), "db3.example:7201"),
+    /// ];
+    /// let credentials = Credentials::from_pem(ca, certificate, key)?;
+    /// let config = Config::new(NodeId(1), "/var/lib/counter", ProtocolKind::Raft, members, credentials)?;
+    /// let node = Node::start(config, Counter::default).await?;
+    /// # Ok(())
+    /// # }
+    /// ```
     pub async fn start(config: Config, initial: impl FnOnce() -> S) -> Result<Self, NodeError> {
         Self::start_with_hooks(config, initial, NoHooks).await
     }
@@ -72,6 +102,24 @@ impl<S: StateMachine> Node<S> {
     ///
     /// # Errors
     /// As for [`Node::start`].
+    ///
+    /// # Examples
+    ///
+    /// ```
+    #[doc = counter!()]
+    /// # async fn example(config: Config) -> Result<(), Box<dyn std::error::Error>> {
+    /// struct RoleLog;
+    ///
+    /// impl Hooks for RoleLog {
+    ///     fn on_state(&mut self, role: Role, term: Term) {
+    ///         println!("{role:?} in term {term}");
+    ///     }
+    /// }
+    ///
+    /// let node = Node::start_with_hooks(config, Counter::default, RoleLog).await?;
+    /// # Ok(())
+    /// # }
+    /// ```
     pub async fn start_with_hooks(
         config: Config,
         initial: impl FnOnce() -> S,
@@ -93,6 +141,17 @@ impl<S: StateMachine> Node<S> {
     }
 
     /// Returns a handle that other tasks can own.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    #[doc = counter!()]
+    /// # async fn example(node: Node<Counter>) -> Result<(), Box<dyn std::error::Error>> {
+    /// let handle = node.handle();
+    /// let applied = tokio::spawn(async move { handle.propose(5).await }).await??;
+    /// # Ok(())
+    /// # }
+    /// ```
     #[must_use]
     pub fn handle(&self) -> Handle<S> {
         self.handle.clone()
@@ -102,6 +161,20 @@ impl<S: StateMachine> Node<S> {
     ///
     /// On return, all writes are durable and the data directory is unlocked. Pending requests end with
     /// [`RequestError::OutcomeUnknown`](crate::RequestError::OutcomeUnknown).
+    ///
+    /// # Examples
+    ///
+    /// ```
+    #[doc = counter!()]
+    /// # async fn example(node: Node<Counter>, termination_signal: impl Future<Output = ()>) -> Result<(), Box<dyn std::error::Error>> {
+    /// tokio::select! {
+    ///     () = termination_signal => {}
+    ///     reason = node.stopped() => eprintln!("the node has stopped: {reason}"),
+    /// }
+    /// node.shutdown().await;
+    /// # Ok(())
+    /// # }
+    /// ```
     pub async fn shutdown(self) {
         self.running.stop().await;
     }

@@ -1,31 +1,39 @@
-//! Checks that the documentation shows the example program unchanged.
+//! Checks that the documentation shows only code that is compiled.
 
-/// The program is run by `cargo test`, as an example of the core.
+const TUTORIAL: &str = include_str!("../../../docs/tutorials/state-machine.md");
+
+/// Asserts that `source` contains each block of `guide` that has this info string, apart from indentation.
+fn assert_blocks_come_from(source: &str, guide: &str, info: &str) {
+    let unindented = |code: &str| code.lines().map(str::trim_start).collect::<Vec<_>>().join("\n");
+    for block in guide.split(&format!("```{info}\n")).skip(1).filter_map(|rest| rest.split("```").next()) {
+        assert!(unindented(source).contains(&unindented(block)), "no example or test contains this code:\n{block}");
+    }
+}
+
 #[test]
 fn library_guide_matches_the_example() {
-    let program = include_str!("../../../core/examples/three_nodes.rs");
-    assert!(program.lines().count() < 80, "the example must stay short");
     let guide = include_str!("../../../docs/tutorials/library.md");
-    assert!(
-        guide.contains(&format!("```rust\n{program}```")),
-        "copy core/examples/three_nodes.rs into docs/tutorials/library.md"
-    );
+    assert_blocks_come_from(include_str!("../../../core/examples/own_io/node.rs"), guide, "rust");
 }
 
 #[test]
 fn state_machine_guides_show_only_compiled_code() {
-    let unindented = |code: &str| code.lines().map(str::trim_start).collect::<Vec<_>>().join("\n");
     let bank = include_str!("../../../node/examples/bank.rs");
     assert!(bank.lines().count() <= 40, "the example must stay short");
-    let compiled = unindented(bank) + &unindented(include_str!("../../../node/src/node/tests/tutorial.rs"));
-    for guide in [
-        include_str!("../../../README.md"),
-        include_str!("../../../node/README.md"),
-        include_str!("../../../docs/tutorials/state-machine.md"),
-    ] {
-        assert!(guide.contains(bank), "copy node/examples/bank.rs into the READMEs and the tutorial");
-        for block in guide.split("```rust\n").skip(1).filter_map(|rest| rest.split("```").next()) {
-            assert!(compiled.contains(&unindented(block)), "no example or test contains this code:\n{block}");
-        }
+    for readme in [include_str!("../../../README.md"), include_str!("../../../node/README.md")] {
+        assert!(readme.contains(bank), "copy node/examples/bank.rs into the READMEs");
+        assert_blocks_come_from(bank, readme, "rust");
+    }
+    assert!(TUTORIAL.contains(bank), "copy node/examples/bank.rs into the tutorial");
+    // The tutorial's other blocks are doctests.
+    assert_blocks_come_from(include_str!("../../../node/src/node/tests/tutorial.rs"), TUTORIAL, "rust,ignore");
+}
+
+/// rustdoc shows the tutorial too, and cannot resolve relative links. The site makes these links local again.
+#[test]
+fn tutorial_links_work_in_rustdoc() {
+    for link in TUTORIAL.split("](").skip(1).filter_map(|rest| rest.split(')').next()) {
+        let repository = env!("CARGO_PKG_REPOSITORY");
+        assert!(link.starts_with("https://") || link.starts_with('#'), "write {link} as {repository}/blob/main/PATH");
     }
 }

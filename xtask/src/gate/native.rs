@@ -107,12 +107,12 @@ pub fn group(group: Group) -> Result<()> {
     run_all(suites, jobs)
 }
 
-/// Runs the doctests, and the example that has no test harness.
+/// Runs the doctests, and the tests of the core's example.
 pub fn doctests() -> Result<()> {
     let test =
         |target| paths::run(&mut paths::cargo(&["test", "--locked", "--profile=sweep", "--no-fail-fast", target]));
     let doctests = test("--doc");
-    let example = test("--example=three_nodes");
+    let example = test("--example=own_io");
     doctests.and(example)
 }
 

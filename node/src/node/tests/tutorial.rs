@@ -1,4 +1,4 @@
-//! The snippets of `docs/tutorials/state-machine.md`. A test in the workspace checks that the two agree.
+//! Runs the bank of `docs/tutorials/state-machine.md`. Each block that rustdoc ignores there must appear in this file.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
