@@ -185,7 +185,7 @@ pub fn open_store<H: StorableState>(config: &ReplicaConfig) -> Result<(DiskStore
 }
 
 /// Like [`open_store`], on a blocking thread, because it reads the whole log and snapshot.
-async fn load_store<H: StorableState>(config: &NodeConfig) -> Result<(DiskStore<H>, DiskImage<H>), StoreError> {
+async fn load_store<H: StorableState>(config: &ReplicaConfig) -> Result<(DiskStore<H>, DiskImage<H>), StoreError> {
     let config = config.clone();
     let opening = tokio::task::spawn_blocking(move || open_store(&config));
     opening.await.map_err(|error| StoreError::Io(format!("opening the data directory: {error}")))?
