@@ -2,6 +2,7 @@
 
 pub(crate) mod error;
 pub(crate) mod handle;
+mod hook_queue;
 mod members;
 pub(crate) mod subscription;
 pub mod testing;
@@ -31,6 +32,7 @@ use crate::setup::config::ReplicaConfig;
 use crate::setup::config::library::Config;
 use crate::storage::store::StoreError;
 use handle::{Connection, Handle};
+use hook_queue::HookQueue;
 use subscription::Subscribers;
 
 /// The timeout of a request, unless `consensus.request_timeout` sets another.
@@ -99,10 +101,13 @@ impl<S: StateMachine> Node<S> {
     /// # }
     /// ```
     pub async fn start(config: Config, initial: impl FnOnce() -> S) -> Result<Self, NodeError> {
-        Self::start_with_hooks(config, initial, NoHooks).await
+        Self::start_on(None, config, initial, Box::new(NoHooks)).await
     }
 
     /// Like [`Node::start`], and calls `hooks` when the role, the leader or the commit index changes.
+    ///
+    /// The hooks run in order on one of Tokio's blocking threads, and the node does not wait for them. If they fall
+    /// behind, changes of one kind are coalesced. A panic in a hook stops the node.
     ///
     /// # Errors
     /// As for [`Node::start`].
@@ -129,7 +134,11 @@ impl<S: StateMachine> Node<S> {
         initial: impl FnOnce() -> S,
         hooks: impl Hooks,
     ) -> Result<Self, NodeError> {
-        Self::start_on(None, config, initial, Box::new(hooks)).await
+        let queue = HookQueue::default();
+        let events = queue.receiver();
+        let node = Self::start_on(None, config, initial, Box::new(queue)).await?;
+        tokio::spawn(events.deliver(Box::new(hooks), node.running.clone()));
+        Ok(node)
     }
 
     async fn start_on(

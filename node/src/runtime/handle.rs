@@ -11,6 +11,7 @@ use std::time::Duration;
 pub use quorumscope_core::driver::{Command, CommandResponse, DEFAULT_TIMEOUT, Session, SessionRequest};
 use quorumscope_core::driver::{ProposeError, ProposeResponse, Request, Response};
 use quorumscope_core::entry::Proposal;
+use quorumscope_core::executor::StopReason;
 use quorumscope_core::log::Log;
 use quorumscope_core::machine::session::Owner;
 use quorumscope_core::membership::MembershipChange;
@@ -66,6 +67,7 @@ pub(super) enum Control {
     Observe(oneshot::Sender<Observation>),
     LocalRead(Box<dyn FnOnce(&ReplicaView<'_>) + Send>),
     SetPaused(bool),
+    Halt(StopReason),
     Byzantine(super::byzantine::Request),
     Timeout,
     Snapshot,
@@ -217,6 +219,11 @@ impl Handle {
     /// Pauses or resumes the node. Returns `false` if the node has stopped.
     pub async fn set_paused(&self, paused: bool) -> bool {
         self.send(Control::SetPaused(paused)).await
+    }
+
+    /// Stops the node with a fatal error.
+    pub async fn halt(&self, reason: StopReason) {
+        self.send(Control::Halt(reason)).await;
     }
 
     /// Fires the node's timer immediately. Returns `false` if the node has stopped.

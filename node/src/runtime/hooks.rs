@@ -2,6 +2,7 @@
 //!
 //! [`Hooks`] run on the node's task after each step that changes its state, so they must return quickly. Changes within
 //! one step are coalesced. A panic in a hook stops the node. To see every event, read the node's records.
+//! An application's node puts a queue in between (`node::hook_queue`).
 
 use quorumscope_core::record::Role;
 use quorumscope_core::types::{LogIndex, NodeId, Term};

@@ -39,6 +39,7 @@ impl<P: NativeProtocol> Replica<P> {
                 status: &|| self.executor.status(),
             }),
             Control::SetPaused(paused) => self.set_paused(paused),
+            Control::Halt(reason) => self.halt(reason),
             Control::Byzantine(request) => self.on_replica_request(request),
             Control::Timeout | Control::Snapshot | Control::Transfer(..) | Control::Change(..) if self.work.paused => {}
             Control::Timeout => self.executor.on_timeout_request(),

@@ -62,7 +62,7 @@ impl Deployment {
         if !data.exists() {
             Node::<Bank>::init(&config).unwrap();
         }
-        Node::start_on(Some(&self.listeners[index]), config, Bank::default(), Box::new(NoHooks)).await.unwrap()
+        Node::start_on(Some(&self.listeners[index]), config, Bank::default, Box::new(NoHooks)).await.unwrap()
     }
 }
 

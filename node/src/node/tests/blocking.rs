@@ -1,0 +1,309 @@
+//! Application code that blocks stops neither the protocol nor the runtime.
+//!
+//! An overloaded test machine can cause an election by itself. These tests therefore show that the protocol keeps
+//! running, and the simulator's `backlog_tests` show that the term stays the same.
+
+use std::sync::{Arc, Condvar, Mutex};
+use std::time::Duration;
+
+use futures_util::FutureExt as _;
+use futures_util::future::join_all;
+use tokio::time::sleep;
+
+use super::{size_of, under_each_protocol};
+use crate::testing::TestCluster;
+use crate::{Context, Handle, Hooks, LogIndex, Node, NodeError, ProtocolKind, Rejection, Stall, StateMachine};
+use crate::{SnapshotError, Snapshotter, WallTime};
+
+/// The calls that a [`Gate`] can block.
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Call {
+    Apply,
+    Read,
+    Save,
+    Restore,
+    Hook,
+}
+
+#[derive(Default)]
+struct GateState {
+    closed_for: Option<Call>,
+    blocked: usize,
+    /// The number of states that were dropped on their own thread.
+    dropped: usize,
+}
+
+/// Blocks one kind of call on all nodes.
+#[derive(Default)]
+struct Gate {
+    state: Mutex<GateState>,
+    changed: Condvar,
+}
+
+impl Gate {
+    fn set(&self, closed_for: Option<Call>) {
+        self.state.lock().unwrap().closed_for = closed_for;
+        self.changed.notify_all();
+    }
+
+    fn pass(&self, call: Call) {
+        assert_eq!(is_machine_thread(), call != Call::Hook, "{call:?}");
+        let mut state = self.state.lock().unwrap();
+        state.blocked += 1;
+        self.changed.wait_while(state, |state| state.closed_for == Some(call)).unwrap().blocked -= 1;
+    }
+
+    async fn wait_for_blocked(&self, count: usize) {
+        until(async || self.state.lock().unwrap().blocked >= count).await;
+    }
+}
+
+impl Hooks for Arc<Gate> {
+    fn on_commit(&mut self, _: LogIndex, _: LogIndex) {
+        self.pass(Call::Hook);
+    }
+}
+
+fn is_machine_thread() -> bool {
+    std::thread::current().name() == Some("state-machine")
+}
+
+/// Counts its commands. Each takes the given number of milliseconds.
+struct Gated {
+    count: u64,
+    gate: Arc<Gate>,
+}
+
+impl Gated {
+    fn new(gate: &Arc<Gate>) -> Self {
+        Self { count: 0, gate: Arc::clone(gate) }
+    }
+
+    fn read(&self) -> u64 {
+        self.gate.pass(Call::Read);
+        self.count
+    }
+}
+
+impl StateMachine for Gated {
+    type Command = u64;
+    type Output = u64;
+
+    fn apply(&mut self, millis: u64, _: &Context) -> u64 {
+        self.gate.pass(Call::Apply);
+        std::thread::sleep(Duration::from_millis(millis));
+        self.count += 1;
+        self.count
+    }
+
+    fn next_expiry(&self) -> Option<WallTime> {
+        assert!(is_machine_thread());
+        None
+    }
+}
+
+impl Snapshotter for Gated {
+    fn save(&self) -> Result<Vec<u8>, SnapshotError> {
+        self.gate.pass(Call::Save);
+        self.count.save()
+    }
+
+    fn restore(&mut self, snapshot: &[u8]) -> Result<(), SnapshotError> {
+        self.gate.pass(Call::Restore);
+        self.count.restore(snapshot)
+    }
+}
+
+impl Drop for Gated {
+    fn drop(&mut self) {
+        self.gate.state.lock().unwrap().dropped += usize::from(is_machine_thread());
+    }
+}
+
+async fn until(mut condition: impl AsyncFnMut() -> bool) {
+    let polling = async {
+        while !condition().await {
+            sleep(Duration::from_millis(10)).await;
+        }
+    };
+    tokio::time::timeout(Duration::from_secs(120), polling).await.expect("the condition comes true");
+}
+
+/// Starts a cluster in which every node has applied one command.
+async fn gated(protocol: ProtocolKind, nodes: u16) -> (TestCluster<Gated>, Arc<Gate>) {
+    let gate = Arc::new(Gate::default());
+    let shared = Arc::clone(&gate);
+    let cluster = TestCluster::start(protocol, nodes, move || Gated::new(&shared)).await.unwrap();
+    cluster.node(0).propose(0).await.unwrap();
+    for node in cluster.running() {
+        assert_eq!(node.read(Gated::read).await, Ok(1));
+    }
+    (cluster, gate)
+}
+
+/// Waits until `node` has committed another entry. A barrier is never held back for a slow state machine.
+async fn commits(node: &Handle<Gated>) {
+    let before = node.status().await.unwrap().commit_index;
+    let barrier = node.connection.replica.execute(crate::runtime::handle::Command::barrier(), None);
+    let committed = until(async || node.status().await.unwrap().commit_index > before);
+    tokio::select! {
+        result = barrier => panic!("a blocked state machine has responded: {result:?}"),
+        () = committed => {}
+    }
+}
+
+/// All state machines block, first in a command and then in a read. There are more of them than Tokio has workers.
+async fn blocked_machines_keep_committing(protocol: ProtocolKind) {
+    let (cluster, gate) = gated(protocol, size_of(protocol)).await;
+    let commit_and_release = async || {
+        gate.wait_for_blocked(size_of(protocol).into()).await;
+        commits(cluster.node(0)).await;
+        gate.set(None);
+    };
+    gate.set(Some(Call::Apply));
+    let (applied, ()) = tokio::join!(cluster.node(0).propose(0), commit_and_release());
+    assert_eq!(applied.unwrap().output, 2);
+
+    gate.set(Some(Call::Read));
+    let reads = join_all(cluster.running().map(|node| node.read_stale(Gated::read)));
+    let (counts, ()) = tokio::join!(reads, commit_and_release());
+    assert!(counts.iter().all(|count| *count == Ok(2)), "{counts:?}");
+}
+
+/// The burst is larger than the window, and each batch ends in the middle of the committed entries.
+async fn slow_burst_is_applied_once(protocol: ProtocolKind) {
+    let (cluster, _) = gated(protocol, size_of(protocol)).await;
+    let results = join_all((0..150).map(|number| cluster.node(number % 2).propose(5))).await;
+    let mut counts: Vec<_> = results.into_iter().map(|result| result.unwrap().output).collect();
+    counts.sort_unstable();
+    assert_eq!(counts, Vec::from_iter(2..152));
+}
+
+under_each_protocol!(blocked_machines_keep_committing, slow_burst_is_applied_once);
+
+/// The runtime has a single thread.
+#[tokio::test]
+async fn save_and_restore_do_not_block_runtime() {
+    let (mut cluster, gate) = gated(ProtocolKind::Raft, 1).await;
+    gate.set(Some(Call::Save));
+    cluster.node(0).connection.replica.take_snapshot().await;
+    gate.wait_for_blocked(1).await;
+    commits(cluster.node(0)).await;
+    gate.set(None);
+    until(async || cluster.node(0).status().await.unwrap().snapshot_index > LogIndex::ZERO).await;
+    cluster.take(0).unwrap().shutdown().await;
+
+    gate.set(Some(Call::Restore));
+    let release = async {
+        gate.wait_for_blocked(1).await;
+        gate.set(None);
+    };
+    tokio::join!(cluster.restart(0), release).0.unwrap();
+    assert_eq!(cluster.node(0).read_stale(Gated::read).await, Ok(1));
+}
+
+#[tokio::test]
+async fn queued_reads_are_bounded_and_cancelled() {
+    let (cluster, gate) = gated(ProtocolKind::Raft, 1).await;
+    let node = cluster.node(0);
+    gate.set(Some(Call::Read));
+    let queue_more = async {
+        gate.wait_for_blocked(1).await;
+        let captured = Arc::new(());
+        let read = || {
+            let captured = Arc::clone(&captured);
+            move |_: &Gated| drop(captured)
+        };
+        let hasty = node.with_timeout(Duration::from_millis(20));
+        assert_eq!(hasty.read_stale(read()).await, Err(Rejection::Busy));
+        assert_eq!(hasty.read(read()).await, Err(Rejection::Busy));
+
+        let mut waiting: Vec<_> = (0..16_384).map(|_| Box::pin(node.read_stale(read()))).collect();
+        for read in &mut waiting {
+            assert_eq!(read.now_or_never(), None);
+        }
+        assert_eq!(node.read_stale(read()).await, Err(Rejection::Overloaded));
+        drop(waiting);
+        assert_eq!(Arc::strong_count(&captured), 1);
+        gate.set(None);
+    };
+    assert_eq!(tokio::join!(node.read(Gated::read), queue_more).0, Ok(1));
+}
+
+#[tokio::test]
+async fn hung_machine_is_reported_and_blocks_restart() {
+    let (mut cluster, gate) = gated(ProtocolKind::Raft, 1).await;
+    let node = cluster.node(0).handle();
+    gate.set(Some(Call::Apply));
+    let stop = async {
+        gate.wait_for_blocked(1).await;
+        until(async || node.status().await.unwrap().stall == Some(Stall::StateMachine)).await;
+        assert!(node.with_timeout(Duration::from_millis(20)).propose(0).await.is_err());
+        let (read, ()) = tokio::join!(node.read_stale(Gated::read), cluster.take(0).unwrap().shutdown());
+        assert!(matches!(read, Err(Rejection::Stopped(_))), "{read:?}");
+    };
+    assert!(tokio::join!(node.propose(0), stop).0.is_err());
+
+    let mut config = cluster.config(0).clone();
+    config.consensus.request_timeout = Some(Duration::from_millis(20));
+    let started = Node::<Gated>::start(config, || panic!("a second state was created")).await;
+    assert!(matches!(started, Err(NodeError::StillRunning(_))), "{started:?}");
+
+    gate.set(None);
+    cluster.restart(0).await.unwrap();
+    assert_eq!(gate.state.lock().unwrap().dropped, 1);
+    assert_eq!(cluster.node(0).read(Gated::read).await, Ok(2), "the command during the stall never reached the log");
+}
+
+#[tokio::test]
+async fn blocked_hook_does_not_block_node() {
+    let (mut cluster, gate) = gated(ProtocolKind::Raft, 1).await;
+    cluster.kill(0).await;
+    gate.set(Some(Call::Hook));
+    let config = cluster.config(0).clone();
+    let node = Node::start_with_hooks(config, || Gated::new(&gate), Arc::clone(&gate)).await.unwrap();
+    gate.wait_for_blocked(1).await;
+    let applied = node.propose(0).await;
+    gate.set(None);
+    assert_eq!(applied.unwrap().output, 2);
+}
+
+/// The event loop sees only the summary of the live state, which is idle here.
+#[tokio::test]
+async fn failed_save_of_frozen_copy_keeps_log() {
+    #[derive(Default)]
+    struct Fragile {
+        count: u64,
+        is_copy: bool,
+    }
+
+    impl StateMachine for Fragile {
+        type Command = ();
+        type Output = ();
+
+        fn apply(&mut self, (): (), _: &Context) {
+            self.count += 1;
+        }
+
+        fn freeze(&self) -> Option<Self> {
+            Some(Self { count: self.count, is_copy: true })
+        }
+    }
+
+    impl Snapshotter for Fragile {
+        fn save(&self) -> Result<Vec<u8>, SnapshotError> {
+            if self.is_copy && self.count > 0 { Err("a bug in the copy".into()) } else { self.count.save() }
+        }
+
+        fn restore(&mut self, snapshot: &[u8]) -> Result<(), SnapshotError> {
+            self.count.restore(snapshot)
+        }
+    }
+
+    let mut cluster = TestCluster::start(ProtocolKind::Raft, 1, Fragile::default).await.unwrap();
+    cluster.node(0).propose(()).await.unwrap();
+    cluster.node(0).connection.replica.take_snapshot().await;
+    assert!(cluster.node(0).stopped().await.contains("a bug in the copy"));
+    cluster.restart(0).await.unwrap();
+    assert_eq!(cluster.node(0).read(|state| state.count).await, Ok(1));
+}
