@@ -68,7 +68,7 @@ pub use node::error::{Rejection, RequestError, UnknownOutcome};
 pub use node::handle::{Applied, Handle, MAX_COMMAND_BYTES, Status};
 pub use node::subscription::{Subscription, SubscriptionError, Update};
 pub use node::{Node, testing};
-pub use quorumscope_core::machine::{Context, EncodingError, SnapshotError, Snapshotter, StateMachine};
+pub use quorumscope_core::machine::{Context, EncodingError, SnapshotError, Snapshotter, StateMachine, encoding};
 pub use quorumscope_core::protocol::Role;
 pub use quorumscope_core::types::{LogIndex, NodeId, Term, WallTime};
 #[doc(inline)]

@@ -18,6 +18,7 @@ use crate::types::{Digest, LogIndex, WallTime};
 
 pub mod any;
 pub mod cluster;
+pub mod encoding;
 mod expiry;
 pub mod kv;
 pub mod lookup;
@@ -33,8 +34,9 @@ mod typed;
 pub mod user;
 pub mod workflow;
 
+pub use encoding::EncodingError;
 pub use rejection::CommandRejection;
-pub use typed::{Context, EncodingError, SnapshotError, Snapshotter, StateMachine};
+pub use typed::{Context, SnapshotError, Snapshotter, StateMachine};
 
 pub use crate::snapshot::InvalidSnapshot;
 

@@ -7,6 +7,7 @@ use core::time::Duration;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use super::encoding;
 use crate::types::{LogIndex, WallTime};
 
 /// An application's replicated state (Schneider, "Implementing Fault-Tolerant Services Using the State Machine
@@ -15,8 +16,7 @@ use crate::types::{LogIndex, WallTime};
 /// Every node applies the same commands in the same order, so [`apply`](Self::apply) must be deterministic: it must not
 /// read a clock, random numbers, files or the iteration order of a `HashMap`. The whole state lives in memory.
 ///
-/// Commands and outputs are encoded with [postcard](https://docs.rs/postcard), which stores neither field names nor
-/// variant names. To add a command in a later version, append a variant to the end of the enum.
+/// Commands and outputs may be any serde types. Their [`encoding`] stores the names of fields and variants.
 ///
 /// # Examples
 ///
@@ -128,8 +128,7 @@ pub type SnapshotError = Box<dyn core::error::Error + Send + Sync>;
 /// state that wraps another in-memory store, that is shared with the rest of the program through an `Arc`, or that must
 /// read the snapshots of its earlier versions.
 ///
-/// Byzantine protocols sign the bytes of a snapshot, so there equal states must produce equal bytes. Equal `HashMap`s
-/// do not; use `BTreeMap`.
+/// Equal states must produce equal bytes, because replicas compare them. The functions of [`encoding`] ensure that.
 pub trait Snapshotter {
     /// Serializes the whole state.
     ///
@@ -145,42 +144,13 @@ pub trait Snapshotter {
 }
 
 impl<T: Serialize + DeserializeOwned> Snapshotter for T {
-    /// Also decodes the result once. Some serde attributes produce bytes that postcard cannot read, and that must not
-    /// come to light only after the log has been compacted.
+    /// Verifies the round trip, because a loss must not come to light only after the log has been compacted.
     fn save(&self) -> Result<Vec<u8>, SnapshotError> {
-        let snapshot = postcard::to_allocvec(self)?;
-        decode::<T>(&snapshot)?;
-        Ok(snapshot)
+        Ok(encoding::encode_checked(self)?)
     }
 
     fn restore(&mut self, snapshot: &[u8]) -> Result<(), SnapshotError> {
-        *self = decode(snapshot)?;
+        *self = encoding::decode_lossless(snapshot)?;
         Ok(())
-    }
-}
-
-/// A value that cannot be converted to or from its bytes.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{0}")]
-pub struct EncodingError(pub(super) String);
-
-impl From<postcard::Error> for EncodingError {
-    fn from(error: postcard::Error) -> Self {
-        Self(match error {
-            postcard::Error::WontImplement | postcard::Error::SerializeSeqLengthUnknown => {
-                "postcard does not support serde's `flatten`, `tag` and `untagged`, or `serde_json::Value`".into()
-            }
-            postcard::Error::SerdeDeCustom => "it has an unknown enum variant or an invalid value".into(),
-            postcard::Error::DeserializeUnexpectedEnd => "it has fewer fields than the type".into(),
-            other => other.to_string(),
-        })
-    }
-}
-
-/// Decodes a value that fills all of `bytes`.
-pub(super) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, EncodingError> {
-    match postcard::take_from_bytes(bytes)? {
-        (value, []) => Ok(value),
-        _ => Err(EncodingError("it has more fields than the type".into())),
     }
 }

@@ -14,8 +14,9 @@ use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 
+use super::encoding::{self, EncodingError};
 use super::stream::{Sink, put};
-use super::typed::{Context, EncodingError, SnapshotError, StateMachine, decode};
+use super::typed::{Context, SnapshotError, StateMachine};
 use super::{InvalidSnapshot, RawStateMachine};
 use crate::digest::DigestChain;
 use crate::entry::Tags;
@@ -30,11 +31,10 @@ pub const MARK: u8 = 0x55;
 /// Encodes a command for the log. `label` is the text that the page shows for it, and may be empty.
 ///
 /// # Errors
-/// Fails if the command cannot be encoded, or cannot be decoded again. Such a command would stop every node.
+/// Fails if the command cannot be encoded, or does not decode to the same value.
 pub fn encode_command<S: StateMachine>(command: &S::Command, label: &str) -> Result<Bytes, EncodingError> {
-    let bytes = postcard::to_allocvec(&(MARK, label, command))?;
-    decode_command::<S>(&bytes)?;
-    Ok(bytes.into())
+    let header = postcard::to_allocvec(&(MARK, label)).map_err(EncodingError::new)?;
+    Ok([header, encoding::encode_command(command)?].concat().into())
 }
 
 /// Decodes the output of [`encode_command`].
@@ -42,7 +42,8 @@ pub fn encode_command<S: StateMachine>(command: &S::Command, label: &str) -> Res
 /// # Errors
 /// Fails if the bytes are not a command of this version of the state machine.
 pub fn decode_command<S: StateMachine>(bytes: &[u8]) -> Result<S::Command, EncodingError> {
-    decode(split_command(bytes).ok_or(postcard::Error::DeserializeBadEncoding)?.1)
+    let (_, command) = split_command(bytes).ok_or_else(|| EncodingError::new("it is not an application's command"))?;
+    encoding::decode_command(command)
 }
 
 /// Splits an encoded command into its label and the application's bytes. Returns `None` for any other payload.
@@ -56,9 +57,9 @@ pub fn split_command(bytes: &[u8]) -> Option<(&str, &[u8])> {
 #[must_use]
 pub fn decode_output<S: StateMachine>(result: &[u8]) -> Option<Result<S::Output, EncodingError>> {
     match result.split_first()? {
-        (&OUTPUT, output) => Some(decode(output)),
-        (&OVERSIZED_OUTPUT, _) => Some(Err(EncodingError("it is over 4 MiB; use a read for large results".into()))),
-        _ => Some(Err(postcard::Error::SerializeSeqLengthUnknown.into())),
+        (&OUTPUT, output) => Some(encoding::decode(output)),
+        (&OVERSIZED_OUTPUT, _) => Some(Err(EncodingError::new("it is over 4 MiB; use a read for large results"))),
+        _ => Some(Err(EncodingError::new("it does not survive encoding; `encoding::encode_checked` gives the reason"))),
     }
 }
 
@@ -294,8 +295,8 @@ impl<S: StateMachine> Erased for S {
             }
         };
         let output = StateMachine::apply(self, command, context);
-        Ok(match postcard::to_extend(&output, vec![OUTPUT]) {
-            Ok(result) if result.len() <= MAX_OUTPUT_BYTES => result.into(),
+        Ok(match encoding::encode_checked(&output) {
+            Ok(output) if output.len() < MAX_OUTPUT_BYTES => [&[OUTPUT], &output[..]].concat().into(),
             Ok(_) => Bytes::from_static(&[OVERSIZED_OUTPUT]),
             Err(_) => Bytes::from_static(&[UNENCODABLE_OUTPUT]),
         })

@@ -114,7 +114,7 @@ async fn old_version_stops_at_new_command_and_continues_after_upgrade() {
 #[tokio::test]
 async fn oversized_command_is_rejected_and_largest_is_applied() {
     let cluster = banks(ProtocolKind::Raft).await;
-    let of_size = |bytes: usize| Deposit("x".repeat(bytes - 6), 1);
+    let of_size = |bytes: usize| Deposit("x".repeat(bytes - 9), 1);
     let (bytes, limit) = (MAX_COMMAND_BYTES as u64 + 1, MAX_COMMAND_BYTES as u64);
     for node in cluster.running() {
         assert_eq!(
@@ -207,7 +207,7 @@ async fn unreadable_snapshot_fails_start() {
     }
     cluster.take(0).unwrap().shutdown().await;
     let error = Node::start(cluster.config(0).clone(), Register::default).await.unwrap_err().to_string();
-    assert!(error.starts_with("the snapshot cannot be restored: it has fewer fields"), "{error}");
+    assert!(error.starts_with("the snapshot cannot be restored: invalid type: integer"), "{error}");
     cluster.restart(0).await.unwrap();
     assert_eq!(cluster.node(0).read(|register| register.0).await, Ok(9));
 }

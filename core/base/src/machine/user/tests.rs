@@ -19,7 +19,8 @@ struct Leases<const SKIPS: bool = false>(BTreeMap<String, u64>);
 enum Command {
     Grant(String, u64),
     Panic,
-    Json(serde_json::Value),
+    #[serde(skip_deserializing)]
+    WriteOnly,
 }
 
 impl<const SKIPS: bool> StateMachine for Leases<SKIPS> {
@@ -111,8 +112,8 @@ fn unknown_command_fails_machine_unless_skipped() {
 
 #[test]
 fn command_that_cannot_be_decoded_is_not_encoded() {
-    let error = encode_command::<Leases>(&Command::Json(1.into()), "").unwrap_err();
-    assert!(error.to_string().contains("serde_json::Value"), "{error}");
+    let error = encode_command::<Leases>(&Command::WriteOnly, "").unwrap_err();
+    assert!(error.to_string().contains("unknown variant `WriteOnly`"), "{error}");
 }
 
 #[test]

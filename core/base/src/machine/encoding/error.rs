@@ -1,0 +1,84 @@
+//! The error of encoding and decoding.
+
+use core::convert::Infallible;
+use core::fmt;
+
+use cbor4ii::core::error::{DecodeError, EncodeError};
+
+/// serde quotes an unexpected string, which may be as long as a command.
+const MAX_REASON_CHARS: usize = 400;
+
+/// A value that cannot be converted to or from its bytes.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct EncodingError(Box<Detail>);
+
+/// Boxed, because every item of a value returns a `Result`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct Detail {
+    /// A path such as `.jobs[3].worker`, or empty for the whole value.
+    path: String,
+    reason: String,
+}
+
+impl EncodingError {
+    #[cold]
+    pub(crate) fn new(reason: impl fmt::Display) -> Self {
+        let reason = reason.to_string().chars().take(MAX_REASON_CHARS).collect();
+        Self(Box::new(Detail { path: String::new(), reason }))
+    }
+
+    pub(super) fn malformed() -> Self {
+        Self::new("the bytes are truncated or have another format")
+    }
+
+    pub(super) fn too_deep(max_depth: usize) -> Self {
+        Self::new(format_args!("the value is nested more than {max_depth} levels deep; keep its nodes in a `Vec`"))
+    }
+
+    /// Prepends `segment` to the path.
+    pub(super) fn inside(mut self, segment: &str) -> Self {
+        self.0.path.insert_str(0, segment);
+        self
+    }
+}
+
+impl fmt::Display for EncodingError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if !self.0.path.is_empty() {
+            write!(f, "at `{}`, ", self.0.path)?;
+        }
+        f.write_str(&self.0.reason)
+    }
+}
+
+impl core::error::Error for EncodingError {}
+
+impl serde::ser::Error for EncodingError {
+    fn custom<T: fmt::Display>(reason: T) -> Self {
+        Self::new(reason)
+    }
+}
+
+impl serde::de::Error for EncodingError {
+    fn custom<T: fmt::Display>(reason: T) -> Self {
+        Self::new(reason)
+    }
+
+    fn missing_field(field: &'static str) -> Self {
+        Self::new(format_args!("the field `{field}` is missing; give it `#[serde(default)]`"))
+    }
+}
+
+#[doc(hidden)]
+impl From<DecodeError<Infallible>> for EncodingError {
+    fn from(_: DecodeError<Infallible>) -> Self {
+        Self::malformed()
+    }
+}
+
+#[doc(hidden)]
+impl From<EncodeError<Infallible>> for EncodingError {
+    fn from(error: EncodeError<Infallible>) -> Self {
+        Self::new(error)
+    }
+}

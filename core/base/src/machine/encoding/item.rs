@@ -1,0 +1,131 @@
+//! Reads and writes single CBOR items in memory, through cbor4ii.
+
+use core::convert::Infallible;
+
+use cbor4ii::core::dec::{self, Decode as _};
+use cbor4ii::core::{enc, major, marker, types};
+
+use super::error::EncodingError;
+
+/// The nesting limit, which fits into a stack of 2 MiB without optimization. Options and newtypes count as levels.
+pub(super) const MAX_DEPTH: usize = 256;
+
+/// The tag of an array of `u8` (RFC 8746 §2).
+pub(super) const BYTE_ARRAY_TAG: u64 = 64;
+
+/// IANA's tag for the second alternative of an enumeration, and its bytes.
+const SOME_TAG: u64 = 122;
+pub(super) const SOME_PREFIX: [u8; 2] = [0xd8, SOME_TAG as u8];
+
+/// The first bytes of integers beyond 64 bits (RFC 8949 §3.4.3).
+const POSITIVE_BIGNUM: u8 = 0xc2;
+const NEGATIVE_BIGNUM: u8 = 0xc3;
+
+/// The number of characters of a key that a path shows.
+const MAX_KEY_CHARS: usize = 60;
+
+/// A scalar, or the header of a container whose contents follow.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(super) enum Item<'a> {
+    None,
+    Some,
+    Unit,
+    Bool(bool),
+    Unsigned(u128),
+    Negative(i128),
+    F32(f32),
+    F64(f64),
+    Text(&'a str),
+    Bytes(&'a [u8]),
+    ByteArray(&'a [u8]),
+    Array(usize),
+    Map(usize),
+}
+
+/// The bytes that have not been read yet.
+pub(super) struct Reader<'a>(pub(super) &'a [u8]);
+
+/// The bytes that have been written.
+pub(super) struct Writer(pub(super) Vec<u8>);
+
+impl<'a> Reader<'a> {
+    pub(super) fn item(&mut self) -> Result<Item<'a>, EncodingError> {
+        let Some((&first, rest)) = self.0.split_first() else { return Err(EncodingError::malformed()) };
+        Ok(match (dec::if_major(first), first) {
+            (major::UNSIGNED, _) | (_, POSITIVE_BIGNUM) => Item::Unsigned(u128::decode(self)?),
+            (major::NEGATIVE, _) | (_, NEGATIVE_BIGNUM) => Item::Negative(i128::decode(self)?),
+            (major::STRING, _) => Item::Text(<&str>::decode(self)?),
+            (major::BYTES, _) => Item::Bytes(types::Bytes::<&[u8]>::decode(self)?.0),
+            (major::ARRAY, _) => Item::Array(types::Array::len(self)?.ok_or_else(EncodingError::malformed)?),
+            (major::MAP, _) => Item::Map(types::Map::len(self)?.ok_or_else(EncodingError::malformed)?),
+            (major::TAG, _) => match types::Tag::tag(self)? {
+                SOME_TAG => Item::Some,
+                BYTE_ARRAY_TAG => Item::ByteArray(types::Bytes::<&[u8]>::decode(self)?.0),
+                _ => return Err(EncodingError::malformed()),
+            },
+            (_, marker::F32) => Item::F32(f32::decode(self)?),
+            (_, marker::F64) => Item::F64(f64::decode(self)?),
+            (_, marker::NULL | marker::UNDEFINED) => {
+                self.0 = rest;
+                if first == marker::NULL { Item::None } else { Item::Unit }
+            }
+            _ => Item::Bool(bool::decode(self)?),
+        })
+    }
+
+    /// Reads an item with all its contents, without recursion, and returns its bytes.
+    pub(super) fn value(&mut self) -> Result<&'a [u8], EncodingError> {
+        let start = self.0;
+        let mut pending: usize = 1;
+        while pending > 0 {
+            let contents = match self.item()? {
+                Item::Some => 1,
+                Item::Array(len) => len,
+                Item::Map(len) => len.saturating_mul(2),
+                _ => 0,
+            };
+            pending = (pending - 1).saturating_add(contents);
+        }
+        Ok(&start[..start.len() - self.0.len()])
+    }
+}
+
+impl<'a> dec::Read<'a> for Reader<'a> {
+    type Error = Infallible;
+
+    #[inline]
+    fn fill<'short>(&'short mut self, _want: usize) -> Result<dec::Reference<'a, 'short>, Infallible> {
+        Ok(dec::Reference::Long(self.0))
+    }
+
+    #[inline]
+    fn advance(&mut self, count: usize) {
+        self.0 = self.0.get(count..).unwrap_or_default();
+    }
+}
+
+impl enc::Write for Writer {
+    type Error = Infallible;
+
+    #[inline]
+    fn push(&mut self, bytes: &[u8]) -> Result<(), Infallible> {
+        self.0.extend_from_slice(bytes);
+        Ok(())
+    }
+}
+
+/// Whether `bytes` start with `None`, `()` or an explicit `Some`. A `Some` around these must be explicit too.
+#[inline]
+pub(super) fn starts_with_option(bytes: &[u8]) -> bool {
+    matches!(bytes, [marker::NULL | marker::UNDEFINED, ..]) || bytes.starts_with(&SOME_PREFIX)
+}
+
+/// The path segment for the map key at the start of `bytes`.
+pub(super) fn key_segment(bytes: &[u8]) -> String {
+    match Reader(bytes).item() {
+        Ok(Item::Text(name)) => format!(".{}", name.escape_debug().take(MAX_KEY_CHARS).collect::<String>()),
+        Ok(Item::Unsigned(number)) => format!("[{number}]"),
+        Ok(Item::Negative(number)) => format!("[{number}]"),
+        _ => "[…]".into(),
+    }
+}
