@@ -67,7 +67,7 @@ use quorumscope_base::testing::sweep;
 pub use node::error::{Rejection, RequestError, UnknownOutcome};
 pub use node::handle::{Applied, Handle, MAX_COMMAND_BYTES, Status};
 pub use node::subscription::{Subscription, SubscriptionError, Update};
-pub use node::{Node, testing};
+pub use node::{Node, config, testing};
 pub use quorumscope_core::machine::{Context, EncodingError, SnapshotError, Snapshotter, StateMachine, encoding};
 pub use quorumscope_core::protocol::Role;
 pub use quorumscope_core::types::{LogIndex, NodeId, Term, WallTime};
@@ -84,17 +84,6 @@ pub use {
     setup::tls::Credentials,
     storage::store::StoreError,
 };
-
-/// The types of the fields of a [`Config`].
-pub mod config {
-    #[doc(inline)]
-    pub use {
-        crate::setup::config::library::{Cluster, Local},
-        crate::setup::config::{Consensus, Role},
-        quorumscope_core::crypto::PublicKey,
-        quorumscope_core::protocols::raft::Profile,
-    };
-}
 
 // The file is a symbolic link into `docs/`, which `cargo package` replaces with a copy.
 #[cfg(any(doc, doctest))]

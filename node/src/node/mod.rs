@@ -1,5 +1,6 @@
 //! The typed interface for applications: a thin layer that encodes commands and calls the runtime.
 
+pub mod config;
 pub(crate) mod error;
 pub(crate) mod handle;
 mod members;

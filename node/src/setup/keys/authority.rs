@@ -139,3 +139,19 @@ fn parameters(common_name: &str, names: Vec<String>) -> Result<CertificateParams
     parameters.not_after = now + DAY * VALID_DAYS;
     Ok(parameters)
 }
+
+/// An operator can still load the configuration, and so recover the node's data.
+#[cfg(test)]
+#[test]
+fn expired_certificate_fails_only_at_start() -> Result<(), KeysError> {
+    let authority = Authority::generate()?;
+    let mut credentials = authority.issue(NodeId(1))?;
+    let mut expired = parameters("n1", vec![tls::node_name(NodeId(1), authority.cluster)])?;
+    expired.not_after = expired.not_before + DAY;
+    let issuer = Issuer::new(authority.parameters()?, pair(&authority.key)?);
+    credentials.chain = vec![expired.signed_by(&pair(&credentials.key)?, &issuer)?.into()];
+
+    credentials.check(NodeId(1), authority.cluster)?;
+    assert!(credentials.peer_tls(authority.cluster).is_err_and(|error| error.problem.contains("expired")));
+    Ok(())
+}

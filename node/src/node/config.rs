@@ -1,0 +1,9 @@
+//! The types of the fields of a [`Config`](crate::Config).
+
+#[doc(inline)]
+pub use {
+    crate::setup::config::library::{Cluster, Local},
+    crate::setup::config::{Consensus, Role},
+    quorumscope_core::crypto::PublicKey,
+    quorumscope_core::protocols::raft::Profile,
+};
