@@ -4,6 +4,8 @@
 //! The node supplies the log and the snapshots on disk, mutual TLS between peers, and exactly-once retries. The state
 //! itself lives in memory.
 //!
+//! Start with the [`tutorial`].
+//!
 //! # Examples
 //!
 //! [`testing::TestCluster`] runs real nodes in one process.
@@ -33,10 +35,13 @@
 //! # }
 //! ```
 //!
-//! In production, create each node's files with `quorumscope config generate` or [`Config::generate`], call
-//! [`Node::init`] once, and then [`Node::start`] on every start.
+//! In production, build each node's configuration with [`Config::new`] or [`Config::generate`], call [`Node::init`]
+//! once, and then [`Node::start`] on every start.
 //!
 //! `quorumscope-lab` runs the same state machine in a deterministic simulator, under crashes and partitions.
+
+#[macro_use]
+mod doctest;
 
 // Each layer imports only the layers listed before it. The hidden ones are public only for `quorumscope-server`, and
 // may change in any release.
@@ -60,19 +65,32 @@ mod node;
 use quorumscope_base::testing::sweep;
 
 pub use node::error::{Rejection, RequestError, UnknownOutcome};
-pub use node::handle::{Applied, Handle, MAX_COMMAND_BYTES, Status};
+pub use node::handle::{Applied, Handle, MAX_COMMAND_BYTES};
+pub use node::status::{PeerStatus, Status};
+pub use node::backup::Retired;
+pub use prometheus_client;
 pub use node::subscription::{Subscription, SubscriptionError, Update};
-pub use node::{Node, testing};
-pub use quorumscope_core::machine::{Context, EncodingError, SnapshotError, Snapshotter, StateMachine};
+pub use node::{Node, config, testing};
+pub use quorumscope_core::machine::{Context, EncodingError, SnapshotError, Snapshotter, StateMachine, encoding};
 pub use quorumscope_core::protocol::Role;
 pub use quorumscope_core::types::{LogIndex, NodeId, Term, WallTime};
 #[doc(inline)]
 pub use {
     quorumscope_core::driver::Stall,
+    quorumscope_core::protocols::hybrid::threat::Level as ThreatLevel,
+    setup::backup::application::Backup,
     runtime::NodeError,
     runtime::hooks::Hooks,
     runtime::observed::{Counters, LATENCY_BOUNDS_US},
-    setup::config::{self, NodeConfig as Config, ProtocolKind},
-    setup::keys::{ClusterPlan, KeysError, SecretKey},
+    setup::config::library::{Config, Member},
+    setup::config::{ConfigError, ProtocolKind},
+    setup::keys::library::ClusterPlan,
+    setup::keys::{Authority, KeysError, SecretKey},
+    setup::tls::Credentials,
     storage::store::StoreError,
 };
+
+// The file is a symbolic link into `docs/`, which `cargo package` replaces with a copy.
+#[cfg(any(doc, doctest))]
+#[doc = include_str!("../tutorial.md")]
+pub mod tutorial {}

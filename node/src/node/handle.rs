@@ -1,4 +1,4 @@
-//! Proposals, reads and status.
+//! Proposals and reads.
 
 use std::fmt;
 use std::marker::PhantomData;
@@ -7,24 +7,28 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
-use quorumscope_core::driver::{ProposeError, Stall};
+use quorumscope_core::driver::ProposeError;
 use quorumscope_core::machine::StateMachine;
 use quorumscope_core::machine::session::Sessions;
 use quorumscope_core::machine::user::{UserMachine, decode_output, encode_command};
-use quorumscope_core::protocol::{ReadConsistency, Role};
+use quorumscope_core::protocol::ReadConsistency;
 use quorumscope_core::types::{LogIndex, NodeId, Term};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
+use tracing::{Instrument as _, debug_span};
 
 use super::error::{Rejection, RequestError, UnknownOutcome};
 use super::subscription::{Subscribers, Subscription};
+use crate::net::peers::WeakPeers;
+use crate::storage::disk::Disk;
 use crate::runtime::handle::{self as replica, Command, CommandResponse};
-use crate::runtime::observed::{Counters, Observation};
-use crate::setup::config::NodeConfig;
+use crate::runtime::machine_thread::{CallError, MachineHandle};
+use crate::runtime::observed::Observation;
+use crate::setup::config::ReplicaConfig;
 
 /// The maximum size of an encoded command, in bytes.
 pub const MAX_COMMAND_BYTES: usize = 1 << 20;
 
-/// The delay before a rejected read or a membership change is tried again.
+/// The delay before a rejected read is tried again, and the interval at which a status is polled.
 pub(super) const RETRY_DELAY: Duration = Duration::from_millis(10);
 
 /// How long after its timeout a proposal still waits for the event loop, which knows whether it was rejected.
@@ -43,7 +47,10 @@ pub struct Handle<S> {
 /// The part of a handle that does not depend on the state machine's type.
 pub(super) struct Connection {
     pub(super) replica: replica::Handle,
-    pub(super) config: NodeConfig,
+    pub(super) machine: MachineHandle,
+    pub(super) peers: WeakPeers,
+    pub(super) disk: Disk,
+    pub(super) config: ReplicaConfig,
     pub(super) subscribers: Weak<Subscribers>,
 }
 
@@ -53,40 +60,12 @@ pub(super) struct Connection {
 pub struct Applied<T> {
     /// The index of the log entry that returned the result. After a retry, the command took effect at an earlier one.
     pub index: LogIndex,
-    /// The term, or view, of that entry.
+    /// The [epoch](crate::Status::epoch) of that entry.
+    pub epoch: u64,
+    /// The term of that entry, or its view within `epoch`.
     pub term: Term,
     /// The value that [`StateMachine::apply`] returned.
     pub output: T,
-}
-
-/// A node's own view of the cluster, which may be out of date.
-#[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct Status {
-    /// This node's ID.
-    pub id: NodeId,
-    /// This node's role.
-    pub role: Role,
-    /// The current term, or view.
-    pub term: Term,
-    /// The leader, if known.
-    pub leader: Option<NodeId>,
-    /// The index of the last entry known to be committed.
-    pub commit_index: LogIndex,
-    /// The index of the last applied entry.
-    pub applied_index: LogIndex,
-    /// The index of the last snapshot, or 0 if there is none.
-    pub snapshot_index: LogIndex,
-    /// The voting members.
-    pub voters: Vec<NodeId>,
-    /// The members that are catching up before they become voters.
-    pub learners: Vec<NodeId>,
-    /// The peers whose last handshake failed, each with the reason, such as another state machine or cluster.
-    pub rejected_peers: Vec<(NodeId, String)>,
-    /// Why the node is not keeping up with its cluster, or `None` if it is. Use it for a readiness check.
-    pub stall: Option<Stall>,
-    /// Totals since the node started, for metrics.
-    pub counters: Counters,
 }
 
 impl<S: StateMachine> Handle<S> {
@@ -100,6 +79,25 @@ impl<S: StateMachine> Handle<S> {
     ///
     /// # Errors
     /// The [`RequestError`] says whether the command may still be applied.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    #[doc = counter!()]
+    /// # #[tokio::main]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// # let cluster = testing::TestCluster::start(ProtocolKind::Raft, 1, Counter::default).await?;
+    /// # let node = cluster.node(0);
+    /// assert_eq!(node.propose(5).await?.output, 5);
+    ///
+    /// match node.propose(1).await {
+    ///     Ok(applied) => assert_eq!(applied.output, 6),
+    ///     Err(RequestError::Rejected(reason)) => println!("safe to send again: {reason}"),
+    ///     Err(error) => println!("the command may have been applied: {error}"),
+    /// }
+    /// # Ok(())
+    /// # }
+    /// ```
     pub fn propose(
         &self,
         command: S::Command,
@@ -107,26 +105,48 @@ impl<S: StateMachine> Handle<S> {
         let (encoded, adds_data) = (encode_command::<S>(&command, ""), S::adds_data(&command));
         async move {
             let bytes = encoded.map_err(Rejection::Encoding)?;
+            let span = debug_span!("consensus.propose", node = %self.id(), bytes = bytes.len());
             let CommandResponse { index, term, result } =
-                self.connection.execute(bytes, adds_data, self.timeout).await?;
+                self.connection.execute(bytes, adds_data, self.timeout).instrument(span).await?;
             let output = decode_output::<S>(&result).ok_or(Rejection::Skipped)?;
-            Ok(Applied { index, term, output: output.map_err(|error| RequestError::InvalidOutput { index, error })? })
+            let output = output.map_err(|error| RequestError::InvalidOutput { index, error })?;
+            Ok(Applied { index, epoch: term.instance(), term: term.within_instance(), output })
         }
     }
 
     /// Reads the state linearizably: `read` sees every command that completed, on any node, before the call.
     ///
     /// Raft confirms the commit index with a quorum (thesis §6.4). A Paxos follower and the Byzantine protocols commit
-    /// an empty entry. `read` runs on the node's event loop, so keep it short.
+    /// an empty entry. `read` runs on the state machine's thread, and this node applies no command meanwhile.
     ///
     /// # Errors
-    /// [`Rejection::Unavailable`] if no quorum responds before the [timeout](Self::with_timeout).
+    /// [`Rejection::Unavailable`] if no quorum responds before the [timeout](Self::with_timeout). Otherwise as for
+    /// [`Self::read_stale`].
     ///
     /// # Panics
     /// A panic in `read` is passed on to the caller. The node keeps running.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    #[doc = counter!()]
+    /// # #[tokio::main]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// # let cluster = testing::TestCluster::start(ProtocolKind::Raft, 1, Counter::default).await?;
+    /// # let node = cluster.node(0);
+    /// node.propose(5).await?;
+    /// assert_eq!(node.read(|counter| counter.0).await?, 5);
+    /// # Ok(())
+    /// # }
+    /// ```
     pub async fn read<T: Send + 'static>(&self, read: impl FnOnce(&S) -> T + Send + 'static) -> Result<T, Rejection> {
-        self.connection.barrier(self.deadline()).await?;
-        self.read_stale(read).await
+        let deadline = self.deadline();
+        let span = debug_span!("consensus.read", node = %self.id());
+        match self.connection.barrier(deadline).instrument(span.clone()).await {
+            Ok(()) => self.read_until(deadline, read).instrument(span).await,
+            Err(Rejection::Unavailable) if self.connection.machine.is_busy() => Err(Rejection::Busy),
+            Err(rejection) => Err(rejection),
+        }
     }
 
     /// Reads this node's copy of the state without contacting other nodes.
@@ -135,22 +155,43 @@ impl<S: StateMachine> Handle<S> {
     /// as the last snapshot.
     ///
     /// # Errors
-    /// [`Rejection::Stopped`] if the node has stopped.
+    /// [`Rejection::Busy`] if `read` has not finished at the [timeout](Self::with_timeout), [`Rejection::Overloaded`]
+    /// if 16,384 reads are waiting, and [`Rejection::Stopped`] if the node has stopped.
     ///
     /// # Panics
     /// As for [`Self::read`].
+    ///
+    /// # Examples
+    ///
+    /// ```
+    #[doc = counter!()]
+    /// # async fn example(node: Node<Counter>) -> Result<(), Box<dyn std::error::Error>> {
+    /// let count = node.read_stale(|counter| counter.0).await?;
+    /// println!("the count is at least {count}");
+    /// # Ok(())
+    /// # }
+    /// ```
     pub async fn read_stale<T: Send + 'static>(
         &self,
         read: impl FnOnce(&S) -> T + Send + 'static,
     ) -> Result<T, Rejection> {
+        self.read_until(self.deadline(), read).await
+    }
+
+    async fn read_until<T: Send + 'static>(
+        &self,
+        deadline: Instant,
+        read: impl FnOnce(&S) -> T + Send + 'static,
+    ) -> Result<T, Rejection> {
         self.connection.check_running()?;
-        let result = self.connection.replica.local_read(|view| {
-            let state = view.machine.get::<Sessions<UserMachine>>()?.machine().state()?;
+        let call = self.connection.machine.call(|machine, _| {
+            let state = machine.get::<Sessions<UserMachine>>()?.machine().state()?;
             Some(catch_unwind(AssertUnwindSafe(|| read(state))))
         });
-        match result.await.flatten() {
-            Some(result) => Ok(result.unwrap_or_else(|panic| resume_unwind(panic))),
-            None => Err(Rejection::Stopped(self.stopped().await)),
+        match timeout_at(deadline, call).await.map_err(|_| Rejection::Busy)? {
+            Ok(Some(result)) => Ok(result.unwrap_or_else(|panic| resume_unwind(panic))),
+            Ok(None) | Err(CallError::Stopped) => Err(Rejection::Stopped(self.stopped().await)),
+            Err(CallError::Overloaded) => Err(Rejection::Overloaded),
         }
     }
 
@@ -159,7 +200,25 @@ impl<S: StateMachine> Handle<S> {
     /// `read` sees the state just before the first update, so that a cache can start from it. Pass `|_| ()` otherwise.
     ///
     /// # Errors
-    /// [`Rejection::Stopped`] if the node has stopped.
+    /// As for [`Self::read_stale`].
+    ///
+    /// # Examples
+    ///
+    /// ```
+    #[doc = counter!()]
+    /// # async fn example(node: Node<Counter>) -> Result<(), Box<dyn std::error::Error>> {
+    /// let (before, mut updates) = node.subscribe(|counter| counter.0).await?;
+    /// node.propose(5).await?;
+    ///
+    /// while let Some(update) = updates.next().await {
+    ///     if let Update::Applied { command, output, .. } = update? {
+    ///         assert_eq!(output, before + command);
+    ///         break;
+    ///     }
+    /// }
+    /// # Ok(())
+    /// # }
+    /// ```
     pub async fn subscribe<T: Send + 'static>(
         &self,
         read: impl FnOnce(&S) -> T + Send + 'static,
@@ -168,33 +227,21 @@ impl<S: StateMachine> Handle<S> {
         self.read_stale(move |state| (read(state), Subscription::new(&subscribers))).await
     }
 
-    /// Returns the node's status.
-    ///
-    /// # Errors
-    /// [`Rejection::Stopped`] if the node has stopped.
-    pub async fn status(&self) -> Result<Status, Rejection> {
-        let Observation { status, members, snapshot_index, counters, rejected_peers, stall, .. } =
-            self.connection.observe().await?;
-        Ok(Status {
-            id: self.id(),
-            role: status.role,
-            term: status.term,
-            leader: status.leader,
-            commit_index: status.commit,
-            applied_index: status.applied,
-            snapshot_index,
-            voters: members.voters,
-            learners: members.learners,
-            rejected_peers,
-            stall,
-            counters,
-        })
-    }
-
     /// Waits until the node stops, and returns the reason.
     ///
     /// A node stops by itself after a disk error, a panic in the state machine, or a command or snapshot that it cannot
     /// decode. Its data stays intact. The program should log the reason and exit.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    #[doc = counter!()]
+    /// # async fn example(node: Node<Counter>) -> Result<(), Box<dyn std::error::Error>> {
+    /// let reason = node.stopped().await;
+    /// eprintln!("{} has stopped: {reason}", node.id());
+    /// # Ok(())
+    /// # }
+    /// ```
     pub async fn stopped(&self) -> String {
         self.connection.replica.failure().await
     }
@@ -210,6 +257,16 @@ impl<S> Handle<S> {
     /// Returns a handle whose requests have this timeout. A proposal may return up to 100 ms after it.
     ///
     /// The default is `consensus.request_timeout` in the configuration, or else 10 seconds.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    #[doc = counter!()]
+    /// # async fn example(node: Node<Counter>) -> Result<(), Box<dyn std::error::Error>> {
+    /// node.with_timeout(std::time::Duration::from_secs(30)).propose(5).await?;
+    /// # Ok(())
+    /// # }
+    /// ```
     #[must_use]
     pub fn with_timeout(&self, timeout: Duration) -> Self {
         Self { timeout, ..self.clone() }
@@ -233,7 +290,7 @@ impl<S> fmt::Debug for Handle<S> {
 }
 
 impl Connection {
-    fn check_running(&self) -> Result<(), Rejection> {
+    pub(super) fn check_running(&self) -> Result<(), Rejection> {
         self.replica.stop_reason().map_or(Ok(()), |reason| Err(Rejection::Stopped(reason)))
     }
 

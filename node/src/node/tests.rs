@@ -1,6 +1,10 @@
 //! Tests of the typed interface, on real sockets and disks.
 
+mod blocking;
 mod failures;
+mod in_code;
+mod operations;
+mod recovery;
 mod tutorial;
 
 use std::collections::BTreeMap;

@@ -12,6 +12,7 @@ use quorumscope_core::types::{Incarnation, LogIndex, NodeId};
 
 use super::byzantine::ByzantineState;
 use super::hooks::{Hooks, NoHooks};
+use super::machine_thread::MachineThread;
 use super::protocols::NativeProtocol;
 use super::replica::ReplicaSettings;
 use super::signatures::Keys;
@@ -21,7 +22,7 @@ use crate::net::link::RelayAddress;
 use crate::net::peers::{Inbox, Peers};
 use crate::os::clock::Clock;
 use crate::os::entropy::random_seed;
-use crate::setup::config::{NodeConfig, ProtocolKind, Role};
+use crate::setup::config::{ProtocolKind, ReplicaConfig, Role};
 use crate::storage::disk::{Disk, DiskStore, StorableState};
 use crate::storage::store::{Store, StoreError};
 
@@ -48,6 +49,8 @@ pub struct NodeSettings<C = raft::Config<AllOn>> {
 pub struct Options {
     /// The state before the first entry.
     pub machine: Machine,
+    /// If set, the state machine runs on this thread, and `machine` is its summary.
+    pub thread: Option<MachineThread>,
     /// Callbacks for the replica's events.
     pub hooks: Box<dyn Hooks>,
     /// Whether a Raft or Paxos follower forwards commands to the leader. Otherwise it rejects them.
@@ -62,7 +65,7 @@ impl Options {
     /// Runs `machine` without hooks, forwarding, spans or tabs.
     #[must_use]
     pub fn new(machine: Machine) -> Self {
-        Self { machine, hooks: Box::new(NoHooks), forwards: false, tracing: None, tabs: None }
+        Self { machine, thread: None, hooks: Box::new(NoHooks), forwards: false, tracing: None, tabs: None }
     }
 }
 
@@ -72,6 +75,8 @@ pub struct OpenedNode {
     pub incarnation: Incarnation,
     /// The index of the last entry in the store.
     pub last_index: LogIndex,
+    /// The store's snapshot.
+    pub snapshot: Option<Arc<Snapshot>>,
     /// The store's disk.
     pub disk: Disk,
     start: Box<Starter>,
@@ -90,42 +95,46 @@ impl OpenedNode {
 ///
 /// The future is boxed so that the five event loops are compiled in this crate, not in each caller.
 #[must_use]
-pub fn open(config: &NodeConfig) -> BoxFuture<'_, Result<OpenedNode, NodeError>> {
+pub fn open(config: &ReplicaConfig) -> BoxFuture<'_, Result<OpenedNode, NodeError>> {
     Box::pin(async move {
         match config.cluster.protocol {
             ProtocolKind::Raft => {
                 let raft = settings::raft(config)?;
-                let store = match open_store(config) {
+                let store = match load_store(config).await {
                     Err(StoreError::Damaged(damage)) => {
                         let install = |image| DiskStore::repair(&settings::disk(config), image);
                         repair::from_peer(config, &damage, repair::Source::default(), install).await?;
-                        open_store(config)
+                        load_store(config).await
                     }
                     store => store,
                 };
                 Ok(opened::<Raft>(config, (raft, None), store?))
             }
             ProtocolKind::Paxos => {
-                Ok(opened::<paxos::Paxos<AllOn>>(config, (settings::paxos(config)?, None), open_store(config)?))
+                Ok(opened::<paxos::Paxos<AllOn>>(config, (settings::paxos(config)?, None), load_store(config).await?))
             }
             ProtocolKind::Pbft => {
                 let (pbft, keys) = settings::pbft(config)?;
-                Ok(opened::<Epochs<pbft::Pbft<AllOn>>>(config, (pbft, Some(keys)), open_store(config)?))
+                Ok(opened::<Epochs<pbft::Pbft<AllOn>>>(config, (pbft, Some(keys)), load_store(config).await?))
             }
             ProtocolKind::HotStuff => {
                 let (hotstuff, keys) = settings::hotstuff(config)?;
-                Ok(opened::<Epochs<hotstuff::HotStuff<AllOn>>>(config, (hotstuff, Some(keys)), open_store(config)?))
+                Ok(opened::<Epochs<hotstuff::HotStuff<AllOn>>>(
+                    config,
+                    (hotstuff, Some(keys)),
+                    load_store(config).await?,
+                ))
             }
             ProtocolKind::Hybrid => {
                 let (hybrid, keys) = settings::hybrid(config)?;
-                Ok(opened::<Epochs<hybrid::Hybrid<AllOn>>>(config, (hybrid, Some(keys)), open_store(config)?))
+                Ok(opened::<Epochs<hybrid::Hybrid<AllOn>>>(config, (hybrid, Some(keys)), load_store(config).await?))
             }
         }
     })
 }
 
 fn opened<P: NativeProtocol>(
-    config: &NodeConfig,
+    config: &ReplicaConfig,
     (protocol, keys): (P::Config, Option<Keys>),
     (store, image): (DiskStore<P::Hard>, DiskImage<P::Hard>),
 ) -> OpenedNode
@@ -133,6 +142,7 @@ where
     P::Hard: StorableState,
 {
     let (incarnation, last_index, disk, config) = (image.incarnation, image.last_index(), store.disk(), config.clone());
+    let snapshot = image.snapshot.clone();
     let start = move |(peers, packets), options| {
         let (node, cluster, clock) = (config.node.id, config.cluster.id, Clock::since_epoch(0));
         let (relay, seed) = (settings::relay(&config)?, random_seed()?);
@@ -151,7 +161,7 @@ where
         replicas.add(settings, (store, &image), options)?;
         Ok(replicas.spawn(None))
     };
-    OpenedNode { incarnation, last_index, disk, start: Box::new(start) }
+    OpenedNode { incarnation, last_index, snapshot, disk, start: Box::new(start) }
 }
 
 /// Starts a Raft node without direct peer connections. Its relay, if it has one, carries its messages.
@@ -168,14 +178,21 @@ pub fn start_relayed(
 }
 
 /// Opens the store in a node's data directory.
-pub fn open_store<H: StorableState>(config: &NodeConfig) -> Result<(DiskStore<H>, DiskImage<H>), StoreError> {
+pub fn open_store<H: StorableState>(config: &ReplicaConfig) -> Result<(DiskStore<H>, DiskImage<H>), StoreError> {
     let mut store = DiskStore::new(settings::disk(config));
     let image = store.open()?;
     Ok((store, image))
 }
 
+/// Like [`open_store`], on a blocking thread, because it reads the whole log and snapshot.
+async fn load_store<H: StorableState>(config: &ReplicaConfig) -> Result<(DiskStore<H>, DiskImage<H>), StoreError> {
+    let config = config.clone();
+    let opening = tokio::task::spawn_blocking(move || open_store(&config));
+    opening.await.map_err(|error| StoreError::Io(format!("opening the data directory: {error}")))?
+}
+
 /// Formats the data directory of a new node. Only Raft and Paxos can start from a `snapshot` this way.
-pub(super) fn format(config: &NodeConfig, snapshot: Option<Snapshot>) -> Result<(), NodeError> {
+pub(super) fn format(config: &ReplicaConfig, snapshot: Option<Snapshot>) -> Result<(), NodeError> {
     match config.cluster.protocol {
         ProtocolKind::Raft => format_as::<raft::HardState>(config, snapshot),
         ProtocolKind::Paxos => format_as::<paxos::HardState>(config, snapshot),
@@ -185,7 +202,7 @@ pub(super) fn format(config: &NodeConfig, snapshot: Option<Snapshot>) -> Result<
     }
 }
 
-fn format_as<H: StorableState>(config: &NodeConfig, snapshot: Option<Snapshot>) -> Result<(), NodeError> {
+fn format_as<H: StorableState>(config: &ReplicaConfig, snapshot: Option<Snapshot>) -> Result<(), NodeError> {
     let image = DiskImage::<H> {
         base: snapshot.as_ref().map_or(LogBase::NONE, |snapshot| snapshot.meta.base()),
         snapshot: snapshot.map(Arc::new),

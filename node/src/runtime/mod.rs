@@ -5,7 +5,8 @@
 //!
 //! Start reading at `event_loop`, then `replica`. `driver` connects a replica to the core's
 //! [`Driver`](quorumscope_core::driver::Driver), which makes the decisions. `launch` starts a node with one group, and
-//! `groups` one with many. `hosted` starts the nodes of a cluster that runs in one process.
+//! `groups` one with many. `hosted` starts the nodes of a cluster that runs in one process. `machine_thread` runs an
+//! application's state machine.
 //!
 //! `admin`, `health`, `metrics` and `offline` are the operations that the library and the servers share.
 
@@ -24,6 +25,7 @@ pub mod hosted;
 mod launch;
 mod machine;
 pub mod metrics;
+pub mod machine_thread;
 mod monitor;
 pub mod observed;
 pub mod offline;

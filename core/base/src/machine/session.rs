@@ -127,7 +127,7 @@ impl<S: RawStateMachine> Sessions<S> {
     }
 
     /// Clears all convictions. A cluster restored from a backup reuses the old ids for different nodes.
-    pub(crate) fn clear_convictions(&mut self) {
+    pub fn clear_convictions(&mut self) {
         self.convicted.clear();
     }
 

@@ -87,7 +87,7 @@ pub(super) trait Routes: Sized + Send + Sync + 'static {
     }
 
     async fn checks(api: &Api<Self>) -> Result<Checks, Problem> {
-        Ok(Checks::of(&api.config, &api.peers, &Self::readings(api).await?))
+        Ok(Checks::of(&api.config.replica(), &api.peers, &Self::readings(api).await?))
     }
 
     async fn measure(api: &Api<Self>) -> Result<Vec<Metric>, Problem>;
@@ -144,7 +144,7 @@ impl<S: Routes> Api<S> {
         wrap: fn(Arc<Self>) -> Service,
         spans: Option<mpsc::Receiver<TraceSpan>>,
     ) -> io::Error {
-        let tls = match quorumscope_node::setup::tls::api_acceptor(&self.config) {
+        let tls = match self.config.api_acceptor() {
             Ok(tls) => tls,
             Err(error) => return io::Error::other(error),
         };

@@ -142,8 +142,9 @@ impl MemberLists {
 /// Builds the response to `GET /raft/status`. `readings` is empty on a non-voting federation node.
 pub(super) fn raft_status(config: &NodeConfig, links: &Peers, readings: &[ReplicaReading]) -> Response {
     let mut lost = BTreeMap::new();
+    let context = CheckContext { config: &config.replica(), peers: links };
     for reading in readings {
-        for finding in losses::findings(&CheckContext { config, peers: links }, reading) {
+        for finding in losses::findings(&context, reading) {
             let group = reading.group.as_ref().map(|group| format!("{group}: ")).unwrap_or_default();
             let entry = DataLoss { node: NodeName(finding.node), detail: group + &finding.detail };
             lost.entry(finding.node).or_insert(entry);

@@ -45,7 +45,7 @@ impl Api {
             return Err(Problem::forbidden(detail));
         };
         let change = VoterChange { add, remove, epoch, number };
-        let next = self.with_timeout(node.change_voters(&change, signature, config, &self.context.peers)).await??;
+        let next = self.with_timeout(node.change_voters(&change, signature, &config.replica(), &self.context.peers)).await??;
         let members = MemberLists::of(&next);
         Ok(body::json(&MembersResponse { members, index: None, epoch: Some(epoch + 1), pending: None }))
     }

@@ -32,7 +32,7 @@ impl Daemon {
     /// Fails if the directory already contains a store or is not writable, or if the node must be restored from a
     /// backup.
     pub fn init(config: &NodeConfig) -> Result<(), NodeError> {
-        if offline::needs_backup(config) {
+        if offline::needs_backup(&config.replica()) {
             return Err(NodeError::input("this cluster must be restored from a backup; use --restore with that file"));
         }
         if config.cluster.agents.is_some() {
@@ -41,7 +41,7 @@ impl Daemon {
         if let Some(count) = config.cluster.shards {
             return shards::init(config, count);
         }
-        offline::format(config, None)
+        offline::format(&config.replica(), None)
     }
 
     /// Formats the data directory of a node in a new cluster, seeding it with a backup's state and sessions.
@@ -71,12 +71,12 @@ impl Daemon {
             };
         }
         let (_, old) = backup::decode(backup).map_err(NodeError::input)?;
-        let meta = offline::restored_meta(config, &old.meta);
-        let rewind = config.cluster.restore_rewind(old.meta.log_time);
+        let meta = offline::restored_meta(&config.replica(), &old.meta);
+        let rewind = config.cluster.library().restore_rewind(old.meta.log_time);
         let (digest, data) =
             kv::restored(&old, meta.index, config.cluster.revision_floor(), rewind).map_err(NodeError::input)?;
         let log_time = WallTime(old.meta.log_time.0 - rewind.0);
-        offline::format(config, Some(Snapshot { meta: SnapshotMeta { log_time, digest, ..meta }, data: data.into() }))
+        offline::format(&config.replica(), Some(Snapshot { meta: SnapshotMeta { log_time, digest, ..meta }, data: data.into() }))
     }
 
     /// Retires a surviving node of a Raft or Paxos cluster that has lost its majority, and returns its state as a
@@ -95,7 +95,7 @@ impl Daemon {
             let reason = format!("a {protocol} server restores only backups that a quorum has signed; use the last one");
             return Err(NodeError::Input(format!("{reason}. {hint}")));
         }
-        let (salvage, survivors) = offline::retire(config, lost).map_err(|error| match error {
+        let (salvage, survivors) = offline::retire(&config.replica(), lost).map_err(|error| match error {
             NodeError::Store(StoreError::Foreign(_)) => NodeError::Input(format!("{error}. {hint}")),
             error => error,
         })?;

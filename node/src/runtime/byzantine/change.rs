@@ -22,7 +22,7 @@ use crate::runtime::admin::AdminError;
 use crate::runtime::handle::{Control, Handle};
 use crate::runtime::protocols::NativeProtocol;
 use crate::runtime::replica::Replica;
-use crate::setup::config::{NodeConfig, Role};
+use crate::setup::config::{ReplicaConfig, Role};
 use crate::setup::keys::SecretKey;
 
 /// Polling interval while waiting for a membership change, and the number of polls between resubmissions.
@@ -87,7 +87,7 @@ impl Handle {
         &self,
         change: &VoterChange,
         signature: Signature,
-        config: &NodeConfig,
+        config: &ReplicaConfig,
         peers: &Peers,
     ) -> Result<Membership, AdminError> {
         let (epoch, mut now) = (change.epoch, self.epoch().await.ok_or(AdminError::Stopped)?);
@@ -164,12 +164,12 @@ fn check_new_voters(change: &VoterChange, earlier: &[Membership], peers: &[PeerI
     let runs = |node: &NodeId| peers.iter().any(|peer| peer.node == *node && peer.connected);
     if let Some(node) = change.add.iter().find(|node| earlier.iter().any(|members| members.is_voter(**node))) {
         return Err(AdminError::Rejected(format!(
-            "{node} was permanently removed; create a node with a new id with `config add-node`"
+            "{node} was permanently removed; create a node with a new id"
         )));
     }
     if let Some(node) = change.add.iter().find(|node| !runs(node)) {
         return Err(AdminError::NotYet(format!(
-            "{node} is not connected; create it with `config add-node`, start it, and try again"
+            "{node} is not connected; create it, start it, and try again"
         )));
     }
     Ok(())

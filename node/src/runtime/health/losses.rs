@@ -10,7 +10,6 @@ use quorumscope_core::types::NodeId;
 
 use super::{Check, CheckContext, Health};
 use crate::runtime::observed::ReplicaReading;
-use crate::setup::advice;
 
 pub struct LossFinding {
     pub node: NodeId,
@@ -33,7 +32,7 @@ pub fn findings(
         (node, format!("has lost entries: it acknowledged index {acknowledged}, and later held at most {held}"), lacks)
     });
     let finding = |(node, fact, lacks)| {
-        let detail = format!("{node} {fact}; {}", advice::remedy(&config.cluster, node));
+        let detail = format!("{node} {fact}; {}", config.remedy(node));
         LossFinding { node, detail, stalls: leads && lacks }
     };
     rejected.chain(lost).filter(|(node, ..)| now.members.contains(*node)).map(finding).collect()

@@ -19,7 +19,7 @@ use quorumscope_core::types::NodeId;
 
 use crate::net::peers::Peers;
 use crate::runtime::observed::{Observation, ReplicaReading};
-use crate::setup::config::NodeConfig;
+use crate::setup::config::ReplicaConfig;
 
 /// Lag in log entries above which a node is reported as behind. A healthy node lags by a few batches at most.
 const MAX_LAG: u64 = 10_000;
@@ -40,7 +40,7 @@ pub struct Check {
 
 /// Node-wide inputs to a check, in addition to the replica's `ReplicaReading`.
 pub struct CheckContext<'a> {
-    pub config: &'a NodeConfig,
+    pub config: &'a ReplicaConfig,
     pub peers: &'a Peers,
 }
 
@@ -93,7 +93,7 @@ impl Check {
 
 impl Checks {
     /// Runs all checks on each replica's reading.
-    pub fn of(config: &NodeConfig, peers: &Peers, readings: &[ReplicaReading]) -> Self {
+    pub fn of(config: &ReplicaConfig, peers: &Peers, readings: &[ReplicaReading]) -> Self {
         let (mut checks, node) = (Self::default(), CheckContext { config, peers });
         for (row, reading) in CHECKS.iter().flat_map(|row| readings.iter().map(move |reading| (row, reading))) {
             let mut check = (row.check)(&node, reading);
@@ -159,7 +159,7 @@ fn reaches_quorum(node: &CheckContext<'_>, reading: &ReplicaReading) -> Check {
     }
 }
 
-pub fn connectivity(config: &NodeConfig, peers: &Peers, members: &Membership) -> Check {
+pub fn connectivity(config: &ReplicaConfig, peers: &Peers, members: &Membership) -> Check {
     let peers = peers.list();
     let reaches =
         |node: &NodeId| *node == config.node.id || peers.iter().any(|peer| peer.node == *node && peer.connected);

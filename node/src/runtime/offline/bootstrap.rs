@@ -17,21 +17,25 @@ use quorumscope_core::types::{Digest, LogIndex, Sequence, Term, WallTime};
 
 use crate::os::clock::Clock;
 use crate::runtime::{NodeError, settings};
-use crate::setup::config::{NodeConfig, ProtocolKind};
+use crate::setup::config::{ReplicaConfig, ProtocolKind};
 use crate::storage::disk::{DiskStore, StorableState};
 
 /// Formats the data directory of a node in a restored cluster. `state` is `None` for a node that joins later.
-pub(super) fn format(config: &NodeConfig, state: Option<Snapshot>) -> Result<(), NodeError> {
+pub(super) fn format(config: &ReplicaConfig, state: Option<Snapshot>) -> Result<(), NodeError> {
     match config.cluster.protocol {
         ProtocolKind::Pbft => format_as::<pbft::Pbft<AllOn>>(config, &settings::pbft(config)?.0, state),
-        ProtocolKind::HotStuff => format_as::<hotstuff::HotStuff<AllOn>>(config, &settings::hotstuff(config)?.0, state),
-        ProtocolKind::Hybrid => format_as::<hybrid::Hybrid<AllOn>>(config, &settings::hybrid(config)?.0, state),
+        ProtocolKind::HotStuff => {
+            format_as::<hotstuff::HotStuff<AllOn>>(config, &settings::hotstuff(config)?.0, state)
+        }
+        ProtocolKind::Hybrid => {
+            format_as::<hybrid::Hybrid<AllOn>>(config, &settings::hybrid(config)?.0, state)
+        }
         ProtocolKind::Raft | ProtocolKind::Paxos => Err(NodeError::input("this protocol has no epochs")),
     }
 }
 
 fn format_as<P: Instance<Hard: StorableState>>(
-    config: &NodeConfig,
+    config: &ReplicaConfig,
     first: &P::Config,
     state: Option<Snapshot>,
 ) -> Result<(), NodeError> {

@@ -13,18 +13,21 @@ use quorumscope_core::types::{Digest, LogIndex, NodeId, Term};
 
 use super::{NodeError, launch, settings};
 use crate::setup::backup::RESTORE_INDEX_GAP;
-use crate::setup::config::{NodeConfig, ProtocolKind};
+use crate::setup::config::{ReplicaConfig, ProtocolKind};
 use crate::storage::disk::{DiskStore, StorableState};
 use crate::storage::store::StoreError;
 
+/// The number of entries that a replay applies in one batch.
+const REPLAY_BATCH: usize = 256;
+
 /// Whether the node must be restored from a backup, instead of being initialized empty.
 #[must_use]
-pub fn needs_backup(config: &NodeConfig) -> bool {
+pub fn needs_backup(config: &ReplicaConfig) -> bool {
     config.cluster.backup.is_some() && config.cluster.is_initial_member(config.node.id)
 }
 
 /// Formats the data directory of a new node. `state` is set if the node [needs a backup](needs_backup).
-pub fn format(config: &NodeConfig, state: Option<Snapshot>) -> Result<(), NodeError> {
+pub fn format(config: &ReplicaConfig, state: Option<Snapshot>) -> Result<(), NodeError> {
     if config.cluster.backup.is_some() && config.cluster.protocol.is_byzantine() {
         return bootstrap::format(config, state);
     }
@@ -33,14 +36,14 @@ pub fn format(config: &NodeConfig, state: Option<Snapshot>) -> Result<(), NodeEr
 
 /// The metadata of a restored cluster's first snapshot. The caller updates the digest.
 #[must_use]
-pub fn restored_meta(config: &NodeConfig, backup: &SnapshotMeta) -> SnapshotMeta {
+pub fn restored_meta(config: &ReplicaConfig, backup: &SnapshotMeta) -> SnapshotMeta {
     let index = LogIndex(backup.index.0.saturating_add(RESTORE_INDEX_GAP));
     SnapshotMeta { index, term: Term(0), membership: settings::initial_members(config), ..*backup }
 }
 
 /// Retires a node whose cluster has no quorum without the `lost` nodes, so that it never starts again. Returns its
 /// history and the other surviving voters. The call can be repeated.
-pub fn retire(config: &NodeConfig, lost: &[NodeId]) -> Result<(Salvage, Vec<NodeId>), NodeError> {
+pub fn retire(config: &ReplicaConfig, lost: &[NodeId]) -> Result<(Salvage, Vec<NodeId>), NodeError> {
     match config.cluster.protocol {
         ProtocolKind::Raft => retire_as(config, lost, Salvage::of_raft),
         ProtocolKind::Paxos => retire_as(config, lost, Salvage::of_paxos),
@@ -51,7 +54,7 @@ pub fn retire(config: &NodeConfig, lost: &[NodeId]) -> Result<(Salvage, Vec<Node
 }
 
 fn retire_as<H: StorableState>(
-    config: &NodeConfig,
+    config: &ReplicaConfig,
     lost: &[NodeId],
     salvage: fn(&DiskImage<H>) -> Salvage,
 ) -> Result<(Salvage, Vec<NodeId>), NodeError> {
@@ -75,10 +78,13 @@ pub fn replay(machine: &mut dyn LogApplier, salvage: &Salvage) -> Result<Snapsho
     if let Some(snapshot) = &salvage.snapshot {
         install(machine, snapshot)?;
     }
-    for entry in &salvage.entries {
-        machine.apply(entry.borrowed());
+    for batch in salvage.entries.chunks(REPLAY_BATCH) {
+        for entry in batch {
+            machine.apply(entry.borrowed());
+        }
+        machine.end_batch();
+        check_failure(machine)?;
     }
-    check_failure(machine)?;
     Ok(SnapshotMeta {
         index: salvage.last.index,
         term: salvage.last.term,

@@ -54,14 +54,14 @@ impl Api {
 
     pub(super) async fn health(&self) -> Result<Checks, Problem> {
         let (stats, census) = self.stats().await?;
-        let mut checks = Checks::of(&self.config, &self.peers, &stats.readings);
+        let mut checks = Checks::of(&self.config.replica(), &self.peers, &stats.readings);
         let lease = match stats.lease.0 {
             0 => Health::Critical.because("the node has no lease from the cluster group").blocking(Stall::NoQuorum),
             _ => Health::Healthy.because("the node has a lease"),
         };
         checks.add("consensus", lease);
         if stats.readings.is_empty() {
-            checks.add("connectivity", health::connectivity(&self.config, &self.peers, &stats.voters));
+            checks.add("connectivity", health::connectivity(&self.config.replica(), &self.peers, &stats.voters));
         }
         let agents = census.map(|it| it.agents).unwrap_or_default();
         if let Some((_, pending)) = agents.iter().find(|(state, count)| state == "pending" && *count > 0.0) {
