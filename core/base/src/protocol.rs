@@ -75,7 +75,7 @@ pub type EffectsOf<P> = Effects<<P as Protocol>::Message, <P as Protocol>::Hard,
 ///    state at that point of the effects. [`Effect::Stage`] is reported with [`Input::Staged`].
 /// 7. [`Input::DeadlineReached`] is delivered once the node's clock reaches [`next_deadline`](Self::next_deadline). An
 ///    early or repeated delivery is harmless.
-/// 8. After [`Effect::Fatal`] the node is stopped and not stepped again.
+/// 8. After [`Effect::Fatal`] or [`Effect::Diverged`] the node is stopped and not stepped again.
 /// 9. Entries of every kind advance the state machine's log time. A change of its next expiry time is reported with
 ///    [`Input::ExpiryAt`], which produces no effects by itself.
 /// 10. If the cluster has edges, the executor calls [`edge::tagged`](crate::edge::tagged) on each proposal before
@@ -122,6 +122,12 @@ pub trait Protocol: Clone {
     /// needs. Cheap enough to call after every step.
     fn status_summary(&self) -> Status<Self::Detail> {
         self.status()
+    }
+
+    /// The index of the oldest checkpoint that is not stable because the replicas have signed different states.
+    /// Crash-tolerant protocols have none.
+    fn disputed_checkpoint(&self) -> Option<LogIndex> {
+        None
     }
 
     /// Lists the size of each queue and cache, in time proportional to their number of items.
@@ -398,6 +404,8 @@ pub enum Effect<M, H, E> {
     RespondToOperator(OperatorResponse),
     /// Stop the node, because the stated internal invariant is violated.
     Fatal(&'static str),
+    /// Stop the node, because its state at this index differs from the checkpoint that a quorum signed.
+    Diverged(LogIndex),
     /// An event for observers. The executor may drop it.
     Note(E),
     /// Query the state machine, which has applied all entries up to `index`, and respond to the client with

@@ -55,7 +55,19 @@ impl<R: Rules> HotStuff<R> {
     /// checkpoint, which needs its timeouts to learn the latest QC.
     pub(super) fn awaits_checkpoint(&self) -> bool {
         let is_behind = self.proven.as_ref().is_some_and(|proven| proven.checkpoint.sequence > self.committed.sequence);
-        self.is_window_full() && self.is_checkpoint_in_progress() && !is_behind
+        self.is_window_full() && self.is_checkpoint_in_progress() && !is_behind && !self.have_peers_advanced()
+    }
+
+    /// Whether a certificate has made space in the peers' windows, while this replica still waits for its own snapshot.
+    /// They then expect it to propose in its views.
+    fn have_peers_advanced(&self) -> bool {
+        let Some(proven) = &self.proven else { return false };
+        let Checkpoint { sequence, term, .. } = proven.checkpoint;
+        if sequence <= self.low() || self.snapshots.is_window_full_after(sequence) {
+            return false;
+        }
+        let root = self.view_of(term);
+        self.tree.iter().filter(|block| block.view() > root).count() <= self.config.settings.max_blocks as usize
     }
 
     /// Whether a leader proposes ticks in place of empty blocks, which do not count towards the next checkpoint.
@@ -115,7 +127,9 @@ impl<R: Rules> HotStuff<R> {
             self.checkpoint_sent_at = now.mono;
             self.count_checkpoint(self.kernel.id, &SignedCheckpoint { checkpoint, signature }, out);
         }
-        self.settle_checkpoint(out);
+        if let Some(proof) = self.proven.clone() {
+            self.settle_checkpoint(proof, out);
+        }
     }
 
     /// This replica's latest vote, if its checkpoint is not stable yet.
@@ -176,27 +190,29 @@ impl<R: Rules> HotStuff<R> {
         }
     }
 
-    /// Records a checkpoint certificate. Returns whether it is newer than all known ones.
-    pub(super) fn learn_stable(&mut self, proof: StableCheckpoint, out: &mut Effects) -> bool {
+    /// Records a checkpoint certificate.
+    pub(super) fn learn_stable(&mut self, proof: StableCheckpoint, out: &mut Effects) {
         let known = self.proven.as_ref().map_or(Sequence(0), |proven| proven.checkpoint.sequence);
-        if proof.checkpoint.sequence <= known {
-            return false;
+        let is_newest = proof.checkpoint.sequence > known;
+        let proof = Arc::new(proof);
+        if is_newest {
+            self.proven = Some(Arc::clone(&proof));
         }
-        self.proven = Some(Arc::new(proof));
-        self.settle_checkpoint(out);
-        true
+        // Under constant load, a slow state machine never has the snapshot for the newest certificate.
+        if is_newest || self.is_window_full() {
+            self.settle_checkpoint(proof, out);
+        }
     }
 
-    /// Prunes the log and the block tree if this replica has the snapshot for the latest checkpoint certificate.
-    fn settle_checkpoint(&mut self, out: &mut Effects) {
-        let Some(proof) = self.proven.clone() else { return };
+    /// Prunes the log and the block tree if this replica has the snapshot for `proof`.
+    fn settle_checkpoint(&mut self, proof: Arc<StableCheckpoint>, out: &mut Effects) {
         let Checkpoint { sequence, index, term, log_time, .. } = proof.checkpoint;
         if self.snapshots.pending.iter().all(|taken| taken.checkpoint.sequence != sequence) {
             return;
         }
         let Some(own) = self.snapshots.stabilize(sequence) else { return };
-        if !out.check(own.checkpoint == proof.checkpoint, "a stable checkpoint matches the local state") {
-            return;
+        if own.checkpoint != proof.checkpoint {
+            return out.diverged(index);
         }
         out.note(|| Event::CheckpointStable { index, signers: proof.certificate.voters().collect() }.into());
         let (view, block) = (self.view_of(term), Some(own.chain));

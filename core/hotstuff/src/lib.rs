@@ -85,7 +85,7 @@ use quorumscope_base::rules::{AllOn, Rule, Rules};
 use quorumscope_base::small_sort;
 use quorumscope_base::snapshot::LogBase;
 use quorumscope_base::storage::DiskImage;
-use quorumscope_base::types::{MonoTime, NodeId, Now, Term, WriteId};
+use quorumscope_base::types::{LogIndex, MonoTime, NodeId, Now, Term, WriteId};
 use quorumscope_base::usage::BufferUsage;
 pub use safety::VotingState;
 pub use status::{BlockStatus, ReplicaStatus};
@@ -277,6 +277,10 @@ impl<R: Rules> Protocol for HotStuff<R> {
 
     fn status_summary(&self) -> protocol::Status<ReplicaStatus> {
         self.node_status(self.summary())
+    }
+
+    fn disputed_checkpoint(&self) -> Option<LogIndex> {
+        self.snapshots.disputed(&self.quorum, self.awaits_checkpoint())
     }
 
     fn buffers(&self, usage: &mut Vec<BufferUsage>) {

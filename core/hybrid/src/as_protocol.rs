@@ -7,7 +7,7 @@ use quorumscope_base::protocol::{self, Input, Protocol};
 use quorumscope_base::replica::{Bundle, ReplicaEvent};
 use quorumscope_base::rules::Rules;
 use quorumscope_base::storage::DiskImage;
-use quorumscope_base::types::{MonoTime, NodeId, Now};
+use quorumscope_base::types::{LogIndex, MonoTime, NodeId, Now};
 use quorumscope_base::usage::BufferUsage;
 
 use super::{Config, Effects, HardState, Hybrid, Message, PartEvent, ReplicaStatus};
@@ -37,6 +37,13 @@ impl<R: Rules> Protocol for Hybrid<R> {
 
     fn status_summary(&self) -> protocol::Status<ReplicaStatus> {
         self.node_status(self.summary())
+    }
+
+    fn disputed_checkpoint(&self) -> Option<LogIndex> {
+        match &self.bft {
+            Some(bft) => bft.disputed_checkpoint().or_else(|| self.disputed_root()),
+            None => self.rounds.disputed_checkpoint(),
+        }
     }
 
     fn buffers(&self, usage: &mut Vec<BufferUsage>) {

@@ -39,7 +39,7 @@ pub(super) struct EraProof {
 }
 
 impl EraProof {
-    fn rank(&self) -> (u64, Sequence) {
+    pub(super) fn rank(&self) -> (u64, Sequence) {
         (self.era, self.stable.proof.checkpoint.sequence)
     }
 }
@@ -88,6 +88,9 @@ impl<R: Rules> Hybrid<R> {
 
     /// Skips ahead to a later era for which this replica has a proof but not the state.
     pub(super) fn skip_to_era(&mut self, now: Now, out: &mut Effects) {
+        if self.awaits_final_state() {
+            return;
+        }
         let Some(EraProof { era, from, stable }) = self.next.take().filter(|next| next.era > self.era) else { return };
         self.enter(now, era, Some(&stable), None, out);
         let message = rounds::Message::Stable(Box::new((*stable).clone()));

@@ -27,7 +27,7 @@ use quorumscope_base::replica::epoch::Instance as _;
 use quorumscope_base::replica::evidence::submission;
 use quorumscope_base::replica::{Bundle, Certificate, Checkpoint, StableCheckpoint, request};
 use quorumscope_base::rules::{Rule, Rules};
-use quorumscope_base::types::{MonoTime, NodeId, Now, RequestNumber};
+use quorumscope_base::types::{LogIndex, MonoTime, NodeId, Now, RequestNumber};
 use quorumscope_pbft::{self as pbft, Value};
 
 use super::config::MAX_ERA;
@@ -179,12 +179,12 @@ impl<R: Rules> Hybrid<R> {
         }
     }
 
-    /// Records a replica's signature on the final state. Only the first from each replica counts, and it cannot
-    /// displace another replica's.
+    /// Records a replica's signature on the final state. It replaces that replica's earlier one, which may be from
+    /// before a restart with a corrected state machine.
     pub(super) fn on_root(&mut self, now: Now, from: NodeId, signed: (ChainCheckpoint, Signature)) {
         let is_sound = signed.0 == root(signed.0.checkpoint, &self.config.domain(self.era + 1, 0, Family::Hybrid));
         match self.index_of(from) {
-            Some(index) if is_sound => drop(self.roots[index].get_or_insert(signed)),
+            Some(index) if is_sound => self.roots[index] = Some(signed),
             Some(_) | None => self.suspect(from, now),
         }
     }
@@ -211,10 +211,31 @@ impl<R: Rules> Hybrid<R> {
     /// Enters the next era immediately if this replica has both its proof and its initial state.
     fn enter_next_era(&mut self, now: Now, out: &mut Effects) {
         let Some((checkpoint, snapshot)) = self.bft.as_ref().and_then(|bft| bft.final_state()) else { return };
-        let of_own = |next: &&EraProof| next.era == self.era + 1 && next.stable.proof.checkpoint == checkpoint;
-        if let Some(EraProof { era, stable, .. }) = self.next.as_ref().filter(of_own).cloned() {
+        let Some(EraProof { era, stable, .. }) = self.proof_of_end().cloned() else { return };
+        if stable.proof.checkpoint == checkpoint {
             self.enter(now, era, Some(&stable), Some(snapshot), out);
+        } else if self.on(Rule::HybridReturnFromProven) {
+            out.diverged(checkpoint.index);
         }
+    }
+
+    /// The proof of the next era, if it is for the sequence number at which PBFT has ended on this replica.
+    fn proof_of_end(&self) -> Option<&EraProof> {
+        let end = self.bft.as_ref()?.ended()?;
+        self.next.as_ref().filter(|next| next.rank() == (self.era + 1, end))
+    }
+
+    /// Whether the state machine is computing the proven final state, so that a state transfer is needless.
+    pub(super) fn awaits_final_state(&self) -> bool {
+        let lacks_state = self.bft.as_ref().is_some_and(|bft| bft.final_state().is_none());
+        lacks_state && self.proof_of_end().is_some() && self.on(Rule::HybridLeaveEndsInstance)
+    }
+
+    /// The index of PBFT's final state, if the replicas have signed different ones.
+    pub(super) fn disputed_root(&self) -> Option<LogIndex> {
+        let (own, _) = self.bft.as_ref()?.final_state()?;
+        let votes = self.roots.iter().flatten().map(|(sealed, _)| sealed.checkpoint);
+        own.is_disputed(votes, &self.quorum, true).then_some(own.index)
     }
 
     /// Whether PBFT has ended on this replica, which is now waiting for a quorum to sign the final state.

@@ -129,6 +129,7 @@ impl<R: Rules> Hybrid<R> {
                 }
                 Effect::Read { request, index, consistency } if applies => out.read(request, index, consistency),
                 Effect::RespondToOperator(response) => out.respond_to_operator(response),
+                Effect::Diverged(index) => out.diverged(index),
                 Effect::Fatal(fact) => drop(out.check(false, fact)),
                 Effect::Note(ReplicaEvent::Own(event)) => out.note(|| ReplicaEvent::Own(wrap_event(event))),
                 Effect::Note(ReplicaEvent::Evidence(event)) => out.note(|| event.into()),

@@ -31,6 +31,11 @@ impl<R: Rules> Pbft<R> {
         self.snapshots.newest()
     }
 
+    /// Whether the whole window is executed, so that no primary could order a request until a checkpoint is stable.
+    pub(super) fn awaits_checkpoint(&self) -> bool {
+        self.executed >= self.watermarks().high || self.snapshots.is_window_full()
+    }
+
     pub(super) fn on_snapshot_taken(&mut self, now: Now, taken: TakenSnapshot, out: &mut Effects) {
         let stable = self.stable.as_ref().map(|stable| stable.checkpoint);
         let end = self.ended.zip(self.successors.as_ref());

@@ -84,7 +84,7 @@ pub use quorumscope_base::replica::signed::pbft::{
 use quorumscope_base::replica::{Bundle, ReplicaEvent, StableCheckpoint};
 use quorumscope_base::rules::{AllOn, Rule, Rules};
 use quorumscope_base::storage::DiskImage;
-use quorumscope_base::types::{MonoTime, NodeId, Now, Sequence, Term, WriteId};
+use quorumscope_base::types::{LogIndex, MonoTime, NodeId, Now, Sequence, Term, WriteId};
 use quorumscope_base::usage::BufferUsage;
 use slots::Slots;
 pub use status::{Phase, ReplicaStatus, SlotStatus};
@@ -243,6 +243,10 @@ impl<R: Rules> Protocol for Pbft<R> {
 
     fn status_summary(&self) -> protocol::Status<ReplicaStatus> {
         self.node_status(self.summary())
+    }
+
+    fn disputed_checkpoint(&self) -> Option<LogIndex> {
+        self.snapshots.disputed(&self.quorum, self.awaits_checkpoint())
     }
 
     fn buffers(&self, usage: &mut Vec<BufferUsage>) {

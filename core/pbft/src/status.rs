@@ -99,7 +99,7 @@ impl<R: Rules> Pbft<R> {
             commit: self.kernel.log.last_index(),
             applied: self.kernel.applied,
             durable: self.kernel.persist.durable(),
-            timer: self.timers.request,
+            timer: self.timers.running(),
             detail: Some(Box::new(detail)),
             ..Status::default()
         }

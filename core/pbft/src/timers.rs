@@ -26,7 +26,7 @@ pub(super) type Progress = (Term, bool, Sequence, u64);
 
 impl<R: Rules> Pbft<R> {
     pub(super) fn on_deadline(&mut self, now: Now, out: &mut Effects) {
-        if let Some(running) = self.timers.request.filter(|running| running.deadline <= now.mono) {
+        if let Some(running) = self.timers.running().filter(|running| running.deadline <= now.mono) {
             let waited = running.deadline - running.armed;
             let reason = match self.timers.awaited {
                 Some(_) => ViewChangeReason::RequestWaited(waited),
@@ -60,7 +60,7 @@ impl<R: Rules> Pbft<R> {
 
     /// Updates the timers at the end of a step.
     pub(super) fn update_timers(&mut self, now: Now, out: &mut Effects) {
-        self.timers.track_expiry(now, self.kernel.pending_expiry(), &self.config.settings.tolerance);
+        self.timers.track_expiry(now, &self.kernel, &self.config.settings.tolerance);
         let received = self.snapshots.received();
         let progress = (self.view, self.changing, self.executed, received);
         let has_executed = progress.2 > self.progress.2;
@@ -77,6 +77,11 @@ impl<R: Rules> Pbft<R> {
         let has_moved = (progress.0, progress.1, executed, progress.3) != self.progress;
         if let Some(at) = self.timers.reset_polling(now, has_moved, self.is_waiting()) {
             self.timers.poll_at = at;
+        }
+        let is_paused = !self.changing && self.awaits_checkpoint();
+        self.timers.set_paused(now, is_paused);
+        if is_paused {
+            self.monitor.cancel_wait();
         }
         self.progress = progress;
         self.timers.schedule_tick(now, self.tick_due_at().filter(|_| self.leads()));
@@ -111,7 +116,11 @@ impl<R: Rules> Pbft<R> {
     /// by `tolerance.jump`.
     pub(super) fn tick_if_due(&mut self, now: Now, out: &mut Effects) {
         let idle = self.order.through == self.executed && self.kernel.pool.is_empty() && self.may_propose();
-        if idle && self.leads() && self.tick_due_at().is_some_and(|due| due <= now.wall) {
+        if !idle || !self.leads() {
+            return;
+        }
+        let is_due = self.tick_due_at().is_some_and(|due| due <= now.wall);
+        if is_due || self.timers.may_miss_expiry(now, self.kernel.log_time) {
             self.propose(now, Vec::new(), out);
         }
     }

@@ -116,6 +116,9 @@ pub trait Host {
     /// Evaluates a query on the applied state.
     fn read(&self, query: &[u8]) -> Bytes;
 
+    /// The protocol's [disputed checkpoint](crate::protocol::Protocol::disputed_checkpoint).
+    fn disputed_checkpoint(&self) -> Option<LogIndex>;
+
     /// Whether the caller has stopped waiting for this request.
     fn is_abandoned(&self, request: RequestId) -> bool;
 

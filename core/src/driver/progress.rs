@@ -165,6 +165,7 @@ impl Driver {
             has_quorum: is_led || self.reports.peers_have_leader(cx.now, cx.voters),
             sees_peers: self.is_byzantine() || cx.is_leader(),
             disk_wait: cx.disk_wait,
+            disputed: cx.host.disputed_checkpoint(),
         }
     }
 }

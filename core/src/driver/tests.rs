@@ -33,6 +33,10 @@ impl Host for Leader {
         Bytes::new()
     }
 
+    fn disputed_checkpoint(&self) -> Option<LogIndex> {
+        None
+    }
+
     fn is_abandoned(&self, _: RequestId) -> bool {
         false
     }

@@ -40,6 +40,16 @@ pub enum Stall {
     /// Requests are waiting, and the cluster commits nothing.
     #[error("the cluster has not ordered any request for over 5 s; check the health of each voter")]
     Ordering,
+    /// The replicas have diverged, and no quorum has the same state. Under a Byzantine protocol, the cluster stops
+    /// ordering requests a few checkpoints later.
+    #[error(
+        "the replicas have diverged: their checkpoints at index {index} differ, and no quorum agrees; restart them on \
+         the same data with a state machine whose commands and snapshots are deterministic"
+    )]
+    Diverged {
+        /// The log index at which the states were compared. The difference arose at or before it.
+        index: LogIndex,
+    },
 }
 
 /// A replica's state at one moment.
@@ -53,6 +63,8 @@ pub(super) struct Sample {
     /// Whether the replica's peers report their progress to it.
     pub(super) sees_peers: bool,
     pub(super) disk_wait: Duration,
+    /// The index of a checkpoint on which the replicas disagree.
+    pub(super) disputed: Option<LogIndex>,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -63,13 +75,15 @@ pub(super) struct Watchdog {
     overdue: LogIndex,
     applied: LogIndex,
     isolated_since: Option<MonoTime>,
+    /// The disputed checkpoint of the last sample, and when it was first seen.
+    disputed: Option<(LogIndex, MonoTime)>,
     sees_peers_since: Option<MonoTime>,
     /// When an unordered request was first and last seen since `applied` changed.
     requests: Option<(MonoTime, MonoTime)>,
 }
 
 impl Watchdog {
-    pub(super) fn on_sample(&mut self, Sample { now, applied, commit, has_quorum, sees_peers, .. }: Sample) {
+    pub(super) fn on_sample(&mut self, Sample { now, applied, commit, has_quorum, sees_peers, disputed, .. }: Sample) {
         if commit > self.commits.back().map_or(self.overdue, |(_, index)| *index) {
             self.commits.push_back((now, commit));
         }
@@ -78,6 +92,9 @@ impl Watchdog {
         }
         if std::mem::replace(&mut self.applied, applied) != applied {
             self.requests = None;
+        }
+        if self.disputed.map(|(index, _)| index) != disputed {
+            self.disputed = disputed.map(|index| (index, now));
         }
         self.isolated_since = (!has_quorum).then(|| self.isolated_since.unwrap_or(now));
         self.sees_peers_since = sees_peers.then(|| self.sees_peers_since.unwrap_or(now));
@@ -105,6 +122,11 @@ impl Watchdog {
         let has_lasted = |since: Option<MonoTime>| since.is_some_and(|since| sample.now - since >= TIMEOUT);
         if sample.disk_wait >= STALL_TIMEOUT {
             Some(Stall::Disk)
+        } else if let Some((index, since)) = self.disputed
+            && sample.disputed.is_some()
+            && has_lasted(Some(since))
+        {
+            Some(Stall::Diverged { index })
         } else if !sample.has_quorum && has_lasted(self.isolated_since) {
             Some(Stall::NoQuorum)
         } else if sample.applied < self.overdue {
@@ -165,6 +187,16 @@ mod tests {
         let stalls = [(0, false), (4, true), (5, false), (9, false), (10, false), (11, true)]
             .map(|(second, has_quorum)| step(&mut watchdog, Sample { has_quorum, ..sample(second, 0, 0) }));
         assert_eq!(stalls, [None, None, None, None, Some(Stall::NoQuorum), None]);
+    }
+
+    #[test]
+    fn lasting_dispute_precedes_its_consequences() {
+        let mut watchdog = Watchdog::default();
+        let stalls = [(0, Some(4)), (4, Some(8)), (5, Some(8)), (9, Some(8)), (10, None)].map(|(second, index)| {
+            step(&mut watchdog, Sample { disputed: index.map(LogIndex), has_quorum: false, ..sample(second, 0, 0) })
+        });
+        let diverged = Stall::Diverged { index: LogIndex(8) };
+        assert_eq!(stalls, [None, None, Some(Stall::NoQuorum), Some(diverged), Some(Stall::NoQuorum)]);
     }
 
     #[test]

@@ -4,7 +4,8 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use quorumscope_base::testing::adapters::{TestProtocol, TestSettings};
-use quorumscope_base::testing::cluster::{Cluster, n, settings};
+use quorumscope_base::testing::cluster::{Cluster, MachineFaults, n, settings};
+use quorumscope_base::testing::epochs::{EpochProtocol, change_by, swap};
 use quorumscope_base::testing::{CLUSTER, TestSigner, costly_seeds};
 
 use crate::crypto::Identity;
@@ -14,6 +15,8 @@ use crate::protocol::Input;
 use crate::protocols::hotstuff::{self, HotStuff};
 use crate::protocols::hybrid::{self, Hybrid, rounds};
 use crate::protocols::pbft::{self, Pbft};
+use crate::replica::epoch::Epochs;
+use crate::replica::request::OPERATOR;
 use crate::replica::{Bundle, Chunk};
 use crate::rules::Switches;
 use crate::types::{ClientId, LogIndex, RequestNumber};
@@ -72,8 +75,107 @@ macro_rules! under_each_protocol {
     };
 }
 
-// Declared after the macro, which it uses.
+// Declared after the macro, which they use.
 mod bytes;
+mod divergence;
+mod slow_machine;
+
+/// A protocol in the tests of faulty state machines.
+trait Windowed: EpochProtocol<Message: 'static> {
+    /// Returns settings like a native node's, but with a window of at most 32 batches.
+    fn small_window(settings: TestSettings) -> Self::Config;
+
+    /// Whether the event shows that a replica wants to replace its leader.
+    fn blames_leader(event: &Self::OwnEvent) -> bool;
+}
+
+impl Windowed for Pbft<Switches> {
+    fn small_window(settings: TestSettings) -> Self::Config {
+        let mut config = Self::config(settings, Switches::all_on());
+        config.settings.complain_on_timeout = true;
+        config
+    }
+
+    fn blames_leader(event: &pbft::Event) -> bool {
+        use pbft::Event::{Complained, TimedOut, ViewChangeBegan};
+        matches!(event, Complained { .. } | TimedOut { .. } | ViewChangeBegan { .. })
+    }
+}
+
+impl Windowed for HotStuff<Switches> {
+    fn small_window(settings: TestSettings) -> Self::Config {
+        let mut config = Self::config(settings, Switches::all_on());
+        config.settings.max_blocks = 32;
+        config.settings.max_batch_requests = 64;
+        config
+    }
+
+    fn blames_leader(event: &hotstuff::Event) -> bool {
+        matches!(event, hotstuff::Event::TimedOut { .. } | hotstuff::Event::LeaderSkipped { .. })
+    }
+}
+
+impl Windowed for Hybrid<Switches> {
+    fn small_window(settings: TestSettings) -> Self::Config {
+        Self::config_in_epochs(settings, Switches::all_on())
+    }
+
+    fn blames_leader(event: &hybrid::PartEvent) -> bool {
+        use hybrid::PartEvent::{Rounds, Switch};
+        matches!(event, Rounds(rounds::Event::Wished { .. }) | Switch(hybrid::Event::ThreatChanged { .. }))
+    }
+}
+
+/// Four replicas with these state machines. Client 1 has opened its session with request 1.
+fn with_machines<P: Windowed>(settings: TestSettings, machines: [MachineFaults; 4]) -> Cluster<Epochs<P>> {
+    let mut cluster = Cluster::of(4, 1, P::small_window(settings));
+    cluster.machines = (1..).map(n).zip(machines).collect();
+    cluster.submit_to_all(1, 1);
+    cluster.complete_all();
+    cluster
+}
+
+/// Submits one request every `pause_ms`, without waiting for the replies.
+fn offer<S: TestProtocol>(cluster: &mut Cluster<S>, numbers: Range<u64>, pause_ms: u64) {
+    for number in numbers {
+        cluster.submit_at(&cluster.voters(), 1, &[number]);
+        cluster.run(pause_ms);
+    }
+}
+
+/// Asks the voters to end the first epoch by adding n5.
+fn end_epoch<S: TestProtocol>(cluster: &mut Cluster<S>) {
+    let change = change_by(OPERATOR, 0, 1, swap(&[5], &[]));
+    for voter in cluster.voters() {
+        cluster.request(voter, &change);
+    }
+}
+
+/// Makes the hybrid switch to PBFT, from which it returns after about two seconds.
+fn end_era(cluster: &mut Cluster<Epochs<Hybrid<Switches>>>) {
+    for node in [2, 3].repeat(6) {
+        cluster.step(n(node), Input::Forged { from: n(4) });
+    }
+}
+
+fn is_in_second_era(cluster: &Cluster<Epochs<Hybrid<Switches>>>) -> bool {
+    cluster.honest().all(|node| node.protocol().instance().instance() == 3)
+}
+
+#[track_caller]
+fn assert_no_blame<P: Windowed>(cluster: &Cluster<Epochs<P>>) {
+    for node in 1..=4 {
+        let blame = cluster.own_events(node).find(P::blames_leader);
+        assert!(blame.is_none(), "n{node}: {blame:?} with {:?}", cluster.machines);
+    }
+}
+
+#[track_caller]
+fn assert_no_transfer<S: TestProtocol>(cluster: &Cluster<S>) {
+    for node in 1..=4 {
+        assert_eq!(cluster.node(node).hook.restored, [], "n{node} with {:?}", cluster.machines);
+    }
+}
 
 /// Submits one bundle that sets a key for each request number.
 fn submit<S: TestProtocol>(cluster: &mut Cluster<S>, numbers: Range<u64>) {

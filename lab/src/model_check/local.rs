@@ -249,6 +249,7 @@ impl LocalState {
                 // The search ignores clients and never requests snapshots or reads.
                 Effect::Respond { .. }
                 | Effect::RespondToOperator(_)
+                | Effect::Diverged(_)
                 | Effect::Snapshot { .. }
                 | Effect::Checkpoint { .. }
                 | Effect::Stage(_)

@@ -60,6 +60,7 @@ fn step<P: Registered>(protocol: &mut P, now: Now, input: Input<AnyMessage>, out
             Effect::Project { index, edge } => out.project(index, edge),
             Effect::Respond { client, number, outcome } => out.respond(client, number, outcome),
             Effect::RespondToOperator(response) => out.respond_to_operator(response),
+            Effect::Diverged(index) => out.diverged(index),
             Effect::Fatal(fact) => {
                 out.check(false, fact);
             }
@@ -157,6 +158,12 @@ macro_rules! one_of {
             fn clock_skipped(&mut self, time: TimeDelta) {
                 match self {
                     $(Self::$name(protocol) => protocol.clock_skipped(time),)+
+                }
+            }
+
+            fn disputed_checkpoint(&self) -> Option<LogIndex> {
+                match self {
+                    $(Self::$name(protocol) => protocol.disputed_checkpoint(),)+
                 }
             }
 

@@ -191,6 +191,7 @@ impl<P: SimProtocol> World<P> {
             | Effect::Project { .. }
             | Effect::Respond { .. }
             | Effect::RespondToOperator(_)
+            | Effect::Diverged(_)
             | Effect::Fatal(_)
             | Effect::Note(_) => {}
         }

@@ -67,6 +67,10 @@ impl<P: NativeProtocol> Host for NodeHost<'_, P> {
         self.executor.machine().read(query)
     }
 
+    fn disputed_checkpoint(&self) -> Option<LogIndex> {
+        self.executor.protocol().disputed_checkpoint()
+    }
+
     fn is_abandoned(&self, request: RequestId) -> bool {
         self.work.callers.is_abandoned(request)
     }

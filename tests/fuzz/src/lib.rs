@@ -367,7 +367,7 @@ impl Node {
                         };
                         assert!(held <= u64::from(MAX_SNAPSHOT_BYTES), "the received bytes are within the limit");
                     }
-                    Effect::Fatal(_) => self.halted = true,
+                    Effect::Fatal(_) | Effect::Diverged(_) => self.halted = true,
                     Effect::Send { .. }
                     | Effect::Checkpoint { .. }
                     | Effect::Stage(_)

@@ -155,7 +155,7 @@ impl<S: RawStateMachine> LogApplier for Sessions<S> {
     }
 
     fn failure(&self) -> Option<&str> {
-        self.machine().failure()
+        Sessions::failure(self)
     }
 
     fn format(&self) -> u8 {

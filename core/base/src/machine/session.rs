@@ -57,8 +57,8 @@ pub const MAX_RESULTS: usize = 1_024;
 
 /// An owned session rejects new commands while its unacknowledged results have this many bytes.
 ///
-/// Other sessions have no such limit: a node's internal session acknowledges its results by itself, and an edge does not
-/// know their sizes. A cluster with edges must therefore keep owned sessions below this size.
+/// Other sessions have no such limit, because a node's internal session acknowledges its results by itself. An edge does
+/// not know the sizes of results, so it [stops](Sessions::failure) at a command that the limit may have rejected.
 pub const MAX_RESULT_BYTES: usize = 32 << 20;
 
 /// The default idle timeout of a session, in log time.
@@ -107,6 +107,8 @@ pub struct Sessions<S> {
     /// The ranges that an edge holds, or `None` for the full state. An edge does not respond to commands, so it keeps
     /// the used request numbers but not their results.
     subscription: Option<Vec<u64>>,
+    /// Whether this edge has met a command that the voters may have rejected because of [`MAX_RESULT_BYTES`].
+    is_outcome_unknown: bool,
 }
 
 impl<S: RawStateMachine> Sessions<S> {
@@ -118,6 +120,14 @@ impl<S: RawStateMachine> Sessions<S> {
     /// The wrapped state machine, for modification when restoring a snapshot or a backup.
     pub(crate) fn machine_mut(&mut self) -> &mut S {
         &mut self.machine
+    }
+
+    /// Why the node must stop, with the remedy. `None` if it can continue.
+    pub fn failure(&self) -> Option<&str> {
+        if self.is_outcome_unknown {
+            return Some("an edge cannot apply pipelined commands of an owned session; replace it with an observer");
+        }
+        self.machine.failure()
     }
 
     /// The convictions applied so far, in log order.
@@ -166,6 +176,7 @@ impl<S: RawStateMachine> Sessions<S> {
             any_session: false,
             snapshots_without_sessions: false,
             subscription: None,
+            is_outcome_unknown: false,
         }
     }
 
@@ -479,6 +490,14 @@ impl<S: RawStateMachine> Sessions<S> {
             let is_oldest = number.0 - 1 == session.acknowledged.0;
             if session.results.len() >= MAX_RESULTS || (is_bound && !is_oldest && stored_bytes() >= MAX_RESULT_BYTES) {
                 return SessionResponse::TooManyOutstanding;
+            }
+            if self.subscription.is_some()
+                && !is_oldest
+                && !session.results.is_empty()
+                && self.owners.contains_key(&client)
+            {
+                self.is_outcome_unknown = true;
+                return SessionResponse::NotHere;
             }
         }
         let concerns = |ranges: &Vec<u64>, command: &[u8]| {

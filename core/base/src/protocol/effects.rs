@@ -132,6 +132,11 @@ impl<M, H, E> Effects<M, H, E> {
         holds
     }
 
+    /// Halts the node, because its state at `index` differs from the checkpoint that a quorum signed.
+    pub fn diverged(&mut self, index: LogIndex) {
+        self.list.push(Effect::Diverged(index));
+    }
+
     /// Removes the effects in order. The buffer keeps its capacity.
     pub fn drain(&mut self) -> std::vec::Drain<'_, Effect<M, H, E>> {
         self.list.drain(..)

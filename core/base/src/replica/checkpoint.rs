@@ -103,6 +103,22 @@ impl Checkpoint {
             .hash(&self.snapshot)
     }
 
+    /// Whether a replica that has signed this checkpoint should report that the states differ. `votes` has at most one
+    /// checkpoint per voter, including the replica's own.
+    ///
+    /// f+1 other states include an honest one. Fewer may all be false, so they count only if a quorum has voted and
+    /// requests wait for the checkpoint (`is_blocking`).
+    pub fn is_disputed(&self, votes: impl Iterator<Item = Self>, quorum: &ByzantineQuorum, is_blocking: bool) -> bool {
+        let mut total = 0;
+        let mut differing = 0;
+        for vote in votes.filter(|vote| vote.sequence == self.sequence) {
+            total += 1;
+            differing += u32::from(vote != *self);
+        }
+        let lacks_agreement = total >= quorum.needed() && total - differing < quorum.needed();
+        differing >= quorum.one_honest() || (is_blocking && lacks_agreement)
+    }
+
     /// The claim to verify for one replica's signature of this checkpoint.
     #[must_use]
     pub fn claim(&self, domain: &Domain, by: NodeId, signature: Signature) -> SignatureCheck {
@@ -151,8 +167,10 @@ pub struct CheckpointVotes {
 }
 
 impl CheckpointVotes {
-    /// Adds one voter's verified signature. Returns the proof once a quorum has signed the same checkpoint. Only a
-    /// voter's first vote for a sequence number counts.
+    /// Adds one voter's verified signature. Returns the proof once a quorum has signed the same checkpoint.
+    ///
+    /// A vote replaces the voter's earlier one for the sequence number, because the voter may have restarted with a
+    /// corrected state machine.
     pub fn add(
         &mut self,
         voter: NodeId,
@@ -160,10 +178,11 @@ impl CheckpointVotes {
         signature: Signature,
         quorum: &ByzantineQuorum,
     ) -> Option<StableCheckpoint> {
-        let known = |vote: &Vote| vote.voter == voter && vote.checkpoint.sequence == checkpoint.sequence;
-        if !quorum.is_voter(voter) || self.votes.iter().any(known) {
+        let is_known = |vote: &Vote| vote.voter == voter && vote.checkpoint == checkpoint;
+        if !quorum.is_voter(voter) || self.votes.iter().any(is_known) {
             return None;
         }
+        self.votes.retain(|vote| vote.voter != voter || vote.checkpoint.sequence != checkpoint.sequence);
         self.votes.push(Vote { voter, checkpoint, signature });
         let same = || self.votes.iter().filter(|vote| vote.checkpoint == checkpoint);
         quorum.is_quorum(same().map(|vote| vote.voter)).then(|| {
@@ -177,6 +196,11 @@ impl CheckpointVotes {
     pub fn vote_of(&self, voter: NodeId, sequence: Sequence) -> Option<(Checkpoint, Signature)> {
         let of = |vote: &&Vote| vote.voter == voter && vote.checkpoint.sequence == sequence;
         self.votes.iter().find(of).map(|vote| (vote.checkpoint, vote.signature))
+    }
+
+    /// The checkpoint of each vote.
+    pub fn checkpoints(&self) -> impl Iterator<Item = Checkpoint> {
+        self.votes.iter().map(|vote| vote.checkpoint)
     }
 
     /// Drops all votes up to and including this sequence number.
@@ -220,8 +244,9 @@ mod tests {
         let (mut counted, signature) = (CheckpointVotes::default(), Signature([0; 64]));
         let mut take = |voter, checkpoint| counted.add(NodeId(voter), checkpoint, signature, &quorum);
         assert_eq!(take(1, checkpoint(8, b"a")), None);
-        assert_eq!(take(2, checkpoint(8, b"b")), None, "another state");
-        assert_eq!(take(2, checkpoint(8, b"a")), None, "only the first checkpoint counts");
+        assert_eq!(take(2, checkpoint(8, b"a")), None);
+        assert_eq!(take(2, checkpoint(8, b"b")), None, "another state replaces the first vote");
+        assert_eq!(take(3, checkpoint(8, b"b")), None);
         assert_eq!(take(9, checkpoint(8, b"a")), None, "a non-member");
         assert_eq!(take(1, checkpoint(8, b"a")), None, "a duplicate voter");
         assert_eq!(take(4, checkpoint(16, b"a")), None, "another sequence");

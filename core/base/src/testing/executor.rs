@@ -47,7 +47,7 @@ impl<P: Protocol, M: LogApplier> Hook<P, M> for Probe<P> {
             }
             Effect::Read { request, index, consistency } => self.reads.push((request.number, *index, *consistency)),
             Effect::Note(event) => self.events.push(event.clone()),
-            Effect::Fatal(_) => self.may_halt = true,
+            Effect::Fatal(_) | Effect::Diverged(_) => self.may_halt = true,
             _ => {}
         }
         RecordId::default()

@@ -12,7 +12,7 @@ use quorumscope_base::internal::Checkpointed;
 use quorumscope_base::replica::{Chunk, FetchChunk};
 use quorumscope_base::rules::Rules;
 use quorumscope_base::snapshot::TakenSnapshot;
-use quorumscope_base::types::{NodeId, Now, Sequence};
+use quorumscope_base::types::{LogIndex, NodeId, Now, Sequence};
 
 use super::event::IgnoreReason;
 use super::message::{ChainCheckpoint, Message, Stable};
@@ -23,6 +23,15 @@ impl<R: Rules> Rounds<R> {
     #[must_use]
     pub fn stable(&self) -> Option<&Arc<Stable>> {
         self.stable.as_ref()
+    }
+
+    /// Whether the whole window is executed, so that no leader could order a request until a checkpoint is stable.
+    pub(super) fn awaits_checkpoint(&self) -> bool {
+        self.committed >= self.watermarks().high || self.snapshots.is_window_full()
+    }
+
+    pub(crate) fn disputed_checkpoint(&self) -> Option<LogIndex> {
+        self.snapshots.disputed(&self.quorum, self.awaits_checkpoint())
     }
 
     pub(super) fn on_snapshot_taken(&mut self, now: Now, taken: TakenSnapshot, out: &mut Effects) {
@@ -41,11 +50,22 @@ impl<R: Rules> Rounds<R> {
         self.snapshots.pending.push(made);
         self.broadcast(&Message::Checkpoint(Box::new((sealed, signature))), None, out);
         self.count_checkpoint(now, self.kernel.id, sealed, signature, out);
-        let (due, early) = std::mem::take(&mut self.early_checkpoints)
-            .into_iter()
-            .partition(|(_, sealed, _)| sealed.checkpoint.sequence <= sequence);
-        self.early_checkpoints = early;
-        for (by, sealed, signature) in Vec::<_>::into_iter(due) {
+        self.count_early_checkpoints(now, sequence, out);
+    }
+
+    /// At the end of the window, counts the peers' votes without waiting for this replica's own snapshot. A slow state
+    /// machine would otherwise keep it from proposing or accepting links.
+    pub(super) fn advance_window(&mut self, now: Now, out: &mut Effects) {
+        if self.chain.last() >= self.watermarks().high || self.snapshots.is_window_full() {
+            self.count_early_checkpoints(now, self.committed, out);
+        }
+    }
+
+    fn count_early_checkpoints(&mut self, now: Now, through: Sequence, out: &mut Effects) {
+        while let Some(at) =
+            self.early_checkpoints.iter().position(|(_, sealed, _)| sealed.checkpoint.sequence <= through)
+        {
+            let (by, sealed, signature) = self.early_checkpoints.remove(at);
             self.count_checkpoint(now, by, sealed, signature, out);
         }
     }
@@ -78,11 +98,17 @@ impl<R: Rules> Rounds<R> {
         if self.snapshots.get(sequence).is_some() {
             return self.count_checkpoint(now, from, sealed, signature, out);
         }
-        self.early_checkpoints.retain(|(by, ..)| *by != from);
+        if let Some(at) = self.early_checkpoints.iter().position(|(by, ..)| *by == from) {
+            // The peer retransmits only its latest vote, but a slower peer may complete a quorum with the previous one.
+            let (_, previous, signature) = self.early_checkpoints.remove(at);
+            if previous.checkpoint.sequence < sequence {
+                self.count_checkpoint(now, from, previous, signature, out);
+            }
+        }
         self.early_checkpoints.push((from, sealed, signature));
     }
 
-    /// Counts a vote that matches one of this replica's pending checkpoints, including the chain hash.
+    /// Counts a vote for a checkpoint in the committed history, even if this replica has another state there.
     fn count_checkpoint(
         &mut self,
         now: Now,
@@ -91,7 +117,9 @@ impl<R: Rules> Rounds<R> {
         signature: Signature,
         out: &mut Effects,
     ) {
-        if !self.snapshots.pending.iter().any(|made| seal(made) == sealed) {
+        let sequence = sealed.checkpoint.sequence;
+        let is_unstable = self.low() < sequence && sequence <= self.committed;
+        if !is_unstable || self.chain.hash_at(sequence) != Some(sealed.chain) {
             return self.ignore(by, IgnoreReason::NotNeeded, out);
         }
         if let Some(proof) = self.snapshots.votes.add(by, sealed.checkpoint, signature, &self.quorum) {

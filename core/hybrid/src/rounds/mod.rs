@@ -333,6 +333,9 @@ impl<R: Rules> Rounds<R> {
 
     /// Runs at the end of every step to propose, apply and persist whatever is ready.
     fn follow_up(&mut self, now: Now, out: &mut Effects) {
+        if !self.retired {
+            self.advance_window(now, out);
+        }
         self.accept_early(now, out);
         self.monitor_leader(now, out);
         self.snapshots.restore_ready(&mut self.kernel, out);

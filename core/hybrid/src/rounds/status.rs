@@ -96,7 +96,7 @@ impl<R: Rules> Rounds<R> {
     /// Returns the timer for the oldest pending request.
     #[must_use]
     pub fn timer(&self) -> Option<Timer> {
-        self.timers.request
+        self.timers.running()
     }
 
     /// The replica's observable status.

@@ -41,7 +41,8 @@ impl<R: Rules> Rounds<R> {
     }
 
     pub(super) fn on_deadline(&mut self, now: Now, out: &mut Effects) {
-        if let Some(running) = self.timers.request.take_if(|running| running.deadline <= now.mono) {
+        if let Some(running) = self.timers.running().filter(|running| running.deadline <= now.mono) {
+            self.timers.request = None;
             let waited = running.deadline - running.armed;
             let reason = if self.active { WishReason::RequestWaited(waited) } else { WishReason::LeadMissing(waited) };
             self.wish(now, reason, out);
@@ -64,12 +65,17 @@ impl<R: Rules> Rounds<R> {
         if let Some(at) = self.timers.reset_polling(now, progress != self.progress, self.is_waiting()) {
             self.timers.poll_at = self.timers.poll_at.min(at);
         }
+        let is_paused = self.active && self.awaits_checkpoint();
+        self.timers.set_paused(now, is_paused);
+        if is_paused {
+            self.monitor.cancel_wait();
+        }
         self.progress = progress;
         self.timers.schedule_tick(now, self.tick_due_at().filter(|_| self.leads()));
     }
 
     fn update_request_timer(&mut self, now: Now) {
-        self.timers.track_expiry(now, self.kernel.pending_expiry(), &self.config.settings.tolerance);
+        self.timers.track_expiry(now, &self.kernel, &self.config.settings.tolerance);
         let oldest = self.timers.pending_work(&self.kernel.pool);
         if self.timers.awaited.take_if(|awaited| Some(*awaited) != oldest).is_some() {
             (self.timers.attempts, self.timers.request) = (0, None);
@@ -130,7 +136,11 @@ impl<R: Rules> Rounds<R> {
     /// log time.
     pub(super) fn tick_if_due(&mut self, now: Now, out: &mut Effects) {
         let idle = self.chain.last() == self.committed && self.kernel.pool.is_empty() && self.may_propose();
-        if idle && self.tick_due_at().is_some_and(|due| due <= now.wall) {
+        if !idle {
+            return;
+        }
+        let is_due = self.tick_due_at().is_some_and(|due| due <= now.wall);
+        if is_due || self.timers.may_miss_expiry(now, self.kernel.log_time) {
             self.propose(now, Vec::new(), out);
         }
     }

@@ -206,7 +206,7 @@ fn arbitrary_messages_never_panic_or_exhaust_memory() {
             let Some(effects) = input.map(|input| alone.step(input)) else { continue };
             let sent = effects.as_slice().iter().filter(|effect| matches!(effect, Effect::Send { .. })).count();
             assert!(sent <= 600, "seed {seed}: one input has few effects");
-            if effects.as_slice().iter().any(|effect| matches!(effect, Effect::Fatal(_))) {
+            if effects.as_slice().iter().any(|effect| matches!(effect, Effect::Fatal(_) | Effect::Diverged(_))) {
                 halted += 1;
                 break;
             }

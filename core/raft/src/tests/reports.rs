@@ -65,6 +65,7 @@ fn snapshot_of_the_learner(asked: RequestPoint) -> DiskImage<HardState> {
                 | Effect::Project { .. }
                 | Effect::Checkpoint { .. }
                 | Effect::Stage(_)
+                | Effect::Diverged(_)
                 | Effect::Respond { .. }
                 | Effect::RespondToOperator(_)
                 | Effect::Note(_)

@@ -86,6 +86,7 @@ impl<P: Recordable, C: Clock, M: LogApplier> Hook<P, M> for Recorder<C> {
             | Effect::Project { .. }
             | Effect::Read { .. }
             | Effect::RespondToOperator(_)
+            | Effect::Diverged(_)
             | Effect::Fatal(_) => {}
         }
         RecordId::default()

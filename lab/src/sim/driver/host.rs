@@ -155,6 +155,10 @@ impl Host for SimHost<'_> {
         self.world.nodes[self.index].machine().read(query).encode()
     }
 
+    fn disputed_checkpoint(&self) -> Option<LogIndex> {
+        self.world.nodes[self.index].protocol()?.disputed_checkpoint()
+    }
+
     /// A simulated client waits for every response.
     fn is_abandoned(&self, _: RequestId) -> bool {
         false

@@ -168,7 +168,7 @@ fn always_true() -> ObjectBuilder {
 }
 
 fn consensus(own: NodeId, now: &Observation) -> Check {
-    let stall = now.stall.filter(|stall| matches!(stall, Stall::NoQuorum | Stall::Ordering));
+    let stall = now.stall.filter(|stall| matches!(stall, Stall::NoQuorum | Stall::Ordering | Stall::Diverged { .. }));
     match now.status.leader {
         _ if now.fatal.is_some() => Health::Critical.because("the node has stopped; see its log for the reason"),
         _ if !now.members.contains(own) => Health::Critical.because("the node is not a member of the cluster"),

@@ -261,6 +261,7 @@ impl<P: Protocol, M: LogApplier, H: Hook<P, M>> DurableExecutor<P, M, H> {
             Effect::RespondToOperator(response) => self.outbox.operator.push(response),
             Effect::Note(_) => {}
             Effect::Fatal(invariant) => return Err(StopReason::Invariant(invariant)),
+            Effect::Diverged(index) => return Err(StopReason::Diverged { index }),
         }
         Ok(())
     }

@@ -245,6 +245,20 @@ fn owned_session_bounds_bytes_of_results() {
     assert!(matches!(overtaken, SessionResponse::Bound { .. }), "the oldest request is accepted");
 }
 
+/// The voters reject the last command of the owned session if the previous result is large.
+#[test]
+fn edge_stops_if_result_sizes_decide() {
+    for (open, stops) in [(Payload::Open, false), (Payload::OpenFor { owner: Owner(1) }, true)] {
+        let mut edge = Sessions::<KeyValue>::default().project(&[crate::machine::range_of("x")]);
+        for (number, payload) in (1..).zip([open.encode(), set("first", 0), set("in turn", 2), set("pipelined", 2)]) {
+            assert_eq!(edge.failure(), None);
+            edge.apply(LogIndex(number), WallTime(0), CLIENT, RequestNumber(number), &payload);
+        }
+        assert_eq!(edge.failure().is_some(), stops);
+        assert_eq!(edge.machine().get("x"), Some(if stops { "in turn" } else { "pipelined" }));
+    }
+}
+
 fn get(operation: &Operation) -> Bytes {
     Payload::Command { session: LogIndex(1), acknowledged: RequestNumber(2), command: operation.encode() }.encode()
 }

@@ -3,7 +3,7 @@
 //! Once the instance has ended and its final snapshot is taken, each voter signs the final state and broadcasts its
 //! vote. A quorum of matching votes forms the epoch proof. A replica that has the final state starts the next epoch
 //! immediately. A replica that receives the proof first waits briefly to reach that state through normal execution,
-//! which avoids a state transfer.
+//! which avoids a state transfer. Once it has executed the last batch, it waits for as long as its state machine needs.
 //!
 //! The write that starts the new epoch **discards the old epoch's protocol state**, except for pending requests. This
 //! is safe, because a quorum has left the old epoch and executes nothing after its end.
@@ -19,7 +19,7 @@ use crate::replica::{Certificate, Checkpoint};
 use crate::rules::Rule;
 use crate::snapshot::Snapshot;
 use crate::storage::Write;
-use crate::types::{NodeId, Now};
+use crate::types::{LogIndex, MonoTime, NodeId, Now};
 
 impl<P: Instance> Epochs<P> {
     /// Advances the transition if the epoch has ended locally or a proof of its end has arrived.
@@ -56,7 +56,8 @@ impl<P: Instance> Epochs<P> {
         }
     }
 
-    /// Handles a vote for the end of the epoch. Only a voter's first vote counts, so it cannot displace another's.
+    /// Handles a vote for the end of the epoch. It replaces the voter's earlier one, which may be from before a
+    /// restart with a corrected state machine.
     pub(super) fn on_vote(&mut self, now: Now, from: NodeId, vote: EndVote, out: &mut EffectsOf<P>) {
         if vote.epoch <= self.epoch() {
             return self.send_missing_proofs(now, from, vote.epoch.saturating_sub(1), out);
@@ -67,7 +68,7 @@ impl<P: Instance> Epochs<P> {
         if let Some(index) = self.index_of(from)
             && let Some(known) = self.votes.get_mut(index)
         {
-            known.get_or_insert(vote);
+            *known = Some(vote);
         }
     }
 
@@ -92,16 +93,30 @@ impl<P: Instance> Epochs<P> {
         self.next = Some((Arc::new(proof), now.mono + self.settings.pause));
     }
 
+    /// The index of the final state, if the voters have signed different ones.
+    pub(super) fn disputed_end(&self) -> Option<LogIndex> {
+        let (own, _) = self.instance.final_state()?;
+        let votes = self.votes.iter().flatten().map(|vote| vote.checkpoint);
+        own.is_disputed(votes, &self.quorum, true).then_some(own.index)
+    }
+
+    /// When the replica starts the proven epoch without its state. `None` while the state machine computes that state.
+    pub(super) fn transfer_deadline(&self) -> Option<MonoTime> {
+        let (_, until) = self.next.as_ref()?;
+        let is_computing = self.instance.ended().is_some() && self.on(Rule::EpochEndsAtChange);
+        (!is_computing).then_some(*until)
+    }
+
     /// Starts the proven epoch with the final state, or without it after a timeout.
     fn enter_next_epoch(&mut self, now: Now, out: &mut EffectsOf<P>) {
-        let Some((proof, until)) = self.next.clone() else { return };
+        let Some((proof, _)) = self.next.clone() else { return };
         let state = self.instance.final_state();
         if let Some((checkpoint, snapshot)) = state {
-            let same = checkpoint == proof.checkpoint;
-            if out.check(same, "the local state at the end of an epoch matches the state that its voters signed") {
-                self.begin(now, vec![proof], Some(snapshot), out);
+            if checkpoint != proof.checkpoint {
+                return out.diverged(checkpoint.index);
             }
-        } else if until <= now.mono || self.signer.is_none() {
+            self.begin(now, vec![proof], Some(snapshot), out);
+        } else if self.transfer_deadline().is_some_and(|until| until <= now.mono) || self.signer.is_none() {
             self.begin(now, vec![proof], None, out);
         }
     }

@@ -56,7 +56,7 @@ use crate::replica::Bundle;
 use crate::replica::budget::ResponseBudget;
 use crate::rules::Rule;
 use crate::storage::{DiskImage, StoreIdentity};
-use crate::types::{Incarnation, MonoTime, NodeId, Now, WriteId};
+use crate::types::{Incarnation, LogIndex, MonoTime, NodeId, Now, WriteId};
 use crate::usage::BufferUsage;
 
 /// The maximum epoch number. Replicas reject higher epochs. The limit is unreachable in practice, and small enough that
@@ -162,7 +162,7 @@ impl<P: Instance> Protocol for Epochs<P> {
     }
 
     fn next_deadline(&self) -> Option<MonoTime> {
-        let next = self.next.as_ref().map(|(_, until)| *until);
+        let next = self.transfer_deadline();
         [self.instance.next_deadline(), self.announcer.deadline(), next].into_iter().flatten().min()
     }
 
@@ -172,6 +172,10 @@ impl<P: Instance> Protocol for Epochs<P> {
 
     fn status_summary(&self) -> Status<P::Detail> {
         self.instance.status_summary()
+    }
+
+    fn disputed_checkpoint(&self) -> Option<LogIndex> {
+        self.instance.disputed_checkpoint().or_else(|| self.disputed_end())
     }
 
     fn buffers(&self, usage: &mut Vec<BufferUsage>) {

@@ -22,6 +22,11 @@ impl Snapshots {
         taken: TakenSnapshot,
         out: &mut Effects<M, H, E>,
     ) -> Option<Checkpointed> {
+        // A snapshot that has outlasted the next checkpoint is still compared and stored. Otherwise the slowest replica
+        // would never compact its log under constant load.
+        let certified = self.certified_in_progress();
+        self.certified = stable;
+        let stable = certified.or(stable);
         let low = stable.map_or(Sequence(0), |stable| stable.sequence);
         let state = self.taken(kernel, low, end, taken)?;
         let Checkpoint { sequence, index, snapshot, .. } = state.checkpoint;
@@ -33,6 +38,12 @@ impl Snapshots {
         Some(state)
     }
 
+    /// The stable checkpoint whose snapshot the executor is taking.
+    fn certified_in_progress(&self) -> Option<Checkpoint> {
+        let taking = self.taking?;
+        self.certified.filter(|certified| certified.sequence == taking.sequence)
+    }
+
     /// Handles a newer stable checkpoint, and keeps the replica's own state at it if there is one (PBFT §4.3).
     pub fn on_stable<M, H: Default, E: From<KernelEvent>>(
         &mut self,
@@ -41,6 +52,7 @@ impl Snapshots {
         out: &mut Effects<M, H, E>,
     ) {
         let sequence = proof.checkpoint.sequence;
+        self.certified = self.certified_in_progress().or(Some(proof.checkpoint));
         let own = self.stabilize(sequence);
         let by = || proof.certificate.voters().collect();
         out.note(|| KernelEvent::CheckpointStable { sequence, by: by(), held: own.is_some() }.into());

@@ -67,6 +67,11 @@ impl LeaderMonitor {
         self.waiting_since.get_or_insert(now.mono);
     }
 
+    /// Discards the current wait, because the leader may not propose until a checkpoint is stable.
+    pub fn cancel_wait(&mut self) {
+        self.waiting_since = None;
+    }
+
     /// Records that the backup accepted a new proposal of `leader`, while it had `pending_bytes` of requests.
     pub fn on_proposal(&mut self, now: Now, leader: Option<NodeId>, batch: &Batch, pending_bytes: u64) {
         self.proposals = self.proposals.saturating_add(1);

@@ -53,6 +53,11 @@ impl Snapshots {
         self.full_windows() > 0
     }
 
+    /// Like [`Self::is_window_full`], for a peer whose stable checkpoint is `low`.
+    pub fn is_window_full_after(&self, low: Sequence) -> bool {
+        self.schedule.unstable.iter().filter(|due| **due > low).count() as u64 >= WINDOW_INTERVALS
+    }
+
     /// The number of windows that the bytes executed after the stable checkpoint would fill.
     pub fn full_windows(&self) -> u64 {
         self.schedule.unstable.len() as u64 / WINDOW_INTERVALS

@@ -14,6 +14,7 @@ use super::{Execution, Kernel};
 use crate::crypto::Hash256;
 use crate::membership::Membership;
 use crate::protocol::Effects;
+use crate::quorum::ByzantineQuorum;
 use crate::replica::transfer::{SnapshotTransfer, TransferSettings};
 use crate::replica::{Checkpoint, CheckpointVotes, StableCheckpoint};
 use crate::snapshot::{Snapshot, SnapshotMeta, TakenSnapshot};
@@ -61,6 +62,8 @@ pub struct Snapshots {
     unapplied: VecDeque<Execution>,
     /// The batch whose snapshot the executor is taking.
     pub(super) taking: Option<Execution>,
+    /// The latest stable checkpoint, or an earlier one while its snapshot is still being taken.
+    pub(super) certified: Option<Checkpoint>,
     pub votes: CheckpointVotes,
     /// Snapshots whose checkpoints are not stable yet.
     pub pending: Vec<Checkpointed>,
@@ -95,6 +98,12 @@ impl Snapshots {
     /// The snapshot at `sequence`, stable or not.
     pub fn get(&self, sequence: Sequence) -> Option<&Checkpointed> {
         self.pending.iter().chain(&self.served).chain(&self.end).find(|state| state.checkpoint.sequence == sequence)
+    }
+
+    /// The index of the oldest pending checkpoint that [is disputed](Checkpoint::is_disputed).
+    pub fn disputed(&self, quorum: &ByzantineQuorum, is_blocking: bool) -> Option<LogIndex> {
+        let mut pending = self.pending.iter().map(|state| state.checkpoint);
+        pending.find(|own| own.is_disputed(self.votes.checkpoints(), quorum, is_blocking)).map(|own| own.index)
     }
 
     /// Whether no snapshot is being taken or installed.

@@ -37,7 +37,7 @@ pub(super) struct DeferredStore {
 }
 
 impl Snapshots {
-    /// Keeps the replica's own state at the `proven` checkpoint.
+    /// Keeps the replica's own state at the `proven` checkpoint. Stops the replica if the two differ.
     pub fn store_own<M, H: Default, E>(
         &mut self,
         kernel: &mut Kernel<H>,
@@ -45,9 +45,8 @@ impl Snapshots {
         proven: Option<Checkpoint>,
         out: &mut Effects<M, H, E>,
     ) {
-        let matches = proven.is_none_or(|proven| proven == state.checkpoint);
-        if !out.check(matches, "the local state matches the checkpoint that a quorum signed") {
-            return;
+        if proven.is_some_and(|proven| proven != state.checkpoint) {
+            return out.diverged(state.checkpoint.index);
         }
         if self.settings.log_bytes == 0 {
             self.store(kernel, state);

@@ -3,8 +3,11 @@
 //! The request timeout doubles with each consecutive view that fails to execute the awaited request (PBFT §4.5.2).
 //! [`AdaptiveTimeout`] decides how much of that to keep. A second, shorter timer polls the peers for missing messages,
 //! and backs off while there is no progress.
+//!
+//! A slow state machine is not the leader's fault. The request timer pauses while the window is used up, and a replica
+//! whose state machine lags does not rely on its next expiry.
 
-use super::AdaptiveTimeout;
+use super::{AdaptiveTimeout, Kernel};
 use crate::clocks;
 use crate::crypto::Hash256;
 use crate::protocol::{Timer, TimerKind};
@@ -14,6 +17,10 @@ use crate::types::{MonoTime, Now, Sequence, TimeDelta, WallTime};
 
 /// The polling interval doubles after this many polls without progress.
 const ROUNDS_PER_DOUBLING: u64 = 4;
+
+/// A state machine lags once it has had entries to apply for this long. Half of the grace period of an expiry leaves a
+/// lagging leader the time for a tick.
+const MACHINE_LAG: TimeDelta = TimeDelta(clocks::TOLERANCE.0 / 2);
 
 /// The work whose duration a replica is measuring, with its start.
 #[derive(Clone, Copy, Debug)]
@@ -43,6 +50,10 @@ pub struct Timers {
     /// The polling intervals while waiting for messages and while idle, respectively.
     polling: (TimeDelta, TimeDelta),
     pub request: Option<Timer>,
+    /// When the request timer was paused.
+    paused_since: Option<MonoTime>,
+    /// Since when the state machine has had durable entries to apply, without a break.
+    applying_since: Option<MonoTime>,
     /// The work that the request timer is tracking.
     pub awaited: Option<PendingWork>,
     /// The expiry that log time should have reached by now, if any.
@@ -103,6 +114,25 @@ impl Timers {
         timeout
     }
 
+    /// Pauses or resumes the request timer. It resumes with its remaining time: if each checkpoint restarted it, a
+    /// leader could starve one client forever.
+    pub fn set_paused(&mut self, now: Now, is_paused: bool) {
+        if is_paused {
+            self.paused_since.get_or_insert(now.mono);
+        } else if let Some(since) = self.paused_since.take()
+            && let Some(timer) = &mut self.request
+        {
+            let pause = now.mono - since.max(timer.armed);
+            timer.armed = timer.armed + pause;
+            timer.deadline = timer.deadline + pause;
+        }
+    }
+
+    /// The request timer, unless it is paused.
+    pub fn running(&self) -> Option<Timer> {
+        if self.paused_since.is_some() { None } else { self.request }
+    }
+
     pub fn left_view(&mut self) {
         self.request = None;
         self.attempts = self.attempts.saturating_add(1);
@@ -147,14 +177,30 @@ impl Timers {
         self.tick_at = due.filter(|due| *due > now.wall).map(|due| now.mono + (due - now.wall));
     }
 
-    /// Tracks `expiry`, the next one that log time has not reached. Without this, no timer would run in an idle cluster,
-    /// and a dead leader would keep every key alive.
+    fn is_machine_lagging(&self, now: Now) -> bool {
+        self.applying_since.is_some_and(|since| now.mono - since >= MACHINE_LAG)
+    }
+
+    /// Whether an idle leader should advance `log_time`, because its unapplied entries may have set an expiry. This
+    /// needs no wake-up: a backup that waits for the tick polls the leader.
+    pub fn may_miss_expiry(&self, now: Now, log_time: Option<WallTime>) -> bool {
+        self.is_machine_lagging(now) && log_time.is_some_and(|time| time + MACHINE_LAG <= now.wall)
+    }
+
+    /// Tracks the next expiry that log time has not reached. Without this, no timer would run in an idle cluster, and a
+    /// dead leader would keep every key alive.
     ///
     /// The expiry becomes overdue after a grace period, because the clock of an honest leader may be behind.
-    pub fn track_expiry(&mut self, now: Now, expiry: Option<WallTime>, tolerance: &Tolerance) {
+    pub fn track_expiry<H: Default>(&mut self, now: Now, kernel: &Kernel<H>, tolerance: &Tolerance) {
+        let is_applying = kernel.applied < kernel.persist.durable();
+        self.applying_since = is_applying.then(|| self.applying_since.unwrap_or(now.mono));
         self.overdue_expiry = None;
         self.overdue_at = None;
-        let Some(expiry) = expiry else { return };
+        if self.is_machine_lagging(now) {
+            // An unapplied entry may have postponed the expiry.
+            return;
+        }
+        let Some(expiry) = kernel.pending_expiry() else { return };
         let grace_end = expiry + tolerance.clocks.min(clocks::TOLERANCE);
         if grace_end <= now.wall {
             self.overdue_expiry = Some(expiry);
@@ -176,7 +222,7 @@ impl Timers {
     }
 
     pub fn next(&self) -> MonoTime {
-        let request = self.request.map(|timer| timer.deadline);
+        let request = self.running().map(|timer| timer.deadline);
         request.into_iter().chain(self.tick_at).chain(self.overdue_at).fold(self.poll_at, MonoTime::min)
     }
 }

@@ -62,6 +62,17 @@ pub const FAULT_FREE: Network = Network { loss_ppm: 0, duplicate_ppm: 0, delay: 
 pub const FAULTY: Network =
     Network { loss_ppm: 80_000, duplicate_ppm: 50_000, delay: (200, 60_000), sync: (100, 20_000) };
 
+/// The faults of one replica's state machine. Its tasks complete one after another.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct MachineFaults {
+    /// The time to apply one command.
+    pub apply_ms: u64,
+    /// The time to take one checkpoint.
+    pub checkpoint_ms: u64,
+    /// A byte that is added to each checkpoint, which then differs from the correct one.
+    pub noise: Option<u8>,
+}
+
 pub struct Cluster<S: TestProtocol> {
     pub nodes: BTreeMap<NodeId, TestReplica<S>>,
     pub config: S::Config,
@@ -89,6 +100,7 @@ pub struct Cluster<S: TestProtocol> {
     pub slow: BTreeSet<NodeId>,
     /// Whether a slow disk completes the first write quickly.
     pub slow_after_first_write: bool,
+    pub machines: BTreeMap<NodeId, MachineFaults>,
     /// Whether no staged snapshot fits.
     pub are_disks_full: bool,
     /// Crashes this node after the given number of steps, and restarts it 5 ms later.
@@ -162,6 +174,7 @@ impl<S: TestProtocol> Cluster<S> {
             byzantine: BTreeSet::new(),
             slow: BTreeSet::new(),
             slow_after_first_write: false,
+            machines: BTreeMap::new(),
             are_disks_full: false,
             crash_after: None,
             deaf: None,

@@ -6,6 +6,8 @@ use std::sync::Arc;
 use super::{Cluster, TestProtocol, blank_machine};
 use crate::protocol::{EffectsOf, Input};
 use crate::replica::Bundle;
+use crate::snapshot::TakenSnapshot;
+use crate::tree::TreeItem;
 use crate::types::{Incarnation, MonoTime, NodeId, Now, TimeDelta};
 
 /// An event in the cluster's queue.
@@ -123,14 +125,24 @@ impl<S: TestProtocol> Cluster<S> {
         for response in take(&mut self.node_mut(node).outbox.responses) {
             self.on_response(response.outcome);
         }
+        let faults = self.machines.get(&node).copied().unwrap_or_default();
         while let Some(report) = self.node_mut(node).next_report() {
+            if let Input::Applied { results, .. } = &report {
+                self.occupy_machine(node, faults.apply_ms * results.len() as u64);
+            }
             self.schedule_report(node, report);
         }
         for snapshot in take(&mut self.node_mut(node).outbox.staging) {
             self.schedule_report(node, Input::Staged { index: snapshot.meta.index, fits: !self.are_disks_full });
         }
         for (frozen, _) in take(&mut self.node_mut(node).outbox.checkpoints) {
-            let taken = frozen.make(blank_machine()).expect("the latest snapshot can be decoded");
+            let mut taken = frozen.make(blank_machine()).expect("the latest snapshot can be decoded");
+            if let Some(noise) = faults.noise {
+                let mut tree = taken.data.tree().expect("a checkpoint is a tree");
+                tree.insert(TreeItem::new(b"noise", &[noise], Default::default()));
+                taken = TakenSnapshot::of_tree(taken.index, tree);
+            }
+            self.occupy_machine(node, faults.checkpoint_ms);
             self.schedule_report(node, Input::SnapshotTaken(Box::new(taken)));
         }
         let next = self.nodes[&node].next_deadline();
@@ -148,6 +160,11 @@ impl<S: TestProtocol> Cluster<S> {
             self.node_mut(node).syncing += 1;
             self.schedule(delay, SimEvent::Synced { node, incarnation: self.nodes[&node].disk().incarnation });
         }
+    }
+
+    /// Gives a replica's state machine `millis` milliseconds of other work, which delays its later reports.
+    pub fn occupy_machine(&mut self, node: NodeId, millis: u64) {
+        self.node_mut(node).reported_at = self.nodes[&node].reported_at.max(self.now) + millis * 1_000;
     }
 
     fn schedule_report(&mut self, node: NodeId, input: Input<S::Message>) {
