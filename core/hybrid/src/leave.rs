@@ -21,7 +21,7 @@ use std::sync::Arc;
 
 use quorumscope_base::crypto::{Domain, Family, Hash256, Identity, Signature, SignatureCheck};
 use quorumscope_base::entry::{DurabilityClass, Proposal, Tags};
-use quorumscope_base::protocol::Input;
+use quorumscope_base::protocol::{Input, Protocol as _};
 use quorumscope_base::quorum::ByzantineQuorum;
 use quorumscope_base::replica::epoch::Instance as _;
 use quorumscope_base::replica::evidence::submission;
@@ -227,8 +227,9 @@ impl<R: Rules> Hybrid<R> {
 
     /// Whether the state machine is computing the proven final state, so that a state transfer is needless.
     pub(super) fn awaits_final_state(&self) -> bool {
-        let lacks_state = self.bft.as_ref().is_some_and(|bft| bft.final_state().is_none());
-        lacks_state && self.proof_of_end().is_some() && self.on(Rule::HybridLeaveEndsInstance)
+        let Some(bft) = &self.bft else { return false };
+        let has_ended = self.proof_of_end().is_some() && self.on(Rule::HybridLeaveEndsInstance);
+        has_ended && bft.final_state().is_none() && bft.status_summary().durable >= bft.log().last_index()
     }
 
     /// The index of PBFT's final state, if the replicas have signed different ones.

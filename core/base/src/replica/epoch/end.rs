@@ -3,7 +3,7 @@
 //! Once the instance has ended and its final snapshot is taken, each voter signs the final state and broadcasts its
 //! vote. A quorum of matching votes forms the epoch proof. A replica that has the final state starts the next epoch
 //! immediately. A replica that receives the proof first waits briefly to reach that state through normal execution,
-//! which avoids a state transfer. Once it has executed the last batch, it waits for as long as its state machine needs.
+//! which avoids a state transfer. Once it has stored the last batch, it waits for as long as its state machine needs.
 //!
 //! The write that starts the new epoch **discards the old epoch's protocol state**, except for pending requests. This
 //! is safe, because a quorum has left the old epoch and executes nothing after its end.
@@ -19,7 +19,7 @@ use crate::replica::{Certificate, Checkpoint};
 use crate::rules::Rule;
 use crate::snapshot::Snapshot;
 use crate::storage::Write;
-use crate::types::{LogIndex, MonoTime, NodeId, Now};
+use crate::types::{LogIndex, NodeId, Now};
 
 impl<P: Instance> Epochs<P> {
     /// Advances the transition if the epoch has ended locally or a proof of its end has arrived.
@@ -100,23 +100,24 @@ impl<P: Instance> Epochs<P> {
         own.is_disputed(votes, &self.quorum, true).then_some(own.index)
     }
 
-    /// When the replica starts the proven epoch without its state. `None` while the state machine computes that state.
-    pub(super) fn transfer_deadline(&self) -> Option<MonoTime> {
-        let (_, until) = self.next.as_ref()?;
-        let is_computing = self.instance.ended().is_some() && self.on(Rule::EpochEndsAtChange);
-        (!is_computing).then_some(*until)
+    /// Whether the epoch's whole log is durable, so that the final state waits only for the state machine.
+    fn is_computing_final_state(&self) -> bool {
+        let has_ended = self.instance.ended().is_some() && self.on(Rule::EpochEndsAtChange);
+        has_ended && self.instance.status_summary().durable >= self.instance.last_index()
     }
 
     /// Starts the proven epoch with the final state, or without it after a timeout.
     fn enter_next_epoch(&mut self, now: Now, out: &mut EffectsOf<P>) {
-        let Some((proof, _)) = self.next.clone() else { return };
+        let Some((proof, until)) = self.next.clone() else { return };
         let state = self.instance.final_state();
         if let Some((checkpoint, snapshot)) = state {
             if checkpoint != proof.checkpoint {
                 return out.diverged(checkpoint.index);
             }
             self.begin(now, vec![proof], Some(snapshot), out);
-        } else if self.transfer_deadline().is_some_and(|until| until <= now.mono) || self.signer.is_none() {
+        } else if until <= now.mono && self.is_computing_final_state() {
+            self.next = Some((proof, now.mono + self.settings.pause));
+        } else if until <= now.mono || self.signer.is_none() {
             self.begin(now, vec![proof], None, out);
         }
     }

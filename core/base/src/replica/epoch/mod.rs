@@ -162,7 +162,7 @@ impl<P: Instance> Protocol for Epochs<P> {
     }
 
     fn next_deadline(&self) -> Option<MonoTime> {
-        let next = self.transfer_deadline();
+        let next = self.next.as_ref().map(|(_, until)| *until);
         [self.instance.next_deadline(), self.announcer.deadline(), next].into_iter().flatten().min()
     }
 
