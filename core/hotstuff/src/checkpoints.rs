@@ -62,8 +62,9 @@ impl<R: Rules> HotStuff<R> {
     /// They then expect it to propose in its views.
     fn have_peers_advanced(&self) -> bool {
         let Some(proven) = &self.proven else { return false };
-        let Checkpoint { sequence, term, .. } = proven.checkpoint;
-        if sequence <= self.low() || self.snapshots.is_window_full_after(sequence) {
+        let Checkpoint { sequence, index, term, .. } = proven.checkpoint;
+        let awaits_machine = !self.snapshots.is_idle() && index <= self.kernel.persist.durable();
+        if sequence <= self.low() || !awaits_machine || self.snapshots.is_window_full_after(sequence) {
             return false;
         }
         let root = self.view_of(term);

@@ -101,7 +101,8 @@ impl<R: Rules> Rounds<R> {
         if let Some(at) = self.early_checkpoints.iter().position(|(by, ..)| *by == from) {
             // The peer retransmits only its latest vote, but a slower peer may complete a quorum with the previous one.
             let (_, previous, signature) = self.early_checkpoints.remove(at);
-            if previous.checkpoint.sequence < sequence {
+            let awaits_machine = previous.checkpoint.index <= self.kernel.persist.durable();
+            if awaits_machine && previous.checkpoint.sequence < sequence {
                 self.count_checkpoint(now, from, previous, signature, out);
             }
         }

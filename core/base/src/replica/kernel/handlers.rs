@@ -22,11 +22,7 @@ impl Snapshots {
         taken: TakenSnapshot,
         out: &mut Effects<M, H, E>,
     ) -> Option<Checkpointed> {
-        // A snapshot that has outlasted the next checkpoint is still compared and stored. Otherwise the slowest replica
-        // would never compact its log under constant load.
-        let certified = self.certified_in_progress();
-        self.certified = stable;
-        let stable = certified.or(stable);
+        let stable = self.checkpoint_to_compare(stable);
         let low = stable.map_or(Sequence(0), |stable| stable.sequence);
         let state = self.taken(kernel, low, end, taken)?;
         let Checkpoint { sequence, index, snapshot, .. } = state.checkpoint;
@@ -36,6 +32,16 @@ impl Snapshots {
             return None;
         }
         Some(state)
+    }
+
+    /// Chooses the checkpoint for a finished snapshot. One that has outlasted the next `stable` checkpoint is normally
+    /// obsolete. But if that happens repeatedly, it is compared and stored: the slowest replica would otherwise never
+    /// compact its log under constant load.
+    fn checkpoint_to_compare(&mut self, stable: Option<Checkpoint>) -> Option<Checkpoint> {
+        let own = self.certified_in_progress().or(stable);
+        self.certified = stable;
+        let was_late = std::mem::replace(&mut self.was_late, own != stable);
+        if was_late { own } else { stable }
     }
 
     /// The stable checkpoint whose snapshot the executor is taking.

@@ -64,6 +64,8 @@ pub struct Snapshots {
     pub(super) taking: Option<Execution>,
     /// The latest stable checkpoint, or an earlier one while its snapshot is still being taken.
     pub(super) certified: Option<Checkpoint>,
+    /// Whether the last snapshot has outlasted the next checkpoint.
+    pub(super) was_late: bool,
     pub votes: CheckpointVotes,
     /// Snapshots whose checkpoints are not stable yet.
     pub pending: Vec<Checkpointed>,
