@@ -56,7 +56,9 @@ impl<R: Rules> Rounds<R> {
     /// At the end of the window, counts the peers' votes without waiting for this replica's own snapshot. A slow state
     /// machine would otherwise keep it from proposing or accepting links.
     pub(super) fn advance_window(&mut self, now: Now, out: &mut Effects) {
-        if self.chain.last() >= self.watermarks().high || self.snapshots.is_window_full() {
+        let is_full = self.chain.last() >= self.watermarks().high || self.snapshots.is_window_full();
+        let awaits_machine = self.kernel.applied < self.kernel.persist.durable() || !self.snapshots.is_idle();
+        if is_full && awaits_machine {
             self.count_early_checkpoints(now, self.committed, out);
         }
     }

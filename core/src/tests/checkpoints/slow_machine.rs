@@ -36,7 +36,7 @@ fn slow_checkpoints_keep_leader<P: Windowed>() {
 
 under_each_protocol!(slowest_replica_compacts_under_load);
 fn slowest_replica_compacts_under_load<P: Windowed>() {
-    let mut cluster = with_checkpoint_ms::<P>(settings(4), [1_000, 0, 0, 0]);
+    let mut cluster = with_checkpoint_ms::<P>(settings(4), [600, 0, 0, 0]);
     offer(&mut cluster, 2..60, 50);
     assert!(stored_index(&cluster) > LogIndex(4), "{}", stored_index(&cluster));
     assert_undisturbed(&mut cluster);
