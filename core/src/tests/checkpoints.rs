@@ -117,7 +117,9 @@ impl Windowed for HotStuff<Switches> {
 
 impl Windowed for Hybrid<Switches> {
     fn small_window(settings: TestSettings) -> Self::Config {
-        Self::config_in_epochs(settings, Switches::all_on())
+        let mut config = Self::config_in_epochs(settings, Switches::all_on());
+        config.settings.bft.idle_status = crate::types::TimeDelta::from_secs(2);
+        config
     }
 
     fn blames_leader(event: &hybrid::PartEvent) -> bool {

@@ -22,7 +22,8 @@ under_each_protocol!(slow_checkpoints_keep_leader);
 fn slow_checkpoints_keep_leader<P: Windowed>() {
     let by_bytes = TestSettings { checkpoint_interval: 6, checkpoint_bytes: 20, ..settings(4) };
     let runs = [
-        (settings(4), [2_000, 1_000, 1_300, 1_700]),
+        (settings(4), [4_000, 3_000, 3_000, 3_000]),
+        (settings(4), [3_000, 0, 0, 9_000]),
         (settings(4), [0, 0, 1_000, 1_000]),
         (by_bytes, [2_000, 1_000, 1_300, 1_700]),
     ];
@@ -30,6 +31,7 @@ fn slow_checkpoints_keep_leader<P: Windowed>() {
         let mut cluster = with_checkpoint_ms::<P>(settings, times);
         offer(&mut cluster, 2..20, 20);
         offer(&mut cluster, 20..70, 150);
+        cluster.run(5_000);
         assert_undisturbed(&mut cluster);
     }
 }
