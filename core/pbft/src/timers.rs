@@ -120,7 +120,7 @@ impl<R: Rules> Pbft<R> {
             return;
         }
         let is_due = self.tick_due_at().is_some_and(|due| due <= now.wall);
-        if is_due || self.timers.may_miss_expiry(now, self.kernel.log_time) {
+        if is_due || self.timers.may_miss_expiry(now, &self.kernel) {
             self.propose(now, Vec::new(), out);
         }
     }

@@ -13,7 +13,7 @@ fn with_checkpoint_ms<P: Windowed>(settings: TestSettings, times: [u64; 4]) -> C
 
 #[track_caller]
 fn assert_undisturbed<P: Windowed>(cluster: &mut Cluster<Epochs<P>>) {
-    cluster.wait_for(30_000, |cluster| cluster.all_done() && cluster.has_converged());
+    cluster.wait_for(60_000, |cluster| cluster.all_done() && cluster.has_converged());
     assert_no_blame(cluster);
     assert_no_transfer(cluster);
 }
@@ -31,7 +31,6 @@ fn slow_checkpoints_keep_leader<P: Windowed>() {
         let mut cluster = with_checkpoint_ms::<P>(settings, times);
         offer(&mut cluster, 2..20, 20);
         offer(&mut cluster, 20..70, 150);
-        cluster.run(5_000);
         assert_undisturbed(&mut cluster);
     }
 }

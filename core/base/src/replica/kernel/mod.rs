@@ -37,6 +37,7 @@ use super::persist::Persist;
 use super::pool::Limits;
 use super::{Batch, Pool, Probe, Reply};
 use crate::crypto::{Domain, Hash256, Signature, Signer};
+use crate::entry::EntryKind;
 use crate::log::Log;
 use crate::membership::Membership;
 use crate::protocol::{ApplyResult, Effects, Input, Outcome};
@@ -177,6 +178,13 @@ impl<H: Default> Kernel<H> {
     pub fn pending_expiry(&self) -> Option<WallTime> {
         let log_time = self.log_time?;
         self.expiry.filter(|expiry| *expiry > log_time)
+    }
+
+    /// Whether the unapplied entries may change the next expiry. Ticks do so only if they reach it.
+    fn may_expiry_change(&self) -> bool {
+        let is_reached = self.expiry.is_some() && self.pending_expiry().is_none();
+        let first = self.applied.max(self.log.base().index).next();
+        is_reached || self.log.between(first, self.log.last_index()).any(|entry| entry.kind == EntryKind::Command)
     }
 
     /// Returns when a leader must next advance log time from `time`: at the next expiry, or after `jump` at the latest.

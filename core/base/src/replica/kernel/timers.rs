@@ -181,10 +181,11 @@ impl Timers {
         self.applying_since.is_some_and(|since| now.mono - since >= MACHINE_LAG)
     }
 
-    /// Whether an idle leader should advance `log_time`, because its unapplied entries may have set an expiry. This
+    /// Whether an idle leader should advance log time, because its unapplied entries may have set an expiry. This
     /// needs no wake-up: a backup that waits for the tick polls the leader.
-    pub fn may_miss_expiry(&self, now: Now, log_time: Option<WallTime>) -> bool {
-        self.is_machine_lagging(now) && log_time.is_some_and(|time| time + MACHINE_LAG <= now.wall)
+    pub fn may_miss_expiry<H: Default>(&self, now: Now, kernel: &Kernel<H>) -> bool {
+        let is_log_time_old = kernel.log_time.is_some_and(|time| time + MACHINE_LAG <= now.wall);
+        self.is_machine_lagging(now) && is_log_time_old && kernel.may_expiry_change()
     }
 
     /// Tracks the next expiry that log time has not reached. Without this, no timer would run in an idle cluster, and a

@@ -1,0 +1,92 @@
+//! Byzantine clusters whose checkpoints differ or are slow. The core's tests cover more cases in virtual time.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicU8, AtomicU64};
+use std::time::Duration;
+
+use futures_util::future::join_all;
+
+use crate::testing::TestCluster;
+use crate::{Context, ProtocolKind, SnapshotError, Snapshotter, Stall, StateMachine};
+
+#[derive(Default)]
+struct Counter {
+    count: u64,
+    /// Appears in the snapshots of a non-empty state, like the seed of a hash table.
+    seed: u8,
+    save_ms: Arc<AtomicU64>,
+}
+
+impl StateMachine for Counter {
+    type Command = ();
+    type Output = u64;
+
+    fn apply(&mut self, (): (), _: &Context) -> u64 {
+        self.count += 1;
+        self.count
+    }
+}
+
+impl Snapshotter for Counter {
+    fn save(&self) -> Result<Vec<u8>, SnapshotError> {
+        std::thread::sleep(Duration::from_millis(self.save_ms.load(Relaxed)));
+        let seed = if self.count == 0 { 0 } else { self.seed };
+        Ok([&[seed][..], &self.count.to_le_bytes()].concat())
+    }
+
+    fn restore(&mut self, snapshot: &[u8]) -> Result<(), SnapshotError> {
+        self.count = u64::from_le_bytes(snapshot[1..].try_into()?);
+        Ok(())
+    }
+}
+
+#[tokio::test]
+async fn differing_snapshots_are_reported_and_corrected() {
+    let step = Arc::new(AtomicU8::new(1));
+    let initial = {
+        let step = Arc::clone(&step);
+        let seeds = AtomicU8::new(0);
+        move || Counter { seed: seeds.fetch_add(step.load(Relaxed), Relaxed), ..Counter::default() }
+    };
+    let mut cluster = TestCluster::start(ProtocolKind::Pbft, 4, initial).await.unwrap();
+    for _ in 0..130 {
+        cluster.node(0).propose(()).await.unwrap();
+    }
+    while !matches!(cluster.node(0).status().await.unwrap().stall, Some(Stall::Diverged { .. })) {
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    }
+
+    step.store(0, Relaxed);
+    for node in 0..3 {
+        cluster.kill(node).await;
+        cluster.restart(node).await.unwrap();
+    }
+    let reason = cluster.node(3).stopped().await;
+    assert!(reason.starts_with("this node has diverged"), "{reason}");
+    cluster.kill(3).await;
+    cluster.restart(3).await.unwrap();
+    assert_eq!(cluster.node(3).propose(()).await.unwrap().output, 131);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "takes a minute, and an overloaded machine changes views"]
+async fn slow_checkpoints_keep_view() {
+    for protocol in [ProtocolKind::Pbft, ProtocolKind::Hybrid] {
+        let save_ms = Arc::new(AtomicU64::new(0));
+        let shared = Arc::clone(&save_ms);
+        let initial = move || Counter { save_ms: Arc::clone(&shared), ..Counter::default() };
+        let cluster = TestCluster::start(protocol, 4, initial).await.unwrap();
+        cluster.node(0).propose(()).await.unwrap();
+        let term = cluster.node(0).status().await.unwrap().term;
+        save_ms.store(2_000, Relaxed);
+        let propose = async |number: u16| {
+            tokio::time::sleep(Duration::from_millis(8) * number.into()).await;
+            let node = cluster.node(usize::from(number) % 4).with_timeout(Duration::from_secs(60));
+            node.propose(()).await.unwrap();
+        };
+        join_all((0..1_500).map(propose)).await;
+        save_ms.store(0, Relaxed);
+        assert_eq!(cluster.node(0).status().await.unwrap().term, term, "{protocol:?}");
+    }
+}
