@@ -4,6 +4,8 @@
 //! The node supplies the log and the snapshots on disk, mutual TLS between peers, and exactly-once retries. The state
 //! itself lives in memory.
 //!
+//! Start with the [`tutorial`].
+//!
 //! # Examples
 //!
 //! [`testing::TestCluster`] runs real nodes in one process.
@@ -38,6 +40,9 @@
 //!
 //! `quorumscope-lab` runs the same state machine in a deterministic simulator, under crashes and partitions.
 
+#[macro_use]
+mod doctest;
+
 // Each layer imports only the layers listed before it. The hidden ones are public only for `quorumscope-server`, and
 // may change in any release.
 #[doc(hidden)]
@@ -62,8 +67,8 @@ use quorumscope_base::testing::sweep;
 pub use node::error::{Rejection, RequestError, UnknownOutcome};
 pub use node::handle::{Applied, Handle, MAX_COMMAND_BYTES, Status};
 pub use node::subscription::{Subscription, SubscriptionError, Update};
-pub use node::{Node, testing};
-pub use quorumscope_core::machine::{Context, EncodingError, SnapshotError, Snapshotter, StateMachine};
+pub use node::{Node, config, testing};
+pub use quorumscope_core::machine::{Context, EncodingError, SnapshotError, Snapshotter, StateMachine, encoding};
 pub use quorumscope_core::protocol::Role;
 pub use quorumscope_core::types::{LogIndex, NodeId, Term, WallTime};
 #[doc(inline)]
@@ -80,13 +85,7 @@ pub use {
     storage::store::StoreError,
 };
 
-/// The types of the fields of a [`Config`].
-pub mod config {
-    #[doc(inline)]
-    pub use {
-        crate::setup::config::library::{Cluster, Local},
-        crate::setup::config::{Consensus, Role},
-        quorumscope_core::crypto::PublicKey,
-        quorumscope_core::protocols::raft::Profile,
-    };
-}
+// The file is a symbolic link into `docs/`, which `cargo package` replaces with a copy.
+#[cfg(any(doc, doctest))]
+#[doc = include_str!("../tutorial.md")]
+pub mod tutorial {}

@@ -166,6 +166,7 @@ impl Driver {
             sees_peers: self.is_byzantine() || cx.is_leader(),
             disk_wait: cx.disk_wait,
             disputed: cx.host.disputed_checkpoint(),
+            machine_busy: cx.host.machine_load().unwrap_or_default().busy,
         }
     }
 }

@@ -18,6 +18,7 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 use super::error::{Rejection, RequestError, UnknownOutcome};
 use super::subscription::{Subscribers, Subscription};
 use crate::runtime::handle::{self as replica, Command, CommandResponse};
+use crate::runtime::machine_thread::{CallError, MachineHandle};
 use crate::runtime::observed::{Counters, Observation};
 use crate::setup::config::ReplicaConfig;
 
@@ -43,6 +44,7 @@ pub struct Handle<S> {
 /// The part of a handle that does not depend on the state machine's type.
 pub(super) struct Connection {
     pub(super) replica: replica::Handle,
+    pub(super) machine: MachineHandle,
     pub(super) config: ReplicaConfig,
     pub(super) subscribers: Weak<Subscribers>,
 }
@@ -100,6 +102,25 @@ impl<S: StateMachine> Handle<S> {
     ///
     /// # Errors
     /// The [`RequestError`] says whether the command may still be applied.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    #[doc = counter!()]
+    /// # #[tokio::main]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// # let cluster = testing::TestCluster::start(ProtocolKind::Raft, 1, Counter::default).await?;
+    /// # let node = cluster.node(0);
+    /// assert_eq!(node.propose(5).await?.output, 5);
+    ///
+    /// match node.propose(1).await {
+    ///     Ok(applied) => assert_eq!(applied.output, 6),
+    ///     Err(RequestError::Rejected(reason)) => println!("safe to send again: {reason}"),
+    ///     Err(error) => println!("the command may have been applied: {error}"),
+    /// }
+    /// # Ok(())
+    /// # }
+    /// ```
     pub fn propose(
         &self,
         command: S::Command,
@@ -117,16 +138,35 @@ impl<S: StateMachine> Handle<S> {
     /// Reads the state linearizably: `read` sees every command that completed, on any node, before the call.
     ///
     /// Raft confirms the commit index with a quorum (thesis §6.4). A Paxos follower and the Byzantine protocols commit
-    /// an empty entry. `read` runs on the node's event loop, so keep it short.
+    /// an empty entry. `read` runs on the state machine's thread, and this node applies no command meanwhile.
     ///
     /// # Errors
-    /// [`Rejection::Unavailable`] if no quorum responds before the [timeout](Self::with_timeout).
+    /// [`Rejection::Unavailable`] if no quorum responds before the [timeout](Self::with_timeout). Otherwise as for
+    /// [`Self::read_stale`].
     ///
     /// # Panics
     /// A panic in `read` is passed on to the caller. The node keeps running.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    #[doc = counter!()]
+    /// # #[tokio::main]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// # let cluster = testing::TestCluster::start(ProtocolKind::Raft, 1, Counter::default).await?;
+    /// # let node = cluster.node(0);
+    /// node.propose(5).await?;
+    /// assert_eq!(node.read(|counter| counter.0).await?, 5);
+    /// # Ok(())
+    /// # }
+    /// ```
     pub async fn read<T: Send + 'static>(&self, read: impl FnOnce(&S) -> T + Send + 'static) -> Result<T, Rejection> {
-        self.connection.barrier(self.deadline()).await?;
-        self.read_stale(read).await
+        let deadline = self.deadline();
+        match self.connection.barrier(deadline).await {
+            Ok(()) => self.read_until(deadline, read).await,
+            Err(Rejection::Unavailable) if self.connection.machine.is_busy() => Err(Rejection::Busy),
+            Err(rejection) => Err(rejection),
+        }
     }
 
     /// Reads this node's copy of the state without contacting other nodes.
@@ -135,22 +175,43 @@ impl<S: StateMachine> Handle<S> {
     /// as the last snapshot.
     ///
     /// # Errors
-    /// [`Rejection::Stopped`] if the node has stopped.
+    /// [`Rejection::Busy`] if `read` has not finished at the [timeout](Self::with_timeout), [`Rejection::Overloaded`]
+    /// if 16,384 reads are waiting, and [`Rejection::Stopped`] if the node has stopped.
     ///
     /// # Panics
     /// As for [`Self::read`].
+    ///
+    /// # Examples
+    ///
+    /// ```
+    #[doc = counter!()]
+    /// # async fn example(node: Node<Counter>) -> Result<(), Box<dyn std::error::Error>> {
+    /// let count = node.read_stale(|counter| counter.0).await?;
+    /// println!("the count is at least {count}");
+    /// # Ok(())
+    /// # }
+    /// ```
     pub async fn read_stale<T: Send + 'static>(
         &self,
         read: impl FnOnce(&S) -> T + Send + 'static,
     ) -> Result<T, Rejection> {
+        self.read_until(self.deadline(), read).await
+    }
+
+    async fn read_until<T: Send + 'static>(
+        &self,
+        deadline: Instant,
+        read: impl FnOnce(&S) -> T + Send + 'static,
+    ) -> Result<T, Rejection> {
         self.connection.check_running()?;
-        let result = self.connection.replica.local_read(|view| {
-            let state = view.machine.get::<Sessions<UserMachine>>()?.machine().state()?;
+        let call = self.connection.machine.call(|machine, _| {
+            let state = machine.get::<Sessions<UserMachine>>()?.machine().state()?;
             Some(catch_unwind(AssertUnwindSafe(|| read(state))))
         });
-        match result.await.flatten() {
-            Some(result) => Ok(result.unwrap_or_else(|panic| resume_unwind(panic))),
-            None => Err(Rejection::Stopped(self.stopped().await)),
+        match timeout_at(deadline, call).await.map_err(|_| Rejection::Busy)? {
+            Ok(Some(result)) => Ok(result.unwrap_or_else(|panic| resume_unwind(panic))),
+            Ok(None) | Err(CallError::Stopped) => Err(Rejection::Stopped(self.stopped().await)),
+            Err(CallError::Overloaded) => Err(Rejection::Overloaded),
         }
     }
 
@@ -159,7 +220,25 @@ impl<S: StateMachine> Handle<S> {
     /// `read` sees the state just before the first update, so that a cache can start from it. Pass `|_| ()` otherwise.
     ///
     /// # Errors
-    /// [`Rejection::Stopped`] if the node has stopped.
+    /// As for [`Self::read_stale`].
+    ///
+    /// # Examples
+    ///
+    /// ```
+    #[doc = counter!()]
+    /// # async fn example(node: Node<Counter>) -> Result<(), Box<dyn std::error::Error>> {
+    /// let (before, mut updates) = node.subscribe(|counter| counter.0).await?;
+    /// node.propose(5).await?;
+    ///
+    /// while let Some(update) = updates.next().await {
+    ///     if let Update::Applied { command, output, .. } = update? {
+    ///         assert_eq!(output, before + command);
+    ///         break;
+    ///     }
+    /// }
+    /// # Ok(())
+    /// # }
+    /// ```
     pub async fn subscribe<T: Send + 'static>(
         &self,
         read: impl FnOnce(&S) -> T + Send + 'static,
@@ -195,6 +274,17 @@ impl<S: StateMachine> Handle<S> {
     ///
     /// A node stops by itself after a disk error, a panic in the state machine, or a command or snapshot that it cannot
     /// decode. Its data stays intact. The program should log the reason and exit.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    #[doc = counter!()]
+    /// # async fn example(node: Node<Counter>) -> Result<(), Box<dyn std::error::Error>> {
+    /// let reason = node.stopped().await;
+    /// eprintln!("{} has stopped: {reason}", node.id());
+    /// # Ok(())
+    /// # }
+    /// ```
     pub async fn stopped(&self) -> String {
         self.connection.replica.failure().await
     }
@@ -210,6 +300,16 @@ impl<S> Handle<S> {
     /// Returns a handle whose requests have this timeout. A proposal may return up to 100 ms after it.
     ///
     /// The default is `consensus.request_timeout` in the configuration, or else 10 seconds.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    #[doc = counter!()]
+    /// # async fn example(node: Node<Counter>) -> Result<(), Box<dyn std::error::Error>> {
+    /// node.with_timeout(std::time::Duration::from_secs(30)).propose(5).await?;
+    /// # Ok(())
+    /// # }
+    /// ```
     #[must_use]
     pub fn with_timeout(&self, timeout: Duration) -> Self {
         Self { timeout, ..self.clone() }

@@ -183,8 +183,8 @@ impl<H: Default> Kernel<H> {
     /// Whether the unapplied entries may change the next expiry. Ticks do so only if they reach it.
     fn may_expiry_change(&self) -> bool {
         let is_reached = self.expiry.is_some() && self.pending_expiry().is_none();
-        let first = self.applied.max(self.log.base().index).next();
-        is_reached || self.log.between(first, self.log.last_index()).any(|entry| entry.kind == EntryKind::Command)
+        let mut unapplied = self.log.between(self.applied.next(), self.log.last_index());
+        is_reached || unapplied.any(|entry| entry.kind == EntryKind::Command)
     }
 
     /// Returns when a leader must next advance log time from `time`: at the next expiry, or after `jump` at the latest.
