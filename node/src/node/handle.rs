@@ -19,11 +19,11 @@ use tracing::{Instrument as _, debug_span};
 use super::error::{Rejection, RequestError, UnknownOutcome};
 use super::subscription::{Subscribers, Subscription};
 use crate::net::peers::WeakPeers;
-use crate::storage::disk::Disk;
 use crate::runtime::handle::{self as replica, Command, CommandResponse};
 use crate::runtime::machine_thread::{CallError, MachineHandle};
 use crate::runtime::observed::Observation;
 use crate::setup::config::ReplicaConfig;
+use crate::storage::disk::Disk;
 
 /// The maximum size of an encoded command, in bytes.
 pub const MAX_COMMAND_BYTES: usize = 1 << 20;

@@ -289,7 +289,8 @@ fn start(
             return Err(NodeError::StateMachine(reason));
         }
         tokio::spawn(Subscribers::supervise(subscribers.clone(), running.clone()));
-        let connection = Connection { replica: running.clone(), machine, peers: peers.downgrade(), disk, config, subscribers };
+        let connection =
+            Connection { replica: running.clone(), machine, peers: peers.downgrade(), disk, config, subscribers };
         Ok((running, connection))
     })
 }

@@ -183,7 +183,9 @@ impl From<ChangeRejection> for AdminError {
     fn from(rejection: ChangeRejection) -> Self {
         match rejection {
             ChangeRejection::NotLeader { leader } => Self::NotLeader(leader),
-            ChangeRejection::Pending { .. } => Self::NotYet("another membership change is in progress; try again".into()),
+            ChangeRejection::Pending { .. } => {
+                Self::NotYet("another membership change is in progress; try again".into())
+            }
             ChangeRejection::NothingCommittedInTerm => Self::NotYet("the leader was just elected; try again".into()),
             ChangeRejection::NotCaughtUp(node) => {
                 Self::NotYet(format!("{node} has not caught up; check that it is running, and try again"))

@@ -21,13 +21,13 @@ use quorumscope_core::snapshot::Snapshot;
 use quorumscope_core::types::{LogIndex, NodeId};
 use tokio::sync::{mpsc, oneshot, watch};
 
-use super::{Machine, StateCopy};
 use super::callers::Caller;
 use super::event_loop::LoopRequest;
 use super::groups::Groups;
 use super::machine::PendingBackup;
 use super::observed::Observation;
 use super::operator::{OperatorReport, OperatorRequest};
+use super::{Machine, StateCopy};
 
 /// How often a membership change checks that the voters have caught up, and the interval between two checks. Together
 /// they cover several heartbeats or progress reports.

@@ -78,7 +78,12 @@ impl<P: NativeProtocol> Replica<P> {
         OperatorReport { response, applied: self.executor.applied(), members: self.members().clone() }
     }
 
-    pub(super) fn forward_to(&mut self, peer: NodeId, request: OperatorRequest, caller: oneshot::Sender<OperatorReport>) {
+    pub(super) fn forward_to(
+        &mut self,
+        peer: NodeId,
+        request: OperatorRequest,
+        caller: oneshot::Sender<OperatorReport>,
+    ) {
         let forwarded = &mut self.work.forwarded;
         // IDs follow the clock, so that a report for an earlier incarnation matches no request.
         let id = (forwarded.last_id + 1).max(crate::os::clock::unix_now_us());

@@ -102,7 +102,9 @@ mod tests {
                 ClusterKind::Keys(protocol) => (
                     ClusterPlan { protocol, ..ClusterPlan::default() },
                     match protocol {
-                        ProtocolKind::Raft | ProtocolKind::Paxos => &["--init", "admin add", "admin promote", "admin remove n2", "--retire"],
+                        ProtocolKind::Raft | ProtocolKind::Paxos => {
+                            &["--init", "admin add", "admin promote", "admin remove n2", "--retire"]
+                        }
                         _ => &["--init", "admin add", "--replaces n2"],
                     },
                 ),

@@ -7,8 +7,8 @@ use prometheus_client::encoding::prometheus_text::CONTENT_TYPE;
 
 use super::body::{self, Response};
 use super::problem::Problem;
-use quorumscope_node::runtime::metrics::{self, Meter, Metric, Value};
 use quorumscope_node::net::peers::Peers;
+use quorumscope_node::runtime::metrics::{self, Meter, Metric, Value};
 
 /// HTTP error statuses that are counted. Each series exists from startup, so that Prometheus sees its first increment.
 const STATUSES: [u16; 14] = [400, 401, 403, 404, 405, 408, 409, 410, 412, 413, 422, 429, 503, 504];

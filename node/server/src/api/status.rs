@@ -17,13 +17,13 @@ use utoipa::ToSchema;
 use utoipa::openapi::schema::SchemaType;
 use utoipa::openapi::{ObjectBuilder, Type};
 
+use super::Api;
 use super::admin::NodeName;
 use super::body::{self, Response};
-use quorumscope_node::runtime::health::{CheckContext, losses};
 use super::openapi::one_of;
 use super::problem::Problem;
-use super::Api;
 use quorumscope_node::net::peers::Peers;
+use quorumscope_node::runtime::health::{CheckContext, losses};
 use quorumscope_node::runtime::observed::ReplicaReading;
 use quorumscope_node::setup::config::NodeConfig;
 
@@ -165,15 +165,13 @@ pub(super) fn raft_status(config: &NodeConfig, links: &Peers, readings: &[Replic
 
 fn replica(node: NodeInfo, links: &Peers, ReplicaReading { now, disk, .. }: &ReplicaReading) -> ReplicaStatus {
     let status = &now.status;
-    let peers = links.list().into_iter().map(|peer| {
-        PeerStatus {
-            node: NodeName(peer.node),
-            api: peer.api,
-            connected: peer.connected,
-            max_format: peer.max_format,
-            matched: now.matched_by(peer.node).map(|index| index.0),
-            acknowledged: now.acknowledged_by(peer.node).map(|index| index.0),
-        }
+    let peers = links.list().into_iter().map(|peer| PeerStatus {
+        node: NodeName(peer.node),
+        api: peer.api,
+        connected: peer.connected,
+        max_format: peer.max_format,
+        matched: now.matched_by(peer.node).map(|index| index.0),
+        acknowledged: now.acknowledged_by(peer.node).map(|index| index.0),
     });
     ReplicaStatus {
         node,

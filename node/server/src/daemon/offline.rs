@@ -9,8 +9,8 @@ use quorumscope_core::types::{NodeId, WallTime};
 use super::Daemon;
 use crate::{federation, shards};
 use quorumscope_node::runtime::{NodeError, offline};
-use quorumscope_node::setup::backup::groups::GroupsBackup;
 use quorumscope_node::setup::backup;
+use quorumscope_node::setup::backup::groups::GroupsBackup;
 use quorumscope_node::setup::config::NodeConfig;
 use quorumscope_node::storage::store::StoreError;
 
@@ -76,7 +76,10 @@ impl Daemon {
         let (digest, data) =
             kv::restored(&old, meta.index, config.cluster.revision_floor(), rewind).map_err(NodeError::input)?;
         let log_time = WallTime(old.meta.log_time.0 - rewind.0);
-        offline::format(&config.replica(), Some(Snapshot { meta: SnapshotMeta { log_time, digest, ..meta }, data: data.into() }))
+        offline::format(
+            &config.replica(),
+            Some(Snapshot { meta: SnapshotMeta { log_time, digest, ..meta }, data: data.into() }),
+        )
     }
 
     /// Retires a surviving node of a Raft or Paxos cluster that has lost its majority, and returns its state as a
@@ -92,7 +95,8 @@ impl Daemon {
         let protocol = config.cluster.protocol;
         let hint = "If the node runs your own state machine, call `Node::retire` in that application";
         if protocol.is_byzantine() {
-            let reason = format!("a {protocol} server restores only backups that a quorum has signed; use the last one");
+            let reason =
+                format!("a {protocol} server restores only backups that a quorum has signed; use the last one");
             return Err(NodeError::Input(format!("{reason}. {hint}")));
         }
         let (salvage, survivors) = offline::retire(&config.replica(), lost).map_err(|error| match error {

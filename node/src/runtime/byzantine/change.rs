@@ -105,9 +105,7 @@ impl Handle {
         let earlier = history(&now).into_iter().take(epoch as usize + 1).collect::<Vec<_>>();
         let next = epoch::change::validate(&change.request(), epoch, earlier.last().unwrap_or(&first));
         let next = next.map_err(|invalid| match invalid {
-            epoch::change::InvalidChange::IsNoVoter(node) => {
-                AdminError::Rejected(format!("{node} is not a member"))
-            }
+            epoch::change::InvalidChange::IsNoVoter(node) => AdminError::Rejected(format!("{node} is not a member")),
             invalid => AdminError::Rejected(invalid.to_string()),
         })?;
         if now.number() == epoch {
@@ -163,14 +161,10 @@ impl<P: NativeProtocol> Replica<P> {
 fn check_new_voters(change: &VoterChange, earlier: &[Membership], peers: &[PeerInfo]) -> Result<(), AdminError> {
     let runs = |node: &NodeId| peers.iter().any(|peer| peer.node == *node && peer.connected);
     if let Some(node) = change.add.iter().find(|node| earlier.iter().any(|members| members.is_voter(**node))) {
-        return Err(AdminError::Rejected(format!(
-            "{node} was permanently removed; create a node with a new id"
-        )));
+        return Err(AdminError::Rejected(format!("{node} was permanently removed; create a node with a new id")));
     }
     if let Some(node) = change.add.iter().find(|node| !runs(node)) {
-        return Err(AdminError::NotYet(format!(
-            "{node} is not connected; create it, start it, and try again"
-        )));
+        return Err(AdminError::NotYet(format!("{node} is not connected; create it, start it, and try again")));
     }
     Ok(())
 }

@@ -122,7 +122,7 @@ impl Checks {
 }
 
 fn consensus(own: NodeId, now: &Observation) -> Check {
-    let stall = now.stall.filter(|stall| matches!(stall, Stall::NoQuorum | Stall::Ordering));
+    let stall = now.stall.filter(|stall| matches!(stall, Stall::NoQuorum | Stall::Ordering | Stall::Diverged { .. }));
     match now.status.leader {
         _ if now.fatal.is_some() => Health::Critical.stalled(Stall::Stopped),
         _ if !now.members.contains(own) => Health::Critical.stalled(Stall::NotAMember),
@@ -195,13 +195,19 @@ fn replication(now: &Observation) -> Check {
     let lags =
         status.progress.iter().map(|follower| (status.commit.0.saturating_sub(follower.matched.0), follower.node));
     if now.catching_up_to == Some(status.applied) {
-        Health::Warning.because("the node is catching up and is waiting for the cluster's commit index").blocking(Stall::CatchingUp)
+        Health::Warning
+            .because("the node is catching up and is waiting for the cluster's commit index")
+            .blocking(Stall::CatchingUp)
     } else if uncommitted > MAX_LAG && now.catching_up_to.is_none() {
         Health::Critical.because(format!("{uncommitted} entries are not committed"))
     } else if let Some(target) = now.catching_up_to {
-        Health::Warning.because(format!("the node is catching up, at index {} of {target}", status.applied)).blocking(Stall::CatchingUp)
+        Health::Warning
+            .because(format!("the node is catching up, at index {} of {target}", status.applied))
+            .blocking(Stall::CatchingUp)
     } else if apply_lag(now) > MAX_LAG {
-        Health::Warning.because(format!("{} committed entries are not applied", apply_lag(now))).blocking(Stall::CatchingUp)
+        Health::Warning
+            .because(format!("{} committed entries are not applied", apply_lag(now)))
+            .blocking(Stall::CatchingUp)
     } else if now.stall == Some(Stall::Behind) {
         Health::Warning.stalled(Stall::Behind)
     } else if let Some((lag, node)) = lags.max().filter(|(lag, _)| *lag > MAX_LAG) {

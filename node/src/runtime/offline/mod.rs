@@ -13,7 +13,7 @@ use quorumscope_core::types::{Digest, LogIndex, NodeId, Term};
 
 use super::{NodeError, launch, settings};
 use crate::setup::backup::RESTORE_INDEX_GAP;
-use crate::setup::config::{ReplicaConfig, ProtocolKind};
+use crate::setup::config::{ProtocolKind, ReplicaConfig};
 use crate::storage::disk::{DiskStore, StorableState};
 use crate::storage::store::StoreError;
 

@@ -9,12 +9,12 @@ use quorumscope_core::types::LogIndex;
 use quorumscope_federation::cluster::ClusterState;
 
 use super::{Api, agents, nodes};
-use quorumscope_core::driver::Stall;
-use quorumscope_node::runtime::health::{self, Checks, Health};
 use crate::api::problem::Problem;
 use crate::federation::{DecisionCounts, NodeStats};
-use quorumscope_node::runtime::metrics::{Metric, Row, Value, counter, gauge, latency, seconds};
+use quorumscope_core::driver::Stall;
 use quorumscope_node::os::lock;
+use quorumscope_node::runtime::health::{self, Checks, Health};
+use quorumscope_node::runtime::metrics::{Metric, Row, Value, counter, gauge, latency, seconds};
 
 /// Cached counts of nodes by health and of agents by state, as of one log index.
 ///
