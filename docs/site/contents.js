@@ -40,6 +40,7 @@ const sections = {
     "exploring",
     "exhaustive",
     "test-a-state-machine",
+    "operate-an-application",
     "operating",
     "verifying",
     "monitoring",

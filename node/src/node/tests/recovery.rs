@@ -147,3 +147,36 @@ async fn restore_rejects_mistakes() {
         }
     }
 }
+
+#[tokio::test]
+async fn guide_recovers_from_one_survivor() -> Result<(), Box<dyn std::error::Error>> {
+    let guide = include_str!("../../../../docs/how-to/operate-an-application.md");
+    for block in guide.split("```rust\n").skip(1) {
+        for line in block.lines().take_while(|line| *line != "```") {
+            assert!(include_str!("recovery.rs").contains(line), "this test lacks the guide's line: {line}");
+        }
+    }
+    let dir = tempfile::tempdir()?;
+    let file = dir.path().join("backup");
+    let new_dir = dir.path().join("new");
+    let plan = ClusterPlan { nodes: 1, ..ClusterPlan::default() };
+    let mut old = banks(Raft).await;
+    old.node(1).propose(deposit(5)).await?;
+    old.node(0).read(total).await?;
+    old.kill(0).await;
+    let old_config = old.config(0).clone();
+
+    let retired = Node::retire(&old_config, Bank::default, &[NodeId(2), NodeId(3)], &file)?;
+    println!("rank {:?}; also retire {:?}", retired.rank, retired.survivors);
+    let backup = Backup::verify(&file)?;
+    let plan = ClusterPlan { backup: Some(backup.name), ..plan };
+    Config::generate(&new_dir, &plan)?;
+    let config = Config::load(new_dir.join("n1/node.toml"))?;
+    Node::restore(&config, Bank::default, &file)?;
+
+    let mut config = config;
+    config.node.listen_peer.set_port(0);
+    config.consensus.request_timeout = old_config.consensus.request_timeout;
+    assert_eq!(Node::start(config, Bank::default).await?.read(total).await, Ok(5));
+    Ok(())
+}
