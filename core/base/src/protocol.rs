@@ -63,7 +63,7 @@ pub type EffectsOf<P> = Effects<<P as Protocol>::Message, <P as Protocol>::Hard,
 ///    covers all earlier writes.
 /// 2. A message with `after: Some(t)` is sent only after write `t` is durable.
 /// 3. Entries are applied in log order, and each [`Effect::Apply`] is reported with [`Input::Applied`] in the same
-///    order. One report may cover several effects, and other inputs may precede it.
+///    order. One report may cover several effects or a part of one, and other inputs may precede it.
 /// 4. The report's `results` are those of the applied commands, in log order. A client whose result is missing gets no
 ///    response. `results` may be empty if no command was applied, or on a non-leader, which does not respond to
 ///    clients.
@@ -75,7 +75,7 @@ pub type EffectsOf<P> = Effects<<P as Protocol>::Message, <P as Protocol>::Hard,
 ///    state at that point of the effects. [`Effect::Stage`] is reported with [`Input::Staged`].
 /// 7. [`Input::DeadlineReached`] is delivered once the node's clock reaches [`next_deadline`](Self::next_deadline). An
 ///    early or repeated delivery is harmless.
-/// 8. After [`Effect::Fatal`] the node is stopped and not stepped again.
+/// 8. After [`Effect::Fatal`] or [`Effect::Diverged`] the node is stopped and not stepped again.
 /// 9. Entries of every kind advance the state machine's log time. A change of its next expiry time is reported with
 ///    [`Input::ExpiryAt`], which produces no effects by itself.
 /// 10. If the cluster has edges, the executor calls [`edge::tagged`](crate::edge::tagged) on each proposal before
@@ -115,6 +115,13 @@ pub trait Protocol: Clone {
         let _ = time;
     }
 
+    /// Called before a message is delivered to a node whose state machine is far behind. Removes from it whatever would
+    /// add to the log, and returns whether to deliver the rest. By default every message is dropped.
+    fn throttle(&self, message: &mut Self::Message) -> bool {
+        let _ = message;
+        false
+    }
+
     /// The node's current status, for observers.
     fn status(&self) -> Status<Self::Detail>;
 
@@ -122,6 +129,12 @@ pub trait Protocol: Clone {
     /// needs. Cheap enough to call after every step.
     fn status_summary(&self) -> Status<Self::Detail> {
         self.status()
+    }
+
+    /// The index of the oldest checkpoint that is not stable because the replicas have signed different states.
+    /// Crash-tolerant protocols have none.
+    fn disputed_checkpoint(&self) -> Option<LogIndex> {
+        None
     }
 
     /// Lists the size of each queue and cache, in time proportional to their number of items.
@@ -398,6 +411,8 @@ pub enum Effect<M, H, E> {
     RespondToOperator(OperatorResponse),
     /// Stop the node, because the stated internal invariant is violated.
     Fatal(&'static str),
+    /// Stop the node, because its state at this index differs from the checkpoint that a quorum signed.
+    Diverged(LogIndex),
     /// An event for observers. The executor may drop it.
     Note(E),
     /// Query the state machine, which has applied all entries up to `index`, and respond to the client with

@@ -1,6 +1,11 @@
 //! Tests of the typed interface, on real sockets and disks.
 
+mod blocking;
+mod checkpoints;
 mod failures;
+mod in_code;
+mod operations;
+mod recovery;
 mod tutorial;
 
 use std::collections::BTreeMap;

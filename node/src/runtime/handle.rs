@@ -11,6 +11,7 @@ use std::time::Duration;
 pub use quorumscope_core::driver::{Command, CommandResponse, DEFAULT_TIMEOUT, Session, SessionRequest};
 use quorumscope_core::driver::{ProposeError, ProposeResponse, Request, Response};
 use quorumscope_core::entry::Proposal;
+use quorumscope_core::executor::StopReason;
 use quorumscope_core::log::Log;
 use quorumscope_core::machine::session::Owner;
 use quorumscope_core::membership::MembershipChange;
@@ -20,11 +21,13 @@ use quorumscope_core::snapshot::Snapshot;
 use quorumscope_core::types::{LogIndex, NodeId};
 use tokio::sync::{mpsc, oneshot, watch};
 
-use super::Machine;
 use super::callers::Caller;
 use super::event_loop::LoopRequest;
 use super::groups::Groups;
+use super::machine::PendingBackup;
 use super::observed::Observation;
+use super::operator::{OperatorReport, OperatorRequest};
+use super::{Machine, StateCopy};
 
 /// How often a membership change checks that the voters have caught up, and the interval between two checks. Together
 /// they cover several heartbeats or progress reports.
@@ -60,12 +63,14 @@ pub(super) enum Control {
     /// Requests that must reach the driver in one turn.
     Requests(Vec<(Request, Caller)>),
     CheckChange(MembershipChange, oneshot::Sender<Result<(), NodeId>>),
-    Backup(oneshot::Sender<Arc<Snapshot>>),
-    Transfer(NodeId, oneshot::Sender<Option<OperatorResponse>>),
+    Backup(oneshot::Sender<PendingBackup>),
+    /// A request for this peer's replica, or else for the local one.
+    Operate(Option<NodeId>, OperatorRequest, oneshot::Sender<OperatorReport>),
     Change(MembershipChange, oneshot::Sender<Option<OperatorResponse>>),
     Observe(oneshot::Sender<Observation>),
     LocalRead(Box<dyn FnOnce(&ReplicaView<'_>) + Send>),
     SetPaused(bool),
+    Halt(StopReason),
     Byzantine(super::byzantine::Request),
     Timeout,
     Snapshot,
@@ -183,7 +188,15 @@ impl Handle {
     /// Fails if the node cannot currently serve a linearizable read, or if another backup is in progress.
     pub async fn backup(&self) -> Result<Arc<Snapshot>, ProposeError> {
         self.read(Command::barrier(), ReadConsistency::Index).await?;
-        self.call(Control::Backup).await.ok_or(ProposeError::Overloaded)
+        let backup = self.begin_backup().await.ok_or(ProposeError::Overloaded)?;
+        let snapshot = backup.write(StateCopy::build_snapshot).await.ok().flatten();
+        snapshot.map(Arc::new).ok_or(ProposeError::Stopped)
+    }
+
+    /// Captures the applied state. Returns `None` if the node has stopped, is writing another backup, or is installing
+    /// a snapshot.
+    pub(crate) async fn begin_backup(&self) -> Option<PendingBackup> {
+        self.call(Control::Backup).await
     }
 
     /// Upgrades the disk format of all nodes. The caller must check that every member supports `level`.
@@ -197,7 +210,7 @@ impl Handle {
     /// Requests a leadership transfer. Returns `None` if the node is not running or its protocol does not support
     /// transfers.
     pub async fn transfer(&self, to: NodeId) -> Option<OperatorResponse> {
-        self.call(|response| Control::Transfer(to, response)).await?
+        self.operate(None, OperatorRequest::Transfer(to)).await?.response
     }
 
     /// Requests a membership change. [`Observation::members`] reflects the change once it has committed. Returns `None`
@@ -217,6 +230,11 @@ impl Handle {
     /// Pauses or resumes the node. Returns `false` if the node has stopped.
     pub async fn set_paused(&self, paused: bool) -> bool {
         self.send(Control::SetPaused(paused)).await
+    }
+
+    /// Stops the node with a fatal error.
+    pub async fn halt(&self, reason: StopReason) {
+        self.send(Control::Halt(reason)).await;
     }
 
     /// Fires the node's timer immediately. Returns `false` if the node has stopped.

@@ -2,11 +2,14 @@
 //!
 //! [`Hooks`] run on the node's task after each step that changes its state, so they must return quickly. Changes within
 //! one step are coalesced. A panic in a hook stops the node. To see every event, read the node's records.
+//! An application's node puts a queue in between (`node::hook_queue`).
 
 use quorumscope_core::record::Role;
 use quorumscope_core::types::{LogIndex, NodeId, Term};
 
 /// Callbacks for node events. All methods default to no-ops.
+///
+/// Under a Byzantine protocol, a term is the view within the current [epoch](crate::Status::epoch).
 pub trait Hooks: Send + 'static {
     /// Called at startup if the initial voters in the store differ from the settings. The store takes precedence.
     fn on_settings_differ(&mut self, _why: &str) {}

@@ -8,13 +8,14 @@ use bytes::Bytes;
 use quorumscope_core::conviction::Conviction;
 use quorumscope_core::crypto::Hash256;
 use quorumscope_core::entry::{EntryRef, Proposal};
-use quorumscope_core::executor::{FrozenState, LogApplier};
+use quorumscope_core::executor::{FrozenState, LogApplier, StopReason};
 use quorumscope_core::machine::InvalidSnapshot;
 use quorumscope_core::machine::stream::Stream;
 use quorumscope_core::protocol::ApplyResult;
 use quorumscope_core::snapshot::{Snapshot, SnapshotMeta};
 use quorumscope_core::tree::StateTree;
 use quorumscope_core::types::{Digest, LogIndex, WallTime};
+use tokio::task::JoinError;
 
 /// Any [`LogApplier`], behind one dynamic call per entry.
 pub struct Machine {
@@ -50,6 +51,11 @@ impl Machine {
         (&*self.state as &dyn Any).downcast_ref()
     }
 
+    /// Wraps another state, which stands for the same state machine.
+    pub(super) fn with_state(&self, state: impl LogApplier + Any + Send) -> Self {
+        Self { state: Box::new(state), blank: Arc::clone(&self.blank) }
+    }
+
     pub(super) fn blank(&self) -> Self {
         Self { state: (self.blank)(), blank: Arc::clone(&self.blank) }
     }
@@ -58,6 +64,10 @@ impl Machine {
 impl LogApplier for Machine {
     fn apply(&mut self, entry: EntryRef<'_>) -> Option<ApplyResult> {
         self.state.apply(entry)
+    }
+
+    fn end_batch(&mut self) {
+        self.state.end_batch();
     }
 
     fn read(&self, query: &[u8]) -> Bytes {
@@ -135,9 +145,35 @@ pub struct StateCopy {
     pub(super) blank: Machine,
 }
 
+/// A captured state that has not been written yet. Its replica starts no other backup meanwhile.
+pub(crate) struct PendingBackup {
+    pub(super) copy: StateCopy,
+    pub(super) busy: Arc<()>,
+}
+
+impl PendingBackup {
+    /// Calls `write` on a blocking thread.
+    pub(crate) async fn write<T: Send + 'static>(
+        self,
+        write: impl FnOnce(StateCopy) -> T + Send + 'static,
+    ) -> Result<T, JoinError> {
+        let task = tokio::task::spawn_blocking(move || {
+            let written = write(self.copy);
+            drop(self.busy);
+            written
+        });
+        task.await
+    }
+}
+
 impl StateCopy {
+    /// Like [`Self::build_snapshot`], but streams the data. After an error, discard what was written.
+    pub(crate) fn stream<T>(self, write: impl FnOnce(SnapshotMeta, Stream<'_>) -> T) -> Result<T, StopReason> {
+        self.state.stream(self.blank, |_, digest, data| write(SnapshotMeta { digest, ..self.meta }, data))
+    }
+
     /// Builds the snapshot, blocking for a time proportional to the state size. Returns `None` if the state machine
-    /// cannot decode its own last snapshot.
+    /// fails, or cannot decode its own last snapshot.
     #[must_use]
     pub fn build_snapshot(self) -> Option<Snapshot> {
         let made = self.state.make(self.blank).ok()?;

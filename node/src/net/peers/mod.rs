@@ -22,7 +22,7 @@ mod tests;
 
 use std::io;
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::{Arc, Mutex, MutexGuard, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -33,8 +33,8 @@ use tokio::task::JoinSet;
 
 use crate::os::entropy::EntropyError;
 use crate::os::lock;
-use crate::setup::config::NodeConfig;
-use crate::setup::tls::{self, TlsAcceptor, TlsConnector, TlsError};
+use crate::setup::config::{ConfigError, ReplicaConfig};
+use crate::setup::tls::{TlsAcceptor, TlsConnector};
 pub use clocks::{ClockFinding, ClockReport};
 use hello::Hello;
 use table::PeerTable;
@@ -56,7 +56,14 @@ pub type Inbox = mpsc::Receiver<(NodeId, Bytes)>;
 #[derive(Clone)]
 pub struct Peers {
     shared: Arc<Shared>,
-    _tasks: Arc<JoinSet<()>>,
+    tasks: Arc<JoinSet<()>>,
+}
+
+/// A reference to [`Peers`] that does not keep the connections open.
+#[derive(Clone, Debug)]
+pub(crate) struct WeakPeers {
+    shared: Weak<Shared>,
+    tasks: Weak<JoinSet<()>>,
 }
 
 /// The status of one peer.
@@ -91,7 +98,7 @@ pub enum PeerError {
     Listen(SocketAddr, io::Error),
     /// A certificate is invalid.
     #[error(transparent)]
-    Tls(#[from] TlsError),
+    Tls(#[from] ConfigError),
     /// The operating system's random number generator is unavailable.
     #[error(transparent)]
     Entropy(#[from] EntropyError),
@@ -99,7 +106,7 @@ pub enum PeerError {
 
 /// State shared by all connection tasks.
 struct Shared {
-    config: NodeConfig,
+    config: ReplicaConfig,
     hello: Hello,
     acceptor: TlsAcceptor,
     connector: TlsConnector,
@@ -115,7 +122,7 @@ impl Peers {
     ///
     /// # Errors
     /// Fails if the port is in use or a certificate is invalid.
-    pub async fn start(config: &NodeConfig, incarnation: Incarnation) -> Result<(Self, Inbox), PeerError> {
+    pub async fn start(config: &ReplicaConfig, incarnation: Incarnation) -> Result<(Self, Inbox), PeerError> {
         let address = config.node.listen_peer;
         let mut retries = 0..BIND_RETRIES;
         let listener = loop {
@@ -135,7 +142,7 @@ impl Peers {
     /// As for [`Self::start`].
     pub fn on(
         listener: &std::net::TcpListener,
-        config: &NodeConfig,
+        config: &ReplicaConfig,
         incarnation: Incarnation,
     ) -> Result<(Self, Inbox), PeerError> {
         let listener = listener.set_nonblocking(true).and_then(|()| TcpListener::from_std(listener.try_clone()?));
@@ -143,18 +150,18 @@ impl Peers {
         Self::start_on(listener, config, Hello::new(config, incarnation)?)
     }
 
-    fn start_on(listener: TcpListener, config: &NodeConfig, hello: Hello) -> Result<(Self, Inbox), PeerError> {
-        let (acceptor, connector) = tls::peer_tls(config)?;
+    fn start_on(listener: TcpListener, config: &ReplicaConfig, hello: Hello) -> Result<(Self, Inbox), PeerError> {
+        let (acceptor, connector) = config.credentials.peer_tls(config.cluster.id)?;
         let (inbox, receiver) = mpsc::channel(INBOX_PAYLOADS);
         let table = Mutex::new(PeerTable::new(config));
         let time = clocks::SharedClock::new(config.node.id, config.cluster.protocol);
         let shared = Arc::new(Shared { config: config.clone(), hello, acceptor, connector, inbox, table, time });
         let mut tasks = JoinSet::new();
         tasks.spawn(connect::accept(Arc::clone(&shared), listener));
-        for member in config.cluster.dialled().filter(|member| member.id != config.node.id) {
+        for member in config.dialled().filter(|member| member.id != config.node.id) {
             tasks.spawn(connect::dial(Arc::clone(&shared), member.id, member.peer.clone()));
         }
-        Ok((Self { shared, _tasks: Arc::new(tasks) }, receiver))
+        Ok((Self { shared, tasks: Arc::new(tasks) }, receiver))
     }
 
     /// Queues a payload without blocking. Everything queued before the caller yields is sent in one flush.
@@ -163,6 +170,10 @@ impl Peers {
     /// payload exceeds [`MAX_PAYLOAD_BYTES`]. `true` does not guarantee delivery.
     pub fn send(&self, to: NodeId, payload: Bytes) -> bool {
         self.shared.table().send(to, payload)
+    }
+
+    pub(crate) fn downgrade(&self) -> WeakPeers {
+        WeakPeers { shared: Arc::downgrade(&self.shared), tasks: Arc::downgrade(&self.tasks) }
     }
 
     /// Whether [`Self::send`] currently has a usable link to this peer.
@@ -197,6 +208,13 @@ impl Peers {
     pub fn api_of(&self, node: NodeId) -> Option<String> {
         let own = &self.shared.hello;
         if node == own.node { own.api.clone() } else { self.shared.table().api_of(node) }
+    }
+}
+
+impl WeakPeers {
+    /// Returns `None` if the connections are closed.
+    pub(crate) fn upgrade(&self) -> Option<Peers> {
+        Some(Peers { shared: self.shared.upgrade()?, tasks: self.tasks.upgrade()? })
     }
 }
 

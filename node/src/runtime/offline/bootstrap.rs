@@ -15,13 +15,13 @@ use quorumscope_core::snapshot::{Snapshot, SnapshotMeta};
 use quorumscope_core::storage::DiskImage;
 use quorumscope_core::types::{Digest, LogIndex, Sequence, Term, WallTime};
 
-use quorumscope_node::os::clock::Clock;
-use quorumscope_node::runtime::{NodeError, settings};
-use quorumscope_node::setup::config::{NodeConfig, ProtocolKind};
-use quorumscope_node::storage::disk::{DiskStore, StorableState};
+use crate::os::clock::Clock;
+use crate::runtime::{NodeError, settings};
+use crate::setup::config::{ProtocolKind, ReplicaConfig};
+use crate::storage::disk::{DiskStore, StorableState};
 
 /// Formats the data directory of a node in a restored cluster. `state` is `None` for a node that joins later.
-pub(super) fn format(config: &NodeConfig, state: Option<Snapshot>) -> Result<(), NodeError> {
+pub(super) fn format(config: &ReplicaConfig, state: Option<Snapshot>) -> Result<(), NodeError> {
     match config.cluster.protocol {
         ProtocolKind::Pbft => format_as::<pbft::Pbft<AllOn>>(config, &settings::pbft(config)?.0, state),
         ProtocolKind::HotStuff => format_as::<hotstuff::HotStuff<AllOn>>(config, &settings::hotstuff(config)?.0, state),
@@ -31,7 +31,7 @@ pub(super) fn format(config: &NodeConfig, state: Option<Snapshot>) -> Result<(),
 }
 
 fn format_as<P: Instance<Hard: StorableState>>(
-    config: &NodeConfig,
+    config: &ReplicaConfig,
     first: &P::Config,
     state: Option<Snapshot>,
 ) -> Result<(), NodeError> {
