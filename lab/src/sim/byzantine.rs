@@ -22,6 +22,7 @@ use crate::adversary::{Attack, ByzantineNode, MessageInspector, Outgoing, TwinCo
 
 impl<P: SimProtocol> SimNode<P> {
     /// The node's next deadline; for a twin, the earlier one of its two copies.
+    #[inline]
     pub(super) fn wanted_deadline(&self) -> Option<MonoTime> {
         let own = self.running().and_then(|executor| executor.next_deadline());
         let Some(adversary) = &self.adversary else { return own };

@@ -12,7 +12,7 @@ use quorumscope_core::executor::{Outgoing, StopReason};
 use quorumscope_core::protocol::{Effect, EffectOf, Effects, EffectsOf, Input, Outcome, ReadConsistency};
 use quorumscope_core::record::{Body, DropReason, Endpoint, Role};
 use quorumscope_core::storage::Write;
-use quorumscope_core::types::{ClientId, LogIndex, NodeId, RecordId, RequestNumber, Term, WriteId};
+use quorumscope_core::types::{ClientId, LogIndex, NodeId, Now, RecordId, RequestNumber, Term, WriteId};
 
 use super::background::Job;
 use super::count::FirstExecution;
@@ -82,7 +82,7 @@ impl<P: SimProtocol> World<P> {
     }
 
     /// Sends a message. Reports a violation if the write that it depends on is not durable.
-    #[inline]
+    #[inline(always)]
     fn transmit(&mut self, index: usize, outgoing: Outgoing<P::Message>, cause: RecordId) {
         let Outgoing { id, to, message, after, .. } = outgoing;
         let Some(node) = self.nodes.get(index) else { return };
@@ -100,9 +100,12 @@ impl<P: SimProtocol> World<P> {
     pub(crate) fn step_node(&mut self, index: usize, first: RecordId, input: Input<P::Message>) {
         let mut effects = self.effects.take().unwrap_or_else(|| Box::new(Effects::listening()));
         self.update_agreed_time(index);
-        self.step_once(index, first, input, &mut effects);
-        while let Some(report) = self.next_report(index, first) {
-            self.step_once(index, first, report, &mut effects);
+        let Some(now) = self.nodes.get(index).map(|node| node.agreed_time(self.now)) else { return };
+        self.step_once(index, first, now, input, &mut effects);
+        while self.executor_mut(index).is_some_and(|executor| executor.may_report())
+            && let Some(report) = self.next_report(index, first)
+        {
+            self.step_once(index, first, now, report, &mut effects);
         }
         self.effects = Some(effects);
         self.after_step(index, first);
@@ -129,13 +132,23 @@ impl<P: SimProtocol> World<P> {
         Some(report)
     }
 
-    fn step_once(&mut self, index: usize, first: RecordId, input: Input<P::Message>, effects: &mut EffectsOf<P>) {
-        let Some(now) = self.nodes.get(index).map(|node| node.agreed_time(self.now)) else { return };
+    fn step_once(
+        &mut self,
+        index: usize,
+        first: RecordId,
+        now: Now,
+        input: Input<P::Message>,
+        effects: &mut EffectsOf<P>,
+    ) {
         let counted = self.counted;
         let Some(executor) = self.executor_mut(index) else { return };
         executor.hook.counted = counted;
         executor.begin_step(now, input, effects);
-        let mut is_running = self.take_outputs(index, first);
+        // Before its first effect, a step can only have released held messages or halted the node.
+        let mut is_running = true;
+        if !executor.outbox.messages.is_empty() || executor.stop_reason().is_some() {
+            is_running = self.take_outputs(index, first);
+        }
         self.watch_role(index);
         let is_byzantine = self.is_byzantine(index);
         for effect in effects.drain() {
@@ -146,8 +159,12 @@ impl<P: SimProtocol> World<P> {
                 let event = event.into();
                 self.coverage.count_event(&event);
                 self.recorder.emit(self.stamp(index, Some(first)), || Body::Event(event));
-            } else if is_byzantine && let Effect::Send { to, message, .. } = effect {
-                self.send_byzantine(index, first, to, message, false);
+            } else if let Effect::Send { to, message, after } = effect {
+                if is_byzantine {
+                    self.send_byzantine(index, first, to, message, false);
+                } else {
+                    self.send(index, first, to, message, after);
+                }
             } else {
                 self.watch_effect(index, first, &effect);
                 let Some(executor) = self.executor_mut(index) else { return };
@@ -162,7 +179,6 @@ impl<P: SimProtocol> World<P> {
     fn watch_effect(&mut self, index: usize, first: RecordId, effect: &EffectOf<P>) {
         let Some(node) = self.nodes.get_mut(index) else { return };
         match effect {
-            Effect::Send { to, message, after } => self.record_send(index, first, *to, message, *after),
             Effect::Apply { from, through } => match node.disk.image.entries(*from, *through) {
                 [] => self.halt(index, first, APPLIED_FROM_DISK),
                 entries => node.unapplied.extend(entries.iter().cloned()),
@@ -184,7 +200,8 @@ impl<P: SimProtocol> World<P> {
                     ReadConsistency::Stale => self.coverage.stale_reads += 1,
                 }
             }
-            Effect::Write(_)
+            Effect::Send { .. }
+            | Effect::Write(_)
             | Effect::Snapshot { .. }
             | Effect::Checkpoint { .. }
             | Effect::Stage(_)
@@ -200,11 +217,10 @@ impl<P: SimProtocol> World<P> {
     /// Passes the contents of the executor's outbox to the network, the disk and the checkers. Returns false if the
     /// node has halted.
     pub(super) fn take_outputs(&mut self, index: usize, first: RecordId) -> bool {
-        let Some(executor) = self.executor_mut(index) else { return false };
-        executor.outbox.messages.reverse();
         while let Some(executor) = self.executor_mut(index) {
             let outbox = &mut executor.outbox;
-            if let Some(outgoing) = outbox.messages.pop() {
+            if !outbox.messages.is_empty() {
+                let outgoing = outbox.messages.remove(0);
                 self.transmit(index, outgoing, first);
             } else if let Some(write) = outbox.writes.pop() {
                 self.start_write(index, first, write);
@@ -268,19 +284,24 @@ impl<P: SimProtocol> World<P> {
         }
     }
 
-    fn record_send(&mut self, index: usize, first: RecordId, to: NodeId, message: &P::Message, after: Option<WriteId>) {
+    /// Records a message, and transmits it unless the executor holds it.
+    #[inline]
+    fn send(&mut self, index: usize, first: RecordId, to: NodeId, message: P::Message, after: Option<WriteId>) {
         (tag::SEND, number(index), to, after).hash(&mut self.chain);
         message.hash(&mut self.chain);
         if let Some(protocol) = self.nodes.get(index).and_then(|node| node.protocol()) {
-            protocol.count_sent(message, &self.config, &mut self.coverage);
+            protocol.count_sent(&message, &self.config, &mut self.coverage);
         }
         let id = self.recorder.emit(self.stamp(index, Some(first)), || Body::Sent {
             to,
             message: message.clone().into(),
             after,
         });
-        if let Some(executor) = self.executor_mut(index) {
-            executor.hook.next_message = id;
+        let Some(executor) = self.executor_mut(index) else { return };
+        if let Some(outgoing) = executor.send_or_hold(Outgoing { to, id, cause: first, after, message }) {
+            self.transmit(index, outgoing, first);
+        } else if !executor.hook.observations.is_empty() {
+            self.take_outputs(index, first);
         }
     }
 
@@ -397,7 +418,9 @@ impl<P: SimProtocol> World<P> {
         }
         self.watch_findings(first);
         self.record_status(index, first);
-        self.notify_drivers(DriverInput::Stepped { node: index, cause: first });
+        if self.drivers.is_some() {
+            self.notify_drivers(DriverInput::Stepped { node: index, cause: first });
+        }
     }
 
     /// Records the status if it changed and recording is on.

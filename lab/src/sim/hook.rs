@@ -7,7 +7,7 @@ use quorumscope_core::digest::DigestChain;
 use quorumscope_core::entry::EntryRef;
 use quorumscope_core::executor::{ApplyHook, DurableExecutor, Hook, LogApplier as _, StopReason};
 use quorumscope_core::machine::InvalidSnapshot;
-use quorumscope_core::protocol::{ApplyResult, EffectOf, Protocol};
+use quorumscope_core::protocol::{ApplyResult, Protocol};
 use quorumscope_core::snapshot::Snapshot;
 use quorumscope_core::types::{LogIndex, RecordId, Term};
 
@@ -42,8 +42,6 @@ pub(super) enum Observation {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct SimHook {
     pub(super) observations: VecDeque<Observation>,
-    /// The send record of the message that the executor handles next.
-    pub(super) next_message: RecordId,
     /// The highest index that any node has applied.
     pub(super) counted: LogIndex,
     /// The results of the current batch.
@@ -51,10 +49,6 @@ pub(crate) struct SimHook {
 }
 
 impl<P: Protocol> Hook<P, SimMachine> for SimHook {
-    fn on_effect(&mut self, _: &EffectOf<P>) -> RecordId {
-        self.next_message
-    }
-
     fn on_dropped(&mut self, message: RecordId) {
         self.observations.push_back(Observation::Dropped(message));
     }

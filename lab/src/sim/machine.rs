@@ -50,7 +50,13 @@ impl LogApplier for SimMachine {
     }
 
     fn snapshot(&self, ranges: Option<&[u64]>) -> (Digest, Bytes) {
-        LogApplier::snapshot(&*self.0, ranges)
+        if ranges.is_some() {
+            return LogApplier::snapshot(&*self.0, ranges);
+        }
+        // Simulated states are small, so a growing buffer is cheaper than a first pass that measures the size.
+        let mut bytes = Vec::new();
+        self.0.write_snapshot(&mut |piece| bytes.extend_from_slice(piece));
+        (self.0.snapshot_digest(), bytes.into())
     }
 
     /// Clones of an application's machine share its state, so that needs a real copy.

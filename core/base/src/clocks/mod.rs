@@ -48,6 +48,9 @@ const CONTRADICTION_TIMEOUT: TimeDelta = TimeDelta::from_secs(4);
 /// The interval at which the agreed time is recomputed while no clock jumps.
 const REVIEW_INTERVAL: TimeDelta = TimeDelta::from_millis(100);
 
+/// One time for each voter.
+type Times = smallvec::SmallVec<[WallTime; 8]>;
+
 /// The clock readings that a node sends to its peers.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClockReading {
@@ -201,10 +204,19 @@ impl Clocks {
             return Some(self.reading(now).vote());
         }
         let oldest = if steady.is_some() { MAX_READING_AGE } else { TimeDelta(u64::MAX) };
-        let readings = || voters.iter().map(|voter| self.reading_of(*voter, now, oldest));
+        let mut votes = Times::new();
+        let mut floors = Times::new();
+        for voter in voters {
+            if let Some(reading) = self.reading_of(*voter, now, oldest) {
+                votes.push(reading.vote());
+                floors.push(reading.floor);
+            } else if let Some(steady) = steady {
+                votes.push(steady);
+            }
+        }
         let count = voters.len() as u32;
-        let voted = latest(majority(count), readings().filter_map(|it| it.map(ClockReading::vote).or(steady)))?;
-        Some(latest(half(count), readings().flatten().map(|it| it.floor)).map_or(voted, |known| known.max(voted)))
+        let voted = latest(majority(count), &mut votes)?;
+        Some(latest(half(count), &mut floors).map_or(voted, |known| known.max(voted)))
     }
 
     /// Returns a node's latest reading, extrapolated to `now`, or `None` if it is older than `oldest`.
@@ -222,9 +234,8 @@ impl Clocks {
 }
 
 /// Returns the `count`-th latest of `times`, or `None` if there are fewer than `count`.
-fn latest(count: u32, times: impl Iterator<Item = WallTime>) -> Option<WallTime> {
-    let mut times: smallvec::SmallVec<[WallTime; 8]> = times.collect();
-    small_sort::sort(&mut times, |a, b| a > b);
+fn latest(count: u32, times: &mut [WallTime]) -> Option<WallTime> {
+    small_sort::sort(times, |a, b| a > b);
     times.get((count as usize).checked_sub(1)?).copied()
 }
 

@@ -2,7 +2,7 @@
 //!
 //! A survey reports each clock's skew and whether the skew prevents progress. No protocol decision depends on it.
 
-use super::{Clocks, MAX_READING_AGE, TOLERANCE, ahead_us, latest};
+use super::{Clocks, MAX_READING_AGE, TOLERANCE, Times, ahead_us, latest};
 use crate::quorum::{majority, max_faulty};
 use crate::types::{NodeId, Now, TimeDelta, WallTime};
 
@@ -29,11 +29,11 @@ impl Clocks {
         let alone = [self.node];
         let voters = if voters.is_empty() { &alone } else { voters };
         let heard = |node: &NodeId| Some((*node, self.reading_of(*node, now, MAX_READING_AGE)?));
-        let walls = || voters.iter().filter_map(heard).map(|(_, reading)| reading.wall);
+        let mut walls: Times = voters.iter().filter_map(heard).map(|(_, reading)| reading.wall).collect();
         let (needed, time) = (majority(voters.len() as u32), self.agreed().read(now).wall);
         // If the clocks are split evenly, trust the half that is closer to the agreed time.
-        let earliest = latest(needed, walls())?;
-        let wall = time.min(latest(walls().count() as u32 + 1 - needed, walls())?).max(earliest);
+        let earliest = latest(needed, &mut walls)?;
+        let wall = time.min(latest(walls.len() as u32 + 1 - needed, &mut walls)?).max(earliest);
 
         let nodes = alone.iter().chain(self.peers.iter().map(|(peer, ..)| peer));
         let skews_us = nodes.filter_map(heard).map(|(node, reading)| (node, ahead_us(reading.wall, wall))).collect();

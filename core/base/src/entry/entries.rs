@@ -164,7 +164,9 @@ impl Eq for Entries {}
 impl Hash for Entries {
     fn hash<H: Hasher>(&self, state: &mut H) {
         self.len().hash(state);
-        self.iter().for_each(|entry| entry.hash(state));
+        for run in self.runs() {
+            run.visit(0..run.count(), |entry| entry.hash(state));
+        }
     }
 }
 

@@ -248,7 +248,7 @@ impl<P: Protocol, M: LogApplier, H: Hook<P, M>> DurableExecutor<P, M, H> {
         let id = self.hook.on_effect(&effect);
         match effect {
             Effect::Send { to, message, after } => {
-                self.send_or_hold(Outgoing { to, id, cause: self.hook.cause(), after, message });
+                self.enqueue(Outgoing { to, id, cause: self.hook.cause(), after, message });
             }
             Effect::Write(write) => self.write(write)?,
             Effect::Apply { from, through } => self.request_apply(from, through)?,
@@ -274,17 +274,28 @@ impl<P: Protocol, M: LogApplier, H: Hook<P, M>> DurableExecutor<P, M, H> {
         Ok(())
     }
 
-    /// Holds a message until the write `after` is durable. Otherwise a node could vote, crash, and vote again in the
-    /// same term.
-    #[inline]
-    fn send_or_hold(&mut self, message: Outgoing<P::Message>) {
+    /// Returns the message if it may be sent now, and otherwise holds it until the write `after` is durable. Without
+    /// that, a node could vote, crash, and vote again in the same term.
+    ///
+    /// [`Self::execute`] passes each [`Effect::Send`] through this function and on to the outbox. A caller that transmits
+    /// at once can call it instead, which saves two copies of the message.
+    #[inline(always)]
+    #[must_use = "a returned message must be transmitted"]
+    pub fn send_or_hold(&mut self, message: Outgoing<P::Message>) -> Option<Outgoing<P::Message>> {
         if message.after <= self.durable {
-            return self.send_now(message);
+            self.hook.on_sent(message.id);
+            return Some(message);
         }
         self.held.push_back(message);
-        if self.held.len() > MAX_HELD
-            && let Some(lost) = self.held.pop_front()
-        {
+        if self.held.len() > MAX_HELD {
+            self.drop_oldest_held();
+        }
+        None
+    }
+
+    #[cold]
+    fn drop_oldest_held(&mut self) {
+        if let Some(lost) = self.held.pop_front() {
             self.hook.on_dropped(lost.id);
         }
     }
@@ -298,15 +309,16 @@ impl<P: Protocol, M: LogApplier, H: Hook<P, M>> DurableExecutor<P, M, H> {
         }
         for _ in 0..self.held.len() {
             if let Some(message) = self.held.pop_front() {
-                self.send_or_hold(message);
+                self.enqueue(message);
             }
         }
     }
 
     #[inline]
-    fn send_now(&mut self, message: Outgoing<P::Message>) {
-        self.hook.on_sent(message.id);
-        self.outbox.messages.push(message);
+    fn enqueue(&mut self, message: Outgoing<P::Message>) {
+        if let Some(message) = self.send_or_hold(message) {
+            self.outbox.messages.push(message);
+        }
     }
 
     #[inline]

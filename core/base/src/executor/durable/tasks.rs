@@ -160,13 +160,24 @@ impl<P: Protocol, M: LogApplier, H: Hook<P, M>> DurableExecutor<P, M, H> {
         }
     }
 
+    /// Whether [`Self::next_report`] may return a report. After most steps there is none, and this check is cheaper.
+    #[inline]
+    pub fn may_report(&self) -> bool {
+        let is_expiry_outdated = self.is_expiry_postponed && !self.is_expiry_distant();
+        self.unreported.is_some() || self.changed || is_expiry_outdated || self.projected.is_some()
+    }
+
+    fn is_expiry_distant(&self) -> bool {
+        self.expiry.is_some_and(|reported| reported > self.latest_time + EXPIRY_HORIZON)
+    }
+
     /// Returns the next pending report from the state machine to the protocol.
     #[inline]
     pub fn next_report(&mut self) -> Option<Input<P::Message>> {
         if let Some((through, results)) = self.unreported.take() {
             return Some(Input::Applied { through, results });
         }
-        let is_distant = self.expiry.is_some_and(|reported| reported > self.latest_time + EXPIRY_HORIZON);
+        let is_distant = self.is_expiry_distant();
         if self.changed || (self.is_expiry_postponed && !is_distant) {
             let expiry = self.machine.next_expiry();
             self.is_expiry_postponed = is_distant && expiry > self.expiry;
