@@ -1,15 +1,23 @@
 //! Measures `propose` on a cluster in one process, with real sockets and disks.
 //!
-//! `cargo run --release -p quorumscope-node --example throughput -- [PROTOCOL] [CLIENTS] [SECONDS]`
+//! `cargo run --release -p quorumscope-node --example throughput -- [PROTOCOL] [CLIENTS] [SECONDS] [JOBS]`
 //!
 //! Each client writes 100 bytes at a time and waits for the result. The data directories are under `TMPDIR`.
+//!
+//! With `JOBS`, the state starts with that many jobs of 100 bytes, and Raft and Paxos take a snapshot every 10,000
+//! entries. The example then also prints the snapshots and the elections during the load, at the default election
+//! timeout. A Byzantine replica saves its state every 128 batches, but only stored snapshots count. HotStuff changes its
+//! leader with every block.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use quorumscope_node::{ClusterPlan, Config, Context, Handle, Node, ProtocolKind, RequestError, StateMachine};
 
-#[derive(Default, serde::Serialize, serde::Deserialize)]
+/// The number of entries between two snapshots of a preloaded state.
+const SNAPSHOT_THRESHOLD: u64 = 10_000;
+
+#[derive(serde::Serialize, serde::Deserialize)]
 struct Store(BTreeMap<u64, String>);
 
 impl StateMachine for Store {
@@ -32,21 +40,46 @@ async fn client(node: Handle<Store>, key: u64, end: Instant) -> Result<Vec<Durat
     Ok(latencies)
 }
 
+/// The snapshots, the elections and the leader changes, summed over all nodes.
+async fn totals(nodes: &[Node<Store>]) -> Result<(u64, u64, u64), RequestError> {
+    let mut snapshots = 0;
+    let mut elections = 0;
+    let mut leader_changes = 0;
+    for node in nodes {
+        let counters = node.status().await?.counters;
+        snapshots += counters.snapshots;
+        elections += counters.elections;
+        leader_changes += counters.leader_changes;
+    }
+    Ok((snapshots, elections, leader_changes))
+}
+
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let argument = |position, default: &str| std::env::args().nth(position).unwrap_or_else(|| default.into());
     let protocol: ProtocolKind = argument(1, "raft").parse()?;
     let (clients, seconds): (u64, u64) = (argument(2, "64").parse()?, argument(3, "5").parse()?);
+    let jobs: u64 = argument(4, "0").parse()?;
 
     let dir = tempfile::tempdir()?;
     let plan = ClusterPlan { protocol, nodes: if protocol.is_byzantine() { 4 } else { 3 }, ..ClusterPlan::default() };
     let mut nodes = Vec::new();
-    for config in Config::generate(dir.path(), &plan)? {
+    for mut config in Config::generate(dir.path(), &plan)? {
+        if jobs > 0 {
+            // All nodes share this machine's processors, and save their state at the same time.
+            config.consensus.request_timeout = Some(Duration::from_secs(120));
+            config.consensus.snapshot_threshold = (!protocol.is_byzantine()).then_some(SNAPSHOT_THRESHOLD);
+        }
         Node::<Store>::init(&config)?;
-        nodes.push(Node::start(config, Store::default).await?);
+        let initial = || Store((0..jobs).map(|job| (job, format!("{job:0100}"))).collect());
+        nodes.push(Node::start(config, initial).await?);
     }
     nodes[0].propose((0, String::new())).await?;
     let leader = nodes[0].status().await?.leader;
+    for node in &nodes {
+        node.read(|_| ()).await?;
+    }
+    let before = totals(&nodes).await?;
 
     for (role, is_leader) in [("leader", true), ("follower", false)] {
         let node = nodes.iter().find(|node| (Some(node.id()) == leader) == is_leader).ok_or("no leader")?;
@@ -61,6 +94,15 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
             [50, 99].map(|percent| latencies.get(latencies.len() * percent / 100).copied().unwrap_or_default());
         let rate = latencies.len() as u64 / seconds.max(1);
         println!("{protocol}, {clients} clients on the {role}: {rate} writes/s, median {median:.1?}, p99 {p99:.1?}");
+    }
+    if jobs > 0 {
+        let after = totals(&nodes).await?;
+        let snapshots = after.0 - before.0;
+        let elections = after.1 - before.1;
+        let leader_changes = after.2 - before.2;
+        println!(
+            "{protocol}, {jobs} jobs: {snapshots} snapshots, {elections} elections, {leader_changes} leader changes"
+        );
     }
     Ok(())
 }

@@ -1,5 +1,7 @@
 //! Tests of a whole driver beside a scripted replica. The laboratory runs drivers in clusters.
 
+mod backpressure;
+
 use core::time::Duration;
 
 use bytes::Bytes;
@@ -22,6 +24,7 @@ struct Leader {
     voters: Vec<NodeId>,
     connected: Vec<NodeId>,
     pressure: DiskPressure,
+    load: Option<MachineLoad>,
 }
 
 impl Host for Leader {
@@ -47,6 +50,10 @@ impl Host for Leader {
 
     fn is_disk_blocked(&self) -> bool {
         false
+    }
+
+    fn machine_load(&self) -> Option<MachineLoad> {
+        self.load
     }
 
     fn stored_bytes(&self) -> u64 {
@@ -95,6 +102,7 @@ fn cluster(family: ProtocolFamily, stored: &[u64]) -> (Leader, Driver) {
         voters: (1..).take(stored.len() + 1).map(NodeId).collect(),
         connected: (2..=5).map(NodeId).collect(),
         pressure: DiskPressure::new(N1),
+        load: None,
     };
     let leader_timeout = TimeDelta::from_millis(300);
     let settings =

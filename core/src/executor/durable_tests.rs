@@ -10,7 +10,7 @@ use crate::machine::kv::KeyValue;
 use crate::machine::session::{SESSION_IDLE_LIMIT, Sessions};
 use crate::membership::Membership;
 use crate::protocol::{EffectsOf, Input, Outcome, ReadConsistency, ReadRequest};
-use crate::protocols::raft::{AllOn, Config, HardState, Message, Raft, RequestVoteReply};
+use crate::protocols::raft::{AllOn, AppendEntries, AppendOutcome, Config, HardState, Message, Raft, RequestVoteReply};
 use crate::snapshot::LogBase;
 use crate::storage::{DiskImage, Write};
 use crate::types::{ClientId, Incarnation, LogIndex, NodeId, Now, RequestNumber, Term, WallTime, WriteId};
@@ -227,4 +227,93 @@ fn client_response_follows_applied_report() {
     assert_eq!(node.next_report(), None);
     node.step_once(now, report);
     assert!(matches!(node.outbox.responses[..], [ClientResponse { outcome: Outcome::Applied { .. }, .. }]));
+}
+
+fn backlog_bytes(node: &Node) -> u64 {
+    // `buffers` does not see the tasks that were taken, but the limit does.
+    let mut node = node.clone();
+    let fits = |kibibytes: &u64| {
+        node.set_backlog_limit(kibibytes << 10);
+        !node.is_backlogged()
+    };
+    (0..100).find(fits).unwrap() << 10
+}
+
+#[test]
+fn batch_ends_within_task_and_frees_its_share() {
+    let (mut node, now) = elected();
+    let mut machine = node.machine().clone();
+    node.defer_tasks();
+    for _ in 0..3 {
+        propose(&mut node, now, 2 << 10);
+    }
+    sync(&mut node, now);
+    node.act(|_, effects| effects.snapshot(LogIndex(1)));
+    node.step(now, stale_read());
+    let mut queue = TaskQueue::default();
+    node.take_tasks(&mut queue);
+    assert!(matches!(outcomes(&mut node)[..], [Outcome::Read { index: LogIndex(1), .. }]), "a barrier does not wait");
+
+    for (is_due, applied, responses, kibibytes) in [(true, 2, 1, 6), (false, 4, 2, 1), (false, 4, 0, 0)] {
+        assert!(node.outbox.snapshots.is_empty());
+        node.finish_batch(queue.run_batch(&mut machine, &mut (), || is_due));
+        if let Some(report) = node.next_report() {
+            node.step(now, report);
+        }
+        assert_eq!(node.applied(), LogIndex(applied));
+        assert_eq!(outcomes(&mut node).len(), responses);
+        assert_eq!(backlog_bytes(&node), kibibytes << 10);
+    }
+    assert_eq!(node.outbox.snapshots.remove(0).make(Sessions::default()).unwrap().index, LogIndex(4));
+}
+
+#[test]
+fn restore_discards_queued_entries() {
+    let (mut node, now) = elected();
+    let mut machine = node.machine().clone();
+    node.step(now, Input::TakeSnapshot);
+    let taken = node.outbox.snapshots.remove(0).make(Sessions::default()).unwrap();
+    node.step(now, Input::SnapshotTaken(Box::new(taken)));
+    node.defer_tasks();
+    propose(&mut node, now, 1);
+    sync(&mut node, now);
+    node.act(|_, effects| effects.restore(LogIndex(1)));
+
+    let mut queue = TaskQueue::default();
+    node.take_tasks(&mut queue);
+    let batch = queue.run_batch(&mut machine, &mut (), || false);
+    assert!(batch.has_restored() && queue.is_empty());
+    node.finish_batch(batch);
+    assert_eq!(backlog_bytes(&node), 0);
+}
+
+#[test]
+fn slow_follower_confirms_leader_without_appending() {
+    let voters = vec![N1, NodeId(2)];
+    let image = DiskImage::formatted(1, N1, Membership::of(voters.clone()));
+    let now = Now::default();
+    let mut node = Node::recover(&Config::new(voters, AllOn), N1, &image, Sessions::default(), (), 7, now);
+    node.defer_tasks();
+    node.set_backlog_limit(2_500);
+    let append = |node: &mut Node, index: u64| {
+        let message = Message::AppendEntries(AppendEntries {
+            term: Term(1),
+            prev_log_index: LogIndex(index - 1),
+            prev_log_term: Term((index - 1).min(1)),
+            entries: [Arc::new(entry(index, 1))].into_iter().collect(),
+            leader_commit: LogIndex(index),
+            round: index,
+        });
+        node.step(now, Input::Receive { from: NodeId(2), message });
+        sync(node, now);
+        let Message::AppendEntriesReply(reply) = node.outbox.messages.pop().unwrap().message else { panic!() };
+        assert_eq!(reply.round, index);
+        reply.outcome
+    };
+    for index in 1..10 {
+        assert_eq!(append(&mut node, index), AppendOutcome::Matched(LogIndex(index.min(3))));
+    }
+    assert_eq!(node.log().last_index(), LogIndex(3));
+    node.run_next_task();
+    assert_eq!(append(&mut node, 4), AppendOutcome::Matched(LogIndex(4)));
 }

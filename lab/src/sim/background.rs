@@ -83,7 +83,7 @@ impl<P: SimProtocol> World<P> {
         let Some(node) = self.nodes.get_mut(index) else { return };
         let count = node.executor.as_ref().map_or(0, |executor| executor.pending_tasks());
         if count > 0 && node.running_tasks.is_none() {
-            node.running_tasks = Some((count, cause));
+            node.running_tasks = Some((count, cause, self.now));
             let event = Event::TasksFinished { node: number(index), incarnation: node.incarnation };
             self.queue.push(self.now + self.disks.duration(latency), event);
         }
@@ -91,7 +91,9 @@ impl<P: SimProtocol> World<P> {
 
     /// Completes the state machine's batch of tasks.
     pub(super) fn on_tasks_finished(&mut self, index: usize) {
-        let Some((count, cause)) = self.nodes.get_mut(index).and_then(|node| node.running_tasks.take()) else { return };
+        let Some((count, cause, _)) = self.nodes.get_mut(index).and_then(|node| node.running_tasks.take()) else {
+            return;
+        };
         for _ in 0..count {
             let counted = self.counted;
             let Some(executor) = self.executor_mut(index) else { return };

@@ -57,3 +57,30 @@ fn slow_state_machine_delays_responses() {
         assert_succeeds(run);
     }
 }
+
+/// The clients fill every node's backlog, and each batch takes longer than an election timeout.
+#[test]
+fn full_task_queue_causes_no_election() {
+    for protocol in [ProtocolName::Raft, ProtocolName::Paxos] {
+        let name = protocol.name();
+        let clients = "{ operations = 4, value_bytes = 2000, think = ['100ms', '900ms'], timeout = '20s' },".repeat(12);
+        let text = format!(
+            "protocol = '{name}'
+            nodes = 3
+            until = '60s'
+            apply_latency = ['900ms', '1s']
+            max_backlog_bytes = 16384
+            client = [{clients}]
+            expect = [{{ at = '60s', applied_equal = true, linearizable = true, all_answered = true }}]"
+        );
+        let mut run = Run::new(&Scenario::from_toml(&text).unwrap()).unwrap();
+        let terms = |run: &Run| Vec::from_iter(run.simulation().view().nodes.values().map(|node| node.status.term));
+        run.run_until(Time(1_000_000));
+        let before = terms(&run);
+        run.set_recording(false);
+        run.run_to_end();
+        assert!(run.simulation().coverage().overloaded > 0, "{protocol:?} never filled its backlog");
+        assert_eq!(terms(&run), before, "{protocol:?}");
+        assert_succeeds(run);
+    }
+}

@@ -80,8 +80,8 @@ pub(crate) struct SimNode<P: SimProtocol> {
     pub(crate) blank: SimMachine,
     /// The background jobs, oldest first, each with the record that caused it.
     pub(crate) jobs: Vec<(Job<P::Message>, RecordId)>,
-    /// The number of deferred tasks that the state machine is working on, and the record that started them.
-    pub(crate) running_tasks: Option<(usize, RecordId)>,
+    /// The number of deferred tasks that the state machine is working on, and the record and time of their start.
+    pub(crate) running_tasks: Option<(usize, RecordId, Time)>,
     /// The entries that the protocol has asked to apply, as the disk holds them. The executor must apply these next.
     pub(crate) unapplied: VecDeque<Arc<Entry>>,
     /// Whether the executor was backlogged after the last step.

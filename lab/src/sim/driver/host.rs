@@ -7,7 +7,7 @@ use core::time::Duration;
 
 use bytes::Bytes;
 use quorumscope_core::driver::{
-    Context, DiskPressure, Driver, Host, ProgressHint, ProtocolFamily, RequestId, Settings, SnapshotState,
+    Context, DiskPressure, Driver, Host, MachineLoad, ProgressHint, ProtocolFamily, RequestId, Settings, SnapshotState,
 };
 use quorumscope_core::protocol::Protocol as _;
 use quorumscope_core::record::NodeStatus;
@@ -175,5 +175,13 @@ impl Host for SimHost<'_> {
     /// Simulated stores are tiny. They stand for stores that are large enough to be worth compacting.
     fn stored_bytes(&self) -> u64 {
         u64::MAX
+    }
+
+    /// A simulated batch takes the same time for any number of entries, so that time is the bound for one entry.
+    fn machine_load(&self) -> Option<MachineLoad> {
+        let (_, entry_time) = self.world.setup.machine.apply_latency?;
+        let running = self.world.nodes[self.index].running_tasks;
+        let busy = running.map_or(TimeDelta(0), |(_, _, began)| self.world.now - began);
+        Some(MachineLoad { entry_time, queue_wait: busy, busy })
     }
 }

@@ -123,3 +123,13 @@ fn full_byzantine_replica_fills_up_to_checkpoints() {
         assert_eq!(run.simulation().decided().len(), entries, "{protocol:?} stops filling");
     }
 }
+
+#[test]
+fn commands_complete_behind_slow_state_machine() {
+    for protocol in ProtocolName::ALL {
+        let clients = "{ driver = true, operations = 2, timeout = '30s' },".repeat(6);
+        let mut run = start(protocol, &format!("apply_latency = ['150ms', '200ms']\nclient = [{clients}]"));
+        advance(&mut run, 20);
+        assert_eq!(verdicts(&run), [Verdict::Ok; 12], "{protocol:?}");
+    }
+}

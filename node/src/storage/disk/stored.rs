@@ -20,6 +20,9 @@ use crate::storage::store::StoreError;
 /// The unit of reading, equal to the protocols' snapshot chunk size.
 const PART_BYTES: usize = 1 << 20;
 
+/// A file of this size is closed on another thread.
+const SLOW_CLOSE_BYTES: usize = 32 << 20;
+
 /// Computes the checksums of a file and its parts incrementally, from input of any size.
 #[derive(Default)]
 pub(super) struct PartChecksums {
@@ -51,7 +54,8 @@ impl PartChecksums {
 /// An uncompressed snapshot file. Stays readable after the keeper has unlinked it.
 pub(super) struct StoredSnapshot {
     name: String,
-    file: Mutex<Box<dyn File>>,
+    /// `None` only during the drop.
+    file: Mutex<Option<Box<dyn File>>>,
     length: usize,
     checksums: Vec<u32>,
     first: Bytes,
@@ -86,7 +90,8 @@ impl StoredSnapshot {
 
     fn new(file: Box<dyn File>, name: String, outline: PartChecksums) -> Arc<Self> {
         let PartChecksums { length, parts: checksums, first, .. } = outline;
-        let (file, first) = (Mutex::new(file), first.into());
+        let file = Mutex::new(Some(file));
+        let first = first.into();
         Arc::new(Self { name, file, length, checksums, first, cache: Mutex::default(), files: OnceLock::new() })
     }
 
@@ -98,7 +103,7 @@ impl StoredSnapshot {
     fn read_part(&self, number: usize) -> Option<Bytes> {
         let (checksum, start) = (*self.checksums.get(number)?, number * PART_BYTES);
         let mut bytes = vec![0; PART_BYTES.min(self.length - start)];
-        let error = match lock(&self.file).read(start as u64, &mut bytes).context("reading", &self.name) {
+        let error = match lock(&self.file).as_ref()?.read(start as u64, &mut bytes).context("reading", &self.name) {
             Ok(()) if crc32c::crc32c(&bytes) == checksum => return Some(bytes.into()),
             Ok(()) => StoreError::Io(format!("{} does not match its checksum", self.name)),
             Err(error) => error,
@@ -117,6 +122,17 @@ impl StoredSnapshot {
             let Some(number) = ahead.next_unread() else { return *is_reading = false };
             drop(state);
             read = Some((number, self.read_part(number)));
+        }
+    }
+}
+
+/// After a transfer, the event loop may hold the last reference to an unlinked file. Closing it frees all its blocks.
+impl Drop for StoredSnapshot {
+    fn drop(&mut self) {
+        if self.length >= SLOW_CLOSE_BYTES {
+            let file = lock(&self.file).take();
+            // If the thread cannot be spawned, the file is closed here.
+            drop(std::thread::Builder::new().name("closer".into()).spawn(move || drop(file)));
         }
     }
 }

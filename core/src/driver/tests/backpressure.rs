@@ -1,0 +1,182 @@
+//! Tests of a driver whose state machine is slow, in virtual time.
+
+use core::time::Duration;
+use std::collections::VecDeque;
+
+use bytes::Bytes;
+
+use super::{Leader, cluster};
+use crate::driver::{Command, Driver, EntryTimer, MachineLoad, Output, Packet, ProposeError, ProtocolFamily};
+use crate::driver::{Request, RequestId, RequestName, SWEEP_INTERVAL, Stall};
+use crate::machine::session::SessionResponse;
+use crate::protocol::Outcome;
+use crate::record::Role;
+use crate::types::{LogIndex, MonoTime, NodeId, RequestNumber, TimeDelta};
+
+/// The time that the machine takes for each entry.
+const TICK: TimeDelta = TimeDelta::from_millis(20);
+
+const N2: NodeId = NodeId(2);
+
+/// A driver whose proposals commit at once. The machine is the leader's, which is n2 if the node is a follower.
+struct Fixture {
+    host: Leader,
+    driver: Driver,
+    queue: VecDeque<(RequestName, MonoTime)>,
+    timer: EntryTimer,
+    hung_since: Option<MonoTime>,
+    results: Vec<(RequestId, Result<(), ProposeError>)>,
+    transfers: usize,
+    announcements: usize,
+}
+
+impl Fixture {
+    fn new(family: ProtocolFamily, role: Role) -> Self {
+        let (mut host, driver) = cluster(family, &[10, 10, 10]);
+        host.load = Some(MachineLoad::default());
+        host.status.role = role;
+        if role == Role::Follower {
+            host.status.leader = Some(N2);
+        }
+        let (queue, timer, results) = Default::default();
+        Self { host, driver, queue, timer, hung_since: None, results, transfers: 0, announcements: 0 }
+    }
+
+    fn all() -> [Self; 3] {
+        [
+            Self::new(ProtocolFamily::Raft, Role::Leader),
+            Self::new(ProtocolFamily::Paxos, Role::Follower),
+            Self::new(ProtocolFamily::Pbft, Role::Leader),
+        ]
+    }
+
+    fn request(&mut self, id: u64, bytes: &'static [u8], timeout_ms: u64) {
+        let command = Command { timeout: Duration::from_millis(timeout_ms), ..Command::new(bytes.into()) };
+        let request = Request::Execute(command, None);
+        self.driver.on_request(&self.host.context(), &self.host.pressure, RequestId(id), request);
+    }
+
+    fn apply_next(&mut self) {
+        let Some((name, _)) = self.queue.pop_front() else { return };
+        let index = self.host.status.applied.next();
+        let is_first = name.1 == RequestNumber(1);
+        let response = if is_first { SessionResponse::Opened(index) } else { SessionResponse::Result(Bytes::new()) };
+        self.host.status.applied = index;
+        self.timer.record(1, TICK);
+        self.driver.on_response(&self.host.context(), name, Outcome::Applied { index, result: response.encode() });
+    }
+
+    fn tick(&mut self) {
+        let now = self.host.now + TICK;
+        self.host.now = now;
+        if self.hung_since.is_none() {
+            self.apply_next();
+        }
+        let load = MachineLoad {
+            entry_time: self.timer.mean(),
+            queue_wait: now - self.queue.front().map_or(now, |(_, since)| *since),
+            busy: now - self.hung_since.unwrap_or(now),
+        };
+        if self.host.status.role == Role::Leader {
+            self.host.load = Some(load);
+        }
+        let cx = self.host.context();
+        if now.0.is_multiple_of(SWEEP_INTERVAL.0) {
+            self.driver.on_packet(&cx, &self.host.pressure, N2, Packet::Load(load));
+            self.driver.sweep(&cx, &self.host.pressure);
+        }
+        self.driver.submit(&cx);
+        assert!(!self.driver.has_unsubmitted(), "the event loop would spin");
+        self.driver.end_turn(&cx);
+        while let Some(output) = self.driver.next_output() {
+            self.on_output(output);
+        }
+    }
+
+    fn on_output(&mut self, output: Output) {
+        let proposals = match output {
+            Output::Propose(proposals) | Output::Sign { proposals, .. } => proposals,
+            Output::Send(_, Packet::Forward { proposal, .. }) => vec![proposal],
+            Output::Respond(id, result) => return self.results.push((id, result.map(drop))),
+            Output::TransferLeadership(_) | Output::Send(_, Packet::TakeOver) => return self.transfers += 1,
+            Output::Send(_, Packet::Load(_)) => return self.announcements += 1,
+            _ => return,
+        };
+        for proposal in proposals {
+            let name = (proposal.client, proposal.number);
+            assert!(self.queue.iter().all(|(queued, _)| *queued != name), "a queued command was sent again");
+            self.queue.push_back((name, self.host.now));
+        }
+    }
+
+    fn run_for(&mut self, millis: u64) {
+        for _ in 0..TimeDelta::from_millis(millis).0 / TICK.0 {
+            self.tick();
+        }
+    }
+
+    /// Sends four times as many commands as the machine can apply, for 20 s.
+    fn overload(&mut self, timeout_ms: u64) {
+        for _ in 0..1_000 {
+            for _ in 0..4 {
+                self.request(0, b"x", timeout_ms);
+            }
+            self.tick();
+            assert!(self.queue.len() < 150, "the queue holds 3 s of work");
+        }
+    }
+
+    fn count(&self, wanted: &Result<(), ProposeError>) -> usize {
+        self.results.iter().filter(|(_, result)| result == wanted).count()
+    }
+}
+
+#[test]
+fn overload_is_rejected_and_machine_stays_useful() {
+    for mut fixture in Fixture::all() {
+        fixture.overload(3_000);
+        let applied = fixture.count(&Ok(()));
+        assert!(applied > 990, "{applied}");
+        assert_eq!(applied + fixture.count(&Err(ProposeError::Overloaded)), fixture.results.len());
+
+        fixture.request(1, b"", 3_000);
+        fixture.run_for(300);
+        assert!(fixture.results.contains(&(RequestId(1), Ok(()))), "a read overtakes the waiting commands");
+    }
+}
+
+#[test]
+fn short_timeouts_do_not_grow_queue() {
+    for mut fixture in Fixture::all() {
+        fixture.overload(50);
+    }
+}
+
+#[test]
+fn long_call_causes_no_retry() {
+    for mut fixture in Fixture::all() {
+        fixture.request(0, b"x", 60_000);
+        fixture.run_for(40);
+        fixture.hung_since = Some(fixture.host.now);
+        fixture.run_for(15_000);
+        fixture.hung_since = None;
+        fixture.run_for(100);
+        assert_eq!((fixture.count(&Ok(())), fixture.transfers), (1, 0));
+    }
+}
+
+#[test]
+fn hung_leader_reports_stall_and_transfers_leadership() {
+    for family in [ProtocolFamily::Raft, ProtocolFamily::Paxos] {
+        let mut fixture = Fixture::new(family, Role::Leader);
+        fixture.host.status.applied = LogIndex(10);
+        fixture.run_for(1_000);
+        assert_eq!(fixture.announcements, 0);
+        fixture.hung_since = Some(fixture.host.now);
+        fixture.request(0, b"x", 60_000);
+        fixture.run_for(20_200);
+        assert_eq!(fixture.driver.health(&fixture.host.context()).stall, Some(Stall::StateMachine));
+        assert!(fixture.announcements > 0);
+        assert_eq!(fixture.transfers, 1);
+    }
+}
