@@ -56,7 +56,7 @@ use crate::replica::Bundle;
 use crate::replica::budget::ResponseBudget;
 use crate::rules::Rule;
 use crate::storage::{DiskImage, StoreIdentity};
-use crate::types::{Incarnation, MonoTime, NodeId, Now, WriteId};
+use crate::types::{Incarnation, LogIndex, MonoTime, NodeId, Now, WriteId};
 use crate::usage::BufferUsage;
 
 /// The maximum epoch number. Replicas reject higher epochs. The limit is unreachable in practice, and small enough that
@@ -172,6 +172,10 @@ impl<P: Instance> Protocol for Epochs<P> {
 
     fn status_summary(&self) -> Status<P::Detail> {
         self.instance.status_summary()
+    }
+
+    fn disputed_checkpoint(&self) -> Option<LogIndex> {
+        self.instance.disputed_checkpoint().or_else(|| self.disputed_end())
     }
 
     fn buffers(&self, usage: &mut Vec<BufferUsage>) {
