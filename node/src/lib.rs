@@ -66,9 +66,11 @@ use quorumscope_base::testing::sweep;
 
 pub use node::error::{Rejection, RequestError, UnknownOutcome};
 pub use node::handle::{Applied, Handle, MAX_COMMAND_BYTES, Status};
-pub use node::subscription::{Subscription, SubscriptionError, Update};
+pub use node::subscription::{Expiry, Subscription, SubscriptionError, Update};
 pub use node::{Node, config, testing};
-pub use quorumscope_core::machine::{Context, EncodingError, SnapshotError, Snapshotter, StateMachine, encoding};
+pub use quorumscope_core::machine::{
+    Context, EncodingError, Fingerprint, Previous, SnapshotError, Snapshotter, StateMachine, encoding,
+};
 pub use quorumscope_core::protocol::Role;
 pub use quorumscope_core::types::{LogIndex, NodeId, Term, WallTime};
 #[doc(inline)]

@@ -46,7 +46,7 @@ pub enum Stall {
     /// The replicas have diverged, and no quorum has the same state. Under a Byzantine protocol, the cluster stops
     /// ordering requests a few checkpoints later.
     #[error(
-        "the replicas have diverged: their checkpoints at index {index} differ, and no quorum agrees; restart them on \
+        "the replicas have diverged: their states at index {index} differ, and no quorum agrees; restart them on \
          the same data with a state machine whose commands and snapshots are deterministic"
     )]
     Diverged {

@@ -3,16 +3,13 @@
 use core::fmt::Debug;
 
 use quorumscope_core::machine::StateMachine;
-use quorumscope_core::machine::user::{decode_command, decode_output};
+use quorumscope_core::machine::user::{decode_command, decode_output, split_snapshot};
 use quorumscope_core::types::WallTime;
 
 use super::observation::{Difference, Fault, Input};
 
 /// The maximum length of a label in characters. Labels travel in every message, so they determine a trace's size.
 const MAX_LABEL_CHARS: usize = 120;
-
-/// The length of the command history's hash, which precedes the application's bytes in a `UserMachine`'s snapshot.
-const HISTORY_BYTES: usize = 8;
 
 /// The number of bytes shown of each of two different snapshots.
 const EXCERPT_BYTES: usize = 12;
@@ -82,7 +79,7 @@ fn expiry(at: Option<WallTime>) -> String {
 
 /// Shows where two snapshots first differ.
 fn snapshots(one: &[u8], other: &[u8]) -> String {
-    let [one, other] = [one, other].map(|snapshot| snapshot.get(HISTORY_BYTES..).unwrap_or_default());
+    let [one, other] = [one, other].map(|snapshot| split_snapshot(snapshot).unwrap_or_default().1);
     let offset = one.iter().zip(other).take_while(|(one, other)| one == other).count();
     let excerpt = |snapshot: &[u8]| format!("{:02x?}", &snapshot[offset..snapshot.len().min(offset + EXCERPT_BYTES)]);
     format!(

@@ -48,9 +48,21 @@ pub enum Rejection {
     /// The command cannot be encoded and decoded again.
     #[error("the command cannot be encoded: {0}")]
     Encoding(EncodingError),
-    /// The cluster could not decode the command and [skipped](crate::StateMachine::SKIP_UNKNOWN_COMMANDS) it.
-    #[error("the leader cannot decode the command; run the same version on all nodes")]
+    /// The command uses a field or a variant that not all voters know yet, as described.
+    #[error("the command is too new: {0}; propose it after all voters have been upgraded")]
+    NeedsUpgrade(String),
+    /// The command was committed but skipped, because it does not belong to the active version.
+    #[error("the active version cannot decode the command; run the same version on all nodes")]
     Skipped,
+    /// The replicas' results differ, and no quorum agrees.
+    #[error(
+        "the replicas have diverged at or before index {index}, and no quorum agrees; restart all voters on their data \
+         with the same deterministic state machine"
+    )]
+    Diverged {
+        /// The log index at which the results were compared.
+        index: LogIndex,
+    },
     /// This node or too many others are low on disk space, or the last snapshot exceeds 1 GiB. Commands that
     /// [add no data](crate::StateMachine::adds_data) are still accepted.
     #[error("a disk is nearly full, or the state is over 1 GiB; free up disk space or remove data")]

@@ -10,9 +10,10 @@ use bytes::Bytes;
 use quorumscope_core::driver::{ProposeError, Stall};
 use quorumscope_core::machine::StateMachine;
 use quorumscope_core::machine::session::Sessions;
-use quorumscope_core::machine::user::{UserMachine, decode_output, encode_command};
+use quorumscope_core::machine::user::{Admission, UserMachine, decode_output, encode_command};
 use quorumscope_core::protocol::{ReadConsistency, Role};
 use quorumscope_core::types::{LogIndex, NodeId, Term};
+use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::error::{Rejection, RequestError, UnknownOutcome};
@@ -20,6 +21,7 @@ use super::subscription::{Subscribers, Subscription};
 use crate::runtime::handle::{self as replica, Command, CommandResponse};
 use crate::runtime::machine_thread::{CallError, MachineHandle};
 use crate::runtime::observed::{Counters, Observation};
+use crate::runtime::verification::Verification;
 use crate::setup::config::ReplicaConfig;
 
 /// The maximum size of an encoded command, in bytes.
@@ -47,6 +49,8 @@ pub(super) struct Connection {
     pub(super) machine: MachineHandle,
     pub(super) config: ReplicaConfig,
     pub(super) subscribers: Weak<Subscribers>,
+    pub(super) admission: Arc<Admission>,
+    pub(super) verification: watch::Sender<Verification>,
 }
 
 /// The result of a command.
@@ -87,6 +91,10 @@ pub struct Status {
     pub rejected_peers: Vec<(NodeId, String)>,
     /// Why the node is not keeping up with its cluster, or `None` if it is. Use it for a readiness check.
     pub stall: Option<Stall>,
+    /// The active [version](StateMachine::VERSION) as of `applied_index`, or `None` before the cluster has chosen one.
+    pub version: Option<u32>,
+    /// During an upgrade, the voters that do not run the new version yet.
+    pub upgrade_waits_for: Vec<NodeId>,
     /// Totals since the node started, for metrics.
     pub counters: Counters,
 }
@@ -127,9 +135,14 @@ impl<S: StateMachine> Handle<S> {
     ) -> impl Future<Output = Result<Applied<S::Output>, RequestError>> + Send + use<'_, S> {
         let (encoded, adds_data) = (encode_command::<S>(&command, ""), S::adds_data(&command));
         async move {
-            let bytes = encoded.map_err(Rejection::Encoding)?;
-            let CommandResponse { index, term, result } =
-                self.connection.execute(bytes, adds_data, self.timeout).await?;
+            let mut bytes = encoded.map_err(Rejection::Encoding)?;
+            let mut limit = self.timeout;
+            if !self.connection.admits_all() {
+                let deadline = self.deadline();
+                bytes = Box::pin(self.connection.admit(&bytes, Admission::admit::<S>, deadline)).await?;
+                limit = deadline - Instant::now();
+            }
+            let CommandResponse { index, term, result } = self.connection.execute(bytes, adds_data, limit).await?;
             let output = decode_output::<S>(&result).ok_or(Rejection::Skipped)?;
             Ok(Applied { index, term, output: output.map_err(|error| RequestError::InvalidOutput { index, error })? })
         }
@@ -163,7 +176,10 @@ impl<S: StateMachine> Handle<S> {
     pub async fn read<T: Send + 'static>(&self, read: impl FnOnce(&S) -> T + Send + 'static) -> Result<T, Rejection> {
         let deadline = self.deadline();
         match self.connection.barrier(deadline).await {
-            Ok(()) => self.read_until(deadline, read).await,
+            Ok(()) => {
+                self.connection.verified(deadline).await?;
+                self.read_until(deadline, read).await
+            }
             Err(Rejection::Unavailable) if self.connection.machine.is_busy() => Err(Rejection::Busy),
             Err(rejection) => Err(rejection),
         }
@@ -254,6 +270,7 @@ impl<S: StateMachine> Handle<S> {
     pub async fn status(&self) -> Result<Status, Rejection> {
         let Observation { status, members, snapshot_index, counters, rejected_peers, stall, .. } =
             self.connection.observe().await?;
+        let agreement = &self.connection.verification.borrow().agreement;
         Ok(Status {
             id: self.id(),
             role: status.role,
@@ -266,14 +283,16 @@ impl<S: StateMachine> Handle<S> {
             learners: members.learners,
             rejected_peers,
             stall,
+            version: agreement.version(),
+            upgrade_waits_for: agreement.upgrade_waits_for(),
             counters,
         })
     }
 
     /// Waits until the node stops, and returns the reason.
     ///
-    /// A node stops by itself after a disk error, a panic in the state machine, or a command or snapshot that it cannot
-    /// decode. Its data stays intact. The program should log the reason and exit.
+    /// A node stops by itself after a disk error, a panic in the state machine, data that it cannot decode, or results
+    /// that differ from a quorum's. Its data stays intact. The program should log the reason and exit.
     ///
     /// # Examples
     ///

@@ -1,5 +1,6 @@
 //! The typed interface for applications: a thin layer that encodes commands and calls the runtime.
 
+mod agreement;
 pub mod config;
 pub(crate) mod error;
 pub(crate) mod handle;
@@ -22,16 +23,19 @@ use quorumscope_core::driver::STALL_TIMEOUT;
 use quorumscope_core::executor::{LogApplier as _, StopReason};
 use quorumscope_core::machine::StateMachine;
 use quorumscope_core::machine::session::Sessions;
-use quorumscope_core::machine::user::UserMachine;
+use quorumscope_core::machine::user::{Admission, Announcement, UserMachine};
 use quorumscope_core::snapshot::Snapshot;
+use tokio::sync::watch;
 
 use crate::net::peers::Peers;
 use crate::runtime::hooks::{Hooks, NoHooks};
 use crate::runtime::machine_thread::{MachineHandle, MachineLock, MachineThread};
+use crate::runtime::verification::Verification;
 use crate::runtime::{self, Machine, NodeError, OpenedNode, Options, RunningNode};
 use crate::setup::config::ReplicaConfig;
 use crate::setup::config::library::Config;
 use crate::storage::store::StoreError;
+use agreement::files::NodeSupervisor;
 use handle::{Connection, Handle};
 use hook_queue::HookQueue;
 use subscription::Subscribers;
@@ -153,10 +157,30 @@ impl<S: StateMachine> Node<S> {
         let (opened, lock) = open(&config, timeout).await?;
         let state = initial();
         let (subscribers, observer) = Subscribers::new();
-        let build = move || machine_of(UserMachine::new(state).with_observer(observer));
+        let mut supervisor = NodeSupervisor::open(&config, S::VERSION, Admission::of::<S>())?;
+        let links = MachineLinks {
+            subscribers,
+            admission: Arc::clone(&supervisor.admission),
+            verification: supervisor.verification.clone(),
+        };
+        let replica = agreement::replica_info(&config);
+        let has_snapshot = opened.snapshot.is_some();
+        let last_index = opened.last_index;
+        let build = move || {
+            let mut machine = UserMachine::in_cluster(state, replica).with_observer(observer);
+            if has_snapshot {
+                supervisor.forget_initial_state();
+            } else {
+                supervisor.pin_initial_state(&mut machine);
+            }
+            supervisor.attach(&mut machine, last_index);
+            machine_of(machine)
+        };
         let thread = MachineThread::start(lock, Box::new(build))?;
-        let (running, peers, connection) = start(listener, config, opened, thread, subscribers, hooks).await?;
-        Ok(Self { running, peers, handle: Handle { connection: Arc::new(connection), timeout, machine: PhantomData } })
+        let (running, peers, connection) = start(listener, config, opened, thread, links, hooks).await?;
+        let connection = Arc::new(connection);
+        Arc::clone(&connection).maintain_agreement(Announcement::of::<S>(), peers.clone());
+        Ok(Self { running, peers, handle: Handle { connection, timeout, machine: PhantomData } })
     }
 
     /// Returns a handle that other tasks can own.
@@ -178,6 +202,8 @@ impl<S: StateMachine> Node<S> {
 
     /// Shuts the node down. A Raft leader first transfers leadership, waiting at most the maximum election timeout.
     ///
+    /// Under Raft and Paxos the node takes a snapshot, unless that needs more than a few seconds.
+    ///
     /// On return, all writes are durable and the data directory is unlocked. Pending requests end with
     /// [`RequestError::OutcomeUnknown`](crate::RequestError::OutcomeUnknown).
     ///
@@ -195,6 +221,7 @@ impl<S: StateMachine> Node<S> {
     /// # }
     /// ```
     pub async fn shutdown(self) {
+        self.handle.connection.prepare_shutdown().await;
         self.running.stop().await;
         wait_for_exit(&self.handle.connection.machine).await;
     }
@@ -257,23 +284,34 @@ fn restore_stored(machine: &mut Machine, snapshot: &Snapshot, is_byzantine: bool
     Ok(())
 }
 
+/// What a node's handles share with its state machine.
+struct MachineLinks {
+    subscribers: Weak<Subscribers>,
+    admission: Arc<Admission>,
+    verification: watch::Sender<Verification>,
+}
+
 /// The part of starting a node that does not depend on the state machine's type.
 fn start(
     listener: Option<&TcpListener>,
     config: ReplicaConfig,
     opened: OpenedNode,
     thread: MachineThread,
-    subscribers: Weak<Subscribers>,
+    MachineLinks { subscribers, admission, verification }: MachineLinks,
     hooks: Box<dyn Hooks>,
 ) -> BoxFuture<'_, Result<(RunningNode, Peers, Connection), NodeError>> {
     Box::pin(async move {
         let machine = thread.handle();
+        if let Some(reason) = machine.call(|machine, _| machine.failure().map(String::from)).await? {
+            return Err(NodeError::StateMachine(reason));
+        }
         if let Some(snapshot) = opened.snapshot.clone() {
             let is_byzantine = config.cluster.protocol.is_byzantine();
             let restored = machine.call(move |machine, _| restore_stored(machine, &snapshot, is_byzantine)).await?;
             restored.map_err(|reason| NodeError::StateMachine(reason.to_string()))?;
         }
-        let options = Options { hooks, forwards: true, ..thread.into_options().await? };
+        let options =
+            Options { hooks, forwards: true, verification: Some(verification.clone()), ..thread.into_options().await? };
         let (peers, packets) = match listener {
             Some(listener) => Peers::on(listener, &config, opened.incarnation)?,
             None => Peers::start(&config, opened.incarnation).await?,
@@ -284,7 +322,7 @@ fn start(
             return Err(NodeError::StateMachine(reason));
         }
         tokio::spawn(Subscribers::supervise(subscribers.clone(), running.clone()));
-        let connection = Connection { replica: running.clone(), machine, config, subscribers };
+        let connection = Connection { replica: running.clone(), machine, config, subscribers, admission, verification };
         Ok((running, peers, connection))
     })
 }

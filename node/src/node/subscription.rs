@@ -13,7 +13,6 @@ use futures_util::{Stream, StreamExt};
 use quorumscope_core::driver::{STALL_TIMEOUT, Stall};
 use quorumscope_core::machine::user::{Observer, StateChange, decode_command, decode_output};
 use quorumscope_core::machine::{Context, EncodingError, StateMachine};
-use quorumscope_core::types::WallTime;
 use tokio::sync::mpsc;
 use tokio::time::sleep;
 
@@ -40,10 +39,21 @@ pub enum Update<S: StateMachine> {
         /// The value that [`StateMachine::apply`] returned.
         output: S::Output,
     },
-    /// The node called [`StateMachine::expire`] with this log time.
-    Expired(WallTime),
-    /// The node had fallen behind, and a snapshot replaced its state. The commands in between are not reported.
+    /// Data has expired.
+    Expired(Expiry<S::Output>),
+    /// The whole state has changed, so read it again. Either a snapshot replaced it because the node had fallen behind,
+    /// and the commands in between are not reported, or a new version became active.
     Restored,
+}
+
+/// One call of [`StateMachine::on_expiry`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Expiry<T> {
+    /// The position in the log. Everything up to its time has expired.
+    pub context: Context,
+    /// What has expired, as the method described it. Empty if the state machine implements only `expire`.
+    pub outputs: Vec<T>,
 }
 
 /// An error in a [`Subscription`].
@@ -74,7 +84,7 @@ pub struct Subscription<S> {
 #[derive(Clone)]
 enum RawUpdate {
     Applied(Context, Bytes, Bytes),
-    Expired(WallTime),
+    Expired(Context, Vec<Bytes>),
     Restored,
     Lagged,
     Stalled(Stall),
@@ -84,7 +94,10 @@ impl RawUpdate {
     fn bytes(&self) -> usize {
         match self {
             Self::Applied(_, command, result) => UPDATE_BYTES + command.len() + result.len(),
-            Self::Expired(_) | Self::Restored | Self::Lagged | Self::Stalled(_) => UPDATE_BYTES,
+            Self::Expired(_, results) => {
+                UPDATE_BYTES + results.iter().map(|result| size_of::<Bytes>() + result.len()).sum::<usize>()
+            }
+            Self::Restored | Self::Lagged | Self::Stalled(_) => UPDATE_BYTES,
         }
     }
 }
@@ -127,7 +140,7 @@ impl Subscribers {
             StateChange::Applied { context, command, result } => {
                 RawUpdate::Applied(context, Bytes::copy_from_slice(command), result.clone())
             }
-            StateChange::Expired(time) => RawUpdate::Expired(time),
+            StateChange::Expired { context, results } => RawUpdate::Expired(context, results.to_vec()),
             StateChange::Restored => RawUpdate::Restored,
         });
     }
@@ -168,7 +181,10 @@ impl<S: StateMachine> Subscription<S> {
             &RawUpdate::Applied(context, ref command, ref result) => decode_output::<S>(result)?
                 .and_then(|output| Ok(Update::Applied { context, command: decode_command::<S>(command)?, output }))
                 .map_err(SubscriptionError::from),
-            RawUpdate::Expired(time) => Ok(Update::Expired(*time)),
+            &RawUpdate::Expired(context, ref results) => {
+                let outputs: Result<_, _> = results.iter().filter_map(|result| decode_output::<S>(result)).collect();
+                outputs.map(|outputs| Update::Expired(Expiry { context, outputs })).map_err(SubscriptionError::from)
+            }
             RawUpdate::Restored => Ok(Update::Restored),
             RawUpdate::Lagged => Err(SubscriptionError::Lagged),
             RawUpdate::Stalled(stall) => Err(SubscriptionError::Stalled(*stall)),
@@ -199,7 +215,7 @@ impl<S: StateMachine<Command: fmt::Debug, Output: fmt::Debug>> fmt::Debug for Up
                 .field("command", command)
                 .field("output", output)
                 .finish(),
-            Self::Expired(time) => f.debug_tuple("Expired").field(time).finish(),
+            Self::Expired(expiry) => f.debug_tuple("Expired").field(expiry).finish(),
             Self::Restored => f.write_str("Restored"),
         }
     }

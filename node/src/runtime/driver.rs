@@ -44,7 +44,7 @@ impl<P: NativeProtocol> NodeHost<'_, P> {
                 0 => stored.map_or(0, |snapshot| snapshot.data.len() as u64),
                 bytes => bytes,
             },
-            is_busy: self.work.snapshotting,
+            is_busy: self.work.snapshotting || self.work.unconfirmed.is_some(),
             finished: self.work.snapshot_finished,
             oversized: checkpoints.is_too_large.then_some(checkpoints.index),
         };
@@ -72,7 +72,8 @@ impl<P: NativeProtocol> Host for NodeHost<'_, P> {
     }
 
     fn disputed_checkpoint(&self) -> Option<LogIndex> {
-        self.executor.protocol().disputed_checkpoint()
+        let disputed_check = || self.work.verification.as_ref()?.borrow().agreement.disputed();
+        self.executor.protocol().disputed_checkpoint().or_else(disputed_check)
     }
 
     fn is_abandoned(&self, request: RequestId) -> bool {

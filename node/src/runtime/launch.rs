@@ -9,6 +9,7 @@ use quorumscope_core::replica::epoch::Epochs;
 use quorumscope_core::snapshot::{LogBase, Snapshot};
 use quorumscope_core::storage::DiskImage;
 use quorumscope_core::types::{Incarnation, LogIndex, NodeId};
+use tokio::sync::watch;
 
 use super::byzantine::ByzantineState;
 use super::hooks::{Hooks, NoHooks};
@@ -17,6 +18,7 @@ use super::protocols::NativeProtocol;
 use super::replica::ReplicaSettings;
 use super::signatures::Keys;
 use super::tabs::TabRoom;
+use super::verification::Verification;
 use super::{Machine, NodeError, Replicas, RunningNode, StartError, Tracing, repair, settings};
 use crate::net::link::RelayAddress;
 use crate::net::peers::{Inbox, Peers};
@@ -51,6 +53,8 @@ pub struct Options {
     pub machine: Machine,
     /// If set, the state machine runs on this thread, and `machine` is its summary.
     pub thread: Option<MachineThread>,
+    /// Only set for an application, whose replicas confirm each other's state.
+    pub verification: Option<watch::Sender<Verification>>,
     /// Callbacks for the replica's events.
     pub hooks: Box<dyn Hooks>,
     /// Whether a Raft or Paxos follower forwards commands to the leader. Otherwise it rejects them.
@@ -65,7 +69,15 @@ impl Options {
     /// Runs `machine` without hooks, forwarding, spans or tabs.
     #[must_use]
     pub fn new(machine: Machine) -> Self {
-        Self { machine, thread: None, hooks: Box::new(NoHooks), forwards: false, tracing: None, tabs: None }
+        Self {
+            machine,
+            thread: None,
+            verification: None,
+            hooks: Box::new(NoHooks),
+            forwards: false,
+            tracing: None,
+            tabs: None,
+        }
     }
 }
 

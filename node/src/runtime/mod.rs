@@ -34,6 +34,7 @@ pub mod settings;
 mod shared_log;
 pub mod signatures;
 pub mod tabs;
+pub mod verification;
 
 pub use error::{NodeError, StartError};
 pub use event_loop::{Event, Extension, RunningNode};

@@ -30,6 +30,7 @@ use super::protocols::NativeProtocol;
 use super::shared_log::SharedWriter;
 use super::signatures::Keys;
 use super::tabs::TabRoom;
+use super::verification::Verification;
 use super::{Event, GroupId, Machine, NodeSettings, Options, StartError, StateCopy};
 use crate::net::link::RelayLink;
 use crate::net::peers::Peers;
@@ -125,6 +126,9 @@ pub(super) struct ReplicaState {
     pub(super) image: Option<(MonoTime, Arc<OnceLock<Bytes>>)>,
     /// Whether a background thread is building a snapshot.
     pub(super) snapshotting: bool,
+    /// A finished snapshot that waits for the confirmation of its state.
+    pub(super) unconfirmed: Option<TakenSnapshot>,
+    pub(super) verification: Option<watch::Sender<Verification>>,
     /// When the last attempt to build or stage a snapshot ended.
     pub(super) snapshot_finished: Option<MonoTime>,
     pub(super) checkpoints: CheckpointState,
@@ -138,7 +142,7 @@ impl<P: NativeProtocol> Replica<P> {
     pub(super) fn start(
         settings: ReplicaSettings<P::Config>,
         (store, image): (impl Store<P::Hard>, &DiskImage<P::Hard>),
-        Options { machine, thread, mut hooks, forwards, tracing, tabs }: Options,
+        Options { machine, thread, verification, mut hooks, forwards, tracing, tabs }: Options,
         peers: Option<Peers>,
         wakeup: Arc<Notify>,
     ) -> Result<Self, StartError> {
@@ -192,7 +196,7 @@ impl<P: NativeProtocol> Replica<P> {
             lane: Lane::default(),
             disk,
             election_timeout,
-            work: ReplicaState::default(),
+            work: ReplicaState { verification, ..ReplicaState::default() },
             snapshots: mpsc::unbounded_channel(),
             wakeup,
         })
@@ -294,6 +298,7 @@ impl<P: NativeProtocol> Replica<P> {
             self.has_input = true;
             self.on_snapshot_built(made);
         }
+        self.adopt_snapshot();
         if P::FAMILY.is_byzantine() {
             self.poll_checkpoints(now);
         }
@@ -330,7 +335,7 @@ impl<P: NativeProtocol> Replica<P> {
             Ok(None) => self.executor.retry_snapshot(),
             Ok(Some((since, made))) => {
                 self.monitor.on_snapshot(true, (since, self.clock.now().mono), made.index, made.data.len() as u64);
-                self.executor.on_snapshot_made(made);
+                self.work.unconfirmed = Some(made);
             }
             Err(reason) => self.halt(reason),
         }

@@ -25,7 +25,7 @@ const SNAPSHOT_AFTER: (u64, u64) = (100_000, 64 << 20);
 
 /// Entries retained in the log before the snapshot index, regardless of size (at most 32 MiB). Followers can also catch
 /// up while the snapshot is being built.
-const RETAINED_ENTRIES: u32 = 64;
+pub(crate) const RETAINED_ENTRIES: u32 = 64;
 
 const CHUNK_BYTES: u32 = 1 << 20;
 

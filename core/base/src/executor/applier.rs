@@ -117,6 +117,10 @@ impl<S: RawStateMachine> LogApplier for Sessions<S> {
         self.apply_entry(entry)
     }
 
+    fn end_batch(&mut self) {
+        self.machine_mut().end_batch();
+    }
+
     fn read(&self, query: &[u8]) -> Bytes {
         self.read(query).encode()
     }

@@ -98,7 +98,7 @@ pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, EncodingError> {
 /// # Errors
 /// Fails if [`decode`] fails, or if the type drops a field, a variant or an element, or rounds a number.
 pub fn decode_lossless<T: Serialize + DeserializeOwned>(bytes: &[u8]) -> Result<T, EncodingError> {
-    decode_lossless_within(bytes, MAX_DEPTH)
+    decode_lossless_within(bytes, MAX_DEPTH, false)
 }
 
 /// [`encode_checked`] with the nesting limit of commands.
@@ -106,9 +106,9 @@ pub(super) fn encode_command<T: Serialize + DeserializeOwned>(command: &T) -> Re
     encode_checked_within(command, MAX_COMMAND_DEPTH)
 }
 
-/// [`decode_lossless`] with the nesting limit of commands.
+/// [`decode_lossless`] with the nesting limit of commands. It ignores a newer release's field while that is empty.
 pub(super) fn decode_command<T: Serialize + DeserializeOwned>(bytes: &[u8]) -> Result<T, EncodingError> {
-    decode_lossless_within(bytes, MAX_COMMAND_DEPTH)
+    decode_lossless_within(bytes, MAX_COMMAND_DEPTH, true)
 }
 
 fn encode_checked_within<T>(value: &T, max_depth: usize) -> Result<Vec<u8>, EncodingError>
@@ -161,7 +161,7 @@ where
     }
 }
 
-fn decode_lossless_within<T>(bytes: &[u8], max_depth: usize) -> Result<T, EncodingError>
+fn decode_lossless_within<T>(bytes: &[u8], max_depth: usize, may_drop_empty: bool) -> Result<T, EncodingError>
 where
     T: Serialize + DeserializeOwned,
 {
@@ -169,7 +169,7 @@ where
     let kept = Encoder::new(max_depth).with_capacity(bytes.len()).encode(&value)?.bytes;
     if kept != bytes {
         let gives_same_value = |altered: &[u8]| reencode::<T>(altered).is_ok_and(|encoded| encoded.bytes == kept);
-        compare::check_nothing_lost(bytes, &kept, &gives_same_value)?;
+        compare::check_nothing_lost(bytes, &kept, may_drop_empty, &gives_same_value)?;
     }
     Ok(value)
 }

@@ -11,7 +11,7 @@
 use bytes::Bytes;
 
 use crate::conviction::Conviction;
-use crate::entry::Tags;
+use crate::entry::{EntryRef, Tags};
 use crate::snapshot::SnapshotReader;
 use crate::tree::StateTree;
 use crate::types::{Digest, LogIndex, WallTime};
@@ -20,9 +20,11 @@ pub mod any;
 pub mod cluster;
 pub mod encoding;
 mod expiry;
+mod fingerprint;
 pub mod kv;
 pub mod lookup;
 mod rejection;
+mod schema;
 pub mod session;
 #[cfg(test)]
 mod session_tests;
@@ -35,8 +37,9 @@ pub mod user;
 pub mod workflow;
 
 pub use encoding::EncodingError;
+pub use fingerprint::Fingerprint;
 pub use rejection::CommandRejection;
-pub use typed::{Context, SnapshotError, Snapshotter, StateMachine};
+pub use typed::{Context, Previous, SnapshotError, Snapshotter, StateMachine};
 
 pub use crate::snapshot::InvalidSnapshot;
 
@@ -122,6 +125,12 @@ pub trait RawStateMachine: Sized {
     /// Called before the entry at this index is applied, whether or not it holds a command. A state machine may use the
     /// index to number its changes.
     fn begin_entry(&mut self, _index: LogIndex) {}
+
+    /// Like [`RawStateMachine::begin_entry`], for a machine that needs the entry's client or the membership.
+    fn observe_entry(&mut self, _entry: &EntryRef<'_>) {}
+
+    /// See [`LogApplier::end_batch`](crate::executor::LogApplier::end_batch).
+    fn end_batch(&mut self) {}
 
     /// Advances log time and removes everything that has expired. [`RawStateMachine::apply`] must call this first, so that
     /// a command never observes expired data.

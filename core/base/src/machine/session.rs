@@ -371,6 +371,7 @@ impl<S: RawStateMachine> Sessions<S> {
     pub fn apply_entry(&mut self, entry: EntryRef<'_>) -> Option<ApplyResult> {
         let EntryRef { index, log_time, client, number, .. } = entry;
         self.machine.begin_entry(index);
+        self.machine.observe_entry(&entry);
         match entry.kind {
             EntryKind::Command => {
                 let result = self.apply(index, log_time, client, number, entry.payload).encode();

@@ -2,12 +2,16 @@
 //!
 //! `user` adapts it to the byte-level interface that executors run.
 
+mod previous;
+
 use core::time::Duration;
 
+pub use previous::Previous;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::encoding;
+use super::fingerprint::Fingerprint;
 use crate::types::{LogIndex, WallTime};
 
 /// An application's replicated state (Schneider, "Implementing Fault-Tolerant Services Using the State Machine
@@ -48,20 +52,24 @@ pub trait StateMachine: Snapshotter + Send + Sized + 'static {
     /// more than 4 MiB is replaced by an error.
     type Output: Serialize + DeserializeOwned;
 
-    /// Whether to skip a committed command that cannot be decoded.
+    /// The version of the rules and the formats. Raise it in a release that changes either, and implement
+    /// [`previous`](Self::previous).
     ///
-    /// By default the node stops at such a command and keeps its data. It may come from a newer version, whose nodes
-    /// apply it, so skipping it would make the replicas diverge.
-    ///
-    /// Under a Byzantine protocol, a faulty voter could use this to stop every node. Set the constant there if all
-    /// nodes always run the same version of `Command`.
-    const SKIP_UNKNOWN_COMMANDS: bool = false;
+    /// The new version becomes active once all voters run it. Until then, [`Context::version`] is the old one, and
+    /// `apply` must follow the old rules. Afterwards an older binary refuses to run.
+    const VERSION: u32 = 1;
 
     /// Applies a committed command.
     ///
     /// After a restart, the node restores its last snapshot and applies the later commands again. A panic stops the
     /// node and leaves its data directory intact.
     fn apply(&mut self, command: Self::Command, context: &Context) -> Self::Output;
+
+    /// Describes the version that this one upgrades from. A node refuses data of any other older version.
+    #[must_use]
+    fn previous() -> Option<Previous<Self>> {
+        None
+    }
 
     /// The name that identifies this state machine in data directories and to peers.
     ///
@@ -93,23 +101,45 @@ pub trait StateMachine: Snapshotter + Send + Sized + 'static {
     /// Removes everything that expires at or before `now`. All nodes call it at the same position in the log, before
     /// any later command.
     fn expire(&mut self, _now: WallTime) {}
+
+    /// Like [`expire`](Self::expire) at `context.time`, which it calls by default. Implement it instead to see the
+    /// active version, or to tell subscribers what has expired: they receive the returned outputs.
+    fn on_expiry(&mut self, context: &Context) -> Vec<Self::Output> {
+        self.expire(context.time);
+        Vec::new()
+    }
 }
 
 /// The position of a command in the log, which is the same on every node.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Context {
     /// The index of the command's log entry. Indexes increase, but not every entry is a command.
     pub index: LogIndex,
     /// The log time in microseconds since the Unix epoch. It never decreases. Use it instead of the system clock.
     pub time: WallTime,
+    /// The active [version](StateMachine::VERSION). During an upgrade, and in a replay of older commands, it is the
+    /// previous one.
+    pub version: u32,
+}
+
+impl Default for Context {
+    fn default() -> Self {
+        Self::new(LogIndex::ZERO, WallTime(0))
+    }
 }
 
 impl Context {
-    /// Creates a context, for calling [`StateMachine::apply`] in a unit test.
+    /// Creates a context of version 1, for calling [`StateMachine::apply`] in a unit test.
     #[must_use]
     pub fn new(index: LogIndex, time: WallTime) -> Self {
-        Self { index, time }
+        Self { index, time, version: 1 }
+    }
+
+    /// Returns this context with another active version.
+    #[must_use]
+    pub fn with_version(self, version: u32) -> Self {
+        Self { version, ..self }
     }
 
     /// The log time as a duration since the Unix epoch.
@@ -125,10 +155,9 @@ pub type SnapshotError = Box<dyn core::error::Error + Send + Sync>;
 /// Converts a state to a snapshot and back.
 ///
 /// Every type that implements serde's `Serialize` and `Deserialize` implements this trait. Implement it yourself for a
-/// state that wraps another in-memory store, that is shared with the rest of the program through an `Arc`, or that must
-/// read the snapshots of its earlier versions.
+/// state that wraps another in-memory store, or that is shared with the rest of the program through an `Arc`.
 ///
-/// Equal states must produce equal bytes, because replicas compare them. The functions of [`encoding`] ensure that.
+/// Byzantine protocols sign snapshots, so there equal states must produce equal bytes. [`encoding`] ensures that.
 pub trait Snapshotter {
     /// Serializes the whole state.
     ///
@@ -141,6 +170,12 @@ pub trait Snapshotter {
     /// # Errors
     /// An error stops the node.
     fn restore(&mut self, snapshot: &[u8]) -> Result<(), SnapshotError>;
+
+    /// Summarizes the state with [`Fingerprint::of`], so that replicas can compare it. With `None`, Raft and Paxos
+    /// compare only outputs, because the snapshots of equal states may differ.
+    fn fingerprint(&self) -> Option<Fingerprint> {
+        None
+    }
 }
 
 impl<T: Serialize + DeserializeOwned> Snapshotter for T {
@@ -152,5 +187,9 @@ impl<T: Serialize + DeserializeOwned> Snapshotter for T {
     fn restore(&mut self, snapshot: &[u8]) -> Result<(), SnapshotError> {
         *self = encoding::decode_lossless(snapshot)?;
         Ok(())
+    }
+
+    fn fingerprint(&self) -> Option<Fingerprint> {
+        Fingerprint::of(self)
     }
 }

@@ -5,71 +5,49 @@
 //!
 //! Application code may panic or fail. The machine then records a [failure](RawStateMachine::failure) and ignores all
 //! further input, and the executor stops the node.
+//!
+//! `agreement` explains how a version is activated and how divergence is detected.
 
-use core::any::Any;
-use core::fmt;
-use core::hash::Hasher as _;
-use core::panic::AssertUnwindSafe;
-use std::sync::{Arc, OnceLock};
-
-use bytes::Bytes;
-
-use super::encoding::{self, EncodingError};
-use super::stream::{Sink, put};
-use super::typed::{Context, SnapshotError, StateMachine};
-use super::{InvalidSnapshot, RawStateMachine};
-use crate::digest::DigestChain;
-use crate::entry::Tags;
-use crate::types::{Digest, LogIndex, WallTime};
-
+mod agreement;
+mod checks;
+mod erased;
+mod payload;
+mod reporter;
 #[cfg(test)]
 mod tests;
 
-/// The first byte of every encoded command, which distinguishes it from commands of the built-in state machines.
-pub const MARK: u8 = 0x55;
+use core::any::Any;
+use core::fmt;
+use core::panic::AssertUnwindSafe;
+use std::sync::{Arc, OnceLock};
 
-/// Encodes a command for the log. `label` is the text that the page shows for it, and may be empty.
-///
-/// # Errors
-/// Fails if the command cannot be encoded, or does not decode to the same value.
-pub fn encode_command<S: StateMachine>(command: &S::Command, label: &str) -> Result<Bytes, EncodingError> {
-    let header = postcard::to_allocvec(&(MARK, label)).map_err(EncodingError::new)?;
-    Ok([header, encoding::encode_command(command)?].concat().into())
-}
+pub use agreement::{Agreement, Announcement, Control, Hashes, ReplicaInfo, Scope};
+use bytes::Bytes;
+use checks::Supervision;
+pub use checks::{ReplayRecord, Supervisor};
+use erased::{Erased, Execution};
+pub use payload::{
+    Admission, AdmissionError, MARK, decode_command, decode_output, encode_command, encode_command_for, split_command,
+};
+pub use reporter::{Reporter, ReporterAction};
 
-/// Decodes the output of [`encode_command`].
-///
-/// # Errors
-/// Fails if the bytes are not a command of this version of the state machine.
-pub fn decode_command<S: StateMachine>(bytes: &[u8]) -> Result<S::Command, EncodingError> {
-    let (_, command) = split_command(bytes).ok_or_else(|| EncodingError::new("it is not an application's command"))?;
-    encoding::decode_command(command)
-}
+use super::encoding::EncodingError;
+use super::fingerprint::{combine, extend, hash_unordered};
+use super::stream::{Sink, put};
+use super::typed::{Context, StateMachine};
+use super::{InvalidSnapshot, RawStateMachine};
+use crate::entry::{EntryRef, Tags};
+use crate::types::{ClientId, Digest, LogIndex, WallTime};
 
-/// Splits an encoded command into its label and the application's bytes. Returns `None` for any other payload.
+const FORMAT_CHANGED: &str = "this binary saves the same state as other bytes, and a Byzantine protocol signs those \
+    bytes; raise `StateMachine::VERSION`, and describe the old format in `StateMachine::previous`";
+
+/// Splits the snapshot of a [`UserMachine`] into its agreement and the application's bytes. Those are empty while no
+/// version is active.
 #[must_use]
-pub fn split_command(bytes: &[u8]) -> Option<(&str, &[u8])> {
-    postcard::take_from_bytes(bytes.strip_prefix(&[MARK])?).ok()
+pub fn split_snapshot(snapshot: &[u8]) -> Option<(Agreement, &[u8])> {
+    postcard::take_from_bytes(snapshot).ok()
 }
-
-/// Decodes the result of a command. Returns `None` if the command was
-/// [skipped](StateMachine::SKIP_UNKNOWN_COMMANDS).
-#[must_use]
-pub fn decode_output<S: StateMachine>(result: &[u8]) -> Option<Result<S::Output, EncodingError>> {
-    match result.split_first()? {
-        (&OUTPUT, output) => Some(encoding::decode(output)),
-        (&OVERSIZED_OUTPUT, _) => Some(Err(EncodingError::new("it is over 4 MiB; use a read for large results"))),
-        _ => Some(Err(EncodingError::new("it does not survive encoding; `encoding::encode_checked` gives the reason"))),
-    }
-}
-
-/// The first byte of the result of an applied command, with and without an output. A skipped command's result is empty.
-const OUTPUT: u8 = 0;
-const UNENCODABLE_OUTPUT: u8 = 1;
-const OVERSIZED_OUTPUT: u8 = 2;
-
-/// A result must fit into one message, and every node keeps it until the client has acknowledged it.
-const MAX_OUTPUT_BYTES: usize = 4 << 20;
 
 /// A change to the state, as reported to an [`Observer`].
 #[derive(Clone, Copy, Debug)]
@@ -83,9 +61,14 @@ pub enum StateChange<'a> {
         /// Its result, for [`decode_output`].
         result: &'a Bytes,
     },
-    /// [`StateMachine::expire`] was called with this log time.
-    Expired(WallTime),
-    /// A snapshot replaced the state.
+    /// [`StateMachine::on_expiry`] was called.
+    Expired {
+        /// The position in the log.
+        context: Context,
+        /// The outputs, each for [`decode_output`].
+        results: &'a [Bytes],
+    },
+    /// A snapshot replaced the state, or an upgrade migrated it.
     Restored,
 }
 
@@ -98,8 +81,15 @@ pub struct UserMachine {
     state: Option<Box<dyn Erased>>,
     /// The snapshot of the current state. Writing a snapshot takes several passes, and the state is serialized once.
     saved: OnceLock<Bytes>,
-    /// A hash of all commands applied so far. It stands in for a digest of the state, which would be expensive.
-    history: u64,
+    agreement: Agreement,
+    /// `None` if the machine runs without versions and checks.
+    replica: Option<ReplicaInfo>,
+    /// The client of the current entry.
+    client: ClientId,
+    supervision: Option<Supervision>,
+    /// Whether the supervisor has to learn of a change to the agreement, and of new results.
+    has_news: bool,
+    has_unrecorded_results: bool,
     next_expiry: Option<WallTime>,
     /// Shared with frozen copies, so that a failure on the snapshot thread stops the node too.
     failure: Arc<OnceLock<String>>,
@@ -107,16 +97,38 @@ pub struct UserMachine {
 }
 
 impl UserMachine {
-    /// Wraps the state that precedes the first command.
+    /// Wraps the state that precedes the first command. `S::VERSION` is active from the start, and replicas are not
+    /// compared.
     pub fn new<S: StateMachine>(state: S) -> Self {
-        Self { next_expiry: state.next_expiry(), state: Some(Box::new(state)), ..Self::placeholder() }
+        let mut machine =
+            Self { next_expiry: state.next_expiry(), state: Some(Box::new(state)), ..Self::placeholder() };
+        machine.agreement.version = Some(S::VERSION);
+        machine
+    }
+
+    /// Like [`Self::new`], for a cluster in which each node runs a [`Reporter`]. The machine skips all commands until
+    /// a quorum has announced a version.
+    pub fn in_cluster<S: StateMachine>(state: S, replica: ReplicaInfo) -> Self {
+        let agreement = Agreement::new(&replica, None);
+        Self { state: Some(Box::new(state)), agreement, replica: Some(replica), has_news: true, ..Self::placeholder() }
     }
 
     /// A machine without a state, for interfaces that need a value that they never use.
     #[must_use]
     pub fn placeholder() -> Self {
-        let (saved, failure) = Default::default();
-        Self { state: None, saved, history: 0, next_expiry: None, failure, observer: None }
+        Self {
+            state: None,
+            saved: OnceLock::new(),
+            agreement: Agreement::default(),
+            replica: None,
+            client: ClientId(0),
+            supervision: None,
+            has_news: false,
+            has_unrecorded_results: false,
+            next_expiry: None,
+            failure: Arc::default(),
+            observer: None,
+        }
     }
 
     /// Reports every later change to `observer`.
@@ -130,6 +142,111 @@ impl UserMachine {
     pub fn state<S: StateMachine>(&self) -> Option<&S> {
         let state: &dyn Any = self.state.as_deref().filter(|_| self.failure().is_none())?;
         state.downcast_ref()
+    }
+
+    /// The active version, or `None` until a quorum has announced one.
+    #[must_use]
+    pub fn version(&self) -> Option<u32> {
+        self.agreement.version
+    }
+
+    /// The replicated state other than the application's.
+    #[must_use]
+    pub fn agreement(&self) -> &Agreement {
+        &self.agreement
+    }
+
+    /// Encodes the agreement, which is the first part of a snapshot.
+    #[must_use]
+    pub fn agreement_bytes(&self) -> Vec<u8> {
+        postcard::to_allocvec(&self.agreement).expect("numbers and maps always encode")
+    }
+
+    /// Replaces the agreement with the one that belongs to the application's current state.
+    ///
+    /// # Errors
+    /// Fails, and so does the machine, if this binary cannot run the agreement's version.
+    pub fn restore_agreement(&mut self, mut agreement: Agreement) -> Result<(), InvalidSnapshot> {
+        if let Some(version) = agreement.version {
+            self.change(format_args!("checking its version"), |state| state.check_version(version))
+                .ok_or(InvalidSnapshot)?;
+        }
+        if let Some(replica) = &self.replica
+            && replica.cluster != agreement.cluster
+        {
+            // The history is part of the digest that the backup was stored with.
+            let history = agreement.history;
+            agreement = Agreement::new(replica, agreement.version);
+            agreement.history = history;
+        }
+        self.agreement = agreement;
+        self.has_news = true;
+        Ok(())
+    }
+
+    /// Replaces the application's state. If the snapshot `is_signed`, saving the state must reproduce it.
+    fn restore_state(&mut self, version: u32, snapshot: &[u8], is_signed: bool) -> Option<()> {
+        self.change(format_args!("restoring a snapshot"), |state| {
+            state.restore(version, snapshot)?;
+            // A binary that corrects an arbitrary order must be able to start.
+            if is_signed && hash_unordered(&state.save(version)?) != hash_unordered(snapshot) {
+                return Err(FORMAT_CHANGED.into());
+            }
+            Ok(())
+        })
+    }
+
+    fn apply_command(&mut self, context: Context, payload: &[u8]) -> Option<Bytes> {
+        let Some(((_, Some(version)), command)) = payload::unframe(payload) else {
+            self.on_undecodable(&EncodingError::new("it is not an application's command"));
+            return None;
+        };
+        if version > context.version {
+            return None;
+        }
+        match self.change(format_args!("applying entry {}", context.index), |state| state.apply(command, &context))? {
+            Execution::Applied { result, output_hash } => {
+                self.agreement.history = combine(extend(self.agreement.history, payload), output_hash);
+                self.on_state_changed();
+                self.notify(StateChange::Applied { context, command: payload, result: &result });
+                Some(result)
+            }
+            Execution::Undecodable(error) => {
+                self.on_undecodable(&error);
+                None
+            }
+        }
+    }
+
+    /// Under Raft and Paxos the proposer is honest and applies the command, so this node must stop. A Byzantine voter
+    /// could use that to stop all nodes. There the command is skipped, and a check shows whether a quorum did the same.
+    fn on_undecodable(&mut self, error: &EncodingError) {
+        let index = self.agreement.index;
+        if self.agreement.is_byzantine {
+            self.agreement.skipped = index;
+            self.has_news = true;
+            return self.on_state_changed();
+        }
+        let name = self.state.as_deref().map_or("", Erased::name);
+        self.fail(format!(
+            "this version of {name} cannot decode the command in entry {index}: {error}; the log is intact, so restart \
+             the node with the version that proposed the command"
+        ));
+    }
+
+    fn on_state_changed(&mut self) {
+        self.has_news |= self.agreement.on_state_changed();
+        self.has_unrecorded_results = true;
+    }
+
+    fn fail(&self, reason: String) {
+        self.failure.get_or_init(|| reason);
+    }
+
+    /// Calls application code that reads the state. `action` describes the call in a failure message.
+    fn inspect<T>(&self, action: &str, call: impl FnOnce(&dyn Erased) -> Result<T, String>) -> Option<T> {
+        let state = self.state.as_deref()?;
+        guard(&self.failure, format_args!("{action}"), || call(state))
     }
 
     /// Calls application code that changes the state. `action` describes the call in a failure message.
@@ -153,10 +270,12 @@ impl UserMachine {
 
     /// Serializes the state. After a failure the result is empty, and the node stops before it uses it.
     fn save(&self) -> Bytes {
-        let Some(state) = &self.state else { return self.saved.get().cloned().unwrap_or_default() };
-        let explain = |error| format!("the state cannot be saved: {error}; correct its serialization and restart");
-        let saved = guard(&self.failure, format_args!("saving a snapshot"), || state.save().map_err(explain));
-        saved.unwrap_or_default().into()
+        if self.state.is_none() {
+            return self.saved.get().cloned().unwrap_or_default();
+        }
+        // Until a version is active, every node still has its initial state.
+        let Some(version) = self.version() else { return Bytes::new() };
+        self.inspect("saving a snapshot", |state| state.save(version)).unwrap_or_default().into()
     }
 }
 
@@ -179,43 +298,62 @@ fn guard<T>(
 }
 
 impl RawStateMachine for UserMachine {
-    fn apply(&mut self, index: LogIndex, log_time: WallTime, command: &[u8]) -> Bytes {
-        self.advance(log_time);
-        let context = Context::new(index, log_time);
-        let applied = self.change(format_args!("applying entry {index}"), |state| state.apply(command, &context));
-        let Some(result) = applied.filter(|result| !result.is_empty()) else { return Bytes::new() };
-        let mut chain = DigestChain::new();
-        chain.write_u64(self.history);
-        chain.write(command);
-        self.history = chain.finish();
-        self.notify(StateChange::Applied { context, command, result: &result });
-        // The leader appends no tick for an expiry that log time has already reached.
-        self.advance(log_time);
-        result
+    fn observe_entry(&mut self, entry: &EntryRef<'_>) {
+        self.verify_replay();
+        self.agreement.index = entry.index;
+        self.client = entry.client;
+        if self.replica.is_some() && self.agreement.track_members(entry) {
+            self.advance(entry.log_time);
+            self.decide(entry.log_time);
+        }
     }
 
+    fn apply(&mut self, index: LogIndex, log_time: WallTime, command: &[u8]) -> Bytes {
+        self.agreement.index = index;
+        self.advance(log_time);
+        if let Some(control) = Control::decode(command) {
+            if let Some(from) = self.replica.as_ref().and_then(|replica| (replica.sender_of)(self.client)) {
+                self.apply_control(index, log_time, from, &control);
+            }
+            return Bytes::new();
+        }
+        let Some(version) = self.version() else { return Bytes::new() };
+        let result = self.apply_command(Context::new(index, log_time).with_version(version), command);
+        // The leader appends no tick for an expiry that log time has already reached.
+        self.advance(log_time);
+        result.unwrap_or_default()
+    }
+
+    fn end_batch(&mut self) {
+        self.report_to_supervisor();
+    }
+
+    /// A hash of commands and outputs. It stands in for a digest of the state, which would be expensive.
     fn digest(&self) -> Digest {
-        Digest(self.history)
+        Digest(self.agreement.history)
     }
 
     fn snapshot(&self) -> Bytes {
-        [&self.history.to_le_bytes(), &*self.save()].concat().into()
+        [&self.agreement_bytes(), &*self.save()].concat().into()
     }
 
     fn write_snapshot(&self, out: Sink<'_>) {
-        let (history, saved) = (self.history.to_le_bytes(), self.saved.get_or_init(|| self.save()));
-        put(out, &((history.len() + saved.len()) as u64));
-        out(&history);
+        let agreement = self.agreement_bytes();
+        let saved = self.saved.get_or_init(|| self.save());
+        put(out, &((agreement.len() + saved.len()) as u64));
+        out(&agreement);
         out(saved);
     }
 
     fn restore(&mut self, bytes: &[u8]) -> Result<(), InvalidSnapshot> {
-        let (history, saved) = bytes.split_first_chunk().ok_or(InvalidSnapshot)?;
-        let explain = |error| format!("the snapshot cannot be restored: {error}; run a version that can read it");
-        self.change(format_args!("restoring a snapshot"), |state| state.restore(saved).map_err(explain))
-            .ok_or(InvalidSnapshot)?;
-        self.history = u64::from_le_bytes(*history);
+        let (agreement, saved) = split_snapshot(bytes).ok_or(InvalidSnapshot)?;
+        if let Some(version) = agreement.version {
+            let is_signed = self.agreement.is_byzantine && agreement.cluster == self.agreement.cluster;
+            self.restore_state(version, saved, is_signed).ok_or(InvalidSnapshot)?;
+        }
+        self.restore_agreement(agreement)?;
         self.notify(StateChange::Restored);
+        self.report_to_supervisor();
         Ok(())
     }
 
@@ -228,17 +366,23 @@ impl RawStateMachine for UserMachine {
     }
 
     fn advance(&mut self, log_time: WallTime) {
-        if self.next_expiry.is_some_and(|due| due <= log_time) {
-            let expired = self.change(format_args!("expiring data"), |state| {
-                state.expire(log_time);
-                Ok(())
-            });
-            expired.into_iter().for_each(|()| self.notify(StateChange::Expired(log_time)));
+        let Some((due, version)) = self.next_expiry.zip(self.version()) else { return };
+        if log_time < due {
+            return;
         }
+        let context = Context::new(self.agreement.index, log_time).with_version(version);
+        let Some(results) = self.change(format_args!("expiring data"), |state| Ok(state.expire(&context))) else {
+            return;
+        };
+        // An expiry that stays due would make the entries of each check cause another.
+        if self.next_expiry != Some(due) {
+            self.on_state_changed();
+        }
+        self.notify(StateChange::Expired { context, results: &results });
     }
 
     fn next_expiry(&self) -> Option<WallTime> {
-        self.next_expiry
+        self.version().and(self.next_expiry)
     }
 
     /// Applications read their state directly, so there are no queries.
@@ -256,69 +400,21 @@ impl RawStateMachine for UserMachine {
 
     /// Returns a frozen copy of the whole state, because any command may touch all of it.
     fn project(&self, _ranges: &[u64]) -> Self {
-        let copy = || Ok(self.state.as_ref().and_then(|state| state.freeze()));
-        let state = guard(&self.failure, format_args!("freezing the state"), copy).flatten();
+        let state = self.inspect("freezing the state", |state| Ok(state.freeze())).flatten();
         let saved = if state.is_some() { OnceLock::new() } else { OnceLock::from(self.save()) };
-        Self { state, saved, failure: Arc::clone(&self.failure), observer: None, ..*self }
+        Self {
+            state,
+            saved,
+            agreement: self.agreement.clone(),
+            next_expiry: self.next_expiry,
+            failure: Arc::clone(&self.failure),
+            ..Self::placeholder()
+        }
     }
 }
 
 impl fmt::Debug for UserMachine {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("UserMachine").field("history", &self.history).finish_non_exhaustive()
-    }
-}
-
-/// The dyn-compatible form of [`StateMachine`].
-trait Erased: Any + Send {
-    /// Returns the command's result, or the reason to stop the node.
-    fn apply(&mut self, command: &[u8], context: &Context) -> Result<Bytes, String>;
-    fn save(&self) -> Result<Vec<u8>, SnapshotError>;
-    fn restore(&mut self, snapshot: &[u8]) -> Result<(), SnapshotError>;
-    fn freeze(&self) -> Option<Box<dyn Erased>>;
-    fn next_expiry(&self) -> Option<WallTime>;
-    fn expire(&mut self, now: WallTime);
-}
-
-impl<S: StateMachine> Erased for S {
-    fn apply(&mut self, command: &[u8], context: &Context) -> Result<Bytes, String> {
-        let command = match decode_command::<S>(command) {
-            Ok(command) => command,
-            Err(_) if S::SKIP_UNKNOWN_COMMANDS => return Ok(Bytes::new()),
-            Err(error) => {
-                return Err(format!(
-                    "this version of {} cannot decode the command in entry {}: {error}; the log is intact, so restart \
-                     the node with the version that proposed the command",
-                    S::name(),
-                    context.index
-                ));
-            }
-        };
-        let output = StateMachine::apply(self, command, context);
-        Ok(match encoding::encode_checked(&output) {
-            Ok(output) if output.len() < MAX_OUTPUT_BYTES => [&[OUTPUT], &output[..]].concat().into(),
-            Ok(_) => Bytes::from_static(&[OVERSIZED_OUTPUT]),
-            Err(_) => Bytes::from_static(&[UNENCODABLE_OUTPUT]),
-        })
-    }
-
-    fn save(&self) -> Result<Vec<u8>, SnapshotError> {
-        super::Snapshotter::save(self)
-    }
-
-    fn restore(&mut self, snapshot: &[u8]) -> Result<(), SnapshotError> {
-        super::Snapshotter::restore(self, snapshot)
-    }
-
-    fn freeze(&self) -> Option<Box<dyn Erased>> {
-        Some(Box::new(StateMachine::freeze(self)?))
-    }
-
-    fn next_expiry(&self) -> Option<WallTime> {
-        StateMachine::next_expiry(self)
-    }
-
-    fn expire(&mut self, now: WallTime) {
-        StateMachine::expire(self, now);
+        f.debug_struct("UserMachine").field("agreement", &self.agreement).finish_non_exhaustive()
     }
 }

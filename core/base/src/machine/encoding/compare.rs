@@ -10,6 +10,9 @@ type Result<T = ()> = core::result::Result<T, EncodingError>;
 /// Each probe decodes the whole value again, so hostile input must not cause many.
 const MAX_PROBES: usize = 64;
 
+/// The depth to which a struct or tuple of empty values counts as empty.
+const MAX_EMPTY_DEPTH: usize = 4;
+
 /// A CBOR text that is no type's field, variant or default.
 const PROBE_TEXT: &[u8] = b"\x67\0probe\0";
 
@@ -69,13 +72,21 @@ fn differing_child(values: [&[u8]; 2]) -> Option<(String, [&[u8]; 2])> {
 ///
 /// A name that has disappeared may have been read through an `alias`. serde does not report what it ignores inside
 /// `tag` and `flatten`, so a probe finds out: it alters that part of `stored`, and calls `gives_same_value`.
-pub(super) fn check_nothing_lost(stored: &[u8], kept: &[u8], gives_same_value: &dyn Fn(&[u8]) -> bool) -> Result {
-    LossCheck { input: stored, gives_same_value, probes: 0, known_read: BTreeSet::new() }.value(stored, kept)
+pub(super) fn check_nothing_lost(
+    stored: &[u8],
+    kept: &[u8],
+    may_drop_empty: bool,
+    gives_same_value: &dyn Fn(&[u8]) -> bool,
+) -> Result {
+    LossCheck { input: stored, may_drop_empty, gives_same_value, probes: 0, known_read: BTreeSet::new() }
+        .value(stored, kept)
 }
 
 /// Its recursion is bounded, because the encoder has limited the depth of the kept value.
 struct LossCheck<'a> {
     input: &'a [u8],
+    /// Whether an unknown field may be dropped if it is `None`, zero or empty.
+    may_drop_empty: bool,
     gives_same_value: &'a dyn Fn(&[u8]) -> bool,
     probes: usize,
     /// The old names that the type reads, each with the names around it. These distinguish the fields of two structs.
@@ -154,6 +165,9 @@ impl<'a> LossCheck<'a> {
     }
 
     fn missing_field(&mut self, name: &'a [u8], old: &'a [u8], stored: &Entries<'a>, added: &Entries<'a>) -> Result {
+        if self.may_drop_empty && is_empty(old, MAX_EMPTY_DEPTH)? {
+            return Ok(());
+        }
         if !self.is_read(name, stored.keys().copied().collect(), old) {
             return Err(EncodingError::new(
                 "this version of the type would drop the stored field; keep it, or name it in `#[serde(alias)]`",
@@ -191,6 +205,18 @@ impl<'a> LossCheck<'a> {
         self.known_read.insert(identity);
         true
     }
+}
+
+fn is_empty(value: &[u8], depth: usize) -> Result<bool> {
+    let mut reader = Reader(value);
+    let parts = match reader.item()? {
+        Item::None | Item::Unit | Item::Bool(false) | Item::Unsigned(0) | Item::F32(0.0) | Item::F64(0.0) => Vec::new(),
+        Item::Text("") | Item::Bytes([]) | Item::ByteArray([]) => Vec::new(),
+        Item::Array(_) if depth > 0 => elements(reader)?,
+        Item::Map(_) if depth > 0 => entries(reader)?.into_values().collect(),
+        _ => return Ok(false),
+    };
+    Ok(parts.into_iter().all(|part| is_empty(part, depth - 1) == Ok(true)))
 }
 
 type Entries<'a> = BTreeMap<&'a [u8], &'a [u8]>;

@@ -1,5 +1,7 @@
 //! Tests of the adapter for typed state machines.
 
+mod cluster;
+
 use std::collections::BTreeMap;
 use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;
@@ -13,7 +15,7 @@ use crate::types::{LogIndex, WallTime};
 
 /// Leases by name, each with its expiry time.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-struct Leases<const SKIPS: bool = false>(BTreeMap<String, u64>);
+struct Leases<const PARAMETER: bool = false>(BTreeMap<String, u64>);
 
 #[derive(Serialize, Deserialize)]
 enum Command {
@@ -23,11 +25,9 @@ enum Command {
     WriteOnly,
 }
 
-impl<const SKIPS: bool> StateMachine for Leases<SKIPS> {
+impl<const PARAMETER: bool> StateMachine for Leases<PARAMETER> {
     type Command = Command;
     type Output = usize;
-
-    const SKIP_UNKNOWN_COMMANDS: bool = SKIPS;
 
     fn apply(&mut self, command: Command, context: &Context) -> usize {
         let Command::Grant(name, ttl) = command else { panic!("a bug") };
@@ -54,7 +54,7 @@ fn grant(machine: &mut UserMachine, now: u64, name: &str) -> Option<usize> {
 }
 
 /// A command with a variant that `Command` does not have.
-const NEWER_COMMAND: [u8; 3] = [super::MARK, 0, 9];
+const NEWER_COMMAND: [u8; 6] = [super::MARK, 0, 1, 1, 0x61, b'X'];
 
 #[test]
 fn default_name_omits_path_and_parameters() {
@@ -72,7 +72,10 @@ fn command_never_observes_expired_data() {
 fn data_that_expires_at_once_is_removed_and_reported() {
     static EXPIRIES: AtomicUsize = AtomicUsize::new(0);
     let count = |change: StateChange<'_>| {
-        EXPIRIES.fetch_add(usize::from(matches!(change, StateChange::Expired(WallTime(5)))), Relaxed);
+        EXPIRIES.fetch_add(
+            usize::from(matches!(change, StateChange::Expired { context, .. } if context.time == WallTime(5))),
+            Relaxed,
+        );
     };
     let mut machine = leases().with_observer(Box::new(count));
     machine.apply(LogIndex(1), WallTime(5), &encode_command::<Leases>(&Command::Grant("a".into(), 0), "").unwrap());
@@ -101,13 +104,10 @@ fn panic_fails_machine_and_hides_state() {
 }
 
 #[test]
-fn unknown_command_fails_machine_unless_skipped() {
-    let (mut strict, mut skipping) = (leases(), UserMachine::new(Leases::<true>::default()));
-    for machine in [&mut strict, &mut skipping] {
-        assert!(decode_output::<Leases>(&machine.apply(LogIndex(3), WallTime(0), &NEWER_COMMAND)).is_none());
-    }
-    assert!(strict.failure().unwrap().starts_with("this version of Leases cannot decode the command in entry 3"));
-    assert_eq!((skipping.failure(), skipping.digest()), (None, leases().digest()));
+fn unknown_command_fails_machine() {
+    let mut machine = leases();
+    assert!(decode_output::<Leases>(&machine.apply(LogIndex(3), WallTime(0), &NEWER_COMMAND)).is_none());
+    assert!(machine.failure().unwrap().starts_with("this version of Leases cannot decode the command in entry 3"));
 }
 
 #[test]

@@ -77,7 +77,12 @@ impl ChangeRequest {
     #[must_use]
     pub fn in_bundle(bundle: &Bundle) -> Option<Self> {
         let [proposal] = bundle.proposals() else { return None };
-        let (request, rest) = postcard::take_from_bytes(proposal.payload.strip_prefix(&MARK)?).ok()?;
+        Self::in_payload(&proposal.payload)
+    }
+
+    /// Decodes the request from a log entry's payload.
+    pub(crate) fn in_payload(payload: &[u8]) -> Option<Self> {
+        let (request, rest) = postcard::take_from_bytes(payload.strip_prefix(&MARK)?).ok()?;
         rest.is_empty().then_some(request)
     }
 }

@@ -1,0 +1,52 @@
+//! Fingerprints ignore harmless differences, and find the others.
+
+use std::collections::BTreeMap;
+
+use serde::Serialize;
+
+use super::{Fingerprint, MAX_FIELDS, hash_of};
+
+#[test]
+fn hash_ignores_order_of_sequences_and_width_of_numbers() {
+    assert_eq!(hash_of(&vec![1_u8, 2, 0]), hash_of(&vec![0_i64, 2, 1]));
+    assert_eq!(hash_of(&f64::NAN), hash_of(&-f32::NAN));
+}
+
+#[test]
+fn hash_distinguishes_values() {
+    assert_ne!(hash_of(&(1, 2)), hash_of(&(2, 1)));
+    assert_ne!(hash_of(&vec![0]), hash_of(&vec![0, 0]));
+    assert_ne!(hash_of(&Some(0)), hash_of(&None::<u8>));
+    assert_ne!(hash_of(&Ok::<(), ()>(())), hash_of(&Err::<(), ()>(())));
+    assert_ne!(hash_of(&BTreeMap::from([("a", 1), ("b", 2)])), hash_of(&BTreeMap::from([("a", 2), ("b", 1)])));
+    assert_ne!(hash_of(&BTreeMap::from([("a", 0)])), hash_of(&BTreeMap::from([("b", 0)])));
+}
+
+#[test]
+fn new_nested_field_leaves_other_hashes_unchanged() {
+    #[derive(Serialize)]
+    struct Old {
+        id: u64,
+    }
+    #[derive(Serialize)]
+    struct New {
+        attempts: u32,
+        id: u64,
+    }
+    let old = Fingerprint::of(&vec![Some(Old { id: 0 })]).unwrap().fields;
+    let mut new = Fingerprint::of(&vec![Some(New { attempts: 3, id: 0 })]).unwrap().fields;
+    assert_eq!(new.len(), old.len() + 1);
+    new.retain(|path, _| old.contains_key(path));
+    assert_eq!(new, old);
+}
+
+#[test]
+fn flattened_map_has_bounded_fingerprint() {
+    #[derive(Serialize)]
+    struct Open {
+        #[serde(flatten)]
+        rest: BTreeMap<String, u32>,
+    }
+    let rest = (0..1_000).map(|number| (format!("{number}"), number)).collect();
+    assert_eq!(Fingerprint::of(&Open { rest }).unwrap().fields.len(), MAX_FIELDS);
+}

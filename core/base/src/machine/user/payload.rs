@@ -1,0 +1,207 @@
+//! The bytes of an application's commands and results, and the checks before a command enters the log.
+//!
+//! A payload is [`MARK`], a label, the version for which the command was encoded, and the command. A payload without a
+//! version holds a [`Control`] command.
+
+use std::collections::BTreeSet;
+
+use bytes::Bytes;
+
+use super::agreement::{Agreement, Control};
+use crate::machine::encoding::{self, EncodingError};
+use crate::machine::fingerprint::{Path, hash_of};
+use crate::machine::schema::Schema;
+use crate::machine::typed::{Previous, StateMachine};
+
+/// The first byte of every encoded command, which distinguishes it from commands of the built-in state machines.
+pub const MARK: u8 = 0x55;
+
+/// The first byte of the result of an applied command, with and without an output. A skipped command's result is empty.
+const OUTPUT: u8 = 0;
+const UNENCODABLE_OUTPUT: u8 = 1;
+const OVERSIZED_OUTPUT: u8 = 2;
+
+/// A result must fit into one message, and every node keeps it until the client has acknowledged it.
+const MAX_OUTPUT_BYTES: usize = 4 << 20;
+
+/// Why a command must not enter the log.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum AdmissionError {
+    /// The command does not survive encoding.
+    #[error(transparent)]
+    Encoding(#[from] EncodingError),
+    /// Not all voters would understand the command, for this reason.
+    #[error("{0}")]
+    NeedsUpgrade(String),
+}
+
+/// Encodes a command for a cluster in which `S::VERSION` is active. `label` is the text that the page shows for it,
+/// and may be empty.
+///
+/// # Errors
+/// Fails if the command cannot be encoded, or does not decode to the same value.
+pub fn encode_command<S: StateMachine>(command: &S::Command, label: &str) -> Result<Bytes, EncodingError> {
+    frame(label, S::VERSION, &encoding::encode_command(command)?)
+}
+
+/// Like [`encode_command`], for a cluster in which `version` is active.
+///
+/// # Errors
+/// Also fails if that version cannot express the command.
+pub fn encode_command_for<S: StateMachine>(
+    command: &S::Command,
+    label: &str,
+    version: u32,
+) -> Result<Bytes, AdmissionError> {
+    let Some(previous) = previous_for::<S>(version).map_err(AdmissionError::NeedsUpgrade)? else {
+        return Ok(encode_command::<S>(command, label)?);
+    };
+    let too_new = |reason: &dyn core::fmt::Display| {
+        AdmissionError::NeedsUpgrade(format!("version {version} is active, and cannot express it: {reason}"))
+    };
+    let new = encoding::encode_command(command)?;
+    let old = (previous.commands.command)(&new).map_err(|error| too_new(&error))?;
+    let applied: S::Command = encoding::decode_command(&old)?;
+    if let Some(path) = encoding::first_difference(&new, &encoding::encode(&applied)?) {
+        return Err(too_new(&format_args!("it would lose {path}")));
+    }
+    Ok(frame(label, version, &old)?)
+}
+
+/// Admits only those commands of one type that all voters understand.
+#[derive(Clone, Debug)]
+pub struct Admission {
+    schema: Schema,
+    paths: BTreeSet<Path>,
+}
+
+impl Admission {
+    /// Examines the command type of `S`.
+    #[must_use]
+    pub fn of<S: StateMachine>() -> Self {
+        let schema = Schema::of::<S::Command>();
+        Self { paths: schema.paths(), schema }
+    }
+
+    /// Whether the cluster accepts every output of [`encode_command`] from a binary with this `version`.
+    #[must_use]
+    pub fn admits_all(&self, agreement: &Agreement, version: u32) -> bool {
+        agreement.version() == Some(version)
+            && agreement.credible_announcements().all(|(_, voter)| self.paths.is_subset(&voter.commands))
+    }
+
+    /// Converts the output of [`encode_command`] to the active version.
+    ///
+    /// # Errors
+    /// Fails if the active version cannot express the command, or if it uses a field or variant that a voter lacks.
+    pub fn admit<S: StateMachine>(&self, agreement: &Agreement, encoded: &[u8]) -> Result<Bytes, AdmissionError> {
+        let command = decode_command::<S>(encoded)?;
+        let label = split_command(encoded).map_or("", |(label, _)| label);
+        let version = agreement.version().unwrap_or(S::VERSION);
+        let payload = encode_command_for::<S>(&command, label, version)?;
+        // `Previous` describes the older voters, which ignore a new field that has its default value.
+        for (node, voter) in agreement.credible_announcements().filter(|(_, voter)| voter.version >= S::VERSION) {
+            if let Some(name) = self.schema.first_unknown(&command, &voter.commands) {
+                return Err(AdmissionError::NeedsUpgrade(format!("{node} does not know `{name}`")));
+            }
+        }
+        Ok(payload)
+    }
+}
+
+/// Decodes the output of [`encode_command`].
+///
+/// # Errors
+/// Fails if the bytes are not a command of this version of the state machine.
+pub fn decode_command<S: StateMachine>(bytes: &[u8]) -> Result<S::Command, EncodingError> {
+    match unframe(bytes) {
+        Some(((_, Some(_)), command)) => encoding::decode_command(command),
+        Some(((_, None), _)) | None => Err(EncodingError::new("it is not an application's command")),
+    }
+}
+
+/// Splits an encoded command into its label and the application's bytes. Returns `None` for any other payload.
+#[must_use]
+pub fn split_command(bytes: &[u8]) -> Option<(&str, &[u8])> {
+    unframe(bytes).map(|((label, _), command)| (label, command))
+}
+
+/// Decodes the result of a command. Returns `None` if the command was skipped, because it is not one of the active
+/// version.
+#[must_use]
+pub fn decode_output<S: StateMachine>(result: &[u8]) -> Option<Result<S::Output, EncodingError>> {
+    match result.split_first()? {
+        (&OUTPUT, output) => Some(encoding::decode(output)),
+        (&OVERSIZED_OUTPUT, _) => Some(Err(EncodingError::new("it is over 4 MiB; use a read for large results"))),
+        _ => Some(Err(EncodingError::new("it does not survive encoding; `encoding::encode_checked` gives the reason"))),
+    }
+}
+
+impl Control {
+    /// Encodes the command for the log.
+    #[must_use]
+    pub fn encode(&self) -> Bytes {
+        let label = match self {
+            Self::Announce(_) => "announce version",
+            Self::Check { .. } => "request check",
+            Self::Report { .. } => "report hash",
+        };
+        postcard::to_allocvec(&(MARK, label, None::<u32>, self)).expect("numbers and maps always encode").into()
+    }
+
+    /// Decodes the output of [`Self::encode`]. Returns `None` for any other payload.
+    #[must_use]
+    pub fn decode(bytes: &[u8]) -> Option<Self> {
+        let ((_, None), control) = unframe(bytes)? else { return None };
+        postcard::from_bytes(control).ok()
+    }
+}
+
+/// A payload's label and version.
+type Header<'a> = (&'a str, Option<u32>);
+
+fn frame(label: &str, version: u32, command: &[u8]) -> Result<Bytes, EncodingError> {
+    let header = postcard::to_allocvec(&(MARK, label, Some(version))).map_err(EncodingError::new)?;
+    Ok([&header, command].concat().into())
+}
+
+pub(super) fn unframe(bytes: &[u8]) -> Option<(Header<'_>, &[u8])> {
+    postcard::take_from_bytes(bytes.strip_prefix(&[MARK])?).ok()
+}
+
+/// Returns the result for an output and its hash, in the `previous` version's format if that is given.
+pub(super) fn encode_result<S: StateMachine>(
+    output: &S::Output,
+    previous: Option<&Previous<S>>,
+) -> Result<(Bytes, u64), EncodingError> {
+    let Ok(bytes) = encoding::encode_checked(output) else { return Ok((Bytes::from_static(&[UNENCODABLE_OUTPUT]), 0)) };
+    let (bytes, hash) = match previous {
+        Some(previous) => (previous.commands.output)(&bytes)?,
+        None => (bytes, hash_of(output)),
+    };
+    if bytes.len() >= MAX_OUTPUT_BYTES {
+        return Ok((Bytes::from_static(&[OVERSIZED_OUTPUT]), hash));
+    }
+    Ok(([&[OUTPUT], &bytes[..]].concat().into(), hash))
+}
+
+/// Returns the formats of `version`, or `None` if it is that of `S`. The error explains why `S` cannot run it.
+pub(super) fn previous_for<S: StateMachine>(version: u32) -> Result<Option<Previous<S>>, String> {
+    if version == S::VERSION {
+        return Ok(None);
+    }
+    let remedy = match S::previous() {
+        _ if version > S::VERSION => format!("an active version cannot be rolled back, so run version {version}"),
+        Some(previous) if previous.version == version => return Ok(Some(previous)),
+        Some(previous) => format!(
+            "it upgrades only from version {}, so run each version in turn until it is active and has taken a snapshot",
+            previous.version
+        ),
+        None => format!("describe version {version} in `StateMachine::previous`"),
+    };
+    Err(format!(
+        "the data has version {version} of {}, but this binary has version {}; {remedy}",
+        S::name(),
+        S::VERSION
+    ))
+}

@@ -1,0 +1,139 @@
+//! The files with which a node verifies its replay after a restart.
+//!
+//! They are written on the state machine's thread and never synced. They survive the end of the process. After a power
+//! loss they may be old or corrupt, and then the checks in the log remain.
+
+use std::fs::{self, File};
+use std::io;
+use std::os::unix::fs::{FileExt as _, OpenOptionsExt as _};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use quorumscope_core::machine::user::{Admission, Agreement, ReplayRecord, Supervisor, UserMachine};
+use quorumscope_core::types::LogIndex;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use tokio::sync::watch;
+
+use crate::runtime::verification::Verification;
+use crate::setup::config::ReplicaConfig;
+use crate::storage::store::StoreError;
+
+/// Holds the [`ReplayRecord`].
+const RECORD: &str = "replay-record";
+
+/// Holds the version and the snapshot of the initial state, until the store has a snapshot.
+const INITIAL_STATE: &str = "initial-state";
+
+/// An empty file with which the operator accepts the next replay, whatever its results.
+const ACCEPT_REPLAY: &str = "accept-replay";
+
+/// A node's [`Supervisor`].
+pub(in crate::node) struct NodeSupervisor {
+    dir: PathBuf,
+    cluster: u64,
+    record: File,
+    is_failure_reported: bool,
+    /// The version of this binary.
+    version: u32,
+    pub(in crate::node) admission: Arc<Admission>,
+    pub(in crate::node) verification: watch::Sender<Verification>,
+}
+
+impl NodeSupervisor {
+    /// The caller must hold the lock on the data directory.
+    pub(in crate::node) fn open(
+        config: &ReplicaConfig,
+        version: u32,
+        admission: Admission,
+    ) -> Result<Self, StoreError> {
+        let path = config.node.data.join(RECORD);
+        Ok(Self {
+            dir: config.node.data.clone(),
+            cluster: config.cluster.id,
+            record: create(&path).map_err(|error| StoreError::Io(format!("opening {}: {error}", path.display())))?,
+            is_failure_reported: false,
+            version,
+            admission: Arc::new(admission),
+            verification: watch::Sender::default(),
+        })
+    }
+
+    /// Gives `machine` the initial state of the node's first run, or stores it in that run.
+    pub(in crate::node) fn pin_initial_state(&mut self, machine: &mut UserMachine) {
+        if let Some((version, initial)) = self.read::<(u32, Vec<u8>)>(INITIAL_STATE) {
+            machine.reset(version, &initial);
+        } else if let Some(initial) = machine.initial_state() {
+            let written = create(&self.dir.join(INITIAL_STATE)).and_then(|file| self.write(&file, &initial));
+            self.report(written);
+        }
+    }
+
+    /// Deletes the stored initial state, if there is one.
+    pub(in crate::node) fn forget_initial_state(&self) {
+        drop(fs::remove_file(self.dir.join(INITIAL_STATE)));
+    }
+
+    /// Supervises a machine that has applied nothing yet. `last_index` is the end of the stored log.
+    pub(in crate::node) fn attach(mut self, machine: &mut UserMachine, last_index: LogIndex) {
+        let mut record: ReplayRecord = self.read(RECORD).unwrap_or_default();
+        if fs::remove_file(self.dir.join(ACCEPT_REPLAY)).is_ok() {
+            tracing::warn!(through = last_index.0, "the operator has accepted other results for the stored log");
+            record.accept_through(last_index);
+            self.on_record(&record);
+        }
+        machine.supervise(Box::new(self), record);
+    }
+
+    /// Returns `None` if the file is missing, is corrupt or belongs to another cluster.
+    fn read<T: DeserializeOwned>(&self, name: &str) -> Option<T> {
+        let bytes = fs::read(self.dir.join(name)).ok()?;
+        let (cluster, checksum, contents): (u64, u32, &[u8]) = postcard::from_bytes(&bytes).ok()?;
+        if cluster != self.cluster || checksum != crc32c::crc32c(contents) {
+            return None;
+        }
+        postcard::from_bytes(contents).ok()
+    }
+
+    /// Overwrites the start of the file.
+    fn write(&self, file: &File, value: &impl Serialize) -> io::Result<()> {
+        let contents = postcard::to_allocvec(value).map_err(io::Error::other)?;
+        let framed = postcard::to_allocvec(&(self.cluster, crc32c::crc32c(&contents), contents));
+        file.write_all_at(&framed.map_err(io::Error::other)?, 0)
+    }
+
+    /// A full disk must not stop the node.
+    fn report(&mut self, written: io::Result<()>) {
+        if let Err(error) = written
+            && !std::mem::replace(&mut self.is_failure_reported, true)
+        {
+            tracing::warn!(%error, "cannot record the node's results, so a restart will verify less of its replay");
+        }
+    }
+}
+
+impl Supervisor for NodeSupervisor {
+    fn on_agreement(&mut self, agreement: &Agreement) {
+        let admits_all = self.admission.admits_all(agreement, self.version);
+        self.verification.send_modify(|verification| {
+            if verification.agreement.version() != agreement.version() {
+                tracing::info!(version = agreement.version(), "a version of the state machine is active");
+            }
+            verification.agreement.clone_from(agreement);
+            verification.admits_all = admits_all;
+        });
+    }
+
+    fn on_record(&mut self, record: &ReplayRecord) {
+        let written = self.write(&self.record, record);
+        self.report(written);
+    }
+
+    fn on_initial_state_disputed(&mut self) {
+        self.forget_initial_state();
+    }
+}
+
+fn create(path: &Path) -> io::Result<File> {
+    File::options().write(true).create(true).truncate(false).mode(0o600).open(path)
+}

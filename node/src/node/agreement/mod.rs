@@ -1,0 +1,223 @@
+//! Connects a node to its state machine's [`Agreement`](quorumscope_core::machine::user::Agreement).
+//!
+//! A task proposes the commands of the node's [`Reporter`]. Requests wait while the node's state is in doubt. `files`
+//! stores what the node needs to verify a replay.
+
+pub(super) mod files;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use quorumscope_core::driver::{STALL_TIMEOUT, gateway_of, is_internal};
+use quorumscope_core::machine::user::{
+    Admission, AdmissionError, Agreement, Announcement, ReplicaInfo, Reporter, ReporterAction, Scope,
+};
+use quorumscope_core::quorum::byzantine_quorum;
+use quorumscope_core::types::LogIndex;
+use tokio::time::{Instant, sleep, timeout, timeout_at};
+
+use super::error::Rejection;
+use super::handle::{Connection, RETRY_DELAY};
+use crate::net::peers::Peers;
+use crate::os::clock::Clock;
+use crate::runtime::handle::{Command, DEFAULT_TIMEOUT};
+use crate::runtime::settings::{RETAINED_ENTRIES, initial_members};
+use crate::runtime::verification::Verification;
+use crate::setup::config::ReplicaConfig;
+
+/// How long to wait for control commands that should be in flight, if the node can do without them.
+const CONTROL_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The delay after a failure in the background.
+const BACKOFF: Duration = Duration::from_millis(100);
+
+/// The maximum number of empty commands after an upgrade. It covers several Byzantine checkpoints.
+const MAX_FILLERS: u32 = 512;
+
+/// [`Admission::admit`] for one state machine.
+pub(super) type Admit = fn(&Admission, &Agreement, &[u8]) -> Result<Bytes, AdmissionError>;
+
+pub(super) fn replica_info(config: &ReplicaConfig) -> ReplicaInfo {
+    ReplicaInfo {
+        cluster: config.cluster.id,
+        node: config.node.id,
+        voters: initial_members(config).voters,
+        is_byzantine: config.cluster.protocol.is_byzantine(),
+        // Any node may sign for the other client IDs.
+        sender_of: |client| if is_internal(client) { gateway_of(client) } else { None },
+    }
+}
+
+impl Connection {
+    /// Spawns a task that takes part in upgrades and checks until the node stops.
+    pub(super) fn maintain_agreement(self: Arc<Self>, announcement: Announcement, peers: Peers) {
+        tokio::spawn(async move {
+            tokio::select! {
+                biased;
+                _ = self.replica.failure() => {}
+                () = self.report(announcement, peers) => {}
+                _ = self.compact_after_upgrades() => {}
+            }
+        });
+    }
+
+    /// Waits until the node may serve a linearizable read of the entries that it has applied.
+    pub(super) async fn verified(&self, deadline: Instant) -> Result<(), Rejection> {
+        let skipped = self.verification.borrow().agreement.skipped();
+        let is_verified = |Verification { agreement, has_started, .. }: &Verification| {
+            *has_started && agreement.disputed().is_none() && agreement.is_confirmed(Scope::Outputs, skipped)
+        };
+        if self.wait_until(deadline, is_verified).await? {
+            return Ok(());
+        }
+        let disputed = self.verification.borrow().agreement.disputed();
+        Err(disputed.map_or(Rejection::Unavailable, |index| Rejection::Diverged { index }))
+    }
+
+    /// Whether commands may bypass [`Self::admit`].
+    pub(super) fn admits_all(&self) -> bool {
+        let verification = self.verification.borrow();
+        verification.has_started && verification.admits_all && verification.agreement.disputed().is_none()
+    }
+
+    /// Waits until the node may propose, and converts an encoded command to the active version.
+    pub(super) async fn admit(&self, command: &[u8], admit: Admit, deadline: Instant) -> Result<Bytes, Rejection> {
+        if !self.verification.borrow().has_started {
+            // This reports why a node cannot start, for example because it is not a voter.
+            self.barrier(deadline).await?;
+        }
+        self.verified(deadline).await?;
+        let attempt = |verification: &Verification| admit(&self.admission, &verification.agreement, command);
+        if let Ok(admitted) = attempt(&self.verification.borrow()) {
+            return Ok(admitted);
+        }
+        // The last voter may just have been upgraded.
+        self.barrier(deadline).await?;
+        let soon = deadline.min(Instant::now() + CONTROL_TIMEOUT);
+        self.wait_until(soon, |verification| attempt(verification).is_ok()).await?;
+        attempt(&self.verification.borrow()).map_err(|error| match error {
+            AdmissionError::Encoding(error) => Rejection::Encoding(error),
+            AdmissionError::NeedsUpgrade(reason) => Rejection::NeedsUpgrade(reason),
+        })
+    }
+
+    /// Has the state confirmed and stored, so that the next binary replays few commands. Gives up after a few seconds.
+    pub(super) async fn prepare_shutdown(&self) {
+        if !self.verification.borrow().has_started {
+            return;
+        }
+        let applied = *self.replica.applied.borrow();
+        self.verification.send_if_modified(|verification| verification.request(applied));
+        let is_confirmed = |verification: &Verification| verification.agreement.is_confirmed(Scope::State, applied);
+        if self.wait_until(Instant::now() + CONTROL_TIMEOUT, is_confirmed).await != Ok(true) {
+            return;
+        }
+        // A Byzantine replica stores only checkpoints. One is imminent only after an upgrade.
+        let upgraded = self.verification.borrow().agreement.upgraded();
+        let index = if self.config.cluster.protocol.is_byzantine() { upgraded } else { applied };
+        drop(timeout(STALL_TIMEOUT, self.store_snapshot(index)).await);
+    }
+
+    /// Returns whether `condition` has become true before the deadline.
+    async fn wait_until(
+        &self,
+        deadline: Instant,
+        condition: impl Fn(&Verification) -> bool,
+    ) -> Result<bool, Rejection> {
+        let mut changes = self.verification.subscribe();
+        let is_met = async { timeout_at(deadline, changes.wait_for(condition)).await.is_ok() };
+        tokio::select! {
+            biased;
+            is_met = is_met => Ok(is_met),
+            reason = self.replica.failure() => Err(Rejection::Stopped(reason)),
+        }
+    }
+
+    async fn report(&self, announcement: Announcement, peers: Peers) {
+        self.catch_up(peers).await;
+        let mut reporter = Reporter::new(self.config.node.id, announcement, *self.replica.applied.borrow());
+        let mut changes = self.verification.subscribe();
+        let clock = Clock::since_epoch(0);
+        loop {
+            self.verification.send_if_modified(|verification| {
+                let is_starting = !verification.has_started && reporter.has_started(&verification.agreement);
+                verification.has_started |= is_starting;
+                is_starting
+            });
+            let action = {
+                let verification = changes.borrow_and_update();
+                reporter.next_action(&verification.agreement, verification.snapshot, clock.now().mono)
+            };
+            match action {
+                ReporterAction::Propose(control) => self.apply_internal(Command::new(control.encode())).await,
+                ReporterAction::Wait(Some(until)) => drop(timeout(clock.until(until), changes.changed()).await),
+                ReporterAction::Wait(None) => drop(changes.changed().await),
+            }
+        }
+    }
+
+    /// Waits until the node has applied all entries that were committed before it started.
+    async fn catch_up(&self, peers: Peers) {
+        while !self.may_submit(&peers).await || self.barrier(Instant::now() + DEFAULT_TIMEOUT).await.is_err() {
+            sleep(BACKOFF).await;
+        }
+    }
+
+    /// A request would make a Byzantine replica that starts before its peers begin a view change alone.
+    async fn may_submit(&self, peers: &Peers) -> bool {
+        if !self.config.cluster.protocol.is_byzantine() {
+            return true;
+        }
+        let Ok(observation) = self.observe().await else { return false };
+        let connected = peers.list().iter().filter(|peer| peer.connected).count();
+        connected as u32 + 1 >= byzantine_quorum(observation.members.voters.len() as u32)
+    }
+
+    /// Proposes one of the node's own commands, and waits until this replica has applied it. Pauses after a failure.
+    async fn apply_internal(&self, command: Command) {
+        match self.replica.execute(command, None).await {
+            Ok(response) => drop(self.replica.applied.clone().wait_for(|applied| *applied >= response.index).await),
+            Err(_) => sleep(BACKOFF).await,
+        }
+    }
+
+    /// Removes the previous version's entries from the log, because the next version cannot replay them.
+    async fn compact_after_upgrades(&self) -> Result<(), Rejection> {
+        let mut changes = self.verification.subscribe();
+        let mut upgraded = LogIndex::ZERO;
+        loop {
+            drop(changes.wait_for(|now| now.has_started && now.agreement.upgraded() > upgraded).await);
+            upgraded = changes.borrow().agreement.upgraded();
+            let target = LogIndex(upgraded.0 + u64::from(RETAINED_ENTRIES));
+            for _ in 0..MAX_FILLERS {
+                let now = self.observe().await?;
+                let is_byzantine = self.config.cluster.protocol.is_byzantine();
+                if is_byzantine && now.snapshot_index >= upgraded {
+                    break;
+                } else if is_byzantine {
+                    self.replica.take_snapshot().await;
+                } else if now.status.applied >= target {
+                    self.store_snapshot(target).await?;
+                    break;
+                }
+                self.apply_internal(Command::barrier()).await;
+            }
+        }
+    }
+
+    /// Requests snapshots until one includes the entry at `index`.
+    async fn store_snapshot(&self, index: LogIndex) -> Result<(), Rejection> {
+        let mut requested_after = None;
+        loop {
+            let stored = self.observe().await?.snapshot_index;
+            if stored >= index {
+                return Ok(());
+            }
+            if requested_after.replace(stored) != Some(stored) {
+                self.replica.take_snapshot().await;
+            }
+            sleep(RETRY_DELAY).await;
+        }
+    }
+}

@@ -1,0 +1,52 @@
+//! Keeps an application's unconfirmed state out of its snapshots.
+//!
+//! A snapshot of a diverged state would replace the log, from which a corrected binary can recover. So under Raft and
+//! Paxos, a finished snapshot waits until a quorum has confirmed its state. A Byzantine protocol does that by itself.
+
+use quorumscope_core::machine::user::{Agreement, Scope};
+use quorumscope_core::types::LogIndex;
+
+use super::Replica;
+use super::protocols::NativeProtocol;
+
+/// What an application's state machine, event loop, reporter and handles know about its version and its checks.
+#[derive(Debug, Default)]
+pub struct Verification {
+    /// The state machine's agreement, as of its last change.
+    pub agreement: Agreement,
+    /// Whether all voters understand all commands of this binary.
+    pub admits_all: bool,
+    /// Whether a quorum has confirmed the state with which the node started.
+    pub has_started: bool,
+    /// The index of the last snapshot that needed a confirmation, or 0.
+    pub snapshot: LogIndex,
+}
+
+impl Verification {
+    /// Asks for the confirmation of the state at `index`. Returns whether the request is new.
+    pub fn request(&mut self, index: LogIndex) -> bool {
+        let is_new = index > self.snapshot;
+        self.snapshot = self.snapshot.max(index);
+        is_new
+    }
+}
+
+impl<P: NativeProtocol> Replica<P> {
+    /// Passes the finished snapshot to the protocol, if its state is confirmed.
+    pub(super) fn adopt_snapshot(&mut self) {
+        let Some(index) = self.work.unconfirmed.as_ref().map(|snapshot| snapshot.index) else { return };
+        if let Some(verification) = &self.work.verification {
+            verification.send_if_modified(|verification| verification.request(index));
+            let agreement = &verification.borrow().agreement;
+            // A check needs space in the log, which only this snapshot can free.
+            let is_forced = self.disk.is_stalled() && agreement.disputed().is_none();
+            if !agreement.is_confirmed(Scope::State, index) && !is_forced {
+                return;
+            }
+        }
+        if let Some(snapshot) = self.work.unconfirmed.take() {
+            self.has_input = true;
+            self.executor.on_snapshot_made(snapshot);
+        }
+    }
+}
