@@ -40,6 +40,7 @@ const sections = {
     "exploring",
     "exhaustive",
     "test-a-state-machine",
+    "upgrade-a-state-machine",
     "operating",
     "verifying",
     "monitoring",

@@ -19,7 +19,13 @@ test.beforeAll(() => {
 const MATRIX = read("wasm/package/matrix/generators.mjs") + read("wasm/package/matrix/runtimes.mjs");
 
 /** The Rust blocks of these pages are doctests, or Rust tests compare them with code that is compiled. */
-const RUST_GUIDES = ["README.md", "docs/how-to/test-a-state-machine.md", "docs/tutorials/library.md", "docs/tutorials/state-machine.md"];
+const RUST_GUIDES = [
+  "README.md",
+  "docs/how-to/test-a-state-machine.md",
+  "docs/how-to/upgrade-a-state-machine.md",
+  "docs/tutorials/library.md",
+  "docs/tutorials/state-machine.md",
+];
 
 function isTestedElsewhere(path, { section, language }) {
   const isRecipe = path === "docs/how-to/embedding.md" && (language === "md" || MATRIX.includes(`"${section}"`));

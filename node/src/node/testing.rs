@@ -137,6 +137,22 @@ impl<S: StateMachine> TestCluster<S> {
         Ok(())
     }
 
+    /// Like [`Self::restart`], with another version of the state machine. The caller owns the node.
+    ///
+    /// # Errors
+    /// As for [`Node::start`].
+    ///
+    /// # Panics
+    /// Panics if the node does not exist.
+    pub async fn restart_as<T: StateMachine>(
+        &mut self,
+        index: usize,
+        initial: impl FnOnce() -> T,
+    ) -> Result<Node<T>, NodeError> {
+        self.kill(index).await;
+        Node::start_on(Some(&self.files.listeners[index]), self.config(index).clone(), initial, Box::new(NoHooks)).await
+    }
+
     /// Starts a new node and returns its index. It does not vote until [`Self::change_voters`] adds it.
     ///
     /// # Errors

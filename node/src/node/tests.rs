@@ -2,9 +2,11 @@
 
 mod blocking;
 mod checkpoints;
+mod divergence;
 mod failures;
 mod in_code;
 mod tutorial;
+mod upgrade;
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -62,6 +64,50 @@ fn size_of(protocol: ProtocolKind) -> u16 {
 async fn banks(protocol: ProtocolKind) -> TestCluster<Bank> {
     TestCluster::start(protocol, size_of(protocol), Bank::default).await.unwrap()
 }
+
+/// Starts a cluster, and waits until a quorum has confirmed each node.
+async fn started<S: StateMachine>(
+    protocol: ProtocolKind,
+    initial: impl Fn() -> S + Send + Sync + 'static,
+) -> TestCluster<S> {
+    let cluster = TestCluster::start(protocol, size_of(protocol), initial).await.unwrap();
+    for node in cluster.running() {
+        node.read(|_| ()).await.unwrap();
+    }
+    cluster
+}
+
+async fn status_when<S: StateMachine>(node: &Node<S>, condition: impl Fn(&crate::Status) -> bool) -> crate::Status {
+    let began = std::time::Instant::now();
+    loop {
+        let status = node.status().await.unwrap();
+        if condition(&status) {
+            return status;
+        }
+        assert!(began.elapsed() < Duration::from_secs(120), "{status:?}");
+        tokio::time::sleep(Duration::from_millis(20)).await;
+    }
+}
+
+/// Implements `StateMachine` under the name `Queue`, which the releases of one application share.
+macro_rules! machine {
+    ($state:ty, |$this:ident, $command:ident: $input:ty| -> $output:ty $body:block) => {
+        impl StateMachine for $state {
+            type Command = $input;
+            type Output = $output;
+
+            fn apply(&mut self, $command: $input, _: &Context) -> $output {
+                let $this = self;
+                $body
+            }
+
+            fn name() -> &'static str {
+                "Queue"
+            }
+        }
+    };
+}
+use machine;
 
 /// The index of a node other than `node`.
 fn other_than(node: usize) -> usize {

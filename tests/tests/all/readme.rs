@@ -27,6 +27,8 @@ fn state_machine_guides_show_only_compiled_code() {
     assert!(TUTORIAL.contains(bank), "copy node/examples/bank.rs into the tutorial");
     // The tutorial's other blocks are doctests.
     assert_blocks_come_from(include_str!("../../../node/src/node/tests/tutorial.rs"), TUTORIAL, "rust,ignore");
+    let upgrade = include_str!("../../../docs/how-to/upgrade-a-state-machine.md");
+    assert_blocks_come_from(include_str!("../../../node/src/node/tests/upgrade/queue.rs"), upgrade, "rust");
 }
 
 /// rustdoc shows the tutorial too, and cannot resolve relative links. The site makes these links local again.

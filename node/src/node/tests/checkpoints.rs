@@ -49,7 +49,7 @@ async fn differing_snapshots_are_reported_and_corrected() {
         let seeds = AtomicU8::new(0);
         move || Counter { seed: seeds.fetch_add(step.load(Relaxed), Relaxed), ..Counter::default() }
     };
-    let mut cluster = TestCluster::start(ProtocolKind::Pbft, 4, initial).await.unwrap();
+    let mut cluster = super::started(ProtocolKind::Pbft, initial).await;
     for _ in 0..130 {
         cluster.node(0).propose(()).await.unwrap();
     }

@@ -99,11 +99,10 @@ impl StateMachine for Register<2> {
 #[tokio::test]
 async fn old_version_stops_at_new_command_and_continues_after_upgrade() {
     let mut cluster = TestCluster::start(ProtocolKind::Raft, 3, Register::<2>::default).await.unwrap();
-    cluster.node(0).propose(CommandV2::Set(21)).await.unwrap();
+    cluster.node(2).propose(CommandV2::Set(21)).await.unwrap();
     cluster.kill(2).await;
-    let old = Node::start(cluster.config(2).clone(), Register::<1>::default).await.unwrap();
-    assert_eq!(old.read(|register| register.0).await, Ok(21));
     cluster.node(0).propose(CommandV2::Double).await.unwrap();
+    let old = Node::start(cluster.config(2).clone(), Register::<1>::default).await.unwrap();
     let reason = old.stopped().await;
     assert!(reason.starts_with("this version of Register cannot decode the command in entry"), "{reason}");
     old.shutdown().await;
@@ -114,7 +113,7 @@ async fn old_version_stops_at_new_command_and_continues_after_upgrade() {
 #[tokio::test]
 async fn oversized_command_is_rejected_and_largest_is_applied() {
     let cluster = banks(ProtocolKind::Raft).await;
-    let of_size = |bytes: usize| Deposit("x".repeat(bytes - 9), 1);
+    let of_size = |bytes: usize| Deposit("x".repeat(bytes - 11), 1);
     let (bytes, limit) = (MAX_COMMAND_BYTES as u64 + 1, MAX_COMMAND_BYTES as u64);
     for node in cluster.running() {
         assert_eq!(

@@ -1,0 +1,175 @@
+//! Replicas that disagree do not both keep serving, and a corrected binary recovers them.
+
+use std::io::Write as _;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::future::try_join_all;
+use quorumscope_core::driver::client_of;
+use quorumscope_core::machine::user::{Announcement, Control, Hashes, Scope, encode_command};
+use serde::{Deserialize, Serialize};
+
+use super::{machine, started, status_when, under_each_protocol};
+use crate::ProtocolKind::{self, HotStuff, Hybrid, Pbft, Raft};
+use crate::runtime::handle::Command;
+use crate::testing::TestCluster;
+use crate::{Context, LogIndex, NodeId, Rejection, SnapshotError, Snapshotter, Stall, StateMachine};
+
+/// Counts the jobs below a limit. No output reveals the limit.
+#[derive(Default, Serialize, Deserialize)]
+struct Queue<const LIMIT: u64>(u64);
+machine!(Queue<1000>, |state, size: u64| -> () { state.0 += u64::from(size < 1000) });
+machine!(Queue<10>, |state, size: u64| -> () { state.0 += u64::from(size < 10) });
+
+#[track_caller]
+fn assert_diverged(reason: &str) {
+    assert!(reason.starts_with("this node has diverged") && reason.contains("at index"), "{reason}");
+}
+
+async fn differing_node_stops_and_recovers(protocol: ProtocolKind) {
+    let mut cluster = started(protocol, Queue::<1000>::default).await;
+    let wrong = cluster.restart_as(2, Queue::<10>::default).await.unwrap();
+    assert_eq!(wrong.read(|queue| queue.0).await, Ok(0));
+    // The commands make a snapshot due, which must not replace the log.
+    try_join_all((0..110).map(|_| cluster.node(0).propose(50))).await.unwrap();
+    assert_diverged(&wrong.stopped().await);
+    wrong.shutdown().await;
+    cluster.restart(2).await.unwrap();
+    for node in cluster.running() {
+        assert_eq!(node.read(|queue| queue.0).await, Ok(110));
+    }
+}
+
+under_each_protocol!(differing_node_stops_and_recovers);
+
+#[tokio::test]
+async fn new_rule_serves_no_read_from_old_commands() {
+    for nodes in [1, 3] {
+        let mut cluster = TestCluster::start(Raft, nodes, Queue::<1000>::default).await.unwrap();
+        cluster.node(0).propose(50).await.unwrap();
+        let wrong = cluster.restart_as(0, Queue::<10>::default).await.unwrap();
+        let Err(Rejection::Stopped(reason)) = wrong.read(|queue| queue.0).await else { panic!("the node must stop") };
+        assert_diverged(&reason);
+        wrong.shutdown().await;
+        cluster.restart(0).await.unwrap();
+        assert_eq!(cluster.node(0).read(|queue| queue.0).await, Ok(1));
+    }
+}
+
+#[tokio::test]
+async fn operator_can_accept_other_results() {
+    let mut cluster = TestCluster::start(Raft, 1, Queue::<1000>::default).await.unwrap();
+    cluster.node(0).propose(50).await.unwrap();
+    // A start puts a check into the log.
+    cluster.restart(0).await.unwrap();
+    cluster.node(0).propose(50).await.unwrap();
+    std::fs::write(cluster.config(0).node.data.join("accept-replay"), []).unwrap();
+    for _ in 0..2 {
+        let new = cluster.restart_as(0, Queue::<10>::default).await.unwrap();
+        assert_eq!(new.read(|queue| queue.0).await, Ok(0));
+        new.kill().await;
+    }
+}
+
+#[tokio::test]
+async fn without_agreeing_quorum_no_node_serves() {
+    let mut cluster = TestCluster::start(Raft, 2, Queue::<1000>::default).await.unwrap();
+    let wrong = cluster.restart_as(1, Queue::<10>::default).await.unwrap();
+    wrong.propose(50).await.unwrap();
+    let status = status_when(&wrong, |status| matches!(status.stall, Some(Stall::Diverged { .. }))).await;
+    let Some(Stall::Diverged { index }) = status.stall else { unreachable!() };
+    let impatient = wrong.with_timeout(Duration::from_millis(200));
+    assert_eq!(impatient.propose(1).await, Err(Rejection::Diverged { index }.into()));
+    assert!(impatient.read(|queue| queue.0).await.is_err());
+    wrong.kill().await;
+    cluster.restart(1).await.unwrap();
+    assert_eq!(cluster.node(1).read(|queue| queue.0).await, Ok(1));
+}
+
+#[tokio::test]
+async fn non_voter_with_other_initial_state_stops_and_recovers() {
+    let mut cluster = TestCluster::start(Raft, 1, Queue::<1000>::default).await.unwrap();
+    cluster.node(0).propose(1).await.unwrap();
+    let index = cluster.start_new_node().await.unwrap();
+    std::fs::remove_file(cluster.config(index).node.data.join("initial-state")).unwrap();
+    let wrong = cluster.restart_as(index, || Queue::<1000>(7)).await.unwrap();
+    let change = quorumscope_core::membership::MembershipChange { observe: vec![wrong.id()], ..Default::default() };
+    cluster.node(0).connection.replica.change_members(change).await.unwrap();
+    assert_diverged(&wrong.stopped().await);
+    wrong.kill().await;
+    cluster.restart(index).await.unwrap();
+    assert_eq!(cluster.node(index).read(|queue| queue.0).await, Ok(1));
+}
+
+/// Keeps one byte for each job in a file. Its output is the file's length, plus `self.1`.
+struct InFile(PathBuf, u64);
+machine!(InFile, |state, job: u8| -> u64 {
+    let mut file = std::fs::File::options().append(true).open(&state.0).unwrap();
+    file.write_all(&[job]).unwrap();
+    file.metadata().unwrap().len() + state.1
+});
+
+impl Snapshotter for InFile {
+    fn save(&self) -> Result<Vec<u8>, SnapshotError> {
+        Ok(std::fs::read(&self.0)?)
+    }
+
+    fn restore(&mut self, snapshot: &[u8]) -> Result<(), SnapshotError> {
+        Ok(std::fs::write(&self.0, snapshot)?)
+    }
+}
+
+#[tokio::test]
+async fn state_in_file_is_applied_once_and_outputs_are_compared() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let path = file.path().to_owned();
+    let mut cluster = TestCluster::start(Raft, 1, move || InFile(path.clone(), 0)).await.unwrap();
+    cluster.node(0).propose(0).await.unwrap();
+    cluster.restart(0).await.unwrap();
+    assert_eq!(cluster.node(0).propose(0).await.unwrap().output, 2);
+    let wrong = cluster.restart_as(0, || InFile(file.path().into(), 1)).await.unwrap();
+    assert_diverged(&wrong.stopped().await);
+}
+
+#[tokio::test]
+async fn byzantine_voter_cannot_stop_the_others() {
+    #[derive(Serialize, Deserialize)]
+    struct Forged<const VERSION: u32>;
+
+    impl<const VERSION: u32> StateMachine for Forged<VERSION> {
+        type Command = String;
+        type Output = ();
+
+        const VERSION: u32 = VERSION;
+
+        fn apply(&mut self, _: String, _: &Context) {}
+    }
+
+    for protocol in [Pbft, HotStuff, Hybrid] {
+        let cluster = started(protocol, Queue::<1000>::default).await;
+        let liar = &cluster.node(3).connection.replica;
+        let lie = |bytes| liar.execute(Command { timeout: Duration::from_secs(120), ..Command::new(bytes) }, None);
+
+        // The reports share a batch with the request, so they arrive before the honest ones.
+        let next = cluster.node(3).propose(1).await.unwrap().index.0 + 1;
+        let mut lies = vec![Control::Check { scope: Scope::Format, from: LogIndex(u64::MAX) }.encode()];
+        for check in (next..next + 12).map(LogIndex) {
+            lies.push(Control::Report { check, hashes: Some(Hashes::default()) }.encode());
+        }
+        lies.push(Control::Announce(Announcement::of::<Forged<9>>()).encode());
+        lies.push(encode_command::<Forged<1>>(&"not a number".into(), "").unwrap());
+        lies.push(encode_command::<Forged<9>>(&"too new".into(), "").unwrap());
+        lies.push(Bytes::from_static(b"not a command"));
+        try_join_all(lies.into_iter().map(lie)).await.unwrap();
+
+        cluster.node(0).propose(1).await.unwrap();
+        for node in cluster.running() {
+            assert_eq!(node.read(|queue| queue.0).await, Ok(2), "{protocol}");
+            assert_eq!(node.status().await.unwrap().version, Some(1), "{protocol}");
+        }
+        // Any voter can sign for an ordinary session of n1, so that must not count as n1.
+        let replica = crate::node::agreement::replica_info(&cluster.node(0).connection.config);
+        assert_eq!((replica.sender_of)(client_of(NodeId(1), 7)), None);
+    }
+}

@@ -1,0 +1,209 @@
+//! The second release of an application starts on the data of the first.
+
+mod processes;
+mod queue;
+
+use serde::{Deserialize, Serialize};
+
+use super::{machine, started, status_when};
+use crate::ProtocolKind::{Pbft, Raft};
+use crate::testing::TestCluster;
+use crate::{Context, LogIndex, NodeId, Previous, Rejection, RequestError, SnapshotError, Snapshotter, StateMachine};
+use crate::{Update, WallTime};
+use queue::{Command, Queue, v1};
+
+fn push(job: &str) -> v1::Command {
+    v1::Command::Push { job: job.into() }
+}
+
+/// Writes `FORMAT` into its snapshots. `VERSION` may have been forgotten.
+#[derive(Default)]
+struct Versioned<const FORMAT: u8, const VERSION: u32>(u64);
+
+impl<const FORMAT: u8, const VERSION: u32> StateMachine for Versioned<FORMAT, VERSION> {
+    type Command = ();
+    type Output = u64;
+
+    const VERSION: u32 = VERSION;
+
+    fn previous() -> Option<Previous<Self>> {
+        match VERSION {
+            2 => Some(Previous::converting(|new: &Self| Versioned::<1, 1>(new.0))),
+            3 => Some(Previous::same_formats()),
+            _ => None,
+        }
+    }
+
+    fn apply(&mut self, (): (), _: &Context) -> u64 {
+        self.0 += 1;
+        self.0
+    }
+}
+
+impl<const FORMAT: u8, const VERSION: u32> Snapshotter for Versioned<FORMAT, VERSION> {
+    fn save(&self) -> Result<Vec<u8>, SnapshotError> {
+        Ok([&[FORMAT][..], &self.0.to_le_bytes()].concat())
+    }
+
+    fn restore(&mut self, snapshot: &[u8]) -> Result<(), SnapshotError> {
+        self.0 = u64::from_le_bytes(snapshot[1..].try_into()?);
+        Ok(())
+    }
+}
+
+#[tokio::test]
+async fn byzantine_snapshot_format_changes_only_with_version() {
+    let mut cluster = started(Pbft, Versioned::<1, 1>::default).await;
+    let refused = cluster.restart_as(3, Versioned::<2, 1>::default).await.unwrap_err().to_string();
+    assert!(refused.contains("raise `StateMachine::VERSION`"), "{refused}");
+
+    // No quorum runs one binary, so old and new nodes must sign the same checkpoint.
+    let mut new = Vec::new();
+    for index in [3, 2] {
+        new.push(cluster.restart_as(index, Versioned::<2, 2>::default).await.unwrap());
+    }
+    let mut count = 0;
+    while cluster.node(1).status().await.unwrap().snapshot_index == LogIndex::ZERO {
+        count = new[0].propose(()).await.unwrap().output;
+    }
+    cluster.take(1).unwrap().shutdown().await;
+    assert_eq!(cluster.restart_as(1, Versioned::<2, 1>::default).await.unwrap_err().to_string(), refused);
+
+    for index in [1, 0] {
+        new.push(cluster.restart_as(index, Versioned::<2, 2>::default).await.unwrap());
+    }
+    status_when(&new[0], |status| status.version == Some(2)).await;
+    let upgraded = new[0].connection.verification.borrow().agreement.upgraded();
+    status_when(&new[0], |status| status.snapshot_index >= upgraded).await;
+    new.remove(0).shutdown().await;
+    let third = cluster.restart_as(3, Versioned::<2, 3>::default).await.unwrap();
+    assert_eq!(third.read(|state| state.0).await, Ok(count));
+}
+
+#[tokio::test]
+async fn raft_snapshot_format_may_differ_between_nodes() {
+    let mut cluster = started(Raft, Versioned::<1, 1>::default).await;
+    cluster.node(0).propose(()).await.unwrap();
+    let new = cluster.restart_as(2, Versioned::<2, 1>::default).await.unwrap();
+    assert_eq!(new.propose(()).await.unwrap().output, 2);
+}
+
+#[tokio::test]
+async fn start_refuses_unsupported_versions() {
+    let mut cluster = TestCluster::start(Raft, 1, Versioned::<1, 1>::default).await.unwrap();
+    cluster.node(0).propose(()).await.unwrap();
+    let skipped = cluster.restart_as(0, Versioned::<2, 3>::default).await.unwrap_err().to_string();
+    assert!(skipped.contains("upgrades only from version 2"), "{skipped}");
+    let undescribed = cluster.restart_as(0, Versioned::<2, 4>::default).await.unwrap_err().to_string();
+    assert!(undescribed.contains("`StateMachine::previous`"), "{undescribed}");
+
+    let new = cluster.restart_as(0, Versioned::<2, 2>::default).await.unwrap();
+    assert_eq!(new.propose(()).await.unwrap().output, 2);
+    new.kill().await;
+    let older = cluster.restart(0).await.unwrap_err().to_string();
+    assert!(older.contains("cannot be rolled back"), "{older}");
+}
+
+#[tokio::test]
+async fn new_member_replays_old_rules_until_old_voter_leaves() {
+    for protocol in [Raft, Pbft] {
+        let mut cluster = TestCluster::start(protocol, 1, v1::Queue::default).await.unwrap();
+        cluster.node(0).propose(push("a job that is too long for version 2")).await.unwrap();
+        let index = cluster.start_new_node().await.unwrap();
+        let new = cluster.restart_as(index, Queue::default).await.unwrap();
+        cluster.change_voters(&[index], &[]).await.unwrap();
+        status_when(&new, |status| status.upgrade_waits_for == [NodeId(1)]).await;
+        let authority = Some(cluster.authority().key());
+        if let Err(error) = cluster.node(0).change_voters(&[], &[NodeId(1)], authority).await {
+            // The old binary stops as soon as it learns that the new version is active.
+            assert!(matches!(error, RequestError::OutcomeUnknown(_)), "{protocol}: {error}");
+        }
+        status_when(&new, |status| status.version == Some(2)).await;
+        assert_eq!(new.read(|queue| queue.jobs.len()).await, Ok(1), "{protocol}");
+    }
+}
+
+#[tokio::test]
+async fn additions_without_new_version_wait_for_all_voters() {
+    #[derive(Default, Serialize, Deserialize)]
+    struct Unversioned(Queue);
+    machine!(Unversioned, |state, command: Command| -> bool { state.0.apply(command, &Context::default()) });
+
+    let mut cluster = started(Raft, v1::Queue::default).await;
+    cluster.node(0).propose(push("a")).await.unwrap();
+    cluster.take(2).unwrap().shutdown().await;
+    let new = cluster.restart_as(2, Unversioned::default).await.unwrap();
+    new.propose(Command::Push { job: "b".into(), urgent: false }).await.unwrap();
+    let (variant, field) = tokio::join!(
+        new.propose(Command::Cancel("a".into())),
+        new.propose(Command::Push { job: "c".into(), urgent: true })
+    );
+    assert_eq!(variant, Err(Rejection::NeedsUpgrade("n1 does not know `Cancel`".into()).into()));
+    assert_eq!(field, Err(Rejection::NeedsUpgrade("n1 does not know `Push.urgent`".into()).into()));
+    assert_eq!(cluster.node(0).read(|queue| queue.jobs.concat()).await.unwrap(), "ab");
+
+    let mut others = Vec::new();
+    for index in 0..2 {
+        others.push(cluster.restart_as(index, Unversioned::default).await.unwrap());
+        others[index].read(|_| ()).await.unwrap();
+    }
+    new.propose(Command::Cancel("a".into())).await.unwrap();
+    assert_eq!(others[0].read(|state| state.0.jobs.concat()).await.unwrap(), "b");
+}
+
+#[tokio::test]
+async fn reordered_variants_keep_their_meaning() {
+    #[derive(Serialize, Deserialize)]
+    enum Reordered {
+        Cancel { job: String },
+        Push { job: String },
+    }
+    #[derive(Default, Serialize, Deserialize)]
+    struct New(v1::Queue);
+    machine!(New, |state, command: Reordered| -> bool {
+        match command {
+            Reordered::Cancel { job } => state.0.jobs.retain(|other| *other != job),
+            Reordered::Push { job } => state.0.jobs.push(job),
+        }
+        true
+    });
+
+    let mut cluster = TestCluster::start(Raft, 1, v1::Queue::default).await.unwrap();
+    cluster.node(0).propose(push("a")).await.unwrap();
+    let new = cluster.restart_as(0, New::default).await.unwrap();
+    assert_eq!(new.read(|state| state.0.jobs.len()).await, Ok(1));
+}
+
+#[tokio::test]
+async fn expiry_reports_its_outputs_and_version() {
+    #[derive(Default, Serialize, Deserialize)]
+    struct Lease(Option<(String, u64)>);
+
+    impl StateMachine for Lease {
+        type Command = String;
+        type Output = Option<String>;
+
+        const VERSION: u32 = 7;
+
+        fn apply(&mut self, holder: String, context: &Context) -> Option<String> {
+            self.0.replace((holder, context.time.0 + 1_000)).map(|(holder, _)| holder)
+        }
+
+        fn next_expiry(&self) -> Option<WallTime> {
+            self.0.as_ref().map(|(_, until)| WallTime(*until))
+        }
+
+        fn on_expiry(&mut self, _: &Context) -> Vec<Option<String>> {
+            vec![self.0.take().map(|(holder, _)| holder)]
+        }
+    }
+
+    let cluster = TestCluster::start(Raft, 1, Lease::default).await.unwrap();
+    let ((), mut updates) = cluster.node(0).subscribe(|_| ()).await.unwrap();
+    cluster.node(0).propose("ann".into()).await.unwrap();
+    loop {
+        if let Ok(Update::Expired(expiry)) = updates.next().await.unwrap() {
+            return assert_eq!((expiry.outputs, expiry.context.version), (vec![Some("ann".into())], 7));
+        }
+    }
+}
