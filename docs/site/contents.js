@@ -41,6 +41,7 @@ const sections = {
     "exhaustive",
     "test-a-state-machine",
     "upgrade-a-state-machine",
+    "operate-an-application",
     "operating",
     "verifying",
     "monitoring",

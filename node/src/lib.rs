@@ -64,10 +64,13 @@ mod node;
 #[cfg(test)]
 use quorumscope_base::testing::sweep;
 
+pub use node::backup::Retired;
 pub use node::error::{Rejection, RequestError, UnknownOutcome};
-pub use node::handle::{Applied, Handle, MAX_COMMAND_BYTES, Status};
+pub use node::handle::{Applied, Handle, MAX_COMMAND_BYTES};
+pub use node::status::{PeerStatus, Status};
 pub use node::subscription::{Expiry, Subscription, SubscriptionError, Update};
 pub use node::{Node, config, testing};
+pub use prometheus_client;
 pub use quorumscope_core::machine::{
     Context, EncodingError, Fingerprint, Previous, SnapshotError, Snapshotter, StateMachine, encoding,
 };
@@ -76,9 +79,11 @@ pub use quorumscope_core::types::{LogIndex, NodeId, Term, WallTime};
 #[doc(inline)]
 pub use {
     quorumscope_core::driver::Stall,
+    quorumscope_core::protocols::hybrid::threat::Level as ThreatLevel,
     runtime::NodeError,
     runtime::hooks::Hooks,
     runtime::observed::{Counters, LATENCY_BOUNDS_US},
+    setup::backup::application::Backup,
     setup::config::library::{Config, Member},
     setup::config::{ConfigError, ProtocolKind},
     setup::keys::library::ClusterPlan,

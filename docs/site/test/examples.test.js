@@ -21,6 +21,7 @@ const MATRIX = read("wasm/package/matrix/generators.mjs") + read("wasm/package/m
 /** The Rust blocks of these pages are doctests, or Rust tests compare them with code that is compiled. */
 const RUST_GUIDES = [
   "README.md",
+  "docs/how-to/operate-an-application.md",
   "docs/how-to/test-a-state-machine.md",
   "docs/how-to/upgrade-a-state-machine.md",
   "docs/tutorials/library.md",

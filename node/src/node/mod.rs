@@ -1,11 +1,14 @@
 //! The typed interface for applications: a thin layer that encodes commands and calls the runtime.
 
+mod admin;
 mod agreement;
+pub(crate) mod backup;
 pub mod config;
 pub(crate) mod error;
 pub(crate) mod handle;
 mod hook_queue;
-mod members;
+mod metrics;
+pub(crate) mod status;
 pub(crate) mod subscription;
 pub mod testing;
 #[cfg(test)]
@@ -31,7 +34,7 @@ use crate::net::peers::Peers;
 use crate::runtime::hooks::{Hooks, NoHooks};
 use crate::runtime::machine_thread::{MachineHandle, MachineLock, MachineThread};
 use crate::runtime::verification::Verification;
-use crate::runtime::{self, Machine, NodeError, OpenedNode, Options, RunningNode};
+use crate::runtime::{self, Machine, NodeError, OpenedNode, Options, RunningNode, offline};
 use crate::setup::config::ReplicaConfig;
 use crate::setup::config::library::Config;
 use crate::storage::store::StoreError;
@@ -50,7 +53,6 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// spares the cluster an election.
 pub struct Node<S> {
     running: RunningNode,
-    peers: Peers,
     handle: Handle<S>,
 }
 
@@ -58,7 +60,7 @@ impl<S: StateMachine> Node<S> {
     /// Initializes the data directory of a node that has never run.
     ///
     /// [`Node::start`] never does this by itself. A node that had lost its data could otherwise vote twice in one term.
-    /// Replace such a node with a new one, through [`Node::change_voters`].
+    /// Replace such a node with a new one, through [`Handle::change_voters`].
     ///
     /// # Errors
     /// Fails if the directory already contains a store or is not writable.
@@ -76,7 +78,11 @@ impl<S: StateMachine> Node<S> {
     /// # }
     /// ```
     pub fn init(config: &Config) -> Result<(), NodeError> {
-        runtime::format(&for_machine(config.clone(), S::name())?, None)
+        let config = for_machine(config.clone(), S::name())?;
+        if offline::needs_backup(&config) {
+            return Err(NodeError::input("this cluster starts from a backup; call `Node::restore` with that file"));
+        }
+        offline::format(&config, None)
     }
 
     /// Starts a node on the current Tokio runtime. `initial` creates the state that precedes the first command, and
@@ -177,10 +183,10 @@ impl<S: StateMachine> Node<S> {
             machine_of(machine)
         };
         let thread = MachineThread::start(lock, Box::new(build))?;
-        let (running, peers, connection) = start(listener, config, opened, thread, links, hooks).await?;
+        let (running, connection) = start(listener, config, opened, thread, links, hooks).await?;
         let connection = Arc::new(connection);
-        Arc::clone(&connection).maintain_agreement(Announcement::of::<S>(), peers.clone());
-        Ok(Self { running, peers, handle: Handle { connection, timeout, machine: PhantomData } })
+        Arc::clone(&connection).maintain_agreement(Announcement::of::<S>());
+        Ok(Self { running, handle: Handle { connection, timeout, machine: PhantomData } })
     }
 
     /// Returns a handle that other tasks can own.
@@ -252,9 +258,6 @@ impl<S> fmt::Debug for Node<S> {
 
 /// Checks a configuration and binds it to a state machine.
 fn for_machine(config: Config, name: &'static str) -> Result<ReplicaConfig, NodeError> {
-    if config.cluster.backup.is_some() {
-        return Err(NodeError::input("cluster.backup works only with `quorumscope node`; remove it"));
-    }
     ReplicaConfig::for_application(config, name).map_err(NodeError::input)
 }
 
@@ -299,7 +302,7 @@ fn start(
     thread: MachineThread,
     MachineLinks { subscribers, admission, verification }: MachineLinks,
     hooks: Box<dyn Hooks>,
-) -> BoxFuture<'_, Result<(RunningNode, Peers, Connection), NodeError>> {
+) -> BoxFuture<'_, Result<(RunningNode, Connection), NodeError>> {
     Box::pin(async move {
         let machine = thread.handle();
         if let Some(reason) = machine.call(|machine, _| machine.failure().map(String::from)).await? {
@@ -316,14 +319,25 @@ fn start(
             Some(listener) => Peers::on(listener, &config, opened.incarnation)?,
             None => Peers::start(&config, opened.incarnation).await?,
         };
-        let running = opened.start((peers.clone(), packets), options)?;
+        let disk = opened.disk.clone();
+        let span = tracing::info_span!(parent: None, "consensus.node", node = %config.node.id);
+        let running = span.in_scope(|| opened.start((peers.clone(), packets), options))?;
         if let Some(reason) = running.observe().await.and_then(|first| first.fatal) {
             running.kill().await;
             return Err(NodeError::StateMachine(reason));
         }
         tokio::spawn(Subscribers::supervise(subscribers.clone(), running.clone()));
-        let connection = Connection { replica: running.clone(), machine, config, subscribers, admission, verification };
-        Ok((running, peers, connection))
+        let connection = Connection {
+            replica: running.clone(),
+            machine,
+            peers: peers.downgrade(),
+            disk,
+            config,
+            subscribers,
+            admission,
+            verification,
+        };
+        Ok((running, connection))
     })
 }
 

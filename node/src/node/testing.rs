@@ -17,6 +17,7 @@ use super::handle::RETRY_DELAY;
 use crate::net::peers::PeerError;
 use crate::runtime::NodeError;
 use crate::runtime::hooks::NoHooks;
+use crate::setup::backup::application::Backup;
 use crate::setup::config::ProtocolKind;
 use crate::setup::config::library::{Config, Member};
 use crate::setup::keys::Authority;
@@ -69,6 +70,27 @@ impl<S: StateMachine> TestCluster<S> {
         let mut cluster = Self { nodes: Vec::new(), initial: Box::new(initial), files: Files::new(protocol, nodes)? };
         for _ in 0..nodes {
             cluster.start_next().await?;
+        }
+        Ok(cluster)
+    }
+
+    /// Like [`Self::start`], but [restores](Node::restore) each node from the backup at `path`.
+    ///
+    /// # Errors
+    /// As for [`Self::start`] and [`Node::restore`].
+    pub async fn restore(
+        protocol: ProtocolKind,
+        nodes: u16,
+        initial: impl Fn() -> S + Send + Sync + 'static,
+        path: impl AsRef<Path>,
+    ) -> Result<Self, NodeError> {
+        let backup = Backup::verify(&path).map_err(NodeError::input)?;
+        let mut cluster = Self { nodes: Vec::new(), initial: Box::new(initial), files: Files::new(protocol, nodes)? };
+        for index in 0..usize::from(nodes) {
+            cluster.files.configs[index].cluster.backup = Some(backup.name.clone());
+            Node::restore(cluster.config(index), &cluster.initial, &path)?;
+            cluster.nodes.push(None);
+            cluster.restart(index).await?;
         }
         Ok(cluster)
     }
@@ -162,22 +184,17 @@ impl<S: StateMachine> TestCluster<S> {
         self.start_next().await
     }
 
-    /// Calls [`Node::change_voters`] on the leader, with the cluster's CA key.
+    /// Calls [`change_voters`](crate::Handle::change_voters) on the leader, with the cluster's CA key.
     ///
     /// # Errors
-    /// As for [`Node::change_voters`].
+    /// As for [`change_voters`](crate::Handle::change_voters).
     ///
     /// # Panics
     /// Panics if a node does not exist.
     pub async fn change_voters(&self, add: &[usize], remove: &[usize]) -> Result<(), RequestError> {
         let ids = |nodes: &[usize]| nodes.iter().map(|index| self.config(*index).node.id).collect::<Vec<_>>();
         let authority = Some(self.authority().key());
-        loop {
-            match self.node(self.leader().await?).change_voters(&ids(add), &ids(remove), authority).await {
-                Err(RequestError::Rejected(Rejection::NotLeader(_))) => {}
-                result => return result,
-            }
-        }
+        self.node(self.leader().await?).change_voters(&ids(add), &ids(remove), authority).await
     }
 
     /// Returns a node's configuration.
@@ -238,6 +255,7 @@ impl Files {
             let data = self.dir.path().join(id.to_string()).join("data");
             let mut config =
                 Config::new(id, data, self.protocol, self.members.clone(), credentials).map_err(NodeError::input)?;
+            config.cluster.backup = self.configs.first().and_then(|first| first.cluster.backup.clone());
             // The member's own port stays bound, so a test that starts this node by itself needs another.
             config.node.listen_peer = any_port;
             config.node.segment_bytes = Some(SEGMENT_BYTES);

@@ -5,6 +5,8 @@ mod checkpoints;
 mod divergence;
 mod failures;
 mod in_code;
+mod operations;
+mod recovery;
 mod tutorial;
 mod upgrade;
 

@@ -204,7 +204,7 @@ async fn load_store<H: StorableState>(config: &ReplicaConfig) -> Result<(DiskSto
 }
 
 /// Formats the data directory of a new node. Only Raft and Paxos can start from a `snapshot` this way.
-pub fn format(config: &ReplicaConfig, snapshot: Option<Snapshot>) -> Result<(), NodeError> {
+pub(super) fn format(config: &ReplicaConfig, snapshot: Option<Snapshot>) -> Result<(), NodeError> {
     match config.cluster.protocol {
         ProtocolKind::Raft => format_as::<raft::HardState>(config, snapshot),
         ProtocolKind::Paxos => format_as::<paxos::HardState>(config, snapshot),

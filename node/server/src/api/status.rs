@@ -17,13 +17,13 @@ use utoipa::ToSchema;
 use utoipa::openapi::schema::SchemaType;
 use utoipa::openapi::{ObjectBuilder, Type};
 
+use super::Api;
 use super::admin::NodeName;
 use super::body::{self, Response};
-use super::health::CheckContext;
 use super::openapi::one_of;
 use super::problem::Problem;
-use super::{Api, losses};
 use quorumscope_node::net::peers::Peers;
+use quorumscope_node::runtime::health::{CheckContext, losses};
 use quorumscope_node::runtime::observed::ReplicaReading;
 use quorumscope_node::setup::config::NodeConfig;
 
@@ -142,8 +142,9 @@ impl MemberLists {
 /// Builds the response to `GET /raft/status`. `readings` is empty on a non-voting federation node.
 pub(super) fn raft_status(config: &NodeConfig, links: &Peers, readings: &[ReplicaReading]) -> Response {
     let mut lost = BTreeMap::new();
+    let context = CheckContext { config: &config.replica(), peers: links };
     for reading in readings {
-        for finding in losses::findings(&CheckContext { config, peers: links }, reading) {
+        for finding in losses::findings(&context, reading) {
             let group = reading.group.as_ref().map(|group| format!("{group}: ")).unwrap_or_default();
             let entry = DataLoss { node: NodeName(finding.node), detail: group + &finding.detail };
             lost.entry(finding.node).or_insert(entry);
@@ -164,16 +165,13 @@ pub(super) fn raft_status(config: &NodeConfig, links: &Peers, readings: &[Replic
 
 fn replica(node: NodeInfo, links: &Peers, ReplicaReading { now, disk, .. }: &ReplicaReading) -> ReplicaStatus {
     let status = &now.status;
-    let peers = links.list().into_iter().map(|peer| {
-        let progress = status.progress.iter().find(|progress| progress.node == peer.node);
-        PeerStatus {
-            node: NodeName(peer.node),
-            api: peer.api,
-            connected: peer.connected,
-            max_format: peer.max_format,
-            matched: progress.map(|progress| progress.matched.0),
-            acknowledged: now.acknowledged.iter().find(|(node, _)| *node == peer.node).map(|(_, index)| index.0),
-        }
+    let peers = links.list().into_iter().map(|peer| PeerStatus {
+        node: NodeName(peer.node),
+        api: peer.api,
+        connected: peer.connected,
+        max_format: peer.max_format,
+        matched: now.matched_by(peer.node).map(|index| index.0),
+        acknowledged: now.acknowledged_by(peer.node).map(|index| index.0),
     });
     ReplicaStatus {
         node,
@@ -222,10 +220,6 @@ impl Api {
             convictions: convictions.collect(),
         }))
     }
-}
-
-pub(super) fn names(nodes: &[NodeId]) -> Vec<String> {
-    nodes.iter().map(NodeId::to_string).collect()
 }
 
 fn protocols() -> ObjectBuilder {

@@ -19,7 +19,6 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::error::Rejection;
 use super::handle::{Connection, RETRY_DELAY};
-use crate::net::peers::Peers;
 use crate::os::clock::Clock;
 use crate::runtime::handle::{Command, DEFAULT_TIMEOUT};
 use crate::runtime::settings::{RETAINED_ENTRIES, initial_members};
@@ -44,6 +43,7 @@ pub(super) fn replica_info(config: &ReplicaConfig) -> ReplicaInfo {
         node: config.node.id,
         voters: initial_members(config).voters,
         is_byzantine: config.cluster.protocol.is_byzantine(),
+        epoch: u64::from(config.cluster.backup.is_some()),
         // Any node may sign for the other client IDs.
         sender_of: |client| if is_internal(client) { gateway_of(client) } else { None },
     }
@@ -51,12 +51,12 @@ pub(super) fn replica_info(config: &ReplicaConfig) -> ReplicaInfo {
 
 impl Connection {
     /// Spawns a task that takes part in upgrades and checks until the node stops.
-    pub(super) fn maintain_agreement(self: Arc<Self>, announcement: Announcement, peers: Peers) {
+    pub(super) fn maintain_agreement(self: Arc<Self>, announcement: Announcement) {
         tokio::spawn(async move {
             tokio::select! {
                 biased;
                 _ = self.replica.failure() => {}
-                () = self.report(announcement, peers) => {}
+                () = self.report(announcement) => {}
                 _ = self.compact_after_upgrades() => {}
             }
         });
@@ -134,8 +134,8 @@ impl Connection {
         }
     }
 
-    async fn report(&self, announcement: Announcement, peers: Peers) {
-        self.catch_up(peers).await;
+    async fn report(&self, announcement: Announcement) {
+        self.catch_up().await;
         let mut reporter = Reporter::new(self.config.node.id, announcement, *self.replica.applied.borrow());
         let mut changes = self.verification.subscribe();
         let clock = Clock::since_epoch(0);
@@ -158,18 +158,19 @@ impl Connection {
     }
 
     /// Waits until the node has applied all entries that were committed before it started.
-    async fn catch_up(&self, peers: Peers) {
-        while !self.may_submit(&peers).await || self.barrier(Instant::now() + DEFAULT_TIMEOUT).await.is_err() {
+    async fn catch_up(&self) {
+        while !self.may_submit().await || self.barrier(Instant::now() + DEFAULT_TIMEOUT).await.is_err() {
             sleep(BACKOFF).await;
         }
     }
 
     /// A request would make a Byzantine replica that starts before its peers begin a view change alone.
-    async fn may_submit(&self, peers: &Peers) -> bool {
+    async fn may_submit(&self) -> bool {
         if !self.config.cluster.protocol.is_byzantine() {
             return true;
         }
         let Ok(observation) = self.observe().await else { return false };
+        let Some(peers) = self.peers.upgrade() else { return false };
         let connected = peers.list().iter().filter(|peer| peer.connected).count();
         connected as u32 + 1 >= byzantine_quorum(observation.members.voters.len() as u32)
     }

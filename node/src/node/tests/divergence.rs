@@ -88,14 +88,13 @@ async fn without_agreeing_quorum_no_node_serves() {
 }
 
 #[tokio::test]
-async fn non_voter_with_other_initial_state_stops_and_recovers() {
+async fn observer_with_other_initial_state_stops_and_recovers() {
     let mut cluster = TestCluster::start(Raft, 1, Queue::<1000>::default).await.unwrap();
     cluster.node(0).propose(1).await.unwrap();
     let index = cluster.start_new_node().await.unwrap();
     std::fs::remove_file(cluster.config(index).node.data.join("initial-state")).unwrap();
     let wrong = cluster.restart_as(index, || Queue::<1000>(7)).await.unwrap();
-    let change = quorumscope_core::membership::MembershipChange { observe: vec![wrong.id()], ..Default::default() };
-    cluster.node(0).connection.replica.change_members(change).await.unwrap();
+    cluster.node(0).add_observer(wrong.id()).await.unwrap();
     assert_diverged(&wrong.stopped().await);
     wrong.kill().await;
     cluster.restart(index).await.unwrap();

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::{machine, started, status_when};
 use crate::ProtocolKind::{Pbft, Raft};
 use crate::testing::TestCluster;
-use crate::{Context, LogIndex, NodeId, Previous, Rejection, RequestError, SnapshotError, Snapshotter, StateMachine};
+use crate::{Context, LogIndex, NodeId, Previous, Rejection, SnapshotError, Snapshotter, StateMachine};
 use crate::{Update, WallTime};
 use queue::{Command, Queue, v1};
 
@@ -114,10 +114,7 @@ async fn new_member_replays_old_rules_until_old_voter_leaves() {
         cluster.change_voters(&[index], &[]).await.unwrap();
         status_when(&new, |status| status.upgrade_waits_for == [NodeId(1)]).await;
         let authority = Some(cluster.authority().key());
-        if let Err(error) = cluster.node(0).change_voters(&[], &[NodeId(1)], authority).await {
-            // The old binary stops as soon as it learns that the new version is active.
-            assert!(matches!(error, RequestError::OutcomeUnknown(_)), "{protocol}: {error}");
-        }
+        new.change_voters(&[], &[NodeId(1)], authority).await.unwrap();
         status_when(&new, |status| status.version == Some(2)).await;
         assert_eq!(new.read(|queue| queue.jobs.len()).await, Ok(1), "{protocol}");
     }

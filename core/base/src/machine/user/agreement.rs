@@ -35,6 +35,8 @@ pub struct ReplicaInfo {
     pub voters: Vec<NodeId>,
     /// Whether voters may lie.
     pub is_byzantine: bool,
+    /// The first epoch under a Byzantine protocol. It is 1 in a cluster that was restored from a backup.
+    pub epoch: u64,
     /// Returns the only node that can submit commands under a client ID, if there is one.
     pub sender_of: fn(ClientId) -> Option<NodeId>,
 }
@@ -43,7 +45,7 @@ impl ReplicaInfo {
     /// Describes a replica whose caller passes on each control command with its sender.
     #[must_use]
     pub fn new(node: NodeId, voters: Vec<NodeId>, is_byzantine: bool) -> Self {
-        Self { cluster: 0, node, voters, is_byzantine, sender_of: |_| None }
+        Self { cluster: 0, node, voters, is_byzantine, epoch: 0, sender_of: |_| None }
     }
 }
 
@@ -135,7 +137,7 @@ pub struct Agreement {
     pub(super) cluster: u64,
     pub(super) is_byzantine: bool,
     members: Membership,
-    /// The number of membership changes under a Byzantine protocol.
+    /// The current epoch under a Byzantine protocol.
     epoch: u64,
     /// The last applied entry.
     pub(super) index: LogIndex,
@@ -168,7 +170,14 @@ pub struct Agreement {
 impl Agreement {
     pub(super) fn new(replica: &ReplicaInfo, version: Option<u32>) -> Self {
         let members = Membership::of(replica.voters.clone());
-        Self { cluster: replica.cluster, is_byzantine: replica.is_byzantine, members, version, ..Self::default() }
+        Self {
+            cluster: replica.cluster,
+            is_byzantine: replica.is_byzantine,
+            epoch: replica.epoch,
+            members,
+            version,
+            ..Self::default()
+        }
     }
 
     /// The active version, or `None` until a quorum has announced one.

@@ -1,0 +1,204 @@
+//! Tests of status, waiting, administration and metrics.
+
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use prometheus_client::encoding::text;
+use prometheus_client::registry::Registry;
+use tracing::instrument::WithSubscriber as _;
+use tracing::span::{Attributes, Id};
+use tracing_subscriber::layer::{Context, Layer, SubscriberExt as _};
+
+use super::{Bank, banks, deposit, other_than, size_of, total, under_each_protocol};
+use crate::ProtocolKind::{Paxos, Raft};
+use crate::testing::TestCluster;
+use crate::{Handle, LogIndex, NodeId, ProtocolKind, Rejection, RequestError, Stall, Status};
+
+const BRIEFLY: Duration = Duration::from_millis(50);
+
+async fn status_when(node: &Handle<Bank>, holds: impl Fn(&Status) -> bool) -> Status {
+    loop {
+        let status = node.status().await.unwrap();
+        if holds(&status) {
+            return status;
+        }
+        tokio::time::sleep(Duration::from_millis(10)).await;
+    }
+}
+
+fn is_unsupported<T>(result: &Result<T, RequestError>) -> bool {
+    matches!(result, Err(RequestError::Rejected(Rejection::Unsupported(_))))
+}
+
+/// The restarted node lacks a command. It must not be ready while it is alone, nor before it has that command.
+async fn ready_only_after_catching_up(protocol: ProtocolKind) {
+    let mut cluster = banks(protocol).await;
+    let last = usize::from(size_of(protocol)) - 1;
+    cluster.node(last).propose(deposit(1)).await.unwrap();
+    cluster.kill(last).await;
+    let missed = cluster.node(0).propose(deposit(2)).await.unwrap().index;
+    for node in cluster.running() {
+        node.wait_for_index(missed).await.unwrap();
+        assert_eq!(node.read_stale(total).await, Ok(3));
+    }
+
+    let leader = if protocol.is_byzantine() { 0 } else { cluster.leader().await.unwrap() };
+    let shows_progress = |status: &Status| {
+        let (dead, live) = status.peers.split_last().unwrap();
+        assert!(dead.match_index < Some(missed));
+        !dead.is_connected && live.iter().all(|peer| peer.is_connected && peer.match_index >= Some(missed))
+    };
+    // Any other node may have become the leader meanwhile.
+    let other = other_than(leader);
+    tokio::select! {
+        _ = status_when(cluster.node(leader), shows_progress) => {}
+        _ = status_when(cluster.node(other), shows_progress) => {}
+    }
+
+    for node in 0..last {
+        cluster.kill(node).await;
+    }
+    cluster.restart(last).await.unwrap();
+    let alone = cluster.node(last).with_timeout(BRIEFLY);
+    assert!(matches!(alone.wait_until_ready().await, Err(Rejection::NotReady(_))));
+    assert_eq!(alone.wait_for_leader().await, Err(Rejection::Unavailable));
+    assert_eq!(alone.wait_for_index(missed).await, Err(Rejection::NotApplied(missed)));
+    for node in 0..last {
+        cluster.restart(node).await.unwrap();
+    }
+    cluster.node(last).wait_until_ready().await.unwrap();
+    assert_eq!(cluster.node(last).read_stale(total).await, Ok(3));
+
+    let waiting = cluster.node(last).handle();
+    let (result, ()) = tokio::join!(waiting.wait_for_index(LogIndex::MAX), cluster.kill(last));
+    assert!(matches!(result, Err(Rejection::Stopped(_))), "{result:?}");
+}
+
+/// A follower adds a voter, and then removes itself.
+async fn follower_changes_voters(protocol: ProtocolKind) {
+    let mut cluster = banks(protocol).await;
+    let new = cluster.start_new_node().await.unwrap();
+    let new = cluster.node(new);
+    assert!(matches!(new.status().await.unwrap().stall, Some(Stall::NotAMember | Stall::NoQuorum)));
+    let follower = cluster.node(other_than(cluster.leader().await.unwrap()));
+    let authority = Some(cluster.authority().key());
+    follower.change_voters(&[new.id()], &[], authority).await.unwrap();
+    new.wait_until_ready().await.unwrap();
+    follower.change_voters(&[], &[follower.id()], authority).await.unwrap();
+
+    let applied = new.propose(deposit(1)).await.unwrap();
+    let status = status_when(new, |status| !status.voters.contains(&follower.id())).await;
+    assert_eq!(status.voters.len(), usize::from(size_of(protocol)));
+    for (epoch, term) in [(status.epoch, status.term), (applied.epoch, applied.term)] {
+        assert!(term.0 < 100_000, "{term}");
+        assert!(if protocol.is_byzantine() { epoch >= 2 } else { epoch == 0 }, "{epoch}");
+    }
+}
+
+async fn single_node_operates_or_rejects(protocol: ProtocolKind) {
+    let cluster = TestCluster::start(protocol, 1, Bank::default).await.unwrap();
+    let node = cluster.node(0);
+    assert_eq!(node.wait_for_leader().await, Ok(node.id()));
+    let applied = node.propose(deposit(1)).await.unwrap();
+    let transfer = node.transfer_leadership(node.id()).await;
+    assert!(if protocol == Raft { transfer.is_ok() } else { is_unsupported(&transfer) }, "{transfer:?}");
+    let snapshot = node.take_snapshot().await;
+    if protocol.is_byzantine() {
+        assert!(is_unsupported(&snapshot) && is_unsupported(&node.add_observer(NodeId(2)).await));
+    } else {
+        assert!(snapshot.unwrap() >= applied.index);
+        assert!(node.status().await.unwrap().snapshot_index >= applied.index);
+    }
+}
+
+under_each_protocol!(ready_only_after_catching_up, follower_changes_voters, single_node_operates_or_rejects);
+
+#[tokio::test]
+async fn follower_adds_and_removes_observer() {
+    for protocol in [Raft, Paxos] {
+        let mut cluster = banks(protocol).await;
+        let observer = cluster.start_new_node().await.unwrap();
+        let observer = cluster.node(observer);
+        let follower = cluster.node(other_than(cluster.leader().await.unwrap()));
+        follower.propose(deposit(1)).await.unwrap();
+        for _ in 0..2 {
+            follower.add_observer(observer.id()).await.unwrap();
+        }
+        let status = follower.status().await.unwrap();
+        assert_eq!((status.observers, status.voters.len(), status.peers.len()), (vec![observer.id()], 3, 3));
+        observer.wait_until_ready().await.unwrap();
+        assert_eq!(observer.propose(deposit(2)).await.unwrap().output, 3);
+        assert_eq!(observer.read(total).await, Ok(3));
+
+        for result in [observer.add_observer(follower.id()).await, observer.remove_observer(follower.id()).await] {
+            assert!(matches!(result, Err(RequestError::Rejected(Rejection::Membership(_)))), "{result:?}");
+        }
+        follower.remove_observer(observer.id()).await.unwrap();
+        status_when(follower, |status| status.observers.is_empty()).await;
+    }
+}
+
+#[tokio::test]
+async fn follower_transfers_leadership_under_load() {
+    let cluster = banks(Raft).await;
+    let leader = cluster.leader().await.unwrap();
+    let follower = cluster.node((leader + 1) % 3);
+    let target = cluster.node((leader + 2) % 3);
+    let load = async {
+        for balance in 1..=u64::MAX {
+            assert_eq!(follower.propose(deposit(1)).await.unwrap().output, balance);
+        }
+    };
+    tokio::select! {
+        () = load => {}
+        result = follower.transfer_leadership(target.id()) => result.unwrap(),
+    }
+    assert!(target.status().await.unwrap().counters.elections > 0);
+    let result = follower.transfer_leadership(NodeId(9)).await;
+    assert_eq!(result, Err(Rejection::Transfer("n9 is not a voter; choose a voter".into()).into()));
+}
+
+#[tokio::test]
+async fn metrics_follow_node_until_it_stops() {
+    let mut cluster = TestCluster::start(Raft, 1, Bank::default).await.unwrap();
+    let mut registry = Registry::default();
+    let labelled = registry.sub_registry_with_label(("app".into(), "bank".into()));
+    cluster.node(0).register_metrics(labelled).await.unwrap();
+    let scrape = || {
+        let mut page = String::new();
+        text::encode(&mut page, &registry).unwrap();
+        page
+    };
+    let page = scrape();
+    assert!(page.contains("consensus_voters{app=\"bank\"} 1\n"), "{page}");
+    assert!(page.contains("le=\"+Inf\"") && page.contains("consensus_snapshots_total{app=\"bank\"} 0\n"), "{page}");
+    cluster.node(0).propose(deposit(1)).await.unwrap();
+    cluster.node(0).take_snapshot().await.unwrap();
+    while scrape().contains("consensus_snapshots_total{app=\"bank\"} 0\n") {
+        tokio::time::sleep(BRIEFLY).await;
+    }
+    cluster.kill(0).await;
+    assert_eq!(scrape(), "# EOF\n");
+}
+
+#[tokio::test]
+async fn requests_open_spans() {
+    struct Names(Arc<Mutex<Vec<&'static str>>>);
+
+    impl<S: tracing::Subscriber> Layer<S> for Names {
+        fn on_new_span(&self, span: &Attributes<'_>, _: &Id, _: Context<'_, S>) {
+            self.0.lock().unwrap().push(span.metadata().name());
+        }
+    }
+
+    // With only one subscriber, `tracing` lets the first thread that reaches a call site decide whether it is enabled.
+    let _second = tracing::Dispatch::new(tracing_subscriber::registry());
+    let names = Arc::new(Mutex::new(Vec::new()));
+    let requests = async {
+        let cluster = TestCluster::start(Raft, 1, Bank::default).await.unwrap();
+        cluster.node(0).propose(deposit(1)).await.unwrap();
+        cluster.node(0).read(total).await.unwrap();
+    };
+    requests.with_subscriber(tracing_subscriber::registry().with(Names(Arc::clone(&names)))).await;
+    assert_eq!(*names.lock().unwrap(), ["consensus.node", "consensus.propose", "consensus.read"]);
+}
