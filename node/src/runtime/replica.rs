@@ -25,6 +25,7 @@ use super::callers::Callers;
 use super::checkpoints::CheckpointState;
 use super::machine_thread::AttachedThread;
 use super::monitor::Monitor;
+use super::operator::ForwardedRequests;
 use super::packet::Outbound;
 use super::protocols::NativeProtocol;
 use super::shared_log::SharedWriter;
@@ -129,6 +130,7 @@ pub(super) struct ReplicaState {
     pub(super) snapshot_finished: Option<MonoTime>,
     pub(super) checkpoints: CheckpointState,
     pub(super) callers: Callers,
+    pub(super) forwarded: ForwardedRequests,
     /// The last durable write to the replica's own store, and the last that the executor knows to be durable.
     durable: (Option<WriteId>, Option<WriteId>),
 }

@@ -22,17 +22,24 @@ pub struct MachineLock(File);
 impl MachineLock {
     /// Waits at most `timeout` until the previous state machine of the data directory `dir` has been dropped.
     pub async fn acquire(dir: &Path, timeout: Duration) -> Result<Self, NodeError> {
+        let began = Instant::now();
+        loop {
+            match Self::try_acquire(dir) {
+                Err(NodeError::StillRunning(_)) if began.elapsed() < timeout => sleep(POLL_INTERVAL).await,
+                result => return result,
+            }
+        }
+    }
+
+    /// Like [`Self::acquire`], without waiting.
+    pub fn try_acquire(dir: &Path) -> Result<Self, NodeError> {
         let path = dir.join(FILE_NAME);
         let failed = |error| StoreError::Io(format!("locking {}: {error}", path.display()));
         let file = File::options().create(true).append(true).open(&path).map_err(failed)?;
-        let began = Instant::now();
-        loop {
-            match file.try_lock() {
-                Ok(()) => return Ok(Self(file)),
-                Err(TryLockError::WouldBlock) if began.elapsed() < timeout => sleep(POLL_INTERVAL).await,
-                Err(TryLockError::WouldBlock) => return Err(NodeError::StillRunning(dir.into())),
-                Err(TryLockError::Error(error)) => return Err(failed(error).into()),
-            }
+        match file.try_lock() {
+            Ok(()) => Ok(Self(file)),
+            Err(TryLockError::WouldBlock) => Err(NodeError::StillRunning(dir.into())),
+            Err(TryLockError::Error(error)) => Err(failed(error).into()),
         }
     }
 }

@@ -1,0 +1,205 @@
+//! Backups, restores, and the recovery from a lost quorum.
+
+use std::io;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use quorumscope_core::executor::LogApplier as _;
+use quorumscope_core::machine::StateMachine;
+use quorumscope_core::machine::session::Sessions;
+use quorumscope_core::machine::user::UserMachine;
+use quorumscope_core::snapshot::{Snapshot, SnapshotMeta};
+use quorumscope_core::types::NodeId;
+use tokio::time::{Instant, timeout_at};
+use tracing::{Instrument as _, info_span};
+
+use super::error::Rejection;
+use super::handle::{Connection, Handle};
+use super::{Node, for_machine};
+use crate::runtime::machine_thread::MachineLock;
+use crate::runtime::{NodeError, StateCopy, offline};
+use crate::setup::backup::application::{Backup, BackupWriter, Header, OpenBackup};
+use crate::setup::config::ReplicaConfig;
+use crate::setup::config::library::Config;
+
+/// How long after the request timeout a backup still waits for the state machine, which may serialize a large state.
+const FREEZE_TIMEOUT: Duration = Duration::from_secs(300);
+
+/// The result of [`Node::retire`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Retired {
+    /// The backup that was written.
+    pub backup: Backup,
+    /// Of several survivors, the one with the highest rank has the most recent state.
+    pub rank: (u64, u64),
+    /// The other voters that were not named as lost. Retire them too, and restore the backup with the highest `rank`.
+    pub survivors: Vec<NodeId>,
+}
+
+impl<S: StateMachine> Handle<S> {
+    /// Writes a new file that contains every command completed before the call. It works on any member, which keeps
+    /// serving requests, and needs as much memory as a snapshot.
+    ///
+    /// The file appears only once it is complete and durable. It is neither signed nor encrypted. The
+    /// [timeout](Self::with_timeout) limits the wait for a quorum, not the time for writing.
+    ///
+    /// # Errors
+    /// [`Rejection::Backup`] if the file exists or cannot be written, or if another backup is in progress. Otherwise as
+    /// for [`Self::read`]. Without a quorum, use [`Node::retire`].
+    ///
+    /// # Examples
+    /// ```
+    /// # use quorumscope_node::*;
+    /// # async fn example<S: StateMachine>(node: Node<S>) -> Result<(), Box<dyn std::error::Error>> {
+    /// let backup = node.backup("/backups/monday").await?;
+    /// println!("saved the state at index {}", backup.index);
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub async fn backup(&self, path: impl AsRef<Path>) -> Result<Backup, Rejection> {
+        let backup = self.connection.backup(S::name(), path.as_ref().to_owned(), self.deadline());
+        backup.instrument(info_span!("consensus.backup", node = %self.id())).await
+    }
+}
+
+impl<S: StateMachine> Node<S> {
+    /// Initializes a data directory with the state of a backup, in place of [`Node::init`]. Blocks until it is done.
+    ///
+    /// `config` belongs to a *new* cluster, with a new [`Authority`](crate::Authority), so that no member of the old
+    /// cluster can connect to it. Its size and protocol may differ. On all its nodes, now and at every start,
+    /// `cluster.backup` must be the backup's [name](Backup::name). Restore each initial member from the same file.
+    /// `initial` is as for [`Node::start`].
+    ///
+    /// Indexes continue 2³² above the backup's, so that none is used twice. Terms start again.
+    ///
+    /// # Errors
+    /// Fails if the file is damaged or belongs to another state machine or a newer version, if `config` does not meet
+    /// these conditions, or as [`Node::init`] does.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    #[doc = counter!()]
+    /// # fn example() -> Result<(), Box<dyn std::error::Error>> {
+    /// let backup = Backup::verify("/backups/monday")?;
+    /// let plan = ClusterPlan { backup: Some(backup.name), ..ClusterPlan::default() };
+    /// for config in Config::generate("restored", &plan)? {
+    ///     Node::restore(&config, Counter::default, "/backups/monday")?;
+    /// }
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub fn restore(config: &Config, initial: impl FnOnce() -> S, path: impl AsRef<Path>) -> Result<(), NodeError> {
+        let config = for_machine(config.clone(), S::name())?;
+        let saved = open_backup(&config, S::name(), path.as_ref())?;
+        let mut machine = offline_machine(initial());
+        offline::install(&mut machine, &saved)?;
+        machine.clear_convictions();
+        let data = machine.snapshot().into();
+        offline::check_failure(&machine)?;
+        let meta = SnapshotMeta { digest: machine.snapshot_digest(), ..offline::restored_meta(&config, &saved.meta) };
+        offline::format(&config, Some(Snapshot { meta, data }))
+    }
+
+    /// Writes a backup from one survivor of a cluster that has permanently lost its quorum. [`Node::restore`] then
+    /// creates a new cluster from it. Blocks until it is done.
+    ///
+    /// [Shut the node down](Node::shutdown) first. It can never start again. `lost` names the members that are gone for
+    /// good, and `initial` is as for [`Node::start`].
+    ///
+    /// The backup has every command that the node had applied or voted for, including some whose outcome was unknown.
+    /// Commands that reached only the lost nodes are lost.
+    ///
+    /// # Errors
+    /// Fails without retiring the node if it is running, if a quorum survives without `lost`, or if `path` exists or
+    /// cannot be created. After any error the data is intact, and the call can be repeated.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    #[doc = counter!()]
+    /// # async fn example(node: Node<Counter>, config: Config) -> Result<(), Box<dyn std::error::Error>> {
+    /// node.shutdown().await;
+    /// let retired = Node::retire(&config, Counter::default, &[NodeId(2), NodeId(3)], "/backups/n1")?;
+    /// println!("restore the backup {}", retired.backup.name);
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub fn retire(
+        config: &Config,
+        initial: impl FnOnce() -> S,
+        lost: &[NodeId],
+        path: impl AsRef<Path>,
+    ) -> Result<Retired, NodeError> {
+        let path = path.as_ref();
+        let failed = |error| NodeError::Input(describe(path, &error));
+        let config = for_machine(config.clone(), S::name())?;
+        let file = BackupWriter::create(path).map_err(failed)?;
+        let (salvage, survivors) = offline::retire(&config, lost)?;
+
+        let _lock = MachineLock::try_acquire(&config.node.data)?;
+        let mut machine = offline_machine(initial());
+        let meta = offline::replay(&mut machine, &salvage)?;
+        let (digest, state) = machine.stream();
+        let meta = SnapshotMeta { digest, ..meta };
+        let header = Header { machine: S::name().into(), cluster: config.cluster.id, meta };
+        let backup = file.write(&header, &state).map_err(failed)?;
+        offline::check_failure(&machine)?;
+        file.commit().map_err(failed)?;
+        Ok(Retired { backup, rank: salvage.rank, survivors })
+    }
+}
+
+impl Connection {
+    async fn backup(&self, machine: &'static str, path: PathBuf, deadline: Instant) -> Result<Backup, Rejection> {
+        self.barrier(deadline).await?;
+        let cluster = self.config.cluster.id;
+        let copy = timeout_at(deadline + FREEZE_TIMEOUT, self.replica.begin_backup());
+        let Some(copy) = copy.await.map_err(|_| Rejection::Busy)? else {
+            self.check_running()?;
+            return Err(Rejection::Backup("the node is writing a backup or receiving a snapshot; try again".into()));
+        };
+        let written = copy.write(move |state| {
+            write_copy(state, machine, cluster, &path).map_err(|error| Rejection::Backup(describe(&path, &error)))
+        });
+        written.await.map_err(|error| Rejection::Backup(error.to_string()))?
+    }
+}
+
+fn write_copy(copy: StateCopy, machine: &str, cluster: u64, path: &Path) -> io::Result<Backup> {
+    let file = BackupWriter::create(path)?;
+    let written = copy.stream(|meta, state| file.write(&Header { machine: machine.into(), cluster, meta }, &state));
+    let backup = written.map_err(io::Error::other)??;
+    file.commit()?;
+    Ok(backup)
+}
+
+/// Returns the state in a backup file, if the node may be restored from it.
+fn open_backup(config: &ReplicaConfig, machine: &str, path: &Path) -> Result<Snapshot, NodeError> {
+    let file = OpenBackup::open(path).map_err(|error| NodeError::Input(describe(path, &error)))?;
+    let name = &file.backup.name;
+    let problem = if file.machine != machine {
+        format!("the backup holds a `{}`, not a `{machine}`; check the path", file.machine)
+    } else if file.cluster == config.cluster.id {
+        "the backup comes from this cluster, whose other members could return; restore it into a new cluster, from \
+         `Config::generate` or a new `Authority`"
+            .into()
+    } else if config.cluster.backup.as_ref() != Some(name) {
+        format!("the cluster was not created for this backup; set `cluster.backup` to \"{name}\" on all its nodes")
+    } else if !offline::needs_backup(config) {
+        "this node joins a running cluster and copies its state; call `Node::init`".into()
+    } else {
+        return Ok(file.snapshot);
+    };
+    Err(NodeError::Input(format!("{}: {problem}", path.display())))
+}
+
+/// Wraps a state for use without a running node.
+fn offline_machine<S: StateMachine>(state: S) -> Sessions<UserMachine> {
+    Sessions::of(UserMachine::new(state))
+}
+
+fn describe(path: &Path, error: &io::Error) -> String {
+    format!("{}: {error}", path.display())
+}
