@@ -43,6 +43,9 @@ pub enum Stall {
     /// The node has not reached the cluster's commit index since it started or fell behind.
     #[error("the node is catching up")]
     CatchingUp,
+    /// An application's node has started, and no quorum has confirmed its state yet.
+    #[error("the node waits for a quorum to confirm its state")]
+    Unverified,
     /// No quorum accepts this node's time.
     #[error("the voters' clocks disagree; synchronize them")]
     Clock,
@@ -67,7 +70,7 @@ pub enum Stall {
     /// The replicas have diverged, and no quorum has the same state. Under a Byzantine protocol, the cluster stops
     /// ordering requests a few checkpoints later.
     #[error(
-        "the replicas have diverged: their checkpoints at index {index} differ, and no quorum agrees; restart them on \
+        "the replicas have diverged: their states at index {index} differ, and no quorum agrees; restart them on \
          the same data with a state machine whose commands and snapshots are deterministic"
     )]
     Diverged {

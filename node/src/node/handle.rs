@@ -10,9 +10,10 @@ use bytes::Bytes;
 use quorumscope_core::driver::ProposeError;
 use quorumscope_core::machine::StateMachine;
 use quorumscope_core::machine::session::Sessions;
-use quorumscope_core::machine::user::{UserMachine, decode_output, encode_command};
+use quorumscope_core::machine::user::{Admission, UserMachine, decode_output, encode_command};
 use quorumscope_core::protocol::ReadConsistency;
 use quorumscope_core::types::{LogIndex, NodeId, Term};
+use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tracing::{Instrument as _, debug_span};
 
@@ -22,6 +23,7 @@ use crate::net::peers::WeakPeers;
 use crate::runtime::handle::{self as replica, Command, CommandResponse};
 use crate::runtime::machine_thread::{CallError, MachineHandle};
 use crate::runtime::observed::Observation;
+use crate::runtime::verification::Verification;
 use crate::setup::config::ReplicaConfig;
 use crate::storage::disk::Disk;
 
@@ -52,6 +54,8 @@ pub(super) struct Connection {
     pub(super) disk: Disk,
     pub(super) config: ReplicaConfig,
     pub(super) subscribers: Weak<Subscribers>,
+    pub(super) admission: Arc<Admission>,
+    pub(super) verification: watch::Sender<Verification>,
 }
 
 /// The result of a command.
@@ -104,10 +108,16 @@ impl<S: StateMachine> Handle<S> {
     ) -> impl Future<Output = Result<Applied<S::Output>, RequestError>> + Send + use<'_, S> {
         let (encoded, adds_data) = (encode_command::<S>(&command, ""), S::adds_data(&command));
         async move {
-            let bytes = encoded.map_err(Rejection::Encoding)?;
+            let mut bytes = encoded.map_err(Rejection::Encoding)?;
+            let mut limit = self.timeout;
+            if !self.connection.admits_all() {
+                let deadline = self.deadline();
+                bytes = Box::pin(self.connection.admit(&bytes, Admission::admit::<S>, deadline)).await?;
+                limit = deadline - Instant::now();
+            }
             let span = debug_span!("consensus.propose", node = %self.id(), bytes = bytes.len());
             let CommandResponse { index, term, result } =
-                self.connection.execute(bytes, adds_data, self.timeout).instrument(span).await?;
+                self.connection.execute(bytes, adds_data, limit).instrument(span).await?;
             let output = decode_output::<S>(&result).ok_or(Rejection::Skipped)?;
             let output = output.map_err(|error| RequestError::InvalidOutput { index, error })?;
             Ok(Applied { index, epoch: term.instance(), term: term.within_instance(), output })
@@ -143,7 +153,10 @@ impl<S: StateMachine> Handle<S> {
         let deadline = self.deadline();
         let span = debug_span!("consensus.read", node = %self.id());
         match self.connection.barrier(deadline).instrument(span.clone()).await {
-            Ok(()) => self.read_until(deadline, read).instrument(span).await,
+            Ok(()) => {
+                self.connection.verified(deadline).await?;
+                self.read_until(deadline, read).instrument(span).await
+            }
             Err(Rejection::Unavailable) if self.connection.machine.is_busy() => Err(Rejection::Busy),
             Err(rejection) => Err(rejection),
         }
@@ -229,8 +242,8 @@ impl<S: StateMachine> Handle<S> {
 
     /// Waits until the node stops, and returns the reason.
     ///
-    /// A node stops by itself after a disk error, a panic in the state machine, or a command or snapshot that it cannot
-    /// decode. Its data stays intact. The program should log the reason and exit.
+    /// A node stops by itself after a disk error, a panic in the state machine, data that it cannot decode, or results
+    /// that differ from a quorum's. Its data stays intact. The program should log the reason and exit.
     ///
     /// # Examples
     ///
