@@ -295,7 +295,9 @@ fn false_snapshot(decided: &[Decided], image: StoredLog<'_>) -> Option<Finding> 
 
 /// Finds the first committed entry that vanished from the disk although it is still in the node's in-memory log.
 fn lost_decided(decided: &[Decided], member: &VoterRecord, image: StoredLog<'_>, from: LogIndex) -> Option<Finding> {
-    let before = decided.iter().zip(member.held.iter().zip(member.memory.iter())).skip(position(from));
+    let start = position(from);
+    let terms = member.held.get(start..)?.iter().zip(member.memory.get(start..)?);
+    let before = decided.get(start..)?.iter().zip(terms);
     let mut kept = before.filter(|(decided, (held, memory))| decided.entry.term == **held && held == memory);
     let is_lost = |decided: &Decided| {
         // Entries before the base are in the snapshot, which is checked separately.

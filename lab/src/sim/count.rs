@@ -21,6 +21,7 @@ use crate::protocols;
 
 impl Coverage {
     /// Counts an event that a node emitted.
+    #[inline]
     pub(crate) fn count_event(&mut self, event: &Event) {
         macro_rules! dispatch {
             ($($variant:ident $module:ident,)+) => {

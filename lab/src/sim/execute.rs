@@ -98,9 +98,8 @@ impl<P: SimProtocol> World<P> {
 
     /// Steps a node with `input` and with any follow-up inputs, and executes the effects.
     pub(crate) fn step_node(&mut self, index: usize, first: RecordId, input: Input<P::Message>) {
+        let Some(now) = self.update_agreed_time(index) else { return };
         let mut effects = self.effects.take().unwrap_or_else(|| Box::new(Effects::listening()));
-        self.update_agreed_time(index);
-        let Some(now) = self.nodes.get(index).map(|node| node.agreed_time(self.now)) else { return };
         self.step_once(index, first, now, input, &mut effects);
         while self.executor_mut(index).is_some_and(|executor| executor.may_report())
             && let Some(report) = self.next_report(index, first)

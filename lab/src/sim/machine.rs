@@ -17,6 +17,9 @@ use quorumscope_core::types::{Digest, NodeId, WallTime};
 use super::protocol::{SimProtocol, with_rules};
 use super::world::World;
 
+/// Most snapshots of a generated run fit into this many bytes.
+const SNAPSHOT_CAPACITY_BYTES: usize = 1 << 10;
+
 /// Creates a node's instance of an application's state machine, in its initial state.
 pub(crate) type MachineFactory = Arc<dyn Fn(NodeId) -> AnyMachine + Send + Sync>;
 
@@ -54,7 +57,7 @@ impl LogApplier for SimMachine {
             return LogApplier::snapshot(&*self.0, ranges);
         }
         // Simulated states are small, so a growing buffer is cheaper than a first pass that measures the size.
-        let mut bytes = Vec::new();
+        let mut bytes = Vec::with_capacity(SNAPSHOT_CAPACITY_BYTES);
         self.0.write_snapshot(&mut |piece| bytes.extend_from_slice(piece));
         (self.0.snapshot_digest(), bytes.into())
     }

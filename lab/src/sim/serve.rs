@@ -1,5 +1,6 @@
 //! Carries out the actions of the clients: sends their requests, runs their timers, and records their outcomes.
 
+use std::fmt::Write as _;
 use std::hash::Hash;
 use std::sync::Arc;
 
@@ -51,9 +52,12 @@ impl<P: SimProtocol> World<P> {
             return self.notify_drivers(DriverInput::Operation { client: index, operation: pending, cause });
         }
         let is_read = pending.operation.queried_name().is_some();
+        // `to_string` would grow its buffer several times. Writing to a `String` cannot fail.
+        let mut text = String::with_capacity(64);
+        let _ = write!(text, "{}", pending.operation);
         let submission = Submission {
             command: pending.operation.encode(),
-            text: pending.operation.to_string(),
+            text,
             consistency: pending.consistency,
             class: if is_read { DurabilityClass::Critical } else { pending.class.unwrap_or(client.setup.class) },
             to: pending.to,

@@ -57,16 +57,18 @@ impl<P: SimProtocol> World<P> {
         }
     }
 
-    /// Recomputes a node's agreed time before a step, if an update is due.
-    pub(crate) fn update_agreed_time(&mut self, index: usize) {
-        let Some(node) = self.nodes.get_mut(index) else { return };
-        let now = node.own_time(node.clock.read(self.now).wall);
+    /// Recomputes a node's agreed time before a step, if an update is due, and returns it.
+    pub(crate) fn update_agreed_time(&mut self, index: usize) -> Option<Now> {
+        let node = self.nodes.get_mut(index)?;
+        let read = node.clock.read(self.now);
+        let now = node.own_time(read.wall);
         if node.clocks.is_due(now) {
             let protocol = node.executor.as_ref().map(|executor| executor.protocol());
             let voters = &protocol.and_then(SimProtocol::members).unwrap_or(&self.members).voters;
             node.clocks.review(now, voters);
             self.time_bound.voters(voters.len());
         }
+        Some(Now { mono: read.mono, wall: node.clocks.agreed().read(now).wall })
     }
 
     /// Reports all clocks to the log time checker. Must be called before and after changing a clock.

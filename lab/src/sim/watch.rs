@@ -186,10 +186,14 @@ impl<P: SimProtocol> World<P> {
     }
 
     /// Records the commits and violations that the checkers found since the last step.
+    #[inline]
     pub(crate) fn watch_findings(&mut self, cause: RecordId) {
-        if !self.checking || !self.checks.has_updates() {
-            return;
+        if self.checking && self.checks.has_updates() {
+            self.take_findings(cause);
         }
+    }
+
+    fn take_findings(&mut self, cause: RecordId) {
         let stamp = Stamp { at: self.now, cause: Some(cause), node: None };
         for (index, term) in self.checks.take_decided() {
             self.coverage.commits += 1;

@@ -160,7 +160,9 @@ impl<P: Protocol, M: LogApplier, H: Hook<P, M>> DurableExecutor<P, M, H> {
     /// node has halted.
     pub fn step(&mut self, now: Now, input: Input<P::Message>) {
         self.step_once(now, input);
-        while let Some(report) = self.next_report() {
+        while self.may_report()
+            && let Some(report) = self.next_report()
+        {
             self.step_once(now, report);
         }
     }
