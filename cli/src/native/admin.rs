@@ -213,7 +213,7 @@ async fn save(client: &mut Client, file: &Path, skipped: &[String]) -> Result<Ou
 /// than at restore time.
 fn verify(client: &Client, bytes: &[u8]) -> Result<(), Failure> {
     if !backup::kind(bytes).is_ok_and(ClusterKind::is_byzantine)
-        && trusted(client).is_none_or(|it| !it.cluster.kind().is_byzantine())
+        && trusted(client).is_none_or(|it| !it.cluster.protocol.is_byzantine())
     {
         return Ok(());
     }
