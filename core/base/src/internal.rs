@@ -7,5 +7,5 @@ pub use crate::replica::evidence::accuser::Accuser;
 pub use crate::replica::kernel::*;
 pub use crate::replica::persist::Persist;
 pub use crate::replica::transfer::types::{ChunkOutcome, Target, TransferSettings};
-pub use crate::snapshot::receiver::SnapshotReceiver;
+pub use crate::snapshot::receiver::{SnapshotReceiver, exporter_of};
 pub use crate::snapshot::window::{SendWindow, catch_up_deadline};

@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 
 pub use self::blob::{Blob, Sink, Source};
 pub use self::reader::SnapshotReader;
-pub use self::receiver::{Spool, SpoolFile, SpoolStatus};
+pub use self::receiver::{Exporter, Spool, SpoolFile, SpoolStatus};
 use crate::membership::Membership;
 use crate::tree::StateTree;
 use crate::types::{Digest, LogIndex, Term, WallTime};

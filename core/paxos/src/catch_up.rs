@@ -8,13 +8,16 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use quorumscope_base::entry::Entries;
-use quorumscope_base::internal::SnapshotReceiver;
+use quorumscope_base::internal::{SnapshotReceiver, exporter_of};
 use quorumscope_base::rules::Rules;
-use quorumscope_base::snapshot::{LogBase, Snapshot, SnapshotMeta, Spool, TakenSnapshot};
+use quorumscope_base::snapshot::{Exporter, LogBase, Snapshot, SnapshotMeta, Spool, TakenSnapshot};
 use quorumscope_base::types::{LogIndex, MonoTime, NodeId, WriteId};
 
 use super::members::Members;
 use super::{Body, Effects, Event, Paxos, StepDownReason};
+
+/// The offset in the Fetch of a node that is installing an export. The peer retains its log, and sends nothing.
+pub(super) const INSTALLING: u64 = u64::MAX;
 
 /// A node's snapshot and fetch state.
 #[derive(Clone, Debug, Default)]
@@ -41,6 +44,12 @@ pub(super) struct CatchUp {
 impl CatchUp {
     pub(super) fn new(snapshot: Option<Arc<Snapshot>>) -> Self {
         Self { snapshot, ..Self::default() }
+    }
+
+    /// The source of the snapshots to send, if the state is on disk.
+    #[inline(always)]
+    pub(super) fn exporter(&self) -> Option<&dyn Exporter> {
+        exporter_of(self.spool.as_ref())
     }
 
     pub(super) fn snapshot_index(&self) -> LogIndex {
@@ -84,6 +93,12 @@ impl<R: Rules> Paxos<R> {
         }
         self.catch_up.fetching_until = self.now.mono + self.settings.heartbeat;
         let peer = self.source().unwrap_or(from);
+        if self.catch_up.exporter().is_some() && self.applied < self.catch_up.snapshot_index() {
+            // Installing can take minutes, and values would pile up in memory.
+            self.catch_up.source = Some((peer, self.now.mono + self.settings.election_timeout.1));
+            let body = Body::Fetch { snapshot: self.catch_up.snapshot_index(), offset: INSTALLING };
+            return self.send(peer, self.hard.promised, body, None, out);
+        }
         let incoming = self.catch_up.incoming.as_ref().filter(|(sender, _)| *sender == peer);
         let (snapshot, offset) = incoming.map(|(_, parts)| (parts.meta().index, parts.offset())).unwrap_or_default();
         self.send(peer, self.hard.promised, Body::Fetch { snapshot, offset }, None, out);
@@ -134,6 +149,12 @@ impl<R: Rules> Paxos<R> {
         if meta.index <= self.chosen() || meta.index >= LogIndex::MAX || !meta.membership.is_well_formed() {
             return;
         }
+        if self.catch_up.exporter().is_some() {
+            // A peer may export the state at one index twice, with different bytes.
+            self.catch_up.incoming.take_if(|(sender, parts)| {
+                *sender == from && parts.meta().index == meta.index && !parts.is_of(&meta, total)
+            });
+        }
         let (incoming, settings) = (self.catch_up.incoming.as_ref(), self.settings);
         if !incoming.is_some_and(|(sender, parts)| *sender == from && parts.is_of(&meta, total)) {
             // A delayed chunk, or one from another peer, must not replace a transfer that makes progress.
@@ -182,6 +203,12 @@ impl<R: Rules> Paxos<R> {
         index > self.catch_up.snapshot_index() && !self.members.is_changing(index, self.window())
     }
 
+    /// Whether the applied state at `index` may be exported. As for a snapshot, no membership change may be pending.
+    #[must_use]
+    pub fn can_export(&self, index: LogIndex) -> bool {
+        index == self.catch_up.snapshot_index() || self.can_snapshot(index)
+    }
+
     pub(super) fn on_snapshot_taken(
         &mut self,
         TakenSnapshot { index, digest, data, .. }: TakenSnapshot,
@@ -193,7 +220,12 @@ impl<R: Rules> Paxos<R> {
         let meta =
             SnapshotMeta { index, term: last.term, log_time: last.log_time, membership, digest, subscription: None };
         let limit = data.len() as u64 + u64::from(self.settings.catch_up_bytes);
-        let base = self.log.compaction_point(index, self.settings.retained_entries, &self.catch_up_positions(), limit);
+        let mut positions = self.catch_up_positions();
+        if self.catch_up.exporter().is_some() {
+            // An export is expensive, so the tail reaches back to the previous snapshot.
+            positions.push(self.catch_up.snapshot_index());
+        }
+        let base = self.log.compaction_point(index, self.settings.retained_entries, &positions, limit);
         out.note(|| Event::Compacted(index));
         self.members.prune_before(index.next());
         self.store_snapshot(Snapshot { meta, data }, base);

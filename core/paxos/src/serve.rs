@@ -14,6 +14,7 @@ use quorumscope_base::rules::{Rule, Rules};
 use quorumscope_base::snapshot::Snapshot;
 use quorumscope_base::types::{LogIndex, MonoTime, NodeId};
 
+use super::catch_up::INSTALLING;
 use super::{Body, Effects, Paxos};
 
 /// Maximum number of values in one message, regardless of their size.
@@ -66,14 +67,34 @@ impl<R: Rules> Paxos<R> {
                 }
             }
         };
-        match self.catch_up.snapshot.clone().filter(|_| chosen < self.log.base().index) {
-            Some(newest) => self.send_chunks(&mut fetcher, newest, index, offset, out),
-            None => self.send_values(&mut fetcher, out),
+        if self.catch_up.exporter().is_some() && offset == INSTALLING {
+            fetcher.retains_log = true;
+        } else if chosen >= self.log.base().index {
+            self.send_values(&mut fetcher, out);
+        } else if let Some(newest) = self.snapshot_for(&mut fetcher) {
+            self.send_chunks(&mut fetcher, newest, index, offset, out);
         }
         if self.fetchers.len() == MAX_FETCHERS {
             self.fetchers.remove(0);
         }
         self.fetchers.push(fetcher);
+    }
+
+    /// Returns the newest snapshot that can be sent, or `None` while a state on disk is being exported. Until then the
+    /// fetcher holds a marker, which retains the log.
+    fn snapshot_for(&self, fetcher: &mut Fetcher) -> Option<Arc<Snapshot>> {
+        let stored = self.catch_up.snapshot.clone()?;
+        let Some(exporter) = self.catch_up.exporter() else { return Some(stored) };
+        let base = self.log.base().index;
+        fetcher.snapshot.take_if(|current| current.meta.index < base);
+        fetcher.retains_log = true;
+        let current = fetcher.snapshot.get_or_insert(stored);
+        if !current.data.is_empty() {
+            return Some(Arc::clone(current));
+        }
+        let export = exporter.export(base)?;
+        fetcher.snapshot = None;
+        Some(export)
     }
 
     /// Advances or rewinds a window, and returns whether it was rewound. A peer repeats its Fetch if it makes no

@@ -10,6 +10,8 @@
 //!   snapshot, because it might otherwise never finish.
 //! * The leader retains the log after that snapshot until the follower has caught up (`raft.catch-up-retains-log`).
 //!   `Log::compaction_point` states the bound.
+//! * If the state is on disk, a transfer starts with the marker, which has no chunks. It switches to an export once the
+//!   follower responds, so a dead follower costs nothing.
 //!
 //! `snapshot` has the follower's side.
 
@@ -156,11 +158,18 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
             out.note(|| Event::MessageIgnored { from: follower, reason: IgnoreReason::Outdated });
             return;
         }
+        let is_marker = sending.snapshot.data.is_empty();
         if sending.window.on_ack(offset, round, horizon) {
             if offset == 0 && index < newest {
                 return self.restart_transfer(position, out);
             }
             out.note(|| Event::SnapshotTransferResumed { follower, index, offset });
+        }
+        if is_marker
+            && let Some(exporter) = self.snapshots.exporter()
+            && let Some(export) = exporter.export(base)
+        {
+            return self.transfer(position, export, out);
         }
         self.send_chunks(position, out);
     }

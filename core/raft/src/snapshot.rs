@@ -18,10 +18,10 @@
 
 use std::sync::Arc;
 
-use quorumscope_base::internal::SnapshotReceiver;
+use quorumscope_base::internal::{SnapshotReceiver, exporter_of};
 use quorumscope_base::quorum::QuorumSystem;
 use quorumscope_base::rules::{Rule, Rules};
-use quorumscope_base::snapshot::{Blob, LogBase, Snapshot, SnapshotMeta, Spool};
+use quorumscope_base::snapshot::{Blob, Exporter, LogBase, Snapshot, SnapshotMeta, Spool};
 use quorumscope_base::types::{Digest, LogIndex, MonoTime, NodeId, Now, Term, WriteId};
 
 use super::edges::PendingProjection;
@@ -104,6 +104,12 @@ impl SnapshotState {
     /// Index of the latest snapshot, or 0 if there is none.
     pub(super) fn index(&self) -> LogIndex {
         self.latest.as_ref().map_or(LogIndex::ZERO, |snapshot| snapshot.meta.index)
+    }
+
+    /// The source of the snapshots to send, if the state is on disk.
+    #[inline(always)]
+    pub(super) fn exporter(&self) -> Option<&dyn Exporter> {
+        exporter_of(self.spool.as_ref())
     }
 
     /// Whether a received snapshot is waiting to become durable. No entries are applied until it has been restored.
@@ -190,7 +196,12 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         let bytes = data.len() as u64;
         let settings = &self.config.snapshots;
         let limit = bytes + u64::from(settings.catch_up_bytes);
-        let base = self.log.compaction_point(index, settings.retained_entries, &self.catch_up_positions(), limit);
+        let mut positions = self.catch_up_positions();
+        if self.snapshots.exporter().is_some() {
+            // An export is expensive, so the tail reaches back to the previous snapshot.
+            positions.push(self.snapshots.index());
+        }
+        let base = self.log.compaction_point(index, settings.retained_entries, &positions, limit);
         // The log may have overtaken a transfer that an earlier leader left unfinished.
         self.snapshots.incoming.take_if(|incoming| incoming.assembly.meta().index <= index);
         let known = self.log.last_index();
@@ -249,6 +260,14 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
             out.note(|| Event::MessageIgnored { from: leader, reason: IgnoreReason::PartialStore });
             return;
         }
+        let is_on_disk = self.snapshots.exporter().is_some();
+        if is_on_disk && self.last_applied < self.snapshots.index() {
+            // Installing an export can take minutes. The transfer stays open meanwhile, so that the leader retains its
+            // log and sends no entries.
+            let offset = if index == self.snapshots.index() { install.total } else { 0 };
+            let outcome = InstallOutcome::Received { offset };
+            return self.reply_to_chunk(leader, (index, install.round), outcome, LogIndex::ZERO, out);
+        }
         let stale = index <= self.commit_index && self.on(Rule::StaleSnapshotIgnored);
         let held = self.log.term_at(index) == Some(term) && self.on(Rule::SnapshotKeepsNewerLog);
         if same && (stale || held) {
@@ -256,6 +275,11 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
             out.note(|| Event::SnapshotNotNeeded { leader, index, commit: self.commit_index });
             self.commit_to(index, CommitReason::LeaderCommit(leader), out);
             return self.reply_to_chunk(leader, (index, install.round), InstallOutcome::Installed, index, out);
+        }
+        if is_on_disk && install.total == 0 {
+            // The leader has only a marker. This reply makes it export its state.
+            let outcome = InstallOutcome::Received { offset: 0 };
+            return self.reply_to_chunk(leader, (index, install.round), outcome, LogIndex::ZERO, out);
         }
         let Some(offset) = self.accept_chunk(leader, install, out) else { return };
         let complete = self.snapshots.incoming.take_if(|incoming| incoming.assembly.is_complete());
@@ -284,7 +308,10 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         let older = known.is_some_and(|incoming| {
             install.term <= incoming.term && install.meta.index <= incoming.assembly.meta().index
         });
-        if !same && older {
+        // A leader may export the state at one index twice, with different bytes.
+        let is_new_export = self.snapshots.exporter().is_some()
+            && known.is_some_and(|incoming| install.meta.index == incoming.assembly.meta().index);
+        if !same && older && !is_new_export {
             out.note(|| Event::MessageIgnored { from: leader, reason: IgnoreReason::Outdated });
             return None;
         }
@@ -327,6 +354,9 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         self.on_members_changed(out);
         self.commit_index = self.commit_index.min(self.log.last_index());
         self.commit_to(base.index, CommitReason::LeaderCommit(leader), out);
+        if self.snapshots.exporter().is_some() {
+            return; // The first heartbeat after the installation gets the reply.
+        }
         let promised = if self.on(Rule::SnapshotDurableBeforeReply) { base.index } else { LogIndex::ZERO };
         self.reply_to_chunk(leader, (base.index, round), InstallOutcome::Installed, promised, out);
     }

@@ -10,13 +10,14 @@
 //!
 //! `submit` admits requests, and `gateway` holds them until their outcome is known. `forward` connects a follower's
 //! gateway to the leader. `progress` decides readiness, from `tracker`, `reports` and `watchdog`. `availability` guards
-//! membership changes. `reclaim` reacts to `disk_pressure`.
+//! membership changes. `reclaim` reacts to `disk_pressure`, and `pacing` to a log that grows for a lagging peer.
 
 mod availability;
 mod disk_pressure;
 mod forward;
 mod gateway;
 mod interface;
+mod pacing;
 mod progress;
 mod reclaim;
 mod reports;
@@ -54,6 +55,8 @@ pub struct Driver {
     watchdog: watchdog::Watchdog,
     probe: progress::Probe,
     reclaim: reclaim::ReclaimState,
+    /// Only set if the state is on disk.
+    pacer: Option<Box<pacing::Pacer>>,
     /// When a membership change was first checked, and the commit index at that time.
     change_target: Option<(MonoTime, LogIndex)>,
     /// The leader at the end of the last turn.
@@ -77,6 +80,7 @@ impl Driver {
             watchdog: Default::default(),
             probe: Default::default(),
             reclaim: Default::default(),
+            pacer: None,
             change_target: None,
             leader: None,
             stopped: None,
@@ -108,6 +112,7 @@ impl Driver {
         self.gateway.expire(cx.now);
         self.retransmit(cx);
         self.check_disk_space(cx, pressure);
+        self.update_pace(cx);
         if self.is_byzantine() {
             self.report_if_due(cx, pressure);
         }

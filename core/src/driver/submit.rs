@@ -60,6 +60,7 @@ impl Driver {
         if self.forwards() {
             self.forward_to_leader(cx, &mut proposals);
             proposals.append(&mut self.gateway.take_forwarded());
+            self.pace(cx, &mut proposals);
         }
         if !proposals.is_empty() {
             self.outputs.push_back(Output::Propose(proposals));

@@ -9,12 +9,37 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::{Blob, Snapshot, SnapshotAssembler, SnapshotMeta};
+use crate::types::LogIndex;
 
 /// Storage outside memory for snapshots that are being received.
 pub trait Spool: Debug + Send + Sync {
     /// Starts a file for a snapshot of `total` bytes, without blocking. Returns `None` if the snapshot should be
     /// assembled in memory instead.
     fn create(&self, meta: &SnapshotMeta, total: u64) -> Option<Arc<dyn SpoolFile>>;
+
+    /// The source of the snapshots to send, if the state machine keeps its state on disk. [`Self::create`] then accepts
+    /// every snapshot, whatever its size.
+    fn exporter(&self) -> Option<&dyn Exporter> {
+        None
+    }
+}
+
+/// Makes snapshots on demand, for a state machine that keeps its state on disk.
+///
+/// The stored snapshot of such a node is a *marker*: it has no data, and records that the state is durable up to its
+/// index. A peer receives an *export* instead. The peer's spool keeps the export's data, and returns a marker.
+pub trait Exporter {
+    /// Returns an export at or after `index`, without blocking. If there is none, starts to make one for a later call.
+    fn export(&self, index: LogIndex) -> Option<Arc<Snapshot>>;
+}
+
+/// The [exporter](Spool::exporter) of a protocol's spool. Always `None` in wasm, which has no files.
+#[inline(always)]
+pub fn exporter_of(spool: Option<&Arc<dyn Spool>>) -> Option<&dyn Exporter> {
+    if cfg!(target_family = "wasm") {
+        return None;
+    }
+    spool?.exporter()
 }
 
 /// A file that is written in the background. Dropping an incomplete file deletes it.
@@ -55,9 +80,13 @@ pub struct SnapshotReceiver {
 }
 
 impl SnapshotReceiver {
-    /// Starts to receive a snapshot of `total` bytes. Returns `None` if `total` exceeds `limit`.
+    /// Starts to receive a snapshot of `total` bytes. Returns `None` if `total` exceeds `limit`, which does not
+    /// apply to an export.
     pub fn new(meta: SnapshotMeta, total: u64, limit: u32, spool: Option<Arc<dyn Spool>>) -> Option<Self> {
-        let memory = SnapshotAssembler::new(meta, total, limit)?;
+        let memory = match exporter_of(spool.as_ref()) {
+            Some(_) => SnapshotAssembler { meta, total, data: Vec::new() },
+            None => SnapshotAssembler::new(meta, total, limit)?,
+        };
         Some(Self { memory, spool, file: None, offset: 0, waiting: Vec::new() })
     }
 
@@ -138,7 +167,7 @@ mod tests {
     use super::*;
     use crate::membership::Membership;
     use crate::testing::spool::TestSpool;
-    use crate::types::{Digest, LogIndex, Term, WallTime};
+    use crate::types::{Digest, Term, WallTime};
 
     const DATA: &[u8] = b"abcdefghijkl";
 

@@ -1,0 +1,158 @@
+//! Slows writes down while a leader retains much of its log for a peer that is catching up.
+//!
+//! The log is in memory, and copying a state on disk to a peer can take minutes. At full speed, the log would outgrow
+//! the memory. If the leader discarded it instead, the peer would need one copy after another.
+
+use std::collections::VecDeque;
+
+use super::Driver;
+use super::interface::{Context, Output};
+use super::watchdog::SWEEP_INTERVAL;
+use crate::entry::Proposal;
+use crate::protocol::Outcome;
+use crate::types::{MonoTime, TimeDelta};
+
+/// The memory that an entry uses in addition to its payload.
+const ENTRY_BYTES: u64 = 256;
+
+/// Each sweep admits the unused budget divided by this number, so the rate falls as the log grows.
+const BUDGET_SWEEPS: u64 = TimeDelta::from_secs(10).0 / SWEEP_INTERVAL.0;
+
+/// Writes never stop: each sweep admits at least this much, which is 256 KiB per second.
+const MIN_SWEEP_BYTES: u64 = (256 << 10) * SWEEP_INTERVAL.0 / TimeDelta::from_secs(1).0;
+
+/// Further proposals are rejected, and their gateways retry them. The slowest pace drains this much in 4 seconds.
+const MAX_WAITING_BYTES: u64 = 1 << 20;
+
+/// Only a snapshot releases the log once the peer has caught up, so a paced leader takes one at this interval.
+const SNAPSHOT_INTERVAL: TimeDelta = TimeDelta::from_secs(1);
+
+/// A token bucket in front of the leader's log.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Pacer {
+    budget_bytes: u64,
+    /// The bytes that may be proposed before the next sweep, or `None` for any amount. Negative after a large proposal.
+    credit: Option<i64>,
+    waiting: VecDeque<Proposal>,
+    waiting_bytes: u64,
+    next_snapshot: MonoTime,
+}
+
+impl Pacer {
+    fn refill(&mut self, retained_bytes: u64) {
+        if retained_bytes <= self.budget_bytes / 2 {
+            self.credit = None;
+            return;
+        }
+        let share = self.budget_bytes.saturating_sub(retained_bytes) / BUDGET_SWEEPS;
+        let debt = self.credit.unwrap_or(0).min(0);
+        self.credit = Some(debt.saturating_add_unsigned(share.max(MIN_SWEEP_BYTES)));
+    }
+
+    /// Replaces `proposals` with those that may enter the log now, oldest first. Returns the rejected ones.
+    fn admit(&mut self, proposals: &mut Vec<Proposal>) -> Vec<Proposal> {
+        let mut rejected = Vec::new();
+        let Some(credit) = &mut self.credit else {
+            proposals.splice(..0, self.waiting.drain(..));
+            self.waiting_bytes = 0;
+            return rejected;
+        };
+        for proposal in proposals.drain(..) {
+            if self.waiting.iter().any(|known| known.client == proposal.client && known.number == proposal.number) {
+                continue;
+            }
+            if self.waiting_bytes >= MAX_WAITING_BYTES {
+                rejected.push(proposal);
+            } else {
+                self.waiting_bytes += cost(&proposal);
+                self.waiting.push_back(proposal);
+            }
+        }
+        while *credit > 0
+            && let Some(proposal) = self.waiting.pop_front()
+        {
+            *credit = credit.saturating_sub_unsigned(cost(&proposal));
+            self.waiting_bytes -= cost(&proposal);
+            proposals.push(proposal);
+        }
+        rejected
+    }
+}
+
+fn cost(proposal: &Proposal) -> u64 {
+    ENTRY_BYTES + proposal.payload.len() as u64
+}
+
+impl Driver {
+    /// Slows proposals down once the entries before the snapshot use half of `budget_bytes`. At the full budget, they
+    /// pass at 256 KiB per second.
+    pub fn limit_retained_log(&mut self, budget_bytes: u64) {
+        self.pacer = Some(Box::new(Pacer { budget_bytes, ..Pacer::default() }));
+    }
+
+    /// Sets the pace until the next sweep.
+    pub(super) fn update_pace(&mut self, cx: &Context<'_>) {
+        let Some(pacer) = self.pacer() else { return };
+        let entries = cx.snapshots.index.0.saturating_sub(cx.log.base().index.0);
+        let payload_bytes = cx.log.bytes().saturating_sub(cx.log.bytes_after(cx.snapshots.index));
+        pacer.refill(if cx.is_leader() { payload_bytes + entries * ENTRY_BYTES } else { 0 });
+        if pacer.credit.is_some() && cx.now >= pacer.next_snapshot {
+            pacer.next_snapshot = cx.now + SNAPSHOT_INTERVAL;
+            self.outputs.push_back(Output::TakeSnapshot);
+        }
+    }
+
+    /// Holds back the proposals that exceed the pace, and adds the earlier ones that are due.
+    pub(super) fn pace(&mut self, cx: &Context<'_>, proposals: &mut Vec<Proposal>) {
+        let Some(pacer) = self.pacer() else { return };
+        for rejected in pacer.admit(proposals) {
+            self.on_response(cx, (rejected.client, rejected.number), Outcome::Overloaded);
+        }
+    }
+
+    /// Always `None` in wasm, which has no state on disk.
+    #[inline(always)]
+    fn pacer(&mut self) -> Option<&mut Pacer> {
+        if cfg!(target_family = "wasm") { None } else { self.pacer.as_deref_mut() }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::types::{ClientId, RequestNumber};
+
+    const BUDGET: u64 = 48 << 20;
+
+    /// Offers proposals of 256 KiB. Returns the numbers of the admitted and of the rejected ones.
+    fn offer(pacer: &mut Pacer, numbers: &[u64]) -> [Vec<u64>; 2] {
+        let proposal = |number: &u64| Proposal {
+            payload: vec![0; 256 << 10].into(),
+            ..Proposal::open_session(ClientId(1), RequestNumber(*number))
+        };
+        let mut proposals = numbers.iter().map(proposal).collect();
+        let rejected = pacer.admit(&mut proposals);
+        [proposals, rejected].map(|list| list.iter().map(|proposal| proposal.number.0).collect())
+    }
+
+    #[test]
+    fn proposals_wait_in_order_until_log_shrinks() {
+        let mut pacer = Pacer { budget_bytes: BUDGET, ..Pacer::default() };
+        pacer.refill(BUDGET);
+        assert_eq!(offer(&mut pacer, &[1, 2, 3, 4, 5, 2]), [vec![1], vec![5]]);
+        pacer.refill(BUDGET / 2);
+        assert_eq!(offer(&mut pacer, &[5, 6]), [vec![2, 3, 4, 5, 6], vec![]]);
+    }
+
+    #[test]
+    fn log_stays_near_budget_while_writes_continue() {
+        let mut pacer = Pacer { budget_bytes: BUDGET, ..Pacer::default() };
+        let mut retained = 0;
+        for sweep in 0..TimeDelta::from_secs(60).0 / SWEEP_INTERVAL.0 {
+            pacer.refill(retained);
+            let [admitted, _] = offer(&mut pacer, &[0, 1, 2, 3].map(|offset| 4 * sweep + offset));
+            retained += admitted.len() as u64 * (256 << 10);
+        }
+        assert!((BUDGET + (4 << 20)..BUDGET + (10 << 20)).contains(&retained), "{retained} bytes");
+    }
+}
