@@ -1,0 +1,192 @@
+//! The process of one node. It reads requests from its input and reports events on its output, as lines of JSON.
+
+use std::io::{BufRead, Write};
+use std::net::Ipv4Addr;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::time::Duration;
+
+use quorumscope_node::{Config, Context, DiskResult, DiskStateMachine, Handle, Node, NodeId, OnDisk, Position};
+use rustix::process::{Signal, getpid, kill_process};
+use serde::{Deserialize, Serialize};
+use tokio::task::JoinSet;
+
+use super::archive::Archive;
+
+/// The environment variable with a child's [`Settings`].
+pub const SETTINGS: &str = "SQLITE_BENCH_NODE";
+
+/// Each document starts with a unique tag of this many digits.
+pub const TAG_DIGITS: usize = 20;
+
+const FIRST_PORT: u16 = 17_200;
+
+#[derive(Serialize, Deserialize)]
+pub struct Settings {
+    pub config: PathBuf,
+    pub address: Ipv4Addr,
+    pub snapshot_threshold: Option<u64>,
+    pub first_tag: u64,
+    /// The process kills itself in this phase, after this many commands or percent of an installation.
+    pub kill_at: Option<(Phase, u64)>,
+}
+
+#[derive(Serialize, Deserialize)]
+pub enum Request {
+    /// Replaces the tasks that add documents without a pause.
+    Write { writers: usize, bytes: usize },
+    Read,
+    AddVoter(NodeId),
+}
+
+#[derive(Serialize, Deserialize)]
+pub enum Event {
+    Entered(Phase),
+    Acknowledged { tag: u64, id: i64 },
+    /// A read or a membership change has completed.
+    Done,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum Phase {
+    Idle,
+    Apply,
+    Install,
+}
+
+/// If this process is a child, runs its node, and exits when the parent does.
+pub fn run_if_requested() -> DiskResult {
+    let Ok(settings) = std::env::var(SETTINGS) else { return Ok(()) };
+    let settings: Settings = serde_json::from_str(&settings)?;
+    // A test harness leaves its line unfinished.
+    println!();
+    let mut config = Config::load(&settings.config)?;
+    let address_of = |node: NodeId| std::net::SocketAddr::from((settings.address, FIRST_PORT + node.0 as u16));
+    for member in &mut config.cluster.members {
+        member.peer = address_of(member.id).to_string();
+    }
+    config.node.listen_peer = address_of(config.node.id);
+    config.consensus.snapshot_threshold = settings.snapshot_threshold;
+    config.consensus.request_timeout = Some(Duration::from_secs(3_600));
+
+    let runtime = tokio::runtime::Runtime::new()?;
+    let kill_at = settings.kill_at;
+    let state = move || OnDisk::new(move |dir| Ok(Observed { archive: Archive::open(dir)?, kill_at }));
+    let node = Arc::new(runtime.block_on(Node::start(config, state))?);
+    let handle = node.handle();
+    runtime.spawn(async move { fail(handle.stopped().await) });
+    let next_tag = Arc::new(AtomicU64::new(settings.first_tag));
+    let mut tasks = JoinSet::new();
+    for line in std::io::stdin().lines() {
+        let node = Arc::clone(&node);
+        match serde_json::from_str(&line?)? {
+            Request::Write { writers, bytes } => {
+                tasks.abort_all();
+                for _ in 0..writers {
+                    tasks.spawn_on(write(node.handle(), Arc::clone(&next_tag), bytes), runtime.handle());
+                }
+            }
+            Request::Read => {
+                runtime.spawn(async move { finish(node.read(|_| ()).await) });
+            }
+            Request::AddVoter(voter) => {
+                runtime.spawn(async move { finish(node.change_voters(&[voter], &[], None).await) });
+            }
+        }
+    }
+    std::process::exit(0)
+}
+
+async fn write(node: Handle<OnDisk<Observed>>, next_tag: Arc<AtomicU64>, bytes: usize) {
+    let padding = "x".repeat(bytes - TAG_DIGITS);
+    loop {
+        let tag = next_tag.fetch_add(1, Relaxed);
+        match node.propose(format!("{tag:0TAG_DIGITS$}{padding}")).await {
+            Ok(applied) => report(&Event::Acknowledged { tag, id: applied.output }),
+            Err(error) => fail(error),
+        }
+    }
+}
+
+fn finish(result: Result<(), impl std::fmt::Display>) {
+    match result {
+        Ok(()) => report(&Event::Done),
+        Err(error) => fail(error),
+    }
+}
+
+fn fail(reason: impl std::fmt::Display) {
+    eprintln!("{reason}");
+    std::process::exit(1);
+}
+
+fn report(event: &Event) {
+    println!("{}", serde_json::to_string(event).expect("an event has no maps"));
+}
+
+/// The example's state machine, which also reports its phases.
+pub struct Observed {
+    archive: Archive,
+    kill_at: Option<(Phase, u64)>,
+}
+
+impl DiskStateMachine for Observed {
+    type Command = String;
+    type Output = i64;
+    type Snapshot = <Archive as DiskStateMachine>::Snapshot;
+
+    fn is_empty(&self) -> DiskResult<bool> {
+        self.archive.is_empty()
+    }
+
+    fn positions(&self) -> DiskResult<Vec<Vec<u8>>> {
+        self.archive.positions()
+    }
+
+    fn begin(&mut self) -> DiskResult {
+        self.archive.begin()?;
+        report(&Event::Entered(Phase::Apply));
+        Ok(())
+    }
+
+    fn apply(&mut self, text: String, context: &Context) -> DiskResult<i64> {
+        let id = self.archive.apply(text, context)?;
+        if let Some((Phase::Apply, commands)) = &mut self.kill_at {
+            if *commands == 0 {
+                kill_process(getpid(), Signal::KILL)?;
+            }
+            *commands -= 1;
+        }
+        Ok(id)
+    }
+
+    fn commit(&mut self, position: Position) -> DiskResult {
+        self.archive.commit(position)?;
+        report(&Event::Entered(Phase::Idle));
+        Ok(())
+    }
+
+    fn sync(&self) -> DiskResult {
+        self.archive.sync()
+    }
+
+    fn snapshot(&self) -> DiskResult<Self::Snapshot> {
+        self.archive.snapshot()
+    }
+
+    fn export(snapshot: Self::Snapshot, out: &mut dyn Write) -> DiskResult {
+        Archive::export(snapshot, out)
+    }
+
+    fn install(&mut self, input: &mut dyn BufRead) -> DiskResult {
+        report(&Event::Entered(Phase::Install));
+        let Some((Phase::Install, percent)) = self.kill_at else { return self.archive.install(input) };
+        let mut bytes = Vec::new();
+        input.read_to_end(&mut bytes)?;
+        bytes.truncate(bytes.len() * percent as usize / 100);
+        // The installation usually fails in the middle of a row, and leaves its transaction open.
+        let _ = self.archive.install(&mut &bytes[..]);
+        Ok(kill_process(getpid(), Signal::KILL)?)
+    }
+}

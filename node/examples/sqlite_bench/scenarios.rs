@@ -1,0 +1,109 @@
+//! The measurements. `node/tests/disk` runs short versions of them.
+
+use std::time::{Duration, Instant};
+
+use quorumscope_node::{DiskResult, NodeId, ProtocolKind};
+
+use super::child::{Phase, Request};
+use super::cluster::{Cluster, random};
+
+const MEGABYTE: u64 = 1_000_000;
+const MAX_RESIDENT_KIB: u64 = 128 << 10;
+
+/// The most that a restart may read in addition to the log's files.
+const MAX_RESTART_BYTES: u64 = 10 * MEGABYTE;
+
+/// Fills one node at the default settings, adds a second while the writes continue, and restarts both after SIGKILL.
+pub fn memory(protocol: ProtocolKind, megabytes: u64) -> DiskResult {
+    const ROW_BYTES: usize = 16_000;
+    let mut cluster = Cluster::new(protocol, 1, None)?;
+    cluster.start(0, None)?;
+    cluster.send(0, &Request::Write { writers: 32, bytes: ROW_BYTES })?;
+    for quarter in 1..=4 {
+        cluster.wait_for_writes(megabytes * MEGABYTE / 4 / ROW_BYTES as u64)?;
+        check_memory(&mut cluster, 0, &format!("with {} MB", megabytes * quarter / 4))?;
+    }
+
+    let began = Instant::now();
+    let rows_before = cluster.acknowledged.len();
+    cluster.add_node()?;
+    cluster.start(1, None)?;
+    cluster.call(0, &Request::AddVoter(NodeId(2)))?;
+    cluster.call(1, &Request::Read)?;
+    let written = ((cluster.acknowledged.len() - rows_before) * ROW_BYTES) as u64 / MEGABYTE;
+    println!("node 1 caught up in {:.1?}, while clients wrote {written} MB", began.elapsed());
+    assert_eq!(cluster.installations, 1, "the new member needs exactly one snapshot");
+    for node in [0, 1] {
+        check_memory(&mut cluster, node, "after the catch-up")?;
+    }
+
+    cluster.kill(&[0, 1])?;
+    let mut log_bytes = [0, 0];
+    for node in [0, 1] {
+        for file in std::fs::read_dir(&cluster.nodes[node].data)? {
+            let file = file?;
+            if file.file_name().to_string_lossy().starts_with("log-") {
+                log_bytes[node] += file.metadata()?.len();
+            }
+        }
+        cluster.start(node, None)?;
+    }
+    for node in [0, 1] {
+        cluster.call(node, &Request::Read)?;
+        let read_bytes = cluster.statistic(node, "io", "rchar:")?;
+        println!("node {node} read {read_bytes} bytes to restart; its log has {} bytes", log_bytes[node]);
+        assert!(read_bytes <= log_bytes[node] + MAX_RESTART_BYTES);
+        check_memory(&mut cluster, node, "after the restart")?;
+    }
+    cluster.verify()
+}
+
+fn check_memory(cluster: &mut Cluster, node: usize, when: &str) -> DiskResult {
+    let peak_kib = cluster.statistic(node, "status", "VmHWM:")?;
+    println!("peak memory of node {node} {when}: {} MiB", peak_kib >> 10);
+    assert!(peak_kib <= MAX_RESIDENT_KIB);
+    Ok(())
+}
+
+/// Kills three nodes under load at least `count` times: a tenth of them or more in a batch, and as many in an
+/// installation.
+pub fn kills(protocol: ProtocolKind, count: usize) -> DiskResult {
+    const SNAPSHOT_THRESHOLD: u64 = 40;
+    const LOAD: Request = Request::Write { writers: 4, bytes: 200 };
+    let mut cluster = Cluster::new(protocol, 3, Some(SNAPSHOT_THRESHOLD))?;
+    let kills_in = |cluster: &Cluster, phase| cluster.kills.iter().filter(|known| **known == phase).count();
+    for round in 0.. {
+        for node in 0..3 {
+            if cluster.nodes[node].process.is_none() {
+                cluster.start(node, None)?;
+                cluster.send(node, &LOAD)?;
+            }
+        }
+        cluster.wait_for_writes(1 + random(SNAPSHOT_THRESHOLD))?;
+        let batches = kills_in(&cluster, Phase::Apply);
+        let installations = kills_in(&cluster, Phase::Install);
+        if cluster.kills.len() >= count && batches.min(installations) >= count.div_ceil(10) {
+            println!("{} kills: {batches} in a batch, {installations} in an installation", cluster.kills.len());
+            break;
+        }
+        std::thread::sleep(Duration::from_micros(random(20_000)));
+        let victim = random(3) as usize;
+        cluster.kill(&[victim])?;
+        match round % 4 {
+            0 => {
+                // The others compact their logs meanwhile.
+                cluster.wait_for_writes(5 * SNAPSHOT_THRESHOLD)?;
+                cluster.start(victim, Some((Phase::Install, random(120))))?;
+                cluster.call(victim, &Request::Read)?;
+                cluster.kill(&[victim])?;
+            }
+            1 => {
+                cluster.start(victim, Some((Phase::Apply, random(SNAPSHOT_THRESHOLD))))?;
+                cluster.wait(|cluster| cluster.nodes[victim].process.is_none())?;
+            }
+            2 => cluster.kill(&[0, 1, 2])?,
+            _ => {}
+        }
+    }
+    cluster.verify()
+}
