@@ -1,7 +1,9 @@
 //! The typed interface for applications: a thin layer that encodes commands and calls the runtime.
 
+pub mod config;
 pub(crate) mod error;
 pub(crate) mod handle;
+mod hook_queue;
 mod members;
 pub(crate) mod subscription;
 pub mod testing;
@@ -12,20 +14,26 @@ use std::fmt;
 use std::marker::PhantomData;
 use std::net::TcpListener;
 use std::ops::Deref;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
+use quorumscope_core::driver::STALL_TIMEOUT;
+use quorumscope_core::executor::{LogApplier as _, StopReason};
 use quorumscope_core::machine::StateMachine;
 use quorumscope_core::machine::session::Sessions;
 use quorumscope_core::machine::user::UserMachine;
+use quorumscope_core::snapshot::Snapshot;
 
 use crate::net::peers::Peers;
 use crate::runtime::hooks::{Hooks, NoHooks};
-use crate::runtime::{self, Machine, NodeError, Options, RunningNode};
-use crate::setup::config::NodeConfig;
+use crate::runtime::machine_thread::{MachineHandle, MachineLock, MachineThread};
+use crate::runtime::{self, Machine, NodeError, OpenedNode, Options, RunningNode};
+use crate::setup::config::ReplicaConfig;
+use crate::setup::config::library::Config;
 use crate::storage::store::StoreError;
 use handle::{Connection, Handle};
+use hook_queue::HookQueue;
 use subscription::Subscribers;
 
 /// The timeout of a request, unless `consensus.request_timeout` sets another.
@@ -50,7 +58,20 @@ impl<S: StateMachine> Node<S> {
     ///
     /// # Errors
     /// Fails if the directory already contains a store or is not writable.
-    pub fn init(config: &NodeConfig) -> Result<(), NodeError> {
+    ///
+    /// # Examples
+    ///
+    /// ```
+    #[doc = counter!()]
+    /// # async fn example(config: Config) -> Result<(), Box<dyn std::error::Error>> {
+    /// // Let the operator decide. A missing directory may also be a disk that is not mounted.
+    /// if std::env::args().any(|argument| argument == "--init") {
+    ///     Node::<Counter>::init(&config)?;
+    /// }
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub fn init(config: &Config) -> Result<(), NodeError> {
         runtime::format(&for_machine(config.clone(), S::name())?, None)
     }
 
@@ -63,35 +84,93 @@ impl<S: StateMachine> Node<S> {
     /// # Errors
     /// Fails if the configuration is invalid, the peer address is in use, or the data directory is not initialized, is
     /// in use, or belongs to another node or state machine.
-    pub async fn start(config: NodeConfig, initial: impl FnOnce() -> S) -> Result<Self, NodeError> {
-        Self::start_with_hooks(config, initial, NoHooks).await
+    ///
+    /// # Examples
+    ///
+    /// ```
+    #[doc = counter!()]
+    /// # async fn example(ca: &str, certificate: &str, key: &str) -> Result<(), Box<dyn std::error::Error>> {
+    /// let members = [
+    ///     Member::voter(NodeId(1), "db1.example:7201"),
+    ///     Member::voter(NodeId(2), "db2.example:7201"),
+    ///     Member::voter(NodeId(3), "db3.example:7201"),
+    /// ];
+    /// let credentials = Credentials::from_pem(ca, certificate, key)?;
+    /// let config = Config::new(NodeId(1), "/var/lib/counter", ProtocolKind::Raft, members, credentials)?;
+    /// let node = Node::start(config, Counter::default).await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub async fn start(config: Config, initial: impl FnOnce() -> S) -> Result<Self, NodeError> {
+        Self::start_on(None, config, initial, Box::new(NoHooks)).await
     }
 
     /// Like [`Node::start`], and calls `hooks` when the role, the leader or the commit index changes.
     ///
+    /// The hooks run in order on one of Tokio's blocking threads, and the node does not wait for them. If they fall
+    /// behind, changes of one kind are coalesced. A panic in a hook stops the node.
+    ///
     /// # Errors
     /// As for [`Node::start`].
+    ///
+    /// # Examples
+    ///
+    /// ```
+    #[doc = counter!()]
+    /// # async fn example(config: Config) -> Result<(), Box<dyn std::error::Error>> {
+    /// struct RoleLog;
+    ///
+    /// impl Hooks for RoleLog {
+    ///     fn on_state(&mut self, role: Role, term: Term) {
+    ///         println!("{role:?} in term {term}");
+    ///     }
+    /// }
+    ///
+    /// let node = Node::start_with_hooks(config, Counter::default, RoleLog).await?;
+    /// # Ok(())
+    /// # }
+    /// ```
     pub async fn start_with_hooks(
-        config: NodeConfig,
+        config: Config,
         initial: impl FnOnce() -> S,
         hooks: impl Hooks,
     ) -> Result<Self, NodeError> {
-        Self::start_on(None, config, initial(), Box::new(hooks)).await
+        let queue = HookQueue::default();
+        let events = queue.receiver();
+        let node = Self::start_on(None, config, initial, Box::new(queue)).await?;
+        tokio::spawn(events.deliver(Box::new(hooks), node.running.clone()));
+        Ok(node)
     }
 
     async fn start_on(
         listener: Option<&TcpListener>,
-        config: NodeConfig,
-        state: S,
+        config: Config,
+        initial: impl FnOnce() -> S,
         hooks: Box<dyn Hooks>,
     ) -> Result<Self, NodeError> {
         let config = for_machine(config, S::name())?;
         let timeout = config.consensus.request_timeout.unwrap_or(REQUEST_TIMEOUT);
-        let (running, peers, connection) = start(listener, config, UserMachine::new(state), hooks).await?;
+        let (opened, lock) = open(&config, timeout).await?;
+        let state = initial();
+        let (subscribers, observer) = Subscribers::new();
+        let build = move || machine_of(UserMachine::new(state).with_observer(observer));
+        let thread = MachineThread::start(lock, Box::new(build))?;
+        let (running, peers, connection) = start(listener, config, opened, thread, subscribers, hooks).await?;
         Ok(Self { running, peers, handle: Handle { connection: Arc::new(connection), timeout, machine: PhantomData } })
     }
 
     /// Returns a handle that other tasks can own.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    #[doc = counter!()]
+    /// # async fn example(node: Node<Counter>) -> Result<(), Box<dyn std::error::Error>> {
+    /// let handle = node.handle();
+    /// let applied = tokio::spawn(async move { handle.propose(5).await }).await??;
+    /// # Ok(())
+    /// # }
+    /// ```
     #[must_use]
     pub fn handle(&self) -> Handle<S> {
         self.handle.clone()
@@ -101,13 +180,32 @@ impl<S: StateMachine> Node<S> {
     ///
     /// On return, all writes are durable and the data directory is unlocked. Pending requests end with
     /// [`RequestError::OutcomeUnknown`](crate::RequestError::OutcomeUnknown).
+    ///
+    /// # Examples
+    ///
+    /// ```
+    #[doc = counter!()]
+    /// # async fn example(node: Node<Counter>, termination_signal: impl Future<Output = ()>) -> Result<(), Box<dyn std::error::Error>> {
+    /// tokio::select! {
+    ///     () = termination_signal => {}
+    ///     reason = node.stopped() => eprintln!("the node has stopped: {reason}"),
+    /// }
+    /// node.shutdown().await;
+    /// # Ok(())
+    /// # }
+    /// ```
     pub async fn shutdown(self) {
         self.running.stop().await;
+        wait_for_exit(&self.handle.connection.machine).await;
     }
 
     /// Stops the node as a crash would, and waits until its data directory is unlocked.
+    ///
+    /// Application code cannot be interrupted. This method and [`Node::shutdown`] wait at most 5 seconds until it has
+    /// returned and the state is dropped. The next [`Node::start`] waits for that too, or else fails.
     pub async fn kill(self) {
         self.running.kill().await;
+        wait_for_exit(&self.handle.connection.machine).await;
     }
 }
 
@@ -125,51 +223,74 @@ impl<S> fmt::Debug for Node<S> {
     }
 }
 
-/// Binds a configuration to a state machine, and rejects the settings that only the `quorumscope` server implements.
-fn for_machine(mut config: NodeConfig, name: &'static str) -> Result<NodeConfig, NodeError> {
-    let server_only = [
-        ("cluster.shards", config.cluster.shards.is_some()),
-        ("cluster.agents", config.cluster.agents.is_some()),
-        ("cluster.backup", config.cluster.backup.is_some()),
-        ("cluster.signed_writes_only", config.cluster.signed_writes_only),
-        ("relay.tabs_host", config.relay.tabs_host.is_some()),
-        ("telemetry.otlp_endpoint", config.telemetry.otlp_endpoint.is_some()),
-    ];
-    if let Some((key, _)) = server_only.into_iter().find(|(_, is_set)| *is_set) {
-        return Err(NodeError::Input(format!("{key} works only with `quorumscope node`, not with {name}; remove it")));
+/// Checks a configuration and binds it to a state machine.
+fn for_machine(config: Config, name: &'static str) -> Result<ReplicaConfig, NodeError> {
+    if config.cluster.backup.is_some() {
+        return Err(NodeError::input("cluster.backup works only with `quorumscope node`; remove it"));
     }
-    config.check().map_err(NodeError::input)?;
-    config.state_machine = Some(name);
-    Ok(config)
+    ReplicaConfig::for_application(config, name).map_err(NodeError::input)
+}
+
+/// Opens the data directory, and waits at most `timeout` for its previous state machine to end.
+async fn open(config: &ReplicaConfig, timeout: Duration) -> Result<(OpenedNode, MachineLock), NodeError> {
+    let opened = runtime::open(config).await.map_err(|error| match error {
+        NodeError::Store(StoreError::NotFormatted) => NodeError::NotInitialized(config.node.data.clone()),
+        error => error,
+    })?;
+    Ok((opened, MachineLock::acquire(&config.node.data, timeout).await?))
+}
+
+fn machine_of(state: UserMachine) -> Machine {
+    Machine::new(Sessions::of(state), || Sessions::of(UserMachine::placeholder()))
+}
+
+/// Restores the snapshot in the data directory. Runs on the machine's thread, before the node starts.
+fn restore_stored(machine: &mut Machine, snapshot: &Snapshot, is_byzantine: bool) -> Result<(), StopReason> {
+    if is_byzantine {
+        // The protocol would otherwise load and hash the snapshot on the caller's task.
+        let _ = snapshot.data.tree()?.root();
+    }
+    if machine.install(snapshot).is_err() {
+        let failure = machine.failure().map(|failure| StopReason::StateMachine(failure.into()));
+        return Err(failure.unwrap_or(StopReason::InvalidSnapshot));
+    }
+    Ok(())
 }
 
 /// The part of starting a node that does not depend on the state machine's type.
 fn start(
     listener: Option<&TcpListener>,
-    config: NodeConfig,
-    state: UserMachine,
+    config: ReplicaConfig,
+    opened: OpenedNode,
+    thread: MachineThread,
+    subscribers: Weak<Subscribers>,
     hooks: Box<dyn Hooks>,
 ) -> BoxFuture<'_, Result<(RunningNode, Peers, Connection), NodeError>> {
     Box::pin(async move {
-        let opened = runtime::open(&config).await.map_err(|error| match error {
-            NodeError::Store(StoreError::NotFormatted) => NodeError::NotInitialized(config.node.data.clone()),
-            error => error,
-        })?;
+        let machine = thread.handle();
+        if let Some(snapshot) = opened.snapshot.clone() {
+            let is_byzantine = config.cluster.protocol.is_byzantine();
+            let restored = machine.call(move |machine, _| restore_stored(machine, &snapshot, is_byzantine)).await?;
+            restored.map_err(|reason| NodeError::StateMachine(reason.to_string()))?;
+        }
+        let options = Options { hooks, forwards: true, ..thread.into_options().await? };
         let (peers, packets) = match listener {
             Some(listener) => Peers::on(listener, &config, opened.incarnation)?,
             None => Peers::start(&config, opened.incarnation).await?,
         };
-        let (subscribers, observer) = Subscribers::new();
-        let machine =
-            Machine::new(Sessions::of(state.with_observer(observer)), || Sessions::of(UserMachine::placeholder()));
-        let options = Options { hooks, forwards: true, ..Options::new(machine) };
         let running = opened.start((peers.clone(), packets), options)?;
         if let Some(reason) = running.observe().await.and_then(|first| first.fatal) {
             running.kill().await;
             return Err(NodeError::StateMachine(reason));
         }
         tokio::spawn(Subscribers::supervise(subscribers.clone(), running.clone()));
-        let connection = Connection { replica: running.clone(), config, subscribers };
+        let connection = Connection { replica: running.clone(), machine, config, subscribers };
         Ok((running, peers, connection))
     })
+}
+
+async fn wait_for_exit(machine: &MachineHandle) {
+    if tokio::time::timeout(STALL_TIMEOUT, machine.exited()).await.is_err() {
+        tracing::warn!("the node has stopped, but its state machine has not returned from a call");
+    }
 }

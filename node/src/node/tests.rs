@@ -1,6 +1,9 @@
 //! Tests of the typed interface, on real sockets and disks.
 
+mod blocking;
+mod checkpoints;
 mod failures;
+mod in_code;
 mod tutorial;
 
 use std::collections::BTreeMap;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use crate::entry::{Entry, EntryRef};
-use crate::executor::{DurableExecutor, Hook, LogApplier, StopReason};
+use crate::executor::{ApplyHook, DurableExecutor, Hook, LogApplier, StopReason};
 use crate::machine::InvalidSnapshot;
 use crate::protocol::{ApplyResult, Effect, EffectOf, Protocol, ReadConsistency};
 use crate::snapshot::Snapshot;
@@ -31,6 +31,8 @@ pub struct Probe<P: Protocol> {
     pub may_halt: bool,
 }
 
+impl<P: Protocol, M: LogApplier> ApplyHook<M> for Probe<P> {}
+
 impl<P: Protocol, M: LogApplier> Hook<P, M> for Probe<P> {
     fn on_effect(&mut self, effect: &EffectOf<P>) -> RecordId {
         match effect {
@@ -47,7 +49,7 @@ impl<P: Protocol, M: LogApplier> Hook<P, M> for Probe<P> {
             }
             Effect::Read { request, index, consistency } => self.reads.push((request.number, *index, *consistency)),
             Effect::Note(event) => self.events.push(event.clone()),
-            Effect::Fatal(_) => self.may_halt = true,
+            Effect::Fatal(_) | Effect::Diverged(_) => self.may_halt = true,
             _ => {}
         }
         RecordId::default()

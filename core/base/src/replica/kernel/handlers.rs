@@ -22,6 +22,7 @@ impl Snapshots {
         taken: TakenSnapshot,
         out: &mut Effects<M, H, E>,
     ) -> Option<Checkpointed> {
+        let stable = self.checkpoint_to_compare(stable);
         let low = stable.map_or(Sequence(0), |stable| stable.sequence);
         let state = self.taken(kernel, low, end, taken)?;
         let Checkpoint { sequence, index, snapshot, .. } = state.checkpoint;
@@ -33,6 +34,22 @@ impl Snapshots {
         Some(state)
     }
 
+    /// Chooses the checkpoint for a finished snapshot. One that has outlasted the next `stable` checkpoint is normally
+    /// obsolete. But if that happens repeatedly, it is compared and stored: the slowest replica would otherwise never
+    /// compact its log under constant load.
+    fn checkpoint_to_compare(&mut self, stable: Option<Checkpoint>) -> Option<Checkpoint> {
+        let own = self.certified_in_progress().or(stable);
+        self.certified = stable;
+        let was_late = std::mem::replace(&mut self.was_late, own != stable);
+        if was_late { own } else { stable }
+    }
+
+    /// The stable checkpoint whose snapshot the executor is taking.
+    fn certified_in_progress(&self) -> Option<Checkpoint> {
+        let taking = self.taking?;
+        self.certified.filter(|certified| certified.sequence == taking.sequence)
+    }
+
     /// Handles a newer stable checkpoint, and keeps the replica's own state at it if there is one (PBFT §4.3).
     pub fn on_stable<M, H: Default, E: From<KernelEvent>>(
         &mut self,
@@ -41,6 +58,7 @@ impl Snapshots {
         out: &mut Effects<M, H, E>,
     ) {
         let sequence = proof.checkpoint.sequence;
+        self.certified = self.certified_in_progress().or(Some(proof.checkpoint));
         let own = self.stabilize(sequence);
         let by = || proof.certificate.voters().collect();
         out.note(|| KernelEvent::CheckpointStable { sequence, by: by(), held: own.is_some() }.into());
