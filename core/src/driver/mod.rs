@@ -10,14 +10,17 @@
 //!
 //! `submit` admits requests, and `gateway` holds them until their outcome is known. `forward` connects a follower's
 //! gateway to the leader. `progress` decides readiness, from `tracker`, `reports` and `watchdog`. `availability` guards
-//! membership changes. `reclaim` reacts to `disk_pressure`, and `pacing` to a log that grows for a lagging peer.
 //! membership changes. `reclaim` reacts to `disk_pressure`, and `backpressure` to the state machine's `load`.
+//! membership changes, and `goal` plans them. `reclaim` reacts to `disk_pressure`, and `backpressure` to the state
+//! machine's `load`.
+//! `pacing` limits the log that is retained for a lagging peer.
 
 mod availability;
 mod backpressure;
 mod disk_pressure;
 mod forward;
 mod gateway;
+mod goal;
 mod interface;
 mod pacing;
 mod load;
@@ -36,6 +39,7 @@ use std::collections::VecDeque;
 
 pub use disk_pressure::DiskPressure;
 pub use gateway::{Completion, RequestName, client_of, gateway_of, is_internal};
+pub use goal::{MembershipGoal, is_applied};
 pub use interface::{Context, Host, Output, Packet, ProtocolFamily, Settings, SnapshotState};
 pub use load::{EntryTimer, MachineLoad};
 pub use progress::Health;

@@ -78,7 +78,7 @@ impl DiskStateMachine for Archive {
         Ok(reader)
     }
 
-    fn export(reader: Connection, out: &mut dyn Write) -> DiskResult {
+    fn export(reader: Connection, _version: u32, out: &mut dyn Write) -> DiskResult {
         let mut select = reader.prepare("SELECT id, text FROM documents")?;
         let mut rows = select.query([])?;
         while let Some(row) = rows.next()? {
@@ -91,7 +91,7 @@ impl DiskStateMachine for Archive {
         Ok(())
     }
 
-    fn install(&mut self, input: &mut dyn BufRead) -> DiskResult {
+    fn install(&mut self, _version: u32, input: &mut dyn BufRead) -> DiskResult {
         self.db.execute_batch("BEGIN; DELETE FROM documents")?;
         let mut insert = self.db.prepare("INSERT INTO documents VALUES (?, ?)")?;
         let mut uncommitted_bytes = 0;

@@ -175,18 +175,18 @@ impl DiskStateMachine for Observed {
         self.archive.snapshot()
     }
 
-    fn export(snapshot: Self::Snapshot, out: &mut dyn Write) -> DiskResult {
-        Archive::export(snapshot, out)
+    fn export(snapshot: Self::Snapshot, version: u32, out: &mut dyn Write) -> DiskResult {
+        Archive::export(snapshot, version, out)
     }
 
-    fn install(&mut self, input: &mut dyn BufRead) -> DiskResult {
+    fn install(&mut self, version: u32, input: &mut dyn BufRead) -> DiskResult {
         report(&Event::Entered(Phase::Install));
-        let Some((Phase::Install, percent)) = self.kill_at else { return self.archive.install(input) };
+        let Some((Phase::Install, percent)) = self.kill_at else { return self.archive.install(version, input) };
         let mut bytes = Vec::new();
         input.read_to_end(&mut bytes)?;
         bytes.truncate(bytes.len() * percent as usize / 100);
         // The installation usually fails in the middle of a row, and leaves its transaction open.
-        let _ = self.archive.install(&mut &bytes[..]);
+        let _ = self.archive.install(version, &mut &bytes[..]);
         Ok(kill_process(getpid(), Signal::KILL)?)
     }
 }

@@ -1,4 +1,4 @@
-//! Proposals, reads and status.
+//! Proposals and reads.
 
 use std::fmt;
 use std::marker::PhantomData;
@@ -7,27 +7,30 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
-use quorumscope_core::driver::{ProposeError, Stall};
+use quorumscope_core::driver::ProposeError;
 use quorumscope_core::machine::StateMachine;
 use quorumscope_core::machine::session::Sessions;
 use quorumscope_core::machine::user::{Admission, UserMachine, decode_output, encode_command};
-use quorumscope_core::protocol::{ReadConsistency, Role};
+use quorumscope_core::protocol::ReadConsistency;
 use quorumscope_core::types::{LogIndex, NodeId, Term};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
+use tracing::{Instrument as _, debug_span};
 
 use super::error::{Rejection, RequestError, UnknownOutcome};
 use super::subscription::{Subscribers, Subscription};
+use crate::net::peers::WeakPeers;
 use crate::runtime::handle::{self as replica, Command, CommandResponse};
 use crate::runtime::machine_thread::{CallError, MachineHandle};
-use crate::runtime::observed::{Counters, Observation};
+use crate::runtime::observed::Observation;
 use crate::runtime::verification::Verification;
 use crate::setup::config::ReplicaConfig;
+use crate::storage::disk::Disk;
 
 /// The maximum size of an encoded command, in bytes.
 pub const MAX_COMMAND_BYTES: usize = 1 << 20;
 
-/// The delay before a rejected read or a membership change is tried again.
+/// The delay before a rejected read is tried again, and the interval at which a status is polled.
 pub(super) const RETRY_DELAY: Duration = Duration::from_millis(10);
 
 /// How long after its timeout a proposal still waits for the event loop, which knows whether it was rejected.
@@ -47,6 +50,8 @@ pub struct Handle<S> {
 pub(super) struct Connection {
     pub(super) replica: replica::Handle,
     pub(super) machine: MachineHandle,
+    pub(super) peers: WeakPeers,
+    pub(super) disk: Disk,
     pub(super) config: ReplicaConfig,
     pub(super) subscribers: Weak<Subscribers>,
     pub(super) admission: Arc<Admission>,
@@ -59,44 +64,12 @@ pub(super) struct Connection {
 pub struct Applied<T> {
     /// The index of the log entry that returned the result. After a retry, the command took effect at an earlier one.
     pub index: LogIndex,
-    /// The term, or view, of that entry.
+    /// The [epoch](crate::Status::epoch) of that entry.
+    pub epoch: u64,
+    /// The term of that entry, or its view within `epoch`.
     pub term: Term,
     /// The value that [`StateMachine::apply`] returned.
     pub output: T,
-}
-
-/// A node's own view of the cluster, which may be out of date.
-#[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct Status {
-    /// This node's ID.
-    pub id: NodeId,
-    /// This node's role.
-    pub role: Role,
-    /// The current term, or view.
-    pub term: Term,
-    /// The leader, if known.
-    pub leader: Option<NodeId>,
-    /// The index of the last entry known to be committed.
-    pub commit_index: LogIndex,
-    /// The index of the last applied entry.
-    pub applied_index: LogIndex,
-    /// The index of the last snapshot, or 0 if there is none.
-    pub snapshot_index: LogIndex,
-    /// The voting members.
-    pub voters: Vec<NodeId>,
-    /// The members that are catching up before they become voters.
-    pub learners: Vec<NodeId>,
-    /// The peers whose last handshake failed, each with the reason, such as another state machine or cluster.
-    pub rejected_peers: Vec<(NodeId, String)>,
-    /// Why the node is not keeping up with its cluster, or `None` if it is. Use it for a readiness check.
-    pub stall: Option<Stall>,
-    /// The active [version](StateMachine::VERSION) as of `applied_index`, or `None` before the cluster has chosen one.
-    pub version: Option<u32>,
-    /// During an upgrade, the voters that do not run the new version yet.
-    pub upgrade_waits_for: Vec<NodeId>,
-    /// Totals since the node started, for metrics.
-    pub counters: Counters,
 }
 
 impl<S: StateMachine> Handle<S> {
@@ -142,9 +115,12 @@ impl<S: StateMachine> Handle<S> {
                 bytes = Box::pin(self.connection.admit(&bytes, Admission::admit::<S>, deadline)).await?;
                 limit = deadline - Instant::now();
             }
-            let CommandResponse { index, term, result } = self.connection.execute(bytes, adds_data, limit).await?;
+            let span = debug_span!("consensus.propose", node = %self.id(), bytes = bytes.len());
+            let CommandResponse { index, term, result } =
+                self.connection.execute(bytes, adds_data, limit).instrument(span).await?;
             let output = decode_output::<S>(&result).ok_or(Rejection::Skipped)?;
-            Ok(Applied { index, term, output: output.map_err(|error| RequestError::InvalidOutput { index, error })? })
+            let output = output.map_err(|error| RequestError::InvalidOutput { index, error })?;
+            Ok(Applied { index, epoch: term.instance(), term: term.within_instance(), output })
         }
     }
 
@@ -175,10 +151,11 @@ impl<S: StateMachine> Handle<S> {
     /// ```
     pub async fn read<T: Send + 'static>(&self, read: impl FnOnce(&S) -> T + Send + 'static) -> Result<T, Rejection> {
         let deadline = self.deadline();
-        match self.connection.barrier(deadline).await {
+        let span = debug_span!("consensus.read", node = %self.id());
+        match self.connection.barrier(deadline).instrument(span.clone()).await {
             Ok(()) => {
                 self.connection.verified(deadline).await?;
-                self.read_until(deadline, read).await
+                self.read_until(deadline, read).instrument(span).await
             }
             Err(Rejection::Unavailable) if self.connection.machine.is_busy() => Err(Rejection::Busy),
             Err(rejection) => Err(rejection),
@@ -263,32 +240,6 @@ impl<S: StateMachine> Handle<S> {
         self.read_stale(move |state| (read(state), Subscription::new(&subscribers))).await
     }
 
-    /// Returns the node's status.
-    ///
-    /// # Errors
-    /// [`Rejection::Stopped`] if the node has stopped.
-    pub async fn status(&self) -> Result<Status, Rejection> {
-        let Observation { status, members, snapshot_index, counters, rejected_peers, stall, .. } =
-            self.connection.observe().await?;
-        let agreement = &self.connection.verification.borrow().agreement;
-        Ok(Status {
-            id: self.id(),
-            role: status.role,
-            term: status.term,
-            leader: status.leader,
-            commit_index: status.commit,
-            applied_index: status.applied,
-            snapshot_index,
-            voters: members.voters,
-            learners: members.learners,
-            rejected_peers,
-            stall,
-            version: agreement.version(),
-            upgrade_waits_for: agreement.upgrade_waits_for(),
-            counters,
-        })
-    }
-
     /// Waits until the node stops, and returns the reason.
     ///
     /// A node stops by itself after a disk error, a panic in the state machine, data that it cannot decode, or results
@@ -352,7 +303,7 @@ impl<S> fmt::Debug for Handle<S> {
 }
 
 impl Connection {
-    fn check_running(&self) -> Result<(), Rejection> {
+    pub(super) fn check_running(&self) -> Result<(), Rejection> {
         self.replica.stop_reason().map_or(Ok(()), |reason| Err(Rejection::Stopped(reason)))
     }
 

@@ -4,6 +4,8 @@ mod blocking;
 mod checkpoints;
 mod failures;
 mod in_code;
+mod operations;
+mod recovery;
 mod tutorial;
 
 use std::collections::BTreeMap;

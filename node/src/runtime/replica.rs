@@ -24,7 +24,9 @@ use super::byzantine::ByzantineState;
 use super::callers::Callers;
 use super::checkpoints::CheckpointState;
 use super::machine_thread::AttachedThread;
+use super::exports::Exports;
 use super::monitor::Monitor;
+use super::operator::ForwardedRequests;
 use super::packet::Outbound;
 use super::protocols::NativeProtocol;
 use super::shared_log::SharedWriter;
@@ -132,7 +134,10 @@ pub(super) struct ReplicaState {
     /// When the last attempt to build or stage a snapshot ended.
     pub(super) snapshot_finished: Option<MonoTime>,
     pub(super) checkpoints: CheckpointState,
+    /// Only set if the state is on disk.
+    pub(super) exports: Option<Exports>,
     pub(super) callers: Callers,
+    pub(super) forwarded: ForwardedRequests,
     /// The last durable write to the replica's own store, and the last that the executor knows to be durable.
     durable: (Option<WriteId>, Option<WriteId>),
 }
@@ -142,7 +147,7 @@ impl<P: NativeProtocol> Replica<P> {
     pub(super) fn start(
         settings: ReplicaSettings<P::Config>,
         (store, image): (impl Store<P::Hard>, &DiskImage<P::Hard>),
-        Options { machine, thread, verification, mut hooks, forwards, tracing, tabs }: Options,
+        Options { machine, thread, verification, on_disk, mut hooks, forwards, tracing, tabs }: Options,
         peers: Option<Peers>,
         wakeup: Arc<Notify>,
     ) -> Result<Self, StartError> {
@@ -176,7 +181,7 @@ impl<P: NativeProtocol> Replica<P> {
             log_limit_bytes: log_limit,
             leader_zones,
         };
-        Ok(Self {
+        let mut replica = Self {
             node,
             group,
             clock,
@@ -199,7 +204,11 @@ impl<P: NativeProtocol> Replica<P> {
             work: ReplicaState { verification, ..ReplicaState::default() },
             snapshots: mpsc::unbounded_channel(),
             wakeup,
-        })
+        };
+        if let Some(options) = on_disk {
+            replica.keep_state_on_disk(options);
+        }
+        Ok(replica)
     }
 
     /// The group's ID.

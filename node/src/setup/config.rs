@@ -339,6 +339,11 @@ impl NodeConfig {
     }
 
     fn parse(source: &Source<'_>) -> Result<Self, ConfigError> {
+        if source.has_section("credentials") {
+            let problem = "this node runs an application's own state machine; use `Node::init`, `Node::start`, \
+                           `Node::restore` and `Node::retire` in that application";
+            return Err(source.at("credentials", problem.to_owned()));
+        }
         let locate = |error: ConfigError| {
             let key = match error.place.as_str() {
                 "credentials.ca" => "federation.tls.ca",

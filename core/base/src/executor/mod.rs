@@ -4,6 +4,7 @@ mod applier;
 mod cluster;
 mod durable;
 mod memory;
+mod on_disk;
 mod stop;
 
 pub use applier::LogApplier;

@@ -37,6 +37,7 @@ use crate::replica::epoch::change;
 use crate::replica::evidence::{Evidence, submission};
 use crate::types::{ClientId, Digest, LogIndex, RequestNumber, TimeDelta, WallTime};
 
+mod changes;
 mod last_uses;
 mod owner;
 mod payload;
@@ -44,6 +45,7 @@ mod stream;
 mod switches;
 mod tree;
 
+pub(super) use changes::{SessionChanges, SessionTable};
 use last_uses::LastUses;
 pub use owner::{Fingerprint, MAX_OWNED_SESSIONS, Owner};
 use payload::PayloadRef;
@@ -137,7 +139,7 @@ impl<S: RawStateMachine> Sessions<S> {
     }
 
     /// Clears all convictions. A cluster restored from a backup reuses the old ids for different nodes.
-    pub(crate) fn clear_convictions(&mut self) {
+    pub fn clear_convictions(&mut self) {
         self.convicted.clear();
     }
 

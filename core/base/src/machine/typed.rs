@@ -2,10 +2,13 @@
 //!
 //! `user` adapts it to the byte-level interface that executors run.
 
+mod disk;
 mod previous;
 
 use core::time::Duration;
 
+pub(super) use disk::{Database, ExportFn};
+pub use disk::{DiskResult, DiskStateMachine, OnDisk, Position};
 pub use previous::Previous;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -18,7 +21,8 @@ use crate::types::{LogIndex, WallTime};
 /// Approach", §2).
 ///
 /// Every node applies the same commands in the same order, so [`apply`](Self::apply) must be deterministic: it must not
-/// read a clock, random numbers, files or the iteration order of a `HashMap`. The whole state lives in memory.
+/// read a clock, random numbers, files or the iteration order of a `HashMap`. The whole state lives in memory;
+/// for a database, see [`DiskStateMachine`].
 ///
 /// Commands and outputs may be any serde types. Their [`encoding`] stores the names of fields and variants.
 ///
@@ -76,8 +80,7 @@ pub trait StateMachine: Snapshotter + Send + Sized + 'static {
     /// The default is the type's name without its path and parameters. Override it before you rename the type.
     #[must_use]
     fn name() -> &'static str {
-        let path = core::any::type_name::<Self>().split('<').next().unwrap_or_default();
-        path.rsplit("::").next().unwrap_or_default()
+        short_type_name::<Self>()
     }
 
     /// Whether a command may make the state larger. A node that is low on disk space accepts only the other commands.
@@ -108,6 +111,31 @@ pub trait StateMachine: Snapshotter + Send + Sized + 'static {
         self.expire(context.time);
         Vec::new()
     }
+
+    // Only `OnDisk` overrides the remaining items.
+
+    #[doc(hidden)]
+    const IS_ON_DISK: bool = false;
+
+    #[doc(hidden)]
+    fn try_apply(&mut self, command: Self::Command, context: &Context) -> DiskResult<Self::Output> {
+        Ok(self.apply(command, context))
+    }
+
+    #[doc(hidden)]
+    fn as_database(&self) -> Option<&dyn Database> {
+        None
+    }
+
+    #[doc(hidden)]
+    fn as_database_mut(&mut self) -> Option<&mut dyn Database> {
+        None
+    }
+}
+
+fn short_type_name<T>() -> &'static str {
+        let path = core::any::type_name::<T>().split('<').next().unwrap_or_default();
+        path.rsplit("::").next().unwrap_or_default()
 }
 
 /// The position of a command in the log, which is the same on every node.

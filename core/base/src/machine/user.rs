@@ -10,6 +10,8 @@
 
 mod agreement;
 mod checks;
+mod disk;
+mod position;
 mod erased;
 mod payload;
 mod reporter;
@@ -25,6 +27,8 @@ pub use agreement::{Agreement, Announcement, Control, Hashes, ReplicaInfo, Scope
 use bytes::Bytes;
 use checks::Supervision;
 pub use checks::{ReplayRecord, Supervisor};
+pub use disk::{DiskMachine, Imports, PinnedState};
+pub use position::AppliedEntry;
 use erased::{Erased, Execution};
 pub use payload::{
     Admission, AdmissionError, MARK, decode_command, decode_output, encode_command, encode_command_for, split_command,

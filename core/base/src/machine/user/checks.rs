@@ -18,6 +18,9 @@ const MAX_BYZANTINE_STATE_BYTES: u64 = 1 << 20;
 /// A state up to this size is hashed after every batch, which takes microseconds.
 const MAX_RECORDED_STATE_BYTES: u64 = 4 << 10;
 
+const DATABASE_ADVICE: &str = "its database keeps those results, so correct the state machine, and replace the node \
+    through `change_voters`";
+
 const DIVERGENCE_ADVICE: &str = "its data is intact, so restart it with a deterministic state machine that repeats \
     the earlier results; a new rule or format needs a higher `StateMachine::VERSION` and a test of `Context::version`";
 
@@ -122,9 +125,11 @@ impl UserMachine {
 
     fn fail_diverged(&self, reference: &str, index: LogIndex) {
         let confirmed = self.agreement.last_confirmed(Scope::State);
+        let is_on_disk = self.state.as_ref().is_some_and(|state| state.database().is_some());
+        let advice = if is_on_disk { DATABASE_ADVICE } else { DIVERGENCE_ADVICE };
         self.fail(format!(
             "this node has diverged: its results differ from {reference} at index {index}, and were last confirmed at \
-             index {confirmed}; {DIVERGENCE_ADVICE}"
+             index {confirmed}; {advice}"
         ));
     }
 

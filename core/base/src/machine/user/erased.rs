@@ -4,10 +4,11 @@ use core::any::Any;
 
 use bytes::Bytes;
 
+use super::disk::database_failed;
 use super::payload::{encode_result, previous_for};
 use crate::machine::encoding::{self, EncodingError};
 use crate::machine::fingerprint::Fingerprint;
-use crate::machine::typed::{Context, Snapshotter, StateMachine};
+use crate::machine::typed::{Context, Database, Snapshotter, StateMachine};
 use crate::types::WallTime;
 
 /// The outcome of a command.
@@ -31,6 +32,8 @@ pub(super) trait Erased: Any + Send {
     fn next_expiry(&self) -> Option<WallTime>;
     /// Returns a result for each output.
     fn expire(&mut self, context: &Context) -> Vec<Bytes>;
+    fn database(&self) -> Option<&dyn Database>;
+    fn database_mut(&mut self) -> Option<&mut dyn Database>;
 }
 
 impl<S: StateMachine> Erased for S {
@@ -52,6 +55,9 @@ impl<S: StateMachine> Erased for S {
     fn activate(&mut self, from: u32, context: &Context) -> Result<(), String> {
         self.check_version(context.version)?;
         let Some(previous) = previous_for::<S>(from)? else { return Ok(()) };
+        if let Some(database) = self.as_database_mut() {
+            database.migrate(context).map_err(|error| database_failed("migrating its data", &error))?;
+        }
         previous.activate(self, context).map_err(|error| {
             format!("version {} cannot be activated: {error}; correct `StateMachine::previous` and restart", S::VERSION)
         })
@@ -65,7 +71,7 @@ impl<S: StateMachine> Erased for S {
             Ok(command) => command,
             Err(error) => return Ok(Execution::Undecodable(error)),
         };
-        let output = StateMachine::apply(self, command, context);
+        let output = self.try_apply(command, context).map_err(|error| database_failed(&format!("applying entry {}", context.index), &error))?;
         let (result, output_hash) = encode_result(&output, previous.as_ref()).map_err(|error| {
             format!(
                 "the output of entry {} does not exist in version {}, which is active: {error}; check \
@@ -99,6 +105,14 @@ impl<S: StateMachine> Erased for S {
 
     fn next_expiry(&self) -> Option<WallTime> {
         StateMachine::next_expiry(self)
+    }
+
+    fn database(&self) -> Option<&dyn Database> {
+        self.as_database()
+    }
+
+    fn database_mut(&mut self) -> Option<&mut dyn Database> {
+        self.as_database_mut()
     }
 
     /// The results never leave the node, so they have the format of `S`.

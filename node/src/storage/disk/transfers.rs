@@ -1,0 +1,234 @@
+//! The files in which a state on disk travels between nodes: see [`Exporter`].
+//!
+//! An outgoing export has no name, so its space is freed with its last transfer, or with the process. An incoming one is
+//! named after its index and its CRC32C, which is the digest in its metadata.
+
+use std::fs::{self, File};
+use std::io::{self, BufRead, BufReader, BufWriter, ErrorKind, Seek as _, Write};
+use std::path::{Path, PathBuf};
+use std::sync::mpsc::{Receiver, sync_channel};
+use std::sync::{Arc, Mutex, OnceLock};
+
+use bytes::Bytes;
+use quorumscope_core::machine::user::{Imports, PinnedState};
+use quorumscope_core::snapshot::{Blob, Exporter, Snapshot, SnapshotMeta, Spool, SpoolFile, SpoolStatus};
+use quorumscope_core::types::{Digest, LogIndex};
+use tempfile::NamedTempFile;
+
+use super::directory::{Directory as _, RealDirectory};
+use super::spool::IncomingFile;
+use super::stored::{PartChecksums, StoredSnapshot};
+use super::{Disk, IoContext as _};
+use crate::os::lock;
+use crate::storage::store::StoreError;
+
+/// Files are read, written and synced in pieces of this size, so that a sync of the log never waits for more.
+const PIECE_BYTES: usize = 1 << 20;
+
+/// An export is abandoned before it takes the space that the log and the database need.
+const MIN_FREE_BYTES: u64 = 128 << 20;
+
+/// The number of received chunks that may wait for the disk.
+const QUEUED_CHUNKS: usize = 8;
+
+/// The subdirectories of a data directory whose state is on disk.
+#[derive(Clone, Debug)]
+pub struct StateDirs {
+    /// The directory for the application's database.
+    pub database: PathBuf,
+    transfers: PathBuf,
+}
+
+impl StateDirs {
+    /// Creates the directories, and deletes all transfers but that of `marker`. The node must not be running.
+    pub fn prepare(data: &Path, marker: Option<&SnapshotMeta>) -> Result<Self, StoreError> {
+        let dirs = Self { database: data.join("state"), transfers: data.join("transfers") };
+        for dir in [&dirs.database, &dirs.transfers] {
+            RealDirectory(dir.clone()).create().context("creating", &dir.to_string_lossy())?;
+        }
+        let needed = marker.map(file_name);
+        dirs.remove(|name| Some(name) != needed.as_deref()).context("removing", "unfinished transfers")?;
+        Ok(dirs)
+    }
+
+    fn remove(&self, is_obsolete: impl Fn(&str) -> bool) -> io::Result<()> {
+        for file in fs::read_dir(&self.transfers)? {
+            let file = file?;
+            if is_obsolete(&file.file_name().to_string_lossy())
+                && let Err(error) = fs::remove_file(file.path())
+                && error.kind() != ErrorKind::NotFound
+            {
+                return Err(error);
+            }
+        }
+        File::open(&self.transfers)?.sync_all()
+    }
+
+    /// Stores `total` bytes from `chunks` durably. Leaves no file if the transfer is abandoned.
+    fn receive(&self, meta: &SnapshotMeta, total: u64, chunks: &Receiver<Bytes>) -> io::Result<SpoolStatus> {
+        let mut file = NamedTempFile::new_in(&self.transfers)?;
+        let mut written = 0;
+        let mut checksum = 0;
+        while written < total {
+            let Ok(chunk) = chunks.recv() else { return Ok(SpoolStatus::Writing) };
+            file.write_all(&chunk)?;
+            file.as_file().sync_data()?;
+            written += chunk.len() as u64;
+            checksum = crc32c::crc32c_append(checksum, &chunk);
+        }
+        if Digest(checksum.into()) != meta.digest {
+            return Err(io::Error::other("it does not match its checksum"));
+        }
+        file.persist(self.transfers.join(file_name(meta)))?;
+        File::open(&self.transfers)?.sync_all()?;
+        Ok(SpoolStatus::Complete(Blob::default()))
+    }
+}
+
+impl Imports for StateDirs {
+    fn open(&self, marker: &SnapshotMeta) -> io::Result<Option<Box<dyn BufRead>>> {
+        let path = self.transfers.join(file_name(marker));
+        let mut file = match File::open(&path) {
+            Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
+            file => BufReader::with_capacity(PIECE_BYTES, file?),
+        };
+        let mut checksum = crc32c::Crc32cWriter::new(io::sink());
+        io::copy(&mut file, &mut checksum)?;
+        if Digest(checksum.crc32c().into()) != marker.digest {
+            return Err(io::Error::other(format!("{} is corrupt, so the node must be replaced", path.display())));
+        }
+        file.rewind()?;
+        Ok(Some(Box::new(file)))
+    }
+
+    fn remove_through(&self, index: LogIndex) -> io::Result<()> {
+        let index_in = |name: &str| name.split_once('-')?.0.parse().ok().map(LogIndex);
+        self.remove(|name| index_in(name).is_some_and(|found| found <= index))
+    }
+}
+
+fn file_name(meta: &SnapshotMeta) -> String {
+    format!("{}-{:08x}", meta.index.0, meta.digest.0)
+}
+
+/// The spool of a replica whose state is on disk.
+#[derive(Debug)]
+pub(crate) struct Transfers {
+    dirs: StateDirs,
+    disk: Disk,
+    pub(crate) offer: Mutex<Offer>,
+    /// The error that ended an incoming transfer. It stops the node.
+    pub(crate) failure: Arc<OnceLock<StoreError>>,
+}
+
+/// The exchange between a protocol that needs an export and the event loop that makes it.
+#[derive(Debug, Default)]
+pub(crate) struct Offer {
+    pub(crate) is_requested: bool,
+    pub(crate) export: Option<Arc<Snapshot>>,
+}
+
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum ExportError {
+    #[error(transparent)]
+    File(#[from] io::Error),
+    #[error("{0}")]
+    Application(String),
+}
+
+impl Transfers {
+    pub(crate) fn new(dirs: StateDirs, disk: Disk) -> Self {
+        Self { dirs, disk, offer: Mutex::default(), failure: Arc::default() }
+    }
+
+    /// Writes `state` to a file, and returns it as a snapshot. Blocks for a time proportional to its size.
+    pub(crate) fn write_export(&self, meta: SnapshotMeta, state: PinnedState) -> Result<Snapshot, ExportError> {
+        let dir = RealDirectory(self.dirs.transfers.clone());
+        let named = NamedTempFile::new_in(&dir.0)?;
+        let reader = dir.open(&named.path().file_name().unwrap_or_default().to_string_lossy(), false)?;
+        let checksums = PartChecksums::default();
+        let mut out = ExportFile { file: named.into_file(), dir, disk: &self.disk, checksums, error: None };
+        let exported = state.export(&mut BufWriter::with_capacity(PIECE_BYTES, &mut out));
+        if let Some(error) = out.error {
+            return Err(error.into());
+        }
+        exported.map_err(ExportError::Application)?;
+        let meta = SnapshotMeta { digest: Digest(out.checksums.checksum.into()), ..meta };
+        let length = out.checksums.length;
+        let stored = StoredSnapshot::new(reader, "an exported snapshot".into(), out.checksums);
+        if let Some(files) = self.disk.files() {
+            stored.attach(&files);
+        }
+        Ok(Snapshot { meta, data: Blob::of(length, stored) })
+    }
+}
+
+impl Spool for Transfers {
+    /// The file never reports [`SpoolStatus::Failed`], because the protocol would then receive the state in memory.
+    fn create(&self, meta: &SnapshotMeta, total: u64) -> Option<Arc<dyn SpoolFile>> {
+        let (chunks, queue) = sync_channel(QUEUED_CHUNKS);
+        let status = Arc::new(Mutex::new(SpoolStatus::Writing));
+        let file = IncomingFile { chunks, status: Arc::clone(&status) };
+        let dirs = self.dirs.clone();
+        let meta = meta.clone();
+        let failure = Arc::clone(&self.failure);
+        let receive = move || match dirs.receive(&meta, total, &queue).context("writing", "a received snapshot") {
+            Ok(received) => *lock(&status) = received,
+            Err(error) => drop(failure.set(error)),
+        };
+        if let Err(error) = std::thread::Builder::new().name("spool".into()).spawn(receive).context("starting", "a thread") {
+            self.failure.get_or_init(|| error);
+        }
+        Some(Arc::new(file))
+    }
+
+    fn exporter(&self) -> Option<&dyn Exporter> {
+        Some(self)
+    }
+}
+
+impl Exporter for Transfers {
+    fn export(&self, index: LogIndex) -> Option<Arc<Snapshot>> {
+        let mut offer = lock(&self.offer);
+        let export = offer.export.clone().filter(|export| export.meta.index >= index);
+        offer.is_requested = export.is_none();
+        export
+    }
+}
+
+struct ExportFile<'a> {
+    file: File,
+    dir: RealDirectory,
+    disk: &'a Disk,
+    checksums: PartChecksums,
+    /// Kept here, because the application may wrap or ignore it.
+    error: Option<io::Error>,
+}
+
+impl ExportFile<'_> {
+    fn append(&mut self, bytes: &[u8]) -> io::Result<()> {
+        if self.disk.is_abandoned() {
+            return Err(io::Error::other("the node has stopped"));
+        }
+        if self.dir.space()?.free < MIN_FREE_BYTES {
+            return Err(ErrorKind::StorageFull.into());
+        }
+        self.checksums.add(bytes);
+        self.file.write_all(bytes)?;
+        self.file.sync_data()
+    }
+}
+
+impl Write for ExportFile<'_> {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        let piece = &bytes[..bytes.len().min(PIECE_BYTES)];
+        match self.append(piece) {
+            Ok(()) => Ok(piece.len()),
+            Err(error) => Err(self.error.get_or_insert(error).kind().into()),
+        }
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
