@@ -43,6 +43,9 @@ pub enum Stall {
     /// The node has not reached the cluster's commit index since it started or fell behind.
     #[error("the node is catching up")]
     CatchingUp,
+    /// An application's node has started, and no quorum has confirmed its state yet.
+    #[error("the node waits for a quorum to confirm its state")]
+    Unverified,
     /// No quorum accepts this node's time.
     #[error("the voters' clocks disagree; synchronize them")]
     Clock,

@@ -308,7 +308,7 @@ impl RawStateMachine for UserMachine {
         self.client = entry.client;
         if self.replica.is_some() && self.agreement.track_members(entry) {
             self.advance(entry.log_time);
-            self.decide(entry.log_time);
+            self.update_checks();
         }
     }
 

@@ -96,11 +96,17 @@ impl UserMachine {
         self.agreement.index = index;
         self.advance(log_time);
         self.agreement.on_control(from, control);
-        self.decide(log_time);
+        // A membership change activates nothing by itself, because a removed old binary may have to complete it.
+        if matches!(control, Control::Announce(_))
+            && let Some(version) = self.agreement.due_version()
+        {
+            self.activate(Context::new(index, log_time).with_version(version));
+        }
+        self.update_checks();
     }
 
-    /// Closes the check, activates a version and opens the next check, each if it is due.
-    pub(super) fn decide(&mut self, log_time: WallTime) {
+    /// Closes the check and opens the next one, each if it is due.
+    pub(super) fn update_checks(&mut self) {
         self.has_news = true;
         let is_accepted = self.supervision.as_ref().is_some_and(|it| self.agreement.index <= it.record.accepted);
         match self.agreement.verdict() {
@@ -111,9 +117,6 @@ impl UserMachine {
             Some(Verdict::Confirmed | Verdict::Outvoted(_)) => self.agreement.close_check(),
             Some(Verdict::Unconfirmable(index)) => return self.fail_diverged("its own before the restart", index),
             None => {}
-        }
-        if let Some(version) = self.agreement.due_version() {
-            self.activate(Context::new(self.agreement.index, log_time).with_version(version));
         }
         if self.agreement.check.is_none()
             && let Some(scope) = self.agreement.requested.take()

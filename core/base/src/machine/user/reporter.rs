@@ -101,6 +101,8 @@ impl Reporter {
     }
 
     fn must_announce(&self, agreement: &Agreement) -> bool {
-        agreement.is_voter(self.node) && agreement.announcements.get(&self.node) != Some(&self.announcement)
+        let is_known = agreement.announcements.get(&self.node) == Some(&self.announcement);
+        // A version is due if the last voter without it was removed.
+        agreement.is_voter(self.node) && (!is_known || agreement.due_version().is_some())
     }
 }
