@@ -2,7 +2,7 @@
 //!
 //! Implement [`StateMachine`], start a [`Node`] on each machine, and call [`propose`](Handle::propose) on any of them.
 //! The node supplies the log and the snapshots on disk, mutual TLS between peers, and exactly-once retries. The state
-//! itself lives in memory.
+//! itself lives in memory, or in your database: see [`DiskStateMachine`].
 //!
 //! Start with the [`tutorial`].
 //!
@@ -72,7 +72,8 @@ pub use node::subscription::{Expiry, Subscription, SubscriptionError, Update};
 pub use node::{Node, config, testing};
 pub use prometheus_client;
 pub use quorumscope_core::machine::{
-    Context, EncodingError, Fingerprint, Previous, SnapshotError, Snapshotter, StateMachine, encoding,
+    Context, DiskResult, DiskStateMachine, EncodingError, Fingerprint, OnDisk, Position, Previous, SnapshotError,
+    Snapshotter, StateMachine, encoding,
 };
 pub use quorumscope_core::protocol::Role;
 pub use quorumscope_core::types::{LogIndex, NodeId, Term, WallTime};

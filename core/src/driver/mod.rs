@@ -10,7 +10,6 @@
 //!
 //! `submit` admits requests, and `gateway` holds them until their outcome is known. `forward` connects a follower's
 //! gateway to the leader. `progress` decides readiness, from `tracker`, `reports` and `watchdog`. `availability` guards
-//! membership changes. `reclaim` reacts to `disk_pressure`, and `backpressure` to the state machine's `load`.
 //! membership changes, and `goal` plans them. `reclaim` reacts to `disk_pressure`, and `backpressure` to the state
 //! machine's `load`.
 //! `pacing` limits the log that is retained for a lagging peer.
@@ -22,8 +21,8 @@ mod forward;
 mod gateway;
 mod goal;
 mod interface;
-mod pacing;
 mod load;
+mod pacing;
 mod progress;
 mod reclaim;
 mod reports;

@@ -35,7 +35,10 @@ pub struct Settings {
 #[derive(Serialize, Deserialize)]
 pub enum Request {
     /// Replaces the tasks that add documents without a pause.
-    Write { writers: usize, bytes: usize },
+    Write {
+        writers: usize,
+        bytes: usize,
+    },
     Read,
     AddVoter(NodeId),
 }
@@ -43,7 +46,10 @@ pub enum Request {
 #[derive(Serialize, Deserialize)]
 pub enum Event {
     Entered(Phase),
-    Acknowledged { tag: u64, id: i64 },
+    Acknowledged {
+        tag: u64,
+        id: i64,
+    },
     /// A read or a membership change has completed.
     Done,
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use quorumscope_core::executor::LogApplier as _;
 use quorumscope_core::machine::StateMachine;
 use quorumscope_core::machine::session::Sessions;
-use quorumscope_core::machine::user::UserMachine;
+use quorumscope_core::machine::user::{DiskMachine, UserMachine};
 use quorumscope_core::snapshot::{Snapshot, SnapshotMeta};
 use quorumscope_core::types::NodeId;
 use tokio::time::{Instant, timeout_at};
@@ -16,8 +16,8 @@ use tracing::{Instrument as _, info_span};
 use super::agreement::replica_info;
 use super::error::Rejection;
 use super::handle::{Connection, Handle};
-use super::{Node, for_machine};
-use crate::runtime::machine_thread::MachineLock;
+use super::{Node, for_machine, on_disk, stored_name};
+use crate::runtime::machine_thread::{CallError, MachineLock};
 use crate::runtime::{NodeError, StateCopy, offline};
 use crate::setup::backup::application::{Backup, BackupWriter, Header, OpenBackup};
 use crate::setup::config::ReplicaConfig;
@@ -59,7 +59,7 @@ impl<S: StateMachine> Handle<S> {
     /// # }
     /// ```
     pub async fn backup(&self, path: impl AsRef<Path>) -> Result<Backup, Rejection> {
-        let backup = self.connection.backup(S::name(), path.as_ref().to_owned(), self.deadline());
+        let backup = self.connection.backup(stored_name::<S>(), path.as_ref().to_owned(), self.deadline());
         backup.instrument(info_span!("consensus.backup", node = %self.id())).await
     }
 }
@@ -92,8 +92,11 @@ impl<S: StateMachine> Node<S> {
     /// # }
     /// ```
     pub fn restore(config: &Config, initial: impl FnOnce() -> S, path: impl AsRef<Path>) -> Result<(), NodeError> {
-        let config = for_machine(config.clone(), S::name())?;
-        let saved = open_backup(&config, S::name(), path.as_ref())?;
+        let config = for_machine::<S>(config.clone())?;
+        let saved = open_backup(&config, &stored_name::<S>(), path.as_ref())?;
+        if S::IS_ON_DISK {
+            return on_disk::restore(&config, UserMachine::in_cluster(initial(), replica_info(&config)), &saved);
+        }
         let mut machine = offline_machine(initial(), &config);
         offline::install(&mut machine, &saved)?;
         machine.clear_convictions();
@@ -135,11 +138,18 @@ impl<S: StateMachine> Node<S> {
     ) -> Result<Retired, NodeError> {
         let path = path.as_ref();
         let failed = |error| NodeError::Input(describe(path, &error));
-        let config = for_machine(config.clone(), S::name())?;
+        let config = for_machine::<S>(config.clone())?;
         let file = BackupWriter::create(path).map_err(failed)?;
         let (salvage, survivors) = offline::retire(&config, lost)?;
 
         let _lock = MachineLock::try_acquire(&config.node.data)?;
+        if S::IS_ON_DISK {
+            let machine = UserMachine::in_cluster(initial(), replica_info(&config));
+            let write =
+                |state| on_disk::write_backup(file, stored_name::<S>(), config.cluster.id, state).map_err(failed);
+            let backup = on_disk::retire(&config, machine, &salvage, write)?;
+            return Ok(Retired { backup, rank: salvage.rank, survivors });
+        }
         let mut machine = offline_machine(initial(), &config);
         let meta = offline::replay(&mut machine, &salvage)?;
         let (digest, state) = machine.stream();
@@ -153,9 +163,12 @@ impl<S: StateMachine> Node<S> {
 }
 
 impl Connection {
-    async fn backup(&self, machine: &'static str, path: PathBuf, deadline: Instant) -> Result<Backup, Rejection> {
+    async fn backup(&self, machine: String, path: PathBuf, deadline: Instant) -> Result<Backup, Rejection> {
         self.barrier(deadline).await?;
         self.verified(deadline).await?;
+        if self.config.is_on_disk {
+            return self.backup_database(machine, path, deadline).await;
+        }
         let cluster = self.config.cluster.id;
         let copy = timeout_at(deadline + FREEZE_TIMEOUT, self.replica.begin_backup());
         let Some(copy) = copy.await.map_err(|_| Rejection::Busy)? else {
@@ -163,7 +176,23 @@ impl Connection {
             return Err(Rejection::Backup("the node is writing a backup or receiving a snapshot; try again".into()));
         };
         let written = copy.write(move |state| {
-            write_copy(state, machine, cluster, &path).map_err(|error| Rejection::Backup(describe(&path, &error)))
+            write_copy(state, &machine, cluster, &path).map_err(|error| Rejection::Backup(describe(&path, &error)))
+        });
+        written.await.map_err(|error| Rejection::Backup(error.to_string()))?
+    }
+
+    async fn backup_database(&self, machine: String, path: PathBuf, deadline: Instant) -> Result<Backup, Rejection> {
+        let pin = self.machine.call(|machine, _| machine.get::<DiskMachine>()?.pin());
+        let state = match timeout_at(deadline + FREEZE_TIMEOUT, pin).await.map_err(|_| Rejection::Busy)? {
+            Ok(Some(state)) => state,
+            Err(CallError::Overloaded) => return Err(Rejection::Overloaded),
+            Ok(None) | Err(CallError::Stopped) => return Err(Rejection::Stopped(self.replica.failure().await)),
+        };
+        let cluster = self.config.cluster.id;
+        let written = tokio::task::spawn_blocking(move || {
+            let backup =
+                BackupWriter::create(&path).and_then(|file| on_disk::write_backup(file, machine, cluster, state));
+            backup.map_err(|error| Rejection::Backup(describe(&path, &error)))
         });
         written.await.map_err(|error| Rejection::Backup(error.to_string()))?
     }

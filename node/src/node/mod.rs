@@ -8,6 +8,7 @@ pub(crate) mod error;
 pub(crate) mod handle;
 mod hook_queue;
 mod metrics;
+mod on_disk;
 pub(crate) mod status;
 pub(crate) mod subscription;
 pub mod testing;
@@ -31,6 +32,7 @@ use quorumscope_core::snapshot::Snapshot;
 use tokio::sync::watch;
 
 use crate::net::peers::Peers;
+use crate::runtime::exports::OnDiskOptions;
 use crate::runtime::hooks::{Hooks, NoHooks};
 use crate::runtime::machine_thread::{MachineHandle, MachineLock, MachineThread};
 use crate::runtime::verification::Verification;
@@ -78,7 +80,7 @@ impl<S: StateMachine> Node<S> {
     /// # }
     /// ```
     pub fn init(config: &Config) -> Result<(), NodeError> {
-        let config = for_machine(config.clone(), S::name())?;
+        let config = for_machine::<S>(config.clone())?;
         if offline::needs_backup(&config) {
             return Err(NodeError::input("this cluster starts from a backup; call `Node::restore` with that file"));
         }
@@ -158,32 +160,37 @@ impl<S: StateMachine> Node<S> {
         initial: impl FnOnce() -> S,
         hooks: Box<dyn Hooks>,
     ) -> Result<Self, NodeError> {
-        let config = for_machine(config, S::name())?;
+        let config = for_machine::<S>(config)?;
         let timeout = config.consensus.request_timeout.unwrap_or(REQUEST_TIMEOUT);
         let (opened, lock) = open(&config, timeout).await?;
         let state = initial();
         let (subscribers, observer) = Subscribers::new();
         let mut supervisor = NodeSupervisor::open(&config, S::VERSION, Admission::of::<S>())?;
+        let stored = opened.snapshot.as_ref().map(|snapshot| snapshot.meta.clone());
+        let on_disk = if S::IS_ON_DISK { Some(on_disk::prepare(&config, stored.as_ref())?) } else { None };
+        let state_dirs = on_disk.as_ref().map(|options| options.dirs.clone());
         let links = MachineLinks {
             subscribers,
             admission: Arc::clone(&supervisor.admission),
             verification: supervisor.verification.clone(),
         };
         let replica = agreement::replica_info(&config);
-        let has_snapshot = opened.snapshot.is_some();
         let last_index = opened.last_index;
         let build = move || {
             let mut machine = UserMachine::in_cluster(state, replica).with_observer(observer);
-            if has_snapshot {
+            if stored.is_some() || S::IS_ON_DISK {
                 supervisor.forget_initial_state();
             } else {
                 supervisor.pin_initial_state(&mut machine);
             }
             supervisor.attach(&mut machine, last_index);
-            machine_of(machine)
+            match state_dirs {
+                Some(dirs) => on_disk::recover(machine, &dirs, stored.as_ref(), last_index),
+                None => machine_of(machine),
+            }
         };
         let thread = MachineThread::start(lock, Box::new(build))?;
-        let (running, connection) = start(listener, config, opened, thread, links, hooks).await?;
+        let (running, connection) = start(listener, config, opened, thread, links, on_disk, hooks).await?;
         let connection = Arc::new(connection);
         Arc::clone(&connection).maintain_agreement(Announcement::of::<S>());
         Ok(Self { running, handle: Handle { connection, timeout, machine: PhantomData } })
@@ -257,8 +264,17 @@ impl<S> fmt::Debug for Node<S> {
 }
 
 /// Checks a configuration and binds it to a state machine.
-fn for_machine(config: Config, name: &'static str) -> Result<ReplicaConfig, NodeError> {
-    ReplicaConfig::for_application(config, name).map_err(NodeError::input)
+fn for_machine<S: StateMachine>(config: Config) -> Result<ReplicaConfig, NodeError> {
+    let mut config = ReplicaConfig::for_application(config, &stored_name::<S>()).map_err(NodeError::input)?;
+    if S::IS_ON_DISK {
+        on_disk::configure(&mut config, S::name())?;
+    }
+    Ok(config)
+}
+
+/// Identifies `S` in stores, handshakes and backups. A state in memory cannot read the snapshots of one on disk.
+fn stored_name<S: StateMachine>() -> String {
+    if S::IS_ON_DISK { format!("OnDisk<{}>", S::name()) } else { S::name().into() }
 }
 
 /// Opens the data directory, and waits at most `timeout` for its previous state machine to end.
@@ -301,6 +317,7 @@ fn start(
     opened: OpenedNode,
     thread: MachineThread,
     MachineLinks { subscribers, admission, verification }: MachineLinks,
+    on_disk: Option<OnDiskOptions>,
     hooks: Box<dyn Hooks>,
 ) -> BoxFuture<'_, Result<(RunningNode, Connection), NodeError>> {
     Box::pin(async move {
@@ -313,8 +330,13 @@ fn start(
             let restored = machine.call(move |machine, _| restore_stored(machine, &snapshot, is_byzantine)).await?;
             restored.map_err(|reason| NodeError::StateMachine(reason.to_string()))?;
         }
-        let options =
-            Options { hooks, forwards: true, verification: Some(verification.clone()), ..thread.into_options().await? };
+        let options = Options {
+            hooks,
+            on_disk,
+            forwards: true,
+            verification: Some(verification.clone()),
+            ..thread.into_options().await?
+        };
         let (peers, packets) = match listener {
             Some(listener) => Peers::on(listener, &config, opened.incarnation)?,
             None => Peers::start(&config, opened.incarnation).await?,

@@ -16,7 +16,8 @@ use crate::runtime::{Machine, NodeError, offline};
 use crate::setup::backup::application::{Backup, BackupWriter, Header};
 use crate::setup::config::ReplicaConfig;
 use crate::setup::config::library::Config;
-use crate::storage::disk::StateDirs;
+use crate::storage::disk::{StateDirs, holds_store};
+use crate::storage::store::StoreError;
 
 /// The default entries and bytes between two snapshots. A snapshot costs only a sync, and the log is in memory.
 const SNAPSHOT_ENTRIES: u64 = 20_000;
@@ -30,7 +31,7 @@ const RETAINED_LOG_FACTOR: u64 = 6;
 const BACKLOG_FACTOR: u64 = 4;
 
 /// Rejects a Byzantine protocol, and fills in the defaults for a state on disk.
-pub(super) fn configure(config: &mut Config, name: &str) -> Result<(), NodeError> {
+pub(super) fn configure(config: &mut ReplicaConfig, name: &str) -> Result<(), NodeError> {
     let protocol = config.cluster.protocol;
     if protocol.is_byzantine() {
         return Err(NodeError::Input(format!(
@@ -38,6 +39,7 @@ pub(super) fn configure(config: &mut Config, name: &str) -> Result<(), NodeError
              the state in memory"
         )));
     }
+    config.is_on_disk = true;
     config.consensus.snapshot_threshold.get_or_insert(SNAPSHOT_ENTRIES);
     config.consensus.snapshot_bytes.get_or_insert(SNAPSHOT_BYTES);
     config.node.segment_bytes.get_or_insert(SEGMENT_BYTES);
@@ -55,7 +57,12 @@ pub(super) fn prepare(config: &Config, marker: Option<&SnapshotMeta>) -> Result<
 }
 
 /// Opens the database for a log that runs from `marker` to `last_index`. An error becomes the machine's failure.
-pub(super) fn recover(state: UserMachine, dirs: &StateDirs, marker: Option<&SnapshotMeta>, last_index: LogIndex) -> Machine {
+pub(super) fn recover(
+    state: UserMachine,
+    dirs: &StateDirs,
+    marker: Option<&SnapshotMeta>,
+    last_index: LogIndex,
+) -> Machine {
     let mut machine = open(state, dirs);
     machine.recover(marker, last_index);
     let blank = || Sessions::of(UserMachine::placeholder());
@@ -64,7 +71,9 @@ pub(super) fn recover(state: UserMachine, dirs: &StateDirs, marker: Option<&Snap
 
 /// Fills the database from a backup, and then formats the store.
 pub(super) fn restore(config: &ReplicaConfig, state: UserMachine, backup: &Snapshot) -> Result<(), NodeError> {
-    offline::check_unformatted(config)?;
+    if holds_store(&config.node.data) {
+        return Err(StoreError::Formatted.into());
+    }
     let mut export = backup.data.reader().ok_or_else(|| NodeError::input("the backup is not in a file"))?;
     let meta = offline::restored_meta(config, &backup.meta);
     let mut machine = open(state, &StateDirs::prepare(&config.node.data, None)?);
@@ -89,7 +98,12 @@ pub(super) fn retire(
 }
 
 /// Streams a state into a backup file, and commits the file.
-pub(super) fn write_backup(file: BackupWriter, machine: String, cluster: u64, state: PinnedState) -> io::Result<Backup> {
+pub(super) fn write_backup(
+    file: BackupWriter,
+    machine: String,
+    cluster: u64,
+    state: PinnedState,
+) -> io::Result<Backup> {
     let AppliedEntry { index, log_time } = state.applied;
     // A restored cluster has its own terms and members.
     let membership = Membership::default();

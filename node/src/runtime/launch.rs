@@ -74,7 +74,8 @@ impl Options {
     pub fn new(machine: Machine) -> Self {
         Self {
             machine,
-            thread: None, on_disk: None,
+            thread: None,
+            on_disk: None,
             verification: None,
             hooks: Box::new(NoHooks),
             forwards: false,

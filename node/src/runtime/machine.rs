@@ -54,7 +54,7 @@ impl Machine {
     }
 
     /// Wraps another state, which stands for the same state machine.
-    pub(super) fn with_state(&self, state: impl LogApplier + Any + Send) -> Self {
+    pub(crate) fn with_state(&self, state: impl LogApplier + Any + Send) -> Self {
         Self { state: Box::new(state), blank: Arc::clone(&self.blank) }
     }
 

@@ -81,6 +81,8 @@ pub fn log_limit(config: &ReplicaConfig) -> Option<u64> {
 fn snapshots(config: &ReplicaConfig) -> SnapshotConfig {
     let threshold = bounded(config.consensus.snapshot_threshold.unwrap_or(SNAPSHOT_AFTER.0));
     let bytes = config.consensus.snapshot_bytes.unwrap_or(SNAPSHOT_AFTER.1);
+    // The protocols add the size of the stored snapshot, which is empty for a state on disk.
+    let catch_up_factor = if config.is_on_disk { 8 } else { 2 };
     SnapshotConfig {
         threshold,
         threshold_bytes: bounded(bytes),
@@ -89,7 +91,7 @@ fn snapshots(config: &ReplicaConfig) -> SnapshotConfig {
         chunk_bytes: CHUNK_BYTES,
         chunks_in_flight: CHUNKS_IN_FLIGHT,
         // A snapshot may be one threshold old when its transfer starts. The second covers the time to restore it.
-        catch_up_bytes: bounded(bytes.max(SNAPSHOT_AFTER.1).saturating_mul(2)),
+        catch_up_bytes: bounded(bytes.max(SNAPSHOT_AFTER.1).saturating_mul(catch_up_factor)),
         max_bytes: 2 * STATE_QUOTA_BYTES,
     }
 }

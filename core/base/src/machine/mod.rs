@@ -39,7 +39,9 @@ pub mod workflow;
 pub use encoding::EncodingError;
 pub use fingerprint::Fingerprint;
 pub use rejection::CommandRejection;
-pub use typed::{Context, DiskResult, DiskStateMachine, OnDisk, Position, Previous, SnapshotError, Snapshotter, StateMachine};
+pub use typed::{
+    Context, DiskResult, DiskStateMachine, OnDisk, Position, Previous, SnapshotError, Snapshotter, StateMachine,
+};
 
 pub use crate::snapshot::InvalidSnapshot;
 

@@ -134,8 +134,8 @@ pub trait StateMachine: Snapshotter + Send + Sized + 'static {
 }
 
 fn short_type_name<T>() -> &'static str {
-        let path = core::any::type_name::<T>().split('<').next().unwrap_or_default();
-        path.rsplit("::").next().unwrap_or_default()
+    let path = core::any::type_name::<T>().split('<').next().unwrap_or_default();
+    path.rsplit("::").next().unwrap_or_default()
 }
 
 /// The position of a command in the log, which is the same on every node.

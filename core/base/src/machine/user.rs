@@ -11,9 +11,9 @@
 mod agreement;
 mod checks;
 mod disk;
-mod position;
 mod erased;
 mod payload;
+mod position;
 mod reporter;
 #[cfg(test)]
 mod tests;
@@ -28,11 +28,11 @@ use bytes::Bytes;
 use checks::Supervision;
 pub use checks::{ReplayRecord, Supervisor};
 pub use disk::{DiskMachine, Imports, PinnedState};
-pub use position::AppliedEntry;
 use erased::{Erased, Execution};
 pub use payload::{
     Admission, AdmissionError, MARK, decode_command, decode_output, encode_command, encode_command_for, split_command,
 };
+pub use position::AppliedEntry;
 pub use reporter::{Reporter, ReporterAction};
 
 use super::encoding::EncodingError;

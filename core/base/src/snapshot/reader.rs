@@ -1,5 +1,6 @@
 //! Decodes a snapshot straight from its file, so that its bytes are never in memory next to the decoded state.
 
+use std::io::{self, BufRead};
 use std::sync::Arc;
 
 use bytes::{Buf as _, Bytes};
@@ -80,6 +81,27 @@ impl SnapshotReader {
             self.end += self.part.len();
         }
         if self.part.is_empty() { Err(InvalidSnapshot) } else { Ok(()) }
+    }
+}
+
+impl io::Read for SnapshotReader {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let count = io::Read::read(&mut self.fill_buf()?, buffer)?;
+        self.consume(count);
+        Ok(count)
+    }
+}
+
+impl BufRead for SnapshotReader {
+    fn fill_buf(&mut self) -> io::Result<&[u8]> {
+        if self.remaining() > 0 {
+            self.fill().map_err(|_| io::Error::other("the snapshot cannot be read"))?;
+        }
+        Ok(&self.part)
+    }
+
+    fn consume(&mut self, count: usize) {
+        self.part.advance(count.min(self.part.len()));
     }
 }
 

@@ -29,6 +29,8 @@ pub struct ReplicaConfig {
     others: Vec<library::Member>,
     pub(crate) emulated_latency: Option<Duration>,
     pub(crate) relay: Relay,
+    /// Whether the application keeps its state on disk.
+    pub(crate) is_on_disk: bool,
 }
 
 impl ReplicaConfig {
@@ -54,6 +56,7 @@ impl ReplicaConfig {
             others: Vec::new(),
             emulated_latency: None,
             relay: Relay::default(),
+            is_on_disk: false,
             library: config,
         })
     }
@@ -125,6 +128,7 @@ impl NodeConfig {
             others: cluster.others.iter().map(Member::library).collect(),
             emulated_latency: self.node.emulated_latency,
             relay: self.relay.clone(),
+            is_on_disk: false,
         }
     }
 

@@ -387,6 +387,11 @@ impl<H> Drop for OpenLog<H> {
     }
 }
 
+/// Whether `dir` exists and contains a store.
+pub(crate) fn holds_store(dir: &std::path::Path) -> bool {
+    RealDirectory(dir.into()).list().is_ok_and(|listing| contains_store(&listing))
+}
+
 fn is_data(name: &str) -> bool {
     name.starts_with(LOG) || name.starts_with(SNAPSHOT)
 }

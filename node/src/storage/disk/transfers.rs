@@ -176,7 +176,9 @@ impl Spool for Transfers {
             Ok(received) => *lock(&status) = received,
             Err(error) => drop(failure.set(error)),
         };
-        if let Err(error) = std::thread::Builder::new().name("spool".into()).spawn(receive).context("starting", "a thread") {
+        if let Err(error) =
+            std::thread::Builder::new().name("spool".into()).spawn(receive).context("starting", "a thread")
+        {
             self.failure.get_or_init(|| error);
         }
         Some(Arc::new(file))

@@ -16,10 +16,10 @@ use bytes::Bytes;
 
 use super::DurableExecutor;
 use crate::entry::{Entries, EntryKind, EntryRef};
-use crate::membership::Membership;
 use crate::executor::{LogApplier, StopReason};
 use crate::machine::InvalidSnapshot;
 use crate::machine::stream::Stream;
+use crate::membership::Membership;
 use crate::protocol::Protocol;
 use crate::snapshot::{Snapshot, SnapshotMeta, TakenSnapshot};
 use crate::tree::StateTree;

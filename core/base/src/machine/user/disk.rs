@@ -139,7 +139,8 @@ impl DiskMachine {
     #[must_use]
     pub fn pin(&self) -> Option<PinnedState> {
         let version = self.sessions.machine().version();
-        let data = self.call("pinning a snapshot", |database| version.map(|active| database.pin(active)).transpose())?;
+        let data =
+            self.call("pinning a snapshot", |database| version.map(|active| database.pin(active)).transpose())?;
         let header = PositionWriter::default().write(self.applied, &self.sessions).value;
         Some(PinnedState { applied: self.applied, header, data })
     }

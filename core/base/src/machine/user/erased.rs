@@ -71,7 +71,9 @@ impl<S: StateMachine> Erased for S {
             Ok(command) => command,
             Err(error) => return Ok(Execution::Undecodable(error)),
         };
-        let output = self.try_apply(command, context).map_err(|error| database_failed(&format!("applying entry {}", context.index), &error))?;
+        let output = self
+            .try_apply(command, context)
+            .map_err(|error| database_failed(&format!("applying entry {}", context.index), &error))?;
         let (result, output_hash) = encode_result(&output, previous.as_ref()).map_err(|error| {
             format!(
                 "the output of entry {} does not exist in version {}, which is active: {error}; check \

@@ -69,7 +69,8 @@ impl StoredState {
         if !current.is_sorted_by(|earlier, later| earlier.sequence + 1 == later.sequence) {
             return None;
         }
-        let mut state = Self { applied: AppliedEntry::default(), sessions: Vec::new(), agreement: Agreement::default() };
+        let mut state =
+            Self { applied: AppliedEntry::default(), sessions: Vec::new(), agreement: Agreement::default() };
         for mut record in current {
             if record.keeps_announcements {
                 record.agreement.announcements = state.agreement.announcements;
