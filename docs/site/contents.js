@@ -41,6 +41,7 @@ const sections = {
     "exhaustive",
     "test-a-state-machine",
     "upgrade-a-state-machine",
+    "keep-state-on-disk",
     "operate-an-application",
     "operating",
     "verifying",

@@ -12,7 +12,7 @@ struct Skipped {
 }
 
 const SKIPPED: [Skipped; 6] = [
-    Skipped { description: "tests of real processes", prefixes: &["native::"] },
+    Skipped { description: "tests of real processes", prefixes: &["native::", "sqlite_"] },
     Skipped { description: "tests of `explore` with a NATS server", prefixes: &["distributed::nats::"] },
     Skipped {
         description: "tests of `quorumscope test` with Python and Go nodes",

@@ -6,7 +6,8 @@ use std::sync::{Arc, Mutex, MutexGuard};
 
 use bytes::Bytes;
 
-use crate::snapshot::{SnapshotMeta, Spool, SpoolFile, SpoolStatus};
+use crate::snapshot::{Exporter, Snapshot, SnapshotMeta, Spool, SpoolFile, SpoolStatus};
+use crate::types::LogIndex;
 
 /// A spool with one file, whose progress the test controls.
 #[derive(Clone, Debug, Default)]
@@ -55,5 +56,26 @@ impl SpoolFile for TestSpool {
             (false, false) if file.is_disk_full => SpoolStatus::DiskFull,
             (false, false) => SpoolStatus::Writing,
         }
+    }
+}
+
+/// The spool of a node whose state is on disk, and whose own export is never ready.
+#[derive(Clone, Debug, Default)]
+pub struct OnDiskSpool(pub TestSpool);
+
+impl Spool for OnDiskSpool {
+    fn create(&self, meta: &SnapshotMeta, total: u64) -> Option<Arc<dyn SpoolFile>> {
+        self.0.file().bytes.clear();
+        self.0.create(meta, total)
+    }
+
+    fn exporter(&self) -> Option<&dyn Exporter> {
+        Some(self)
+    }
+}
+
+impl Exporter for OnDiskSpool {
+    fn export(&self, _: LogIndex) -> Option<Arc<Snapshot>> {
+        None
     }
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use quorumscope_base::protocol::Input;
 use quorumscope_base::rng::Rng;
-use quorumscope_base::testing::spool::TestSpool;
+use quorumscope_base::testing::spool::{OnDiskSpool, TestSpool};
 use quorumscope_base::types::{LogIndex, NodeId};
 
 use super::{ALL, Cluster};
@@ -227,4 +227,20 @@ fn newer_snapshot_replaces_one_too_large_for_disk() {
     spool.file().is_synced = true;
     distant.run(50, "");
     assert_eq!((distant.restored().len(), distant.lag()), (1, 0));
+}
+
+/// Both exports are larger than any snapshot in memory may be.
+#[test]
+fn second_export_at_same_index_replaces_first() {
+    let mut distant = Distant::new(1, |_| {});
+    let spool = OnDiskSpool::default();
+    distant.cluster.nodes[2].act(|node, _| node.set_spool(Arc::new(spool.clone())));
+    let mut meta = distant.cluster.nodes[0].snapshot().unwrap().meta.clone();
+    for data in ["a", "b"] {
+        meta.digest.0 ^= 1;
+        let body = Body::Chunk { meta: Box::new(meta.clone()), total: 1 << 40, offset: 0, data: data.into() };
+        let message = Message { ballot: distant.cluster.node(1).promised(), chosen: LogIndex(25), body };
+        distant.cluster.step(3, Input::Receive { from: NodeId(1), message });
+        assert_eq!(spool.0.file().bytes, data.as_bytes());
+    }
 }

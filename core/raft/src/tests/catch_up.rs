@@ -4,11 +4,11 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use quorumscope_base::protocol::{Input, Protocol as _};
-use quorumscope_base::testing::spool::TestSpool;
+use quorumscope_base::testing::spool::{OnDiskSpool, TestSpool};
 use quorumscope_base::types::{LogIndex, TimeDelta};
 
 use super::cluster::{Cluster, Envelope, n};
-use crate::{Config, Event, Message, Rule, Switches};
+use crate::{Config, Event, InstallSnapshot, Message, Rule, Switches};
 
 const SNAPSHOT_BYTES: usize = 400;
 const CHUNK_BYTES: usize = 4;
@@ -265,4 +265,27 @@ fn newer_snapshot_replaces_one_too_large_for_disk() {
     spool.file().is_synced = true;
     distant.run(50, 0);
     assert_eq!((distant.restored().len(), distant.lag()), (1, 0));
+}
+
+/// Both exports are larger than any snapshot in memory may be.
+#[test]
+fn second_export_at_same_index_replaces_first() {
+    let mut distant = Distant::new(Member::Voter, |_| {});
+    let spool = OnDiskSpool::default();
+    distant.cluster.nodes.get_mut(&n(3)).unwrap().act(|node, _| node.set_spool(Arc::new(spool.clone())));
+    let mut meta = distant.cluster.node(1).disk().snapshot.as_ref().unwrap().meta.clone();
+    for data in ["a", "b"] {
+        meta.digest.0 ^= 1;
+        let install = InstallSnapshot {
+            term: meta.term,
+            meta: meta.clone(),
+            total: 1 << 40,
+            offset: 0,
+            data: data.into(),
+            round: 0,
+        };
+        let message = Message::InstallSnapshot(Box::new(install));
+        distant.cluster.step(n(3), Input::Receive { from: n(1), message });
+        assert_eq!(spool.0.file().bytes, data.as_bytes());
+    }
 }
