@@ -83,12 +83,14 @@ impl Administrator<'_> {
         change: &MembershipChange,
         index: Option<LogIndex>,
     ) -> Result<(LogIndex, Membership), AdminError> {
-        let Some(index) = index else {
-            let applied = timeout(QUEUED_TIMEOUT, self.poll_members(|now| is_applied(&now.members, change)));
-            let report = applied.await.map_err(|_| AdminError::Unconfirmed)??;
-            return Ok((report.applied, report.members));
+        let index = match index {
+            Some(index) => index,
+            None => {
+                let applied = timeout(QUEUED_TIMEOUT, self.poll_members(|now| is_applied(&now.members, change)));
+                applied.await.map_err(|_| AdminError::Unconfirmed)??.applied
+            }
         };
-        let report = self.poll_members(|now| now.applied >= index && !now.members.is_joint()).await?;
+        let report = self.poll_members(|now| now.applied >= index && now.is_in_effect).await?;
         if !is_applied(&report.members, change) {
             // Either another leader overwrote the entry, or a later membership change reverted it.
             return Err(AdminError::Unconfirmed);

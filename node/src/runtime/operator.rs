@@ -35,6 +35,8 @@ pub struct OperatorReport {
     pub(super) applied: LogIndex,
     /// The members as of `applied`.
     pub(super) members: Membership,
+    /// Whether only the voters of `members` decide the next entry. Paxos needs the old voters for another window.
+    pub(super) is_in_effect: bool,
 }
 
 /// A forwarded request or its report, with the ID that connects the two.
@@ -75,7 +77,9 @@ impl<P: NativeProtocol> Replica<P> {
             }
             OperatorRequest::Members => None,
         };
-        OperatorReport { response, applied: self.executor.applied(), members: self.members().clone() }
+        let members = self.members().clone();
+        let is_in_effect = !members.is_joint() && members.voters == self.protocol().latest_voters();
+        OperatorReport { response, applied: self.executor.applied(), members, is_in_effect }
     }
 
     pub(super) fn forward_to(

@@ -70,7 +70,9 @@ async fn ready_only_after_catching_up(protocol: ProtocolKind) {
     assert_eq!(cluster.node(last).read_stale(total).await, Ok(3));
 
     let waiting = cluster.node(last).handle();
-    let (result, ()) = tokio::join!(waiting.wait_for_index(LogIndex::MAX), cluster.kill(last));
+    let waiting = tokio::spawn(async move { waiting.wait_for_index(LogIndex::MAX).await });
+    cluster.kill(last).await;
+    let result = waiting.await.unwrap();
     assert!(matches!(result, Err(Rejection::Stopped(_))), "{result:?}");
 }
 
@@ -135,6 +137,19 @@ async fn follower_adds_and_removes_observer() {
         }
         follower.remove_observer(observer.id()).await.unwrap();
         status_when(follower, |status| status.observers.is_empty()).await;
+    }
+}
+
+/// The old quorum needs the removed voter, so the call must not return before the change is in effect.
+#[tokio::test]
+async fn removed_voter_may_stop_at_once() {
+    for protocol in [Raft, Paxos] {
+        let mut cluster = TestCluster::start(protocol, 2, Bank::default).await.unwrap();
+        let leader = cluster.leader().await.unwrap();
+        let removed = cluster.node(other_than(leader)).handle();
+        tokio::spawn(async move { removed.change_voters(&[], &[removed.id()], None).await }).await.unwrap().unwrap();
+        cluster.kill(other_than(leader)).await;
+        assert_eq!(cluster.node(leader).propose(deposit(1)).await.unwrap().output, 1);
     }
 }
 
