@@ -13,6 +13,7 @@ use quorumscope_core::types::NodeId;
 use tokio::time::{Instant, timeout_at};
 use tracing::{Instrument as _, info_span};
 
+use super::agreement::replica_info;
 use super::error::Rejection;
 use super::handle::{Connection, Handle};
 use super::{Node, for_machine};
@@ -93,7 +94,7 @@ impl<S: StateMachine> Node<S> {
     pub fn restore(config: &Config, initial: impl FnOnce() -> S, path: impl AsRef<Path>) -> Result<(), NodeError> {
         let config = for_machine(config.clone(), S::name())?;
         let saved = open_backup(&config, S::name(), path.as_ref())?;
-        let mut machine = offline_machine(initial());
+        let mut machine = offline_machine(initial(), &config);
         offline::install(&mut machine, &saved)?;
         machine.clear_convictions();
         let data = machine.snapshot().into();
@@ -139,7 +140,7 @@ impl<S: StateMachine> Node<S> {
         let (salvage, survivors) = offline::retire(&config, lost)?;
 
         let _lock = MachineLock::try_acquire(&config.node.data)?;
-        let mut machine = offline_machine(initial());
+        let mut machine = offline_machine(initial(), &config);
         let meta = offline::replay(&mut machine, &salvage)?;
         let (digest, state) = machine.stream();
         let meta = SnapshotMeta { digest, ..meta };
@@ -154,6 +155,7 @@ impl<S: StateMachine> Node<S> {
 impl Connection {
     async fn backup(&self, machine: &'static str, path: PathBuf, deadline: Instant) -> Result<Backup, Rejection> {
         self.barrier(deadline).await?;
+        self.verified(deadline).await?;
         let cluster = self.config.cluster.id;
         let copy = timeout_at(deadline + FREEZE_TIMEOUT, self.replica.begin_backup());
         let Some(copy) = copy.await.map_err(|_| Rejection::Busy)? else {
@@ -196,8 +198,8 @@ fn open_backup(config: &ReplicaConfig, machine: &str, path: &Path) -> Result<Sna
 }
 
 /// Wraps a state for use without a running node.
-fn offline_machine<S: StateMachine>(state: S) -> Sessions<UserMachine> {
-    Sessions::of(UserMachine::new(state))
+fn offline_machine<S: StateMachine>(state: S, config: &ReplicaConfig) -> Sessions<UserMachine> {
+    Sessions::of(UserMachine::in_cluster(state, replica_info(config)))
 }
 
 fn describe(path: &Path, error: &io::Error) -> String {

@@ -50,6 +50,10 @@ pub struct Status {
     /// The hybrid's threat level. PBFT and HotStuff report `Critical` once a replica is proven faulty, and otherwise
     /// `None`, as Raft and Paxos always do.
     pub threat_level: Level,
+    /// The active [version](StateMachine::VERSION) as of `applied_index`, or `None` before the cluster has chosen one.
+    pub version: Option<u32>,
+    /// During an upgrade, the voters that do not run the new version yet.
+    pub upgrade_waits_for: Vec<NodeId>,
     /// Totals since the node started. [`Handle::register_metrics`] exports them.
     pub counters: Counters,
 }
@@ -194,6 +198,8 @@ impl Connection {
             match_index: if sees_peers { now.matched_by(id).or(now.acknowledged_by(id)) } else { None },
             is_lagging: now.lagging_voters.contains(&id),
         });
+        let verification = self.verification.borrow();
+        let unverified = (!verification.has_started).then_some(Stall::Unverified);
         Ok(Status {
             id: self.config.node.id,
             role: now.status.role,
@@ -206,7 +212,9 @@ impl Connection {
             peers: peers.collect(),
             threat_level: now.threat(),
             // A condition that has lasted says more than a momentary one.
-            stall: now.stall.or(not_ready.map(|(stall, _)| stall)),
+            stall: now.stall.or(not_ready.map(|(stall, _)| stall)).or(unverified),
+            version: verification.agreement.version(),
+            upgrade_waits_for: verification.agreement.upgrade_waits_for(),
             voters: now.members.voters,
             learners: now.members.learners,
             observers: now.members.observers,
