@@ -146,6 +146,7 @@ impl<S: StateMachine> Handle<S> {
     }
 
     /// Takes a snapshot of everything that this node has applied, which compacts its log. Returns the snapshot's index.
+    /// A quorum must confirm the state first.
     ///
     /// # Errors
     /// [`Rejection::Unsupported`] under a Byzantine protocol, whose replicas take snapshots together. After a timeout,

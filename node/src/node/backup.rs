@@ -7,12 +7,14 @@ use std::time::Duration;
 use quorumscope_core::executor::LogApplier as _;
 use quorumscope_core::machine::StateMachine;
 use quorumscope_core::machine::session::Sessions;
-use quorumscope_core::machine::user::UserMachine;
+use quorumscope_core::machine::user::{Admission, UserMachine};
+use quorumscope_core::recovery::Salvage;
 use quorumscope_core::snapshot::{Snapshot, SnapshotMeta};
 use quorumscope_core::types::NodeId;
 use tokio::time::{Instant, timeout_at};
 use tracing::{Instrument as _, info_span};
 
+use super::agreement::files::NodeSupervisor;
 use super::agreement::replica_info;
 use super::error::Rejection;
 use super::handle::{Connection, Handle};
@@ -114,7 +116,8 @@ impl<S: StateMachine> Node<S> {
     ///
     /// # Errors
     /// Fails without retiring the node if it is running, if a quorum survives without `lost`, or if `path` exists or
-    /// cannot be created. After any error the data is intact, and the call can be repeated.
+    /// cannot be created. Also fails if this binary does not repeat the node's earlier results. After any error the data
+    /// is intact, and the call can be repeated.
     ///
     /// # Examples
     ///
@@ -140,8 +143,7 @@ impl<S: StateMachine> Node<S> {
         let (salvage, survivors) = offline::retire(&config, lost)?;
 
         let _lock = MachineLock::try_acquire(&config.node.data)?;
-        let mut machine = offline_machine(initial(), &config);
-        let meta = offline::replay(&mut machine, &salvage)?;
+        let (machine, meta) = replay_verified(initial(), &config, &salvage)?;
         let (digest, state) = machine.stream();
         let meta = SnapshotMeta { digest, ..meta };
         let header = Header { machine: S::name().into(), cluster: config.cluster.id, meta };
@@ -167,6 +169,29 @@ impl Connection {
         });
         written.await.map_err(|error| Rejection::Backup(error.to_string()))?
     }
+}
+
+/// Replays a retired node's history as a start would: from its first initial state, and against its recorded results.
+fn replay_verified<S: StateMachine>(
+    state: S,
+    config: &ReplicaConfig,
+    salvage: &Salvage,
+) -> Result<(Sessions<UserMachine>, SnapshotMeta), NodeError> {
+    let mut machine = UserMachine::in_cluster(state, replica_info(config));
+    let mut supervisor = NodeSupervisor::open(config, S::VERSION, Admission::of::<S>())?;
+    if salvage.snapshot.is_none() {
+        supervisor.pin_initial_state(&mut machine);
+    }
+    supervisor.attach(&mut machine, salvage.last.index);
+    let mut machine = Sessions::of(machine);
+    let meta = offline::replay(&mut machine, salvage)?;
+    if let Some(index) = machine.machine().agreement().replay_mismatch() {
+        return Err(NodeError::StateMachine(format!(
+            "this binary's results differ from the node's earlier ones at index {index}; the data is intact, so retire \
+             the node with the binary that it last ran"
+        )));
+    }
+    Ok((machine, meta))
 }
 
 fn write_copy(copy: StateCopy, machine: &str, cluster: u64, path: &Path) -> io::Result<Backup> {

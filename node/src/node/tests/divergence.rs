@@ -120,6 +120,32 @@ impl Snapshotter for InFile {
 }
 
 #[tokio::test]
+async fn retire_applies_once_and_rejects_other_results() {
+    let dir = tempfile::tempdir().unwrap();
+    let backup = dir.path().join("backup");
+    let state_dir = dir.path().to_owned();
+    let count = std::sync::atomic::AtomicU32::new(0);
+    let in_new_file = move || {
+        let path = state_dir.join(count.fetch_add(1, std::sync::atomic::Ordering::Relaxed).to_string());
+        std::fs::write(&path, []).unwrap();
+        InFile(path, 0)
+    };
+    let mut cluster = TestCluster::start(Raft, 2, in_new_file).await.unwrap();
+    cluster.node(0).propose(0).await.unwrap();
+    let file = cluster.node(0).read(|state| state.0.clone()).await.unwrap();
+    cluster.kill(0).await;
+    let retire =
+        |offset| crate::Node::retire(cluster.config(0), || InFile(file.clone(), offset), &[NodeId(2)], &backup);
+    for _ in 0..2 {
+        let error = retire(1).unwrap_err().to_string();
+        assert!(error.contains("results differ") && !backup.exists(), "{error}");
+    }
+    retire(0).unwrap();
+    let restored = TestCluster::restore(Raft, 1, move || InFile(file.clone(), 0), &backup).await.unwrap();
+    assert_eq!(restored.node(0).propose(0).await.unwrap().output, 2);
+}
+
+#[tokio::test]
 async fn state_in_file_is_applied_once_and_outputs_are_compared() {
     let file = tempfile::NamedTempFile::new().unwrap();
     let path = file.path().to_owned();

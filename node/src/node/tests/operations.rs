@@ -9,22 +9,12 @@ use tracing::instrument::WithSubscriber as _;
 use tracing::span::{Attributes, Id};
 use tracing_subscriber::layer::{Context, Layer, SubscriberExt as _};
 
-use super::{Bank, banks, deposit, other_than, size_of, total, under_each_protocol};
+use super::{Bank, banks, deposit, other_than, size_of, status_when, total, under_each_protocol};
 use crate::ProtocolKind::{Paxos, Raft};
 use crate::testing::TestCluster;
-use crate::{Handle, LogIndex, NodeId, ProtocolKind, Rejection, RequestError, Stall, Status};
+use crate::{LogIndex, NodeId, ProtocolKind, Rejection, RequestError, Stall, Status};
 
 const BRIEFLY: Duration = Duration::from_millis(50);
-
-async fn status_when(node: &Handle<Bank>, holds: impl Fn(&Status) -> bool) -> Status {
-    loop {
-        let status = node.status().await.unwrap();
-        if holds(&status) {
-            return status;
-        }
-        tokio::time::sleep(Duration::from_millis(10)).await;
-    }
-}
 
 fn is_unsupported<T>(result: &Result<T, RequestError>) -> bool {
     matches!(result, Err(RequestError::Rejected(Rejection::Unsupported(_))))

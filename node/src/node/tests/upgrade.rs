@@ -88,6 +88,26 @@ async fn raft_snapshot_format_may_differ_between_nodes() {
     assert_eq!(new.propose(()).await.unwrap().output, 2);
 }
 
+/// The old cluster's second voter never runs version 2, and must not delay it in the new cluster.
+#[tokio::test]
+async fn restore_keeps_version_and_forgets_voters() {
+    for protocol in [Raft, Pbft] {
+        let dir = tempfile::tempdir().unwrap();
+        let before = dir.path().join("before");
+        let after = dir.path().join("after");
+        let old = TestCluster::start(protocol, 2, Versioned::<1, 1>::default).await.unwrap();
+        old.node(0).propose(()).await.unwrap();
+        old.node(0).backup(&before).await.unwrap();
+
+        let new = TestCluster::restore(protocol, 1, Versioned::<2, 2>::default, &before).await.unwrap();
+        status_when(new.node(0), |status| status.version == Some(2)).await;
+        assert_eq!(new.node(0).propose(()).await.unwrap().output, 2);
+        new.node(0).backup(&after).await.unwrap();
+        let older = TestCluster::restore(protocol, 1, Versioned::<1, 1>::default, &after).await.unwrap_err();
+        assert!(older.to_string().contains("cannot be rolled back"), "{older}");
+    }
+}
+
 #[tokio::test]
 async fn start_refuses_unsupported_versions() {
     let mut cluster = TestCluster::start(Raft, 1, Versioned::<1, 1>::default).await.unwrap();

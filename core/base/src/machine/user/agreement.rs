@@ -226,6 +226,12 @@ impl Agreement {
         (differing.count() > self.max_liars()).then_some(check.index)
     }
 
+    /// The index at which this replica's replay differed from its own earlier results, if no quorum has decided since.
+    #[must_use]
+    pub fn replay_mismatch(&self) -> Option<LogIndex> {
+        self.replay_mismatch
+    }
+
     /// The announcements that a command must respect.
     pub(super) fn credible_announcements(&self) -> impl Iterator<Item = (NodeId, &Announcement)> {
         self.credible.iter().filter_map(|voter| Some((*voter, self.announcements.get(voter)?)))
