@@ -58,6 +58,14 @@ async fn until(condition: impl Fn() -> bool) {
     .await;
 }
 
+/// Returns why node 0 fails to start, or stops afterwards.
+async fn restart_until_stopped(cluster: &mut Cluster) -> String {
+    match cluster.restart(0).await {
+        Ok(()) => in_time(cluster.node(0).stopped()).await,
+        Err(error) => error.to_string(),
+    }
+}
+
 /// Starts three nodes, and stops node 2 before 120 rows that only a snapshot can give it.
 async fn with_lagging_node(protocol: ProtocolKind) -> Cluster {
     let mut cluster = start(protocol, 3).await;
@@ -136,11 +144,7 @@ async fn error_stops_node_and_loses_nothing() {
     assert_mentions(cluster.restart(0).await.unwrap_err(), "open is broken");
     disk.state().failing = "";
     disk.state().ignores_positions = true;
-    let reason = match cluster.restart(0).await {
-        Ok(()) => in_time(cluster.node(0).stopped()).await,
-        Err(error) => error.to_string(),
-    };
-    assert_mentions(reason, "`commit` must store");
+    assert_mentions(restart_until_stopped(&mut cluster).await, "`commit` must store");
 }
 
 #[tokio::test]
@@ -260,6 +264,21 @@ async fn edited_database_is_detected() {
     assert_mentions(in_time(cluster.node(2).stopped()).await, "has diverged");
     cluster.kill(2).await;
     assert_rows(&cluster, 1).await;
+}
+
+/// A single node has only its own earlier results to compare with.
+#[tokio::test]
+async fn differing_replay_stops_every_start() {
+    let mut cluster = start(Raft, 1).await;
+    append_and_compact(&cluster, 0, &[0]).await;
+    append(cluster.node(0), 120..121).await;
+    cluster.kill(0).await;
+    let disk = Disk::of(cluster.config(0));
+    disk.lose_power();
+    disk.state().committed.rows.push(7);
+    for _ in 0..2 {
+        assert_mentions(restart_until_stopped(&mut cluster).await, "has diverged");
+    }
 }
 
 #[tokio::test]

@@ -162,6 +162,7 @@ impl DiskMachine {
         if !std::mem::take(&mut self.is_in_transaction) {
             return Some(());
         }
+        self.check_replay()?;
         let position = self.positions.write(self.applied, &self.sessions);
         let key = position.key;
         self.call_mut("committing a batch", |database| database.commit(position))?;
@@ -241,6 +242,16 @@ impl DiskMachine {
             "the database does not return the positions that were committed; `commit` must store each value under its \
              key, and `positions` must return all of them",
         )
+    }
+
+    /// Keeps a replay with other results from committing. The next start would skip it, and no longer notice.
+    fn check_replay(&mut self) -> Option<()> {
+        self.sessions.machine_mut().verify_replay();
+        let Some(index) = self.sessions.machine().agreement.replay_mismatch else { return Some(()) };
+        self.fail(&format!(
+            "this node has diverged: its results differ from its own before the restart at index {index}; run the \
+             binary that it last ran, or replace the node through `change_voters`"
+        ))
     }
 
     fn check_unused(&self) -> Option<()> {
