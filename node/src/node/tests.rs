@@ -1,5 +1,6 @@
 //! Tests of the typed interface, on real sockets and disks.
 
+mod encoding;
 mod failures;
 mod in_code;
 mod tutorial;

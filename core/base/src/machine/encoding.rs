@@ -36,6 +36,7 @@
 //! # Ok::<(), encoding::EncodingError>(())
 //! ```
 
+mod byte;
 mod compare;
 mod deserializer;
 mod error;
@@ -59,6 +60,9 @@ use serializer::{Encoded, Encoder};
 /// Commands have a lower nesting limit, so that a state which stores an accepted command can still be saved.
 const MAX_COMMAND_DEPTH: usize = MAX_DEPTH / 2;
 
+/// Enough for most commands and outputs.
+const TYPICAL_BYTES: usize = 256;
+
 /// A hash map with two entries repeats its order about every second time, but never this often in a row.
 const ORDER_PROBES: u32 = 64;
 
@@ -67,7 +71,7 @@ const ORDER_PROBES: u32 = 64;
 /// # Errors
 /// Fails if the value's `Serialize` fails, or if the value is nested more than 256 levels deep.
 pub fn encode<T: Serialize + ?Sized>(value: &T) -> Result<Vec<u8>, EncodingError> {
-    Ok(Encoder::new(MAX_DEPTH).encode(value)?.bytes)
+    Ok(Encoder::new(MAX_DEPTH, TYPICAL_BYTES).encode(value)?.bytes)
 }
 
 /// Encodes a value, and verifies that the bytes decode to the same value.
@@ -115,9 +119,9 @@ fn encode_checked_within<T>(value: &T, max_depth: usize) -> Result<Vec<u8>, Enco
 where
     T: Serialize + DeserializeOwned,
 {
-    let original = Encoder::new(max_depth).encode(value)?;
+    let original = Encoder::new(max_depth, TYPICAL_BYTES).encode(value)?;
     let decoded: T = decode(&original.bytes)?;
-    let copy = Encoder::new(max_depth).with_capacity(original.bytes.len()).encode(&decoded)?;
+    let copy = Encoder::new(max_depth, original.bytes.len()).encode(&decoded)?;
     if let Some(path) = first_difference(&original.bytes, &copy.bytes) {
         let reason = "the value changes when it is encoded and decoded; check its serde attributes";
         return Err(EncodingError::new(reason).inside(&path));
@@ -143,7 +147,7 @@ fn check_order_is_arbitrary<T>(value: &T, original: &Encoded, copy: &Encoded) ->
 where
     T: Serialize + DeserializeOwned,
 {
-    let unsorted = Encoder::new(MAX_DEPTH).keep_unknown_order().encode(value)?.bytes;
+    let unsorted = Encoder::new(MAX_DEPTH, TYPICAL_BYTES).keep_unknown_order().encode(value)?.bytes;
     let mut suspects = original.key_orders.clone();
     suspects.retain(|name, order| copy.key_orders.get(name) != Some(order));
     for _ in 0..ORDER_PROBES {
@@ -166,7 +170,7 @@ where
     T: Serialize + DeserializeOwned,
 {
     let value = decode(bytes)?;
-    let kept = Encoder::new(max_depth).with_capacity(bytes.len()).encode(&value)?.bytes;
+    let kept = Encoder::new(max_depth, bytes.len()).encode(&value)?.bytes;
     if kept != bytes {
         let gives_same_value = |altered: &[u8]| reencode::<T>(altered).is_ok_and(|encoded| encoded.bytes == kept);
         compare::check_nothing_lost(bytes, &kept, &gives_same_value)?;
@@ -175,5 +179,5 @@ where
 }
 
 fn reencode<T: Serialize + DeserializeOwned>(bytes: &[u8]) -> Result<Encoded, EncodingError> {
-    Encoder::new(MAX_DEPTH).with_capacity(bytes.len()).encode(&decode::<T>(bytes)?)
+    Encoder::new(MAX_DEPTH, bytes.len()).encode(&decode::<T>(bytes)?)
 }

@@ -6,15 +6,14 @@ use std::collections::BTreeMap;
 use cbor4ii::core::enc::Encode;
 use cbor4ii::core::types;
 use serde::ser::{self, Serialize, SerializeMap as _};
+use smallvec::SmallVec;
 
+use super::byte::ByteSerializer;
 use super::error::EncodingError;
 use super::item::{BYTE_ARRAY_TAG, SOME_PREFIX, Writer, starts_with_option};
 use super::order::{Order, sort_entries};
 
 type Result<T = ()> = core::result::Result<T, EncodingError>;
-
-/// Enough for most commands and outputs.
-const INITIAL_CAPACITY: usize = 64;
 
 /// An encoded value.
 pub(super) struct Encoded {
@@ -32,9 +31,8 @@ pub(super) struct Encoder {
     /// The name of the type that is serializing itself.
     current_type: &'static str,
     /// The offsets in `out` of the entries of all open containers that will be sorted.
-    bounds: Vec<usize>,
+    bounds: SmallVec<[usize; 12]>,
     sorts_unknown_maps: bool,
-    in_byte_array: bool,
     type_hash: u64,
     key_orders: BTreeMap<&'static str, u64>,
 }
@@ -66,22 +64,18 @@ pub(super) struct Container<'a> {
 }
 
 impl Encoder {
-    pub(super) fn new(max_depth: usize) -> Self {
+    #[inline]
+    pub(super) fn new(max_depth: usize, expected_bytes: usize) -> Self {
         Self {
-            out: Writer(Vec::new()),
+            out: Writer(Vec::with_capacity(expected_bytes)),
             depth: 0,
             max_depth,
             current_type: "",
-            bounds: Vec::new(),
+            bounds: SmallVec::new(),
             sorts_unknown_maps: true,
-            in_byte_array: false,
             type_hash: 0,
             key_orders: BTreeMap::new(),
         }
-    }
-
-    pub(super) fn with_capacity(self, bytes: usize) -> Self {
-        Self { out: Writer(Vec::with_capacity(bytes.max(INITIAL_CAPACITY))), ..self }
     }
 
     pub(super) fn keep_unknown_order(self) -> Self {
@@ -89,7 +83,6 @@ impl Encoder {
     }
 
     pub(super) fn encode<T: Serialize + ?Sized>(mut self, value: &T) -> Result<Encoded> {
-        self.out.0.reserve(INITIAL_CAPACITY);
         self.value(value)?;
         Ok(Encoded { bytes: self.out.0, type_hash: self.type_hash, key_orders: self.key_orders })
     }
@@ -163,12 +156,9 @@ impl Encoder {
     fn byte_array(&mut self, bytes: impl Iterator<Item: Serialize>) -> Result {
         types::Tag(BYTE_ARRAY_TAG, types::Nothing).encode(&mut self.out)?;
         let mut array = self.open("seq", Kind::Bytes, bytes.size_hint().0, false)?;
-        array.encoder.in_byte_array = true;
-        for byte in bytes {
-            byte.serialize(&mut *array.encoder)?;
-            array.len += 1;
-        }
-        array.encoder.in_byte_array = false;
+        let out = &mut array.encoder.out.0;
+        out.extend(bytes.map(|byte| byte.serialize(ByteSerializer).expect("the caller has checked the type")));
+        array.len = out.len() - array.header.end;
         array.close()
     }
 }
@@ -246,8 +236,9 @@ impl Container<'_> {
 #[inline]
 fn mix(mut hash: u64, bytes: &[u8]) -> u64 {
     const GOLDEN_RATIO: u64 = 0x9e37_79b9_7f4a_7c15;
-    for byte in bytes {
-        hash = (hash ^ u64::from(*byte)).wrapping_mul(GOLDEN_RATIO).rotate_left(29);
+    for chunk in bytes.chunks(8) {
+        let word = chunk.iter().fold(1, |word, byte| word << 8 | u64::from(*byte));
+        hash = (hash ^ word).wrapping_mul(GOLDEN_RATIO).rotate_left(29);
     }
     hash
 }
@@ -274,16 +265,7 @@ impl<'a> ser::Serializer for &'a mut Encoder {
 
     scalars!(serialize_bool: bool, serialize_str: &str, serialize_f32: f32, serialize_f64: f64);
     scalars!(serialize_i8: i8, serialize_i16: i16, serialize_i32: i32, serialize_i64: i64, serialize_i128: i128);
-    scalars!(serialize_u16: u16, serialize_u32: u32, serialize_u64: u64, serialize_u128: u128);
-
-    #[inline]
-    fn serialize_u8(self, value: u8) -> Result {
-        if self.in_byte_array {
-            self.out.0.push(value);
-            return Ok(());
-        }
-        self.scalar("u8", value)
-    }
+    scalars!(serialize_u8: u8, serialize_u16: u16, serialize_u32: u32, serialize_u64: u64, serialize_u128: u128);
 
     fn serialize_char(self, value: char) -> Result {
         self.scalar("char", &*value.encode_utf8(&mut [0; 4]))

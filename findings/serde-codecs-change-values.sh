@@ -1,0 +1,67 @@
+#!/bin/sh
+# cbor4ii 1.2.5, minicbor-serde 0.7.2 and rmp-serde 1.3.1 (crates): a
+# self-describing format does not always read back what it wrote.
+#
+# Expected: a value that survives serde_json also survives CBOR and MessagePack,
+# whose data models include JSON's.
+#
+# Seen: both CBOR crates turn the `null` in a `serde_json::Value` into `[]`,
+# without an error. `Value::Null` serializes as `()`, which they write as an empty
+# array. And all three write an `IpAddr` inside a `#[serde(tag)]` enum, but cannot
+# read it: they choose its compact form, while serde's buffer for such enums always
+# expects the human-readable one. The write succeeds, so stored data is lost.
+#
+# Encodes and decodes both values with each crate. Fails if this has changed.
+set -eu
+dir=$(mktemp -d)
+trap 'rm -rf "$dir"' EXIT
+mkdir "$dir/src"
+cat >"$dir/Cargo.toml" <<'TOML'
+[package]
+name = "codecs"
+version = "0.0.0"
+edition = "2021"
+
+[dependencies]
+cbor4ii = { version = "=1.2.5", features = ["serde1"] }
+minicbor-serde = { version = "=0.7.2", features = ["std"] }
+rmp-serde = "=1.3.1"
+serde = { version = "1", features = ["derive"] }
+serde_json = "1"
+
+[profile.dev]
+debug = false
+TOML
+cat >"$dir/src/main.rs" <<'RUST'
+use serde::{de::DeserializeOwned, Deserialize, Serialize};
+use serde_json::json;
+
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+#[serde(tag = "type")]
+enum Event {
+    Login { from: std::net::IpAddr },
+}
+
+/// Every crate must encode the value. `None` means that it cannot decode its own bytes.
+fn round_trips<T: Serialize + DeserializeOwned>(value: &T) -> [Option<T>; 4] {
+    [
+        serde_json::from_slice(&serde_json::to_vec(value).unwrap()).ok(),
+        cbor4ii::serde::from_slice(&cbor4ii::serde::to_vec(Vec::new(), value).unwrap()).ok(),
+        minicbor_serde::from_slice(&minicbor_serde::to_vec(value).unwrap()).ok(),
+        rmp_serde::from_slice(&rmp_serde::to_vec_named(value).unwrap()).ok(),
+    ]
+}
+
+fn main() {
+    println!("serde_json, cbor4ii, minicbor-serde and rmp-serde return:");
+    let owners = round_trips(&json!({ "owner": null })).map(|job| job.unwrap()["owner"].to_string());
+    println!("{owners:?}");
+    assert_eq!(owners, ["null", "[]", "[]", "null"], "the behaviour has changed");
+
+    let login = Event::Login { from: [10, 0, 0, 1].into() };
+    let logins = round_trips(&login);
+    println!("{logins:?}");
+    assert_eq!(logins, [Some(login), None, None, None], "the behaviour has changed");
+}
+RUST
+cargo run --quiet --manifest-path "$dir/Cargo.toml"
