@@ -51,8 +51,9 @@ pub mod view;
 #[cfg(not(target_family = "wasm"))]
 pub use application::{FailureKind, StateMachineTest, TestFailure, TestReport};
 pub use protocols::ProtocolName;
-pub use quorumscope_core::machine::{Context, SnapshotError, Snapshotter, StateMachine};
+pub use quorumscope_core::machine::{Context, Previous, SnapshotError, Snapshotter, StateMachine};
 pub use quorumscope_core::rng::Rng;
+pub use quorumscope_core::types::WallTime;
 
 // The guide's example imports this crate by name.
 #[cfg(test)]

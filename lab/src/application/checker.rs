@@ -2,27 +2,38 @@
 //!
 //! The reference takes each step just before the first node does, and is never restored. Its observations are the
 //! expected ones. Faults restore a node only a few times per run, so the checker also restores instances of its own
-//! after every step.
+//! after every step. In an upgrade, the reference runs the new version from the start, and an instance of the old
+//! version takes the same steps until the activation.
 
 use core::fmt::Debug;
+use core::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use bytes::Bytes;
-use quorumscope_core::machine::user::{UserMachine, decode_output};
-use quorumscope_core::machine::{RawStateMachine as _, StateMachine};
+use quorumscope_core::machine::user::{StateChange, UserMachine, decode_output};
+use quorumscope_core::machine::{Context, RawStateMachine as _, StateMachine};
 use quorumscope_core::types::{LogIndex, NodeId};
 
+use super::calendar::{self, Calendar};
 use super::describe;
 use super::failure::{FailureKind, Finding};
-use super::observation::{Application, Difference, Fault, Input, Observation, Order, is_permutation};
+use super::observation::{Application, Difference, Fault, Input, Observation, is_permutation};
 
 /// The number of replays that must match before a difference is attributed to a snapshot. A random choice may repeat.
 const DIAGNOSTIC_REPLAYS: u32 = 16;
 
 const DETERMINISM_ADVICE: &str = "The state machine must not depend on the system clock (use `Context::time`), random \
-    numbers, global variables or the iteration order of a `HashMap`. Use `BTreeMap` in outputs.";
+    numbers, global variables or the iteration order of a `HashMap` or `HashSet`.";
 
-const ORDER_ADVICE: &str = "Byzantine protocols sign snapshots, so equal states must serialize to equal bytes. Use \
-    `BTreeMap` and `BTreeSet` instead of `HashMap` and `HashSet`.";
+const ORDER_ADVICE: &str = "Neither `apply` nor a hand-written `save` may copy the iteration order of a `HashMap` or \
+    `HashSet`. Sort the copy, or use `BTreeMap` and `BTreeSet`.";
+
+const UPGRADE_ADVICE: &str = "The other replica runs the new version, which must behave like the old one until it is \
+    active. Make each new rule depend on `Context::version`, and describe the old types in `StateMachine::previous`.";
+
+/// The response to a control command, which has no output.
+const CONTROL_TEXT: &str = "ok";
 
 const SNAPSHOT_ADVICE: &str = "Replicas that were never restored agree, so the snapshot loses part of the state. Look \
     for `#[serde(skip)]`, or for a field that `save` or `restore` omits.";
@@ -33,10 +44,15 @@ const OVERWRITE_ADVICE: &str =
 /// The checks of one run. Only the first finding is kept.
 pub(super) struct Checker<S> {
     application: Application<S>,
-    order: Order,
+    /// Whether the protocol signs snapshots, so that their bytes must be equal.
+    is_signed: bool,
     /// The reference's steps, starting with [`Input::Start`].
     steps: Vec<Step>,
     reference: UserMachine,
+    /// An instance of the old version, until the new one is active.
+    old: Option<UserMachine>,
+    /// The nodes that start with the new version.
+    pub(super) upgraded: BTreeSet<NodeId>,
     /// A new instance into which the reference's latest snapshot was restored.
     restored: UserMachine,
     /// An instance that restores each of the reference's snapshots over the previous one, like a lagging follower.
@@ -46,6 +62,11 @@ pub(super) struct Checker<S> {
     finding: Option<Finding>,
     /// The number of snapshots that nodes have restored.
     pub(super) restores: u64,
+    /// The number of the application's commands, in all and under the old version.
+    pub(super) commands: u64,
+    pub(super) old_commands: u64,
+    /// The number of the reference's expiries, including those within the step of a command.
+    expiries: Arc<AtomicU64>,
 }
 
 struct Step {
@@ -62,16 +83,25 @@ pub(super) struct NodeMachine {
     /// The number of steps that led to the current state, including those before a snapshot.
     pub(super) steps: usize,
     pub(super) was_restored: bool,
+    pub(super) calendar: Calendar,
 }
 
 impl<S: StateMachine<Command: Debug, Output: Debug>> Checker<S> {
-    pub(super) fn new(application: Application<S>, order: Order) -> Self {
-        let [reference, restored, overwritten, idle] = [(); 4].map(|()| application.instance());
+    pub(super) fn new(application: Application<S>, is_signed: bool) -> Self {
+        let [reference, restored, overwritten] = [(); 3].map(|()| application.instance());
+        let idle = UserMachine::new((application.factory)());
         let initial = idle.snapshot();
         let idle = (idle, initial);
+        let expiries = Arc::new(AtomicU64::new(0));
+        let counter = Arc::clone(&expiries);
+        let reference = reference.with_observer(Box::new(move |change| {
+            counter.fetch_add(matches!(change, StateChange::Expired { .. }).into(), Relaxed);
+        }));
         Self {
+            old: application.old_instance(),
+            upgraded: BTreeSet::new(),
             application,
-            order,
+            is_signed,
             steps: Vec::new(),
             reference,
             restored,
@@ -79,6 +109,9 @@ impl<S: StateMachine<Command: Debug, Output: Debug>> Checker<S> {
             idle,
             finding: None,
             restores: 0,
+            commands: 0,
+            old_commands: 0,
+            expiries,
         }
     }
 
@@ -86,17 +119,28 @@ impl<S: StateMachine<Command: Debug, Output: Debug>> Checker<S> {
         self.finding.as_ref()
     }
 
-    /// Yields the index and the output text of each command that was applied.
-    pub(super) fn commands(&self) -> impl Iterator<Item = (LogIndex, &str)> {
+    pub(super) fn expiries(&self) -> u64 {
+        self.expiries.load(Relaxed)
+    }
+
+    pub(super) fn is_upgrade_pending(&self) -> bool {
+        self.old.is_some()
+    }
+
+    /// Yields the index and the response text of each request that was applied.
+    pub(super) fn responses(&self) -> impl Iterator<Item = (LogIndex, &str)> {
         self.steps.iter().filter_map(|step| match step.input {
             Input::Command { index, .. } => Some((index, step.output_text.as_deref()?)),
+            Input::Control { index, .. } => Some((index, CONTROL_TEXT)),
             Input::Start | Input::Expiry(_) => None,
         })
     }
 
     /// Creates a node's state machine, and checks its initial state.
     pub(super) fn start(&mut self, node: NodeId) -> NodeMachine {
-        let mut started = NodeMachine { node, machine: self.application.instance(), steps: 0, was_restored: false };
+        let old = if self.upgraded.contains(&node) { None } else { self.application.old_instance() };
+        let machine = old.unwrap_or_else(|| self.application.instance());
+        let mut started = NodeMachine { node, machine, steps: 0, was_restored: false, calendar: Calendar::new() };
         self.step(&mut started, &Input::Start);
         started
     }
@@ -109,9 +153,13 @@ impl<S: StateMachine<Command: Debug, Output: Debug>> Checker<S> {
         }
         let output = input.apply(&mut node.machine);
         node.steps += 1;
+        node.calendar.on_step(node.steps, input.log_time(), node.machine.next_expiry());
         // Nodes that apply different entries violate the protocol's safety, which the simulator itself reports.
         if self.steps.get(position).is_some_and(|step| step.input == *input) {
             self.check_node(node, output.clone());
+        }
+        if matches!(input, Input::Control { .. }) {
+            return Some(CONTROL_TEXT.into());
         }
         let output = output?;
         // Equal bytes must give equal text on all nodes, even if `Debug` iterates over a `HashMap`.
@@ -125,6 +173,19 @@ impl<S: StateMachine<Command: Debug, Output: Debug>> Checker<S> {
     pub(super) fn check_restored(&mut self, node: &NodeMachine) {
         self.restores += 1;
         self.check_node(node, None);
+    }
+
+    /// Advances the reference through the expiries that remain at the end of a run.
+    pub(super) fn expire_rest(&mut self) -> Result<(), Finding> {
+        let mut number = 0;
+        while let Some(last) = self.steps.last()
+            && let Some(due) = last.expected.next_expiry
+            && let Some(date) = calendar::final_expiry(number, last.input.log_time(), due)
+        {
+            self.extend(&Input::Expiry(date))?;
+            number += 1;
+        }
+        Ok(())
     }
 
     /// Takes all steps again on a new instance, which `subject` names in a finding.
@@ -156,6 +217,7 @@ impl<S: StateMachine<Command: Debug, Output: Debug>> Checker<S> {
     fn extend(&mut self, input: &Input) -> Result<(), Finding> {
         let found = |kind, text: String| Finding::new(kind, format!("{}: {text}", describe::moment::<S>(input)));
         let frozen = self.reference.freeze();
+        let earlier_expiries = self.expiries();
         let output = input.apply(&mut self.reference);
         let expected = self.application.observe(&self.reference, output).map_err(|fault| match fault {
             Fault::Fatal(reason) => found(FailureKind::Fatal, reason),
@@ -179,9 +241,53 @@ impl<S: StateMachine<Command: Debug, Output: Debug>> Checker<S> {
             return Err(found(FailureKind::Snapshot, text.into()));
         }
 
+        if self.expiries() > earlier_expiries {
+            self.check_immediate_expiry(input).map_err(|text| found(FailureKind::Expiry, text))?;
+        }
+
+        if matches!(input, Input::Command { .. }) {
+            self.commands += 1;
+            self.old_commands += u64::from(self.is_upgrade_pending());
+        }
         let output_text = expected.output.as_deref().map(describe::output::<S>).map(describe::shorten);
         self.steps.push(Step { input: input.clone(), expected, output_text });
+        self.check_old_version()?;
         self.check_round_trips()
+    }
+
+    /// Checks a new step in which data has expired at once.
+    fn check_immediate_expiry(&self, input: &Input) -> Result<(), String> {
+        if let Input::Command { index, log_time, command } = input
+            && let Some(previous) = self.steps.last()
+            && !self.is_upgrade_pending()
+        {
+            let context = Context::new(*index, *log_time).with_version(S::VERSION);
+            let factory = &*self.application.factory;
+            if let Some(due) = calendar::truncated_expiry(factory, &previous.expected.snapshot, command, context) {
+                return Err(format!(
+                    "at log time {} µs, the next expiry is at {} µs, which is years earlier.\n`next_expiry` returns \
+                     microseconds since 1970. Check its unit, and store times in 64 bits.",
+                    log_time.0, due.0
+                ));
+            }
+        }
+        Ok(())
+    }
+
+    /// Checks that the old version takes the newest step like the reference, unless the step has replaced it.
+    fn check_old_version(&mut self) -> Result<(), Finding> {
+        let (Some(mut old), Some(step)) = (self.old.take(), self.steps.last()) else { return Ok(()) };
+        if self.reference.version() == Some(S::VERSION) {
+            return Ok(());
+        }
+        let output = step.input.apply(&mut old);
+        if let Err(difference) = self.compare(step, &old, output) {
+            self.check_determinism()?;
+            let detail = explain::<S>(step, "a replica of the old version", &difference, UPGRADE_ADVICE);
+            return Err(Finding::new(FailureKind::Upgrade, detail));
+        }
+        self.old = Some(old);
+        Ok(())
     }
 
     /// Checks that a restored instance takes the newest step correctly, and that the resulting snapshot restores.
@@ -206,15 +312,26 @@ impl<S: StateMachine<Command: Debug, Output: Debug>> Checker<S> {
     }
 
     fn compare(&self, step: &Step, machine: &UserMachine, output: Option<Bytes>) -> Result<(), Difference> {
-        step.expected.compare(self.application.observe(machine, output), self.order)
+        let result = step.expected.compare(self.application.observe(machine, output));
+        if let Err(Difference::Order { expected, actual }) = &result
+            && !self.is_signed
+            && !(self.application.keeps_order(expected) && self.application.keeps_order(actual))
+        {
+            return Ok(());
+        }
+        result
+    }
+
+    fn check_determinism(&self) -> Result<(), Finding> {
+        (0..DIAGNOSTIC_REPLAYS).try_for_each(|_| self.replay("a replica that applied the same commands"))
     }
 
     /// Explains a difference of a restored instance. The snapshot is to blame only if replays without one match.
     fn diagnose(&self, step: &Step, subject: &str, difference: &Difference, advice: &str) -> Finding {
-        if matches!(difference, Difference::Order) {
+        if matches!(difference, Difference::Order { .. }) {
             return nondeterminism::<S>(step, subject, difference);
         }
-        match (0..DIAGNOSTIC_REPLAYS).try_for_each(|_| self.replay("a replica that applied the same commands")) {
+        match self.check_determinism() {
             Ok(()) => Finding::new(FailureKind::Snapshot, explain::<S>(step, subject, difference, advice)),
             Err(finding) => finding,
         }
@@ -225,7 +342,7 @@ fn nondeterminism<S>(step: &Step, subject: &str, difference: &Difference) -> Fin
 where
     S: StateMachine<Command: Debug, Output: Debug>,
 {
-    let advice = if matches!(difference, Difference::Order) { ORDER_ADVICE } else { DETERMINISM_ADVICE };
+    let advice = if matches!(difference, Difference::Order { .. }) { ORDER_ADVICE } else { DETERMINISM_ADVICE };
     Finding::new(FailureKind::Determinism, explain::<S>(step, subject, difference, advice))
 }
 

@@ -3,16 +3,14 @@
 use core::fmt::Debug;
 
 use quorumscope_core::machine::StateMachine;
-use quorumscope_core::machine::user::{decode_command, decode_output};
+use quorumscope_core::machine::encoding::first_difference;
+use quorumscope_core::machine::user::{decode_command, decode_output, split_snapshot};
 use quorumscope_core::types::WallTime;
 
 use super::observation::{Difference, Fault, Input};
 
 /// The maximum length of a label in characters. Labels travel in every message, so they determine a trace's size.
 const MAX_LABEL_CHARS: usize = 120;
-
-/// The length of the command history's hash, which precedes the application's bytes in a `UserMachine`'s snapshot.
-const HISTORY_BYTES: usize = 8;
 
 /// The number of bytes shown of each of two different snapshots.
 const EXCERPT_BYTES: usize = 12;
@@ -45,6 +43,7 @@ pub(super) fn moment<S: StateMachine<Command: Debug>>(input: &Input) -> String {
             Ok(command) => format!("At entry {index}, {command:?}"),
             Err(_) => format!("At entry {index}"),
         },
+        Input::Control { index, from, .. } => format!("At entry {index}, a version announcement or a check by {from}"),
         Input::Expiry(log_time) => format!("At the expiry at log time {} µs", log_time.0),
     }
 }
@@ -66,8 +65,8 @@ pub(super) fn difference<S: StateMachine<Output: Debug>>(subject: &str, differen
         Difference::State { expected, actual } => {
             format!("{subject} has a different state than another replica ({})", snapshots(actual, expected))
         }
-        Difference::Order => {
-            format!("{subject} has a different state than another replica (the same bytes in another order)")
+        Difference::Order { expected, actual } => {
+            format!("{subject} has another replica's state in another order ({})", snapshots(actual, expected))
         }
         Difference::Expiry { expected, actual } => {
             let (actual, expected) = (expiry(*actual), expiry(*expected));
@@ -82,7 +81,11 @@ fn expiry(at: Option<WallTime>) -> String {
 
 /// Shows where two snapshots first differ.
 fn snapshots(one: &[u8], other: &[u8]) -> String {
-    let [one, other] = [one, other].map(|snapshot| snapshot.get(HISTORY_BYTES..).unwrap_or_default());
+    let [one, other] = [one, other].map(|snapshot| split_snapshot(snapshot).map_or(snapshot, |(_, state)| state));
+    // The path is `.` if the snapshots have the application's own format.
+    if let Some(path) = first_difference(one, other).filter(|path| path != ".") {
+        return format!("first at `{path}`");
+    }
     let offset = one.iter().zip(other).take_while(|(one, other)| one == other).count();
     let excerpt = |snapshot: &[u8]| format!("{:02x?}", &snapshot[offset..snapshot.len().min(offset + EXCERPT_BYTES)]);
     format!(

@@ -17,6 +17,10 @@ pub enum FailureKind {
     Determinism,
     /// A snapshot does not reproduce the state that it was taken from.
     Snapshot,
+    /// Before its activation, the new version behaves differently from the old one, or it is never activated.
+    Upgrade,
+    /// An expiry time is truncated, or has the wrong unit.
+    Expiry,
     /// One of the application's invariants does not hold.
     Invariant,
     /// The state machine panicked, or its state or output cannot be serialized.
@@ -35,6 +39,8 @@ impl FailureKind {
         match self {
             Self::Determinism => "Determinism",
             Self::Snapshot => "Snapshot round trip",
+            Self::Upgrade => "Rolling upgrade",
+            Self::Expiry => "Expiry time",
             Self::Invariant => "Application invariant",
             Self::Fatal => "No panic or encoding error",
             Self::ExactlyOnce => "Exactly-once execution",

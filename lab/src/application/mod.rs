@@ -1,10 +1,12 @@
 //! Tests an application's state machine in the simulator.
 //!
 //! `trial` runs one seed, with the faults and commands from `schedule`. Each node's state machine is a `replica`, which
-//! reports every step to the `checker`. `host` has all access to the real clock and to files.
+//! reports every step to the `checker`. `calendar` decides the dates, and `rollout` upgrades the nodes. `host` has all
+//! access to the real clock and to files.
 //!
 //! No node is Byzantine, and clients do not read: neither would run any more of the application's code.
 
+mod calendar;
 mod checker;
 mod describe;
 mod exactly_once;
@@ -12,6 +14,7 @@ mod failure;
 mod host;
 mod observation;
 mod replica;
+mod rollout;
 mod schedule;
 #[cfg(test)]
 mod tests;
@@ -22,11 +25,12 @@ use core::ops::Range;
 use std::sync::Arc;
 
 use quorumscope_core::machine::StateMachine;
+use quorumscope_core::machine::user::{Announcement, UserMachine};
 use quorumscope_core::rng::Rng;
 
 pub use failure::{FailureKind, TestFailure};
-use observation::Application;
-use schedule::Options;
+use observation::{Application, OldFactory};
+use schedule::{Generator, Options};
 use trial::Trial;
 
 use crate::protocols::ProtocolName;
@@ -45,9 +49,8 @@ use crate::protocols::ProtocolName;
 /// Finally it replays the first run at least one second later, which exposes a system clock that is read in whole
 /// seconds. A passing test therefore takes at least one second.
 ///
-/// States are compared by their snapshots. Under Raft and Paxos the order of the bytes is ignored, because equal
-/// `HashMap`s serialize in different orders. The Byzantine protocols sign snapshots, so there the bytes must be equal.
-/// Outputs must always serialize to equal bytes.
+/// Log time starts in December 2025, and sometimes jumps to [`StateMachine::next_expiry`]. After a run, it advances
+/// through the remaining expiries of the next ten years.
 ///
 /// # Examples
 ///
@@ -79,12 +82,20 @@ use crate::protocols::ProtocolName;
 #[must_use = "a test does nothing until `check` or `run` is called"]
 pub struct StateMachineTest<S: StateMachine> {
     application: Application<S>,
-    generate: Box<Generator<S>>,
+    generate: Generator,
+    old: Option<OldVersion>,
     seeds: Range<u64>,
     options: Options,
 }
 
-type Generator<S> = dyn Fn(&mut Rng) -> <S as StateMachine>::Command;
+/// The version from which each run upgrades.
+struct OldVersion {
+    version: u32,
+    name: &'static str,
+    announcement: Announcement,
+    factory: OldFactory,
+    generate: Generator,
+}
 
 /// What a passing test covered, summed over its runs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -104,6 +115,12 @@ pub struct TestReport {
     pub restores: u64,
     /// The number of retried commands that reached the log again and were not applied again.
     pub duplicates: u64,
+    /// The number of times that data expired. Each counts once, not once per node.
+    pub expiries: u64,
+    /// The number of `commands` that were applied while the [old version](StateMachineTest::upgrade_from) was active.
+    pub commands_before_upgrade: u64,
+    /// The number of commands that an upgraded node rejected, because the old version cannot express them.
+    pub rejected_before_upgrade: u64,
 }
 
 impl<S> StateMachineTest<S>
@@ -119,8 +136,9 @@ where
         generate: impl Fn(&mut Rng) -> S::Command + 'static,
     ) -> Self {
         Self {
-            application: Application { factory: Arc::new(factory), invariants: Vec::new() },
-            generate: Box::new(generate),
+            application: Application { factory: Arc::new(factory), invariants: Vec::new(), cluster: None },
+            generate: schedule::generator::<S>(generate),
+            old: None,
             seeds: 0..20,
             options: Options::default(),
         }
@@ -130,6 +148,26 @@ where
     /// returning an explanation, or by panicking.
     pub fn invariant(mut self, invariant: impl Fn(&S) -> Result<(), String> + Send + Sync + 'static) -> Self {
         self.application.invariants.push(Arc::new(invariant));
+        self
+    }
+
+    /// Makes each run a rolling upgrade. All nodes start with `Old`, and restart one by one with `S` while commands and
+    /// faults continue. `factory` and `generate` are those of `Old`, as in [`new`](Self::new).
+    ///
+    /// Until its version is active, `S` must have the outputs, snapshots and expiries of `Old`. The invariants are
+    /// checked from the activation on.
+    pub fn upgrade_from<Old: StateMachine<Command: Debug>>(
+        mut self,
+        factory: impl Fn() -> Old + Send + Sync + 'static,
+        generate: impl Fn(&mut Rng) -> Old::Command + 'static,
+    ) -> Self {
+        self.old = Some(OldVersion {
+            version: Old::VERSION,
+            name: Old::name(),
+            announcement: Announcement::of::<Old>(),
+            factory: Arc::new(move |replica| UserMachine::in_cluster(factory(), replica)),
+            generate: schedule::generator::<Old>(generate),
+        });
         self
     }
 

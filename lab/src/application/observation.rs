@@ -4,15 +4,22 @@ use core::panic::AssertUnwindSafe;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use quorumscope_core::machine::user::UserMachine;
+use quorumscope_core::machine::user::{Control, ReplicaInfo, UserMachine};
 use quorumscope_core::machine::{RawStateMachine as _, StateMachine};
-use quorumscope_core::types::{LogIndex, WallTime};
+use quorumscope_core::types::{LogIndex, NodeId, WallTime};
+
+/// A hash map with two entries repeats its order about every second time, but never this often in a row.
+const ORDER_PROBES: u32 = 64;
 
 /// The application's code, apart from its command generator.
 pub(super) struct Application<S> {
     pub(super) factory: Arc<dyn Fn() -> S + Send + Sync>,
     pub(super) invariants: Vec<Arc<Invariant<S>>>,
+    /// The cluster and the old version, in the run of an upgrade.
+    pub(super) cluster: Option<(ReplicaInfo, OldFactory)>,
 }
+
+pub(super) type OldFactory = Arc<dyn Fn(ReplicaInfo) -> UserMachine + Send + Sync>;
 
 type Invariant<S> = dyn Fn(&S) -> Result<(), String> + Send + Sync;
 
@@ -25,6 +32,12 @@ pub(super) enum Input {
         index: LogIndex,
         log_time: WallTime,
         command: Bytes,
+    },
+    Control {
+        index: LogIndex,
+        log_time: WallTime,
+        from: NodeId,
+        control: Control,
     },
     /// Log time has reached the state machine's next expiry.
     Expiry(WallTime),
@@ -61,32 +74,55 @@ pub(super) enum Difference {
         actual: Bytes,
     },
     /// The snapshots have the same bytes in a different order.
-    Order,
+    Order {
+        expected: Bytes,
+        actual: Bytes,
+    },
     Expiry {
         expected: Option<WallTime>,
         actual: Option<WallTime>,
     },
 }
 
-/// Whether equal states must serialize their contents in the same order.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Order {
-    Significant,
-    Ignored,
-}
-
 impl<S: StateMachine> Application<S> {
     /// A new instance in the initial state.
     pub(super) fn instance(&self) -> UserMachine {
-        UserMachine::new((self.factory)())
+        match &self.cluster {
+            Some((replica, _)) => UserMachine::in_cluster((self.factory)(), replica.clone()),
+            None => UserMachine::new((self.factory)()),
+        }
+    }
+
+    /// A new instance of the old version, in the run of an upgrade.
+    pub(super) fn old_instance(&self) -> Option<UserMachine> {
+        self.cluster.as_ref().map(|(replica, factory)| factory(replica.clone()))
+    }
+
+    /// Whether the order of a snapshot's bytes survives a restore, and so is part of the state. It does not if a
+    /// hand-written `save` iterates over a `HashMap`.
+    pub(super) fn keeps_order(&self, snapshot: &Bytes) -> bool {
+        (0..ORDER_PROBES).all(|_| {
+            let mut machine = self.instance();
+            machine.restore(snapshot).is_ok() && machine.snapshot() == snapshot
+        })
     }
 
     /// Observes a machine whose last step returned `output`, and checks the invariants.
     pub(super) fn observe(&self, machine: &UserMachine, output: Option<Bytes>) -> Result<Observation, Fault> {
         let snapshot = machine.snapshot();
-        let Some(state) = machine.state::<S>() else {
-            return Err(Fault::Fatal(machine.failure().expect("only a failure hides the state").into()));
-        };
+        if let Some(reason) = machine.failure() {
+            return Err(Fault::Fatal(reason.into()));
+        }
+        // New fields have no meaning before their version is active.
+        if machine.version() == Some(S::VERSION)
+            && let Some(state) = machine.state::<S>()
+        {
+            self.check_invariants(state)?;
+        }
+        Ok(Observation { output, snapshot, next_expiry: machine.next_expiry() })
+    }
+
+    fn check_invariants(&self, state: &S) -> Result<(), Fault> {
         for invariant in &self.invariants {
             // The run ends after a panic.
             let result = std::panic::catch_unwind(AssertUnwindSafe(|| invariant(state))).unwrap_or_else(|panic| {
@@ -95,22 +131,33 @@ impl<S: StateMachine> Application<S> {
             });
             result.map_err(Fault::Invariant)?;
         }
-        Ok(Observation { output, snapshot, next_expiry: machine.next_expiry() })
+        Ok(())
     }
 }
 
 impl<S> Clone for Application<S> {
     fn clone(&self) -> Self {
-        Self { factory: Arc::clone(&self.factory), invariants: self.invariants.clone() }
+        Self { factory: Arc::clone(&self.factory), invariants: self.invariants.clone(), cluster: self.cluster.clone() }
     }
 }
 
 impl Input {
+    pub(super) fn log_time(&self) -> WallTime {
+        match self {
+            Self::Start => super::calendar::START,
+            Self::Command { log_time, .. } | Self::Control { log_time, .. } | Self::Expiry(log_time) => *log_time,
+        }
+    }
+
     /// Takes the step. Returns the encoded result of a command.
     pub(super) fn apply(&self, machine: &mut UserMachine) -> Option<Bytes> {
         match self {
             Self::Start => None,
             Self::Command { index, log_time, command } => Some(machine.apply(*index, *log_time, command)),
+            Self::Control { index, log_time, from, control } => {
+                machine.apply_control(*index, *log_time, *from, control);
+                None
+            }
             Self::Expiry(log_time) => {
                 machine.advance(*log_time);
                 None
@@ -121,7 +168,7 @@ impl Input {
 
 impl Observation {
     /// Compares `actual` with this observation. A restore has no output, so a missing one is not a difference.
-    pub(super) fn compare(&self, actual: Result<Self, Fault>, order: Order) -> Result<(), Difference> {
+    pub(super) fn compare(&self, actual: Result<Self, Fault>) -> Result<(), Difference> {
         let actual = actual.map_err(Difference::Fault)?;
         if let (Some(expected), Some(actual)) = (&self.output, actual.output)
             && *expected != actual
@@ -131,20 +178,18 @@ impl Observation {
         if !is_permutation(&self.snapshot, &actual.snapshot) {
             return Err(Difference::State { expected: self.snapshot.clone(), actual: actual.snapshot });
         }
-        if order == Order::Significant && self.snapshot != actual.snapshot {
-            return Err(Difference::Order);
-        }
         if self.next_expiry != actual.next_expiry {
             return Err(Difference::Expiry { expected: self.next_expiry, actual: actual.next_expiry });
+        }
+        // This comes last, because the caller may tolerate it.
+        if self.snapshot != actual.snapshot {
+            return Err(Difference::Order { expected: self.snapshot.clone(), actual: actual.snapshot });
         }
         Ok(())
     }
 }
 
-/// Whether two snapshots have the same bytes in any order, as those of equal `HashMap`s do.
-///
-/// A snapshot's structure is unknown, so this also accepts some unequal states, such as two swapped balances. Those
-/// fail once they lead to different outputs.
+/// Whether two snapshots have the same bytes in any order.
 pub(super) fn is_permutation(one: &[u8], other: &[u8]) -> bool {
     let histogram = |bytes: &[u8]| {
         let mut counts = [0_u64; 256];

@@ -11,9 +11,11 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use bytes::Bytes;
 use quorumscope_core::machine::any::{AnyMachine, DynMachine, SharedMachine};
 use quorumscope_core::machine::kv::CommandResult;
+use quorumscope_core::machine::user::{Agreement, Control, split_snapshot};
 use quorumscope_core::machine::{InvalidSnapshot, RawStateMachine as _, StateMachine};
-use quorumscope_core::types::{Digest, LogIndex, WallTime};
+use quorumscope_core::types::{Digest, LogIndex, NodeId, TimeDelta, WallTime};
 
+use super::calendar::Calendar;
 use super::checker::{Checker, NodeMachine};
 use super::observation::Input;
 use crate::sim::MachineFactory;
@@ -69,24 +71,29 @@ impl<S: StateMachine<Command: Debug, Output: Debug>> Replica<S> {
 
 impl<S: StateMachine<Command: Debug, Output: Debug>> DynMachine for Replica<S> {
     fn apply(&self, index: LogIndex, log_time: WallTime, command: &[u8]) -> Bytes {
-        let command = Bytes::copy_from_slice(command);
-        CommandResult::Value(self.step(&Input::Command { index, log_time, command })).encode()
+        let log_time = self.state().calendar.date_of(log_time);
+        let input = match decode_control(command) {
+            Some((from, control)) => Input::Control { index, log_time, from, control },
+            None => Input::Command { index, log_time, command: Bytes::copy_from_slice(command) },
+        };
+        CommandResult::Value(self.step(&input)).encode()
     }
 
     fn digest(&self) -> Digest {
         self.state().machine.digest()
     }
 
-    /// Starts with the number of steps, so that the checker knows which state to expect after a restore.
     fn snapshot(&self) -> Bytes {
         let state = self.state();
-        [&(state.steps as u64).to_le_bytes()[..], &state.machine.snapshot()].concat().into()
+        let header = [state.steps as u64, state.calendar.offset.0].map(u64::to_le_bytes);
+        [header.as_flattened(), &state.machine.snapshot()].concat().into()
     }
 
     fn restore(&self, bytes: &[u8]) -> Result<(), InvalidSnapshot> {
-        let (steps, snapshot) = bytes.split_first_chunk().ok_or(InvalidSnapshot)?;
+        let (steps, calendar, snapshot) = split_header(bytes).ok_or(InvalidSnapshot)?;
         let mut state = self.state();
-        state.steps = usize::try_from(u64::from_le_bytes(*steps)).map_err(|_| InvalidSnapshot)?;
+        state.steps = steps;
+        state.calendar = calendar;
         state.was_restored = true;
         let result = state.machine.restore(snapshot);
         self.checker.lock().check_restored(&state);
@@ -105,11 +112,40 @@ impl<S: StateMachine<Command: Debug, Output: Debug>> DynMachine for Replica<S> {
 
     fn advance(&self, log_time: WallTime) {
         if self.next_expiry().is_some_and(|due| due <= log_time) {
-            self.step(&Input::Expiry(log_time));
+            let date = self.state().calendar.date_of(log_time);
+            self.step(&Input::Expiry(date));
         }
     }
 
     fn next_expiry(&self) -> Option<WallTime> {
-        self.state().machine.next_expiry()
+        let state = self.state();
+        state.machine.next_expiry().map(|due| state.calendar.log_time_of(due))
     }
+}
+
+/// Encodes a control command with its sender, whom a real node recognizes by the client ID.
+pub(super) fn encode_control(from: NodeId, control: &Control) -> Bytes {
+    [&control.encode()[..], &from.0.to_le_bytes()].concat().into()
+}
+
+fn decode_control(payload: &[u8]) -> Option<(NodeId, Control)> {
+    let (control, from) = payload.split_last_chunk()?;
+    Some((NodeId(u32::from_le_bytes(*from)), Control::decode(control)?))
+}
+
+/// The agreement that a replica has applied.
+pub(super) fn agreement(replica: &AnyMachine) -> Option<Agreement> {
+    let AnyMachine::User(replica) = replica else { return None };
+    let bytes = replica.0.snapshot();
+    let (_, _, snapshot) = split_header(&bytes)?;
+    Some(split_snapshot(snapshot)?.0)
+}
+
+/// A replica's snapshot starts with the number of its steps, so that the checker knows which state to expect after a
+/// restore, and with its calendar.
+fn split_header(bytes: &[u8]) -> Option<(usize, Calendar, &[u8])> {
+    let (steps, rest) = bytes.split_first_chunk()?;
+    let (offset, snapshot) = rest.split_first_chunk()?;
+    let calendar = Calendar { offset: TimeDelta(u64::from_le_bytes(*offset)) };
+    Some((usize::try_from(u64::from_le_bytes(*steps)).ok()?, calendar, snapshot))
 }

@@ -2,14 +2,15 @@
 
 use core::fmt::Debug;
 
+use bytes::Bytes;
 use quorumscope_core::driver::DEFAULT_TIMEOUT;
 use quorumscope_core::machine::StateMachine;
 use quorumscope_core::machine::user::encode_command;
 use quorumscope_core::rng::Rng;
 use quorumscope_core::rules::Rule;
-use quorumscope_core::types::{ClientId, Time, TimeDelta};
+use quorumscope_core::types::{ClientId, NodeId, Time, TimeDelta};
 
-use super::{Generator, describe};
+use super::describe;
 use crate::protocols::ProtocolName;
 use crate::scenario::profile::{FaultPlan, Profile, SHORTEST_RUN, generate};
 use crate::scenario::{MAX_NODES, Scenario, Step, StepCommand};
@@ -18,9 +19,17 @@ use crate::scenario::{MAX_NODES, Scenario, Step, StepCommand};
 const COMMAND_RNG_STREAM: u64 = 0x_A991;
 const TIMING_RNG_STREAM: u64 = 0x_A992;
 
+/// The RNG stream for the old version's generator, and for the order of the restarts.
+const UPGRADE_RNG_STREAM: u64 = 0x_A993;
+
 /// The last command and the end of the run, in percent of a generated scenario. Its faults end at 60 %.
 const LAST_COMMAND_PERCENT: u64 = 65;
 const END_PERCENT: u64 = 75;
+
+/// The period of an upgrade's restarts, and its last command, in percent. Faults may delay the activation until they
+/// end, so such a run has its full length.
+const RESTART_PERCENT: core::ops::Range<u64> = 15..45;
+const LAST_UPGRADE_COMMAND_PERCENT: u64 = 85;
 
 /// The number of entries between two snapshots of Raft. The other protocols' sweeps already use 8 to 12.
 const SNAPSHOT_THRESHOLD: u32 = 12;
@@ -45,19 +54,42 @@ impl Default for Options {
     }
 }
 
-/// Generates the scenario of `seed`. An error explains why the test is invalid.
-pub(super) fn scenario<S: StateMachine<Command: Debug>>(
-    options: &Options,
-    generate_command: &Generator<S>,
-    seed: u64,
-) -> Result<Scenario, String> {
+/// Returns a random encoded command, or explains why it cannot be encoded.
+pub(super) type Generator = Box<dyn Fn(&mut Rng) -> Result<Bytes, String>>;
+
+/// A command that a client sends.
+pub(super) struct Request {
+    pub(super) at: Time,
+    pub(super) client: ClientId,
+    pub(super) command: Bytes,
+}
+
+/// The part of a run that depends on the progress of an upgrade, and so cannot be steps of its scenario.
+pub(super) struct UpgradePlan {
+    /// Earliest first, each with the command to send instead if the node still runs the old binary.
+    pub(super) requests: Vec<(Request, Bytes)>,
+    pub(super) restarts: Vec<(NodeId, Time)>,
+}
+
+pub(super) fn generator<S: StateMachine<Command: Debug>>(
+    generate: impl Fn(&mut Rng) -> S::Command + 'static,
+) -> Generator {
+    Box::new(move |rng| {
+        let command = generate(rng);
+        encode_command::<S>(&command, &describe::label(&command))
+            .map_err(|error| format!("the command {command:?} cannot be encoded: {error}"))
+    })
+}
+
+/// Generates the scenario of `seed`, without commands. An error explains why the test is invalid.
+pub(super) fn faults(name: &str, options: &Options, seed: u64) -> Result<Scenario, String> {
     let nodes = options.nodes.unwrap_or(if options.protocol.signs() { 4 } else { 3 });
     if !(1..=MAX_NODES).contains(&nodes) {
         return Err(format!("the number of nodes must be from 1 to {MAX_NODES}, but is {nodes}"));
     }
     let plan = plan();
     let mut scenario = generate(options.protocol, nodes, seed, &plan, SHORTEST_RUN, &options.rules_off);
-    scenario.name = format!("{}, seed {seed}", S::name());
+    scenario.name = format!("{name}, seed {seed}");
 
     // Remove the key-value store's commands.
     scenario.steps.retain(|step| !matches!(step.command, Some(StepCommand::Propose { .. })));
@@ -66,23 +98,59 @@ pub(super) fn scenario<S: StateMachine<Command: Debug>>(
         client.driver = true;
         client.timeout = TimeDelta::from_secs(DEFAULT_TIMEOUT.as_secs());
     }
+    Ok(scenario)
+}
 
-    let percent = scenario.until.0 / 100;
-    let mut command_rng = Rng::new(seed, COMMAND_RNG_STREAM);
-    let mut timing_rng = Rng::new(seed, TIMING_RNG_STREAM);
-    for _ in 0..options.commands {
-        let command = generate_command(&mut command_rng);
-        let operation = encode_command::<S>(&command, &describe::label(&command))
-            .map_err(|error| format!("the command {command:?} of seed {seed} cannot be encoded: {error}"))?;
-        let at = Time(timing_rng.below(percent * LAST_COMMAND_PERCENT));
-        let client = ClientId(1 + timing_rng.below(plan.clients));
-        scenario
-            .steps
-            .push(Step::new(at, StepCommand::Ask { client, to: None, operation, class: None, consistency: None }));
+/// Completes the scenario of a run with one version.
+pub(super) fn add_commands(scenario: &mut Scenario, count: u32, generate: &Generator) -> Result<(), String> {
+    for Request { at, client, command } in requests(scenario, count, generate, LAST_COMMAND_PERCENT)? {
+        let ask = StepCommand::Ask { client, to: None, operation: command, class: None, consistency: None };
+        scenario.steps.push(Step::new(at, ask));
     }
     scenario.steps.sort_by_key(|step| step.at);
-    scenario.end_at(Time(percent * END_PERCENT));
-    Ok(scenario)
+    scenario.end_at(time_at(scenario, END_PERCENT));
+    Ok(())
+}
+
+/// Plans the commands and the restarts of a rolling upgrade.
+pub(super) fn upgrade(
+    scenario: &Scenario,
+    count: u32,
+    old: &Generator,
+    new: &Generator,
+) -> Result<UpgradePlan, String> {
+    let mut rng = Rng::new(scenario.seed, UPGRADE_RNG_STREAM);
+    let mut plan = UpgradePlan { requests: Vec::new(), restarts: Vec::new() };
+    let mut at = time_at(scenario, RESTART_PERCENT.start);
+    let interval = TimeDelta((time_at(scenario, RESTART_PERCENT.end) - at).0 / scenario.nodes.len() as u64);
+    let mut nodes = scenario.nodes.clone();
+    while !nodes.is_empty() {
+        at = at + interval;
+        plan.restarts.push((nodes.swap_remove(rng.below(nodes.len() as u64) as usize), at));
+    }
+    for request in requests(scenario, count, new, LAST_UPGRADE_COMMAND_PERCENT)? {
+        plan.requests.push((request, old(&mut rng)?));
+    }
+    plan.requests.sort_by_key(|(request, _)| request.at);
+    Ok(plan)
+}
+
+fn requests(scenario: &Scenario, count: u32, generate: &Generator, last_percent: u64) -> Result<Vec<Request>, String> {
+    let seed = scenario.seed;
+    let mut command_rng = Rng::new(seed, COMMAND_RNG_STREAM);
+    let mut timing_rng = Rng::new(seed, TIMING_RNG_STREAM);
+    let mut requests = Vec::new();
+    for _ in 0..count {
+        let command = generate(&mut command_rng).map_err(|error| format!("with seed {seed}, {error}"))?;
+        let at = Time(timing_rng.below(time_at(scenario, last_percent).0));
+        let client = ClientId(1 + timing_rng.below(scenario.clients.len() as u64));
+        requests.push(Request { at, client, command });
+    }
+    Ok(requests)
+}
+
+fn time_at(scenario: &Scenario, percent: u64) -> Time {
+    Time(scenario.until.0 / 100 * percent)
 }
 
 /// Faults that make nodes restart, fall behind and install snapshots, and that make drivers retry.

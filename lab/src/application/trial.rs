@@ -1,13 +1,15 @@
 //! Runs one seed of a state machine test, up to its first failure.
 
 use core::fmt::Debug;
+use std::sync::Arc;
 
 use quorumscope_core::machine::StateMachine;
+use quorumscope_core::machine::user::ReplicaInfo;
 
 use super::checker::Checker;
 use super::failure::{FailureKind, Finding, TestFailure};
-use super::observation::Order;
 use super::replica::SharedChecker;
+use super::rollout::Rollout;
 use super::{StateMachineTest, TestReport, exactly_once, schedule};
 use crate::scenario::Run;
 use crate::sim::Simulation;
@@ -16,18 +18,14 @@ use crate::sim::Simulation;
 pub(super) struct Trial<S> {
     run: Run,
     checker: SharedChecker<S>,
+    rollout: Option<Rollout>,
     commands: u32,
 }
 
 impl<S: StateMachine<Command: Debug, Output: Debug>> Trial<S> {
     /// Runs `seed` to its end.
     pub(super) fn run(test: &StateMachineTest<S>, seed: u64) -> Result<Self, TestFailure> {
-        let scenario = schedule::scenario::<S>(&test.options, &test.generate, seed).map_err(TestFailure::setup::<S>)?;
-        let order = if scenario.protocol.signs() { Order::Significant } else { Order::Ignored };
-        let checker = SharedChecker::new(Checker::new(test.application.clone(), order));
-        let run = Run::by(|setup| Simulation::with_factory(setup, Some(checker.factory())), &scenario)
-            .map_err(|error| TestFailure::setup::<S>(error.to_string()))?;
-        let mut trial = Self { run, checker, commands: test.options.commands };
+        let mut trial = Self::new(test, seed).map_err(TestFailure::setup::<S>)?;
         match trial.run_steps().and_then(|()| trial.check_end()) {
             Ok(()) => Ok(trial),
             Err(finding) => Err(trial.fail(&finding)),
@@ -44,12 +42,46 @@ impl<S: StateMachine<Command: Debug, Output: Debug>> Trial<S> {
         let checker = self.checker.lock();
         let coverage = self.run.simulation().coverage();
         report.runs += 1;
-        report.commands += checker.commands().count() as u64;
+        report.commands += checker.commands;
+        report.expiries += checker.expiries();
+        report.commands_before_upgrade += checker.old_commands;
+        report.rejected_before_upgrade += self.rollout.as_ref().map_or(0, |rollout| rollout.rejected);
         report.interrupted += coverage.operations_unknown;
         report.crashes += coverage.crashes;
         report.partitions += coverage.partitions;
         report.restores += checker.restores;
         report.duplicates += coverage.duplicates;
+    }
+
+    /// An error explains why the test is invalid.
+    fn new(test: &StateMachineTest<S>, seed: u64) -> Result<Self, String> {
+        let commands = test.options.commands;
+        let mut scenario = schedule::faults(S::name(), &test.options, seed)?;
+        let is_signed = scenario.protocol.signs();
+        let mut application = test.application.clone();
+        let mut rollout = None;
+        if let Some(old) = &test.old {
+            if old.name != S::name() {
+                return Err(format!(
+                    "a node would refuse the data of `{}`; return that from `StateMachine::name`",
+                    old.name
+                ));
+            }
+            if old.version >= S::VERSION {
+                return Err(format!("`StateMachine::VERSION` must be higher than the old version {}", old.version));
+            }
+            // A replica's results do not depend on its own ID.
+            let replica = ReplicaInfo::new(scenario.nodes[0], scenario.nodes.clone(), is_signed);
+            application.cluster = Some((replica, Arc::clone(&old.factory)));
+            let plan = schedule::upgrade(&scenario, commands, &old.generate, &test.generate)?;
+            rollout = Some(Rollout::new::<S>(plan, &old.announcement, seed));
+        } else {
+            schedule::add_commands(&mut scenario, commands, &test.generate)?;
+        }
+        let checker = SharedChecker::new(Checker::new(application, is_signed));
+        let run = Run::by(|setup| Simulation::with_factory(setup, Some(checker.factory())), &scenario)
+            .map_err(|error| error.to_string())?;
+        Ok(Self { run, checker, rollout, commands })
     }
 
     fn run_steps(&mut self) -> Result<(), Finding> {
@@ -62,6 +94,11 @@ impl<S: StateMachine<Command: Debug, Output: Debug>> Trial<S> {
                 let detail = format!("{}: {}", violation.property, violation.detail);
                 return Err(Finding::new(FailureKind::Protocol, detail));
             }
+            if let Some(rollout) = &mut self.rollout
+                && !self.run.finished()
+            {
+                rollout.poll(self.run.simulation_mut(), &self.checker)?;
+            }
             if !self.run.step() {
                 return Ok(());
             }
@@ -73,14 +110,19 @@ impl<S: StateMachine<Command: Debug, Output: Debug>> Trial<S> {
         if let Some(error) = self.run.error() {
             return Err(Finding::new(FailureKind::Setup, format!("The run stopped at {error}.")));
         }
-        let checker = self.checker.lock();
-        if checker.commands().next().is_none() {
+        let mut checker = self.checker.lock();
+        if checker.commands == 0 {
             let detail = "No command was applied, so the run tested nothing. The clients must send at least one \
                 command that is smaller than 1 MiB.";
             return Err(Finding::new(FailureKind::Setup, detail.into()));
         }
+        if checker.is_upgrade_pending() {
+            return Err(Finding::new(FailureKind::Upgrade, format!("Version {} was never activated.", S::VERSION)));
+        }
+        checker.expire_rest()?;
         let simulation = self.run.simulation();
-        let applied = checker.commands().filter_map(|(index, output)| Some((simulation.decided_entry(index)?, output)));
+        let applied =
+            checker.responses().filter_map(|(index, output)| Some((simulation.decided_entry(index)?, output)));
         exactly_once::check(applied, simulation.history().responses(), |entry| simulation.origin(entry))
             .map_err(|detail| Finding::new(FailureKind::ExactlyOnce, detail))
     }

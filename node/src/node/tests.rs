@@ -1,7 +1,7 @@
 //! Tests of the typed interface, on real sockets and disks.
 
-mod encoding;
 mod blocking;
+mod encoding;
 mod failures;
 mod in_code;
 mod tutorial;

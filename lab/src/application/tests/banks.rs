@@ -1,6 +1,6 @@
 //! Banks for the tests: correct ones, and ones with a single bug.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::{Arc, Mutex};
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -48,7 +48,7 @@ macro_rules! machine {
 
 machine!(Bank, |bank, deposit| bank.add(deposit));
 
-/// Correct, but its snapshots are not canonical.
+/// Correct, because the encoding sorts the map.
 #[derive(Default, Serialize, Deserialize)]
 pub(super) struct HashBank(HashMap<u64, u64>);
 
@@ -56,6 +56,36 @@ machine!(HashBank, |bank, Deposit { account, amount }| {
     let balance = bank.0.entry(account).or_default();
     *balance += amount;
     *balance
+});
+
+/// Correct, but its hand-written snapshots are not canonical.
+#[derive(Default)]
+pub(super) struct UnsortedSnapshot(HashBank);
+
+machine!(UnsortedSnapshot, |bank, deposit| bank.0.apply(deposit, &Context::default()));
+
+impl Snapshotter for UnsortedSnapshot {
+    fn save(&self) -> Result<Vec<u8>, SnapshotError> {
+        Ok(postcard::to_allocvec(&self.0)?)
+    }
+
+    fn restore(&mut self, snapshot: &[u8]) -> Result<(), SnapshotError> {
+        self.0 = postcard::from_bytes(snapshot)?;
+        Ok(())
+    }
+}
+
+/// Copies the order of a `HashSet` into its state, and never returns it.
+#[derive(Default, Serialize, Deserialize)]
+pub(super) struct CopiedOrder {
+    accounts: HashSet<u64>,
+    audits: Vec<u64>,
+}
+
+machine!(CopiedOrder, |bank, deposit| {
+    bank.accounts.insert(deposit.account);
+    bank.audits = bank.accounts.iter().copied().collect();
+    deposit.amount
 });
 
 /// Correct if each instance has its own `Arc`, and `FREEZES` is false: its frozen copy shares the `Arc`.

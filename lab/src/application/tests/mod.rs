@@ -4,7 +4,9 @@
 
 mod banks;
 mod guide;
+mod time;
 mod traces;
+mod upgrade;
 
 use core::fmt::Debug;
 
@@ -14,8 +16,8 @@ use quorumscope_core::rules::Rule;
 use quorumscope_core::types::{ClientId, LogIndex, RequestNumber, Term, WallTime};
 
 use self::banks::{
-    Bank, ClockInOutput, ClockInState, Deposit, HashBank, HoldingBank, LockedBank, MergingRestore, OmittedField,
-    Panicking, SECOND_NS, SkippedField, deposit,
+    Bank, ClockInOutput, ClockInState, CopiedOrder, Deposit, HashBank, HoldingBank, LockedBank, MergingRestore,
+    OmittedField, Panicking, SECOND_NS, SkippedField, UnsortedSnapshot, deposit,
 };
 use super::trial::Trial;
 use super::{FailureKind, StateMachineTest, TestFailure, TestReport, exactly_once};
@@ -32,7 +34,7 @@ fn test<S: TestBank>() -> StateMachineTest<S> {
 
 /// Runs the seeds without the final replay, which would wait for the clock.
 #[track_caller]
-fn passes<S: TestBank>(test: &StateMachineTest<S>) -> TestReport {
+fn passes<S: StateMachine<Command: Debug, Output: Debug>>(test: &StateMachineTest<S>) -> TestReport {
     let mut report = TestReport::default();
     for seed in test.seeds.clone() {
         Trial::run(test, seed).unwrap().add_to(&mut report);
@@ -100,9 +102,21 @@ fn frozen_copy_that_shares_state_fails() {
 }
 
 #[test]
-fn hash_map_fails_only_under_byzantine_protocols() {
+fn hash_map_passes_under_pbft() {
+    assert!(passes(&test::<HashBank>().protocol(ProtocolName::Pbft).commands(50)).restores > 0);
+}
+
+#[test]
+fn copied_hash_order_fails_under_every_protocol() {
     for protocol in ProtocolName::ALL {
-        let test = test::<HashBank>().protocol(protocol);
+        fails(&test::<CopiedOrder>().protocol(protocol), FailureKind::Determinism, &["`.audits[", "`HashSet`"]);
+    }
+}
+
+#[test]
+fn unsorted_snapshot_fails_only_under_byzantine_protocols() {
+    for protocol in ProtocolName::ALL {
+        let test = test::<UnsortedSnapshot>().protocol(protocol);
         if protocol.signs() {
             fails(&test, FailureKind::Determinism, &["in another order", "`BTreeMap` and `BTreeSet`"]);
         } else {

@@ -1,0 +1,160 @@
+//! Plays the operator and the nodes' programs during a rolling upgrade.
+//!
+//! The decisions are those of a real node: a `Reporter` announces each binary and votes in its startup check, an
+//! `Admission` rejects commands that are too new, and the `UserMachine` activates the version.
+
+use core::fmt::Debug;
+use std::collections::VecDeque;
+
+use bytes::Bytes;
+use quorumscope_core::machine::StateMachine;
+use quorumscope_core::machine::user::{
+    Admission, AdmissionError, Agreement, Announcement, Control, Reporter, ReporterAction,
+};
+use quorumscope_core::record::Command;
+use quorumscope_core::rng::Rng;
+use quorumscope_core::types::{ClientId, Incarnation, LogIndex, MonoTime, NodeId, Time, TimeDelta};
+
+use super::failure::{FailureKind, Finding};
+use super::replica::{self, SharedChecker};
+use super::schedule::{Request, UpgradePlan};
+use crate::sim::Simulation;
+use crate::view::Liveness;
+
+const POLL_INTERVAL: TimeDelta = TimeDelta::from_millis(50);
+
+/// A node proposes the same control command again after this time.
+const RETRY_INTERVAL: TimeDelta = TimeDelta::from_secs(5);
+
+/// The client under which all nodes propose their control commands.
+const CONTROL_CLIENT: ClientId = ClientId(1);
+
+/// The RNG stream for the nodes that commands are proposed on.
+const NODE_RNG_STREAM: u64 = 0x_A994;
+
+/// The state of the upgrade in one run.
+pub(super) struct Rollout {
+    /// The requests that have not been sent, earliest first. Each has the old binary's command beside the new one's.
+    requests: VecDeque<(Request, Bytes)>,
+    programs: Vec<Program>,
+    admission: Admission,
+    rng: Rng,
+    next_poll: Time,
+    /// The number of commands that a new binary rejected, because its version was not active yet.
+    pub(super) rejected: u64,
+}
+
+/// The application's program on one node.
+struct Program {
+    node: NodeId,
+    /// `None` once the node runs the new binary.
+    upgrade_at: Option<Time>,
+    announcement: Announcement,
+    process: Option<Process>,
+}
+
+/// One incarnation of a program.
+struct Process {
+    incarnation: Incarnation,
+    /// The index that the node must apply before it has caught up.
+    catch_up_to: LogIndex,
+    reporter: Reporter,
+    proposed: Option<(Control, Time)>,
+}
+
+impl Rollout {
+    pub(super) fn new<S: StateMachine>(plan: UpgradePlan, old: &Announcement, seed: u64) -> Self {
+        let program = |(node, at)| Program { node, upgrade_at: Some(at), announcement: old.clone(), process: None };
+        Self {
+            requests: plan.requests.into(),
+            programs: plan.restarts.into_iter().map(program).collect(),
+            admission: Admission::of::<S>(),
+            rng: Rng::new(seed, NODE_RNG_STREAM),
+            next_poll: Time(0),
+            rejected: 0,
+        }
+    }
+
+    /// Does everything that is due. Call it after each step of the simulation.
+    pub(super) fn poll<S>(&mut self, simulation: &mut Simulation, checker: &SharedChecker<S>) -> Result<(), Finding>
+    where
+        S: StateMachine<Command: Debug, Output: Debug>,
+    {
+        let now = simulation.now();
+        if now < self.next_poll {
+            return Ok(());
+        }
+        self.next_poll = now + POLL_INTERVAL;
+
+        let mut serving = Vec::new();
+        for program in &mut self.programs {
+            let Some(agreement) = program.report(simulation)? else { continue };
+            if agreement.version().is_none() {
+                continue;
+            }
+            if program.upgrade_at.take_if(|at| *at <= now).is_some() {
+                program.announcement = Announcement::of::<S>();
+                checker.lock().upgraded.insert(program.node);
+                execute(simulation, &Command::Crash(program.node))?;
+                execute(simulation, &Command::Restart(program.node))?;
+            } else {
+                serving.push((&*program, agreement));
+            }
+        }
+
+        while !serving.is_empty()
+            && let Some((request, old_command)) = self.requests.pop_front_if(|(request, _)| request.at <= now)
+        {
+            let (program, agreement) = &serving[self.rng.below(serving.len() as u64) as usize];
+            let admitted = match program.upgrade_at {
+                Some(_) => Ok(old_command),
+                None => self.admission.admit::<S>(agreement, &request.command),
+            };
+            match admitted {
+                Ok(command) => propose(simulation, request.client, program.node, command)?,
+                Err(AdmissionError::NeedsUpgrade(_)) => self.rejected += 1,
+                Err(AdmissionError::Encoding(error)) => {
+                    let detail = format!("The new version cannot decode a command in the old format: {error}.");
+                    return Err(Finding::new(FailureKind::Upgrade, detail));
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+impl Program {
+    /// Runs the node's reporter. Returns the node's agreement, unless the node is down or still catching up.
+    fn report(&mut self, simulation: &mut Simulation) -> Result<Option<Agreement>, Finding> {
+        let Some(node) = simulation.node(self.node).filter(|node| node.liveness == Liveness::Up) else {
+            return Ok(None);
+        };
+        self.process.take_if(|process| process.incarnation != node.incarnation);
+        let process = self.process.get_or_insert_with(|| {
+            let catch_up_to = simulation.decided().last().map_or(LogIndex::ZERO, |(index, _)| *index);
+            let reporter = Reporter::new(self.node, self.announcement.clone(), catch_up_to);
+            Process { incarnation: node.incarnation, catch_up_to, reporter, proposed: None }
+        });
+        let Some(agreement) = replica::agreement(node.machine.machine()) else { return Ok(None) };
+        let has_caught_up = node.applied >= process.catch_up_to;
+
+        // The reporter's clock stands still, so it requests no periodic checks. The checker compares every step anyway.
+        let action = process.reporter.next_action(&agreement, LogIndex::ZERO, MonoTime(0));
+        let now = simulation.now();
+        if let ReporterAction::Propose(control) = action
+            && process.proposed.as_ref().is_none_or(|(earlier, at)| *earlier != control || *at + RETRY_INTERVAL <= now)
+        {
+            propose(simulation, CONTROL_CLIENT, self.node, replica::encode_control(self.node, &control))?;
+            process.proposed = Some((control, now));
+        }
+        Ok(has_caught_up.then_some(agreement))
+    }
+}
+
+fn propose(simulation: &mut Simulation, client: ClientId, node: NodeId, operation: Bytes) -> Result<(), Finding> {
+    execute(simulation, &Command::Ask { client, to: Some(node), operation, class: None, consistency: None })
+}
+
+fn execute(simulation: &mut Simulation, command: &Command) -> Result<(), Finding> {
+    simulation.command(command).map_err(|error| Finding::new(FailureKind::Setup, format!("The run stopped: {error}.")))
+}

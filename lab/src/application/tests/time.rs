@@ -1,0 +1,89 @@
+//! The test uses realistic dates, and reaches expiries that lie far beyond the end of a run.
+
+use serde::{Deserialize, Serialize};
+
+use super::{fails, passes};
+use crate::{Context, FailureKind, ProtocolName, StateMachine, StateMachineTest, WallTime, sweep};
+
+const DAY_MS: u64 = 86_400_000;
+
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+enum Grant {
+    ForMillis(u64),
+    Until(WallTime),
+    /// Computes the end in 32 bits.
+    Truncated(u32),
+}
+
+/// One lease, which later commands do not extend.
+#[derive(Clone, Default, Serialize, Deserialize)]
+struct Lease {
+    until: Option<WallTime>,
+    grants: u64,
+    panics: bool,
+    /// The next run of a task that repeats every second.
+    sweep: Option<WallTime>,
+}
+
+impl StateMachine for Lease {
+    type Command = Grant;
+    type Output = u64;
+
+    fn apply(&mut self, grant: Grant, context: &Context) -> u64 {
+        let now_ms = context.time.0 / 1_000;
+        self.grants += u64::from(self.until.is_none());
+        self.until.get_or_insert(match grant {
+            Grant::ForMillis(millis) => WallTime((now_ms + millis) * 1_000),
+            Grant::Until(time) => time,
+            Grant::Truncated(millis) => WallTime(u64::from((now_ms as u32).wrapping_add(millis)) * 1_000),
+        });
+        self.grants
+    }
+
+    fn next_expiry(&self) -> Option<WallTime> {
+        self.until.into_iter().chain(self.sweep).min()
+    }
+
+    fn expire(&mut self, now: WallTime) {
+        if let Some(sweep) = &mut self.sweep {
+            *sweep = WallTime(now.0 + 1_000_000);
+        }
+        let has_ended = self.until.take_if(|until| *until <= now).is_some();
+        assert!(!(has_ended && self.panics), "a bug that stops every node");
+    }
+}
+
+fn test(lease: Lease, grant: Grant) -> StateMachineTest<Lease> {
+    StateMachineTest::new(move || lease.clone(), move |_| grant).seeds(0..1).commands(50)
+}
+
+#[test]
+fn panic_in_distant_expiry_fails() {
+    let phrases = ["At the expiry", "a bug that stops every node"];
+    let buggy = Lease { panics: true, ..Lease::default() };
+    fails(&test(buggy.clone(), Grant::ForMillis(30_000)), FailureKind::Fatal, &phrases);
+    fails(&test(buggy.clone(), Grant::ForMillis(DAY_MS)).nodes(1).commands(1), FailureKind::Fatal, &phrases);
+    let with_sweep = Lease { sweep: Some(WallTime(0)), ..buggy };
+    fails(&test(with_sweep, Grant::ForMillis(365 * DAY_MS)), FailureKind::Fatal, &phrases);
+}
+
+/// Each expiry after the first needs a command that follows an expiry.
+#[test]
+fn commands_continue_after_distant_expiries() {
+    for protocol in ProtocolName::ALL.into_iter().step_by(sweep::stride()) {
+        let report = passes(&test(Lease::default(), Grant::ForMillis(7 * DAY_MS)).protocol(protocol));
+        assert!((2..=4).contains(&report.expiries) && report.restores > 0, "{protocol:?}: {report:?}");
+    }
+}
+
+#[test]
+fn milliseconds_in_32_bits_fail() {
+    fails(&test(Lease::default(), Grant::Truncated(1_000)), FailureKind::Expiry, &["64 bits"]);
+}
+
+#[test]
+fn past_and_unreachable_expiries_pass() {
+    let report = passes(&test(Lease::default(), Grant::Until(WallTime(5))));
+    assert_eq!(report.expiries, report.commands);
+    assert_eq!(passes(&test(Lease::default(), Grant::Until(WallTime(u64::MAX)))).expiries, 0);
+}

@@ -1,0 +1,138 @@
+//! A correct second version passes a rolling upgrade, and each mistake in it fails.
+
+use super::{fails, passes};
+use crate::{FailureKind, ProtocolName, StateMachineTest, sweep};
+
+mod v1 {
+    use serde::{Deserialize, Serialize};
+
+    use crate::{Context, Rng, StateMachine};
+
+    #[derive(Default, Serialize, Deserialize)]
+    pub(super) struct Queue {
+        jobs: u64,
+    }
+
+    #[derive(Debug, Serialize, Deserialize)]
+    pub(super) enum Command {
+        Push { size: u64 },
+    }
+
+    pub(super) fn command(rng: &mut Rng) -> Command {
+        Command::Push { size: rng.below(100) }
+    }
+
+    impl StateMachine for Queue {
+        type Command = Command;
+        type Output = ();
+
+        fn apply(&mut self, Command::Push { size }: Command, _: &Context) {
+            self.jobs += u64::from(size < 90);
+        }
+    }
+}
+
+/// Adds a field and a variant, and lowers a limit.
+mod v2 {
+    use serde::{Deserialize, Serialize};
+
+    use crate::{Context, Previous, Rng, StateMachine};
+
+    pub(super) const CORRECT: u8 = 0;
+    pub(super) const IGNORES_VERSION: u8 = 1;
+    pub(super) const NO_PREVIOUS: u8 = 2;
+    pub(super) const WRONG_PREVIOUS: u8 = 3;
+    pub(super) const NO_MIGRATION: u8 = 4;
+    pub(super) const SAME_VERSION: u8 = 5;
+
+    #[derive(Default, Serialize, Deserialize)]
+    pub(super) struct Queue<const MISTAKE: u8> {
+        pub(super) jobs: u64,
+        #[serde(default)]
+        pub(super) peak: u64,
+    }
+
+    #[derive(Debug, Serialize, Deserialize)]
+    pub(super) enum Command {
+        Pop,
+        Push { size: u64 },
+    }
+
+    pub(super) fn command(rng: &mut Rng) -> Command {
+        if rng.below(2) == 0 { Command::Pop } else { Command::Push { size: rng.below(100) } }
+    }
+
+    impl<const MISTAKE: u8> StateMachine for Queue<MISTAKE> {
+        type Command = Command;
+        type Output = ();
+
+        const VERSION: u32 = if MISTAKE == SAME_VERSION { 1 } else { 2 };
+
+        fn previous() -> Option<Previous<Self>> {
+            let previous = Previous::<Self>::of::<super::v1::Queue>();
+            match MISTAKE {
+                NO_PREVIOUS => None,
+                WRONG_PREVIOUS => Some(Previous::same_formats()),
+                NO_MIGRATION => Some(previous),
+                _ => Some(previous.on_activation(|queue, _| queue.peak = queue.jobs)),
+            }
+        }
+
+        fn apply(&mut self, command: Command, context: &Context) {
+            let limit = if context.version >= 2 || MISTAKE == IGNORES_VERSION { 50 } else { 90 };
+            match command {
+                Command::Push { size } => self.jobs += u64::from(size < limit),
+                Command::Pop => self.jobs = self.jobs.saturating_sub(1),
+            }
+            self.peak = self.peak.max(self.jobs);
+        }
+    }
+}
+
+const COMMANDS: u32 = 60;
+
+fn test<const MISTAKE: u8>() -> StateMachineTest<v2::Queue<MISTAKE>> {
+    StateMachineTest::new(v2::Queue::default, v2::command)
+        .upgrade_from(v1::Queue::default, v1::command)
+        .invariant(|queue| if queue.peak >= queue.jobs { Ok(()) } else { Err("the peak is too low".into()) })
+        .commands(COMMANDS)
+        .seeds(0..1)
+}
+
+#[test]
+fn correct_upgrade_passes_under_every_protocol() {
+    let mut rejected = 0;
+    for protocol in ProtocolName::ALL {
+        let report = passes(&test::<{ v2::CORRECT }>().protocol(protocol).seeds(sweep::seeds(0..4)));
+        let sent = u64::from(COMMANDS) * report.runs - report.rejected_before_upgrade;
+        assert!((sent - report.interrupted..=sent).contains(&report.commands), "{protocol:?}: {report:?}");
+        assert!((1..report.commands).contains(&report.commands_before_upgrade), "{protocol:?}: {report:?}");
+        assert!(report.restores > 0, "{protocol:?}: {report:?}");
+        rejected += report.rejected_before_upgrade;
+    }
+    assert!(rejected > 0);
+}
+
+#[test]
+fn single_node_and_idle_cluster_upgrade() {
+    for protocol in ProtocolName::ALL.into_iter().step_by(sweep::stride()) {
+        passes(&test::<{ v2::CORRECT }>().protocol(protocol).nodes(1));
+        passes(&test::<{ v2::CORRECT }>().protocol(protocol).commands(3));
+    }
+}
+
+#[test]
+fn rule_that_ignores_version_fails_under_every_protocol() {
+    for protocol in ProtocolName::ALL {
+        let phrases = ["Push { size: ", "`.jobs`", "`Context::version`"];
+        fails(&test::<{ v2::IGNORES_VERSION }>().protocol(protocol), FailureKind::Upgrade, &phrases);
+    }
+}
+
+#[test]
+fn incomplete_description_of_upgrade_fails() {
+    fails(&test::<{ v2::SAME_VERSION }>(), FailureKind::Setup, &["`StateMachine::VERSION`"]);
+    fails(&test::<{ v2::NO_PREVIOUS }>(), FailureKind::Fatal, &["`StateMachine::previous`"]);
+    fails(&test::<{ v2::WRONG_PREVIOUS }>(), FailureKind::Upgrade, &["`.peak`"]);
+    fails(&test::<{ v2::NO_MIGRATION }>(), FailureKind::Invariant, &["the peak is too low"]);
+}
