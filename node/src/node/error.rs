@@ -1,5 +1,6 @@
 //! The errors of an application's requests.
 
+use quorumscope_core::driver::Stall;
 use quorumscope_core::machine::EncodingError;
 use quorumscope_core::types::{LogIndex, NodeId};
 
@@ -48,9 +49,21 @@ pub enum Rejection {
     /// The command cannot be encoded and decoded again.
     #[error("the command cannot be encoded: {0}")]
     Encoding(EncodingError),
-    /// The cluster could not decode the command and [skipped](crate::StateMachine::SKIP_UNKNOWN_COMMANDS) it.
-    #[error("the leader cannot decode the command; run the same version on all nodes")]
+    /// The command uses a field or a variant that not all voters know yet, as described.
+    #[error("the command is too new: {0}; propose it after all voters have been upgraded")]
+    NeedsUpgrade(String),
+    /// The command was committed but skipped, because it does not belong to the active version.
+    #[error("the active version cannot decode the command; run the same version on all nodes")]
     Skipped,
+    /// The replicas' results differ, and no quorum agrees.
+    #[error(
+        "the replicas have diverged at or before index {index}, and no quorum agrees; restart all voters on their data \
+         with the same deterministic state machine"
+    )]
+    Diverged {
+        /// The log index at which the results were compared.
+        index: LogIndex,
+    },
     /// This node or too many others are low on disk space, or the last snapshot exceeds 1 GiB. Commands that
     /// [add no data](crate::StateMachine::adds_data) are still accepted.
     #[error("a disk is nearly full, or the state is over 1 GiB; free up disk space or remove data")]
@@ -58,12 +71,27 @@ pub enum Rejection {
     /// Under a Byzantine protocol, this node has not been added yet, or was removed.
     #[error("this node is not a voter; use another node")]
     NotAVoter,
-    /// Under Raft and Paxos, only the leader changes the membership. Holds the leader, if known.
-    #[error("only the leader changes the membership{}", .0.map(|leader| format!("; use {leader}")).unwrap_or_default())]
+    /// The leader changed during the last attempt before the timeout. Holds the new leader, if known.
+    #[error("the leader has changed; try again")]
     NotLeader(Option<NodeId>),
     /// The membership change is invalid or unsafe, for this reason.
     #[error("{0}")]
     Membership(String),
+    /// Leadership cannot be transferred to that node, for this reason.
+    #[error("{0}")]
+    Transfer(String),
+    /// The cluster's protocol lacks the operation.
+    #[error("{0}")]
+    Unsupported(String),
+    /// The backup was not written, for this reason.
+    #[error("{0}")]
+    Backup(String),
+    /// The node did not apply the entry at this index before the timeout.
+    #[error("the node did not apply entry {0} before the timeout; check `Status::stall`")]
+    NotApplied(LogIndex),
+    /// The node was not ready at the timeout, for this reason.
+    #[error("the node is not ready: {0}")]
+    NotReady(Stall),
     /// The node has stopped, for this reason.
     #[error("the node has stopped: {0}")]
     Stopped(String),

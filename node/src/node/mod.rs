@@ -1,10 +1,14 @@
 //! The typed interface for applications: a thin layer that encodes commands and calls the runtime.
 
+mod admin;
+mod agreement;
+pub(crate) mod backup;
 pub mod config;
 pub(crate) mod error;
 pub(crate) mod handle;
 mod hook_queue;
-mod members;
+mod metrics;
+pub(crate) mod status;
 pub(crate) mod subscription;
 pub mod testing;
 #[cfg(test)]
@@ -22,16 +26,19 @@ use quorumscope_core::driver::STALL_TIMEOUT;
 use quorumscope_core::executor::{LogApplier as _, StopReason};
 use quorumscope_core::machine::StateMachine;
 use quorumscope_core::machine::session::Sessions;
-use quorumscope_core::machine::user::UserMachine;
+use quorumscope_core::machine::user::{Admission, Announcement, UserMachine};
 use quorumscope_core::snapshot::Snapshot;
+use tokio::sync::watch;
 
 use crate::net::peers::Peers;
 use crate::runtime::hooks::{Hooks, NoHooks};
 use crate::runtime::machine_thread::{MachineHandle, MachineLock, MachineThread};
-use crate::runtime::{self, Machine, NodeError, OpenedNode, Options, RunningNode};
+use crate::runtime::verification::Verification;
+use crate::runtime::{self, Machine, NodeError, OpenedNode, Options, RunningNode, offline};
 use crate::setup::config::ReplicaConfig;
 use crate::setup::config::library::Config;
 use crate::storage::store::StoreError;
+use agreement::files::NodeSupervisor;
 use handle::{Connection, Handle};
 use hook_queue::HookQueue;
 use subscription::Subscribers;
@@ -46,7 +53,6 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// spares the cluster an election.
 pub struct Node<S> {
     running: RunningNode,
-    peers: Peers,
     handle: Handle<S>,
 }
 
@@ -54,7 +60,7 @@ impl<S: StateMachine> Node<S> {
     /// Initializes the data directory of a node that has never run.
     ///
     /// [`Node::start`] never does this by itself. A node that had lost its data could otherwise vote twice in one term.
-    /// Replace such a node with a new one, through [`Node::change_voters`].
+    /// Replace such a node with a new one, through [`Handle::change_voters`].
     ///
     /// # Errors
     /// Fails if the directory already contains a store or is not writable.
@@ -72,7 +78,11 @@ impl<S: StateMachine> Node<S> {
     /// # }
     /// ```
     pub fn init(config: &Config) -> Result<(), NodeError> {
-        runtime::format(&for_machine(config.clone(), S::name())?, None)
+        let config = for_machine(config.clone(), S::name())?;
+        if offline::needs_backup(&config) {
+            return Err(NodeError::input("this cluster starts from a backup; call `Node::restore` with that file"));
+        }
+        offline::format(&config, None)
     }
 
     /// Starts a node on the current Tokio runtime. `initial` creates the state that precedes the first command, and
@@ -153,10 +163,30 @@ impl<S: StateMachine> Node<S> {
         let (opened, lock) = open(&config, timeout).await?;
         let state = initial();
         let (subscribers, observer) = Subscribers::new();
-        let build = move || machine_of(UserMachine::new(state).with_observer(observer));
+        let mut supervisor = NodeSupervisor::open(&config, S::VERSION, Admission::of::<S>())?;
+        let links = MachineLinks {
+            subscribers,
+            admission: Arc::clone(&supervisor.admission),
+            verification: supervisor.verification.clone(),
+        };
+        let replica = agreement::replica_info(&config);
+        let has_snapshot = opened.snapshot.is_some();
+        let last_index = opened.last_index;
+        let build = move || {
+            let mut machine = UserMachine::in_cluster(state, replica).with_observer(observer);
+            if has_snapshot {
+                supervisor.forget_initial_state();
+            } else {
+                supervisor.pin_initial_state(&mut machine);
+            }
+            supervisor.attach(&mut machine, last_index);
+            machine_of(machine)
+        };
         let thread = MachineThread::start(lock, Box::new(build))?;
-        let (running, peers, connection) = start(listener, config, opened, thread, subscribers, hooks).await?;
-        Ok(Self { running, peers, handle: Handle { connection: Arc::new(connection), timeout, machine: PhantomData } })
+        let (running, connection) = start(listener, config, opened, thread, links, hooks).await?;
+        let connection = Arc::new(connection);
+        Arc::clone(&connection).maintain_agreement(Announcement::of::<S>());
+        Ok(Self { running, handle: Handle { connection, timeout, machine: PhantomData } })
     }
 
     /// Returns a handle that other tasks can own.
@@ -178,6 +208,8 @@ impl<S: StateMachine> Node<S> {
 
     /// Shuts the node down. A Raft leader first transfers leadership, waiting at most the maximum election timeout.
     ///
+    /// Under Raft and Paxos the node takes a snapshot, unless that needs more than a few seconds.
+    ///
     /// On return, all writes are durable and the data directory is unlocked. Pending requests end with
     /// [`RequestError::OutcomeUnknown`](crate::RequestError::OutcomeUnknown).
     ///
@@ -195,6 +227,7 @@ impl<S: StateMachine> Node<S> {
     /// # }
     /// ```
     pub async fn shutdown(self) {
+        self.handle.connection.prepare_shutdown().await;
         self.running.stop().await;
         wait_for_exit(&self.handle.connection.machine).await;
     }
@@ -225,9 +258,6 @@ impl<S> fmt::Debug for Node<S> {
 
 /// Checks a configuration and binds it to a state machine.
 fn for_machine(config: Config, name: &'static str) -> Result<ReplicaConfig, NodeError> {
-    if config.cluster.backup.is_some() {
-        return Err(NodeError::input("cluster.backup works only with `quorumscope node`; remove it"));
-    }
     ReplicaConfig::for_application(config, name).map_err(NodeError::input)
 }
 
@@ -257,35 +287,57 @@ fn restore_stored(machine: &mut Machine, snapshot: &Snapshot, is_byzantine: bool
     Ok(())
 }
 
+/// What a node's handles share with its state machine.
+struct MachineLinks {
+    subscribers: Weak<Subscribers>,
+    admission: Arc<Admission>,
+    verification: watch::Sender<Verification>,
+}
+
 /// The part of starting a node that does not depend on the state machine's type.
 fn start(
     listener: Option<&TcpListener>,
     config: ReplicaConfig,
     opened: OpenedNode,
     thread: MachineThread,
-    subscribers: Weak<Subscribers>,
+    MachineLinks { subscribers, admission, verification }: MachineLinks,
     hooks: Box<dyn Hooks>,
-) -> BoxFuture<'_, Result<(RunningNode, Peers, Connection), NodeError>> {
+) -> BoxFuture<'_, Result<(RunningNode, Connection), NodeError>> {
     Box::pin(async move {
         let machine = thread.handle();
+        if let Some(reason) = machine.call(|machine, _| machine.failure().map(String::from)).await? {
+            return Err(NodeError::StateMachine(reason));
+        }
         if let Some(snapshot) = opened.snapshot.clone() {
             let is_byzantine = config.cluster.protocol.is_byzantine();
             let restored = machine.call(move |machine, _| restore_stored(machine, &snapshot, is_byzantine)).await?;
             restored.map_err(|reason| NodeError::StateMachine(reason.to_string()))?;
         }
-        let options = Options { hooks, forwards: true, ..thread.into_options().await? };
+        let options =
+            Options { hooks, forwards: true, verification: Some(verification.clone()), ..thread.into_options().await? };
         let (peers, packets) = match listener {
             Some(listener) => Peers::on(listener, &config, opened.incarnation)?,
             None => Peers::start(&config, opened.incarnation).await?,
         };
-        let running = opened.start((peers.clone(), packets), options)?;
+        let disk = opened.disk.clone();
+        let span = tracing::info_span!(parent: None, "consensus.node", node = %config.node.id);
+        let running = span.in_scope(|| opened.start((peers.clone(), packets), options))?;
         if let Some(reason) = running.observe().await.and_then(|first| first.fatal) {
             running.kill().await;
             return Err(NodeError::StateMachine(reason));
         }
         tokio::spawn(Subscribers::supervise(subscribers.clone(), running.clone()));
-        let connection = Connection { replica: running.clone(), machine, config, subscribers };
-        Ok((running, peers, connection))
+        let connection = Connection {
+            replica: running.clone(),
+            machine,
+            peers: peers.downgrade(),
+            disk,
+            config,
+            subscribers,
+            admission,
+            verification,
+        };
+        Ok((running, connection))
     })
 }
 

@@ -8,13 +8,14 @@ use bytes::Bytes;
 use quorumscope_core::conviction::Conviction;
 use quorumscope_core::crypto::Hash256;
 use quorumscope_core::entry::{EntryRef, Proposal};
-use quorumscope_core::executor::{FrozenState, LogApplier};
+use quorumscope_core::executor::{FrozenState, LogApplier, StopReason};
 use quorumscope_core::machine::InvalidSnapshot;
 use quorumscope_core::machine::stream::Stream;
 use quorumscope_core::protocol::ApplyResult;
 use quorumscope_core::snapshot::{Snapshot, SnapshotMeta};
 use quorumscope_core::tree::StateTree;
 use quorumscope_core::types::{Digest, LogIndex, WallTime};
+use tokio::task::JoinError;
 
 /// Any [`LogApplier`], behind one dynamic call per entry.
 pub struct Machine {
@@ -144,7 +145,33 @@ pub struct StateCopy {
     pub(super) blank: Machine,
 }
 
+/// A captured state that has not been written yet. Its replica starts no other backup meanwhile.
+pub(crate) struct PendingBackup {
+    pub(super) copy: StateCopy,
+    pub(super) busy: Arc<()>,
+}
+
+impl PendingBackup {
+    /// Calls `write` on a blocking thread.
+    pub(crate) async fn write<T: Send + 'static>(
+        self,
+        write: impl FnOnce(StateCopy) -> T + Send + 'static,
+    ) -> Result<T, JoinError> {
+        let task = tokio::task::spawn_blocking(move || {
+            let written = write(self.copy);
+            drop(self.busy);
+            written
+        });
+        task.await
+    }
+}
+
 impl StateCopy {
+    /// Like [`Self::build_snapshot`], but streams the data. After an error, discard what was written.
+    pub(crate) fn stream<T>(self, write: impl FnOnce(SnapshotMeta, Stream<'_>) -> T) -> Result<T, StopReason> {
+        self.state.stream(self.blank, |_, digest, data| write(SnapshotMeta { digest, ..self.meta }, data))
+    }
+
     /// Builds the snapshot, blocking for a time proportional to the state size. Returns `None` if the state machine
     /// fails, or cannot decode its own last snapshot.
     #[must_use]

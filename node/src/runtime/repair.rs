@@ -5,8 +5,6 @@
 
 use std::time::Duration;
 
-use quorumscope_core::entry::EntryKind;
-use quorumscope_core::membership::Membership;
 use quorumscope_core::protocols::raft;
 use quorumscope_core::storage::DiskImage;
 use quorumscope_core::types::{Incarnation, NodeId};
@@ -43,7 +41,7 @@ pub(super) async fn from_peer(
     if config.cluster.members.len() == 1 {
         return Err(StoreError::Unusable(format!("{}, and the node has no peer", damage.detail)).into());
     }
-    let otherwise = config.remedy.as_str();
+    let otherwise = config.remedy(config.node.id);
     tracing::error!(damage = damage.detail, otherwise, "the store is damaged; waiting for a peer that can repair it");
     let (peers, mut packets) = Peers::start(config, Incarnation(0)).await?;
     let mut pause = BACKOFF.0;
@@ -99,13 +97,4 @@ async fn fetch(
             return postcard::from_bytes(&image).ok();
         }
     }
-}
-
-/// The latest membership in a store, whether or not it is committed.
-#[must_use]
-pub fn last_members(image: &DiskImage<raft::HardState>) -> Option<Membership> {
-    let changes = image.log.iter().filter(|entry| entry.kind == EntryKind::Configuration);
-    let logged = changes.rev().find_map(|entry| Membership::decode(&entry.payload));
-    let earlier = || image.snapshot.as_ref().map(|snapshot| &snapshot.meta.membership).or(image.initial_members());
-    logged.or_else(|| earlier().cloned())
 }

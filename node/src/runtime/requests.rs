@@ -6,12 +6,12 @@ use bytes::Bytes;
 use quorumscope_core::driver::{DiskPressure, Driver};
 use quorumscope_core::membership::MembershipChange;
 use quorumscope_core::record::Body;
-use quorumscope_core::snapshot::Snapshot;
 use quorumscope_core::types::{LogIndex, MonoTime, NodeId, TimeDelta};
 use tokio::sync::oneshot;
 
 use super::Replica;
 use super::handle::{Control, ReplicaView};
+use super::machine::PendingBackup;
 use super::observed::{Counters, Observation};
 use super::protocols::NativeProtocol;
 
@@ -41,13 +41,11 @@ impl<P: NativeProtocol> Replica<P> {
             Control::SetPaused(paused) => self.set_paused(paused),
             Control::Halt(reason) => self.halt(reason),
             Control::Byzantine(request) => self.on_replica_request(request),
-            Control::Timeout | Control::Snapshot | Control::Transfer(..) | Control::Change(..) if self.work.paused => {}
+            Control::Timeout | Control::Snapshot | Control::Operate(..) | Control::Change(..) if self.work.paused => {}
             Control::Timeout => self.executor.on_timeout_request(),
             Control::Snapshot => self.executor.on_snapshot_request(),
-            Control::Transfer(to, response) => {
-                tracing::info!(peer = %to, "leadership transfer requested");
-                let _ = response.send(self.transfer_leadership(to));
-            }
+            Control::Operate(Some(peer), request, caller) => self.forward_to(peer, request, caller),
+            Control::Operate(None, request, caller) => drop(caller.send(self.serve_operator(now, request))),
             Control::Change(change, response) => drop(response.send(self.executor.on_change_request(change))),
         }
     }
@@ -71,7 +69,7 @@ impl<P: NativeProtocol> Replica<P> {
     }
 
     /// Starts a backup. Only one runs at a time, because each needs as much memory as the state.
-    fn back_up(&mut self, response: oneshot::Sender<Arc<Snapshot>>) {
+    fn back_up(&mut self, response: oneshot::Sender<PendingBackup>) {
         if Arc::strong_count(&self.work.backup) > 1 {
             return;
         }
@@ -79,11 +77,7 @@ impl<P: NativeProtocol> Replica<P> {
         self.request_copy(move |replica, copy| {
             let Some(copy) = copy else { return };
             replica.executor.record(Body::BackupBegan { index: copy.meta.index });
-            tokio::task::spawn_blocking(move || {
-                let snapshot = copy.build_snapshot();
-                drop(busy);
-                snapshot.map(|snapshot| response.send(Arc::new(snapshot)))
-            });
+            drop(response.send(PendingBackup { copy, busy }));
         });
     }
 

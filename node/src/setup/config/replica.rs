@@ -20,8 +20,8 @@ pub struct ReplicaConfig {
     service: Option<String>,
     /// A hash of the program's further settings on which all nodes must agree.
     pub(crate) layout: Hash256,
-    /// The advice for an operator if the store is lost.
-    pub(crate) remedy: String,
+    /// A server's `[cluster]` section, for [`Self::remedy`].
+    server: Option<Cluster>,
     /// The base URL of each member that has a REST API.
     pub(crate) api_urls: BTreeMap<NodeId, String>,
     pub(crate) regions: Regions,
@@ -40,10 +40,15 @@ impl ReplicaConfig {
         for observer in config.cluster.with_role(Role::Observer) {
             layout.number(observer.0.into());
         }
+        // A restored store thus refuses a configuration without its backup, under which empty nodes would be its peers.
+        let service = match &config.cluster.backup {
+            Some(backup) => format!("`{name}` (cluster.backup = \"{backup}\")"),
+            None => format!("`{name}`"),
+        };
         Ok(Self {
-            service: Some(format!("`{name}`")),
+            service: Some(service),
             layout: layout.finish(),
-            remedy: format!("replace {} with a node under a new ID, through `change_voters`", config.node.id),
+            server: None,
             api_urls: BTreeMap::new(),
             regions: Regions::default(),
             others: Vec::new(),
@@ -59,6 +64,14 @@ impl ReplicaConfig {
         match &self.service {
             Some(service) => format!("{protocol} {service}"),
             None => protocol.to_string(),
+        }
+    }
+
+    /// The advice for an operator if the store of `node` is lost.
+    pub(crate) fn remedy(&self, node: NodeId) -> String {
+        match &self.server {
+            Some(cluster) => advice::remedy(cluster, node),
+            None => format!("replace {node} with a node under a new ID, through `change_voters`"),
         }
     }
 
@@ -106,7 +119,7 @@ impl NodeConfig {
                 .client_authority
                 .map(|key| format!("(client_authority hash {}{mode})", Hash256::of(&key.0))),
             layout: cluster.layout(),
-            remedy: advice::remedy(cluster, self.node.id),
+            server: Some(cluster.clone()),
             api_urls: cluster.members.iter().map(|member| (member.id, member.api.clone())).collect(),
             regions: cluster.regions.clone(),
             others: cluster.others.iter().map(Member::library).collect(),

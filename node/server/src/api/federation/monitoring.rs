@@ -9,11 +9,12 @@ use quorumscope_core::types::LogIndex;
 use quorumscope_federation::cluster::ClusterState;
 
 use super::{Api, agents, nodes};
-use crate::api::health::{self, Checks, Health};
 use crate::api::problem::Problem;
 use crate::federation::{DecisionCounts, NodeStats};
-use crate::telemetry::metrics::{Metric, Row, Value, counter, gauge, latency, seconds};
+use quorumscope_core::driver::Stall;
 use quorumscope_node::os::lock;
+use quorumscope_node::runtime::health::{self, Checks, Health};
+use quorumscope_node::runtime::metrics::{Metric, Row, Value, counter, gauge, latency, seconds};
 
 /// Cached counts of nodes by health and of agents by state, as of one log index.
 ///
@@ -53,14 +54,14 @@ impl Api {
 
     pub(super) async fn health(&self) -> Result<Checks, Problem> {
         let (stats, census) = self.stats().await?;
-        let mut checks = Checks::of(&self.config, &self.peers, &stats.readings);
+        let mut checks = Checks::of(&self.config.replica(), &self.peers, &stats.readings);
         let lease = match stats.lease.0 {
-            0 => Health::Critical.because("the node has no lease from the cluster group").blocking(),
+            0 => Health::Critical.because("the node has no lease from the cluster group").blocking(Stall::NoQuorum),
             _ => Health::Healthy.because("the node has a lease"),
         };
         checks.add("consensus", lease);
         if stats.readings.is_empty() {
-            checks.add("connectivity", health::connectivity(&self.config, &self.peers, &stats.voters));
+            checks.add("connectivity", health::connectivity(&self.config.replica(), &self.peers, &stats.voters));
         }
         let agents = census.map(|it| it.agents).unwrap_or_default();
         if let Some((_, pending)) = agents.iter().find(|(state, count)| state == "pending" && *count > 0.0) {
