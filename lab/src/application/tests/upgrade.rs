@@ -136,3 +136,15 @@ fn incomplete_description_of_upgrade_fails() {
     fails(&test::<{ v2::WRONG_PREVIOUS }>(), FailureKind::Upgrade, &["`.peak`"]);
     fails(&test::<{ v2::NO_MIGRATION }>(), FailureKind::Invariant, &["the peak is too low"]);
 }
+
+/// Users run these seeds by default, so none of them may raise a false alarm.
+#[test]
+#[ignore = "takes minutes without optimization"]
+fn correct_upgrade_passes_with_default_seeds() {
+    for protocol in ProtocolName::ALL {
+        for seed in 0..20 {
+            let report = passes(&test::<{ v2::CORRECT }>().protocol(protocol).commands(200).seeds(seed..seed + 1));
+            assert!((1..report.commands).contains(&report.commands_before_upgrade), "{protocol:?} {seed}: {report:?}");
+        }
+    }
+}

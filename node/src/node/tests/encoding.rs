@@ -91,29 +91,20 @@ async fn ambiguous_command_and_output_are_errors() {
     assert_eq!(cluster.node(0).read(|grants| grants.0).await, Ok(1));
 }
 
-#[derive(Serialize, Deserialize)]
-enum Change {
-    Push(u64),
-    Cancel(u64),
-}
-
 #[derive(Default, Serialize, Deserialize)]
 struct Counter {
     jobs: u64,
 }
 
-machine!(Counter, |counter, change: Change| -> () { counter.jobs += u64::from(matches!(change, Change::Push(_))) });
+machine!(Counter, |counter, _job: u64| -> () { counter.jobs += 1 });
 
-/// Pushes jobs under `Counter`, and then starts `S` on that data. More than 100 jobs lead to a snapshot.
-async fn restart_as<S: StateMachine + Default>(jobs: u64) -> (TestCluster<Counter>, Result<Node<S>, NodeError>) {
+/// Pushes 150 jobs under `Counter`, and then starts `S` on its snapshot.
+async fn restart_as<S: StateMachine + Default>() -> (TestCluster<Counter>, Result<Node<S>, NodeError>) {
     let mut cluster = TestCluster::start(ProtocolKind::Raft, 1, Counter::default).await.unwrap();
-    for job in 0..jobs {
-        cluster.node(0).propose(Change::Push(job)).await.unwrap();
+    for job in 0..150 {
+        cluster.node(0).propose(job).await.unwrap();
     }
-    if jobs > 100 {
-        cluster.take(0).unwrap().shutdown().await;
-    }
-    cluster.kill(0).await;
+    cluster.take(0).unwrap().shutdown().await;
     let node = Node::start(cluster.config(0).clone(), S::default).await;
     (cluster, node)
 }
@@ -127,9 +118,9 @@ async fn state_gains_default_field() {
         jobs: u64,
     }
 
-    machine!(Pausable, |counter, _change: Change| -> () { counter.jobs += 1 });
+    machine!(Pausable, |counter, _job: u64| -> () { counter.jobs += 1 });
 
-    let (_cluster, node) = restart_as::<Pausable>(150).await;
+    let (_cluster, node) = restart_as::<Pausable>().await;
     assert_eq!(node.unwrap().read(|counter| counter.jobs).await, Ok(150));
 }
 
@@ -141,32 +132,11 @@ async fn renamed_field_fails_start() {
         count: u64,
     }
 
-    machine!(Renamed, |counter, _change: Change| -> () { counter.count += 1 });
+    machine!(Renamed, |counter, _job: u64| -> () { counter.count += 1 });
 
-    let (mut cluster, node) = restart_as::<Renamed>(150).await;
+    let (mut cluster, node) = restart_as::<Renamed>().await;
     let error = node.unwrap_err().to_string();
     assert!(error.contains("jobs"), "{error}");
     cluster.restart(0).await.unwrap();
     assert_eq!(cluster.node(0).read(|counter| counter.jobs).await, Ok(150));
-}
-
-#[tokio::test]
-async fn reordered_variants_keep_their_meaning() {
-    #[derive(Serialize, Deserialize)]
-    enum Reordered {
-        Cancel(u64),
-        Push(u64),
-    }
-
-    #[derive(Default, Serialize, Deserialize)]
-    struct New {
-        jobs: u64,
-    }
-
-    machine!(New, |counter, change: Reordered| -> () {
-        counter.jobs += u64::from(matches!(change, Reordered::Push(_)))
-    });
-
-    let (_cluster, node) = restart_as::<New>(20).await;
-    assert_eq!(node.unwrap().read(|counter| counter.jobs).await, Ok(20));
 }

@@ -150,8 +150,14 @@ impl<'a> LossCheck<'a> {
             }
         }
         let mut added = kept;
+        // An empty field may have been renamed to one with another default.
+        let may_drop_empty =
+            self.may_drop_empty && added.values().all(|new| is_empty(new, MAX_EMPTY_DEPTH) == Ok(true));
         for (key, old) in missing {
             let result = if matches!(Reader(key).item()?, Item::Text(_)) {
+                if may_drop_empty && is_empty(old, MAX_EMPTY_DEPTH)? {
+                    continue;
+                }
                 self.missing_field(key, old, stored, &added)
             } else if let Some((new_key, new)) = added.pop_first() {
                 // The key's own type has changed.
@@ -165,9 +171,6 @@ impl<'a> LossCheck<'a> {
     }
 
     fn missing_field(&mut self, name: &'a [u8], old: &'a [u8], stored: &Entries<'a>, added: &Entries<'a>) -> Result {
-        if self.may_drop_empty && is_empty(old, MAX_EMPTY_DEPTH)? {
-            return Ok(());
-        }
         if !self.is_read(name, stored.keys().copied().collect(), old) {
             return Err(EncodingError::new(
                 "this version of the type would drop the stored field; keep it, or name it in `#[serde(alias)]`",

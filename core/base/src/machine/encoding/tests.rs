@@ -289,6 +289,25 @@ fn type_that_drops_old_data_is_rejected() {
 }
 
 #[test]
+fn command_drops_empty_field_unless_default_replaces_it() {
+    serde_types! {
+        struct Retry {
+            #[serde(default = "three")]
+            attempts: u8,
+        }
+    }
+
+    fn three() -> u8 {
+        3
+    }
+
+    let command = |fields: Value| decode_command::<Retry>(&encode(&fields).unwrap());
+    assert_eq!(command(json!({ "attempts": 1, "delay": 0 })), Ok(Retry { attempts: 1 }));
+    assert_fails(command(json!({ "attempts": 1, "delay": 5 })), ".delay`");
+    assert_fails(command(json!({ "retries": 0 })), ".retries`");
+}
+
+#[test]
 fn nesting_is_limited() {
     let nested = |depth| (0..depth).fold(Value::Null, |inner, _| Value::from_iter([("a", inner)]));
     assert_round_trip(&Untagged::<u8, _>::Second(nested(256)));
