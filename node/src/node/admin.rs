@@ -282,7 +282,7 @@ impl Connection {
         timeout(limit, administrator.transfer(to)).await.map_err(|_| AdminError::Unconfirmed)?.map(drop)
     }
 
-    fn administrator(&self, leader: Option<NodeId>) -> Administrator<'_> {
+    pub(super) fn administrator(&self, leader: Option<NodeId>) -> Administrator<'_> {
         let leader = leader.filter(|leader| *leader != self.config.node.id);
         Administrator { replica: &self.replica, protocol: self.config.cluster.protocol, leader }
     }

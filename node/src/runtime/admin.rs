@@ -131,10 +131,14 @@ impl Administrator<'_> {
             let feature = "on-demand snapshots; it takes snapshots at checkpoints";
             return Err(AdminError::Unsupported(self.protocol, feature));
         }
-        let applied = self.observe().await?.status.applied;
+        self.snapshot_through(self.observe().await?.status.applied).await
+    }
+
+    /// Requests snapshots until one includes the entry at `index`. A Byzantine replica must first reach a checkpoint.
+    pub async fn snapshot_through(&self, index: LogIndex) -> Result<Observation, AdminError> {
         loop {
             let before = self.observe().await?;
-            if before.snapshot_index >= applied {
+            if before.snapshot_index >= index {
                 return Ok(before);
             }
             self.replica.take_snapshot().await;

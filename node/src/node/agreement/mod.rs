@@ -18,7 +18,7 @@ use quorumscope_core::types::LogIndex;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::error::Rejection;
-use super::handle::{Connection, RETRY_DELAY};
+use super::handle::Connection;
 use crate::os::clock::Clock;
 use crate::runtime::handle::{Command, DEFAULT_TIMEOUT};
 use crate::runtime::settings::{RETAINED_ENTRIES, initial_members};
@@ -116,7 +116,7 @@ impl Connection {
         // A Byzantine replica stores only checkpoints. One is imminent only after an upgrade.
         let upgraded = self.verification.borrow().agreement.upgraded();
         let index = if self.config.cluster.protocol.is_byzantine() { upgraded } else { applied };
-        drop(timeout(STALL_TIMEOUT, self.store_snapshot(index)).await);
+        drop(timeout(STALL_TIMEOUT, self.administrator(None).snapshot_through(index)).await);
     }
 
     /// Returns whether `condition` has become true before the deadline.
@@ -190,35 +190,33 @@ impl Connection {
         loop {
             drop(changes.wait_for(|now| now.has_started && now.agreement.upgraded() > upgraded).await);
             upgraded = changes.borrow().agreement.upgraded();
-            let target = LogIndex(upgraded.0 + u64::from(RETAINED_ENTRIES));
-            for _ in 0..MAX_FILLERS {
-                let now = self.observe().await?;
-                let is_byzantine = self.config.cluster.protocol.is_byzantine();
-                if is_byzantine && now.snapshot_index >= upgraded {
-                    break;
-                } else if is_byzantine {
-                    self.replica.take_snapshot().await;
-                } else if now.status.applied >= target {
-                    self.store_snapshot(target).await?;
-                    break;
-                }
-                self.apply_internal(Command::barrier()).await;
+            if self.config.cluster.protocol.is_byzantine() {
+                self.store_checkpoint_after(upgraded).await?;
+            } else {
+                self.compact_through(upgraded).await;
             }
         }
     }
 
-    /// Requests snapshots until one includes the entry at `index`.
-    async fn store_snapshot(&self, index: LogIndex) -> Result<(), Rejection> {
-        let mut requested_after = None;
-        loop {
-            let stored = self.observe().await?.snapshot_index;
-            if stored >= index {
-                return Ok(());
+    /// Proposes empty commands until a checkpoint that includes `index` is stored.
+    async fn store_checkpoint_after(&self, index: LogIndex) -> Result<(), Rejection> {
+        for _ in 0..MAX_FILLERS {
+            if self.observe().await?.snapshot_index >= index {
+                break;
             }
-            if requested_after.replace(stored) != Some(stored) {
-                self.replica.take_snapshot().await;
-            }
-            sleep(RETRY_DELAY).await;
+            self.replica.take_snapshot().await;
+            self.apply_internal(Command::barrier()).await;
         }
+        Ok(())
+    }
+
+    /// Takes a snapshot so long after `index` that the log retains no earlier entry for a new member to replay.
+    async fn compact_through(&self, index: LogIndex) {
+        let target = LogIndex(index.0 + u64::from(RETAINED_ENTRIES));
+        while *self.replica.applied.borrow() < target {
+            self.apply_internal(Command::barrier()).await;
+        }
+        // This fails only if the node has stopped.
+        drop(self.administrator(None).snapshot_through(target).await);
     }
 }

@@ -89,6 +89,27 @@ async fn raft_snapshot_format_may_differ_between_nodes() {
 }
 
 #[tokio::test]
+async fn state_gains_default_field_and_shutdown_spares_replay() {
+    #[derive(Default, Serialize, Deserialize)]
+    struct Rejecting(Queue);
+    machine!(Rejecting, |_state, _command: Command| -> bool { false });
+
+    let mut cluster = TestCluster::start(Raft, 1, v1::Queue::default).await.unwrap();
+    let index = cluster.node(0).propose(push("a")).await.unwrap().index;
+    // An overloaded node gives up on its last snapshot.
+    for _ in 0..10 {
+        cluster.node(0).wait_until_ready().await.unwrap();
+        cluster.take(0).unwrap().shutdown().await;
+        cluster.restart(0).await.unwrap();
+        if cluster.node(0).status().await.unwrap().snapshot_index >= index {
+            break;
+        }
+    }
+    let new = cluster.restart_as(0, Rejecting::default).await.unwrap();
+    assert_eq!(new.read(|state| state.0.jobs.len()).await, Ok(1));
+}
+
+#[tokio::test]
 async fn start_refuses_unsupported_versions() {
     let mut cluster = TestCluster::start(Raft, 1, Versioned::<1, 1>::default).await.unwrap();
     cluster.node(0).propose(()).await.unwrap();

@@ -121,6 +121,22 @@ pub(super) struct Check {
     pub(super) reports: BTreeMap<NodeId, Option<Hashes>>,
 }
 
+impl Check {
+    /// Reports that match `first` and each other. Two that match an older release may still differ in a new field.
+    fn agreeing_with(&self, first: &Hashes) -> BTreeMap<NodeId, &Hashes> {
+        let mut agreeing = BTreeMap::<NodeId, &Hashes>::new();
+        for (voter, report) in &self.reports {
+            if let Some(hashes) = report
+                && hashes.matches(first)
+                && agreeing.values().all(|other| other.matches(hashes))
+            {
+                agreeing.insert(*voter, hashes);
+            }
+        }
+        agreeing
+    }
+}
+
 /// The state of the open check, for this replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Verdict {
@@ -341,11 +357,12 @@ impl Agreement {
     /// Counts the reports of the open check. Returns `None` while they decide nothing.
     pub(super) fn verdict(&self) -> Option<Verdict> {
         let check = self.check.as_ref()?;
-        let report_of = |voter| check.reports.get(&voter).and_then(Option::as_ref);
-        let is_agreed = |hashes: &Hashes| self.is_quorum(|voter| report_of(voter).is_some_and(|it| it.matches(hashes)));
-        if check.reports.values().flatten().any(is_agreed) {
-            let is_outvoted = self.is_quorum(|voter| report_of(voter).is_some_and(|it| !it.matches(&check.own)));
-            return Some(if is_outvoted { Verdict::Outvoted(check.index) } else { Verdict::Confirmed });
+        for hashes in check.reports.values().flatten() {
+            let agreeing = check.agreeing_with(hashes);
+            if self.is_quorum(|voter| agreeing.contains_key(&voter)) {
+                let is_confirmed = agreeing.values().all(|hashes| hashes.matches(&check.own));
+                return Some(if is_confirmed { Verdict::Confirmed } else { Verdict::Outvoted(check.index) });
+            }
         }
         if self.is_quorum(|voter| check.reports.get(&voter) != Some(&None)) {
             return None;

@@ -188,6 +188,32 @@ fn dispute_ends_when_corrected_binaries_report() {
 }
 
 #[test]
+fn difference_in_unversioned_field_is_found_and_corrected_by_upgrade() {
+    #[derive(Default, Serialize, Deserialize)]
+    struct Unversioned<const STEP: u64>(New);
+
+    impl<const STEP: u64> StateMachine for Unversioned<STEP> {
+        type Command = Command;
+        type Output = ();
+
+        fn apply(&mut self, Command::Add(step): Command, _: &Context) {
+            self.0.sum += step;
+            self.0.commands += STEP;
+        }
+    }
+
+    let mut cluster = Cluster::new(false);
+    cluster.start::<Old>(&[0, 1]);
+    cluster.start::<Unversioned<1>>(&[2]);
+    cluster.start::<Unversioned<2>>(&[3]);
+    cluster.add(1);
+    let has_stopped = [0, 1, 2, 3].map(|node| cluster.machine(node).failure().is_some());
+    assert!(matches!(has_stopped, [false, false, one, other] if one != other), "{has_stopped:?}");
+    cluster.start::<New>(&[0, 1, 2, 3]);
+    cluster.assert_healthy();
+}
+
+#[test]
 fn liar_chooses_no_version_and_blocks_no_command() {
     for version in [0, 1, u32::MAX] {
         let mut cluster = Cluster::new(true);
