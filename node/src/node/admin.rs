@@ -22,6 +22,9 @@ use crate::setup::secret::SecretKey;
 /// The interval between two attempts. Each starts with a linearizable read.
 const ATTEMPT_INTERVAL: Duration = Duration::from_millis(100);
 
+/// The interval at which the voters are asked whether a slow membership change has completed.
+const CONFIRMATION_INTERVAL: Duration = Duration::from_secs(1);
+
 /// How long an attempt may outlast the timeout. It covers the availability check, so that a rejection is not reported
 /// as an unknown outcome.
 const GRACE_PERIOD: Duration = Duration::from_secs(3);
@@ -174,6 +177,15 @@ impl<S: StateMachine> Handle<S> {
 }
 
 impl Operation<'_> {
+    /// The goal of a membership change under Raft or Paxos.
+    fn forwarded_goal(&self) -> Option<MembershipGoal> {
+        match self {
+            Self::ChangeMembers(goal) => Some(goal.clone()),
+            Self::RemoveObserver(node) => Some(removal_of(*node)),
+            Self::ChangeEpoch(..) | Self::Transfer(_) => None,
+        }
+    }
+
     fn rejection(&self, error: &AdminError) -> Rejection {
         match self {
             Self::ChangeMembers(_) | Self::ChangeEpoch(..) | Self::RemoveObserver(_) => {
@@ -186,17 +198,40 @@ impl Operation<'_> {
 
 impl Connection {
     async fn administer(&self, operation: Operation<'_>, deadline: Instant) -> Result<(), RequestError> {
+        // A stale view could make the operation look complete.
+        let now = self.observe_after_barrier(deadline).await?;
+        let Some(goal) = operation.forwarded_goal() else { return self.retry(&operation, now, deadline).await };
+        tokio::select! {
+            biased;
+            result = self.retry(&operation, now.clone(), deadline) => result,
+            () = self.confirm_by_peers(&goal, &now) => Ok(()),
+        }
+    }
+
+    /// Waits until a peer has reached `goal` after the observation `before`. If the leader's confirmation is lost, a
+    /// removed node has no other way to learn the outcome.
+    async fn confirm_by_peers(&self, goal: &MembershipGoal, before: &Observation) {
+        loop {
+            sleep(CONFIRMATION_INTERVAL).await;
+            for peer in before.members.voters.iter().chain(&goal.voters) {
+                if self.administrator(Some(*peer)).has_reached(goal, before.status.applied).await {
+                    return self.learn_of(&goal.remaining(&before.members).unwrap_or_default()).await;
+                }
+            }
+        }
+    }
+
+    async fn retry(
+        &self,
+        operation: &Operation<'_>,
+        mut now: Observation,
+        deadline: Instant,
+    ) -> Result<(), RequestError> {
         // Whether an earlier attempt may still take effect.
         let mut is_in_doubt = false;
         let mut last_rejection = Rejection::Unavailable;
         let rejection = loop {
-            // A stale view could make the operation look complete.
-            let now = match self.observe_after_barrier(deadline).await {
-                Ok(now) => now,
-                Err(Rejection::Unavailable) => break last_rejection,
-                Err(rejection) => break rejection,
-            };
-            let attempt = timeout_at(deadline + GRACE_PERIOD, self.attempt(&operation, now));
+            let attempt = timeout_at(deadline + GRACE_PERIOD, self.attempt(operation, now));
             let Err(error) = attempt.await.map_err(|_| TIMED_OUT)? else { return Ok(()) };
             match error {
                 AdminError::Unconfirmed => is_in_doubt = true,
@@ -213,6 +248,11 @@ impl Connection {
             if Instant::now() >= deadline {
                 break last_rejection;
             }
+            now = match self.observe_after_barrier(deadline).await {
+                Ok(now) => now,
+                Err(Rejection::Unavailable) => break last_rejection,
+                Err(rejection) => break rejection,
+            };
         };
         if !is_in_doubt {
             return Err(rejection.into());
@@ -228,9 +268,7 @@ impl Connection {
             Operation::RemoveObserver(node) if now.members.is_full_member(*node) => {
                 Err(AdminError::Rejected(format!("{node} is not an observer; remove it with `change_voters`")))
             }
-            Operation::RemoveObserver(node) => {
-                self.change_members(&MembershipGoal { removed: vec![*node], ..MembershipGoal::default() }, now).await
-            }
+            Operation::RemoveObserver(node) => self.change_members(&removal_of(*node), now).await,
             Operation::Transfer(to) => self.transfer(*to, now).await,
         }
     }
@@ -299,6 +337,10 @@ impl Connection {
     async fn stopped_meanwhile(&self) -> RequestError {
         RequestError::OutcomeUnknown(UnknownOutcome::Stopped(self.replica.failure().await))
     }
+}
+
+fn removal_of(node: NodeId) -> MembershipGoal {
+    MembershipGoal { removed: vec![node], ..MembershipGoal::default() }
 }
 
 fn unsupported(error: &AdminError) -> Rejection {

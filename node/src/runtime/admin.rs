@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use quorumscope_core::driver::is_applied;
+use quorumscope_core::driver::{MembershipGoal, is_applied};
 use quorumscope_core::membership::{Membership, MembershipChange};
 use quorumscope_core::protocol::{ChangeRejection, OperatorResponse, TransferRejection};
 use quorumscope_core::types::{LogIndex, NodeId};
@@ -96,6 +96,12 @@ impl Administrator<'_> {
             return Err(AdminError::Unconfirmed);
         }
         Ok((index, report.members))
+    }
+
+    /// Whether the replica reports that `goal` is in effect, at index `since` or later.
+    pub async fn has_reached(&self, goal: &MembershipGoal, since: LogIndex) -> bool {
+        let Ok(now) = self.send(OperatorRequest::Members).await else { return false };
+        now.applied >= since && now.is_in_effect && goal.remaining(&now.members).is_none()
     }
 
     /// Checks that the protocol can transfer leadership.

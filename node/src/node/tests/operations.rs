@@ -143,6 +143,22 @@ async fn removed_voter_may_stop_at_once() {
     }
 }
 
+/// The observer sees nothing from the leader once it is removed, so only a follower can confirm the outcome.
+#[tokio::test]
+async fn removed_node_learns_outcome_without_leader() {
+    let mut cluster = banks(Raft).await;
+    let observer = cluster.start_new_node().await.unwrap();
+    let observer = cluster.node(observer);
+    let leader = cluster.node(cluster.leader().await.unwrap());
+    leader.add_observer(observer.id()).await.unwrap();
+    observer.wait_until_ready().await.unwrap();
+    let cut = async {
+        while !leader.status().await.unwrap().observers.is_empty() {}
+        leader.connection.peers.upgrade().unwrap().set_cut(&[observer.id()]);
+    };
+    assert_eq!(tokio::join!(observer.remove_observer(observer.id()), cut).0, Ok(()));
+}
+
 #[tokio::test]
 async fn follower_transfers_leadership_under_load() {
     let cluster = banks(Raft).await;
