@@ -3,6 +3,7 @@
 mod blocking;
 mod checkpoints;
 mod divergence;
+mod encoding;
 mod failures;
 mod in_code;
 mod operations;

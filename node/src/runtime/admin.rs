@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use quorumscope_core::driver::is_applied;
+use quorumscope_core::driver::{MembershipGoal, is_applied};
 use quorumscope_core::membership::{Membership, MembershipChange};
 use quorumscope_core::protocol::{ChangeRejection, OperatorResponse, TransferRejection};
 use quorumscope_core::types::{LogIndex, NodeId};
@@ -83,17 +83,25 @@ impl Administrator<'_> {
         change: &MembershipChange,
         index: Option<LogIndex>,
     ) -> Result<(LogIndex, Membership), AdminError> {
-        let Some(index) = index else {
-            let applied = timeout(QUEUED_TIMEOUT, self.poll_members(|now| is_applied(&now.members, change)));
-            let report = applied.await.map_err(|_| AdminError::Unconfirmed)??;
-            return Ok((report.applied, report.members));
+        let index = match index {
+            Some(index) => index,
+            None => {
+                let applied = timeout(QUEUED_TIMEOUT, self.poll_members(|now| is_applied(&now.members, change)));
+                applied.await.map_err(|_| AdminError::Unconfirmed)??.applied
+            }
         };
-        let report = self.poll_members(|now| now.applied >= index && !now.members.is_joint()).await?;
+        let report = self.poll_members(|now| now.applied >= index && now.is_in_effect).await?;
         if !is_applied(&report.members, change) {
             // Either another leader overwrote the entry, or a later membership change reverted it.
             return Err(AdminError::Unconfirmed);
         }
         Ok((index, report.members))
+    }
+
+    /// Whether the replica reports that `goal` is in effect, at index `since` or later.
+    pub async fn has_reached(&self, goal: &MembershipGoal, since: LogIndex) -> bool {
+        let Ok(now) = self.send(OperatorRequest::Members).await else { return false };
+        now.applied >= since && now.is_in_effect && goal.remaining(&now.members).is_none()
     }
 
     /// Checks that the protocol can transfer leadership.
@@ -131,10 +139,14 @@ impl Administrator<'_> {
             let feature = "on-demand snapshots; it takes snapshots at checkpoints";
             return Err(AdminError::Unsupported(self.protocol, feature));
         }
-        let applied = self.observe().await?.status.applied;
+        self.snapshot_through(self.observe().await?.status.applied).await
+    }
+
+    /// Requests snapshots until one includes the entry at `index`. A Byzantine replica must first reach a checkpoint.
+    pub async fn snapshot_through(&self, index: LogIndex) -> Result<Observation, AdminError> {
         loop {
             let before = self.observe().await?;
-            if before.snapshot_index >= applied {
+            if before.snapshot_index >= index {
                 return Ok(before);
             }
             self.replica.take_snapshot().await;

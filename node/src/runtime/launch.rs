@@ -12,6 +12,7 @@ use quorumscope_core::types::{Incarnation, LogIndex, NodeId};
 use tokio::sync::watch;
 
 use super::byzantine::ByzantineState;
+use super::exports::OnDiskOptions;
 use super::hooks::{Hooks, NoHooks};
 use super::machine_thread::MachineThread;
 use super::protocols::NativeProtocol;
@@ -55,6 +56,8 @@ pub struct Options {
     pub thread: Option<MachineThread>,
     /// Only set for an application, whose replicas confirm each other's state.
     pub verification: Option<watch::Sender<Verification>>,
+    /// Only set if the state is on disk.
+    pub on_disk: Option<OnDiskOptions>,
     /// Callbacks for the replica's events.
     pub hooks: Box<dyn Hooks>,
     /// Whether a Raft or Paxos follower forwards commands to the leader. Otherwise it rejects them.
@@ -72,6 +75,7 @@ impl Options {
         Self {
             machine,
             thread: None,
+            on_disk: None,
             verification: None,
             hooks: Box::new(NoHooks),
             forwards: false,

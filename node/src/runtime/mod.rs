@@ -17,6 +17,7 @@ mod checkpoints;
 mod driver;
 mod error;
 mod event_loop;
+pub mod exports;
 pub mod groups;
 pub mod handle;
 pub mod health;

@@ -10,7 +10,7 @@ use quorumscope_core::record::{AnyMessage, Recordable};
 use quorumscope_core::replica::epoch::{self, EpochProof, Epochs};
 use quorumscope_core::snapshot::Spool;
 use quorumscope_core::storage::Write;
-use quorumscope_core::types::NodeId;
+use quorumscope_core::types::{LogIndex, NodeId};
 
 /// A protocol that the native node can run.
 pub trait NativeProtocol:
@@ -29,6 +29,11 @@ pub trait NativeProtocol:
 
     /// Sets where large snapshots are assembled while they are received. Only Raft and Paxos use it.
     fn spool_to(&mut self, _spool: Arc<dyn Spool>) {}
+
+    /// Whether a peer could start from the state at this committed index.
+    fn may_export(&self, _index: LogIndex) -> bool {
+        true
+    }
 
     /// Extracts what a message reveals about replication progress.
     fn progress_hint(_message: &Self::Message) -> Option<ProgressHint> {
@@ -88,6 +93,10 @@ impl NativeProtocol for Raft<AllOn> {
 
 impl NativeProtocol for paxos::Paxos<AllOn> {
     const FAMILY: ProtocolFamily = ProtocolFamily::Paxos;
+
+    fn may_export(&self, index: LogIndex) -> bool {
+        self.can_export(index)
+    }
 
     fn spool_to(&mut self, spool: Arc<dyn Spool>) {
         self.set_spool(spool);

@@ -37,6 +37,7 @@ use crate::replica::epoch::change;
 use crate::replica::evidence::{Evidence, submission};
 use crate::types::{ClientId, Digest, LogIndex, RequestNumber, TimeDelta, WallTime};
 
+mod changes;
 mod last_uses;
 mod owner;
 mod payload;
@@ -44,6 +45,7 @@ mod stream;
 mod switches;
 mod tree;
 
+pub(super) use changes::{SessionChanges, SessionTable};
 use last_uses::LastUses;
 pub use owner::{Fingerprint, MAX_OWNED_SESSIONS, Owner};
 use payload::PayloadRef;

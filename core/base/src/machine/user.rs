@@ -10,8 +10,10 @@
 
 mod agreement;
 mod checks;
+mod disk;
 mod erased;
 mod payload;
+mod position;
 mod reporter;
 #[cfg(test)]
 mod tests;
@@ -25,10 +27,12 @@ pub use agreement::{Agreement, Announcement, Control, Hashes, ReplicaInfo, Scope
 use bytes::Bytes;
 use checks::Supervision;
 pub use checks::{ReplayRecord, Supervisor};
+pub use disk::{DiskMachine, Imports, PinnedState};
 use erased::{Erased, Execution};
 pub use payload::{
     Admission, AdmissionError, MARK, decode_command, decode_output, encode_command, encode_command_for, split_command,
 };
+pub use position::AppliedEntry;
 pub use reporter::{Reporter, ReporterAction};
 
 use super::encoding::EncodingError;

@@ -11,7 +11,8 @@
 //! - `gauges` is the handle for other threads.
 //! - `repair` decides whether a peer's image may replace a corrupt log.
 //! - `shared` opens the stores of several groups together with their shared log.
-//! - `directory` is the only module that calls the file system.
+//! - `directory` makes all of the store's calls to the file system.
+//! - `transfers` keeps the exports of a state on disk, next to the store.
 
 mod account;
 mod directory;
@@ -29,6 +30,7 @@ mod spool;
 mod stored;
 #[cfg(test)]
 mod tests;
+mod transfers;
 mod volume;
 
 use std::io::{self, ErrorKind};
@@ -49,6 +51,8 @@ pub use gauges::{Disk, DiskFaults, DiskUsage};
 pub use repair::{Damage, RepairRejection, repair};
 pub(crate) use shared::{FrameMark, Record, append};
 pub use shared::{OpenError, OpenedStore, SharedLog};
+pub use transfers::StateDirs;
+pub(crate) use transfers::{ExportError, Transfers};
 
 use crate::os::lock;
 use crate::storage::store::{Store, StoreError};
@@ -381,6 +385,11 @@ impl<H> Drop for OpenLog<H> {
             let _ = keeper.join();
         }
     }
+}
+
+/// Whether `dir` exists and contains a store.
+pub(crate) fn holds_store(dir: &std::path::Path) -> bool {
+    RealDirectory(dir.into()).list().is_ok_and(|listing| contains_store(&listing))
 }
 
 fn is_data(name: &str) -> bool {

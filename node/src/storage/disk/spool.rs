@@ -24,9 +24,9 @@ const SPACE_POLL_INTERVAL: Duration = Duration::from_millis(200);
 const QUEUED_CHUNKS: usize = 16;
 
 #[derive(Debug)]
-struct IncomingFile {
-    chunks: SyncSender<Bytes>,
-    status: Arc<Mutex<SpoolStatus>>,
+pub(super) struct IncomingFile {
+    pub(super) chunks: SyncSender<Bytes>,
+    pub(super) status: Arc<Mutex<SpoolStatus>>,
 }
 
 impl Spool for Disk {

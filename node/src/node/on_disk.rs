@@ -1,0 +1,138 @@
+//! What a node does differently if its state is [on disk](crate::OnDisk): defaults, startup and backups.
+
+use std::cell::Cell;
+use std::io::{self, Write};
+
+use quorumscope_core::executor::LogApplier as _;
+use quorumscope_core::machine::session::Sessions;
+use quorumscope_core::machine::user::{AppliedEntry, DiskMachine, PinnedState, UserMachine};
+use quorumscope_core::membership::Membership;
+use quorumscope_core::recovery::Salvage;
+use quorumscope_core::snapshot::{Blob, Sink, Snapshot, SnapshotMeta};
+use quorumscope_core::types::{Digest, LogIndex, Term};
+
+use crate::runtime::exports::OnDiskOptions;
+use crate::runtime::{Machine, NodeError, offline};
+use crate::setup::backup::application::{Backup, BackupWriter, Header};
+use crate::setup::config::ReplicaConfig;
+use crate::setup::config::library::Config;
+use crate::storage::disk::{StateDirs, holds_store};
+use crate::storage::store::StoreError;
+
+/// The default entries and bytes between two snapshots. A snapshot costs only a sync, and the log is in memory.
+const SNAPSHOT_ENTRIES: u64 = 20_000;
+const SNAPSHOT_BYTES: u64 = 8 << 20;
+
+/// The default size of a log segment. A restart reads each segment into memory, including the spare ones.
+const SEGMENT_BYTES: u64 = 4 << 20;
+
+/// The log retained for peers, and the entries that wait for the database, as multiples of `snapshot_bytes`.
+const RETAINED_LOG_FACTOR: u64 = 6;
+const BACKLOG_FACTOR: u64 = 4;
+
+/// Rejects a Byzantine protocol, and fills in the defaults for a state on disk.
+pub(super) fn configure(config: &mut ReplicaConfig, name: &str) -> Result<(), NodeError> {
+    let protocol = config.cluster.protocol;
+    if protocol.is_byzantine() {
+        return Err(NodeError::Input(format!(
+            "{name} keeps its state on disk, but {protocol} signs a hash of the whole state; use Raft or Paxos, or keep \
+             the state in memory"
+        )));
+    }
+    config.is_on_disk = true;
+    config.consensus.snapshot_threshold.get_or_insert(SNAPSHOT_ENTRIES);
+    config.consensus.snapshot_bytes.get_or_insert(SNAPSHOT_BYTES);
+    config.node.segment_bytes.get_or_insert(SEGMENT_BYTES);
+    Ok(())
+}
+
+/// Prepares the directories of a node that is about to start from `marker`.
+pub(super) fn prepare(config: &Config, marker: Option<&SnapshotMeta>) -> Result<OnDiskOptions, NodeError> {
+    let unit = config.consensus.snapshot_bytes.unwrap_or(0).max(SNAPSHOT_BYTES);
+    Ok(OnDiskOptions {
+        dirs: StateDirs::prepare(&config.node.data, marker)?,
+        retained_log_bytes: unit.saturating_mul(RETAINED_LOG_FACTOR),
+        backlog_bytes: unit.saturating_mul(BACKLOG_FACTOR),
+    })
+}
+
+/// Opens the database for a log that runs from `marker` to `last_index`. An error becomes the machine's failure.
+pub(super) fn recover(
+    state: UserMachine,
+    dirs: &StateDirs,
+    marker: Option<&SnapshotMeta>,
+    last_index: LogIndex,
+) -> Machine {
+    let mut machine = open(state, dirs);
+    machine.recover(marker, last_index);
+    let blank = || Sessions::of(UserMachine::placeholder());
+    Machine::new(blank(), blank).with_state(machine)
+}
+
+/// Fills the database from a backup, and then formats the store.
+pub(super) fn restore(config: &ReplicaConfig, state: UserMachine, backup: &Snapshot) -> Result<(), NodeError> {
+    if holds_store(&config.node.data) {
+        return Err(StoreError::Formatted.into());
+    }
+    let mut export = backup.data.reader().ok_or_else(|| NodeError::input("the backup is not in a file"))?;
+    let meta = offline::restored_meta(config, &backup.meta);
+    let mut machine = open(state, &StateDirs::prepare(&config.node.data, None)?);
+    machine.restore_backup(&meta, &mut export);
+    offline::check_failure(&machine)?;
+    offline::format(config, Some(Snapshot { meta, data: Blob::default() }))
+}
+
+/// Applies the rest of a retired node's history to its database, and writes a backup of the result.
+pub(super) fn retire(
+    config: &ReplicaConfig,
+    state: UserMachine,
+    salvage: &Salvage,
+    write: impl FnOnce(PinnedState) -> Result<Backup, NodeError>,
+) -> Result<Backup, NodeError> {
+    let marker = salvage.snapshot.as_ref().map(|marker| &marker.meta);
+    let mut machine = open(state, &StateDirs::prepare(&config.node.data, marker)?);
+    machine.recover(marker, salvage.last.index);
+    offline::replay(&mut machine, salvage)?;
+    machine.end_batch();
+    write(machine.pin().ok_or_else(|| NodeError::StateMachine(machine.failure().unwrap_or_default().into()))?)
+}
+
+/// Streams a state into a backup file, and commits the file.
+pub(super) fn write_backup(
+    file: BackupWriter,
+    machine: String,
+    cluster: u64,
+    state: PinnedState,
+) -> io::Result<Backup> {
+    let AppliedEntry { index, log_time } = state.applied;
+    // A restored cluster has its own terms and members.
+    let membership = Membership::default();
+    let meta = SnapshotMeta { index, term: Term(0), log_time, membership, digest: Digest(0), subscription: None };
+    let state = Cell::new(Some(state));
+    let exported = Cell::new(Ok(()));
+    let backup = file.write(&Header { machine, cluster, meta }, &|out| {
+        if let Some(state) = state.take() {
+            exported.set(state.export(&mut SinkWriter(out)));
+        }
+    })?;
+    exported.into_inner().map_err(io::Error::other)?;
+    file.commit()?;
+    Ok(backup)
+}
+
+fn open(state: UserMachine, dirs: &StateDirs) -> DiskMachine {
+    DiskMachine::open(state, &dirs.database, Box::new(dirs.clone()))
+}
+
+struct SinkWriter<'a>(Sink<'a>);
+
+impl Write for SinkWriter<'_> {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        (self.0)(bytes);
+        Ok(bytes.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}

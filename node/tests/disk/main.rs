@@ -1,0 +1,35 @@
+//! Tests of state on disk. They have their own executable, because they start it again for each node's process.
+
+#![cfg(target_os = "linux")]
+
+#[path = "../../examples/sqlite/archive.rs"]
+mod archive;
+#[path = "../../examples/sqlite_bench/child.rs"]
+mod child;
+#[path = "../../examples/sqlite_bench/cluster.rs"]
+mod cluster;
+mod faults;
+mod ledger;
+#[path = "../../examples/sqlite_bench/scenarios.rs"]
+mod scenarios;
+
+use quorumscope_node::{DiskResult, ProtocolKind};
+
+#[test]
+fn sqlite_survives_kills_under_raft() -> DiskResult {
+    child::run_if_requested()?;
+    scenarios::kills(ProtocolKind::Raft, 7)
+}
+
+#[test]
+fn sqlite_survives_kills_under_paxos() -> DiskResult {
+    child::run_if_requested()?;
+    scenarios::kills(ProtocolKind::Paxos, 7)
+}
+
+/// The database is larger than both the limit on memory and the limit on what a restart reads.
+#[test]
+fn sqlite_state_stays_out_of_memory() -> DiskResult {
+    child::run_if_requested()?;
+    scenarios::memory(ProtocolKind::Raft, 140)
+}
