@@ -106,7 +106,8 @@ impl<S: StateMachine> Handle<S> {
         &self,
         command: S::Command,
     ) -> impl Future<Output = Result<Applied<S::Output>, RequestError>> + Send + use<'_, S> {
-        let (encoded, adds_data) = (encode_command::<S>(&command, ""), S::adds_data(&command));
+        let encoded = encode_command::<S>(&command, "");
+        let adds_data = S::adds_data(&command);
         async move {
             let mut bytes = encoded.map_err(Rejection::Encoding)?;
             let mut limit = self.timeout;

@@ -9,7 +9,7 @@ use quorumscope_core::types::LogIndex;
 use super::Replica;
 use super::protocols::NativeProtocol;
 
-/// What an application's state machine, event loop, reporter and handles know about its version and its checks.
+/// An application's version and checks, shared by its state machine, event loop, reporter and handles.
 #[derive(Debug, Default)]
 pub struct Verification {
     /// The state machine's agreement, as of its last change.

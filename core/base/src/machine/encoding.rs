@@ -54,6 +54,7 @@ use serde::de::DeserializeOwned;
 pub use compare::first_difference;
 pub use error::EncodingError;
 use item::MAX_DEPTH;
+pub(super) use order::Order;
 use serializer::{Encoded, Encoder};
 
 /// Commands have a lower nesting limit, so that a state which stores an accepted command can still be saved.
@@ -161,7 +162,7 @@ where
     }
 }
 
-fn decode_lossless_within<T>(bytes: &[u8], max_depth: usize, may_drop_empty: bool) -> Result<T, EncodingError>
+fn decode_lossless_within<T>(bytes: &[u8], max_depth: usize, is_command: bool) -> Result<T, EncodingError>
 where
     T: Serialize + DeserializeOwned,
 {
@@ -169,7 +170,11 @@ where
     let kept = Encoder::new(max_depth).with_capacity(bytes.len()).encode(&value)?.bytes;
     if kept != bytes {
         let gives_same_value = |altered: &[u8]| reencode::<T>(altered).is_ok_and(|encoded| encoded.bytes == kept);
-        compare::check_nothing_lost(bytes, &kept, may_drop_empty, &gives_same_value)?;
+        compare::check_nothing_lost(bytes, &kept, is_command, &gives_same_value)?;
+        // A Byzantine voter may have skipped this check, and a state that stores the command must still be saved.
+        if is_command {
+            encode_checked_within(&value, max_depth)?;
+        }
     }
     Ok(value)
 }

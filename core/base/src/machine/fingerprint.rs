@@ -1,13 +1,15 @@
 //! Hashes of application values, for comparing replicas.
 //!
-//! A false alarm stops a healthy node, so these hashes ignore every difference that may be harmless: the order of a
-//! sequence, which may come from a hash table, and fields that only one side has. They are not cryptographic.
+//! A false alarm stops a healthy node, so these hashes ignore differences that may be harmless: the order of a set, the
+//! order of a list in an output, and fields that only one side has. They are not cryptographic.
 
+use core::any::type_name;
 use core::hash::Hasher as _;
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize, ser};
 
+use super::encoding::Order;
 use crate::digest::DigestChain;
 
 #[cfg(test)]
@@ -21,7 +23,8 @@ const VALUE_BYTES: u64 = 8;
 
 /// A summary of a state, with which replicas check that they are equal.
 ///
-/// It has one hash for each named field, so a release may add a field. It ignores the order of sequences.
+/// It has one hash for each named field, so a release may add a field. The order of a `Vec`, a `VecDeque`
+/// or a slice counts, so do not fill one from a hash table. The order of a map, a set or a heap does not count.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Fingerprint {
     pub(super) fields: BTreeMap<Path, u64>,
@@ -34,15 +37,15 @@ impl Fingerprint {
     pub fn of<T: Serialize + ?Sized>(value: &T) -> Option<Self> {
         let mut fields = BTreeMap::<Path, u64>::new();
         let mut bytes = 0;
-        walk(value, &mut |leaf| {
+        let visit = &mut |leaf: Leaf<'_>| {
             bytes += VALUE_BYTES + leaf.bytes.len() as u64;
             let sum = fields.entry(leaf.path).or_default();
             *sum = sum.wrapping_add(leaf.hash());
             if fields.len() > MAX_FIELDS {
                 fields.pop_last();
             }
-        })
-        .ok()?;
+        };
+        value.serialize(Walker { visit, path: Path::default(), keys: 0, identifies_elements: true }).ok()?;
         Some(Self { fields, bytes })
     }
 
@@ -52,7 +55,8 @@ impl Fingerprint {
     }
 }
 
-/// One hash of a whole value, or 0 if its `Serialize` fails. A field that is zero or empty does not affect it.
+/// One hash of a whole value, or 0 if its `Serialize` fails. It ignores fields that are zero or empty, and the order
+/// of sequences.
 pub(super) fn hash_of<T: Serialize + ?Sized>(value: &T) -> u64 {
     let mut sum = 0_u64;
     let walked = walk(value, &mut |leaf| sum = sum.wrapping_add(leaf.hash()));
@@ -98,7 +102,7 @@ impl Path {
 /// A scalar, the name of a variant, or the length of a sequence.
 pub(super) struct Leaf<'a> {
     pub(super) path: Path,
-    /// A hash of the map keys and the tuple positions that lead to the value.
+    /// A hash of the keys and the positions that lead to the value.
     keys: u64,
     /// Empty for zero, `false`, `None` and everything empty.
     pub(super) bytes: &'a [u8],
@@ -112,7 +116,7 @@ impl Leaf<'_> {
 
 /// Calls `visit` with each leaf of a value.
 pub(super) fn walk<T: Serialize + ?Sized>(value: &T, visit: &mut dyn FnMut(Leaf<'_>)) -> Result<(), Error> {
-    value.serialize(Walker { visit, path: Path::default(), keys: 0 }).map(drop)
+    value.serialize(Walker { visit, path: Path::default(), keys: 0, identifies_elements: false }).map(drop)
 }
 
 type Error = serde::de::value::Error;
@@ -127,11 +131,13 @@ struct Walker<'a> {
     visit: &'a mut dyn FnMut(Leaf<'_>),
     path: Path,
     keys: u64,
+    /// Whether a leaf's hash depends on the element of a list or set that contains it.
+    identifies_elements: bool,
 }
 
 impl<'a> Walker<'a> {
     fn reborrow(&mut self) -> Walker<'_> {
-        Walker { visit: self.visit, path: self.path, keys: self.keys }
+        Walker { visit: self.visit, path: self.path, keys: self.keys, identifies_elements: self.identifies_elements }
     }
 
     fn field(self, name: &[u8]) -> Self {
@@ -153,7 +159,7 @@ impl<'a> Walker<'a> {
     }
 
     fn compound(self) -> Compound<'a> {
-        Compound { walker: self, position: 0, is_flattened: false }
+        Compound { walker: self, position: 0, is_flattened: false, order: Order::Unknown }
     }
 }
 
@@ -163,6 +169,8 @@ struct Compound<'a> {
     position: u64,
     /// serde presents a struct with a flattened field as a map of unknown length. Its keys count as field names.
     is_flattened: bool,
+    /// Decides whether an element of a sequence is identified by its position, by its value, or not at all.
+    order: Order,
 }
 
 macro_rules! widen {
@@ -283,6 +291,15 @@ impl<'a> ser::Serializer for Walker<'a> {
         Ok(self.variant(variant).compound())
     }
 
+    fn collect_seq<I: IntoIterator<Item: Serialize>>(self, collection: I) -> Walked {
+        let order = if self.identifies_elements { Order::of(type_name::<I>()) } else { Order::Unknown };
+        let mut sequence = Compound { order, ..self.compound() };
+        for element in collection {
+            ser::SerializeSeq::serialize_element(&mut sequence, &element)?;
+        }
+        ser::SerializeSeq::end(sequence)
+    }
+
     fn is_human_readable(&self) -> bool {
         false
     }
@@ -294,7 +311,13 @@ impl ser::SerializeSeq for Compound<'_> {
 
     fn serialize_element<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), Error> {
         self.position += 1;
-        value.serialize(self.walker.reborrow()).map(drop)
+        let walker = self.walker.reborrow();
+        let element = match self.order {
+            Order::Significant => walker.key(self.position),
+            Order::Arbitrary => walker.key(hash_of(value)),
+            Order::Unknown => walker,
+        };
+        value.serialize(element).map(drop)
     }
 
     fn end(self) -> Walked {

@@ -88,7 +88,7 @@ pub trait StateMachine: Snapshotter + Send + Sized + 'static {
     /// Returns a copy that later commands do not change, if making one is cheap, as with persistent data structures.
     ///
     /// Another thread then serializes the copy. By default the node serializes the state itself between two commands,
-    /// and does nothing else meanwhile.
+    /// and applies none meanwhile.
     fn freeze(&self) -> Option<Self> {
         None
     }

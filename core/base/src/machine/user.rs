@@ -140,7 +140,10 @@ impl UserMachine {
     /// The application's state. Returns `None` if it has another type, or after a failure.
     #[must_use]
     pub fn state<S: StateMachine>(&self) -> Option<&S> {
-        let state: &dyn Any = self.state.as_deref().filter(|_| self.failure().is_none())?;
+        if self.failure().is_some() {
+            return None;
+        }
+        let state: &dyn Any = self.state.as_deref()?;
         state.downcast_ref()
     }
 
@@ -304,7 +307,7 @@ impl RawStateMachine for UserMachine {
         self.client = entry.client;
         if self.replica.is_some() && self.agreement.track_members(entry) {
             self.advance(entry.log_time);
-            self.update_checks();
+            self.update_checks(entry.log_time);
         }
     }
 

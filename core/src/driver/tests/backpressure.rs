@@ -9,6 +9,7 @@ use super::{Leader, cluster};
 use crate::driver::{Command, Driver, EntryTimer, MachineLoad, Output, Packet, ProposeError, ProtocolFamily};
 use crate::driver::{Request, RequestId, RequestName, SWEEP_INTERVAL, Stall};
 use crate::machine::session::SessionResponse;
+use crate::machine::user::Control;
 use crate::protocol::Outcome;
 use crate::record::Role;
 use crate::types::{LogIndex, MonoTime, NodeId, RequestNumber, TimeDelta};
@@ -50,8 +51,9 @@ impl Fixture {
         ]
     }
 
-    fn request(&mut self, id: u64, bytes: &'static [u8], timeout_ms: u64) {
-        let command = Command { timeout: Duration::from_millis(timeout_ms), ..Command::new(bytes.into()) };
+    fn request(&mut self, id: u64, bytes: &[u8], timeout_ms: u64) {
+        let command =
+            Command { timeout: Duration::from_millis(timeout_ms), ..Command::new(Bytes::copy_from_slice(bytes)) };
         let request = Request::Execute(command, None);
         self.driver.on_request(&self.host.context(), &self.host.pressure, RequestId(id), request);
     }
@@ -142,6 +144,20 @@ fn overload_is_rejected_and_machine_stays_useful() {
         fixture.request(1, b"", 3_000);
         fixture.run_for(300);
         assert!(fixture.results.contains(&(RequestId(1), Ok(()))), "a read overtakes the waiting commands");
+    }
+}
+
+/// Snapshots and restarted peers wait for this node's report.
+#[test]
+fn control_command_overtakes_full_backlog() {
+    for mut fixture in Fixture::all() {
+        for _ in 0..17_000 {
+            fixture.request(0, b"x", 600_000);
+        }
+        fixture.request(1, &Control::Report { check: LogIndex(1), hashes: None }.encode(), 30_000);
+        fixture.run_for(300);
+        assert!(fixture.count(&Err(ProposeError::Overloaded)) > 0, "the backlog was full");
+        assert!(fixture.results.contains(&(RequestId(1), Ok(()))));
     }
 }
 

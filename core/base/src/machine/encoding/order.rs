@@ -7,7 +7,15 @@
 const WRAPPERS: &[&str] = &["alloc::boxed::", "alloc::sync::", "alloc::rc::", "core::iter::adapters::"];
 
 /// Collections whose order is part of their value.
-const ORDERED: &[&str] = &["alloc::vec::", "[", "core::slice::", "serde_json::", "indexmap::"];
+const ORDERED: &[&str] = &[
+    "alloc::vec::",
+    "[",
+    "core::slice::",
+    "serde_json::",
+    "indexmap::",
+    "alloc::collections::vec_deque::",
+    "alloc::collections::linked_list::",
+];
 
 /// Collections that are equal whatever the order of insertion.
 const UNORDERED: &[&str] = &[
@@ -27,7 +35,7 @@ const INSERTION_SORT_MAX: usize = 16;
 
 /// The meaning of a collection's order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Order {
+pub(in crate::machine) enum Order {
     Significant,
     Arbitrary,
     Unknown,
@@ -35,7 +43,7 @@ pub(super) enum Order {
 
 impl Order {
     /// Classifies a result of `type_name`.
-    pub(super) fn of(type_name: &str) -> Self {
+    pub(in crate::machine) fn of(type_name: &str) -> Self {
         let name = type_name.trim_start_matches('&');
         let is_among = |prefixes: &[&str]| prefixes.iter().any(|prefix| name.starts_with(prefix));
         if is_among(ORDERED) {

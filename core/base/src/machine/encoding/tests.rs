@@ -288,6 +288,19 @@ fn type_that_drops_old_data_is_rejected() {
     assert_fails(upgrade::<Queue>(&json!({ "owner": {} })), "at `.owner`, the field `id` is missing");
 }
 
+/// No honest node proposes this command. A state that stored it could not be saved, which would stop all nodes.
+#[test]
+fn forged_command_without_round_trip_is_rejected() {
+    serde_types! {
+        struct Push {
+            #[serde(skip_serializing_if = "Vec::is_empty")]
+            labels: Vec<String>,
+        }
+    }
+    assert_fails(encode_command(&Push { labels: Vec::new() }), "`labels` is missing");
+    assert_fails(decode_command::<Push>(&encode(&json!({ "labels": [] })).unwrap()), "`labels` is missing");
+}
+
 #[test]
 fn nesting_is_limited() {
     let nested = |depth| (0..depth).fold(Value::Null, |inner, _| Value::from_iter([("a", inner)]));

@@ -1,6 +1,6 @@
 //! Fingerprints ignore harmless differences, and find the others.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet, BinaryHeap, VecDeque};
 
 use serde::Serialize;
 
@@ -49,4 +49,28 @@ fn flattened_map_has_bounded_fingerprint() {
     }
     let rest = (0..1_000).map(|number| (format!("{number}"), number)).collect();
     assert_eq!(Fingerprint::of(&Open { rest }).unwrap().fields.len(), MAX_FIELDS);
+}
+
+#[test]
+fn fingerprint_depends_on_order_of_lists() {
+    assert_ne!(Fingerprint::of(&vec![1, 2]), Fingerprint::of(&vec![2, 1]));
+    assert_ne!(Fingerprint::of(&VecDeque::from([0, 1])), Fingerprint::of(&VecDeque::from([1, 0])));
+    assert_eq!(Fingerprint::of(&VecDeque::from([1, 2])), Fingerprint::of(&vec![1, 2]));
+}
+
+#[test]
+fn fingerprint_detects_values_swapped_between_elements() {
+    let assigned = [(1, "ann"), (2, "bob")];
+    let swapped = [(1, "bob"), (2, "ann")];
+    assert_ne!(Fingerprint::of(&Vec::from(assigned)), Fingerprint::of(&Vec::from(swapped)));
+    assert_ne!(Fingerprint::of(&BTreeSet::from(assigned)), Fingerprint::of(&BTreeSet::from(swapped)));
+}
+
+#[test]
+#[allow(clippy::disallowed_types, reason = "applications use hash sets")]
+fn fingerprint_ignores_order_of_sets_and_heaps() {
+    let hashed: std::collections::HashSet<u32> = (0..100).collect();
+    let sorted: BTreeSet<u32> = (0..100).collect();
+    assert_eq!(Fingerprint::of(&hashed), Fingerprint::of(&sorted));
+    assert_eq!(Fingerprint::of(&BinaryHeap::from([3, 1, 2])), Fingerprint::of(&BinaryHeap::from([3, 2, 1])));
 }

@@ -1,6 +1,6 @@
-//! What the replicas of an application agree on besides its state: its version, and that they are still equal.
+//! Activates an application's versions, and checks that its replicas are still equal.
 //!
-//! Both are decided by [`Control`] commands in the log, so they work alike under every protocol.
+//! Both use [`Control`] commands in the log, so they work alike under every protocol.
 //!
 //! **Versions.** Each voter announces the version of its binary. A quorum decides the first version. A later one
 //! becomes active at the entry after which all voters have announced it.
@@ -22,7 +22,7 @@ use crate::machine::schema::{MAX_NAMES, Schema};
 use crate::membership::Membership;
 use crate::quorum::{self, ByzantineQuorum, Majority, QuorumSystem as _};
 use crate::replica::epoch::change::{self, ChangeRequest};
-use crate::types::{ClientId, LogIndex, NodeId};
+use crate::types::{ClientId, LogIndex, NodeId, WallTime};
 
 /// The identity of a replica and of its cluster.
 #[derive(Clone, Debug)]
@@ -56,7 +56,7 @@ pub enum Control {
     Announce(Announcement),
     /// Requests a check, unless an earlier request covers it.
     Check {
-        /// What to compare.
+        /// The data to compare.
         scope: Scope,
         /// The lowest acceptable index of the check.
         from: LogIndex,
@@ -85,7 +85,7 @@ impl Announcement {
     }
 }
 
-/// What a check compares. Each scope includes the ones before it.
+/// The data that a check compares. Each scope includes the ones before it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Scope {
     /// The commands and outputs since the previous check.
@@ -146,7 +146,8 @@ pub struct Agreement {
     /// The entry of the last upgrade, or 0.
     pub(super) upgraded: LogIndex,
     pub(super) announcements: BTreeMap<NodeId, Announcement>,
-    /// The voters whose announcement an honest voter has made too. A liar could otherwise claim to know no command.
+    /// The voters whose announcement an honest voter has made too. A Byzantine voter could otherwise claim to know
+    /// no command.
     credible: BTreeSet<NodeId>,
 
     /// A hash of the commands and outputs since the last check opened.
@@ -157,6 +158,8 @@ pub struct Agreement {
     pub(super) skipped: LogIndex,
     /// The approximate size of the state in bytes, when a check last measured it.
     pub(super) state_bytes: u64,
+    /// The log time at which a check last hashed the state.
+    pub(super) state_hashed_at: WallTime,
     pub(super) check: Option<Check>,
     /// The scope of the check that opens after the current one.
     pub(super) requested: Option<Scope>,
@@ -192,14 +195,17 @@ impl Agreement {
         self.upgraded
     }
 
-    /// The voters that have not announced the newest announced version, if that is not active yet.
+    /// The voters that have not announced the next version. Empty if no upgrade is in progress.
     #[must_use]
     pub fn upgrade_waits_for(&self) -> Vec<NodeId> {
-        let newest = self.announcements.values().map(|announcement| announcement.version).max();
-        if newest <= self.version {
+        let mut newer = self.announced_versions();
+        newer.retain(|version| Some(*version) > self.version);
+        // The highest versions may be lies, which would put the blame on the honest voters.
+        let next = newer.iter().nth_back(self.max_faulty()).or(newer.first()).copied();
+        if next.is_none() {
             return Vec::new();
         }
-        self.voters().filter(|voter| self.version_of(*voter) != newest).collect()
+        self.voters().filter(|voter| self.version_of(*voter) != next).collect()
     }
 
     /// The index of the last undecodable command that this replica skipped, or 0. Other replicas may have applied it.
@@ -223,7 +229,7 @@ impl Agreement {
         }
         let check = self.check.as_ref()?;
         let differing = check.reports.values().flatten().filter(|hashes| !hashes.matches(&check.own));
-        (differing.count() > self.max_liars()).then_some(check.index)
+        (differing.count() > self.max_faulty()).then_some(check.index)
     }
 
     /// The announcements that a command must respect.
@@ -307,7 +313,7 @@ impl Agreement {
         self.announcements.insert(from, announcement.clone());
         self.credible.remove(&from);
         let alike: Vec<_> = self.voters().filter(|voter| self.announcements.get(voter) == Some(announcement)).collect();
-        if alike.len() > self.max_liars() {
+        if alike.len() > self.max_faulty() {
             self.credible.extend(alike);
         }
     }
@@ -325,8 +331,7 @@ impl Agreement {
 
     /// The version that must become active now, if any.
     pub(super) fn due_version(&self) -> Option<u32> {
-        let mut versions: Vec<_> = self.announcements.values().map(|announcement| announcement.version).collect();
-        versions.sort_unstable();
+        let versions = self.announced_versions();
         if self.version.is_some() {
             let newest = versions.last().copied();
             return if newest > self.version && self.upgrade_waits_for().is_empty() { newest } else { None };
@@ -334,18 +339,21 @@ impl Agreement {
         if !self.is_quorum(|voter| self.announcements.contains_key(&voter)) {
             return None;
         }
-        // The lowest version that no liar can have chosen: there are honest ones at or below it, and at or above it.
-        versions.get(self.max_liars()).copied()
+        // The lowest version that has an honest voter's at or below it, and one at or above it.
+        versions.get(self.max_faulty()).copied()
     }
 
     /// Counts the reports of the open check. Returns `None` while they decide nothing.
     pub(super) fn verdict(&self) -> Option<Verdict> {
         let check = self.check.as_ref()?;
         let report_of = |voter| check.reports.get(&voter).and_then(Option::as_ref);
-        let is_agreed = |hashes: &Hashes| self.is_quorum(|voter| report_of(voter).is_some_and(|it| it.matches(hashes)));
-        if check.reports.values().flatten().any(is_agreed) {
-            let is_outvoted = self.is_quorum(|voter| report_of(voter).is_some_and(|it| !it.matches(&check.own)));
-            return Some(if is_outvoted { Verdict::Outvoted(check.index) } else { Verdict::Confirmed });
+        let is_agreed =
+            |hashes: &Hashes| self.is_quorum(|voter| report_of(voter).is_some_and(|report| report.matches(hashes)));
+        // Two new binaries may both match an old one, and differ in a field that it lacks. Only one of them may go on.
+        let agreed = check.reports.values().flatten().filter(|hashes| is_agreed(hashes));
+        if let Some(reference) = agreed.max_by_key(|hashes| hashes.fields.len()) {
+            let is_confirmed = reference.matches(&check.own);
+            return Some(if is_confirmed { Verdict::Confirmed } else { Verdict::Outvoted(check.index) });
         }
         if self.is_quorum(|voter| check.reports.get(&voter) != Some(&None)) {
             return None;
@@ -370,11 +378,18 @@ impl Agreement {
         self.members.voters.iter().chain(leaving).copied()
     }
 
+    /// One version for each voter that has announced one, in ascending order.
+    fn announced_versions(&self) -> Vec<u32> {
+        let mut versions: Vec<_> = self.announcements.values().map(|announcement| announcement.version).collect();
+        versions.sort_unstable();
+        versions
+    }
+
     fn version_of(&self, voter: NodeId) -> Option<u32> {
         self.announcements.get(&voter).map(|announcement| announcement.version)
     }
 
-    fn max_liars(&self) -> usize {
+    fn max_faulty(&self) -> usize {
         if self.is_byzantine { quorum::max_faulty(self.members.voters.len() as u32) as usize } else { 0 }
     }
 

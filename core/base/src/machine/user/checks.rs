@@ -12,8 +12,12 @@ use crate::machine::fingerprint::{Fingerprint, combine, hash_unordered};
 use crate::machine::typed::Context;
 use crate::types::{LogIndex, NodeId, WallTime};
 
-/// Under a Byzantine protocol, only checkpoints compare a larger state. A liar could otherwise keep all replicas busy.
-const MAX_BYZANTINE_STATE_BYTES: u64 = 1 << 20;
+/// Under a Byzantine protocol, checks hash a larger state at a limited rate, and otherwise compare only outputs. A faulty
+/// voter could keep all replicas busy without that limit.
+const SMALL_STATE_BYTES: u64 = 1 << 20;
+
+/// That rate, in log time. It is four times the rate at which an honest node requests checks.
+const MAX_HASHED_BYTES_PER_US: u64 = 4;
 
 /// A state up to this size is hashed after every batch, which takes microseconds.
 const MAX_RECORDED_STATE_BYTES: u64 = 4 << 10;
@@ -21,7 +25,7 @@ const MAX_RECORDED_STATE_BYTES: u64 = 4 << 10;
 const DIVERGENCE_ADVICE: &str = "its data is intact, so restart it with a deterministic state machine that repeats \
     the earlier results; a new rule or format needs a higher `StateMachine::VERSION` and a test of `Context::version`";
 
-/// What a node remembers of its own execution across a restart.
+/// A node's own latest results, which it keeps across a restart.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReplayRecord {
     /// The highest version that was active.
@@ -99,11 +103,11 @@ impl UserMachine {
         {
             self.activate(Context::new(index, log_time).with_version(version));
         }
-        self.update_checks();
+        self.update_checks(log_time);
     }
 
     /// Closes the check and opens the next one, each if it is due.
-    pub(super) fn update_checks(&mut self) {
+    pub(super) fn update_checks(&mut self, log_time: WallTime) {
         self.has_news = true;
         let is_accepted = self.supervision.as_ref().is_some_and(|it| self.agreement.index <= it.record.accepted);
         match self.agreement.verdict() {
@@ -118,7 +122,7 @@ impl UserMachine {
         if self.agreement.check.is_none()
             && let Some(scope) = self.agreement.requested.take()
         {
-            let own = self.hashes(scope);
+            let own = self.hashes(scope, log_time);
             self.agreement.open_check(scope, own);
         }
     }
@@ -149,12 +153,15 @@ impl UserMachine {
         self.advance(context.time);
     }
 
-    fn hashes(&mut self, scope: Scope) -> Hashes {
+    fn hashes(&mut self, scope: Scope, log_time: WallTime) -> Hashes {
         let mut hashes = Hashes { common: self.agreement.history, ..Hashes::default() };
         let is_byzantine = self.agreement.is_byzantine;
-        if scope == Scope::Outputs || is_byzantine && self.agreement.state_bytes > MAX_BYZANTINE_STATE_BYTES {
+        let elapsed_us = log_time.0.saturating_sub(self.agreement.state_hashed_at.0);
+        let budget_bytes = elapsed_us.saturating_mul(MAX_HASHED_BYTES_PER_US).max(SMALL_STATE_BYTES);
+        if scope == Scope::Outputs || is_byzantine && self.agreement.state_bytes > budget_bytes {
             return hashes;
         }
+        self.agreement.state_hashed_at = log_time;
         if let Some(fingerprint) = self.fingerprint() {
             self.agreement.state_bytes = fingerprint.bytes;
             if is_byzantine {

@@ -149,6 +149,12 @@ impl Control {
         postcard::to_allocvec(&(MARK, label, None::<u32>, self)).expect("numbers and maps always encode").into()
     }
 
+    /// Whether a payload has the header of a control command.
+    #[must_use]
+    pub fn has_header(bytes: &[u8]) -> bool {
+        matches!(unframe(bytes), Some(((_, None), _)))
+    }
+
     /// Decodes the output of [`Self::encode`]. Returns `None` for any other payload.
     #[must_use]
     pub fn decode(bytes: &[u8]) -> Option<Self> {

@@ -58,7 +58,7 @@ impl StateMachine for New {
 /// Four voters. One that is never started can lie through [`Cluster::append`].
 struct Cluster {
     is_byzantine: bool,
-    log: Vec<(NodeId, Bytes)>,
+    log: Vec<(NodeId, WallTime, Bytes)>,
     replicas: [Option<(UserMachine, Reporter)>; 4],
     now: MonoTime,
 }
@@ -83,7 +83,7 @@ impl Cluster {
     }
 
     fn append(&mut self, from: u32, payload: Bytes) {
-        let entry = (NodeId(from), payload);
+        let entry = (NodeId(from), WallTime(self.now.0), payload);
         for (machine, _) in self.replicas.iter_mut().flatten() {
             apply(machine, self.log.len() as u64 + 1, &entry);
         }
@@ -132,10 +132,10 @@ impl Cluster {
     }
 }
 
-fn apply(machine: &mut UserMachine, index: u64, (from, payload): &(NodeId, Bytes)) {
+fn apply(machine: &mut UserMachine, index: u64, (from, time, payload): &(NodeId, WallTime, Bytes)) {
     match Control::decode(payload) {
-        Some(control) => machine.apply_control(LogIndex(index), WallTime(0), *from, &control),
-        None => drop(machine.apply(LogIndex(index), WallTime(0), payload)),
+        Some(control) => machine.apply_control(LogIndex(index), *time, *from, &control),
+        None => drop(machine.apply(LogIndex(index), *time, payload)),
     }
 }
 
@@ -188,7 +188,7 @@ fn dispute_ends_when_corrected_binaries_report() {
 }
 
 #[test]
-fn liar_chooses_no_version_and_blocks_no_command() {
+fn byzantine_voter_chooses_no_version_and_blocks_no_command() {
     for version in [0, 1, u32::MAX] {
         let mut cluster = Cluster::new(true);
         cluster.append(3, Control::Announce(Announcement { version, commands: Default::default() }).encode());
@@ -207,6 +207,84 @@ fn liar_chooses_no_version_and_blocks_no_command() {
         cluster.add(1);
         cluster.assert_healthy();
         assert_eq!(cluster.machine(0).state::<Old>().unwrap().sum, 1);
+    }
+}
+
+/// An operator removes the voters that an upgrade waits for.
+#[test]
+fn upgrade_waits_for_byzantine_voter_with_higher_version() {
+    let mut cluster = Cluster::new(true);
+    cluster.start::<Old>(&[0, 1, 2]);
+    cluster.append(3, Control::Announce(Announcement { version: 9, commands: Default::default() }).encode());
+    cluster.start::<New>(&[0, 1, 2]);
+    assert_eq!(cluster.machine(0).version(), Some(1));
+    assert_eq!(cluster.machine(0).agreement().upgrade_waits_for(), [NodeId(3)]);
+}
+
+/// Both new binaries match the old ones. If neither stopped, no quorum would agree at the end of the rollout.
+#[test]
+fn differing_new_field_stops_a_node_during_rollout() {
+    /// Has counted only the commands since its last snapshot, which the old binary took.
+    #[derive(Default, Serialize, Deserialize)]
+    struct Unversioned<const REPLAYED: u64> {
+        sum: u64,
+        #[serde(default)]
+        commands: u64,
+    }
+
+    impl<const REPLAYED: u64> StateMachine for Unversioned<REPLAYED> {
+        type Command = Command;
+        type Output = ();
+
+        fn apply(&mut self, Command::Add(step): Command, _: &Context) {
+            self.sum += step;
+            self.commands = REPLAYED;
+        }
+    }
+
+    let mut cluster = Cluster::new(false);
+    cluster.start::<Old>(&[0, 1, 2, 3]);
+    cluster.add(1);
+    cluster.start::<Unversioned<1>>(&[0]);
+    cluster.start::<Unversioned<0>>(&[1]);
+    let failures: Vec<_> = (0..4).filter_map(|node| cluster.machine(node).failure()).collect();
+    assert!(matches!(failures[..], [reason] if reason.contains("`StateMachine::VERSION`")), "{failures:?}");
+
+    cluster.start::<New>(&[0, 1, 2, 3]);
+    cluster.assert_healthy();
+}
+
+#[test]
+fn large_byzantine_state_is_compared_at_limited_rate() {
+    #[derive(Default, Serialize, Deserialize)]
+    struct Large<const FACTOR: u64>(Old<FACTOR>, String);
+
+    impl<const FACTOR: u64> StateMachine for Large<FACTOR> {
+        type Command = Command;
+        type Output = ();
+
+        fn apply(&mut self, command: Command, context: &Context) {
+            self.0.apply(command, context);
+            self.1 = "x".repeat(1_100_000);
+        }
+    }
+
+    let mut cluster = Cluster::new(true);
+    cluster.start::<Large<1>>(&[0, 1, 2]);
+    cluster.start::<Large<2>>(&[3]);
+    cluster.add(0);
+    cluster.add(1);
+    assert!(cluster.machine(3).failure().unwrap().contains("has diverged"));
+
+    // No time passes between these requests, so only the first one is worth the cost.
+    for should_hash in [true, false] {
+        let history = cluster.machine(0).agreement().history;
+        cluster.append(3, Control::Check { scope: Scope::State, from: LogIndex(u64::MAX) }.encode());
+        let check = cluster.machine(0).agreement().check.clone().unwrap();
+        assert_eq!(check.own.common != history, should_hash);
+        for from in 0..3 {
+            cluster.append(from, Control::Report { check: check.index, hashes: Some(check.own.clone()) }.encode());
+        }
     }
 }
 
