@@ -15,6 +15,7 @@ use std::time::Duration;
 
 use crate::entry::Proposal;
 use crate::machine::session::{MAX_RESULTS, Payload, SessionResponse};
+use crate::machine::user::Control;
 use crate::protocol::{ReadConsistency, ReadRequest};
 use crate::rng::Rng;
 use crate::types::{ClientId, LogIndex, MonoTime, NodeId, RequestNumber, TimeDelta};
@@ -218,6 +219,12 @@ impl Gateway {
         self.len() < MAX_REQUESTS && self.bytes + bytes <= MAX_BYTES
     }
 
+    /// Whether this is an application node's own control command. Snapshots and restarted peers wait for it, so the
+    /// application's commands must not hold it back. A node has only one at a time.
+    pub(super) fn is_control(&self, command: &Command) -> bool {
+        self.window.load.is_some() && Control::has_header(&command.bytes)
+    }
+
     pub fn buffers(&self, usage: &mut Vec<BufferUsage>) {
         let payload_bytes = |proposal: &Proposal| proposal.payload.len() as u64;
         let queued: u64 = self.backlog.iter().map(|queued| queued.command.bytes.len() as u64).sum();
@@ -249,7 +256,8 @@ impl Gateway {
             self.bytes += command.bytes.len();
             let deadline = deadline(now, command.timeout);
             // A read does not wait behind the commands that a slow state machine holds back.
-            let position = if command.is_barrier() && self.window.load.is_some() {
+            let is_read = command.is_barrier() && self.window.load.is_some();
+            let position = if is_read || self.is_control(&command) {
                 self.backlog.partition_point(|queued| queued.command.is_barrier())
             } else {
                 self.backlog.len()

@@ -189,6 +189,9 @@ impl Driver {
     ) -> Result<(), ProposeError> {
         self.outputs.push_back(Output::Submitted);
         let mut decision = self.admit_write(cx, command.bytes.len());
+        if decision == Err(ProposeError::Overloaded) && self.gateway.is_control(command) {
+            decision = Ok(());
+        }
         if decision.is_ok() && command.adds_data && !self.admits_data(cx, pressure, command.bytes.len()) {
             decision = Err(ProposeError::DiskFull);
         }
