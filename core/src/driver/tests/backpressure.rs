@@ -151,6 +151,7 @@ fn overload_is_rejected_and_machine_stays_useful() {
 #[test]
 fn control_command_overtakes_full_backlog() {
     for mut fixture in Fixture::all() {
+        fixture.tick();
         for _ in 0..17_000 {
             fixture.request(0, b"x", 600_000);
         }

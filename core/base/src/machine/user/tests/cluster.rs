@@ -188,6 +188,32 @@ fn dispute_ends_when_corrected_binaries_report() {
 }
 
 #[test]
+fn difference_in_unversioned_field_is_found_and_corrected_by_upgrade() {
+    #[derive(Default, Serialize, Deserialize)]
+    struct Unversioned<const STEP: u64>(New);
+
+    impl<const STEP: u64> StateMachine for Unversioned<STEP> {
+        type Command = Command;
+        type Output = ();
+
+        fn apply(&mut self, Command::Add(step): Command, _: &Context) {
+            self.0.sum += step;
+            self.0.commands += STEP;
+        }
+    }
+
+    let mut cluster = Cluster::new(false);
+    cluster.start::<Old>(&[0, 1]);
+    cluster.start::<Unversioned<1>>(&[2]);
+    cluster.start::<Unversioned<2>>(&[3]);
+    cluster.add(1);
+    let has_stopped = [0, 1, 2, 3].map(|node| cluster.machine(node).failure().is_some());
+    assert!(matches!(has_stopped, [false, false, one, other] if one != other), "{has_stopped:?}");
+    cluster.start::<New>(&[0, 1, 2, 3]);
+    cluster.assert_healthy();
+}
+
+#[test]
 fn byzantine_voter_chooses_no_version_and_blocks_no_command() {
     for version in [0, 1, u32::MAX] {
         let mut cluster = Cluster::new(true);
@@ -219,39 +245,6 @@ fn upgrade_waits_for_byzantine_voter_with_higher_version() {
     cluster.start::<New>(&[0, 1, 2]);
     assert_eq!(cluster.machine(0).version(), Some(1));
     assert_eq!(cluster.machine(0).agreement().upgrade_waits_for(), [NodeId(3)]);
-}
-
-/// Both new binaries match the old ones. If neither stopped, no quorum would agree at the end of the rollout.
-#[test]
-fn differing_new_field_stops_a_node_during_rollout() {
-    /// Has counted only the commands since its last snapshot, which the old binary took.
-    #[derive(Default, Serialize, Deserialize)]
-    struct Unversioned<const REPLAYED: u64> {
-        sum: u64,
-        #[serde(default)]
-        commands: u64,
-    }
-
-    impl<const REPLAYED: u64> StateMachine for Unversioned<REPLAYED> {
-        type Command = Command;
-        type Output = ();
-
-        fn apply(&mut self, Command::Add(step): Command, _: &Context) {
-            self.sum += step;
-            self.commands = REPLAYED;
-        }
-    }
-
-    let mut cluster = Cluster::new(false);
-    cluster.start::<Old>(&[0, 1, 2, 3]);
-    cluster.add(1);
-    cluster.start::<Unversioned<1>>(&[0]);
-    cluster.start::<Unversioned<0>>(&[1]);
-    let failures: Vec<_> = (0..4).filter_map(|node| cluster.machine(node).failure()).collect();
-    assert!(matches!(failures[..], [reason] if reason.contains("`StateMachine::VERSION`")), "{failures:?}");
-
-    cluster.start::<New>(&[0, 1, 2, 3]);
-    cluster.assert_healthy();
 }
 
 #[test]
