@@ -1,5 +1,6 @@
 //! Proposals and reads.
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::marker::PhantomData;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
@@ -108,17 +109,23 @@ impl<S: StateMachine> Handle<S> {
     ) -> impl Future<Output = Result<Applied<S::Output>, RequestError>> + Send + use<'_, S> {
         let encoded = encode_command::<S>(&command, "");
         let adds_data = S::adds_data(&command);
+        let shapes = if encoded.is_ok() { self.connection.unconfirmed_shapes(&command) } else { BTreeSet::new() };
         async move {
             let mut bytes = encoded.map_err(Rejection::Encoding)?;
             let mut limit = self.timeout;
+            let deadline = self.deadline();
             if !self.connection.admits_all() {
-                let deadline = self.deadline();
                 bytes = Box::pin(self.connection.admit(&bytes, Admission::admit::<S>, deadline)).await?;
                 limit = deadline - Instant::now();
             }
             let span = debug_span!("consensus.propose", node = %self.id(), bytes = bytes.len());
             let CommandResponse { index, term, result } =
                 self.connection.execute(bytes, adds_data, limit).instrument(span).await?;
+            let is_skipped = result.is_empty();
+            if !is_skipped && !shapes.is_empty() {
+                let confirmation = Box::pin(self.connection.confirm_shapes(shapes, index, deadline));
+                confirmation.await.map_err(RequestError::OutcomeUnknown)?;
+            }
             let output = decode_output::<S>(&result).ok_or(Rejection::Skipped)?;
             let output = output.map_err(|error| RequestError::InvalidOutput { index, error })?;
             Ok(Applied { index, epoch: term.instance(), term: term.within_instance(), output })

@@ -3,6 +3,8 @@
 //! A snapshot of a diverged state would replace the log, from which a corrected binary can recover. So under Raft and
 //! Paxos, a finished snapshot waits until a quorum has confirmed its state. A Byzantine protocol does that by itself.
 
+use std::collections::BTreeSet;
+
 use quorumscope_core::machine::user::{Agreement, Scope};
 use quorumscope_core::types::LogIndex;
 
@@ -18,8 +20,10 @@ pub struct Verification {
     pub admits_all: bool,
     /// Whether a quorum has confirmed the state with which the node started.
     pub has_started: bool,
-    /// The index of the last snapshot that needed a confirmation, or 0.
+    /// The index of the last snapshot or command that needed a confirmation, or 0.
     pub snapshot: LogIndex,
+    /// The shapes of this node's commands that a Byzantine quorum has been seen to decode.
+    pub confirmed_shapes: BTreeSet<u64>,
 }
 
 impl Verification {

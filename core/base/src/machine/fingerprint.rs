@@ -5,7 +5,7 @@
 
 use core::any::type_name;
 use core::hash::Hasher as _;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize, ser};
 
@@ -45,7 +45,15 @@ impl Fingerprint {
                 fields.pop_last();
             }
         };
-        value.serialize(Walker { visit, path: Path::default(), keys: 0, identifies_elements: true }).ok()?;
+        value
+            .serialize(Walker {
+                visit,
+                path: Path::default(),
+                keys: 0,
+                kind: LeafKind::Other,
+                identifies_elements: true,
+            })
+            .ok()?;
         Some(Self { fields, bytes })
     }
 
@@ -61,6 +69,22 @@ pub(super) fn hash_of<T: Serialize + ?Sized>(value: &T) -> u64 {
     let mut sum = 0_u64;
     let walked = walk(value, &mut |leaf| sum = sum.wrapping_add(leaf.hash()));
     if walked.is_ok() { sum } else { 0 }
+}
+
+/// Hashes the properties of a command that decide whether another release can decode it: its fields, its variants, and
+/// the kind and width of its scalars. Unlike a schema, this sees inside `tag`, `untagged` and `flatten`.
+pub fn shapes_of<T: Serialize + ?Sized>(command: &T) -> BTreeSet<u64> {
+    let mut shapes = BTreeSet::new();
+    // A command whose `Serialize` fails is never proposed.
+    drop(walk(command, &mut |leaf| {
+        let shape = combine(leaf.path.hash, leaf.kind as u64);
+        shapes.insert(match leaf.kind {
+            LeafKind::Name => extend(shape, leaf.bytes),
+            LeafKind::Number => combine(shape, leaf.bytes.len() as u64),
+            LeafKind::Length | LeafKind::Other => combine(shape, leaf.bytes.is_empty().into()),
+        });
+    }));
+    shapes
 }
 
 /// A hash of how often each byte occurs, which is the same for every order of a collection's elements.
@@ -106,6 +130,16 @@ pub(super) struct Leaf<'a> {
     keys: u64,
     /// Empty for zero, `false`, `None` and everything empty.
     pub(super) bytes: &'a [u8],
+    kind: LeafKind,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum LeafKind {
+    /// The name of a variant.
+    Name,
+    Number,
+    Length,
+    Other,
 }
 
 impl Leaf<'_> {
@@ -116,7 +150,9 @@ impl Leaf<'_> {
 
 /// Calls `visit` with each leaf of a value.
 pub(super) fn walk<T: Serialize + ?Sized>(value: &T, visit: &mut dyn FnMut(Leaf<'_>)) -> Result<(), Error> {
-    value.serialize(Walker { visit, path: Path::default(), keys: 0, identifies_elements: false }).map(drop)
+    value
+        .serialize(Walker { visit, path: Path::default(), keys: 0, kind: LeafKind::Other, identifies_elements: false })
+        .map(drop)
 }
 
 type Error = serde::de::value::Error;
@@ -131,13 +167,20 @@ struct Walker<'a> {
     visit: &'a mut dyn FnMut(Leaf<'_>),
     path: Path,
     keys: u64,
+    kind: LeafKind,
     /// Whether a leaf's hash depends on the element of a list or set that contains it.
     identifies_elements: bool,
 }
 
 impl<'a> Walker<'a> {
     fn reborrow(&mut self) -> Walker<'_> {
-        Walker { visit: self.visit, path: self.path, keys: self.keys, identifies_elements: self.identifies_elements }
+        Walker {
+            visit: self.visit,
+            path: self.path,
+            keys: self.keys,
+            kind: self.kind,
+            identifies_elements: self.identifies_elements,
+        }
     }
 
     fn field(self, name: &[u8]) -> Self {
@@ -148,13 +191,24 @@ impl<'a> Walker<'a> {
         Self { keys: combine(self.keys, key), ..self }
     }
 
+    /// Sets the kind of the next leaf, unless it has one.
+    fn with_kind(self, kind: LeafKind) -> Self {
+        if self.kind == LeafKind::Other { Self { kind, ..self } } else { self }
+    }
+
+    /// serde passes the `tag` of an enum as a `str`, which no field can be.
+    fn field_value<T: Serialize + ?Sized>(self, value: &T) -> Result<(), Error> {
+        let kind = if type_name::<T>() == type_name::<str>() { LeafKind::Name } else { LeafKind::Other };
+        value.serialize(self.with_kind(kind)).map(drop)
+    }
+
     fn variant(mut self, name: &str) -> Self {
-        self.leaf(name.as_bytes());
+        self.reborrow().with_kind(LeafKind::Name).leaf(name.as_bytes());
         self.field(name.as_bytes())
     }
 
     fn leaf(&mut self, bytes: &[u8]) -> bool {
-        (self.visit)(Leaf { path: self.path, keys: self.keys, bytes });
+        (self.visit)(Leaf { path: self.path, keys: self.keys, kind: self.kind, bytes });
         bytes.is_empty()
     }
 
@@ -212,7 +266,7 @@ impl<'a> ser::Serializer for Walker<'a> {
 
     fn serialize_u128(self, value: u128) -> Walked {
         let leading_zero_bytes = value.leading_zeros() as usize / 8;
-        self.serialize_bytes(&value.to_be_bytes()[leading_zero_bytes..])
+        self.with_kind(LeafKind::Number).serialize_bytes(&value.to_be_bytes()[leading_zero_bytes..])
     }
 
     /// The bits of a NaN differ between processors.
@@ -249,7 +303,7 @@ impl<'a> ser::Serializer for Walker<'a> {
     }
 
     fn serialize_unit_variant(self, _: &'static str, _: u32, variant: &'static str) -> Walked {
-        self.serialize_str(variant)
+        self.with_kind(LeafKind::Name).serialize_str(variant)
     }
 
     fn serialize_newtype_struct<T: Serialize + ?Sized>(self, _: &'static str, value: &T) -> Walked {
@@ -321,7 +375,7 @@ impl ser::SerializeSeq for Compound<'_> {
     }
 
     fn end(self) -> Walked {
-        self.position.serialize(self.walker.key(0))
+        self.position.serialize(self.walker.key(0).with_kind(LeafKind::Length))
     }
 }
 
@@ -336,11 +390,11 @@ impl ser::SerializeMap for Compound<'_> {
 
     fn serialize_value<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), Error> {
         if self.is_flattened {
-            return value.serialize(self.walker.reborrow().field(&self.position.to_le_bytes())).map(drop);
+            return self.walker.reborrow().field(&self.position.to_le_bytes()).field_value(value);
         }
         let mut entry = self.walker.reborrow().key(self.position);
         entry.leaf(PRESENT);
-        value.serialize(entry).map(drop)
+        entry.field_value(value)
     }
 
     fn end(mut self) -> Walked {
@@ -379,7 +433,7 @@ macro_rules! by_name {
             type Error = Error;
 
             fn serialize_field<T: Serialize + ?Sized>(&mut self, name: &'static str, value: &T) -> Result<(), Error> {
-                value.serialize(self.walker.reborrow().field(name.as_bytes())).map(drop)
+                self.walker.reborrow().field(name.as_bytes()).field_value(value)
             }
 
             fn skip_field(&mut self, name: &'static str) -> Result<(), Error> {

@@ -32,6 +32,7 @@ pub use payload::{
 pub use reporter::{Reporter, ReporterAction};
 
 use super::encoding::EncodingError;
+pub use super::fingerprint::shapes_of;
 use super::fingerprint::{combine, extend, hash_unordered};
 use super::stream::{Sink, put};
 use super::typed::{Context, StateMachine};

@@ -5,19 +5,21 @@
 
 pub(super) mod files;
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use quorumscope_core::driver::{STALL_TIMEOUT, gateway_of, is_internal};
 use quorumscope_core::machine::user::{
-    Admission, AdmissionError, Agreement, Announcement, ReplicaInfo, Reporter, ReporterAction, Scope,
+    Admission, AdmissionError, Agreement, Announcement, ReplicaInfo, Reporter, ReporterAction, Scope, shapes_of,
 };
 use quorumscope_core::quorum::byzantine_quorum;
 use quorumscope_core::types::LogIndex;
+use serde::Serialize;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
-use super::error::Rejection;
+use super::error::{Rejection, UnknownOutcome};
 use super::handle::Connection;
 use crate::os::clock::Clock;
 use crate::runtime::handle::{Command, DEFAULT_TIMEOUT};
@@ -33,6 +35,9 @@ const BACKOFF: Duration = Duration::from_millis(100);
 
 /// The maximum number of empty commands after an upgrade. It covers several Byzantine checkpoints.
 const MAX_FILLERS: u32 = 512;
+
+/// The keys of a flattened map are shapes too, so their number needs a limit. Beyond it, the node forgets them all.
+const MAX_CONFIRMED_SHAPES: usize = 1 << 16;
 
 /// [`Admission::admit`] for one state machine.
 pub(super) type Admit = fn(&Admission, &Agreement, &[u8]) -> Result<Bytes, AdmissionError>;
@@ -102,7 +107,44 @@ impl Connection {
         })
     }
 
-    /// Has the state confirmed and stored, so that the next binary replays few commands. Gives up after a few seconds.
+    /// The shapes of a command that need [`Self::confirm_shapes`].
+    pub(super) fn unconfirmed_shapes(&self, command: &impl Serialize) -> BTreeSet<u64> {
+        if !self.config.cluster.protocol.is_byzantine() {
+            return BTreeSet::new();
+        }
+        let mut shapes = shapes_of(command);
+        let verification = self.verification.borrow();
+        shapes.retain(|shape| !verification.confirmed_shapes.contains(shape));
+        shapes
+    }
+
+    /// Waits until a quorum has the same result for the command that this replica has applied at `index`.
+    ///
+    /// A Byzantine replica skips a command that it cannot decode. If a release has changed the command type without
+    /// raising the version, the local result alone could acknowledge a command that the cluster has skipped.
+    pub(super) async fn confirm_shapes(
+        &self,
+        shapes: BTreeSet<u64>,
+        index: LogIndex,
+        deadline: Instant,
+    ) -> Result<(), UnknownOutcome> {
+        self.verification.send_if_modified(|verification| verification.request(index));
+        let is_confirmed = |verification: &Verification| verification.agreement.is_confirmed(Scope::Outputs, index);
+        if self.wait_until(deadline, is_confirmed).await != Ok(true) {
+            return Err(self.replica.stop_reason().map_or(UnknownOutcome::TimedOut, UnknownOutcome::Stopped));
+        }
+        self.verification.send_if_modified(|verification| {
+            verification.confirmed_shapes.extend(shapes);
+            if verification.confirmed_shapes.len() > MAX_CONFIRMED_SHAPES {
+                verification.confirmed_shapes.clear();
+            }
+            // No task waits for this change.
+            false
+        });
+        Ok(())
+    }
+
+    /// Confirms and stores the state, so that the next binary replays few commands. Gives up after a few seconds.
     pub(super) async fn prepare_shutdown(&self) {
         if !self.verification.borrow().has_started {
             return;

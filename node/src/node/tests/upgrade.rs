@@ -245,3 +245,29 @@ async fn expiry_reports_its_outputs_and_version() {
         }
     }
 }
+
+/// No schema shows the new field, and the three old voters skip the command.
+#[tokio::test]
+async fn command_that_quorum_skips_is_not_acknowledged() {
+    #[derive(Serialize, Deserialize)]
+    #[serde(tag = "type")]
+    enum OldCommand {
+        Push { jobs: u64 },
+    }
+    #[derive(Serialize, Deserialize)]
+    #[serde(tag = "type")]
+    enum NewCommand {
+        Push { jobs: u64, delay: Option<u64> },
+    }
+    #[derive(Default, Serialize, Deserialize)]
+    struct Counter<const RELEASE: u8>(u64);
+    machine!(Counter<1>, |state, _command: OldCommand| -> () { state.0 += 1 });
+    machine!(Counter<2>, |state, _command: NewCommand| -> () { state.0 += 1 });
+
+    let mut cluster = started(Pbft, Counter::<1>::default).await;
+    let new = cluster.restart_as(3, Counter::<2>::default).await.unwrap();
+    new.propose(NewCommand::Push { jobs: 1, delay: None }).await.unwrap();
+    let result = new.propose(NewCommand::Push { jobs: 1, delay: Some(5) }).await;
+    assert!(matches!(result, Err(crate::RequestError::OutcomeUnknown(_))), "{result:?}");
+    assert_eq!(cluster.node(0).read(|state| state.0).await, Ok(1));
+}

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, BinaryHeap, VecDeque};
 
 use serde::Serialize;
 
-use super::{Fingerprint, MAX_FIELDS, hash_of};
+use super::{Fingerprint, MAX_FIELDS, hash_of, shapes_of};
 
 #[test]
 fn hash_ignores_order_of_sequences_and_width_of_numbers() {
@@ -73,4 +73,20 @@ fn fingerprint_ignores_order_of_sets_and_heaps() {
     let sorted: BTreeSet<u32> = (0..100).collect();
     assert_eq!(Fingerprint::of(&hashed), Fingerprint::of(&sorted));
     assert_eq!(Fingerprint::of(&BinaryHeap::from([3, 1, 2])), Fingerprint::of(&BinaryHeap::from([3, 2, 1])));
+}
+
+#[test]
+fn shapes_distinguish_variants_and_widths_but_not_values() {
+    #[derive(Serialize)]
+    #[serde(tag = "type")]
+    enum Tagged {
+        Push { job: String },
+        Cancel { job: String },
+    }
+    let push = shapes_of(&Tagged::Push { job: "a".into() });
+    assert_eq!(push, shapes_of(&Tagged::Push { job: "another".into() }));
+    assert_ne!(push, shapes_of(&Tagged::Cancel { job: "a".into() }));
+    assert_eq!(shapes_of(&vec![1]), shapes_of(&vec![2; 300]));
+    assert_ne!(shapes_of(&1), shapes_of(&256));
+    assert_ne!(shapes_of(&1), shapes_of("a"));
 }
