@@ -12,6 +12,7 @@
 //! gateway to the leader. `progress` decides readiness, from `tracker`, `reports` and `watchdog`. `availability` guards
 //! membership changes, and `goal` plans them. `reclaim` reacts to `disk_pressure`, and `backpressure` to the state
 //! machine's `load`.
+//! `pacing` limits the log that is retained for a lagging peer.
 
 mod availability;
 mod backpressure;
@@ -21,6 +22,7 @@ mod gateway;
 mod goal;
 mod interface;
 mod load;
+mod pacing;
 mod progress;
 mod reclaim;
 mod reports;
@@ -60,6 +62,8 @@ pub struct Driver {
     watchdog: watchdog::Watchdog,
     probe: progress::Probe,
     reclaim: reclaim::ReclaimState,
+    /// Only set if the state is on disk.
+    pacer: Option<Box<pacing::Pacer>>,
     backpressure: backpressure::BackpressureState,
     /// When a membership change was first checked, and the commit index at that time.
     change_target: Option<(MonoTime, LogIndex)>,
@@ -84,6 +88,7 @@ impl Driver {
             watchdog: Default::default(),
             probe: Default::default(),
             reclaim: Default::default(),
+            pacer: None,
             backpressure: Default::default(),
             change_target: None,
             leader: None,
@@ -118,6 +123,7 @@ impl Driver {
         self.check_machine(cx);
         self.retransmit(cx);
         self.check_disk_space(cx, pressure);
+        self.update_pace(cx);
         if self.is_byzantine() {
             self.report_if_due(cx, pressure);
         }

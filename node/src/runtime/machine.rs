@@ -11,6 +11,7 @@ use quorumscope_core::entry::{EntryRef, Proposal};
 use quorumscope_core::executor::{FrozenState, LogApplier, StopReason};
 use quorumscope_core::machine::InvalidSnapshot;
 use quorumscope_core::machine::stream::Stream;
+use quorumscope_core::machine::user::DiskMachine;
 use quorumscope_core::protocol::ApplyResult;
 use quorumscope_core::snapshot::{Snapshot, SnapshotMeta};
 use quorumscope_core::tree::StateTree;
@@ -45,14 +46,15 @@ impl Machine {
         Self::new(blank.clone(), move || blank.clone())
     }
 
-    /// Returns the state machine if it has type `M`.
+    /// Returns the state machine if it has type `M`. For a state on disk, `M` may also be the type of its sessions.
     #[must_use]
     pub fn get<M: Any>(&self) -> Option<&M> {
-        (&*self.state as &dyn Any).downcast_ref()
+        let state: &dyn Any = &*self.state;
+        state.downcast_ref().or_else(|| (state.downcast_ref::<DiskMachine>()?.sessions() as &dyn Any).downcast_ref())
     }
 
     /// Wraps another state, which stands for the same state machine.
-    pub(super) fn with_state(&self, state: impl LogApplier + Any + Send) -> Self {
+    pub(crate) fn with_state(&self, state: impl LogApplier + Any + Send) -> Self {
         Self { state: Box::new(state), blank: Arc::clone(&self.blank) }
     }
 

@@ -64,6 +64,7 @@ impl<P: NativeProtocol> Replica<P> {
         self.has_input = true;
         self.share_keys(now);
         self.expire_receipts();
+        self.poll_exports(now);
         self.work.image.take_if(|(made, image)| *made + image_lifetime(image.get()) < now);
         self.drive(now, |driver, cx| driver.sweep(cx, pressure));
     }

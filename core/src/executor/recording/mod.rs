@@ -323,6 +323,11 @@ impl<P: Recordable, C: Clock, M: LogApplier> RecordingExecutor<P, C, M> {
         self.node.act(|protocol, _| change(protocol));
     }
 
+    /// See [`DurableExecutor::set_backlog_limit`].
+    pub fn set_backlog_limit(&mut self, bytes: u64) {
+        self.node.set_backlog_limit(bytes);
+    }
+
     /// Records and queues a message that the protocol did not produce, on behalf of a Byzantine replica.
     pub fn inject_message(&mut self, to: NodeId, message: P::Message) {
         self.node.hook.read_clock();

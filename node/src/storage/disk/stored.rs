@@ -88,7 +88,7 @@ impl StoredSnapshot {
         Ok((outline.checksum == checksum).then(|| Self::new(file, name, outline)))
     }
 
-    fn new(file: Box<dyn File>, name: String, outline: PartChecksums) -> Arc<Self> {
+    pub(super) fn new(file: Box<dyn File>, name: String, outline: PartChecksums) -> Arc<Self> {
         let PartChecksums { length, parts: checksums, first, .. } = outline;
         let file = Mutex::new(Some(file));
         let first = first.into();

@@ -15,10 +15,11 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::DurableExecutor;
-use crate::entry::{Entries, EntryRef};
+use crate::entry::{Entries, EntryKind, EntryRef};
 use crate::executor::{LogApplier, StopReason};
 use crate::machine::InvalidSnapshot;
 use crate::machine::stream::Stream;
+use crate::membership::Membership;
 use crate::protocol::Protocol;
 use crate::snapshot::{Snapshot, SnapshotMeta, TakenSnapshot};
 use crate::tree::StateTree;
@@ -168,6 +169,19 @@ impl<P: Protocol, M: LogApplier, H> DurableExecutor<P, M, H> {
     /// and while a snapshot is being installed.
     pub fn applied_meta(&self) -> Option<SnapshotMeta> {
         self.meta_at(self.applied)
+    }
+
+    /// Like [`Self::applied_meta`], for a committed entry at or after the applied one. After a restart, a state on disk
+    /// is ahead of the executor until a quorum has confirmed the commit index.
+    pub fn committed_meta(&self, index: LogIndex) -> Option<SnapshotMeta> {
+        let mut meta = self.meta_at(index)?;
+        for entry in (self.applied.next().0..=index.0).map(|index| self.log.get(LogIndex(index))) {
+            let entry = entry?;
+            if entry.kind == EntryKind::Configuration {
+                meta.membership = Membership::decode(entry.payload)?;
+            }
+        }
+        Some(meta)
     }
 
     fn meta_at(&self, index: LogIndex) -> Option<SnapshotMeta> {

@@ -1,0 +1,332 @@
+//! A state on disk under power loss, errors and an operator's mistakes, and with the node's other features.
+
+use std::ops::Range;
+use std::time::Duration;
+
+use futures_util::future::try_join_all;
+use quorumscope_node::ProtocolKind::{self, HotStuff, Hybrid, Paxos, Pbft, Raft};
+use quorumscope_node::testing::TestCluster;
+use quorumscope_node::{Handle, Node, NodeId, OnDisk, Update};
+
+use super::ledger::{Contents, Disk, Ledger, MIGRATED, TEMPORARY, ledger};
+
+type Cluster = TestCluster<OnDisk<Ledger>>;
+
+async fn start(protocol: ProtocolKind, nodes: u16) -> Cluster {
+    TestCluster::start(protocol, nodes, ledger).await.unwrap()
+}
+
+async fn append(node: &Handle<OnDisk<Ledger>>, numbers: Range<u64>) {
+    try_join_all(numbers.map(|number| node.propose(number))).await.unwrap();
+}
+
+/// Appends 120 rows, and compacts all logs beyond the entries before them.
+async fn append_and_compact(cluster: &Cluster, first: u64, nodes: &[usize]) {
+    for start in (first..first + 120).step_by(40) {
+        append(cluster.node(nodes[0]), start..start + 40).await;
+        for node in nodes {
+            cluster.node(*node).read(|_| ()).await.unwrap();
+            cluster.node(*node).take_snapshot().await.unwrap();
+        }
+    }
+}
+
+async fn assert_rows(cluster: &Cluster, count: u64) {
+    for node in cluster.running() {
+        let mut rows = node.read(|ledger| ledger.rows.clone()).await.unwrap();
+        rows.sort_unstable();
+        assert_eq!(rows, Vec::from_iter(0..count), "{}", node.id());
+    }
+}
+
+#[track_caller]
+fn assert_mentions(message: impl ToString, expected: &str) {
+    let message = message.to_string();
+    assert!(message.contains(expected), "{message:?} lacks {expected:?}");
+}
+
+async fn in_time<T>(future: impl Future<Output = T>) -> T {
+    tokio::time::timeout(Duration::from_secs(120), future).await.expect("timed out")
+}
+
+async fn until(condition: impl Fn() -> bool) {
+    in_time(async {
+        while !condition() {
+            tokio::time::sleep(Duration::from_millis(5)).await;
+        }
+    })
+    .await;
+}
+
+/// Returns why node 0 fails to start, or stops afterwards.
+async fn restart_until_stopped(cluster: &mut Cluster) -> String {
+    match cluster.restart(0).await {
+        Ok(()) => in_time(cluster.node(0).stopped()).await,
+        Err(error) => error.to_string(),
+    }
+}
+
+/// Starts three nodes, and stops node 2 before 120 rows that only a snapshot can give it.
+async fn with_lagging_node(protocol: ProtocolKind) -> Cluster {
+    let mut cluster = start(protocol, 3).await;
+    assert_rows(&cluster, 0).await;
+    cluster.kill(2).await;
+    append_and_compact(&cluster, 0, &[0, 1]).await;
+    cluster
+}
+
+#[tokio::test]
+async fn restart_repeats_only_unsynced_batches() {
+    for (protocol, nodes) in [(Raft, &[0][..]), (Raft, &[0, 1, 2]), (Paxos, &[0, 1, 2])] {
+        let mut cluster = start(protocol, nodes.len() as u16).await;
+        append_and_compact(&cluster, 0, nodes).await;
+        append(cluster.node(0), 120..130).await;
+        assert_rows(&cluster, 130).await;
+        let disk = Disk::of(cluster.config(0));
+        let applied = disk.calls("apply");
+        cluster.restart(0).await.unwrap();
+        assert_rows(&cluster, 130).await;
+        assert_eq!(disk.calls("apply"), applied);
+
+        let mut lost = 0;
+        for node in nodes {
+            cluster.kill(*node).await;
+            lost += Disk::of(cluster.config(*node)).lose_power();
+        }
+        assert!(lost >= 10);
+        for node in nodes {
+            cluster.restart(*node).await.unwrap();
+        }
+        assert_rows(&cluster, 130).await;
+    }
+}
+
+/// The leader commits a command but never responds. The proposer's retry reaches a node that has restarted since.
+#[tokio::test]
+async fn retry_after_restart_is_applied_once() {
+    for protocol in [Raft, Paxos] {
+        let mut cluster = start(protocol, 3).await;
+        assert_rows(&cluster, 0).await;
+        let leader = cluster.leader().await.unwrap();
+        let proposer = cluster.node((leader + 1) % 3).handle();
+        let other = (leader + 2) % 3;
+        let leader_disk = Disk::of(cluster.config(leader));
+        leader_disk.state().blocking = "apply";
+        let proposal = tokio::spawn(async move { proposer.propose(0).await });
+        until(|| Disk::of(cluster.config(other)).state().committed.rows == [0]).await;
+        cluster.restart(other).await.unwrap();
+        leader_disk.state().failing = "apply";
+        leader_disk.state().blocking = "";
+        cluster.kill(leader).await;
+        assert_eq!(proposal.await.unwrap().unwrap().output, 1);
+        append(cluster.node((leader + 1) % 3), 1..2).await;
+        assert_rows(&cluster, 2).await;
+    }
+}
+
+#[tokio::test]
+async fn error_stops_node_and_loses_nothing() {
+    let mut cluster = start(Raft, 1).await;
+    let disk = Disk::of(cluster.config(0));
+    for (count, method) in (1..).zip(["begin", "apply", "expire", "commit", "sync"]) {
+        append(cluster.node(0), count - 1..count).await;
+        disk.state().failing = method;
+        assert!(cluster.node(0).propose(TEMPORARY).await.is_err() || method == "sync");
+        assert!(cluster.node(0).take_snapshot().await.is_err());
+        assert_mentions(in_time(cluster.node(0).stopped()).await, &format!("{method} is broken"));
+        cluster.kill(0).await;
+        disk.lose_power();
+        disk.state().failing = "";
+        cluster.restart(0).await.unwrap();
+        assert_rows(&cluster, count).await;
+    }
+    disk.state().failing = "open";
+    assert_mentions(cluster.restart(0).await.unwrap_err(), "open is broken");
+    disk.state().failing = "";
+    disk.state().ignores_positions = true;
+    assert_mentions(restart_until_stopped(&mut cluster).await, "`commit` must store");
+}
+
+#[tokio::test]
+async fn wrong_database_is_refused() {
+    let foreign = start(Raft, 1).await;
+    append(foreign.node(0), 0..1).await;
+    let mut cluster = start(Raft, 3).await;
+    let disks = [0, 2].map(|node| Disk::of(cluster.config(node)));
+    let contents = |disk: &Disk| disk.state().committed.clone();
+    append(cluster.node(0), 0..5).await;
+    assert_rows(&cluster, 5).await;
+
+    cluster.kill(2).await;
+    let old = contents(&disks[1]);
+    disks[1].state().committed.positions.clear();
+    assert_mentions(cluster.restart(2).await.unwrap_err(), "did not come from this node's log");
+    // The log is still complete, so it rebuilds a missing database.
+    disks[1].state().committed = Contents::default();
+    cluster.restart(2).await.unwrap();
+    append_and_compact(&cluster, 5, &[0, 1, 2]).await;
+
+    cluster.kill(2).await;
+    append(cluster.node(0), 125..130).await;
+    assert_rows(&cluster, 130).await;
+    let own = contents(&disks[1]);
+    let mut corrupt = own.clone();
+    corrupt.positions.get_mut(&0).unwrap()[3] ^= 1;
+    for (wrong, expected) in [
+        (Contents::default(), "is missing or empty"),
+        (old, "an old copy"),
+        (contents(&disks[0]), "but the log ends"),
+        (contents(&Disk::of(foreign.config(0))), "belongs to cluster"),
+        (corrupt, "corrupt"),
+    ] {
+        disks[1].state().committed = wrong;
+        assert_mentions(cluster.restart(2).await.unwrap_err(), expected);
+    }
+    disks[1].state().committed = own;
+    cluster.restart(2).await.unwrap();
+    assert_rows(&cluster, 130).await;
+}
+
+/// The logs are compacted several times during both the export and the installation.
+#[tokio::test]
+async fn slow_transfer_needs_one_export() {
+    for protocol in [Raft, Paxos] {
+        let mut cluster = with_lagging_node(protocol).await;
+        let disks = [0, 1, 2].map(|node| Disk::of(cluster.config(node)));
+        let exports = || disks[0].calls("export") + disks[1].calls("export");
+        assert_eq!(exports(), 0, "a dead peer needs no export");
+        let term = cluster.node(0).status().await.unwrap().term;
+        for (disk, method) in disks.iter().zip(["export", "export", "install"]) {
+            disk.state().blocking = method;
+        }
+        cluster.restart(2).await.unwrap();
+        let ((), mut updates) = cluster.node(2).subscribe(|_| ()).await.unwrap();
+        until(|| exports() > 0).await;
+        append_and_compact(&cluster, 120, &[0, 1]).await;
+        disks[0].state().blocking = "";
+        disks[1].state().blocking = "";
+        until(|| disks[2].calls("install") > 0).await;
+        append_and_compact(&cluster, 240, &[0, 1]).await;
+        disks[2].state().blocking = "";
+        assert_rows(&cluster, 360).await;
+        // A new leader has not retained its log.
+        if cluster.node(0).status().await.unwrap().term == term {
+            assert_eq!(disks[2].calls("install"), 1, "{protocol}");
+        }
+        while !matches!(in_time(updates.next()).await.unwrap(), Ok(Update::Restored)) {}
+    }
+}
+
+#[tokio::test]
+async fn interrupted_installation_is_repeated_without_peers() {
+    for (protocol, method) in [(Raft, "install"), (Paxos, "sync")] {
+        let mut cluster = with_lagging_node(protocol).await;
+        let disk = Disk::of(cluster.config(2));
+        disk.state().failing = method;
+        cluster.restart(2).await.unwrap();
+        assert_mentions(in_time(cluster.node(2).stopped()).await, "is broken");
+        for node in 0..3 {
+            cluster.kill(node).await;
+        }
+        disk.state().failing = "";
+        for _ in 0..2 {
+            cluster.restart(2).await.unwrap();
+            assert_eq!(cluster.node(2).read_stale(|ledger| ledger.rows.len()).await, Ok(120));
+            assert_eq!(disk.calls("install"), 2);
+            cluster.kill(2).await;
+            disk.lose_power();
+        }
+    }
+}
+
+/// The restarted node can neither commit nor have its state confirmed until the lagging one has that state.
+#[tokio::test]
+async fn lagging_node_completes_quorum() {
+    for protocol in [Raft, Paxos] {
+        let mut cluster = with_lagging_node(protocol).await;
+        append(cluster.node(0), 120..130).await;
+        assert_rows(&cluster, 130).await;
+        cluster.kill(1).await;
+        cluster.restart(0).await.unwrap();
+        cluster.restart(2).await.unwrap();
+        assert_rows(&cluster, 130).await;
+    }
+}
+
+#[tokio::test]
+async fn edited_database_is_detected() {
+    let mut cluster = start(Paxos, 3).await;
+    assert_rows(&cluster, 0).await;
+    cluster.kill(2).await;
+    Disk::of(cluster.config(2)).state().committed.rows.push(7);
+    append(cluster.node(0), 0..1).await;
+    cluster.restart(2).await.unwrap();
+    assert_mentions(in_time(cluster.node(2).stopped()).await, "has diverged");
+    cluster.kill(2).await;
+    assert_rows(&cluster, 1).await;
+}
+
+/// A single node has only its own earlier results to compare with.
+#[tokio::test]
+async fn differing_replay_stops_every_start() {
+    let mut cluster = start(Raft, 1).await;
+    append_and_compact(&cluster, 0, &[0]).await;
+    append(cluster.node(0), 120..121).await;
+    cluster.kill(0).await;
+    let disk = Disk::of(cluster.config(0));
+    disk.lose_power();
+    disk.state().committed.rows.push(7);
+    for _ in 0..2 {
+        assert_mentions(restart_until_stopped(&mut cluster).await, "has diverged");
+    }
+}
+
+#[tokio::test]
+async fn upgrade_migrates_once_and_refuses_old_binary() {
+    let mut cluster = start(Raft, 1).await;
+    append(cluster.node(0), 1..2).await;
+    cluster.kill(0).await;
+    let mut expected = vec![1, MIGRATED];
+    for _ in 0..2 {
+        Disk::of(cluster.config(0)).lose_power();
+        let node = cluster.restart_as(0, ledger::<2>).await.unwrap();
+        node.propose(2).await.unwrap();
+        expected.push(4);
+        assert_eq!(node.read(|ledger| ledger.rows.clone()).await.unwrap(), expected);
+        node.kill().await;
+    }
+    assert_mentions(cluster.restart(0).await.unwrap_err(), "version 2");
+}
+
+#[tokio::test]
+async fn backup_and_survivor_restore_all_rows() {
+    let dir = tempfile::tempdir().unwrap();
+    let backup = dir.path().join("backup");
+    let cluster = start(Raft, 1).await;
+    append_and_compact(&cluster, 0, &[0]).await;
+    Disk::of(cluster.config(0)).state().failing = "export";
+    assert_mentions(cluster.node(0).backup(&backup).await.unwrap_err(), "export is broken");
+    Disk::of(cluster.config(0)).state().failing = "";
+    cluster.node(0).backup(&backup).await.unwrap();
+
+    let mut cluster = Cluster::restore(Paxos, 3, ledger, &backup).await.unwrap();
+    append(cluster.node(0), 120..130).await;
+    assert_rows(&cluster, 130).await;
+    cluster.kill(0).await;
+    assert_mentions(Node::restore(cluster.config(0), ledger::<1>, &backup).unwrap_err(), "already contains a store");
+    Disk::of(cluster.config(0)).lose_power();
+    let salvaged = dir.path().join("salvaged");
+    Node::retire(cluster.config(0), ledger::<1>, &[NodeId(2), NodeId(3)], &salvaged).unwrap();
+
+    let mut cluster = Cluster::restore(Raft, 1, ledger, &salvaged).await.unwrap();
+    let joining = cluster.start_new_node().await.unwrap();
+    cluster.change_voters(&[joining], &[]).await.unwrap();
+    assert_rows(&cluster, 130).await;
+}
+
+#[tokio::test]
+async fn byzantine_protocols_are_rejected() {
+    for protocol in [Pbft, HotStuff, Hybrid] {
+        assert_mentions(Cluster::start(protocol, 4, ledger).await.unwrap_err(), "use Raft or Paxos");
+    }
+}
