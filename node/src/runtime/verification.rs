@@ -3,13 +3,15 @@
 //! A snapshot of a diverged state would replace the log, from which a corrected binary can recover. So under Raft and
 //! Paxos, a finished snapshot waits until a quorum has confirmed its state. A Byzantine protocol does that by itself.
 
+use std::collections::BTreeSet;
+
 use quorumscope_core::machine::user::{Agreement, Scope};
 use quorumscope_core::types::LogIndex;
 
 use super::Replica;
 use super::protocols::NativeProtocol;
 
-/// What an application's state machine, event loop, reporter and handles know about its version and its checks.
+/// An application's version and checks, shared by its state machine, event loop, reporter and handles.
 #[derive(Debug, Default)]
 pub struct Verification {
     /// The state machine's agreement, as of its last change.
@@ -18,8 +20,10 @@ pub struct Verification {
     pub admits_all: bool,
     /// Whether a quorum has confirmed the state with which the node started.
     pub has_started: bool,
-    /// The index of the last snapshot that needed a confirmation, or 0.
+    /// The index of the last snapshot or command that needed a confirmation, or 0.
     pub snapshot: LogIndex,
+    /// The shapes of this node's commands that a Byzantine quorum has been seen to decode.
+    pub confirmed_shapes: BTreeSet<u64>,
 }
 
 impl Verification {

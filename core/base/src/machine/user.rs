@@ -36,6 +36,7 @@ pub use position::AppliedEntry;
 pub use reporter::{Reporter, ReporterAction};
 
 use super::encoding::EncodingError;
+pub use super::fingerprint::shapes_of;
 use super::fingerprint::{combine, extend, hash_unordered};
 use super::stream::{Sink, put};
 use super::typed::{Context, StateMachine};
@@ -144,7 +145,10 @@ impl UserMachine {
     /// The application's state. Returns `None` if it has another type, or after a failure.
     #[must_use]
     pub fn state<S: StateMachine>(&self) -> Option<&S> {
-        let state: &dyn Any = self.state.as_deref().filter(|_| self.failure().is_none())?;
+        if self.failure().is_some() {
+            return None;
+        }
+        let state: &dyn Any = self.state.as_deref()?;
         state.downcast_ref()
     }
 
@@ -308,7 +312,7 @@ impl RawStateMachine for UserMachine {
         self.client = entry.client;
         if self.replica.is_some() && self.agreement.track_members(entry) {
             self.advance(entry.log_time);
-            self.update_checks();
+            self.update_checks(entry.log_time);
         }
     }
 

@@ -1,10 +1,10 @@
 //! Fingerprints ignore harmless differences, and find the others.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet, BinaryHeap, VecDeque};
 
 use serde::Serialize;
 
-use super::{Fingerprint, MAX_FIELDS, hash_of};
+use super::{Fingerprint, MAX_FIELDS, hash_of, shapes_of};
 
 #[test]
 fn hash_ignores_order_of_sequences_and_width_of_numbers() {
@@ -49,4 +49,44 @@ fn flattened_map_has_bounded_fingerprint() {
     }
     let rest = (0..1_000).map(|number| (format!("{number}"), number)).collect();
     assert_eq!(Fingerprint::of(&Open { rest }).unwrap().fields.len(), MAX_FIELDS);
+}
+
+#[test]
+fn fingerprint_depends_on_order_of_lists() {
+    assert_ne!(Fingerprint::of(&vec![1, 2]), Fingerprint::of(&vec![2, 1]));
+    assert_ne!(Fingerprint::of(&VecDeque::from([0, 1])), Fingerprint::of(&VecDeque::from([1, 0])));
+    assert_eq!(Fingerprint::of(&VecDeque::from([1, 2])), Fingerprint::of(&vec![1, 2]));
+}
+
+#[test]
+fn fingerprint_detects_values_swapped_between_elements() {
+    let assigned = [(1, "ann"), (2, "bob")];
+    let swapped = [(1, "bob"), (2, "ann")];
+    assert_ne!(Fingerprint::of(&Vec::from(assigned)), Fingerprint::of(&Vec::from(swapped)));
+    assert_ne!(Fingerprint::of(&BTreeSet::from(assigned)), Fingerprint::of(&BTreeSet::from(swapped)));
+}
+
+#[test]
+#[allow(clippy::disallowed_types, reason = "applications use hash sets")]
+fn fingerprint_ignores_order_of_sets_and_heaps() {
+    let hashed: std::collections::HashSet<u32> = (0..100).collect();
+    let sorted: BTreeSet<u32> = (0..100).collect();
+    assert_eq!(Fingerprint::of(&hashed), Fingerprint::of(&sorted));
+    assert_eq!(Fingerprint::of(&BinaryHeap::from([3, 1, 2])), Fingerprint::of(&BinaryHeap::from([3, 2, 1])));
+}
+
+#[test]
+fn shapes_distinguish_variants_and_widths_but_not_values() {
+    #[derive(Serialize)]
+    #[serde(tag = "type")]
+    enum Tagged {
+        Push { job: String },
+        Cancel { job: String },
+    }
+    let push = shapes_of(&Tagged::Push { job: "a".into() });
+    assert_eq!(push, shapes_of(&Tagged::Push { job: "another".into() }));
+    assert_ne!(push, shapes_of(&Tagged::Cancel { job: "a".into() }));
+    assert_eq!(shapes_of(&vec![1]), shapes_of(&vec![2; 300]));
+    assert_ne!(shapes_of(&1), shapes_of(&256));
+    assert_ne!(shapes_of(&1), shapes_of("a"));
 }
