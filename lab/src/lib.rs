@@ -53,7 +53,7 @@ pub use application::{FailureKind, StateMachineTest, TestFailure, TestReport};
 pub use protocols::ProtocolName;
 pub use quorumscope_core::machine::{Context, Previous, SnapshotError, Snapshotter, StateMachine};
 pub use quorumscope_core::rng::Rng;
-pub use quorumscope_core::types::WallTime;
+pub use quorumscope_core::types::{TimeDelta, WallTime};
 
 // The guide's example imports this crate by name.
 #[cfg(test)]

@@ -76,7 +76,7 @@ pub use quorumscope_core::machine::{
     Snapshotter, StateMachine, encoding,
 };
 pub use quorumscope_core::protocol::Role;
-pub use quorumscope_core::types::{LogIndex, NodeId, Term, WallTime};
+pub use quorumscope_core::types::{LogIndex, NodeId, Term, TimeDelta, WallTime};
 #[doc(inline)]
 pub use {
     quorumscope_core::driver::Stall,

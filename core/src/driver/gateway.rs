@@ -127,6 +127,22 @@ impl Queued {
     }
 }
 
+/// The number of barriers that precede all commands in `backlog`. They are kept there, so that a read does not wait
+/// behind the commands that a slow state machine holds back. If nothing limits commands, the backlog is a plain queue.
+fn reads_ahead(backlog: &VecDeque<Queued>, window: &CommandWindow) -> usize {
+    if window.load.is_some() { backlog.partition_point(|queued| queued.command.is_barrier()) } else { 0 }
+}
+
+/// Removes the oldest request that fits the window. If reads always went first, they could starve the commands.
+fn pop_oldest(backlog: &mut VecDeque<Queued>, window: &CommandWindow) -> Option<Queued> {
+    let position = reads_ahead(backlog, window);
+    let front_since = backlog.front()?.since;
+    if backlog.get(position).is_some_and(|command| command.since < front_since && command.fits(window)) {
+        return backlog.remove(position);
+    }
+    backlog.pop_front_if(|queued| queued.fits(window))
+}
+
 /// The gateway's internal session.
 #[derive(Clone, Debug)]
 struct InternalSession {
@@ -248,9 +264,8 @@ impl Gateway {
         let Some(SessionRequest { session, number, acknowledged }) = session else {
             self.bytes += command.bytes.len();
             let deadline = deadline(now, command.timeout);
-            // A read does not wait behind the commands that a slow state machine holds back.
             let position = if command.is_barrier() && self.window.load.is_some() {
-                self.backlog.partition_point(|queued| queued.command.is_barrier())
+                reads_ahead(&self.backlog, &self.window)
             } else {
                 self.backlog.len()
             };
@@ -358,8 +373,7 @@ impl Gateway {
         }
         while let Some(InternalSession { client, opened: Some(opened), acknowledged, completed }) = &mut self.own
             && completed.len() < WINDOW
-            && let Some(Queued { command, caller, since, deadline }) =
-                self.backlog.pop_front_if(|queued| queued.fits(&self.window))
+            && let Some(Queued { command, caller, since, deadline }) = pop_oldest(&mut self.backlog, &self.window)
         {
             self.bytes -= command.bytes.len();
             if !caller.is_reserved() && is_abandoned(caller) {
@@ -463,7 +477,8 @@ impl Gateway {
                 match result.map_err(unsure) {
                     Err(ProposeError::NoSession) => {
                         self.bytes += command.bytes.len();
-                        self.backlog.push_front(Queued { command, caller, since, deadline });
+                        let position = if command.is_barrier() { 0 } else { reads_ahead(&self.backlog, &self.window) };
+                        self.backlog.insert(position, Queued { command, caller, since, deadline });
                         return Completion::Other;
                     }
                     result => {

@@ -6,6 +6,7 @@ use crate::protocol::Outcome;
 use crate::types::WallTime;
 
 use super::*;
+use crate::driver::MachineLoad;
 use crate::driver::response::to_response;
 
 struct Cluster {
@@ -89,6 +90,43 @@ fn requests_beyond_window_execute_in_order() {
     for (value, result) in results.into_iter().enumerate() {
         assert_eq!(cluster.previous(result), value.checked_sub(1).map(|before| before.to_string()));
     }
+}
+
+#[test]
+fn later_reads_do_not_starve_command() {
+    let mut cluster = Cluster::new();
+    cluster.gateway.window.load = Some(MachineLoad::default());
+    cluster.set("old", None);
+    cluster.settle();
+    let write = cluster.set("new", None);
+    for _ in 0..WINDOW {
+        let read = cluster.next_id();
+        cluster.gateway.execute(MonoTime(1), Command::barrier(), None, read);
+    }
+    let proposals = cluster.gateway.take_proposals(MonoTime(1), &|_| false);
+    cluster.commit(proposals);
+    assert_eq!(cluster.previous(write).as_deref(), Some("old"));
+}
+
+#[test]
+fn read_overtakes_held_command_of_expired_session() {
+    let mut cluster = Cluster::new();
+    cluster.set("old", None);
+    cluster.settle();
+    cluster.time = cluster.time + SESSION_IDLE_LIMIT;
+    let write = cluster.set("new", None);
+    let expired = cluster.gateway.take_proposals(MonoTime(0), &|_| false);
+    cluster.gateway.window.load = Some(MachineLoad { queue_wait: TimeDelta::from_secs(5), ..MachineLoad::default() });
+    let read = cluster.next_id();
+    cluster.gateway.execute(MonoTime(1), Command::barrier(), None, read);
+    cluster.commit(expired);
+    // The first round opens a new session.
+    for _ in 0..2 {
+        let proposals = cluster.gateway.take_proposals(MonoTime(1), &|_| false);
+        cluster.commit(proposals);
+    }
+    assert!(cluster.result(read).unwrap().is_ok());
+    assert!(cluster.result(write).is_none());
 }
 
 #[test]
