@@ -87,11 +87,11 @@ impl<R: Rules> Paxos<R> {
         let Some(exporter) = self.catch_up.exporter() else { return Some(stored) };
         let base = self.log.base().index;
         fetcher.snapshot.take_if(|current| current.meta.index < base);
-        fetcher.retains_log = true;
         let current = fetcher.snapshot.get_or_insert(stored);
         if !current.data.is_empty() {
             return Some(Arc::clone(current));
         }
+        fetcher.retains_log = !exporter.has_failed();
         let export = exporter.export(base)?;
         fetcher.snapshot = None;
         Some(export)
@@ -179,7 +179,12 @@ impl<R: Rules> Paxos<R> {
     }
 
     /// Returns, for each peer that is catching up from a snapshot, the instance after which it needs the log.
-    pub(super) fn catch_up_positions(&self) -> Vec<LogIndex> {
+    #[must_use]
+    pub fn catch_up_positions(&self) -> Vec<LogIndex> {
+        // Copying a state on disk can take minutes, and only the leader can slow the log's growth meanwhile.
+        if self.catch_up.exporter().is_some() && !self.leads() {
+            return Vec::new();
+        }
         let position = |fetcher: &Fetcher| {
             fetcher.snapshot.as_ref().map_or(fetcher.chosen, |snapshot| snapshot.meta.index.max(fetcher.chosen))
         };

@@ -21,7 +21,7 @@ use bytes::Bytes;
 use quorumscope_base::internal::{SendWindow, catch_up_deadline};
 use quorumscope_base::quorum::QuorumSystem;
 use quorumscope_base::rules::{Rule, Rules};
-use quorumscope_base::snapshot::Snapshot;
+use quorumscope_base::snapshot::{Exporter, Snapshot};
 use quorumscope_base::types::{LogIndex, NodeId, Now, Term};
 
 use super::message::{InstallOutcome, InstallSnapshot, InstallSnapshotReply, Message};
@@ -140,6 +140,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         out: &mut Effects,
     ) {
         let (round, base, newest) = (self.round(), self.log.base().index, self.snapshots.index());
+        let is_on_disk = self.snapshots.exporter().is_some();
         let horizon = if self.on(Rule::SnapshotRetry) { reply.round } else { 0 };
         let Some((position, progress)) = self.progress_of(follower) else {
             out.note(|| Event::MessageIgnored { from: follower, reason: IgnoreReason::WrongRole });
@@ -150,7 +151,8 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
             return;
         };
         let index = sending.snapshot.meta.index;
-        if was_silent && index < base {
+        let is_marker = is_on_disk && sending.snapshot.data.is_empty();
+        if (was_silent || is_marker) && index < base {
             // The follower would need another snapshot after this one.
             return self.restart_transfer(position, out);
         }
@@ -158,7 +160,6 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
             out.note(|| Event::MessageIgnored { from: follower, reason: IgnoreReason::Outdated });
             return;
         }
-        let is_marker = sending.snapshot.data.is_empty();
         if sending.window.on_ack(offset, round, horizon) {
             if offset == 0 && index < newest {
                 return self.restart_transfer(position, out);
@@ -196,14 +197,17 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
     }
 
     /// Returns, for each follower that is catching up, the index after which it needs the log.
-    pub(super) fn catch_up_positions(&self) -> Vec<LogIndex> {
+    #[must_use]
+    pub fn catch_up_positions(&self) -> Vec<LogIndex> {
         let Role::Leader(leader) = &self.role else { return Vec::new() };
+        let export_has_failed = self.snapshots.exporter().is_some_and(Exporter::has_failed);
         let position = |progress: &Progress| match &progress.mode {
-            Mode::Snapshot(sending) => sending.snapshot.meta.index,
-            Mode::Probe { .. } | Mode::Replicate => progress.matched,
+            Mode::Snapshot(sending) if export_has_failed && sending.snapshot.data.is_empty() => None,
+            Mode::Snapshot(sending) => Some(sending.snapshot.meta.index),
+            Mode::Probe { .. } | Mode::Replicate => Some(progress.matched),
         };
         let retains = self.on(Rule::CatchUpRetainsLog);
-        leader.progress.iter().filter(|progress| retains && progress.retention.is_some()).map(position).collect()
+        leader.progress.iter().filter(|progress| retains && progress.retention.is_some()).filter_map(position).collect()
     }
 
     fn progress_at(&mut self, position: usize) -> Option<&mut Progress> {

@@ -24,13 +24,15 @@ const MIN_SWEEP_BYTES: u64 = (256 << 10) * SWEEP_INTERVAL.0 / TimeDelta::from_se
 /// Further proposals are rejected, and their gateways retry them. The slowest pace drains this much in 4 seconds.
 const MAX_WAITING_BYTES: u64 = 1 << 20;
 
-/// Only a snapshot releases the log once the peer has caught up, so a paced leader takes one at this interval.
+/// Only a snapshot releases the entries that the peer has received, so a paced leader takes one at this interval.
 const SNAPSHOT_INTERVAL: TimeDelta = TimeDelta::from_secs(1);
 
 /// A token bucket in front of the leader's log.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Pacer {
     budget_bytes: u64,
+    /// Whether the log is retained for a peer. The usual tail can be large too, but it does not keep growing.
+    is_peer_catching_up: bool,
     /// The bytes that may be proposed before the next sweep, or `None` for any amount. Negative after a large proposal.
     credit: Option<i64>,
     waiting: VecDeque<Proposal>,
@@ -40,7 +42,7 @@ pub(super) struct Pacer {
 
 impl Pacer {
     fn refill(&mut self, retained_bytes: u64) {
-        if retained_bytes <= self.budget_bytes / 2 {
+        if !self.is_peer_catching_up || retained_bytes <= self.budget_bytes / 2 {
             self.credit = None;
             return;
         }
@@ -84,10 +86,17 @@ fn cost(proposal: &Proposal) -> u64 {
 }
 
 impl Driver {
-    /// Slows proposals down once the entries before the snapshot use half of `budget_bytes`. At the full budget, they
-    /// pass at 256 KiB per second.
+    /// Slows proposals down while a peer is catching up, once the entries before the snapshot use half of
+    /// `budget_bytes`. At the full budget, they pass at 256 KiB per second.
     pub fn limit_retained_log(&mut self, budget_bytes: u64) {
         self.pacer = Some(Box::new(Pacer { budget_bytes, ..Pacer::default() }));
+    }
+
+    /// Reports whether the protocol retains its log for a peer. See [`Self::limit_retained_log`].
+    pub fn set_peer_catching_up(&mut self, is_catching_up: bool) {
+        if let Some(pacer) = self.pacer() {
+            pacer.is_peer_catching_up = is_catching_up;
+        }
     }
 
     /// Sets the pace until the next sweep.
@@ -95,8 +104,10 @@ impl Driver {
         let Some(pacer) = self.pacer() else { return };
         let entries = cx.snapshots.index.0.saturating_sub(cx.log.base().index.0);
         let payload_bytes = cx.log.bytes().saturating_sub(cx.log.bytes_after(cx.snapshots.index));
+        let was_paced = pacer.credit.is_some();
         pacer.refill(if cx.is_leader() { payload_bytes + entries * ENTRY_BYTES } else { 0 });
-        if pacer.credit.is_some() && cx.now >= pacer.next_snapshot {
+        let is_snapshot_due = if pacer.credit.is_some() { cx.now >= pacer.next_snapshot } else { was_paced };
+        if is_snapshot_due {
             pacer.next_snapshot = cx.now + SNAPSHOT_INTERVAL;
             self.outputs.push_back(Output::TakeSnapshot);
         }
@@ -137,7 +148,7 @@ mod tests {
 
     #[test]
     fn proposals_wait_in_order_until_log_shrinks() {
-        let mut pacer = Pacer { budget_bytes: BUDGET, ..Pacer::default() };
+        let mut pacer = Pacer { budget_bytes: BUDGET, is_peer_catching_up: true, ..Pacer::default() };
         pacer.refill(BUDGET);
         assert_eq!(offer(&mut pacer, &[1, 2, 3, 4, 5, 2]), [vec![1], vec![5]]);
         pacer.refill(BUDGET / 2);
@@ -145,8 +156,15 @@ mod tests {
     }
 
     #[test]
-    fn log_stays_near_budget_while_writes_continue() {
+    fn large_log_alone_delays_nothing() {
         let mut pacer = Pacer { budget_bytes: BUDGET, ..Pacer::default() };
+        pacer.refill(2 * BUDGET);
+        assert_eq!(offer(&mut pacer, &[1, 2, 3, 4, 5]), [vec![1, 2, 3, 4, 5], vec![]]);
+    }
+
+    #[test]
+    fn log_stays_near_budget_while_writes_continue() {
+        let mut pacer = Pacer { budget_bytes: BUDGET, is_peer_catching_up: true, ..Pacer::default() };
         let mut retained = 0;
         for sweep in 0..TimeDelta::from_secs(60).0 / SWEEP_INTERVAL.0 {
             pacer.refill(retained);

@@ -67,7 +67,10 @@ impl DiskStateMachine for Archive {
 
     /// Commits a trivial write with an fsync. A checkpoint would not do: it may skip the fsync while a snapshot is open.
     fn sync(&self) -> DiskResult {
-        Ok(self.db.execute_batch("PRAGMA synchronous = FULL; PRAGMA user_version = 0; PRAGMA synchronous = NORMAL")?)
+        let version: i32 = self.db.pragma_query_value(None, "user_version", |row| row.get(0))?;
+        self.db.pragma_update(None, "synchronous", "FULL")?;
+        self.db.pragma_update(None, "user_version", version)?;
+        Ok(self.db.pragma_update(None, "synchronous", "NORMAL")?)
     }
 
     fn snapshot(&self) -> DiskResult<Connection> {
@@ -99,7 +102,7 @@ impl DiskStateMachine for Archive {
             let id = read_number(input)?;
             let mut text = vec![0; read_number(input)?.try_into()?];
             input.read_exact(&mut text)?;
-            uncommitted_bytes += text.len();
+            uncommitted_bytes += size_of_val(&id) + text.len();
             insert.execute((id, String::from_utf8(text)?))?;
             if uncommitted_bytes >= TRANSACTION_BYTES {
                 self.db.execute_batch("COMMIT; BEGIN")?;

@@ -1,7 +1,7 @@
 //! Measures the SQLite example in separate processes, and fails if a result exceeds its limit. It needs Linux.
 //!
 //! ```text
-//! cargo run --release -p quorumscope-node --example sqlite_bench -- memory raft MEGABYTES
+//! cargo run --release -p quorumscope-node --example sqlite_bench -- memory raft MEGABYTES [ROW_BYTES]
 //! cargo run --release -p quorumscope-node --example sqlite_bench -- kills paxos COUNT
 //! ```
 //!
@@ -17,17 +17,18 @@ use quorumscope_node::{DiskResult, ProtocolKind};
 
 fn main() -> DiskResult {
     child::run_if_requested()?;
-    let usage = "usage: sqlite_bench memory|kills raft|paxos NUMBER";
+    let usage = "usage: sqlite_bench memory raft|paxos MEGABYTES [ROW_BYTES], or sqlite_bench kills raft|paxos COUNT";
     let arguments: Vec<_> = std::env::args().skip(1).collect();
-    let [scenario, protocol, number] = &arguments[..] else { return Err(usage.into()) };
+    let [scenario, protocol, number, options @ ..] = &arguments[..] else { return Err(usage.into()) };
     let protocol = match protocol.as_str() {
         "raft" => ProtocolKind::Raft,
         "paxos" => ProtocolKind::Paxos,
         _ => return Err(usage.into()),
     };
-    match scenario.as_str() {
-        "memory" => scenarios::memory(protocol, number.parse()?),
-        "kills" => scenarios::kills(protocol, number.parse()?),
+    match (scenario.as_str(), options) {
+        ("memory", []) => scenarios::memory(protocol, number.parse()?, scenarios::DEFAULT_ROW_BYTES),
+        ("memory", [row_bytes]) => scenarios::memory(protocol, number.parse()?, row_bytes.parse()?),
+        ("kills", []) => scenarios::kills(protocol, number.parse()?),
         _ => Err(usage.into()),
     }
 }

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use quorumscope_node::{DiskResult, NodeId, ProtocolKind};
 
-use super::child::{Phase, Request};
+use super::child::{Phase, Request, TAG_DIGITS};
 use super::cluster::{Cluster, random};
 
 const MEGABYTE: u64 = 1_000_000;
@@ -12,15 +12,24 @@ const MEGABYTE: u64 = 1_000_000;
 /// The most that a restart may read in addition to the log's files.
 const MAX_RESTART_BYTES: u64 = 10 * MEGABYTE;
 
+pub const DEFAULT_ROW_BYTES: usize = 16_000;
+
+/// Smaller rows get more writers, so that about this many bytes are in flight.
+const IN_FLIGHT_BYTES: usize = 512_000;
+const MAX_WRITERS: usize = 1_024;
+
 /// Fills one node at the default settings, adds a second while the writes continue, and restarts both after SIGKILL.
-pub fn memory(protocol: ProtocolKind, megabytes: u64) -> DiskResult {
-    const ROW_BYTES: usize = 16_000;
+pub fn memory(protocol: ProtocolKind, megabytes: u64, row_bytes: usize) -> DiskResult {
+    if row_bytes < TAG_DIGITS {
+        return Err(format!("a row needs at least {TAG_DIGITS} bytes").into());
+    }
+    let writers = (IN_FLIGHT_BYTES / row_bytes).clamp(1, MAX_WRITERS);
     let limit_bytes = if megabytes <= 500 { 128 << 20 } else { 150 * MEGABYTE };
     let mut cluster = Cluster::new(protocol, 1, None)?;
     cluster.start(0, None)?;
-    cluster.send(0, &Request::Write { writers: 32, bytes: ROW_BYTES })?;
+    cluster.send(0, &Request::Write { writers, bytes: row_bytes })?;
     for quarter in 1..=4 {
-        cluster.wait_for_writes(megabytes * MEGABYTE / 4 / ROW_BYTES as u64)?;
+        cluster.wait_for_writes(megabytes * MEGABYTE / 4 / row_bytes as u64)?;
         check_memory(&mut cluster, 0, limit_bytes, &format!("with {} MB", megabytes * quarter / 4))?;
     }
 
@@ -30,7 +39,7 @@ pub fn memory(protocol: ProtocolKind, megabytes: u64) -> DiskResult {
     cluster.start(1, None)?;
     cluster.call(0, &Request::AddVoter(NodeId(2)))?;
     cluster.call(1, &Request::Read)?;
-    let written = ((cluster.acknowledged.len() - rows_before) * ROW_BYTES) as u64 / MEGABYTE;
+    let written = ((cluster.acknowledged.len() - rows_before) * row_bytes) as u64 / MEGABYTE;
     println!("node 1 caught up in {:.1?}, while clients wrote {written} MB", began.elapsed());
     assert_eq!(cluster.installations, 1, "the new member needs exactly one snapshot");
     for node in [0, 1] {

@@ -76,6 +76,7 @@ impl<P: NativeProtocol> Replica<P> {
         if let Some(error) = exports.transfers.failure.get() {
             return self.executor.halt(StopReason::Storage(error.to_string()));
         }
+        self.driver.set_peer_catching_up(self.executor.protocol().is_peer_catching_up());
         let is_requested = std::mem::take(&mut lock(&exports.transfers.offer).is_requested);
         if lock(&exports.transfers.offer).export.as_ref().is_some_and(|export| Arc::strong_count(export) > 1) {
             exports.last_used = now;
@@ -85,6 +86,7 @@ impl<P: NativeProtocol> Replica<P> {
         }
         match &mut exports.stage {
             Stage::Idle { until } if is_requested && now >= *until => {
+                lock(&exports.transfers.offer).has_failed = false;
                 exports.stage = Stage::Pinning;
                 self.with_machine(|machine, _| machine.get::<DiskMachine>()?.pin(), Self::on_pinned);
             }
@@ -96,6 +98,7 @@ impl<P: NativeProtocol> Replica<P> {
                 }
                 Ok(Err(ExportError::File(error))) => {
                     tracing::error!(%error, "cannot export the state for a peer; the disk needs space for a copy");
+                    lock(&exports.transfers.offer).has_failed = true;
                     exports.stage = Stage::Idle { until: now + RETRY_DELAY };
                 }
                 Ok(Err(ExportError::Application(reason))) => self.halt(StopReason::StateMachine(reason)),

@@ -30,6 +30,11 @@ pub trait NativeProtocol:
     /// Sets where large snapshots are assembled while they are received. Only Raft and Paxos use it.
     fn spool_to(&mut self, _spool: Arc<dyn Spool>) {}
 
+    /// Whether the log is retained for a peer that is catching up from a snapshot.
+    fn is_peer_catching_up(&self) -> bool {
+        false
+    }
+
     /// Whether a peer could start from the state at this committed index.
     fn may_export(&self, _index: LogIndex) -> bool {
         true
@@ -74,6 +79,10 @@ impl NativeProtocol for Raft<AllOn> {
         self.set_spool(spool);
     }
 
+    fn is_peer_catching_up(&self) -> bool {
+        !self.catch_up_positions().is_empty()
+    }
+
     fn latest_voters(&self) -> &[NodeId] {
         &self.membership().voters
     }
@@ -100,6 +109,10 @@ impl NativeProtocol for paxos::Paxos<AllOn> {
 
     fn spool_to(&mut self, spool: Arc<dyn Spool>) {
         self.set_spool(spool);
+    }
+
+    fn is_peer_catching_up(&self) -> bool {
+        !self.catch_up_positions().is_empty()
     }
 
     fn latest_voters(&self) -> &[NodeId] {

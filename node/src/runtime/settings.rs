@@ -27,6 +27,9 @@ const SNAPSHOT_AFTER: (u64, u64) = (100_000, 64 << 20);
 /// up while the snapshot is being built.
 pub(crate) const RETAINED_ENTRIES: u32 = 64;
 
+/// A state on disk also retains the entries since its previous snapshot. This many more take at most about 8 MiB.
+const RETAINED_ENTRIES_ON_DISK: u32 = 8;
+
 const CHUNK_BYTES: u32 = 1 << 20;
 
 /// Chunks in flight to one peer. This carries 100 MB/s at a round-trip time of 80 ms, and fills a quarter of a link's
@@ -83,11 +86,12 @@ fn snapshots(config: &ReplicaConfig) -> SnapshotConfig {
     let bytes = config.consensus.snapshot_bytes.unwrap_or(SNAPSHOT_AFTER.1);
     // The protocols add the size of the stored snapshot, which is empty for a state on disk.
     let catch_up_factor = if config.is_on_disk { 8 } else { 2 };
+    let retained_entries = if config.is_on_disk { RETAINED_ENTRIES_ON_DISK } else { RETAINED_ENTRIES };
     SnapshotConfig {
         threshold,
         threshold_bytes: bounded(bytes),
         interval: TimeDelta(0),
-        retained_entries: RETAINED_ENTRIES.min(threshold / 4),
+        retained_entries: retained_entries.min(threshold / 4),
         chunk_bytes: CHUNK_BYTES,
         chunks_in_flight: CHUNKS_IN_FLIGHT,
         // A snapshot may be one threshold old when its transfer starts. The second covers the time to restore it.

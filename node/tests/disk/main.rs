@@ -13,7 +13,7 @@ mod ledger;
 #[path = "../../examples/sqlite_bench/scenarios.rs"]
 mod scenarios;
 
-use quorumscope_node::{DiskResult, ProtocolKind};
+use quorumscope_node::{DiskResult, DiskStateMachine as _, ProtocolKind};
 
 #[test]
 fn sqlite_survives_kills_under_raft() -> DiskResult {
@@ -31,5 +31,16 @@ fn sqlite_survives_kills_under_paxos() -> DiskResult {
 #[test]
 fn sqlite_state_stays_out_of_memory() -> DiskResult {
     child::run_if_requested()?;
-    scenarios::memory(ProtocolKind::Raft, 140)
+    scenarios::memory(ProtocolKind::Raft, 140, scenarios::DEFAULT_ROW_BYTES)
+}
+
+/// Migration tools keep the version of the schema there.
+#[test]
+fn sqlite_sync_keeps_user_version() -> DiskResult {
+    let dir = tempfile::tempdir()?;
+    let archive = archive::Archive::open(dir.path())?;
+    archive.db.pragma_update(None, "user_version", 7)?;
+    archive.sync()?;
+    assert_eq!(archive.db.pragma_query_value(None, "user_version", |row| row.get::<_, i32>(0))?, 7);
+    Ok(())
 }

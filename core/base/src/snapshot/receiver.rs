@@ -31,6 +31,9 @@ pub trait Spool: Debug + Send + Sync {
 pub trait Exporter {
     /// Returns an export at or after `index`, without blocking. If there is none, starts to make one for a later call.
     fn export(&self, index: LogIndex) -> Option<Arc<Snapshot>>;
+
+    /// Whether the last export has failed, and the next has not begun. No log is retained for a waiting peer meanwhile.
+    fn has_failed(&self) -> bool;
 }
 
 /// The [exporter](Spool::exporter) of a protocol's spool. Always `None` in wasm, which has no files.

@@ -78,4 +78,8 @@ impl Exporter for OnDiskSpool {
     fn export(&self, _: LogIndex) -> Option<Arc<Snapshot>> {
         None
     }
+
+    fn has_failed(&self) -> bool {
+        self.0.file().has_failed
+    }
 }

@@ -244,3 +244,20 @@ fn second_export_at_same_index_replaces_first() {
         assert_eq!(spool.0.file().bytes, data.as_bytes());
     }
 }
+
+#[test]
+fn only_leader_that_can_export_retains_log() {
+    for (id, has_failed, retains) in [(1, false, true), (1, true, false), (2, false, false)] {
+        let mut cluster = Distant::new(1, |_| {}).cluster;
+        let spool = OnDiskSpool::default();
+        spool.0.file().has_failed = has_failed;
+        cluster.nodes[id as usize - 1].act(|node, _| {
+            node.set_spool(Arc::new(spool.clone()));
+            Arc::make_mut(node.catch_up.snapshot.as_mut().unwrap()).data = Vec::new().into();
+        });
+        let body = Body::Fetch { snapshot: LogIndex::ZERO, offset: 0 };
+        let message = Message { ballot: cluster.node(1).promised(), chosen: LogIndex::ZERO, body };
+        cluster.step(id, Input::Receive { from: NodeId(3), message });
+        assert_eq!(!cluster.node(id).catch_up_positions().is_empty(), retains, "n{id}, failed: {has_failed}");
+    }
+}

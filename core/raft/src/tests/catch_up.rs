@@ -289,3 +289,22 @@ fn second_export_at_same_index_replaces_first() {
         assert_eq!(spool.0.file().bytes, data.as_bytes());
     }
 }
+
+#[test]
+fn failed_export_releases_log_until_next_attempt() {
+    let mut distant = Distant::new(Member::Voter, |_| {});
+    let spool = OnDiskSpool::default();
+    for node in distant.cluster.nodes.values_mut() {
+        node.act(|node, _| node.set_spool(Arc::new(spool.clone())));
+    }
+    distant.cluster.snapshot_bytes = 0;
+    distant.disconnect();
+    distant.run(40, 1);
+    distant.is_connected = true;
+    for has_failed in [false, true, false] {
+        spool.0.file().has_failed = has_failed;
+        distant.run(60, 1);
+        let retained = distant.cluster.stored_snapshot(1) - distant.cluster.node(1).disk().base.index.0;
+        assert_eq!(retained <= 20, has_failed, "{retained} entries");
+    }
+}

@@ -66,6 +66,12 @@ impl StateDirs {
 
     /// Stores `total` bytes from `chunks` durably. Leaves no file if the transfer is abandoned.
     fn receive(&self, meta: &SnapshotMeta, total: u64, chunks: &Receiver<Bytes>) -> io::Result<SpoolStatus> {
+        let free = RealDirectory(self.transfers.clone()).space()?.free;
+        if free < total {
+            return Err(io::Error::other(format!(
+                "it has {total} bytes, but only {free} are free; free up disk space and restart the node"
+            )));
+        }
         let mut file = NamedTempFile::new_in(&self.transfers)?;
         let mut written = 0;
         let mut checksum = 0;
@@ -117,6 +123,8 @@ pub(crate) struct Transfers {
     dirs: StateDirs,
     disk: Disk,
     pub(crate) offer: Mutex<Offer>,
+    /// Held during an incoming transfer, so that an abandoned one frees its space before the next begins.
+    receiving: Arc<Mutex<()>>,
     /// The error that ended an incoming transfer. It stops the node.
     pub(crate) failure: Arc<OnceLock<StoreError>>,
 }
@@ -125,6 +133,8 @@ pub(crate) struct Transfers {
 #[derive(Debug, Default)]
 pub(crate) struct Offer {
     pub(crate) is_requested: bool,
+    /// See [`Exporter::has_failed`].
+    pub(crate) has_failed: bool,
     pub(crate) export: Option<Arc<Snapshot>>,
 }
 
@@ -138,7 +148,7 @@ pub(crate) enum ExportError {
 
 impl Transfers {
     pub(crate) fn new(dirs: StateDirs, disk: Disk) -> Self {
-        Self { dirs, disk, offer: Mutex::default(), failure: Arc::default() }
+        Self { dirs, disk, offer: Mutex::default(), receiving: Arc::default(), failure: Arc::default() }
     }
 
     /// Writes `state` to a file, and returns it as a snapshot. Blocks for a time proportional to its size.
@@ -172,9 +182,13 @@ impl Spool for Transfers {
         let dirs = self.dirs.clone();
         let meta = meta.clone();
         let failure = Arc::clone(&self.failure);
-        let receive = move || match dirs.receive(&meta, total, &queue).context("writing", "a received snapshot") {
-            Ok(received) => *lock(&status) = received,
-            Err(error) => drop(failure.set(error)),
+        let receiving = Arc::clone(&self.receiving);
+        let receive = move || {
+            let _receiving = lock(&receiving);
+            match dirs.receive(&meta, total, &queue).context("writing", "a received snapshot") {
+                Ok(received) => *lock(&status) = received,
+                Err(error) => drop(failure.set(error)),
+            }
         };
         if let Err(error) =
             std::thread::Builder::new().name("spool".into()).spawn(receive).context("starting", "a thread")
@@ -195,6 +209,10 @@ impl Exporter for Transfers {
         let export = offer.export.clone().filter(|export| export.meta.index >= index);
         offer.is_requested = export.is_none();
         export
+    }
+
+    fn has_failed(&self) -> bool {
+        lock(&self.offer).has_failed
     }
 }
 
@@ -232,5 +250,35 @@ impl Write for ExportFile<'_> {
 
     fn flush(&mut self) -> io::Result<()> {
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use quorumscope_core::membership::Membership;
+    use quorumscope_core::types::{Term, WallTime};
+
+    use super::*;
+
+    #[test]
+    fn failed_transfer_leaves_no_file() {
+        let data = tempfile::tempdir().unwrap();
+        let dirs = StateDirs::prepare(data.path(), None).unwrap();
+        let meta = SnapshotMeta {
+            index: LogIndex(9),
+            term: Term(1),
+            log_time: WallTime(0),
+            membership: Membership::default(),
+            digest: Digest(0),
+            subscription: None,
+        };
+        for (total, expected) in [(u64::MAX, "free up disk space"), (3, "checksum"), (4, "Ok(Writing)")] {
+            let (sender, chunks) = sync_channel(1);
+            sender.send(Bytes::from_static(b"abc")).unwrap();
+            drop(sender);
+            let result = format!("{:?}", dirs.receive(&meta, total, &chunks));
+            assert!(result.contains(expected), "{result}");
+            assert_eq!(fs::read_dir(&dirs.transfers).unwrap().count(), 0);
+        }
     }
 }
