@@ -99,6 +99,8 @@ pub struct UserMachine {
     /// Shared with frozen copies, so that a failure on the snapshot thread stops the node too.
     failure: Arc<OnceLock<String>>,
     observer: Option<Observer>,
+    /// Why this instance last skipped a command.
+    skip_error: Option<EncodingError>,
 }
 
 impl UserMachine {
@@ -133,6 +135,7 @@ impl UserMachine {
             next_expiry: None,
             failure: Arc::default(),
             observer: None,
+            skip_error: None,
         }
     }
 
@@ -232,6 +235,7 @@ impl UserMachine {
         let index = self.agreement.index;
         if self.agreement.is_byzantine {
             self.agreement.skipped = index;
+            self.skip_error = Some(error.clone());
             self.has_news = true;
             return self.on_state_changed();
         }

@@ -58,6 +58,20 @@ async fn new_rule_serves_no_read_from_old_commands() {
 }
 
 #[tokio::test]
+async fn divergence_names_the_undecodable_command() {
+    #[derive(Default, Serialize, Deserialize)]
+    struct Flags(u64);
+    machine!(Flags, |state, _flag: bool| -> () { state.0 += 1 });
+
+    let mut cluster = started(Pbft, Queue::<1000>::default).await;
+    let wrong = cluster.restart_as(2, Flags::default).await.unwrap();
+    assert_eq!(wrong.read(|flags| flags.0).await, Ok(0));
+    cluster.node(0).propose(50).await.unwrap();
+    let reason = wrong.stopped().await;
+    assert!(reason.contains("could not decode the command in entry"), "{reason}");
+}
+
+#[tokio::test]
 async fn operator_can_accept_other_results() {
     let mut cluster = TestCluster::start(Raft, 1, Queue::<1000>::default).await.unwrap();
     cluster.node(0).propose(50).await.unwrap();

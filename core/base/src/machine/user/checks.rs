@@ -134,9 +134,16 @@ impl UserMachine {
         let confirmed = self.agreement.last_confirmed(Scope::State);
         let is_on_disk = self.state.as_ref().is_some_and(|state| state.database().is_some());
         let advice = if is_on_disk { DATABASE_ADVICE } else { DIVERGENCE_ADVICE };
+        let skipped = self.agreement.skipped;
+        let cause = match &self.skip_error {
+            Some(error) if skipped > confirmed => {
+                format!("; it could not decode the command in entry {skipped}: {error}")
+            }
+            Some(_) | None => String::new(),
+        };
         self.fail(format!(
             "this node has diverged: its results differ from {reference} at index {index}, and were last confirmed at \
-             index {confirmed}; {advice}"
+             index {confirmed}{cause}; {advice}"
         ));
     }
 
