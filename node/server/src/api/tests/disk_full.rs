@@ -75,9 +75,12 @@ async fn full_byzantine_replica_checkpoints_without_clients() {
         config.consensus.election_timeout = Some(Duration::from_secs(2))
     })
     .await;
-    for _ in 0..4 {
+    // A replica reclaims only a store of more than 2 MiB. The values alone must exceed that, because the store's overhead
+    // depends on when it switches segments.
+    for _ in 0..8 {
         nodes.gets("PUT /kv/x", &"1".repeat(300_000), (200, "")).await;
     }
+    nodes.shows(0, "GET /metrics", "consensus_snapshot_index 0\n").await;
     nodes.set_full(0, true).await;
     assert_eq!(nodes.request(0, "PUT /kv/x", "2").await.problem(), (503, "disk-full"));
     nodes.shows(0, "GET /metrics", "consensus_disk_full 1\n").await;
