@@ -113,6 +113,8 @@ impl<P: NativeProtocol> EventLoop<P> {
                 () = &mut timer, if runs => Wakeup::Timer,
                 () = tokio::task::yield_now(), if has_input => Wakeup::Work,
             };
+            // Tokio runs a woken task next. An application's tasks would therefore get one turn each, and no batch.
+            let expects_requests = matches!(wakeup, Wakeup::Request(_)) && self.replicas.has_machine_thread();
             match wakeup {
                 Wakeup::Packet(from, packet) => _ = self.replicas.on_payload(from, &packet, self.extension.as_deref()),
                 Wakeup::Request(request) => self.on_request(request),
@@ -121,8 +123,8 @@ impl<P: NativeProtocol> EventLoop<P> {
                 Wakeup::Timer => armed = MonoTime(u64::MAX),
                 Wakeup::Work => {}
             }
-            if self.replicas.has_groups() {
-                // A turn costs more with many groups, so let the links and clients add to this one.
+            // A turn costs more with many groups, so let the links and clients add to this one.
+            if expects_requests || self.replicas.has_groups() {
                 tokio::task::yield_now().await;
             }
             if !self.replicas.is_paused() {

@@ -134,6 +134,10 @@ impl<P: NativeProtocol> Replicas<P> {
         self.shared_log.is_some()
     }
 
+    pub(super) fn has_machine_thread(&self) -> bool {
+        self.all.first().is_some_and(|replica| replica.machine_thread.is_some())
+    }
+
     pub(super) fn has_failed(&self) -> bool {
         self.fatal.borrow().is_some()
     }
