@@ -27,7 +27,7 @@ const SNAPSHOT_BYTES: u64 = 8 << 20;
 const SEGMENT_BYTES: u64 = 4 << 20;
 
 /// The log retained for peers, and the entries that wait for the database, as multiples of `snapshot_bytes`.
-const RETAINED_LOG_FACTOR: u64 = 6;
+const RETAINED_LOG_FACTOR: u64 = 3;
 const BACKLOG_FACTOR: u64 = 4;
 
 /// Rejects a Byzantine protocol, and fills in the defaults for a state on disk.
