@@ -11,12 +11,24 @@ struct Skipped {
     prefixes: &'static [&'static str],
 }
 
-const SKIPPED: [Skipped; 6] = [
+const SKIPPED: [Skipped; 7] = [
     Skipped { description: "tests of real processes", prefixes: &["native::", "sqlite_"] },
     Skipped { description: "tests of `explore` with a NATS server", prefixes: &["distributed::nats::"] },
     Skipped {
         description: "tests of `quorumscope test` with Python and Go nodes",
         prefixes: &["maelstrom::verdicts::", "maelstrom::crashes::", "maelstrom::mit_adapter"],
+    },
+    Skipped {
+        description: "tests of an application's cluster that wait for timeouts or restarts",
+        prefixes: &[
+            "faults::",
+            "node::tests::blocking::",
+            "node::tests::checkpoints::",
+            "node::tests::divergence::",
+            "node::tests::operations::",
+            "node::tests::recovery::",
+            "node::tests::upgrade::",
+        ],
     },
     Skipped { description: "tests of nodes behind the relay", prefixes: &["live::"] },
     Skipped { description: "replays of the golden runs in the npm package", prefixes: &["parity::npm_package"] },
