@@ -5,28 +5,9 @@ use std::collections::{HashMap, HashSet};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::{size_of, under_each_protocol};
+use super::{machine, size_of, under_each_protocol};
 use crate::testing::TestCluster;
 use crate::{Context, LogIndex, Node, NodeError, ProtocolKind, Rejection, RequestError, StateMachine};
-
-/// Implements `StateMachine`. All types get one name, as the versions of one application have.
-macro_rules! machine {
-    ($state:ty, |$this:ident, $command:ident: $input:ty| -> $output:ty $body:block) => {
-        impl StateMachine for $state {
-            type Command = $input;
-            type Output = $output;
-
-            fn apply(&mut self, $command: $input, _: &Context) -> $output {
-                let $this = self;
-                $body
-            }
-
-            fn name() -> &'static str {
-                "Queue"
-            }
-        }
-    };
-}
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 struct Job {
