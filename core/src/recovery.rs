@@ -3,10 +3,15 @@
 //! A survivor may hold entries that were committed, and acknowledged to a client, without its knowledge. Raft keeps
 //! them in its log, and the other protocols in their hard state. [`Salvage`] includes all of them up to the first gap.
 //! Some may never have committed, but no client was told that they were rejected.
+//!
+//! Under a Byzantine protocol, no single survivor need have the whole history: one may have the longest log, and another
+//! a later batch. A PBFT replica may even have acknowledged that batch. So a salvage can also use the hard states of
+//! the other survivors, none of which may have a higher rank.
 
 #[cfg(test)]
 mod tests;
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -32,7 +37,7 @@ pub struct Salvage {
     pub log_time: WallTime,
     /// The latest membership.
     pub members: Membership,
-    /// Of several survivors, the one with the highest rank has the most recent history. Under Raft this is the last
+    /// Of several survivors, the one with the highest rank has the most recent log. Under Raft this is the last
     /// term and index (§5.4.1). Otherwise it is the commit index and the last index.
     pub rank: (u64, u64),
     is_byzantine: bool,
@@ -72,28 +77,39 @@ impl Salvage {
         salvage
     }
 
-    /// Salvages a PBFT store, including the batches that it has accepted.
+    /// Salvages a PBFT store, including the batches that it or the `others` have accepted.
     #[must_use]
-    pub fn of_pbft(image: &DiskImage<pbft::HardState>) -> Self {
-        Self::of_epoch(image, &image.hard.epoch, &pbft_batches(&image.hard, image.last_index()))
-    }
-
-    /// Salvages a HotStuff store, including the branch with the highest QC.
-    #[must_use]
-    pub fn of_hotstuff(image: &DiskImage<hotstuff::HardState>) -> Self {
-        Self::of_epoch(image, &image.hard.epoch, &hotstuff_batches(&image.hard, image.last_index()))
-    }
-
-    /// Salvages a store of the hybrid, including the batches that its current protocol has accepted.
-    #[must_use]
-    pub fn of_hybrid(image: &DiskImage<hybrid::HardState>) -> Self {
+    pub fn of_pbft(image: &DiskImage<pbft::HardState>, others: &[pbft::HardState]) -> Self {
         let hard = &image.hard;
+        let peers: Vec<_> = others.iter().filter(|other| other.epoch.number == hard.epoch.number).collect();
+        Self::of_epoch(image, &hard.epoch, &pbft_batches(hard, &peers, image.last_index()))
+    }
+
+    /// Salvages a HotStuff store, including the branch with the highest QC among its blocks and those of the `others`.
+    #[must_use]
+    pub fn of_hotstuff(image: &DiskImage<hotstuff::HardState>, others: &[hotstuff::HardState]) -> Self {
+        let hard = &image.hard;
+        let peers: Vec<_> = others.iter().filter(|other| other.epoch.number == hard.epoch.number).collect();
+        Self::of_epoch(image, &hard.epoch, &hotstuff_batches(hard, &peers, image.last_index()))
+    }
+
+    /// Salvages a store of the hybrid, including the batches that it or the `others` have accepted in its current
+    /// protocol.
+    #[must_use]
+    pub fn of_hybrid(image: &DiskImage<hybrid::HardState>, others: &[hybrid::HardState]) -> Self {
+        let hard = &image.hard;
+        let same_era = others.iter().filter(|other| other.epoch.number == hard.epoch.number && other.era == hard.era);
+        // If only another survivor has switched to PBFT, both logs end at the switch, and later links were abandoned.
+        let switched = same_era.clone().find(|other| other.begun && !other.held);
         let batches = if hard.held || hard.ended.is_some() {
             None
-        } else if hard.begun {
-            hard.bft.as_ref().map(|bft| pbft_batches(bft, image.last_index()))
+        } else if hard.begun || switched.is_some() {
+            let base = if hard.begun { Some(hard) } else { switched };
+            let peers: Vec<_> = same_era.filter_map(|other| other.bft.as_deref()).collect();
+            base.and_then(|base| base.bft.as_ref()).map(|bft| pbft_batches(bft, &peers, image.last_index()))
         } else {
-            hard.rounds.as_ref().map(|rounds| rounds_batches(rounds, image.last_index()))
+            let peers: Vec<_> = same_era.filter_map(|other| other.rounds.as_deref()).collect();
+            hard.rounds.as_ref().map(|rounds| rounds_batches(rounds, &peers, image.last_index()))
         };
         Self::of_epoch(image, &hard.epoch, &batches.unwrap_or_default())
     }
@@ -176,34 +192,49 @@ pub fn last_members<H>(image: &DiskImage<H>) -> Option<Membership> {
     logged.or_else(|| earlier().cloned())
 }
 
-// The following functions return the batches that continue a log that ends at `last`. A replica that waits for a state
-// transfer has none: its batches follow a state that it lacks.
+// The following functions return the batches that continue a log that ends at `last`. There are none if the hard state has
+// already advanced to a checkpoint whose snapshot is missing.
 
-fn pbft_batches(hard: &pbft::HardState, last: LogIndex) -> Vec<&Batch> {
+fn pbft_batches<'a>(hard: &'a pbft::HardState, peers: &[&'a pbft::HardState], last: LogIndex) -> Vec<&'a Batch> {
     let mut batches = Vec::new();
-    if hard.stable.as_ref().is_some_and(|stable| stable.checkpoint.index > last) {
+    if hard.stable.as_ref().is_some_and(|stable| stable.checkpoint.index > last)
+        && hard.executed >= hard.low_watermark()
+    {
         return batches;
     }
-    let unexecuted = hard.slots.iter().filter(|(sequence, _)| *sequence > hard.executed);
-    for ((sequence, slot), expected) in unexecuted.zip(hard.executed.next().0..) {
-        // If a value has committed, every later view proposes it again (PBFT §4.4).
-        let prepared = slot.prepared.as_ref().map(|prepared| prepared.subject);
-        let accepted = slot.accepted.map(|(subject, _)| subject);
-        let latest = accepted.into_iter().chain(prepared).max_by_key(|subject| subject.view);
-        let subject = slot.committed.as_ref().map(|proof| proof.subject).or(latest);
-        match subject.and_then(|subject| slot.value(subject.hash)) {
-            Some(value) if sequence.0 == expected => batches.push(value.batch()),
-            Some(_) | None => break,
+    let mut slots = BTreeMap::<_, Vec<_>>::new();
+    for state in peers.iter().chain([&hard]) {
+        for (sequence, slot) in &state.slots {
+            slots.entry(*sequence).or_default().push(slot);
         }
+    }
+    let mut sequence = hard.executed.next();
+    while let Some(batch) = slots.get(&sequence).and_then(|copies| pbft_batch(copies)) {
+        batches.push(batch);
+        sequence = sequence.next();
     }
     batches
 }
 
-fn hotstuff_batches(hard: &hotstuff::HardState, last: LogIndex) -> Vec<&Batch> {
+/// Selects a batch from the survivors' copies of one slot. If a value has committed, every later view proposes it again
+/// (PBFT §4.4). Within a view, a prepared value wins over an accepted one, because the primary may have equivocated.
+fn pbft_batch<'a>(copies: &[&'a pbft::HardSlot]) -> Option<&'a Batch> {
+    let committed = copies.iter().find_map(|slot| Some(slot.committed.as_ref()?.subject));
+    let prepared = copies.iter().filter_map(|slot| Some(slot.prepared.as_ref()?.subject));
+    let accepted = copies.iter().filter_map(|slot| Some(slot.accepted?.0));
+    let subject = committed.or(accepted.chain(prepared).max_by_key(|subject| subject.view))?;
+    copies.iter().find_map(|slot| Some(slot.value(subject.hash)?.batch()))
+}
+
+fn hotstuff_batches<'a>(
+    hard: &'a hotstuff::HardState,
+    peers: &[&'a hotstuff::HardState],
+    last: LogIndex,
+) -> Vec<&'a Batch> {
     if hard.committed.index != last {
         return Vec::new();
     }
-    let mut blocks: Vec<_> = hard.blocks.iter().collect();
+    let mut blocks: Vec<_> = peers.iter().chain([&hard]).flat_map(|state| &state.blocks).collect();
     blocks.sort_by_key(|block| block.view());
     // At most one block is certified in a view, so the QC's view identifies the committed block.
     let mut descendants = BTreeMap::new();
@@ -219,13 +250,24 @@ fn hotstuff_batches(hard: &hotstuff::HardState, last: LogIndex) -> Vec<&Batch> {
     batches
 }
 
-fn rounds_batches(hard: &hybrid::rounds::HardState, last: LogIndex) -> Vec<&Batch> {
+fn rounds_batches<'a>(
+    hard: &'a hybrid::rounds::HardState,
+    peers: &[&'a hybrid::rounds::HardState],
+    last: LogIndex,
+) -> Vec<&'a Batch> {
     let mut batches = Vec::new();
-    if hard.stable.as_ref().is_some_and(|stable| stable.proof.checkpoint.index > last) {
+    if hard.stable.as_ref().is_some_and(|stable| stable.proof.checkpoint.index > last) && hard.committed >= hard.low() {
         return batches;
     }
+    // If two links follow the same one, prefer the survivor with the latest certificate, and then with the latest vote.
+    let mut states = [&[hard], peers].concat();
+    states.sort_by_key(|state| {
+        let prepared = state.prepared.as_ref().map(|prepared| prepared.mark);
+        Reverse([prepared, state.accepted].map(|mark| mark.map(|mark| (mark.term, mark.sequence))))
+    });
+    let links = || states.iter().flat_map(|state| state.links.iter().chain(state.kept.iter().rev()));
     let mut previous = hard.committed_hash;
-    while let Some(link) = hard.links.iter().chain(hard.kept.iter().rev()).find(|link| link.previous() == previous) {
+    while let Some(link) = links().find(|link| link.previous() == previous) {
         batches.push(link.batch());
         previous = link.hash();
     }

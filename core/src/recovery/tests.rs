@@ -3,14 +3,18 @@
 use quorumscope_base::testing::cluster::{Cluster, n};
 use quorumscope_base::testing::entries::entry;
 use quorumscope_base::testing::epochs::EpochProtocol;
+use quorumscope_base::testing::sweep;
 
 use super::*;
+use crate::protocol::Input;
 use crate::replica::epoch::Epochs;
 use crate::rules::Switches;
 
+type Salvager<H> = fn(&DiskImage<H>, &[H]) -> Salvage;
+
 /// After every event: once any replica has applied an entry, it can be salvaged from each member of some quorum, even
 /// from those whose logs lack it. No salvage contradicts it.
-fn quorum_can_salvage_applied_entries<P: EpochProtocol>(salvage: fn(&DiskImage<P::Hard>) -> Salvage) {
+fn quorum_can_salvage_applied_entries<P: EpochProtocol>(salvage: Salvager<P::Hard>) {
     let mut cluster = Cluster::<Epochs<P>>::new(4, 1);
     let mut beyond_log = 0;
     for number in 1..=12 {
@@ -20,7 +24,7 @@ fn quorum_can_salvage_applied_entries<P: EpochProtocol>(salvage: fn(&DiskImage<P
             let Some((index, applied)) = cluster.applied.last_key_value() else { continue };
             let mut holders = 0;
             for node in cluster.nodes.values() {
-                let salvaged = salvage(node.disk());
+                let salvaged = salvage(node.disk(), &[]);
                 holders += u32::from(salvaged.last.index >= *index);
                 if let Some(entry) = salvaged.entries.iter().find(|entry| entry.index == *index) {
                     assert_eq!((&entry.payload, entry.log_time), (&applied.payload, applied.log_time));
@@ -31,7 +35,7 @@ fn quorum_can_salvage_applied_entries<P: EpochProtocol>(salvage: fn(&DiskImage<P
         }
     }
     assert!(beyond_log > 0);
-    let salvaged = salvage(cluster.node(1).disk());
+    let salvaged = salvage(cluster.node(1).disk(), &[]);
     assert_eq!(salvaged.check_lost(n(1), &[n(2)]), Err(RetireError::QuorumSurvives));
     assert_eq!(salvaged.check_lost(n(1), &[n(2), n(3)]), Ok(vec![n(4)]));
 }
@@ -49,6 +53,105 @@ fn hotstuff_salvage_includes_uncommitted_blocks() {
 #[test]
 fn hybrid_salvage_includes_acknowledged_links() {
     quorum_can_salvage_applied_entries::<hybrid::Hybrid<Switches>>(Salvage::of_hybrid);
+}
+
+/// Loses two of four replicas after every event of a run with message loss and partitions. With the other survivor's
+/// hard state, the one with the higher rank salvages every applied entry that either can salvage alone.
+///
+/// Returns how often it would have missed such an entry without that hard state.
+fn survivors_combine_their_batches<P: EpochProtocol>(salvage: Salvager<P::Hard>) -> u32 {
+    let mut rescued = 0;
+    for seed in sweep::seeds(0..40) {
+        let mut cluster = Cluster::<Epochs<P>>::new(4, seed);
+        cluster.network.loss_ppm = 100_000;
+        for number in 1..=60 {
+            if number % 10 == 0 {
+                cluster.cut.clear();
+                let isolated = cluster.any_node();
+                cluster.cut_off(&[isolated.0]);
+            }
+            cluster.submit_to_all(number % 3 + 1, number);
+            for _ in 0..40 {
+                cluster.tick(1);
+                let applied_through = |salvaged: &Salvage| {
+                    let is_wrong = |entry: &&Arc<Entry>| {
+                        let applied = cluster.applied.get(&entry.index);
+                        applied.is_none_or(|applied| applied.payload != entry.payload)
+                    };
+                    salvaged.entries.iter().find(is_wrong).map_or(salvaged.last.index, |entry| entry.index.previous())
+                };
+                let mut nodes =
+                    [1, 2, 3, 4].map(|node| (cluster.node(node).disk(), salvage(cluster.node(node).disk(), &[])));
+                nodes.sort_by_key(|(_, alone)| alone.rank);
+                for (position, (disk, alone)) in nodes.iter().enumerate() {
+                    for (other_disk, other) in &nodes[..position] {
+                        let combined = salvage(disk, std::slice::from_ref(&other_disk.hard));
+                        let expected = applied_through(alone).max(applied_through(other));
+                        assert!(applied_through(&combined) >= expected, "seed {seed}, at {} µs", cluster.now);
+                        rescued += u32::from(applied_through(alone) < expected);
+                    }
+                }
+            }
+        }
+    }
+    rescued
+}
+
+#[test]
+fn pbft_survivors_combine_their_batches() {
+    let rescued = survivors_combine_their_batches::<pbft::Pbft<Switches>>(Salvage::of_pbft);
+    assert!(rescued > 0 || !sweep::is_whole());
+}
+
+#[test]
+fn hotstuff_survivors_combine_their_blocks() {
+    survivors_combine_their_batches::<hotstuff::HotStuff<Switches>>(Salvage::of_hotstuff);
+}
+
+#[test]
+fn hybrid_survivors_combine_their_links() {
+    let rescued = survivors_combine_their_batches::<hybrid::Hybrid<Switches>>(Salvage::of_hybrid);
+    assert!(rescued > 0 || !sweep::is_whole());
+}
+
+/// The old leader has missed the switch to PBFT. Its abandoned links give it the higher rank.
+#[test]
+fn hybrid_salvage_follows_survivor_that_has_switched() {
+    let mut cluster = Cluster::<Epochs<hybrid::Hybrid<Switches>>>::new(4, 1);
+    cluster.cut_off(&[1]);
+    cluster.request(n(1), &cluster.bundle(1, &[1, 2, 3]));
+    for node in [2, 3].repeat(6) {
+        cluster.step(n(node), Input::Forged { from: n(1) });
+    }
+    cluster.wait_for(20_000, |cluster| cluster.node(2).disk().hard.begun);
+    cluster.network.sync = (20_000, 20_000);
+    cluster.submit_to_all(2, 1);
+    while cluster.applied.is_empty() {
+        assert!(cluster.now < 60_000_000, "the request is applied");
+        cluster.tick(1);
+    }
+    let old_leader = cluster.node(1).disk();
+    let switched = cluster.node(2).disk();
+    assert!(Salvage::of_hybrid(old_leader, &[]).rank > Salvage::of_hybrid(switched, &[]).rank);
+    let combined = Salvage::of_hybrid(old_leader, std::slice::from_ref(&switched.hard));
+    assert_eq!(combined.entries[0].payload, cluster.applied[&LogIndex(1)].payload);
+    assert_eq!(combined.entries.len(), 1);
+}
+
+/// A lagging replica stores a stable checkpoint before it has fetched that state.
+#[test]
+fn pbft_salvage_continues_below_unreached_checkpoint() {
+    let mut cluster = Cluster::<Epochs<pbft::Pbft<Switches>>>::new(4, 1);
+    let mut disks = Vec::new();
+    for number in 1..=u64::from(cluster.config.settings.checkpoint_interval) {
+        cluster.submit_to_all(1, number);
+        cluster.run(200);
+        disks.push(cluster.node(2).disk().clone());
+    }
+    let mut lagging = disks[0].clone();
+    lagging.hard.stable.clone_from(&cluster.node(2).disk().hard.stable);
+    assert!(lagging.hard.low_watermark() > disks[1].hard.executed);
+    assert_eq!(Salvage::of_pbft(&lagging, std::slice::from_ref(&disks[1].hard)).last.index, LogIndex(2));
 }
 
 #[test]

@@ -34,10 +34,14 @@ const FREEZE_TIMEOUT: Duration = Duration::from_secs(300);
 pub struct Retired {
     /// The backup that was written.
     pub backup: Backup,
-    /// Of several survivors, the one with the highest rank has the most recent state.
+    /// Of several survivors, the one with the highest rank has the most recent log.
     pub rank: (u64, u64),
-    /// The other voters that were not named as lost. Retire them too, and restore the backup with the highest `rank`.
+    /// The other voters that were not named as lost. Retire them too, and then call [`Node::retire_with_votes`] on the
+    /// one with the highest `rank`.
     pub survivors: Vec<NodeId>,
+    /// The batches that the node has voted for, in an opaque encoding. They contain commands, so protect them like the
+    /// backup. Empty under Raft and Paxos.
+    pub votes: Vec<u8>,
 }
 
 impl<S: StateMachine> Handle<S> {
@@ -139,11 +143,31 @@ impl<S: StateMachine> Node<S> {
         lost: &[NodeId],
         path: impl AsRef<Path>,
     ) -> Result<Retired, NodeError> {
+        Self::retire_with_votes(config, initial, lost, &[], path)
+    }
+
+    /// Like [`Node::retire`], but adds the [votes](Retired::votes) of the other survivors. Call it on the survivor with
+    /// the highest rank, after retiring them all, and restore this backup.
+    ///
+    /// Under a Byzantine protocol, a survivor with a shorter log may still hold a later command, even one that it has
+    /// acknowledged. The votes are not verified, so leave out any survivor that you do not trust. Under Raft and Paxos
+    /// this call adds nothing: the highest rank has every command that any survivor has applied.
+    ///
+    /// # Errors
+    /// Fails like [`Node::retire`]. Also fails if any of `votes` is corrupt, or comes from another cluster or from a
+    /// survivor with a higher rank.
+    pub fn retire_with_votes(
+        config: &Config,
+        initial: impl FnOnce() -> S,
+        lost: &[NodeId],
+        votes: &[Vec<u8>],
+        path: impl AsRef<Path>,
+    ) -> Result<Retired, NodeError> {
         let path = path.as_ref();
         let failed = |error| NodeError::Input(describe(path, &error));
         let config = for_machine::<S>(config.clone())?;
         let file = BackupWriter::create(path).map_err(failed)?;
-        let (salvage, survivors) = offline::retire(&config, lost)?;
+        let offline::RetiredStore { salvage, survivors, votes } = offline::retire(&config, lost, votes)?;
 
         let _lock = MachineLock::try_acquire(&config.node.data)?;
         if S::IS_ON_DISK {
@@ -152,7 +176,7 @@ impl<S: StateMachine> Node<S> {
             let write =
                 |state| on_disk::write_backup(file, stored_name::<S>(), config.cluster.id, state).map_err(failed);
             let backup = on_disk::retire(&config, machine, &salvage, write)?;
-            return Ok(Retired { backup, rank: salvage.rank, survivors });
+            return Ok(Retired { backup, rank: salvage.rank, survivors, votes });
         }
         let (machine, meta) = replay_verified(initial(), &config, &salvage)?;
         let (digest, state) = machine.stream();
@@ -161,7 +185,7 @@ impl<S: StateMachine> Node<S> {
         let backup = file.write(&header, &state).map_err(failed)?;
         offline::check_failure(&machine)?;
         file.commit().map_err(failed)?;
-        Ok(Retired { backup, rank: salvage.rank, survivors })
+        Ok(Retired { backup, rank: salvage.rank, survivors, votes })
     }
 }
 
@@ -212,14 +236,23 @@ fn replay_verified<S: StateMachine>(
     if salvage.snapshot.is_none() {
         supervisor.pin_initial_state(&mut machine);
     }
+    // With the votes of other survivors, a later call may replay other uncommitted entries.
+    supervisor.records_results = false;
     supervisor.attach(&mut machine, salvage.last.index);
     let mut machine = Sessions::of(machine);
     let meta = offline::replay(&mut machine, salvage)?;
     if let Some(index) = machine.machine().agreement().replay_mismatch() {
-        return Err(NodeError::StateMachine(format!(
+        let mut message = format!(
             "this binary's results differ from the node's earlier ones at index {index}; the data is intact, so retire \
              the node with the binary that it last ran"
-        )));
+        );
+        if config.cluster.protocol.is_byzantine() && index.0 > salvage.rank.0 {
+            message.push_str(
+                ". If this is that binary, the node applied a batch that it had not yet stored. Then create an empty \
+                 file `accept-replay` in its data directory, retire it again, and combine the survivors' votes",
+            );
+        }
+        return Err(NodeError::StateMachine(message));
     }
     Ok((machine, meta))
 }

@@ -99,14 +99,14 @@ impl Daemon {
                 format!("a {protocol} server restores only backups that a quorum has signed; use the last one");
             return Err(NodeError::Input(format!("{reason}. {hint}")));
         }
-        let (salvage, survivors) = offline::retire(&config.replica(), lost).map_err(|error| match error {
+        let retired = offline::retire(&config.replica(), lost, &[]).map_err(|error| match error {
             NodeError::Store(StoreError::Foreign(_)) => NodeError::Input(format!("{error}. {hint}")),
             error => error,
         })?;
         let mut machine = Sessions::<KeyValue>::default();
-        let meta = offline::replay(&mut machine, &salvage)?;
+        let meta = offline::replay(&mut machine, &retired.salvage)?;
         let meta = SnapshotMeta { digest: machine.snapshot_digest(), ..meta };
         let backup = backup::encode(protocol, &Snapshot { meta, data: machine.snapshot().into() });
-        Ok(RetiredState { backup, rank: salvage.rank, survivors })
+        Ok(RetiredState { backup, rank: retired.salvage.rank, survivors: retired.survivors })
     }
 }

@@ -33,6 +33,8 @@ pub(in crate::node) struct NodeSupervisor {
     dir: PathBuf,
     cluster: u64,
     record: File,
+    /// Whether to add new results to the stored record.
+    pub(in crate::node) records_results: bool,
     is_failure_reported: bool,
     /// The version of this binary.
     version: u32,
@@ -52,6 +54,7 @@ impl NodeSupervisor {
             dir: config.node.data.clone(),
             cluster: config.cluster.id,
             record: create(&path).map_err(|error| StoreError::Io(format!("opening {}: {error}", path.display())))?,
+            records_results: true,
             is_failure_reported: false,
             version,
             admission: Arc::new(admission),
@@ -88,9 +91,14 @@ impl NodeSupervisor {
         if fs::remove_file(self.dir.join(ACCEPT_REPLAY)).is_ok() {
             tracing::warn!(through = last_index.0, "the operator has accepted other results for the stored log");
             record.accept_through(last_index);
-            self.on_record(&record);
+            self.store_record(&record);
         }
         machine.supervise(Box::new(self), record);
+    }
+
+    fn store_record(&mut self, record: &ReplayRecord) {
+        let written = self.write(&self.record, record);
+        self.report(written);
     }
 
     /// Returns `None` if the file is missing, is corrupt or belongs to another cluster.
@@ -133,8 +141,9 @@ impl Supervisor for NodeSupervisor {
     }
 
     fn on_record(&mut self, record: &ReplayRecord) {
-        let written = self.write(&self.record, record);
-        self.report(written);
+        if self.records_results {
+            self.store_record(record);
+        }
     }
 
     fn on_initial_state_disputed(&mut self) {

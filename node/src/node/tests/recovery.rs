@@ -79,7 +79,45 @@ async fn backup_under_load_has_completed_commands(protocol: ProtocolKind) {
     assert_eq!(restored.node(0).read(total).await, Ok(10));
 }
 
-under_each_protocol!(one_survivor_recovers_cluster, backup_under_load_has_completed_commands);
+/// The lagging survivor has missed a deposit.
+async fn survivor_adds_votes_of_another(protocol: ProtocolKind) {
+    let dir = tempfile::tempdir().unwrap();
+    let file = |name: &str| dir.path().join(name);
+    let mut old = TestCluster::start(protocol, 4, Bank::default).await.unwrap();
+    let current = old.leader().await.unwrap();
+    let lagging = (current + 3) % 4;
+    let lost = [1, 2].map(|offset| old.config((current + offset) % 4).node.id);
+    for (node, amount) in [(lagging, 1), (current, 10)] {
+        let response = old.node(node).propose(deposit(amount)).await.unwrap();
+        old.node(node).wait_for_index(response.index).await.unwrap();
+        old.take(node).unwrap().shutdown().await;
+    }
+    let retire = |node, votes: &[u8], name| {
+        Node::retire_with_votes(old.config(node), Bank::default, &lost, &[votes.to_vec()], file(name))
+    };
+    let behind = Node::retire(old.config(lagging), Bank::default, &lost, file("behind")).unwrap();
+    assert_fails(retire(current, b"no votes", "best"), "`votes[0]` is corrupt");
+    let best = retire(current, &behind.votes, "best").unwrap();
+    let mut backup = file("best");
+    if protocol.is_byzantine() {
+        assert_fails(retire(lagging, &best.votes, "combined"), "has a higher rank");
+        // Only a crash at the right moment leaves a later batch with a lower rank, so overwrite the rank.
+        let ((cluster, node, _), rest): ((u64, NodeId, [u64; 2]), _) = postcard::take_from_bytes(&best.votes).unwrap();
+        let mut votes = postcard::to_allocvec(&(cluster, node, [0_u64; 2])).unwrap();
+        votes.extend(&rest[..rest.len() - 4]);
+        votes.extend(crc32c::crc32c(&votes).to_le_bytes());
+        retire(lagging, &votes, "combined").unwrap();
+        backup = file("combined");
+    }
+    let restored = TestCluster::restore(protocol, 1, Bank::default, &backup).await.unwrap();
+    assert_eq!(restored.node(0).read(total).await, Ok(11));
+}
+
+under_each_protocol!(
+    one_survivor_recovers_cluster,
+    survivor_adds_votes_of_another,
+    backup_under_load_has_completed_commands
+);
 
 /// An old member returns, and finds the recovered cluster at the addresses of its peers.
 #[tokio::test]

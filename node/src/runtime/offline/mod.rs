@@ -4,6 +4,7 @@
 //! therefore fail the handshake, even at the same addresses.
 
 mod bootstrap;
+mod votes;
 
 use quorumscope_core::executor::LogApplier;
 use quorumscope_core::recovery::Salvage;
@@ -41,26 +42,38 @@ pub fn restored_meta(config: &ReplicaConfig, backup: &SnapshotMeta) -> SnapshotM
     SnapshotMeta { index, term: Term(0), membership: settings::initial_members(config), ..*backup }
 }
 
-/// Retires a node whose cluster has no quorum without the `lost` nodes, so that it never starts again. Returns its
-/// history and the other surviving voters. The call can be repeated.
-pub fn retire(config: &ReplicaConfig, lost: &[NodeId]) -> Result<(Salvage, Vec<NodeId>), NodeError> {
+/// The contents of a retired node's store.
+#[derive(Debug)]
+pub struct RetiredStore {
+    /// The node's history.
+    pub salvage: Salvage,
+    /// The other surviving voters.
+    pub survivors: Vec<NodeId>,
+    /// The node's encoded votes. Empty under Raft and Paxos.
+    pub votes: Vec<u8>,
+}
+
+/// Retires a node whose cluster has no quorum without the `lost` nodes, so that it never starts again. `votes` are
+/// those of other survivors. The call can be repeated.
+pub fn retire(config: &ReplicaConfig, lost: &[NodeId], votes: &[Vec<u8>]) -> Result<RetiredStore, NodeError> {
     match config.cluster.protocol {
-        ProtocolKind::Raft => retire_as(config, lost, Salvage::of_raft),
-        ProtocolKind::Paxos => retire_as(config, lost, Salvage::of_paxos),
-        ProtocolKind::Pbft => retire_as(config, lost, Salvage::of_pbft),
-        ProtocolKind::HotStuff => retire_as(config, lost, Salvage::of_hotstuff),
-        ProtocolKind::Hybrid => retire_as(config, lost, Salvage::of_hybrid),
+        ProtocolKind::Raft => retire_as(config, lost, votes, |image, _| Salvage::of_raft(image)),
+        ProtocolKind::Paxos => retire_as(config, lost, votes, |image, _| Salvage::of_paxos(image)),
+        ProtocolKind::Pbft => retire_as(config, lost, votes, Salvage::of_pbft),
+        ProtocolKind::HotStuff => retire_as(config, lost, votes, Salvage::of_hotstuff),
+        ProtocolKind::Hybrid => retire_as(config, lost, votes, Salvage::of_hybrid),
     }
 }
 
 fn retire_as<H: StorableState>(
     config: &ReplicaConfig,
     lost: &[NodeId],
-    salvage: fn(&DiskImage<H>) -> Salvage,
-) -> Result<(Salvage, Vec<NodeId>), NodeError> {
+    votes: &[Vec<u8>],
+    salvage: fn(&DiskImage<H>, &[H]) -> Salvage,
+) -> Result<RetiredStore, NodeError> {
     let check = |salvaged: &Salvage| salvaged.check_lost(config.node.id, lost).map_err(NodeError::input);
     match launch::open_store(config) {
-        Ok((_, image)) => drop(check(&salvage(&image))?),
+        Ok((_, image)) => drop(check(&salvage(&image, &[]))?),
         Err(StoreError::Retired) => {}
         Err(StoreError::Locked) => return Err(NodeError::input("the node is running; shut it down first")),
         Err(error) if error.is_loss() => {
@@ -68,9 +81,12 @@ fn retire_as<H: StorableState>(
         }
         Err(error) => return Err(error.into()),
     }
-    let salvaged = salvage(&DiskStore::retire(&settings::disk(config))?);
-    let survivors = check(&salvaged)?;
-    Ok((salvaged, survivors))
+    let image = DiskStore::retire(&settings::disk(config))?;
+    let own = salvage(&image, &[]);
+    let survivors = check(&own)?;
+    let others = votes::decode(config, own.rank, votes)?;
+    let votes = votes::encode(config, own.rank, &image.hard)?;
+    Ok(RetiredStore { salvage: salvage(&image, &others), survivors, votes })
 }
 
 /// Brings a new state machine to the end of a salvaged history. Returns the state's metadata, except for the digest.
