@@ -144,7 +144,7 @@ pub enum Body {
         /// The `Sent` record.
         message: RecordId,
     },
-    /// The node's clock reached its deadline.
+    /// The node's clock reached its deadline, or its wall clock jumped ahead while an expiry was pending.
     DeadlineReached,
     /// Writes up to `write_id` are durable.
     Written {

@@ -184,7 +184,7 @@ pub enum Input<M> {
         /// The message.
         message: M,
     },
-    /// The node's clock has reached the deadline.
+    /// The node's clock has reached the deadline. Also delivered early, if the wall clock has jumped ahead.
     DeadlineReached,
     /// Client commands, in order.
     Propose(Vec<Proposal>),

@@ -327,6 +327,12 @@ impl<R: Rules> HotStuff<R> {
         &self.kernel.log
     }
 
+    /// Returns the number of requests in the pool.
+    #[must_use]
+    pub fn pending_requests(&self) -> u64 {
+        self.kernel.pool.requests()
+    }
+
     /// Returns the blocks in the block tree, in no particular order.
     #[must_use]
     pub fn blocks(&self) -> Vec<Arc<Block>> {

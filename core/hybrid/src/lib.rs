@@ -247,6 +247,10 @@ impl<R: Rules> Hybrid<R> {
 
     fn on_deadline(&mut self, now: Now, out: &mut Effects) {
         let due = |deadline: Option<MonoTime>| deadline.is_some_and(|deadline| deadline <= now.mono);
+        if !due(self.next_deadline()) {
+            // The wall clock has jumped, so the current protocol must reschedule the next expiry.
+            return self.step_current(now, Input::DeadlineReached, out);
+        }
         if self.bft.is_none() && due(self.rounds.next_deadline()) {
             self.step_rounds(now, Input::DeadlineReached, out);
         }

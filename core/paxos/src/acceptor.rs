@@ -57,7 +57,8 @@ impl<R: Rules> Paxos<R> {
         out: &mut Effects,
     ) {
         if self.follow(from, ballot, chosen, out) {
-            self.send(from, ballot, Body::HeartbeatReply { beat, durable: self.persist.durable() }, None, out);
+            let durable = self.recovered_index.take().unwrap_or(self.persist.durable());
+            self.send(from, ballot, Body::HeartbeatReply { beat, durable }, None, out);
         }
     }
 

@@ -85,6 +85,9 @@ pub struct Paxos<R: Rules = AllOn> {
     /// The peers that are fetching from this node, ordered by their last Fetch.
     fetchers: Vec<Fetcher>,
     persist: Persist<HardState>,
+    /// The last log index at startup, until the first heartbeat reply has reported it. `None` for a new node, whose
+    /// promotion would otherwise wait for another heartbeat.
+    recovered_index: Option<LogIndex>,
     backlog: u32,
     /// Messages to this node itself, each with the write that must complete before delivery.
     loopback: Vec<(Option<WriteId>, Message)>,
@@ -129,6 +132,7 @@ impl<R: Rules> Protocol for Paxos<R> {
             catch_up: CatchUp::new(image.snapshot.clone()),
             fetchers: Vec::new(),
             persist: Persist::new(image.incarnation, image.last_index()),
+            recovered_index: (image.last_index() > LogIndex::ZERO).then_some(image.last_index()),
             backlog: 0,
             loopback: Vec::new(),
             store_lost: image.format.is_none(),

@@ -67,7 +67,8 @@ pub enum Body {
     HeartbeatReply {
         /// The heartbeat's number.
         beat: u64,
-        /// The highest durable index in the sender's log.
+        /// The highest durable index in the sender's log. The first reply after a restart has the recovered index.
+        /// Otherwise a node that has lost entries could fetch them again before the leader notices the loss.
         durable: LogIndex,
     },
     /// Asks for the values after the sender's chosen prefix.

@@ -237,6 +237,25 @@ fn only_new_leader_serves_reads_after_phase_one() {
     assert_eq!(reads.map(|(_, index, _)| *index).collect::<Vec<_>>(), [LogIndex(1)]);
 }
 
+/// The driver compares this index with the one that the node acknowledged before, to detect an old data directory.
+#[test]
+fn first_heartbeat_reply_reports_log_at_startup() {
+    let mut cluster = Cluster::led(3);
+    cluster.propose(1, "a").run(ALL).propose(1, "b").run(&[1, 2]).restart(3);
+    let recovered = cluster.node(3).chosen();
+    cluster.propose(1, "c").run(ALL);
+    let caught_up = cluster.node(3).chosen();
+    assert!(caught_up > recovered);
+    cluster.timeout(1).run(ALL).timeout(1).run(ALL);
+    let mut reported = Vec::new();
+    for (message, _) in &cluster.nodes[2].hook.sent {
+        if let Body::HeartbeatReply { durable, .. } = message.body {
+            reported.push(durable);
+        }
+    }
+    assert_eq!(reported, [recovered, caught_up]);
+}
+
 #[test]
 fn node_with_lost_store_stays_silent() {
     let mut cluster = Cluster::led(3);

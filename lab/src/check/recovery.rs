@@ -27,6 +27,10 @@ pub(crate) struct Guarantees {
     pub(crate) response: TimeDelta,
     /// Whether the protocol tolerates Byzantine nodes.
     pub(crate) is_byzantine: bool,
+    /// The number of requests in a full block of [`Sample::backlog`].
+    pub(crate) block_requests: u64,
+    /// The time allowed for each such block.
+    pub(crate) block_time: TimeDelta,
 }
 
 /// The state of a cluster that has a healthy quorum.
@@ -42,6 +46,8 @@ pub(crate) struct Sample {
     pub(crate) voters: Vec<VoterSample>,
     /// The invocation time and the client of the oldest pending request of an honest client.
     pub(crate) oldest_request: Option<(Time, ClientId)>,
+    /// The number of queued requests, if a Byzantine voter takes turns as leader. Otherwise 0.
+    pub(crate) backlog: u64,
     /// The feasible changes that were requested since the previous sample, each with the voter that received it.
     pub(crate) changes: Vec<(NodeId, MembershipChange)>,
 }
@@ -67,6 +73,9 @@ pub(crate) struct RecoveryChecks {
     guarantees: Guarantees,
     begins: Time,
     previous: Sample,
+    /// The commit index at `begins`, and the longest backlog since then.
+    first_commit: LogIndex,
+    max_backlog: u64,
     /// The time since which the membership is unchanged.
     members_since: Time,
     voters: Vec<VoterState>,
@@ -106,6 +115,8 @@ impl RecoveryChecks {
             guarantees,
             begins: first.at,
             previous: first.clone(),
+            first_commit: first.committed,
+            max_backlog: first.backlog,
             members_since: first.at,
             voters: Vec::new(),
             changes: Vec::new(),
@@ -114,6 +125,7 @@ impl RecoveryChecks {
 
     /// Returns the violations that `sample` shows. A lasting violation is returned for each sample.
     pub(crate) fn observe(&mut self, sample: Sample) -> Vec<Violation> {
+        self.max_backlog = self.max_backlog.max(sample.backlog);
         let mut found = Vec::new();
         found.extend(self.check_requests(&sample));
         self.check_voters(&sample, &mut found);
@@ -122,10 +134,21 @@ impl RecoveryChecks {
         found
     }
 
+    /// The extra time that a request may spend behind a backlog, as of the last sample.
+    ///
+    /// If leaders rotate, each of f Byzantine voters costs two timeouts in a rotation with 2f+1 honest blocks. So a block
+    /// may take a timeout. Only committed blocks count, so a halted cluster gains no time. No more count than were
+    /// queued at once, so a request cannot be overtaken forever.
+    pub(crate) fn queueing_time(&self) -> TimeDelta {
+        let committed = self.previous.committed.0.saturating_sub(self.first_commit.0);
+        let blocks = committed.min(self.max_backlog) / self.guarantees.block_requests.max(1);
+        TimeDelta(self.guarantees.block_time.0.saturating_mul(blocks))
+    }
+
     fn check_requests(&self, sample: &Sample) -> Option<Violation> {
         let (invoked, client) = sample.oldest_request?;
         let since = invoked.max(self.begins);
-        let is_late = sample.at - since > self.guarantees.response;
+        let is_late = sample.at > since + self.guarantees.response + self.queueing_time();
         is_late
             .then(|| sample.violation(REQUESTS_COMPLETE, None, &format!("{client} has waited for a response"), since))
     }
@@ -166,7 +189,7 @@ impl RecoveryChecks {
             && sample.members == self.previous.members
         {
             let since = invoked.max(self.members_since);
-            if sample.at - since > self.guarantees.response {
+            if sample.at > since + self.guarantees.response + self.queueing_time() {
                 let what = format!("a request has been pending in the driver of {node}");
                 found.push(sample.violation(REQUESTS_COMPLETE, Some(node), &what, since));
             }
@@ -211,7 +234,7 @@ impl RecoveryChecks {
             LEADER_REQUESTS
         };
         let since = self.changes.iter().filter_map(|pending| Some(pending.requests.get(needed - 1)?.1)).min()?;
-        let is_late = sample.at - since > self.guarantees.within;
+        let is_late = sample.at > since + self.guarantees.within + self.queueing_time();
         is_late.then(|| sample.violation(CHANGES_FINISH, None, "a requested membership change has been pending", since))
     }
 
@@ -296,12 +319,19 @@ mod tests {
                 members: Membership::of((1..=4).map(NodeId).collect()),
                 voters: vec![voter],
                 oldest_request: None,
+                backlog: 0,
                 changes: Vec::new(),
             };
             edit(second, &mut sample);
             sample
         };
-        let guarantees = Guarantees { within: TimeDelta(10 * SECOND), response: TimeDelta(12 * SECOND), is_byzantine };
+        let guarantees = Guarantees {
+            within: TimeDelta(10 * SECOND),
+            response: TimeDelta(12 * SECOND),
+            is_byzantine,
+            block_requests: 2,
+            block_time: TimeDelta(SECOND),
+        };
         let mut checks = RecoveryChecks::new(guarantees, &sample(1));
         let found = (1..40).find_map(|second| checks.observe(sample(second)).pop())?;
         Some((found.property, found.at.0 / SECOND))
@@ -316,6 +346,18 @@ mod tests {
     fn request_deadline_excludes_time_under_faults() {
         let found = first_violation(false, |_, sample| sample.oldest_request = Some((Time(0), ClientId(1))));
         assert_eq!(found, Some((REQUESTS_COMPLETE.into(), 14)));
+    }
+
+    #[test]
+    fn backlog_extends_deadline_only_while_it_commits() {
+        for (backlog, last_commit, deadline) in [(1, 99, 14), (10, 99, 19), (10, 5, 16), (10, 1, 14)] {
+            let found = first_violation(true, |second, sample| {
+                sample.oldest_request = Some((Time(0), ClientId(1)));
+                sample.backlog = backlog;
+                sample.committed = LogIndex(second.min(last_commit));
+            });
+            assert_eq!(found, Some((REQUESTS_COMPLETE.into(), deadline)), "{backlog}, {last_commit}");
+        }
     }
 
     #[test]

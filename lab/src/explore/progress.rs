@@ -108,6 +108,9 @@ impl ProgressMonitor {
         if run.error().is_none()
             && let Some(found) = period.check(run.leader(), run.simulation().history(), run.simulation().waiting())
         {
+            if HAS_RECOVERY_CHECKS && found.property != CLIENT_REQUEST && self.postpone_liveness(run, period) {
+                return;
+            }
             let lacks_leader = period.transfer.is_some() && run.leader().is_none();
             if found.property == CLIENT_REQUEST {
                 self.result.unchecked.get_or_insert(Unchecked::NoRequest);
@@ -116,6 +119,22 @@ impl ProgressMonitor {
             }
             self.result.violations.push(found);
         }
+    }
+
+    /// Postpones a failed liveness check by one sample, if the cluster is committing a backlog. Returns whether it did.
+    fn postpone_liveness(&mut self, run: &Run, period: FaultFreePeriod) -> bool {
+        let Some(checks) = &self.recovery else { return false };
+        let latest = period.begins + self.period.within + checks.queueing_time();
+        if latest <= period.deadline() {
+            return false;
+        }
+        let deadline = self.next_sample.map_or(latest, |sample| sample.min(latest));
+        if deadline < run.until() {
+            self.liveness = Some(FaultFreePeriod { within: deadline - period.begins, ..period });
+        } else {
+            self.result.unchecked = Some(Unchecked::TooShort);
+        }
+        true
     }
 
     fn check_recovery(&mut self, run: &mut Run) {
@@ -164,5 +183,11 @@ fn guarantees(run: &Run) -> Guarantees {
         attempts += run.simulation().waiting() / 2;
     }
     let search = attempt.0.saturating_mul(attempts as u64);
-    Guarantees { within, response: TimeDelta(within.0.saturating_add(search)), is_byzantine: scenario.protocol.signs() }
+    Guarantees {
+        within,
+        response: TimeDelta(within.0.saturating_add(search)),
+        is_byzantine: scenario.protocol.signs(),
+        block_requests: scenario.settings.hotstuff.max_batch_requests.into(),
+        block_time: scenario.settings.hotstuff.max_view_timeout,
+    }
 }

@@ -41,6 +41,11 @@ fn keys_expire_after_clocks_jump_back() {
     holds_under_every_protocol(include_str!("../../../tests/scenarios/clocks-jump-back.toml"));
 }
 
+#[test]
+fn idle_cluster_expires_keys_after_clocks_jump_ahead() {
+    holds_under_every_protocol(include_str!("../../../tests/scenarios/clocks-jump-ahead.toml"));
+}
+
 /// The Byzantine protocols under which the scenario `text` fails.
 fn failing_byzantine_protocols(text: &str) -> Vec<ProtocolName> {
     let fails = |protocol: &ProtocolName| {

@@ -270,6 +270,12 @@ macro_rules! one_of {
                 }
             }
 
+            fn queued_requests(&self) -> u64 {
+                match self {
+                    $(Self::$name(protocol) => SimProtocol::queued_requests(protocol.as_ref()),)+
+                }
+            }
+
             fn epoch(&self) -> Option<u64> {
                 match self {
                     $(Self::$name(protocol) => SimProtocol::epoch(protocol.as_ref()),)+

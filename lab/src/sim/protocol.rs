@@ -53,6 +53,11 @@ pub(crate) trait SimProtocol: Attackable {
         None
     }
 
+    /// The number of requests that wait for rotating leaders. 0 in a protocol with a stable leader.
+    fn queued_requests(&self) -> u64 {
+        0
+    }
+
     /// The node's current role and term.
     fn role_and_term(&self) -> (Role, Term);
 
@@ -115,6 +120,11 @@ pub(crate) trait Replica: Instance + Attackable {
     /// The replica's role and view, and its log.
     fn observe(&self) -> ((Role, Term), &Log);
 
+    /// See [`SimProtocol::queued_requests`].
+    fn queued_requests(&self) -> u64 {
+        0
+    }
+
     /// Whether the message carries a chunk of a snapshot.
     fn is_chunk(message: &Self::Message) -> bool;
 }
@@ -146,6 +156,10 @@ impl<P: Replica> SimProtocol for Epochs<P> {
 
     fn epoch(&self) -> Option<u64> {
         Some(self.epoch())
+    }
+
+    fn queued_requests(&self) -> u64 {
+        self.instance().queued_requests()
     }
 
     fn role_and_term(&self) -> (Role, Term) {

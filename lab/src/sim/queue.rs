@@ -49,6 +49,8 @@ pub(crate) enum Event {
     },
     /// The next event of the nodes' drivers is due.
     Driver,
+    /// The nodes exchange clock readings.
+    Pings,
     /// A client starts its next operation.
     Think {
         /// The client's index.

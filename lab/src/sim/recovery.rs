@@ -81,8 +81,17 @@ impl<P: SimProtocol> World<P> {
             members: self.members.clone(),
             voters: voters().map(voter).collect(),
             oldest_request: self.oldest_request(),
+            backlog: self.backlog(&healthy),
             changes,
         })
+    }
+
+    /// The longest queue of a healthy node, if a Byzantine voter can fail its turns as leader.
+    fn backlog(&self, healthy: &[&SimNode<P>]) -> u64 {
+        if !self.members.voters.iter().any(|voter| self.is_attacker(*voter)) {
+            return 0;
+        }
+        healthy.iter().filter_map(|node| node.protocol()).map(SimProtocol::queued_requests).max().unwrap_or(0)
     }
 
     /// The healthy nodes that are connected to a healthy quorum, including those that are not members.

@@ -2,15 +2,23 @@
 //!
 //! Each message between nodes carries its sender's clock reading. The monotonic time passed to the core's `Clocks`
 //! excludes the jumps caused by manually fired timers.
+//!
+//! Native nodes also send readings with their pings, which is how an idle cluster learns of a jump. The simulator adds
+//! pings after the first jump of a run. They take no time, and only a cut link loses them.
 
 use quorumscope_core::clocks::{ClockReading, Clocks};
 use quorumscope_core::record::Endpoint;
 use quorumscope_core::types::{LogIndex, MonoTime, Now, RecordId, Time, TimeDelta, WallTime};
 
 use super::protocol::SimProtocol;
+use super::queue::Event;
 use super::recorder::Stamp;
 use super::world::{SimNode, World};
 use crate::check::property::LOG_TIME;
+use crate::view::Liveness;
+
+/// The time between two pings, as on a native link.
+const PING_INTERVAL: TimeDelta = TimeDelta::from_secs(1);
 
 impl<P: SimProtocol> SimNode<P> {
     /// Returns the node's local clocks, including wall clock jumps. The wall clock saturates at 0.
@@ -54,6 +62,36 @@ impl<P: SimProtocol> World<P> {
     pub(crate) fn receive_clock(&mut self, index: usize, from: Endpoint, reading: ClockReading) {
         if let (Endpoint::Node(from), Some(node)) = (from, self.nodes.get_mut(index)) {
             node.clocks.on_reading(MonoTime(node.clock.read(self.now).wall.0), from, reading);
+        }
+    }
+
+    /// Schedules pings for the rest of the run.
+    pub(crate) fn start_pings(&mut self) {
+        if !self.sends_pings {
+            self.sends_pings = true;
+            self.queue.push(self.now + PING_INTERVAL, Event::Pings);
+        }
+    }
+
+    /// Gives each running node the readings of its peers, and wakes it if its agreed time has jumped ahead.
+    pub(crate) fn on_pings(&mut self) {
+        self.queue.push(self.now + PING_INTERVAL, Event::Pings);
+        for index in 0..self.nodes.len() {
+            if self.nodes[index].liveness != Liveness::Up {
+                continue;
+            }
+            let to = Endpoint::Node(self.nodes[index].id);
+            for peer in 0..self.nodes.len() {
+                let from = Endpoint::Node(self.nodes[peer].id);
+                if peer != index && self.nodes[peer].liveness == Liveness::Up && !self.links.is_cut(from, to) {
+                    self.receive_clock(index, from, self.reading_of(from));
+                }
+            }
+            if let Some(now) = self.update_agreed_time(index)
+                && self.executor_mut(index).is_some_and(|executor| executor.is_deadline_outdated(now))
+            {
+                self.on_deadline(index);
+            }
         }
     }
 

@@ -183,6 +183,8 @@ pub(crate) struct World<P: SimProtocol> {
     pub(crate) progress: ProgressWatch,
     /// `None` until the first sample of the fault-free period.
     pub(crate) recovery: Option<RecoveryWatch>,
+    /// Whether `Event::Pings` is scheduled.
+    pub(crate) sends_pings: bool,
     pub(crate) disks: Rng,
     pub(crate) faults: Rng,
     pub(crate) seeds: Rng,
@@ -273,6 +275,7 @@ where
             time_bound: TimeBound::new(nodes.len(), P::time_tolerance(&config)),
             progress: ProgressWatch::new(&setup),
             recovery: None,
+            sends_pings: false,
             disks: Rng::new(setup.seed, concern::DISK),
             faults: Rng::new(setup.seed, concern::FAULTS),
             seeds: Rng::new(setup.seed, concern::NODES),
@@ -392,6 +395,7 @@ where
             Event::Request { client, number } => self.on_request_timer(client as usize, number),
             Event::Think { client } => self.on_think(client as usize),
             Event::Driver => self.notify_drivers(DriverInput::Timer),
+            Event::Pings => self.on_pings(),
         }
         if self.now >= self.progress.next_sample {
             self.watch_progress();
@@ -451,7 +455,7 @@ where
             Event::Request { client, number } => {
                 self.clients.get(client as usize).is_some_and(|client| client.deadline(number) == Some(due.at))
             }
-            Event::Driver => true,
+            Event::Driver | Event::Pings => true,
             Event::Think { client } => {
                 self.clients.get(client as usize).is_some_and(|client| client.think == due.stamp)
             }
@@ -496,7 +500,7 @@ where
                     node.deferred.push(due.event);
                 }
             }
-            Event::Request { .. } | Event::Think { .. } | Event::Driver => {}
+            Event::Request { .. } | Event::Think { .. } | Event::Driver | Event::Pings => {}
         }
     }
 

@@ -249,7 +249,11 @@ impl<P: NativeProtocol> Replicas<P> {
         for peer in self.pressure.poll(now, has_space, || connected(peers)) {
             peers.map(|peers| peers.send(*peer, Packet::<P::Message>::DiskSpace(has_space).encode_for(group)));
         }
-        self.all.iter_mut().for_each(|replica| replica.sweep(now, &self.pressure));
+        for replica in &mut self.all {
+            // The agreed time may have jumped.
+            replica.has_input |= replica.executor.on_wake();
+            replica.sweep(now, &self.pressure);
+        }
     }
 
     /// Submits the requests of this turn, starts the writes, and then sends messages and responses.

@@ -265,13 +265,17 @@ impl<P: Recordable, C: Clock, M: LogApplier> RecordingExecutor<P, C, M> {
         self.step_operator(text, Input::TransferLeadership { to })
     }
 
-    /// Fires the node's timer if its deadline has passed.
-    pub fn on_wake(&mut self) {
+    /// Fires the node's timer if its deadline has passed, or if a jump of the wall clock has made it outdated. Returns
+    /// whether it did. Call this at [`Self::next_wake`], and every few seconds.
+    pub fn on_wake(&mut self) -> bool {
         let now = self.node.hook.read_clock();
-        if self.next_deadline().is_some_and(|deadline| deadline <= now.mono) {
-            self.record_cause(None, Body::DeadlineReached);
-            self.step(now, Input::DeadlineReached);
+        let has_passed = self.next_deadline().is_some_and(|deadline| deadline <= now.mono);
+        if !has_passed && !self.is_deadline_outdated(now) {
+            return false;
         }
+        self.record_cause(None, Body::DeadlineReached);
+        self.step(now, Input::DeadlineReached);
+        true
     }
 
     /// Fires the timer now, by advancing the node's clock to its deadline.

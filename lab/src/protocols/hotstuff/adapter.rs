@@ -29,6 +29,10 @@ impl Replica for HotStuff<Switches> {
         ((self.role(), self.term()), self.log())
     }
 
+    fn queued_requests(&self) -> u64 {
+        self.pending_requests()
+    }
+
     fn is_chunk(message: &Message) -> bool {
         matches!(message, Message::Chunk(_))
     }

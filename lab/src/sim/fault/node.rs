@@ -104,7 +104,8 @@ impl<P: SimProtocol> World<P> {
             | Event::TasksFinished { .. }
             | Event::Request { .. }
             | Event::Think { .. }
-            | Event::Driver) => {
+            | Event::Driver
+            | Event::Pings) => {
                 self.queue.push(self.now, other);
             }
         }
@@ -153,6 +154,7 @@ impl<P: SimProtocol> World<P> {
         let jumped = &mut self.nodes[index].jumped_us;
         *jumped = if back { jumped.saturating_sub_unsigned(by.0) } else { jumped.saturating_add_unsigned(by.0) };
         self.watch_clocks();
+        self.start_pings();
         let way = if back { "back" } else { "ahead" };
         self.record_condition(Some(index), format!("the wall clock of {node} jumps {way} by {} ms", millis(by)));
         Ok(())

@@ -12,6 +12,7 @@
 
 use super::DurableExecutor;
 use super::tasks::MachineTask;
+use crate::clocks::TOLERANCE;
 use crate::protocol::{EffectsOf, Input, Outcome, Protocol};
 use crate::storage::{Hard, Write};
 use crate::types::{MonoTime, Now};
@@ -49,7 +50,17 @@ impl<P: Protocol, M, H> DurableExecutor<P, M, H> {
         if self.stop_reason.is_some() || self.backlog_bytes > self.timer_limit() {
             return None;
         }
-        self.protocol.next_deadline()
+        // An idle HotStuff replica starts without a timer, and might never take its first step.
+        let first_step = || Some(self.stepped_at.mono + (self.initial_expiry? - self.stepped_at.wall));
+        self.protocol.next_deadline().or_else(first_step)
+    }
+
+    /// Whether to deliver [`Input::DeadlineReached`] early, because the wall clock has jumped ahead since the last step.
+    /// The protocol waits for an expiry on the monotonic clock, so an idle node would otherwise miss it.
+    pub fn is_deadline_outdated(&self, now: Now) -> bool {
+        let expected = self.stepped_at.wall + (now.mono - self.stepped_at.mono);
+        let has_expiry = self.expiry.is_some() || self.initial_expiry.is_some();
+        has_expiry && now.wall > expected + TOLERANCE && self.next_deadline().is_some()
     }
 
     /// Lists the size of the backlog and of the protocol's buffers.

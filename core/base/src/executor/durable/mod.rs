@@ -97,6 +97,10 @@ pub struct DurableExecutor<P: Protocol, M, H = ()> {
     is_expiry_postponed: bool,
     /// The highest wall-clock time or applied log time so far.
     latest_time: WallTime,
+    /// The next expiry in the recovered state. The protocol only learns of it after its first step, which clears this.
+    initial_expiry: Option<WallTime>,
+    /// The clocks at the last step.
+    stepped_at: Now,
     convictions: usize,
 }
 
@@ -144,6 +148,8 @@ impl<P: Protocol, M: LogApplier, H: Hook<P, M>> DurableExecutor<P, M, H> {
             expiry: None,
             is_expiry_postponed: false,
             latest_time: now.wall,
+            initial_expiry: None,
+            stepped_at: now,
             convictions: 0,
         };
         if let Some(snapshot) = &image.snapshot {
@@ -153,6 +159,9 @@ impl<P: Protocol, M: LogApplier, H: Hook<P, M>> DurableExecutor<P, M, H> {
             }
         }
         node.apply_requested = node.applied;
+        if node.stop_reason.is_none() {
+            node.initial_expiry = node.machine.next_expiry();
+        }
         node
     }
 
@@ -187,6 +196,8 @@ impl<P: Protocol, M: LogApplier, H: Hook<P, M>> DurableExecutor<P, M, H> {
             return;
         }
         self.latest_time = self.latest_time.max(now.wall);
+        self.initial_expiry = None;
+        self.stepped_at = now;
         if self.is_backlogged() {
             return self.step_backlogged(now, input, out);
         }

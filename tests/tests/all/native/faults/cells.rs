@@ -99,7 +99,8 @@ pub(super) fn three_days_off(kind: &'static str) -> CellResult {
     }
 }
 
-/// The clock of the node that leads the most groups jumps one hour ahead, and later back.
+/// The clock of the node that leads the most groups jumps one hour ahead, and later back. Then all clocks jump ahead
+/// while the cluster is idle.
 pub(super) fn clock_jump(kind: &'static str) -> CellResult {
     let mut trial = Trial::start(kind, with_movable_clocks);
     take_lock(&trial);
@@ -118,6 +119,16 @@ pub(super) fn clock_jump(kind: &'static str) -> CellResult {
     }
     trial.verify();
     eventually("the clock is healthy again", || trial.check(victim, "clock").filter(|status| status == "healthy"));
+    if trial.has_keys() {
+        for node in &nodes {
+            shift(&trial.cluster, *node, 3_600);
+        }
+        // A Byzantine cluster would order a linearizable read, and so advance log time. Shards have no stale reads.
+        let read = if kind == "shards" { "GET /kv/lock" } else { "GET /kv/lock?consistency=stale" };
+        eventually("the idle cluster expires the lock", || {
+            trial.send(victim, read, "").filter(|reply| reply.status == 404)
+        });
+    }
     CellResult {
         client,
         operator: format!("`clock` says {status} until the clock is right, and the log says \"{line}\""),
@@ -135,6 +146,18 @@ fn write_through(trial: &mut Trial, node: u16) {
     });
 }
 
+/// Waits until a peer knows that `node` has stored its applied entries. Only Raft acknowledges each of them at once.
+fn await_progress_report(trial: &Trial, node: u16) {
+    let applied = trial.metric(node, "consensus_applied_index", "");
+    let acknowledged_to = |peer| {
+        let status = trial.send(peer, "GET /raft/status", "")?.json();
+        status["peers"].as_array()?.iter().find(|peer| peer["node"] == format!("n{node}"))?["acknowledged"].as_u64()
+    };
+    eventually("a peer knows the node's progress", || {
+        trial.cluster.others(node).into_iter().filter_map(acknowledged_to).find(|index| *index >= applied)
+    });
+}
+
 /// A follower restarts from a slightly older copy of its directory, as after the rollback of a virtual machine.
 pub(super) fn old_copy(kind: &'static str) -> CellResult {
     let mut trial = Trial::start(kind, |_| {});
@@ -146,6 +169,9 @@ pub(super) fn old_copy(kind: &'static str) -> CellResult {
     assert!(Command::new("cp").arg("-a").args([&data, &copy]).status().unwrap().success());
     trial.cluster.resume();
     write_through(&mut trial, victim);
+    if kind == "paxos" || trial.is_byzantine() {
+        await_progress_report(&trial, victim);
+    }
     trial.cluster.kill(&[victim]);
     fs::remove_dir_all(&data).and_then(|()| fs::rename(&copy, &data)).unwrap();
     trial.cluster.start(victim);
