@@ -178,6 +178,7 @@ fn statistics(report: &Report, took: Duration) -> String {
             );
         }
         let _ = writeln!(text, "  never hit: {never} other counters (--json lists them)");
+        let _ = writeln!(text, "  runs with faults that last to the end: {}", tally.with_lasting_faults);
     }
     if tally.seeds_failed == 0 && !report.rules_off.is_empty() {
         let _ = writeln!(

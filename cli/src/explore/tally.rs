@@ -12,6 +12,8 @@ pub(super) struct Tally {
     pub(super) runs: u64,
     /// The number of runs that had a spare (initially non-voting) node.
     pub(super) with_spare: u64,
+    /// The number of runs that end with a cut link, a node that is away, or a slow or hung disk.
+    pub(super) with_lasting_faults: u64,
     pub(super) seeds_failed: u64,
     /// The lowest seed that failed.
     pub(super) first_failed: Option<u64>,
@@ -53,6 +55,7 @@ impl Tally {
         Self {
             runs: 1,
             with_spare: has_spare.into(),
+            with_lasting_faults: outcome.has_lasting_faults.into(),
             seeds_failed: failed.into(),
             first_failed: failed.then_some(seed),
             broken: properties
@@ -74,6 +77,7 @@ impl Tally {
         let lowest = |one: Option<u64>, other: Option<u64>| one.into_iter().chain(other).min();
         add(&mut self.runs, other.runs);
         add(&mut self.with_spare, other.with_spare);
+        add(&mut self.with_lasting_faults, other.with_lasting_faults);
         add(&mut self.seeds_failed, other.seeds_failed);
         add(&mut self.events, other.events);
         add(&mut self.committed, other.committed);

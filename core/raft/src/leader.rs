@@ -57,8 +57,8 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
 
     /// Handles the leader's heartbeat timer (Figure 2, "Leaders"; §5.2).
     pub(crate) fn on_heartbeat_timeout(&mut self, now: Now, out: &mut Effects) {
-        let is_still_leader = self.extensions_before_heartbeat(now, out);
-        if !is_still_leader {
+        let may_send = self.extensions_before_heartbeat(now, out);
+        if !may_send {
             return;
         }
 

@@ -87,6 +87,8 @@ pub struct PendingRequest<T> {
     attempt: u32,
     /// Whether an earlier attempt or a duplicate may have reached a log.
     is_uncertain: bool,
+    /// The time since which `to` has rejected every attempt as overloaded.
+    overloaded_since: Option<MonoTime>,
     replies: ReplyQuorum,
 }
 
@@ -279,6 +281,7 @@ impl<T> Client<T> {
         let Some(pending) = find(&mut self.pending, number) else { return Vec::new() };
         if pending.is_in_flight {
             pending.is_uncertain = true;
+            pending.overloaded_since = None;
             // Under a Byzantine protocol the retry goes to all voters, whose replies identify the primary.
             if self.config.routing == Routing::PresumedLeader {
                 pending.to = node_after(&self.nodes, pending.to);
@@ -316,7 +319,7 @@ impl<T> Client<T> {
                 return self.give_up(now, number, reason);
             }
             Outcome::NotLeader { leader } => self.back_off(now, number, leader),
-            Outcome::Overloaded => self.back_off(now, number, None),
+            Outcome::Overloaded => self.on_overloaded(now, number),
             Outcome::Unknown => {
                 self.mark_uncertain(number);
                 self.back_off(now, number, None);
@@ -408,6 +411,7 @@ impl<T> Client<T> {
             is_in_flight: false,
             attempt: 0,
             is_uncertain: false,
+            overloaded_since: None,
             replies: ReplyQuorum::default(),
         });
         self.send(now, number)
@@ -432,6 +436,21 @@ impl<T> Client<T> {
         vec![ClientAction::Send { recipients, text, attempt: pending.attempt, request: pending.request.clone() }]
     }
 
+    /// Retries at the same node, which is usually a busy leader. A node with a hung disk also rejects requests as
+    /// overloaded, so the client tries the next node after one timeout.
+    fn on_overloaded(&mut self, now: MonoTime, number: RequestNumber) {
+        let Some(pending) = find(&mut self.pending, number) else { return };
+        if !pending.is_in_flight {
+            return;
+        }
+        let since = *pending.overloaded_since.get_or_insert(now);
+        if now - since >= self.config.timeout {
+            return self.back_off(now, number, None);
+        }
+        pending.is_in_flight = false;
+        pending.deadline = Some(now + self.config.backoff);
+    }
+
     /// Schedules a retry at `leader`, or else at the next node.
     fn back_off(&mut self, now: MonoTime, number: RequestNumber, leader: Option<NodeId>) {
         let Some(pending) = find(&mut self.pending, number) else { return };
@@ -440,6 +459,7 @@ impl<T> Client<T> {
         }
         pending.is_in_flight = false;
         pending.deadline = Some(now + self.config.backoff);
+        pending.overloaded_since = None;
         pending.to = match leader {
             Some(leader) if self.nodes.contains(&leader) => leader,
             Some(_) | None => node_after(&self.nodes, pending.to),

@@ -112,6 +112,15 @@ fn not_leader_redirects_after_backoff() {
 }
 
 #[test]
+fn overloaded_node_is_retried_for_one_timeout() {
+    let mut client = with_session();
+    for (now, retry) in [(NOW, (N1, 2, 2)), (NOW + CONFIG.backoff, (N1, 2, 3)), (NOW + CONFIG.timeout, (N2, 2, 4))] {
+        client.on_response(now, RequestNumber(2), Outcome::Overloaded);
+        assert_eq!(sent(&client.on_wake(now + CONFIG.backoff)), [retry]);
+    }
+}
+
+#[test]
 fn response_is_delivered_once_and_leader_is_cached() {
     let mut client = with_session();
     client.submit(NOW, Submission { to: Some(N2), ..write() });

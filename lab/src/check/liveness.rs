@@ -42,9 +42,15 @@ pub enum Unchecked {
     /// No request got a response, but all clients limit their attempts, and may have spent them on a faulty node.
     #[error("every client has a limit on its attempts")]
     NoRetry,
-    /// Too many voters stay faulty, or the cut links do not form a partition of the nodes.
-    #[error("too many voters stay faulty, or some links stay cut")]
+    /// No quorum of working voters has all links among its members.
+    #[error("no quorum of healthy voters is connected")]
     NoQuorum,
+    /// A client cannot reach a node that may lead.
+    #[error("a client's link stays cut")]
+    ClientCutOff,
+    /// A voter with a cut link can depose every leader, because the protocol lacks Pre-Vote or CheckQuorum.
+    #[error("without Pre-Vote and CheckQuorum, a voter with a cut link can prevent progress")]
+    PartialPartition,
     /// The network still loses messages at random.
     #[error("the message loss never ends")]
     MessageLoss,

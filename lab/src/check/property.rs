@@ -70,9 +70,11 @@ pub const KEYS_EXPIRE: &str = "Due keys expire";
 pub const VOTERS_VOTE: &str = "Voters vote again";
 /// After the last fault ends, a requested membership change finishes.
 pub const CHANGES_FINISH: &str = "Membership changes finish";
+/// After the last fault begins or ends, changes of the term or view stop, or become ever rarer.
+pub const TERMS_SETTLE: &str = "Terms settle";
 
 /// The properties that `explore::ProgressMonitor` checks from outside a run.
-pub const RECOVERY: [&str; 4] = [REQUESTS_COMPLETE, KEYS_EXPIRE, VOTERS_VOTE, CHANGES_FINISH];
+pub const RECOVERY: [&str; 5] = [REQUESTS_COMPLETE, KEYS_EXPIRE, VOTERS_VOTE, CHANGES_FINISH, TERMS_SETTLE];
 
 /// The properties that an expectation can name, in the order of this file.
 pub const ALL: [&str; 21] = [

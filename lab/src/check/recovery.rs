@@ -1,4 +1,4 @@
-//! Checks that a cluster recovers completely once its faults have ended.
+//! Checks that a healthy quorum recovers completely, and that its terms settle, whichever faults last elsewhere.
 //!
 //! `liveness` requires one response. These checks require that *every* request completes, due keys expire, every
 //! healthy voter votes again, and requested membership changes finish. They judge a series of [`Sample`]s. Each
@@ -6,9 +6,9 @@
 
 use quorumscope_core::membership::{Membership, MembershipChange};
 use quorumscope_core::quorum::ByzantineQuorum;
-use quorumscope_core::types::{ClientId, LogIndex, NodeId, Time, TimeDelta, WallTime};
+use quorumscope_core::types::{ClientId, LogIndex, NodeId, Term, Time, TimeDelta, WallTime};
 
-use super::property::{CHANGES_FINISH, KEYS_EXPIRE, READINESS, REQUESTS_COMPLETE, VOTERS_VOTE};
+use super::property::{CHANGES_FINISH, KEYS_EXPIRE, READINESS, REQUESTS_COMPLETE, TERMS_SETTLE, VOTERS_VOTE};
 use crate::view::Violation;
 
 /// A voter must miss the commits of this many samples. It may miss a few, because a quorum does not wait for it.
@@ -17,6 +17,10 @@ const MISSED_SAMPLES: u32 = 6;
 /// A crash-tolerant leader must receive a change in this many samples. It may reject one while another is in progress
 /// or a learner lags, and loses it when it is deposed.
 const LEADER_REQUESTS: usize = 3;
+
+/// A failed leadership transfer costs its own term and that of the next election. Transfers back off exponentially, so
+/// this many further terms may begin each time that the period doubles in length.
+const TERMS_PER_DOUBLING: u64 = 2;
 
 /// The guarantees of a run's protocol and settings.
 #[derive(Clone, Copy, Debug)]
@@ -31,6 +35,8 @@ pub(crate) struct Guarantees {
     pub(crate) block_requests: u64,
     /// The time allowed for each such block.
     pub(crate) block_time: TimeDelta,
+    /// The number of terms or views that may begin before the cluster has found a leader that works.
+    pub(crate) terms: u64,
 }
 
 /// The state of a cluster that has a healthy quorum.
@@ -50,6 +56,8 @@ pub(crate) struct Sample {
     pub(crate) backlog: u64,
     /// The feasible changes that were requested since the previous sample, each with the voter that received it.
     pub(crate) changes: Vec<(NodeId, MembershipChange)>,
+    /// The term or view that a majority has reached; `None` if leaders rotate.
+    pub(crate) term: Option<Term>,
 }
 
 /// The state of a healthy voter.
@@ -78,6 +86,8 @@ pub(crate) struct RecoveryChecks {
     max_backlog: u64,
     /// The time since which the membership is unchanged.
     members_since: Time,
+    /// The number of samples since then that have shown a new term.
+    new_terms: u64,
     voters: Vec<VoterState>,
     changes: Vec<PendingChange>,
 }
@@ -118,6 +128,7 @@ impl RecoveryChecks {
             first_commit: first.committed,
             max_backlog: first.backlog,
             members_since: first.at,
+            new_terms: 0,
             voters: Vec::new(),
             changes: Vec::new(),
         }
@@ -130,6 +141,7 @@ impl RecoveryChecks {
         found.extend(self.check_requests(&sample));
         self.check_voters(&sample, &mut found);
         found.extend(self.check_changes(&sample));
+        found.extend(self.check_terms(&sample));
         self.previous = sample;
         found
     }
@@ -238,6 +250,24 @@ impl RecoveryChecks {
         is_late.then(|| sample.violation(CHANGES_FINISH, None, "a requested membership change has been pending", since))
     }
 
+    /// A new membership or a new instance, such as the hybrid's PBFT, begins a new count.
+    fn check_terms(&mut self, sample: &Sample) -> Option<Violation> {
+        let term = sample.term?;
+        let previous = self.previous.term?;
+        if sample.members != self.previous.members || term.instance() != previous.instance() {
+            self.new_terms = 0;
+        } else if term > previous {
+            self.new_terms += 1;
+        }
+        let elapsed_bounds = (sample.at - self.members_since).0 / self.guarantees.within.0.max(1);
+        let doublings = u64::from(elapsed_bounds.max(1).ilog2());
+        if self.new_terms <= self.guarantees.terms + TERMS_PER_DOUBLING * doublings {
+            return None;
+        }
+        let what = format!("at least {} terms or views have begun", self.new_terms);
+        Some(sample.violation(TERMS_SETTLE, None, &what, self.members_since))
+    }
+
     fn record_request(&mut self, node: NodeId, change: &MembershipChange, at: Time) {
         let Some(pending) = self.changes.iter_mut().find(|pending| pending.change == *change) else {
             self.changes.push(PendingChange { change: change.clone(), requests: vec![(node, at)] });
@@ -256,7 +286,7 @@ impl RecoveryChecks {
 
 impl Sample {
     fn violation(&self, property: &str, node: Option<NodeId>, what: &str, since: Time) -> Violation {
-        let detail = format!("{what} since {} ms, although the faults have ended", since.0 / 1_000);
+        let detail = format!("{what} since {} ms, although a healthy quorum is connected", since.0 / 1_000);
         Violation { at: self.at, node, property: property.into(), detail }
     }
 }
@@ -321,6 +351,7 @@ mod tests {
                 oldest_request: None,
                 backlog: 0,
                 changes: Vec::new(),
+                term: Some(Term(1)),
             };
             edit(second, &mut sample);
             sample
@@ -331,6 +362,7 @@ mod tests {
             is_byzantine,
             block_requests: 2,
             block_time: TimeDelta(SECOND),
+            terms: 4,
         };
         let mut checks = RecoveryChecks::new(guarantees, &sample(1));
         let found = (1..40).find_map(|second| checks.observe(sample(second)).pop())?;
@@ -373,6 +405,13 @@ mod tests {
         assert_eq!(first_violation(false, |_, sample| sample.voters[0].owes_vote = true), absent);
         assert_eq!(first_violation(false, |_, sample| sample.voters[0].applied = LogIndex(0)), absent);
         assert_eq!(first_violation(false, |second, sample| sample.voters[0].owes_vote = second % 9 > 0), None);
+    }
+
+    #[test]
+    fn term_changes_must_become_rarer() {
+        let periodic = first_violation(false, |second, sample| sample.term = Some(Term(second / 5)));
+        assert_eq!(periodic, Some((TERMS_SETTLE.into(), 35)));
+        assert_eq!(first_violation(false, |second, sample| sample.term = Some(Term(second.ilog2().into()))), None);
     }
 
     #[test]

@@ -35,6 +35,8 @@ pub struct Outcome {
     pub coverage: Coverage,
     /// The faults still active at the liveness deadline; `None` if liveness was not checked.
     pub remaining_faults: Option<ActiveFaults>,
+    /// Whether the run ends with a cut link, a node that is away, or a slow or hung disk.
+    pub has_lasting_faults: bool,
 }
 
 /// The first violation of a run.
@@ -105,6 +107,7 @@ pub fn explore(scenario: &Scenario) -> Result<Outcome, ScenarioError> {
         digest: simulation.digest(),
         coverage: simulation.coverage().clone(),
         remaining_faults,
+        has_lasting_faults: simulation.active_faults().is_any(scenario.disk.1),
     })
 }
 

@@ -183,7 +183,12 @@ fn guarantees(run: &Run) -> Guarantees {
         attempts += run.simulation().waiting() / 2;
     }
     let search = attempt.0.saturating_mul(attempts as u64);
+    // Each node may fail once as leader, and once more because its timer lags. A step may also force a timeout.
+    let nodes = scenario.nodes.len() as u64;
+    let timeouts = scenario.steps.iter().filter(|step| matches!(step.command, Some(StepCommand::Timeout(_))));
+    let forced = timeouts.filter(|step| step.at >= run.fault_free_period().begins).count() as u64;
     Guarantees {
+        terms: 2 * (nodes + 1 + forced),
         within,
         response: TimeDelta(within.0.saturating_add(search)),
         is_byzantine: scenario.protocol.signs(),

@@ -83,6 +83,11 @@ pub(crate) trait Explore {
         true
     }
 
+    /// Whether a healthy quorum makes progress even if another voter has only some of its links.
+    fn resists_disruption(&self) -> bool {
+        true
+    }
+
     /// The coverage counters that a sweep must hit in addition to the common ones.
     fn covers(&self) -> RequiredCoverage;
 

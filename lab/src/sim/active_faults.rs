@@ -27,6 +27,12 @@ pub struct ActiveFaults {
 }
 
 impl ActiveFaults {
+    /// Returns whether a link is cut, a node is away, or a disk is slower than `usual_sync`.
+    #[must_use]
+    pub fn is_any(&self, usual_sync: TimeDelta) -> bool {
+        self.cut > 0 || self.away > 0 || self.disk > usual_sync
+    }
+
     /// Returns whether each fault is at most as severe as in `other`.
     #[must_use]
     pub fn is_within(&self, other: &Self) -> bool {

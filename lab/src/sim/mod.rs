@@ -20,6 +20,7 @@ mod driver_port;
 mod epochs;
 mod execute;
 mod fault;
+mod healthy_quorum;
 mod hook;
 mod initial_state;
 mod machine;

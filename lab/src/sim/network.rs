@@ -210,7 +210,7 @@ impl<M: Clone> Links<M> {
     }
 
     /// Returns the latency range of a link.
-    fn latency(&self, from: Endpoint, to: Endpoint) -> (TimeDelta, TimeDelta) {
+    pub(crate) fn latency(&self, from: Endpoint, to: Endpoint) -> (TimeDelta, TimeDelta) {
         let Network { latency, between, .. } = &self.conditions;
         if between.is_empty() {
             return *latency;

@@ -5,22 +5,15 @@
 use quorumscope_core::membership::{Membership, MembershipChange};
 use quorumscope_core::quorum::ByzantineQuorum;
 use quorumscope_core::record::{Endpoint, Role};
-use quorumscope_core::types::{ClientId, NodeId, Time};
+use quorumscope_core::types::{ClientId, NodeId, Term, Time};
 
 use super::network::Packet;
-use super::progress::Conditions;
 use super::protocol::SimProtocol;
 use super::snapshot::content_of;
 use super::world::{SimNode, World};
 use crate::check::liveness::Unchecked;
 use crate::check::recovery::{Sample, VoterSample};
 use crate::protocols::is_kind;
-
-/// The longest election timeout must cover this many message delays, each with a sync.
-const ELECTION_HOPS: u64 = 4;
-
-/// The same for the longest view timeout, which covers a view change and a request.
-const VIEW_HOPS: u64 = 12;
 
 /// The observations since the last sample.
 #[derive(Clone, Debug, Default)]
@@ -61,9 +54,8 @@ impl<P: SimProtocol> World<P> {
     pub(super) fn sample_recovery(&mut self) -> Result<Sample, Unchecked> {
         let next = RecoveryWatch { silent: self.members.voters.clone(), changes: Vec::new() };
         let RecoveryWatch { silent, mut changes } = self.recovery.replace(next).unwrap_or_default();
-        let healthy = self.healthy_nodes()?;
-        self.check_network(&healthy)?;
-        let voters = || healthy.iter().filter(|node| self.members.voters.contains(&node.id));
+        let healthy = self.healthy_quorum()?;
+        let voters = || healthy.iter().filter(|node| self.members.voters.contains(&node.id) && !self.is_left_out(node));
         changes.retain(|(to, change)| voters().any(|node| node.id == *to) && self.is_feasible(change, &healthy));
         let expects_votes = self.expects_votes(&healthy);
         let voter = |node: &&SimNode<P>| VoterSample {
@@ -83,6 +75,7 @@ impl<P: SimProtocol> World<P> {
             oldest_request: self.oldest_request(),
             backlog: self.backlog(&healthy),
             changes,
+            term: self.quorum_term(&healthy),
         })
     }
 
@@ -94,53 +87,13 @@ impl<P: SimProtocol> World<P> {
         healthy.iter().filter_map(|node| node.protocol()).map(SimProtocol::queued_requests).max().unwrap_or(0)
     }
 
-    /// The healthy nodes that are connected to a healthy quorum, including those that are not members.
-    fn healthy_nodes(&self) -> Result<Vec<&SimNode<P>>, Unchecked> {
-        let side = self.connected_replicas(self.quorum_of(&self.members.voters)).unwrap_or_default();
-        let centre = side.first().map(|index| Endpoint::Node(self.nodes[*index].id)).ok_or(Unchecked::NoQuorum)?;
-        let is_connected = |node: &SimNode<P>| !self.links.is_cut(centre, Endpoint::Node(node.id));
-        let healthy: Vec<_> = self.nodes.iter().filter(|node| node.is_healthy() && is_connected(node)).collect();
-        // In Raft, a configuration takes effect before it commits.
-        let furthest = healthy.iter().filter_map(|node| node.protocol()).max_by_key(|node| node.log().last_index());
-        let newest = furthest.and_then(SimProtocol::members).unwrap_or(&self.members);
-        let sets = [&self.members.voters, &newest.voters, &newest.outgoing];
-        if sets.iter().all(|voters| voters.is_empty() || self.can_commit(voters, &healthy)) {
-            Ok(healthy)
-        } else {
-            Err(Unchecked::NoQuorum)
-        }
-    }
-
-    fn quorum_of(&self, voters: &[NodeId]) -> usize {
-        Conditions::quorum(self.setup.protocol, voters.len() as u32) as usize
-    }
-
-    /// Whether the protocol tolerates the number of `voters` that are not healthy.
-    fn can_commit(&self, voters: &[NodeId], healthy: &[&SimNode<P>]) -> bool {
-        let working = healthy.iter().filter(|node| voters.contains(&node.id)).count();
-        working + self.setup.protocol.tolerated_faults(voters.len() as u32) as usize >= voters.len()
+    /// The term or view that a majority of the voters has reached; `None` if leaders rotate.
+    fn quorum_term(&self, healthy: &[&SimNode<P>]) -> Option<Term> {
+        if self.rotates_leaders() { None } else { self.majority_term(healthy.iter().copied()) }
     }
 
     fn is_attacker(&self, id: NodeId) -> bool {
         self.nodes.iter().any(|node| node.id == id && node.adversary.is_some())
-    }
-
-    /// Rejects links, disks and state machines for which the liveness bound does not hold.
-    fn check_network(&self, healthy: &[&SimNode<P>]) -> Result<(), Unchecked> {
-        let faults = self.active_faults();
-        if faults.drop_ppm > 0 {
-            return Err(Unchecked::MessageLoss);
-        }
-        let protocol = self.setup.protocol;
-        let sync = healthy.iter().map(|node| node.disk.latency.1).max().unwrap_or_default();
-        let (_, apply) = self.setup.machine.apply_latency.unwrap_or_default();
-        let hop = faults.latency.0.saturating_add(sync.max(apply).0);
-        let hops = if protocol.signs() { VIEW_HOPS } else { ELECTION_HOPS };
-        let timeout = self.setup.settings.of(protocol).longest_timeout();
-        if self.links.conditions.bandwidth.is_some() || hop.saturating_mul(hops) > timeout.0 {
-            return Err(Unchecked::Timing);
-        }
-        Ok(())
     }
 
     /// Whether `change` is valid, promotes only healthy nodes, and leaves a healthy quorum.

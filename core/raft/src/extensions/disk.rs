@@ -7,10 +7,14 @@
 //! * A leader transfers leadership (thesis §3.10) if the commit index has been ahead of its durable index for the
 //!   maximum election timeout, and none of its writes has completed in that time. The target is the voter with the
 //!   longest durable log. If the transfer fails, the leader steps down.
+//! * If a voter has been ahead of the leader's disk for that long, but nothing commits, the leader *pauses*: it sends no
+//!   heartbeats and no entries until a write completes. It cannot tell whether the missing voters are down or only cut
+//!   off from it, but the followers' Pre-Vote can. They elect another leader if they have a quorum, and otherwise the
+//!   term continues. After `MAX_STALL_TIMEOUTS` the leader steps down.
 //! * A node whose disk has stalled for the minimum election timeout neither campaigns nor grants pre-votes, because it
 //!   could not persist a vote.
 //!
-//! The leader detects a stall by comparing its durable index with the commit index. Therefore:
+//! The leader detects a stall by comparing its disk with those of the other voters. Therefore:
 //! * A leader that is part of every quorum stays leader.
 //! * If all disks are slow, the leader does not change.
 //! * A stalled disk goes unnoticed until there is a write.
@@ -23,12 +27,43 @@
 use core::cmp::Reverse;
 
 use quorumscope_base::explain;
+use quorumscope_base::protocol::TimerKind;
 use quorumscope_base::quorum::QuorumSystem;
 use quorumscope_base::rules::{Rule, Rules};
-use quorumscope_base::types::{NodeId, Now, TimeDelta};
+use quorumscope_base::types::{LogIndex, MonoTime, NodeId, Now, TimeDelta};
 
 use crate::state::Role;
 use crate::{Effects, Event, FollowerReason, Raft, TimerReason};
+
+/// A paused leader steps down once its disk has stalled for this many maximum election timeouts.
+const MAX_STALL_TIMEOUTS: u64 = 10;
+
+/// A leader's comparison of its own disk with those of the other voters.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct DiskWatch {
+    /// The durable index at the last heartbeat.
+    durable: LogIndex,
+    /// The time since which `durable` has been unchanged and behind the commit index.
+    behind_commit_since: MonoTime,
+    /// The time since which `durable` has been unchanged and behind the log of another voter.
+    behind_voter_since: MonoTime,
+    /// Whether the leader sends no heartbeats and no entries.
+    pub(crate) is_paused: bool,
+    /// The end of the last pause, or the start of this leadership.
+    pub(crate) resumed_at: MonoTime,
+}
+
+impl DiskWatch {
+    pub(crate) fn new(now: MonoTime) -> Self {
+        Self {
+            durable: LogIndex::ZERO,
+            behind_commit_since: now,
+            behind_voter_since: now,
+            is_paused: false,
+            resumed_at: now,
+        }
+    }
+}
 
 impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
     /// Whether pending writes have made no progress for the minimum election timeout.
@@ -36,35 +71,83 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         self.persist.stall_time(now.mono) >= self.config.election_timeout.0 && self.on(Rule::LeaderDiskWorks)
     }
 
-    /// Gives up leadership if only this leader's disk is blocking clients. Called on every heartbeat. Returns whether
-    /// the node is still the leader.
+    /// Yields to the other voters if this leader's disk is blocking clients. Called when a heartbeat is due. Returns
+    /// whether to send it.
     pub(crate) fn check_disk(&mut self, now: Now, out: &mut Effects) -> bool {
+        if !self.on(Rule::LeaderDiskWorks) {
+            return true;
+        }
         let durable = self.persist.durable();
-        let within = self.config.election_timeout.1;
-        let works = self.commit_index <= durable || !self.on(Rule::LeaderDiskWorks);
+        let timeout = self.config.election_timeout.1;
+        let is_behind_commit = durable < self.commit_index;
+        let is_behind_voter = self.is_behind_replacement();
         let Role::Leader(leader) = &mut self.role else { return false };
-        if works || leader.extensions.disk.0 != durable {
-            leader.extensions.disk = (durable, now.mono);
+        let watch = &mut leader.extensions.disk;
+        let has_advanced = watch.durable != durable;
+        watch.durable = durable;
+        if has_advanced || !is_behind_commit {
+            watch.behind_commit_since = now.mono;
+        }
+        if has_advanced || !is_behind_voter {
+            watch.behind_voter_since = now.mono;
+        }
+        let behind_commit = now.mono - watch.behind_commit_since;
+        let behind_voter = now.mono - watch.behind_voter_since;
+
+        let was_paused = watch.is_paused;
+        watch.is_paused = !is_behind_commit && behind_voter >= timeout;
+        if watch.is_paused {
+            if !was_paused {
+                out.note(|| Event::DiskHangs { waited: behind_voter });
+            }
+            self.skip_heartbeat(now, behind_voter, out);
+            return false;
+        }
+        if was_paused {
+            watch.resumed_at = now.mono;
+        }
+        if behind_commit < timeout || leader.extensions.transfer.is_some() {
             return true;
         }
-        let waited = now.mono - leader.extensions.disk.1;
-        if waited < within || leader.extensions.transfer.is_some() {
-            return true;
-        }
-        out.note(|| Event::DiskHangs { waited });
+
+        out.note(|| Event::DiskHangs { waited: behind_commit });
         // After two timeouts, the transfer attempt has failed, so step down instead.
-        let first = waited < TimeDelta(within.0.saturating_mul(2));
-        if first && let Some(to) = self.most_durable(now) {
+        let is_first_attempt = behind_commit < self.timeouts(2);
+        if is_first_attempt && let Some(to) = self.most_durable(now) {
             // No operator is waiting for the result. A rejection is reported as an event and retried on the next
             // heartbeat.
             let _ = self.begin_transfer(now, to, out);
             return true;
         }
+        self.step_down_for_disk(now, out);
+        false
+    }
 
+    /// Whether a voter has stored more than this leader, and the other voters are a quorum without the leader.
+    fn is_behind_replacement(&self) -> bool {
+        let Role::Leader(leader) = &self.role else { return false };
+        let durable = self.persist.durable();
+        let mut followers = leader.progress.iter().take(leader.followers());
+        let is_behind =
+            followers.any(|progress| progress.match_index > durable && self.membership().is_voter(progress.node));
+        is_behind && self.quorum.is_quorum(|voter| voter != self.id)
+    }
+
+    /// Handles the heartbeat timer of a paused leader, whose disk has stalled for `waited`.
+    fn skip_heartbeat(&mut self, now: Now, waited: TimeDelta, out: &mut Effects) {
+        if waited >= self.timeouts(MAX_STALL_TIMEOUTS) {
+            return self.step_down_for_disk(now, out);
+        }
+
+        // Without heartbeats, the followers elect another leader if they have a quorum.
+        explain!(out, "heartbeat.pause", false, []);
+        self.arm(TimerKind::Heartbeat, now.mono, self.config.heartbeat);
+    }
+
+    fn step_down_for_disk(&mut self, now: Now, out: &mut Effects) {
         // No other voter has taken over.
         explain!(out, "heartbeat.disk", false, []);
         self.become_follower(now, None, FollowerReason::DiskHangs, out);
-        false
     }
 
     /// Returns the responsive voter with the highest `matchIndex`. Ties go to the most preferred zone.
@@ -86,7 +169,9 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
     pub(crate) fn discount_clock_jump(&mut self, time: TimeDelta) {
         self.persist.clock_skipped(time);
         if let Role::Leader(leader) = &mut self.role {
-            leader.extensions.disk.1 = leader.extensions.disk.1 + time;
+            let watch = &mut leader.extensions.disk;
+            watch.behind_commit_since = watch.behind_commit_since + time;
+            watch.behind_voter_since = watch.behind_voter_since + time;
         }
     }
 

@@ -83,6 +83,9 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
     #[inline(always)]
     pub(crate) fn free_window(&mut self, position: usize, lacks: bool, out: &mut Effects) -> Option<u32> {
         let Role::Leader(leader) = &mut self.role else { return None };
+        if leader.extensions.disk.is_paused {
+            return None;
+        }
         let progress = leader.progress.get_mut(position)?;
         let config = &*self.config;
         let mut max_entries =

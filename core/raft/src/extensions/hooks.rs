@@ -17,7 +17,7 @@ use crate::{Effects, Event, FollowerReason, IgnoreReason, Raft, VoteRejection};
 impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
     /// Runs before a message's term is compared.
     pub(crate) fn extensions_admit_message(
-        &self,
+        &mut self,
         now: Now,
         from: NodeId,
         message: &Message,
@@ -30,6 +30,12 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         if message.term() > Term::MAX {
             ignore(from, IgnoreReason::Malformed, out);
             return false;
+        }
+        if let Message::RequestVote(request) = message
+            && request.transfer
+            && request.term > self.hard.current_term
+        {
+            self.record_transfer_attempt(now, from, request.term);
         }
         // During the vote lease, a candidate gets no reply and does not raise the term (thesis §4.2.3).
         if let Message::RequestVote(request) = message
@@ -99,6 +105,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
     #[inline]
     pub(crate) fn extensions_on_leader_contact(&mut self, now: Now, leader: NodeId) {
         self.start_vote_lease(now, leader);
+        self.confirm_transfer_attempt(now, leader);
         self.persist_promise(now);
     }
 
@@ -143,7 +150,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         self.heartbeat_observers(out);
     }
 
-    /// Returns whether the node is still the leader.
+    /// Returns whether to send the heartbeat. If not, the leader has stepped down or paused.
     pub(crate) fn extensions_before_heartbeat(&mut self, now: Now, out: &mut Effects) -> bool {
         if !self.check_quorum(now, out) {
             return false;

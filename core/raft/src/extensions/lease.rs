@@ -301,6 +301,11 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
             return true;
         }
         let within = self.config.election_timeout.1;
+        // The followers have nothing to reply to while the leader is paused.
+        let disk = &leader.extensions.disk;
+        if disk.is_paused || now.mono - disk.resumed_at < within {
+            return true;
+        }
         let own = self.id;
         let is_heard =
             |voter: NodeId| voter == own || now.mono - leader.extensions.rounds.last_contact(voter) <= within;
@@ -333,6 +338,9 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
     /// Starts a round, assigns the queued reads to it and sends a heartbeat to every follower. Observers are skipped,
     /// because they cannot confirm leadership.
     pub(crate) fn begin_round(&mut self, now: Now, out: &mut Effects) {
+        if matches!(&self.role, Role::Leader(leader) if leader.extensions.disk.is_paused) {
+            return;
+        }
         let round = self.start_round(now);
         self.batch_reads(round, out);
         self.send_heartbeats(out);

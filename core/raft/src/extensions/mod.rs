@@ -38,10 +38,12 @@ use quorumscope_base::rules::{Rule, Rules};
 use quorumscope_base::storage::DiskImage;
 use quorumscope_base::types::{Digest, LogIndex, MonoTime, NodeId, Now, TimeDelta, WallTime};
 
+use self::disk::DiskWatch;
 use self::lease::{HeartbeatRounds, VoteLeaseState};
 use self::observers::Observers;
 use self::operator::OperatorRequests;
 use self::pending_bytes::PendingBytes;
+use self::prefer::TransferAttempt;
 use self::reads::{LeaderReads, Reads};
 use self::transfer::LeaderTransfer;
 use crate::state::{PendingProposal, Progress};
@@ -59,6 +61,8 @@ pub(crate) struct Extensions {
     vote_lease: VoteLeaseState,
     reads: Reads,
     operator_requests: OperatorRequests,
+    /// At most one for each preferred node.
+    transfer_attempts: Vec<TransferAttempt>,
 }
 
 /// The extensions' state on a leader.
@@ -74,8 +78,7 @@ pub(crate) struct LeaderExtensions {
     rounds: HeartbeatRounds,
     /// Reads waiting for leadership confirmation.
     reads: LeaderReads,
-    /// The durable index, and the time since which it has been stalled behind the commit index.
-    disk: (LogIndex, MonoTime),
+    disk: DiskWatch,
     /// The leadership transfer in progress. Stored in the role so that it cannot carry over into a later term.
     transfer: Option<LeaderTransfer>,
     /// Start of the current stable period, during which a node in a preferred zone has been ready to take over.
@@ -96,6 +99,7 @@ impl Extensions {
             vote_lease: VoteLeaseState::recover(config, image, now.mono),
             reads: Reads::new(image.incarnation),
             operator_requests: OperatorRequests::default(),
+            transfer_attempts: Vec::new(),
         }
     }
 
@@ -117,7 +121,7 @@ impl LeaderExtensions {
             uncommitted,
             rounds: HeartbeatRounds::new(now.mono),
             reads: LeaderReads::default(),
-            disk: (LogIndex::ZERO, now.mono),
+            disk: DiskWatch::new(now.mono),
             transfer: None,
             stable_since: now.mono,
             behind: raft.membership().learners.clone(),

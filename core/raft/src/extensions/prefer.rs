@@ -9,19 +9,38 @@
 //! be responsive and nearly caught up, with no transfer or joint configuration in progress. Each attempt and each new
 //! leader restarts the period, which limits how often a flapping node can cause a leader change.
 //!
+//! A node that responds to the leader may still be unable to lead: it may reach no quorum, or have a slow disk. Attempts
+//! to transfer to one node therefore back off exponentially, until that node has led for a whole backoff. Every voter
+//! that receives the node's RequestVote records the attempt, so the backoff survives a change of leader.
+//!
 //! The leader checks this at each heartbeat, and only if zones are set. Read `transfer` first.
 
 use std::sync::Arc;
 
 use quorumscope_base::quorum::QuorumSystem;
 use quorumscope_base::rules::{Rule, Rules};
-use quorumscope_base::types::{NodeId, Now, TimeDelta};
+use quorumscope_base::types::{MonoTime, NodeId, Now, Term, TimeDelta};
 
 use crate::state::Role;
 use crate::{Effects, Event, Raft};
 
 /// Length of the stable period required before a transfer, in maximum election timeouts.
 const STABLE_TIMEOUTS: u64 = 4;
+
+/// The backoff after the first attempt to transfer to a node, in maximum election timeouts.
+const FIRST_BACKOFF_TIMEOUTS: u64 = 32;
+
+/// The latest attempt to transfer leadership to a preferred node that has not yet shown that it can lead.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct TransferAttempt {
+    to: NodeId,
+    /// The term in which the node campaigns.
+    term: Term,
+    at: MonoTime,
+    backoff: TimeDelta,
+    /// The time before which the node is not preferred.
+    retry_at: MonoTime,
+}
 
 impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
     /// Replaces this node's `leader_zones` at runtime, for example to keep leadership away from certain nodes
@@ -42,7 +61,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         }
         let better = self.preferred_voter(now);
         let waits = self.on(Rule::HandOverInCalm);
-        let required = TimeDelta(self.config.election_timeout.1.0.saturating_mul(STABLE_TIMEOUTS));
+        let required = self.timeouts(STABLE_TIMEOUTS);
         let Role::Leader(leader) = &mut self.role else { return };
         let successor = if leader.extensions.transfer.is_none() { better } else { None };
         let Some((zone, to)) = successor else {
@@ -58,6 +77,56 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         out.note(|| Event::LeadershipPreferred { to, zone, own, calm: stable_for });
         // No caller waits for the result. A rejection is reported as an event.
         let _ = self.begin_transfer(now, to, out);
+        self.record_transfer_attempt(now, to, self.hard.current_term.next());
+    }
+
+    /// Starts or doubles the backoff of `to`, if it is a preferred node. An attempt during a backoff does not extend it.
+    pub(crate) fn record_transfer_attempt(&mut self, now: Now, to: NodeId, term: Term) {
+        if self.zone_of(to).is_none() || self.is_backing_off(now, to) {
+            return;
+        }
+        let backoff = match self.attempt_position(to) {
+            Some(position) => {
+                let previous = self.extensions.transfer_attempts.swap_remove(position);
+                TimeDelta(previous.backoff.0.saturating_mul(2))
+            }
+            None => self.timeouts(FIRST_BACKOFF_TIMEOUTS),
+        };
+        let attempt = TransferAttempt { to, term, at: now.mono, backoff, retry_at: now.mono + backoff };
+        self.extensions.transfer_attempts.push(attempt);
+    }
+
+    /// Ends the backoff of `leader` once the term that it won by a transfer has lasted long enough.
+    #[inline]
+    pub(crate) fn confirm_transfer_attempt(&mut self, now: Now, leader: NodeId) {
+        let Some(position) = self.attempt_position(leader) else { return };
+        let first_backoff = self.timeouts(FIRST_BACKOFF_TIMEOUTS);
+        let stable_period = self.timeouts(STABLE_TIMEOUTS);
+        let Some(attempt) = self.extensions.transfer_attempts.get_mut(position) else { return };
+        if attempt.term != self.hard.current_term {
+            return;
+        }
+        let led_for = now.mono - attempt.at;
+        if led_for >= attempt.backoff {
+            self.extensions.transfer_attempts.swap_remove(position);
+        } else if led_for >= stable_period && attempt.backoff == first_backoff {
+            // One early restart must not delay the node's return. A second attempt still doubles the backoff.
+            attempt.retry_at = now.mono;
+        }
+    }
+
+    #[inline]
+    fn attempt_position(&self, to: NodeId) -> Option<usize> {
+        self.extensions.transfer_attempts.iter().position(|attempt| attempt.to == to)
+    }
+
+    fn is_backing_off(&self, now: Now, to: NodeId) -> bool {
+        self.extensions.transfer_attempts.iter().any(|attempt| attempt.to == to && now.mono < attempt.retry_at)
+    }
+
+    /// The duration of `count` maximum election timeouts.
+    pub(crate) fn timeouts(&self, count: u64) -> TimeDelta {
+        TimeDelta(self.config.election_timeout.1.0.saturating_mul(count))
     }
 
     /// Returns the index of `node`'s zone in `leader_zones`, or `None` if it is not listed.
@@ -81,7 +150,8 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         let ready = followers.filter(|progress| {
             let heard =
                 now.mono - leader.extensions.rounds.last_contact(progress.node) < self.config.election_timeout.0;
-            members.is_voter(progress.node) && (!looks || heard && self.is_nearly_caught_up(progress))
+            let is_ready = heard && self.is_nearly_caught_up(progress) && !self.is_backing_off(now, progress.node);
+            members.is_voter(progress.node) && (is_ready || !looks)
         });
         let ranked = ready.filter_map(|progress| Some((self.zone_of(progress.node)?, progress.node)));
         ranked.filter(|(zone, _)| *zone < own).min()

@@ -84,13 +84,16 @@ fn silent_preferred_node_is_skipped() {
     }
 }
 
-/// The target responds but never receives TimeoutNow. The leader stays in place and retries once per stable period.
+/// The target responds but never receives TimeoutNow. The leader stays in place, and retries after 9 and 17 more
+/// stable periods.
 #[test]
 fn failed_preferred_transfer_backs_off() {
     let mut cluster = led(&[&[3]], true);
-    beat(&mut cluster, 1, 4 * CALM, |envelope| !is_order(envelope));
+    for (periods, expected) in [(9, 1), (1, 2), (15, 2), (2, 3)] {
+        beat(&mut cluster, 1, periods * CALM, |envelope| !is_order(envelope));
+        assert_eq!(tries(&cluster, 1), expected);
+    }
     assert_eq!((cluster.role(1), cluster.term(1)), (Role::Leader, 1));
-    assert!((2..=4).contains(&tries(&cluster, 1)), "{}", tries(&cluster, 1));
     let given_up = cluster.node(1).hook.events.iter().filter(|event| matches!(event, Event::TransferAborted { .. }));
     assert!(given_up.count() + 1 >= tries(&cluster, 1));
 }

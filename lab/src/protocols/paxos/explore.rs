@@ -52,6 +52,11 @@ impl Explore for Settings {
         }
     }
 
+    /// A proposer that hears no leader starts a higher ballot, and every acceptor promises it (§2.4).
+    fn resists_disruption(&self) -> bool {
+        false
+    }
+
     fn sustain(&mut self, settings: SustainedSettings) {
         (self.election_timeout, self.heartbeat) = (settings.timeout, settings.retry);
         self.snapshot_threshold = settings.snapshot_interval;

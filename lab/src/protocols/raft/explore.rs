@@ -106,6 +106,11 @@ impl Explore for Settings {
         high.0 - low.0 > latency.0
     }
 
+    /// Pre-Vote keeps such a voter from deposing the leader, and CheckQuorum keeps it from staying leader.
+    fn resists_disruption(&self) -> bool {
+        self.config.pre_vote && self.config.check_quorum
+    }
+
     fn sustain(&mut self, settings: SustainedSettings) {
         let config = &mut self.config;
         (config.election_timeout, config.heartbeat) = (settings.timeout, settings.retry);

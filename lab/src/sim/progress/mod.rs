@@ -150,7 +150,7 @@ impl<P: SimProtocol> World<P> {
 
     /// The healthy replicas on the side of a partition that has a quorum of them. Returns `None` if there is no such
     /// side, if the cuts do not form a partition, or if a client's link is cut.
-    pub(super) fn connected_replicas(&self, quorum: usize) -> Option<Vec<usize>> {
+    fn connected_replicas(&self, quorum: usize) -> Option<Vec<usize>> {
         if self.links.cut.iter().any(|link| matches!(link, (Endpoint::Client(_), _) | (_, Endpoint::Client(_)))) {
             return None;
         }
@@ -177,7 +177,7 @@ impl<P: SimProtocol> World<P> {
         self.clients.iter().filter(|client| client.left > 0)
     }
 
-    fn rotates_leaders(&self) -> bool {
+    pub(super) fn rotates_leaders(&self) -> bool {
         self.setup.settings.of(self.setup.protocol).rotates_leaders()
     }
 
@@ -196,11 +196,7 @@ impl<P: SimProtocol> World<P> {
         let view = if self.rotates_leaders() {
             nodes().filter_map(|node| timed_out_view(node.hard_state().cloned()?.into())).max()
         } else {
-            // A single replica may begin a view change that no other joins.
-            let voters = nodes().filter(|node| self.members.is_voter(node.id));
-            let mut views: Vec<Term> = voters.map(|node| node.role_and_term.1).collect();
-            small_sort::sort(&mut views, |a, b| a > b);
-            views.get(self.members.voters.len() / 2).copied()
+            self.majority_term(nodes())
         };
         Sample {
             at: self.now,
@@ -209,6 +205,15 @@ impl<P: SimProtocol> World<P> {
             replicas: nodes().map(replica).collect(),
             clients: self.clients.iter().filter_map(client).collect(),
         }
+    }
+
+    /// The term or view that a majority of the voters has reached, among `nodes`. A single replica may begin a view
+    /// change that no other joins.
+    pub(super) fn majority_term<'a>(&'a self, nodes: impl Iterator<Item = &'a SimNode<P>>) -> Option<Term> {
+        let voters = nodes.filter(|node| self.members.is_voter(node.id));
+        let mut terms: Vec<Term> = voters.map(|node| node.role_and_term.1).collect();
+        small_sort::sort(&mut terms, |a, b| a > b);
+        terms.get(self.members.voters.len() / 2).copied()
     }
 
     pub(super) fn committed(&self) -> LogIndex {

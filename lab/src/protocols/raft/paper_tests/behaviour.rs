@@ -183,7 +183,8 @@ impl Facts<'_> {
         if before.role == Role::Leader && step.first.body == Body::DeadlineReached {
             let steps_down = step.after.status.role != Role::Leader;
             agree!(steps_down, self.any_failed(&["heartbeat.quorum", "heartbeat.disk"]));
-            agree!(!steps_down && step.after.status.timer != before.timer, self.passed("heartbeat.send"));
+            let is_due = !steps_down && step.after.status.timer != before.timer;
+            agree!(is_due, self.passed("heartbeat.send") || self.any_failed(&["heartbeat.pause"]));
         }
         Ok(())
     }

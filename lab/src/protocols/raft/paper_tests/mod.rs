@@ -96,8 +96,9 @@ fn generated(seed: u64) -> Scenario {
     scenario
 }
 
-/// A conflict with a committed entry, a snapshot that the log already covers, and a hung disk without a successor.
-fn rare_cases() -> [Scenario; 3] {
+/// A conflict with a committed entry, a snapshot that the log already covers, and a hung disk without a successor or
+/// without a commit.
+fn rare_cases() -> [Scenario; 4] {
     let conflict = include_str!("../../../../../tests/scenarios/witness/commit-verified-prefix.toml");
     let snapshot = include_str!("../../../../../tests/scenarios/witness/snapshot-keeps-newer-log.toml");
     let hung_disk = r#"
@@ -110,8 +111,9 @@ fn rare_cases() -> [Scenario; 3] {
             { at = "1s", propose = { to = "leader", set = { key = "x", value = "1" } } },
         ]
     "#;
+    let cut_link = include_str!("../../../../../tests/scenarios/found/hung-leader-with-cut-link.toml");
     let parse = |text| Scenario::from_toml(text).expect("a valid scenario");
-    [parse(conflict), Scenario { rules_off: Vec::new(), ..parse(snapshot) }, parse(hung_disk)]
+    [parse(conflict), Scenario { rules_off: Vec::new(), ..parse(snapshot) }, parse(hung_disk), parse(cut_link)]
 }
 
 /// Gives a node the inputs that generated runs lack.

@@ -12,7 +12,7 @@ use quorumscope_core::types::{NodeId, Time, TimeDelta};
 
 use super::{any_voter, one_in, one_of};
 use crate::adversary::pick;
-use crate::scenario::document::{Groups, MAX_NODES, MemberChange, Scenario, Selector, Step, StepCommand};
+use crate::scenario::document::{Groups, Links, MAX_NODES, MemberChange, Scenario, Selector, Step, StepCommand};
 use crate::scenario::generate::{byzantine, liveness_command, reconfigure};
 use crate::scenario::profile::FaultPlan;
 use crate::scenario::run::fault_free_period;
@@ -24,6 +24,9 @@ const BEATS: u64 = 8;
 /// The beats after which a check has certainly sampled an obligation both at its start and past its deadline.
 const CHECKED_AFTER: u64 = BEATS + 2;
 
+/// A partial fault lasts for at least this many of the cluster's longest timeouts, so that terms can fail to settle.
+const PARTIAL_FAULT_TIMEOUTS: u64 = 100;
+
 /// How often the operator sends each change to a crash-tolerant leader.
 const ATTEMPTS: u64 = 5;
 
@@ -33,6 +36,8 @@ enum LastingFault {
     Crash,
     HungDisk,
     Partition,
+    /// Each node keeps running, with its own faults of links and disk.
+    Partial,
 }
 
 /// The choices for the fault-free period.
@@ -48,7 +53,8 @@ pub(super) struct Ending {
 impl Ending {
     /// After an outage, a minority always fails, so that the quorum depends on the voter that has just returned.
     pub(super) fn draw(outage: Option<NodeId>, has_attackers: bool, rng: &mut Rng) -> Self {
-        let fault = one_of(rng, [LastingFault::Crash, LastingFault::HungDisk, LastingFault::Partition]);
+        use LastingFault::{Crash, HungDisk, Partial, Partition};
+        let fault = one_of(rng, [Crash, HungDisk, Partition, Partial, Partial, Partial]);
         Self {
             outage,
             minority: (outage.is_some() || one_in(rng, 4)).then_some(fault),
@@ -118,9 +124,48 @@ impl Ending {
             LastingFault::Crash => StepCommand::Crash(targets),
             LastingFault::HungDisk => StepCommand::Disk { node: targets, latency: (HUNG_LATENCY, HUNG_LATENCY) },
             LastingFault::Partition => StepCommand::Partition(Groups::Listed(vec![targets, vec![Selector::Rest]])),
+            LastingFault::Partial => {
+                for target in targets {
+                    degrade(scenario, at, target, rng);
+                }
+                return;
+            }
         };
         scenario.steps.push(Step::new(at, command));
     }
+}
+
+/// Gives `node` a slow or hung disk, cuts some of its links in one or both directions, or does both.
+fn degrade(scenario: &mut Scenario, at: Time, node: Selector, rng: &mut Rng) {
+    let timeout = scenario.settings.of(scenario.protocol).longest_timeout();
+    scenario.until = scenario.until.max(at + TimeDelta(timeout.0 * PARTIAL_FAULT_TIMEOUTS));
+
+    let slow = TimeDelta(timeout.0 * one_of(rng, [50, 150, 400]) / 100);
+    let sync = one_of(rng, [None, Some(slow), Some(HUNG_LATENCY)]);
+    if let Some(sync) = sync {
+        scenario.steps.push(Step::new(at, StepCommand::Disk { node: vec![node.clone()], latency: (sync, sync) }));
+        if one_in(rng, 3) {
+            return;
+        }
+    }
+
+    // One of the peers may turn out to be the node itself, so there are at least two.
+    let mut peers: Vec<Selector> = scenario.voters.iter().copied().map(Selector::Node).collect();
+    for _ in 0..rng.below(peers.len() as u64 - 1) {
+        peers.swap_remove(rng.below(peers.len() as u64) as usize);
+    }
+    let can_campaign = sync != Some(HUNG_LATENCY);
+    let links = if can_campaign && !scenario.settings.sweep(scenario.protocol).resists_disruption() {
+        // Progress is guaranteed only if no other voter hears this node.
+        Links::one_way(vec![node], vec![Selector::Rest])
+    } else {
+        match rng.below(3) {
+            0 => Links::one_way(vec![node], peers),
+            1 => Links::one_way(peers, vec![node]),
+            _ => Links { from: vec![node], to: peers, both_ways: true },
+        }
+    };
+    scenario.steps.push(Step::new(at, StepCommand::Cut(links)));
 }
 
 /// Has the spare node replace a voter, usually one of `faulty`.

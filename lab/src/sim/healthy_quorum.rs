@@ -1,0 +1,184 @@
+//! Finds the healthy quorum of a run: nodes that work, and that all reach each other in time.
+//!
+//! Such a quorum must make progress, whatever the other nodes, links and disks do. The exceptions are the variants of
+//! [`Unchecked`]. Read `recovery` next.
+
+use quorumscope_core::record::{Endpoint, Role};
+use quorumscope_core::types::{NodeId, TimeDelta};
+
+use super::protocol::SimProtocol;
+use super::setup::NodeSetup;
+use super::world::{SimNode, World};
+use crate::check::liveness::Unchecked;
+use crate::view::Liveness;
+
+/// The longest election timeout must cover this many message delays, each with a sync.
+const ELECTION_HOPS: u64 = 4;
+
+/// The same for the longest view timeout, which covers a view change and a request.
+const VIEW_HOPS: u64 = 12;
+
+/// The most sets that one search examines. The search is exponential, but complete for up to ten nodes.
+const MAX_SEARCH_STEPS: usize = 2_048;
+
+impl<P: SimProtocol> World<P> {
+    /// A maximal set of healthy, connected nodes that contains a quorum. It may include nodes that are not members.
+    pub(super) fn healthy_quorum(&self) -> Result<Vec<&SimNode<P>>, Unchecked> {
+        let mut working: Vec<_> = self.nodes.iter().filter(|node| node.is_healthy()).collect();
+        let has_quorum = |nodes: &[&SimNode<P>]| self.has_quorum(nodes);
+        if find_clique(&working, &|a, b| self.are_linked(a.id, b.id), &has_quorum).is_none() {
+            return Err(Unchecked::NoQuorum);
+        }
+        if self.links.conditions.drop_ppm > 0 {
+            return Err(Unchecked::MessageLoss);
+        }
+        if self.links.conditions.bandwidth.is_some() {
+            return Err(Unchecked::Timing);
+        }
+
+        working.retain(|node| self.is_timely(self.links.conditions.latency.1, node));
+        let healthy = find_clique(&working, &|a, b| self.have_timely_link(a, b), &has_quorum);
+        let healthy = healthy.ok_or(Unchecked::Timing)?;
+        if self.has_cut_client(&healthy) {
+            return Err(Unchecked::ClientCutOff);
+        }
+        if !self.resists_disruption() && self.nodes.iter().any(|node| self.can_disrupt(node, &healthy)) {
+            return Err(Unchecked::PartialPartition);
+        }
+        Ok(healthy)
+    }
+
+    /// Whether a leader that has a quorum of its own lacks a timely link to `node`. No protocol replaces such a leader,
+    /// and none forwards its messages.
+    pub(super) fn is_left_out(&self, node: &SimNode<P>) -> bool {
+        let leaders = self.nodes.iter().filter(|node| node.is_healthy() && node.role_and_term.0 == Role::Leader);
+        let Some(leader) = leaders.max_by_key(|leader| leader.role_and_term.1) else { return false };
+        if self.rotates_leaders()
+            || self.link_latency(leader, node).is_some_and(|latency| self.is_timely(latency, node))
+        {
+            return false;
+        }
+        let is_reached = |other: &&SimNode<P>| other.is_healthy() && self.are_linked(leader.id, other.id);
+        let reached: Vec<_> = self.nodes.iter().filter(is_reached).collect();
+        self.can_commit(&self.members.voters, &reached)
+    }
+
+    /// Whether the protocol tolerates the number of `voters` that are not among `nodes`.
+    pub(super) fn can_commit(&self, voters: &[NodeId], nodes: &[&SimNode<P>]) -> bool {
+        let working = nodes.iter().filter(|node| voters.contains(&node.id)).count();
+        working + self.setup.protocol.tolerated_faults(voters.len() as u32) as usize >= voters.len()
+    }
+
+    fn has_quorum(&self, nodes: &[&SimNode<P>]) -> bool {
+        // In Raft, a configuration takes effect before it commits.
+        let furthest = nodes.iter().filter_map(|node| node.protocol()).max_by_key(|node| node.log().last_index());
+        let newest = furthest.and_then(SimProtocol::members).unwrap_or(&self.members);
+        let sets = [&self.members.voters, &newest.voters, &newest.outgoing];
+        sets.iter().all(|voters| voters.is_empty() || self.can_commit(voters, nodes))
+    }
+
+    fn reaches(&self, from: NodeId, to: NodeId) -> bool {
+        !self.links.is_cut(Endpoint::Node(from), Endpoint::Node(to))
+    }
+
+    fn are_linked(&self, a: NodeId, b: NodeId) -> bool {
+        self.reaches(a, b) && self.reaches(b, a)
+    }
+
+    /// The longest delay between two nodes, or `None` if either direction is cut.
+    fn link_latency(&self, a: &SimNode<P>, b: &SimNode<P>) -> Option<TimeDelta> {
+        let (_, latency) = self.links.latency(Endpoint::Node(a.id), Endpoint::Node(b.id));
+        self.are_linked(a.id, b.id).then_some(latency)
+    }
+
+    fn have_timely_link(&self, a: &SimNode<P>, b: &SimNode<P>) -> bool {
+        self.link_latency(a, b).is_some_and(|latency| self.is_timely(latency, a) && self.is_timely(latency, b))
+    }
+
+    /// Whether the liveness bound holds for the disk and the state machine of `node`, behind a link of this `latency`.
+    fn is_timely(&self, latency: TimeDelta, node: &SimNode<P>) -> bool {
+        let protocol = self.setup.protocol;
+        let (_, apply) = self.setup.machine.apply_latency.unwrap_or_default();
+        let hop = latency.0.saturating_add(node.disk.latency.1.max(apply).0);
+        let hops = if protocol.signs() { VIEW_HOPS } else { ELECTION_HOPS };
+        hop.saturating_mul(hops) <= self.setup.settings.of(protocol).longest_timeout().0
+    }
+
+    /// Whether a client is cut off from a node that could lead `healthy`.
+    fn has_cut_client(&self, healthy: &[&SimNode<P>]) -> bool {
+        let could_lead = |id: NodeId| {
+            let is_up = self.nodes.iter().any(|node| node.id == id && node.liveness == Liveness::Up);
+            is_up && healthy.iter().any(|node| self.are_linked(id, node.id))
+        };
+        self.links.cut.iter().any(|link| match *link {
+            (Endpoint::Client(_), Endpoint::Node(id)) | (Endpoint::Node(id), Endpoint::Client(_)) => could_lead(id),
+            _ => false,
+        })
+    }
+
+    fn resists_disruption(&self) -> bool {
+        let own = self.setup.own.iter().flat_map(NodeSetup::all_settings);
+        own.chain([&self.setup.settings]).all(|settings| settings.sweep(self.setup.protocol).resists_disruption())
+    }
+
+    /// Whether `node` is a voter that can campaign among `healthy`, but has a cut link to another working voter.
+    fn can_disrupt(&self, node: &SimNode<P>, healthy: &[&SimNode<P>]) -> bool {
+        let is_heard = |node: &SimNode<P>| {
+            let is_working_voter = node.is_healthy() && self.members.is_voter(node.id);
+            is_working_voter && healthy.iter().any(|other| self.reaches(node.id, other.id))
+        };
+        is_heard(node) && self.nodes.iter().any(|other| is_heard(other) && !self.are_linked(node.id, other.id))
+    }
+}
+
+/// Finds a maximal subset of `nodes` in which all pairs are linked, and which is large enough.
+fn find_clique<T: Copy>(
+    nodes: &[T],
+    are_linked: &dyn Fn(T, T) -> bool,
+    is_enough: &dyn Fn(&[T]) -> bool,
+) -> Option<Vec<T>> {
+    let linked = |a: usize, b: usize| a == b || are_linked(nodes[a], nodes[b]);
+    let select = |set: &[usize]| -> Vec<T> { set.iter().map(|index| nodes[*index]).collect() };
+    let mut candidates: Vec<Vec<usize>> = vec![(0..nodes.len()).collect()];
+    for _ in 0..MAX_SEARCH_STEPS {
+        let mut set = candidates.pop()?;
+        if !is_enough(&select(&set)) {
+            continue;
+        }
+        let missing_links = |node: usize| set.iter().filter(|other| !linked(node, **other)).count();
+        let worst = set.iter().copied().max_by_key(|node| missing_links(*node))?;
+        if missing_links(worst) > 0 {
+            // A clique lacks either this node, or all nodes that have no link to it.
+            candidates.push(set.iter().copied().filter(|node| linked(worst, *node)).collect());
+            candidates.push(set.iter().copied().filter(|node| *node != worst).collect());
+            continue;
+        }
+        for node in 0..nodes.len() {
+            if set.iter().all(|other| *other != node && linked(node, *other)) {
+                set.push(node);
+            }
+        }
+        return Some(select(&set));
+    }
+    None
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Compares the search with an enumeration of all subsets, for every graph of five nodes.
+    #[test]
+    fn clique_is_found_whenever_one_exists() {
+        let nodes = [0_u32, 1, 2, 3, 4];
+        for graph in 0..1_u32 << 10 {
+            let are_linked = |a: u32, b: u32| graph >> (a.max(b) * (a.max(b) - 1) / 2 + a.min(b)) & 1 == 1;
+            let is_clique = |set: &[u32]| set.iter().all(|a| set.iter().all(|b| a == b || are_linked(*a, *b)));
+            let subset = |bits: u32| -> Vec<u32> { nodes.into_iter().filter(|node| bits >> node & 1 == 1).collect() };
+            let exists = (0..32).map(subset).any(|set| set.len() >= 3 && is_clique(&set));
+            let found = find_clique(&nodes, &are_linked, &|set| set.len() >= 3);
+            assert_eq!(found.is_some(), exists, "graph {graph:b}");
+            assert!(found.is_none_or(|set| set.len() >= 3 && is_clique(&set)), "graph {graph:b}");
+        }
+    }
+}
