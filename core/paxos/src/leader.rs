@@ -13,9 +13,9 @@ use super::buffers::fits;
 use super::members::is_quorum;
 use super::{Ballot, Body, Effects, Event, Paxos, StepDownReason, ValueOrigin};
 
-/// A leader steps down if its own vote has held up an instance for this many election timeouts. The wait is long,
+/// A leader steps down if its own disk has held up an instance for this many election timeouts. The wait is long,
 /// because the voters that it cannot reach may be down. A slow leader is then better than none.
-const MAX_VOTE_STALLS: u32 = 3;
+const MAX_DISK_STALLS: u32 = 3;
 
 /// A pending read at the leader.
 #[derive(Clone, Debug)]
@@ -35,8 +35,8 @@ pub(super) struct ProgressCheck {
     beat: u64,
     /// The leader's log must be durable up to this instance, if a quorum's logs are.
     pub chosen: LogIndex,
-    /// The number of consecutive checks at which the instance after `chosen` has waited for the leader's own vote.
-    vote_stalls: u32,
+    /// The number of consecutive checks at which the instance after `chosen` has waited for the leader's own disk.
+    disk_stalls: u32,
 }
 
 impl<R: Rules> Paxos<R> {
@@ -65,10 +65,10 @@ impl<R: Rules> Paxos<R> {
         if !self.quorum_of(next, &|peer| peer.beat > check.beat) {
             return Some(StepDownReason::NoQuorum);
         }
-        if check.chosen == self.chosen() && self.is_own_vote_late() {
-            let vote_stalls = check.vote_stalls + 1;
-            self.proposer.as_mut()?.check.vote_stalls = vote_stalls;
-            if vote_stalls > MAX_VOTE_STALLS {
+        if check.chosen == self.chosen() && self.is_own_disk_late() {
+            let disk_stalls = check.disk_stalls + 1;
+            self.proposer.as_mut()?.check.disk_stalls = disk_stalls;
+            if disk_stalls > MAX_DISK_STALLS {
                 return Some(StepDownReason::DiskHangs);
             }
         }
@@ -76,19 +76,22 @@ impl<R: Rules> Paxos<R> {
         (others_have_it && self.persist.durable() < check.chosen).then_some(StepDownReason::DiskHangs)
     }
 
-    /// Whether another acceptor has stored its vote in the next instance before this leader, and the other acceptors are
-    /// a quorum without the leader.
-    fn is_own_vote_late(&self) -> bool {
+    /// Whether another node has stored a vote or a chosen value before this leader, and the other acceptors are a quorum
+    /// without the leader.
+    fn is_own_disk_late(&self) -> bool {
+        let Some(proposer) = &self.proposer else { return false };
         let next = self.chosen().next();
-        let Some(slot) = self.proposer.as_ref().and_then(|proposer| proposer.slot(next)) else { return false };
-        let is_late = !slot.accepted_by.is_empty() && !slot.accepted_by.contains(&self.id);
-        is_late && self.persist.barrier().is_some() && is_quorum(self.members.at(next), &|node| node != self.id)
+        let accepted_by = proposer.slot(next).map_or(&[][..], |slot| &slot.accepted_by);
+        let is_vote_late = !accepted_by.is_empty() && !accepted_by.contains(&self.id);
+        let is_log_late = proposer.peers.iter().any(|peer| peer.durable > self.persist.durable());
+        let is_replaceable = is_quorum(self.members.at(next), &|node| node != self.id);
+        (is_vote_late || is_log_late) && self.persist.barrier().is_some() && is_replaceable
     }
 
     pub(super) fn begin_check(&mut self) {
         let (due, chosen) = (self.now.mono + self.settings.election_timeout.1, self.chosen());
         if let Some(proposer) = &mut self.proposer {
-            proposer.check = ProgressCheck { due, beat: proposer.beat, chosen, vote_stalls: 0 };
+            proposer.check = ProgressCheck { due, beat: proposer.beat, chosen, disk_stalls: 0 };
         }
     }
 

@@ -42,7 +42,7 @@ pub enum Unchecked {
     /// No request got a response, but all clients limit their attempts, and may have spent them on a faulty node.
     #[error("every client has a limit on its attempts")]
     NoRetry,
-    /// No quorum of working voters has all links among its members.
+    /// Too many voters stay faulty, or too many links stay cut.
     #[error("no quorum of healthy voters is connected")]
     NoQuorum,
     /// A client cannot reach a node that may lead.

@@ -3,7 +3,7 @@
 use super::{Outcome, explore};
 use crate::check::liveness::Unchecked;
 use crate::check::property::{CHANGES_FINISH, KEYS_EXPIRE, REQUESTS_COMPLETE};
-use crate::scenario::{Run, Scenario};
+use crate::scenario::{ProtocolName, Run, Scenario};
 
 const WRITE: &str = "{ at = '2s', propose = { set = { key = 'x', value = '1' } } }";
 
@@ -20,6 +20,12 @@ fn unchecked_progress_gives_its_reason() {
     for (fault, reason) in [
         ("at = '1s', crash = 'n1'", None),
         ("at = '1s', crash = ['n1', 'n2']", Some(Unchecked::NoQuorum)),
+        ("at = '1s', cut = { between = 'n1', and = 'n2' }", None),
+        ("at = '1s', cut = { from = 'n1', to = ['n2', 'n3'] }", None),
+        ("at = '1s', cut = { between = 'c1', and = 'n2' }", Some(Unchecked::ClientCutOff)),
+        ("at = '1s', disk = { node = 'any-follower', latency = '200ms' }", None),
+        ("at = '1s', disk = { node = 'leader', latency = '200ms' }", Some(Unchecked::Timing)),
+        ("at = '1s', disk = { node = 'leader', latency = '600ms' }", None),
         ("at = '1s', loss = 0.01", Some(Unchecked::MessageLoss)),
         ("at = '1s', latency = '200ms'", Some(Unchecked::Timing)),
         ("at = '3s', crash = 'n1'", Some(Unchecked::NoRequest)),
@@ -71,4 +77,88 @@ fn halted_cluster_violates_each_obligation() {
     }
     scenario.rules_off.clear();
     assert_eq!(outcome(&scenario).violations, []);
+}
+
+#[test]
+fn cut_link_needs_pre_vote_and_check_quorum() {
+    for (pre_vote, check_quorum) in [(false, true), (true, false)] {
+        let mut scenario = raft(&format!("{{ at = '1s', cut = {{ between = 'n1', and = 'n2' }} }}, {WRITE}"));
+        scenario.settings.raft.config.pre_vote = pre_vote;
+        scenario.settings.raft.config.check_quorum = check_quorum;
+        assert_eq!(outcome(&scenario).unchecked, Some(Unchecked::PartialPartition));
+    }
+}
+
+/// Asserts that the run meets its expectations, and that its progress is checked and holds.
+fn assert_progress(text: &str) {
+    let scenario = Scenario::from_toml(text).expect("a scenario");
+    let found = outcome(&scenario);
+    assert_eq!((found.violations, found.unchecked), (Vec::new(), None), "{text}");
+    assert_expectations(&scenario);
+}
+
+fn assert_expectations(scenario: &Scenario) {
+    let mut run = Run::new(scenario).expect("valid scenario");
+    run.set_recording(false);
+    run.run_to_end();
+    assert!(run.succeeded(), "{}{:?}", scenario.to_toml(), run.expectations());
+}
+
+#[test]
+fn quorum_replaces_hung_leader_with_cut_link() {
+    for protocol in ProtocolName::ALL {
+        let cluster =
+            if protocol.signs() { "nodes = 4\nuntil = '99s'\nsigner = 'cheap'" } else { "nodes = 3\nuntil = '9s'" };
+        for cut in ["between = 'old', and = 'far'", "from = 'old', to = 'far'", "from = 'far', to = 'old'"] {
+            assert_progress(&format!(
+                "protocol = '{}'\n{cluster}
+                step = [
+                    {{ at = '1s', bind = {{ old = 'foremost', far = 'any-follower' }}, cut = {{ {cut} }} }},
+                    {{ at = '1s', disk = {{ node = 'old', latency = '3600s' }} }},
+                    {WRITE},
+                ]",
+                protocol.name()
+            ));
+        }
+    }
+}
+
+/// No other leader could be elected, because the slow node's vote would arrive after the election timeout.
+#[test]
+fn slow_leader_serves_if_quorum_needs_it() {
+    for protocol in ["raft", "paxos"] {
+        let text = format!(
+            "protocol = '{protocol}'
+            nodes = 3
+            until = '12s'
+            step = [
+                {{ at = '0s', timeout = 'n1' }},
+                {{ at = '1s', crash = 'n3' }},
+                {{ at = '1s', disk = {{ node = 'n1', latency = '450ms' }} }},
+                {WRITE},
+            ]
+            expect = [{{ at = '12s', all_answered = true, leader = 'n1' }}]"
+        );
+        assert_expectations(&Scenario::from_toml(&text).expect("a scenario"));
+    }
+}
+
+#[test]
+fn preferred_leader_backs_off_and_returns() {
+    for (faults, remedy) in [
+        ("{ at = '1s', disk = { node = 'n1', latency = '400ms' } }", "disk = { node = 'n1', latency = '1ms' }"),
+        ("{ at = '1s', cut = { between = 'n1', and = ['n3', 'n4', 'n5'] } }", "heal = true"),
+        ("{ at = '1s', crash = ['n4', 'n5'] }, { at = '1s', cut = { between = 'n1', and = 'n3' } }", "heal = true"),
+    ] {
+        let start = format!(
+            "protocol = 'raft'
+            nodes = 5
+            until = '40s'
+            protocol-config = {{ leader_zones = [['n1'], ['n2']] }}
+            step = [{{ at = '0s', timeout = 'n1' }}, {faults}, {WRITE}"
+        );
+        assert_progress(&format!("{start}]\nexpect = [{{ at = '30s', term = {{ at_most = 12 }} }}]"));
+        let healed = format!("{start}, {{ at = '20s', {remedy} }}]\nexpect = [{{ at = '40s', leader = 'n1' }}]");
+        assert_expectations(&Scenario::from_toml(&healed).expect("a scenario"));
+    }
 }

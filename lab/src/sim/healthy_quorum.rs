@@ -10,6 +10,7 @@ use super::protocol::SimProtocol;
 use super::setup::NodeSetup;
 use super::world::{SimNode, World};
 use crate::check::liveness::Unchecked;
+use crate::protocols::{ProtocolName, Settings};
 use crate::view::Liveness;
 
 /// The longest election timeout must cover this many message delays, each with a sync.
@@ -25,8 +26,7 @@ impl<P: SimProtocol> World<P> {
     /// A maximal set of healthy, connected nodes that contains a quorum. It may include nodes that are not members.
     pub(super) fn healthy_quorum(&self) -> Result<Vec<&SimNode<P>>, Unchecked> {
         let mut working: Vec<_> = self.nodes.iter().filter(|node| node.is_healthy()).collect();
-        let has_quorum = |nodes: &[&SimNode<P>]| self.has_quorum(nodes);
-        if find_clique(&working, &|a, b| self.are_linked(a.id, b.id), &has_quorum).is_none() {
+        if self.find_quorum(&working, &|a, b| self.are_linked(a.id, b.id)).is_none() {
             return Err(Unchecked::NoQuorum);
         }
         if self.links.conditions.drop_ppm > 0 {
@@ -37,8 +37,10 @@ impl<P: SimProtocol> World<P> {
         }
 
         working.retain(|node| self.is_timely(self.links.conditions.latency.1, node));
-        let healthy = find_clique(&working, &|a, b| self.have_timely_link(a, b), &has_quorum);
-        let healthy = healthy.ok_or(Unchecked::Timing)?;
+        let healthy = self.find_quorum(&working, &|a, b| self.have_timely_link(a, b)).ok_or(Unchecked::Timing)?;
+        if self.keeps_slow_leader() {
+            return Err(Unchecked::Timing);
+        }
         if self.has_cut_client(&healthy) {
             return Err(Unchecked::ClientCutOff);
         }
@@ -51,16 +53,49 @@ impl<P: SimProtocol> World<P> {
     /// Whether a leader that has a quorum of its own lacks a timely link to `node`. No protocol replaces such a leader,
     /// and none forwards its messages.
     pub(super) fn is_left_out(&self, node: &SimNode<P>) -> bool {
-        let leaders = self.nodes.iter().filter(|node| node.is_healthy() && node.role_and_term.0 == Role::Leader);
-        let Some(leader) = leaders.max_by_key(|leader| leader.role_and_term.1) else { return false };
-        if self.rotates_leaders()
-            || self.link_latency(leader, node).is_some_and(|latency| self.is_timely(latency, node))
-        {
-            return false;
+        let Some(leader) = self.stable_leader() else { return false };
+        self.link_latency(leader, node).is_none_or(|latency| !self.is_timely(latency, node))
+    }
+
+    /// The leader of the highest term, if it works and has links to a quorum, and leaders do not rotate.
+    fn stable_leader(&self) -> Option<&SimNode<P>> {
+        let working = || self.nodes.iter().filter(|node| node.is_healthy());
+        let leaders = working().filter(|node| node.role_and_term.0 == Role::Leader);
+        let leader = leaders.max_by_key(|leader| leader.role_and_term.1)?;
+        let reached: Vec<_> = working().filter(|node| self.are_linked(leader.id, node.id)).collect();
+        (!self.rotates_leaders() && self.can_commit(&self.members.voters, &reached)).then_some(leader)
+    }
+
+    /// Whether a Raft or Paxos leader is too slow for the liveness bound, but too fast to be replaced.
+    fn keeps_slow_leader(&self) -> bool {
+        let Some(leader) = self.stable_leader() else { return false };
+        let protocol = self.setup.protocol;
+        let is_kept =
+            self.all_settings().any(|settings| leader.disk.latency.0 <= settings.of(protocol).longest_timeout());
+        !protocol.signs() && is_kept && !self.is_timely(self.links.conditions.latency.1, leader)
+    }
+
+    /// Finds a quorum of `nodes` that are all linked to each other. Under Raft, it suffices that they are linked to one
+    /// voter for which they would vote.
+    fn find_quorum<'a>(
+        &self,
+        nodes: &[&'a SimNode<P>],
+        are_linked: &dyn Fn(&'a SimNode<P>, &'a SimNode<P>) -> bool,
+    ) -> Option<Vec<&'a SimNode<P>>> {
+        let clique = find_clique(nodes, are_linked, &|nodes| self.has_quorum(nodes));
+        if clique.is_some() || self.setup.protocol != ProtocolName::Raft {
+            return clique;
         }
-        let is_reached = |other: &&SimNode<P>| other.is_healthy() && self.are_linked(leader.id, other.id);
-        let reached: Vec<_> = self.nodes.iter().filter(is_reached).collect();
-        self.can_commit(&self.members.voters, &reached)
+        let last_entry =
+            |node: &SimNode<P>| node.protocol().map(|raft| (raft.log().last_term(), raft.log().last_index()));
+        for centre in nodes.iter().filter(|node| self.members.is_voter(node.id)) {
+            let mut supporters = nodes.to_vec();
+            supporters.retain(|node| are_linked(centre, node) && last_entry(node) <= last_entry(centre));
+            if self.has_quorum(&supporters) {
+                return Some(supporters);
+            }
+        }
+        None
     }
 
     /// Whether the protocol tolerates the number of `voters` that are not among `nodes`.
@@ -116,9 +151,12 @@ impl<P: SimProtocol> World<P> {
         })
     }
 
+    fn all_settings(&self) -> impl Iterator<Item = &Settings> {
+        self.setup.own.iter().flat_map(NodeSetup::all_settings).chain([&self.setup.settings])
+    }
+
     fn resists_disruption(&self) -> bool {
-        let own = self.setup.own.iter().flat_map(NodeSetup::all_settings);
-        own.chain([&self.setup.settings]).all(|settings| settings.sweep(self.setup.protocol).resists_disruption())
+        self.all_settings().all(|settings| settings.sweep(self.setup.protocol).resists_disruption())
     }
 
     /// Whether `node` is a voter that can campaign among `healthy`, but has a cut link to another working voter.

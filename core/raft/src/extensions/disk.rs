@@ -8,9 +8,9 @@
 //!   maximum election timeout, and none of its writes has completed in that time. The target is the voter with the
 //!   longest durable log. If the transfer fails, the leader steps down.
 //! * If a voter has been ahead of the leader's disk for that long, but nothing commits, the leader *pauses*: it sends no
-//!   heartbeats and no entries until a write completes. It cannot tell whether the missing voters are down or only cut
-//!   off from it, but the followers' Pre-Vote can. They elect another leader if they have a quorum, and otherwise the
-//!   term continues. After `MAX_STALL_TIMEOUTS` the leader steps down.
+//!   heartbeats and no entries for another timeout, and until a write completes. It cannot tell whether the missing
+//!   voters are down or only cut off from it, but the followers' Pre-Vote can. They elect another leader if they have a
+//!   quorum, and otherwise the term continues. After `MAX_STALL_TIMEOUTS` the leader steps down.
 //! * A node whose disk has stalled for the minimum election timeout neither campaigns nor grants pre-votes, because it
 //!   could not persist a vote.
 //!
@@ -49,6 +49,8 @@ pub(crate) struct DiskWatch {
     behind_voter_since: MonoTime,
     /// Whether the leader sends no heartbeats and no entries.
     pub(crate) is_paused: bool,
+    /// The earliest end of the pause. By then the followers have timed out.
+    paused_until: MonoTime,
     /// The end of the last pause, or the start of this leadership.
     pub(crate) resumed_at: MonoTime,
 }
@@ -60,6 +62,7 @@ impl DiskWatch {
             behind_commit_since: now,
             behind_voter_since: now,
             is_paused: false,
+            paused_until: now,
             resumed_at: now,
         }
     }
@@ -95,15 +98,17 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         let behind_voter = now.mono - watch.behind_voter_since;
 
         let was_paused = watch.is_paused;
-        watch.is_paused = !is_behind_commit && behind_voter >= timeout;
+        watch.is_paused = !is_behind_commit && (behind_voter >= timeout || now.mono < watch.paused_until);
         if watch.is_paused {
             if !was_paused {
+                watch.paused_until = now.mono + timeout;
                 out.note(|| Event::DiskHangs { waited: behind_voter });
             }
             self.skip_heartbeat(now, behind_voter, out);
             return false;
         }
         if was_paused {
+            watch.paused_until = now.mono;
             watch.resumed_at = now.mono;
         }
         if behind_commit < timeout || leader.extensions.transfer.is_some() {

@@ -241,9 +241,7 @@ impl Facts<'_> {
                 expect!(false, [find!(self.events, Event::CheckQuorumFailed { within, .. } => within.0 / 1_000)])
             }
             "heartbeat.disk" => expect!(after.status.role == Role::Leader, []),
-            "heartbeat.pause" => {
-                expect!(before.status.progress.iter().all(|follower| follower.matched <= before.status.durable), [])
-            }
+            "heartbeat.pause" => expect!(!self.sent.is_empty(), []),
             "command.leader" => expect!(before.status.role == Role::Leader, [before.status.leader]),
             "command.transfer" => expect!(false, [find!(self.events, Event::ProposalRejectedInTransfer { to } => *to)]),
             "command.size" => {

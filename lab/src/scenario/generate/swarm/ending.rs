@@ -16,7 +16,7 @@ use crate::scenario::document::{Groups, Links, MAX_NODES, MemberChange, Scenario
 use crate::scenario::generate::{byzantine, liveness_command, reconfigure};
 use crate::scenario::profile::FaultPlan;
 use crate::scenario::run::fault_free_period;
-use crate::sim::HUNG_LATENCY;
+use crate::sim::{HUNG_LATENCY, NodeSetup};
 
 /// Steps are one *beat* apart, and the liveness bound has this many beats.
 const BEATS: u64 = 8;
@@ -124,48 +124,58 @@ impl Ending {
             LastingFault::Crash => StepCommand::Crash(targets),
             LastingFault::HungDisk => StepCommand::Disk { node: targets, latency: (HUNG_LATENCY, HUNG_LATENCY) },
             LastingFault::Partition => StepCommand::Partition(Groups::Listed(vec![targets, vec![Selector::Rest]])),
-            LastingFault::Partial => {
-                for target in targets {
-                    degrade(scenario, at, target, rng);
-                }
-                return;
-            }
+            LastingFault::Partial => return degrade(scenario, at, targets, rng),
         };
         scenario.steps.push(Step::new(at, command));
     }
 }
 
-/// Gives `node` a slow or hung disk, cuts some of its links in one or both directions, or does both.
-fn degrade(scenario: &mut Scenario, at: Time, node: Selector, rng: &mut Rng) {
-    let timeout = scenario.settings.of(scenario.protocol).longest_timeout();
+/// Gives each of `nodes` a slow or hung disk, cuts some of its links in one or both directions, or does both.
+fn degrade(scenario: &mut Scenario, at: Time, nodes: Vec<Selector>, rng: &mut Rng) {
+    let protocol = scenario.protocol;
+    let timeout = scenario.settings.of(protocol).longest_timeout();
     scenario.until = scenario.until.max(at + TimeDelta(timeout.0 * PARTIAL_FAULT_TIMEOUTS));
 
-    let slow = TimeDelta(timeout.0 * one_of(rng, [50, 150, 400]) / 100);
-    let sync = one_of(rng, [None, Some(slow), Some(HUNG_LATENCY)]);
-    if let Some(sync) = sync {
-        scenario.steps.push(Step::new(at, StepCommand::Disk { node: vec![node.clone()], latency: (sync, sync) }));
-        if one_in(rng, 3) {
-            return;
-        }
-    }
+    // Raft and Paxos keep a leader that syncs within a timeout, and then have no bound on a request.
+    let own = scenario.own.iter().flat_map(NodeSetup::all_settings);
+    let longest = own.map(|settings| settings.of(protocol).longest_timeout()).fold(timeout, TimeDelta::max);
+    let percent = if protocol.signs() { one_of(rng, [20, 50, 150]) } else { one_of(rng, [150, 400]) };
+    let slow = TimeDelta(longest.0 * percent / 100);
 
-    // One of the peers may turn out to be the node itself, so there are at least two.
-    let mut peers: Vec<Selector> = scenario.voters.iter().copied().map(Selector::Node).collect();
-    for _ in 0..rng.below(peers.len() as u64 - 1) {
+    let mut syncs: Vec<_> =
+        nodes.into_iter().map(|node| (node, one_of(rng, [None, Some(slow), Some(HUNG_LATENCY)]))).collect();
+    // If two selectors match the same node, the slower disk stays.
+    syncs.sort_by_key(|(_, sync)| *sync);
+    for (node, sync) in syncs {
+        if let Some(sync) = sync {
+            scenario.steps.push(Step::new(at, StepCommand::Disk { node: vec![node.clone()], latency: (sync, sync) }));
+            if one_in(rng, 3) {
+                continue;
+            }
+        }
+        let can_campaign = sync != Some(HUNG_LATENCY);
+        let links = if can_campaign && !scenario.settings.sweep(protocol).resists_disruption() {
+            // Progress is guaranteed only if no other voter hears this node.
+            Links::one_way(vec![node], vec![Selector::Rest])
+        } else {
+            some_links(node, &scenario.voters, rng)
+        };
+        scenario.steps.push(Step::new(at, StepCommand::Cut(links)));
+    }
+}
+
+/// Draws links between `node` and two or more `voters`, one of which may turn out to be the node itself.
+fn some_links(node: Selector, voters: &[NodeId], rng: &mut Rng) -> Links {
+    let mut peers: Vec<Selector> = voters.iter().copied().map(Selector::Node).collect();
+    // Cutting all links is a partition, which other runs have.
+    for _ in 0..=rng.below(voters.len() as u64 - 2) {
         peers.swap_remove(rng.below(peers.len() as u64) as usize);
     }
-    let can_campaign = sync != Some(HUNG_LATENCY);
-    let links = if can_campaign && !scenario.settings.sweep(scenario.protocol).resists_disruption() {
-        // Progress is guaranteed only if no other voter hears this node.
-        Links::one_way(vec![node], vec![Selector::Rest])
-    } else {
-        match rng.below(3) {
-            0 => Links::one_way(vec![node], peers),
-            1 => Links::one_way(peers, vec![node]),
-            _ => Links { from: vec![node], to: peers, both_ways: true },
-        }
-    };
-    scenario.steps.push(Step::new(at, StepCommand::Cut(links)));
+    match rng.below(3) {
+        0 => Links::one_way(vec![node], peers),
+        1 => Links::one_way(peers, vec![node]),
+        _ => Links { from: vec![node], to: peers, both_ways: true },
+    }
 }
 
 /// Has the spare node replace a voter, usually one of `faulty`.

@@ -7,7 +7,7 @@ use quorumscope_core::rng::Rng;
 use quorumscope_core::rules::Switches;
 use quorumscope_core::types::TimeDelta;
 
-use super::{one_in, one_of};
+use super::{any_voter, one_in, one_of};
 use crate::protocols::{ProtocolName, Settings};
 use crate::scenario::document::{Scenario, StepCommand};
 use crate::sim::{MachineSetup, NodeSetup};
@@ -20,6 +20,10 @@ pub(super) fn draw(scenario: &mut Scenario, rng: &mut Rng) {
     let protocol = scenario.protocol;
     draw_executor(&mut scenario.machine, rng);
     draw_shared(&mut scenario.settings, protocol, rng);
+    // As in each group of a sharded cluster.
+    if protocol == ProtocolName::Raft && one_in(rng, 3) {
+        scenario.settings.raft.config.leader_zones = vec![vec![any_voter(scenario, rng)]];
+    }
     if one_in(rng, 3) {
         return;
     }
