@@ -122,7 +122,7 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
             Command::Add { node, replaces, key, .. } => {
                 add_or_remove(&mut client, (Some(*node), *replaces), key).await?
             }
-            Command::Promote { node } => match voters::status(&client).await {
+            Command::Promote { node } => match voters::status(&mut client).await {
                 Some(now) if voters::has_vote(&now, &node.to_string()) => members(&now),
                 Some(_) => return Err(Failure::input(format!("this cluster has no learners; use `admin add {node}`"))),
                 None => change(&mut client, "promote", *node).await?,
@@ -260,6 +260,7 @@ async fn status(client: &Client, format: Format) -> Result<ExitCode, Failure> {
         return Err(Failure::environment(format!("no node responded ({})", reasons.collect::<Vec<_>>().join("; "))));
     };
     let mut complete = responses().any(|it| it["leader"].is_string() && roles::member(&newest, &it["node"]).is_some());
+    let mut missing = Vec::new();
     for member in KINDS.iter().flat_map(|kind| names(&newest[kind])) {
         let is_member = |row: &StatusRow| row.status.as_ref().is_ok_and(|status| status["node"] == member);
         if rows.iter().any(is_member) {
@@ -268,11 +269,17 @@ async fn status(client: &Client, format: Format) -> Result<ExitCode, Failure> {
         let peer = items(&newest["peers"]).find(|peer| peer["node"] == member);
         let endpoint = peer.and_then(|peer| peer["api"].as_str());
         let known = rows.iter().position(|row| Some(&*row.endpoint) == endpoint && row.status.is_err());
-        let status = match (known.map(|known| rows.remove(known)), endpoint) {
-            (Some(row), _) => row.status,
-            (None, Some(endpoint)) => client.status_of(endpoint).await,
-            (None, None) => Err("its address is unknown".into()),
-        };
+        let known = known.map(|known| rows.remove(known));
+        missing.push(async move {
+            let status = match (known, endpoint) {
+                (Some(row), _) => row.status,
+                (None, Some(endpoint)) => client.status_of(endpoint).await,
+                (None, None) => Err("its address is unknown".into()),
+            };
+            (member, endpoint, status)
+        });
+    }
+    for (member, endpoint, status) in join_all(missing).await {
         complete &= status.is_ok();
         let status = status.or_else(|error| Ok(json!({ "node": member, "role": "unreachable", "error": error })));
         rows.push(StatusRow { endpoint: endpoint.unwrap_or("-").into(), status });

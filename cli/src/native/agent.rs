@@ -242,8 +242,7 @@ async fn call(client: &mut Client, call: &CallOptions) -> Result<Output, Failure
         request["session"] = json!({ "id": id, "number": 1, "seen": agent["record"] });
     }
     let digits = call.text.as_ref().filter(|text| text.parse::<u64>().is_ok());
-    let response = match (client.request(Method::POST, &path(&call.agent, "/call"), request.to_string()).await, digits)
-    {
+    let response = match (client.post_in_session(&path(&call.agent, "/call"), &request).await, digits) {
         (Err(ClientError::Rejected { status: 422, detail, .. }), Some(digits)) => {
             return Err(Failure::input(format!(
                 "{detail}; the request was sent as text; use `--number {digits}` to send a number"

@@ -2,6 +2,8 @@
 
 use std::path::Path;
 
+use futures_util::StreamExt as _;
+use futures_util::stream::FuturesUnordered;
 use quorumscope_core::quorum;
 use quorumscope_core::types::NodeId;
 use quorumscope_server::api::client::{Client, ClientError};
@@ -19,21 +21,35 @@ const MAX_ATTEMPTS: u32 = 3;
 ///
 /// A Byzantine replica could save a change signed for a future epoch and replay it then, so the f highest reported
 /// epochs are ignored.
-pub async fn status(client: &Client) -> Option<Value> {
+///
+/// The client's next request starts at the first voter that has responded, so it waits for no hung node again.
+pub async fn status(client: &mut Client) -> Option<Value> {
+    let mut all = statuses_with_epoch(client).await;
+    all.retain(|(_, status)| has_vote(status, status["node"].as_str().unwrap_or_default()));
+    all.sort_by_key(|(position, status)| (std::cmp::Reverse(status["epoch"].as_u64()), *position));
+    let byzantine = quorum::max_faulty(all.len() as u32);
+    let (_, status) = all.get(byzantine as usize)?;
+    let first = all.iter().map(|(position, _)| *position).min()?;
+    let endpoint = client.endpoints()[first].clone();
+    client.set_target(&endpoint);
+    Some(status.clone())
+}
+
+/// Queries all endpoints concurrently. Returns each status with the position of its endpoint.
+async fn statuses_with_epoch(client: &Client) -> Vec<(usize, Value)> {
+    let query = async |position: usize| (position, client.status_of(&client.endpoints()[position]).await);
+    let mut responses: FuturesUnordered<_> = (0..client.endpoints().len()).map(query).collect();
     let mut all = Vec::new();
-    for endpoint in client.endpoints() {
-        match client.status_of(endpoint).await {
-            Ok(status) if status["epoch"].is_u64() => all.push(status),
-            Ok(status) if all.is_empty() && matches!(status["protocol"].as_str(), Some("raft" | "paxos")) => {
-                return None;
-            }
-            Ok(_) | Err(_) => {}
+    while let Some((position, response)) = responses.next().await {
+        let Ok(status) = response else { continue };
+        let is_byzantine = !all.is_empty() || client.trusted_voters().is_some();
+        if status["epoch"].is_u64() {
+            all.push((position, status));
+        } else if !is_byzantine && matches!(status["protocol"].as_str(), Some("raft" | "paxos")) {
+            break;
         }
     }
-    all.retain(|status| has_vote(status, status["node"].as_str().unwrap_or_default()));
-    all.sort_by_key(|status| std::cmp::Reverse(status["epoch"].as_u64()));
-    let byzantine = quorum::max_faulty(all.len() as u32);
-    all.into_iter().nth(byzantine as usize)
+    all
 }
 
 /// Whether `status` lists `node` as a voter.

@@ -96,6 +96,7 @@ struct AcknowledgedWrite {
     headers: String,
     body: String,
     previous: Option<String>,
+    revision: Option<u64>,
 }
 
 /// A client's retry and read behaviour.
@@ -153,11 +154,21 @@ impl Client {
         let (reply, _) = self.attempts(node, &write.request, &write.headers, &write.body, false);
         match reply {
             Some(reply) if reply.status == 200 => {
-                assert_eq!(reply.text("previous"), write.previous, "the cluster applied {write:?} twice");
+                let previous = reply.text("previous");
+                let is_same = previous == write.previous || (write.previous.is_some() && self.omits_previous(&reply));
+                assert!(
+                    is_same && reply.revision() == write.revision,
+                    "the cluster applied {write:?} twice: {reply:?}"
+                );
             }
             Some(reply) => assert_eq!(reply.status, 409, "a copy of {write:?} got {reply:?}"),
             None => {}
         }
+    }
+
+    /// Whether `reply` is that of a retried one-off write, which lacks the replaced value. No value is empty.
+    fn omits_previous(&self, reply: &Reply) -> bool {
+        self.style.session == SessionKind::OneOff && reply.text("previous").as_deref() == Some("")
     }
 
     /// Performs and records an operation. The first attempt goes to `node`.
@@ -178,8 +189,13 @@ impl Client {
                 Some(reply) if reply.status == 200 || (reads && reply.status == 404) => {
                     if !headers.is_empty() {
                         let previous = reply.text("previous");
-                        self.replayable.push_front(AcknowledgedWrite { request, headers, body, previous });
+                        let revision = reply.revision();
+                        self.replayable.push_front(AcknowledgedWrite { request, headers, body, previous, revision });
                         self.replayable.truncate(REPLAYABLE);
+                    }
+                    // The checker can place a completed write only by the value that it has replaced.
+                    if self.omits_previous(&reply) {
+                        return ClientOutcome::Unknown;
                     }
                     return ClientOutcome::Response(reply.text(if reads { "value" } else { "previous" }));
                 }

@@ -87,6 +87,8 @@ const SKIPPED: [Skipped; 7] = [
             "api::tests::replacement::hotstuff",
             "api::tests::replacement::hybrid",
             "api::tests::progress::",
+            "api::tests::retries::key_requests",
+            "api::tests::sessions::full_session",
             "node::tests::subscription_reports_stall",
             "api::tests::readiness::node_with_stale_data_copy",
             "api::tests::readiness::restarted_node_is_ready",

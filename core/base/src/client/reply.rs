@@ -16,6 +16,9 @@ const REPLY: u8 = 2;
 /// The encoding of [`SessionResponse::Closed`](crate::machine::session::SessionResponse::Closed).
 const SESSION_CLOSED: &[u8] = &[1];
 
+/// The encoding of [`TooManyOutstanding`](crate::machine::session::SessionResponse::TooManyOutstanding).
+const TOO_MANY_OUTSTANDING: &[u8] = &[5];
+
 /// A replica's signed reply to one request.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Reply {
@@ -73,6 +76,11 @@ impl Reply {
     /// Whether the request closed its client's session, so that the client needs no earlier reply.
     pub(crate) fn closes_session(&self) -> bool {
         self.result == SESSION_CLOSED
+    }
+
+    /// Whether the result also holds for a retry. A full session accepts the request after an acknowledgement.
+    pub(crate) fn is_final(&self) -> bool {
+        self.result != TOO_MANY_OUTSTANDING
     }
 }
 

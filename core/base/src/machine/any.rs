@@ -338,6 +338,10 @@ impl RawStateMachine for AnyMachine {
         each!(self, machine => machine.lookup(name))
     }
 
+    fn outcome_of(&self, result: &Bytes) -> Bytes {
+        if let Self::Kv(machine) = self { machine.outcome_of(result) } else { result.clone() }
+    }
+
     fn is_read_only(command: &[u8]) -> bool {
         command.first() == Some(&lookup::MARK) || KeyValue::is_read_only(command)
     }

@@ -92,7 +92,7 @@ pub enum CommandResult {
     Written {
         /// The outcome of the update.
         written: WriteResult,
-        /// The value that was replaced or deleted.
+        /// The value that was replaced or deleted. `None` for the retry of a one-off write.
         previous: Option<Bytes>,
     },
     /// The result of a read.
@@ -201,6 +201,13 @@ impl CommandResult {
             Self::Value(None) | Self::Item(None) | Self::Malformed | Self::Rejected(_) => 2,
         };
         encode(self, bytes)
+    }
+
+    /// Removes the replaced value from an encoded [`Self::Written`]. Returns any other result unchanged.
+    #[must_use]
+    pub fn without_previous(result: &Bytes) -> Bytes {
+        let Some(Self::Written { written, .. }) = Self::decode(result) else { return result.clone() };
+        Self::Written { written, previous: None }.encode()
     }
 
     /// Builds the result of a plain operation, replacing invalid UTF-8.
@@ -423,6 +430,10 @@ impl RawStateMachine for KeyValue {
     /// Decodes only the variant, so that a write's value is not copied.
     fn is_read_only(command: &[u8]) -> bool {
         matches!(postcard::from_bytes(command), Ok(GET_VARIANT | READ_VARIANT))
+    }
+
+    fn outcome_of(&self, result: &Bytes) -> Bytes {
+        CommandResult::without_previous(result)
     }
 
     fn lookup(&self, name: &str) -> Option<String> {

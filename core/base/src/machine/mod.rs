@@ -152,6 +152,12 @@ pub trait RawStateMachine: Sized {
         false
     }
 
+    /// The part of a command's `result` that tells a client what its write did, in the same encoding. A one-off write
+    /// stores only this for its retries.
+    fn outcome_of(&self, result: &Bytes) -> Bytes {
+        result.clone()
+    }
+
     /// Looks up the value of a name, for display and for scenario expectations.
     fn lookup(&self, name: &str) -> Option<String>;
 

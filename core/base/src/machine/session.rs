@@ -318,6 +318,7 @@ impl<S: RawStateMachine> Sessions<S> {
     /// Advances log time without a command. Sessions and values may expire.
     pub fn advance(&mut self, log_time: WallTime) {
         self.expire_sessions(log_time);
+        self.expire_one_off_results(log_time);
         self.machine.advance(log_time);
     }
 

@@ -292,8 +292,11 @@ impl Pool {
     }
 
     /// Caches the reply to an executed request, and evicts older replies beyond the limits. The reply that closes a
-    /// session replaces all others of its client.
+    /// session replaces all others of its client. A temporary rejection is not cached, so its retry is ordered again.
     pub fn cache_reply(&mut self, reply: Reply) {
+        if !reply.is_final() {
+            return;
+        }
         let id = reply.client;
         if reply.closes_session() {
             self.evict_client(id);

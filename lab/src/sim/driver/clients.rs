@@ -4,7 +4,7 @@
 //! if that node crashes.
 //!
 //! A one-off write also reaches random members as copies, before and after its deadline. The client ignores their
-//! responses, but all responses must agree.
+//! responses, but all responses must report the same outcome.
 
 use core::time::Duration;
 use std::hash::Hash as _;
@@ -14,7 +14,7 @@ use quorumscope_core::client::{Completion, interpret};
 use quorumscope_core::driver::{Command, ProposeError, Request, RequestId, RequestName, Response};
 use quorumscope_core::entry::Proposal;
 use quorumscope_core::machine::any::AnyCommand;
-use quorumscope_core::machine::kv::Operation;
+use quorumscope_core::machine::kv::{CommandResult, Operation};
 use quorumscope_core::machine::session::{OneOff, SESSION_IDLE_LIMIT, SessionResponse};
 use quorumscope_core::protocol::ReadConsistency;
 use quorumscope_core::record::{Body, DropReason, Verdict};
@@ -221,8 +221,9 @@ impl Call {
             self.check_rejection(world);
         }
         let Ok(Response::Command(response)) = result else { return };
-        let first = self.first_result.get_or_insert_with(|| response.result.clone());
-        if world.checking && *first != response.result {
+        let outcome = CommandResult::without_previous(&response.result);
+        let first = self.first_result.get_or_insert_with(|| outcome.clone());
+        if world.checking && *first != outcome {
             let detail = format!("{}'s “{}” was applied twice", self.name.0, self.operation.operation);
             world.violate(Some(self.node), None, LINEARIZABILITY, detail);
         }

@@ -1,8 +1,8 @@
 //! Client for the REST API.
 //!
-//! The client follows leader redirects and fails over to the next endpoint if a node fails. Writes are sent in a
-//! session and retried with the same request number, so they are applied at most once. At most one request is in flight
-//! at a time; clone the client for concurrent requests.
+//! The client follows leader redirects and fails over to the next endpoint if a node fails. After a second without a
+//! result, it tries all endpoints concurrently. Writes are sent in a session and retried with the same request number,
+//! so they are applied at most once. A client runs one request at a time; clone it for concurrent requests.
 //!
 //! If the configuration has a `[trust]` section, as that of a Byzantine cluster does, the client signs its writes, reads
 //! and lists, and accepts a result only with the signatures of f+1 replicas. Stale reads, watches and admin requests
@@ -23,8 +23,11 @@
 //! ```
 
 mod connection;
+mod exchange;
 mod keys;
 mod one_off;
+mod pool;
+mod retry;
 mod verified;
 mod watch;
 
@@ -32,42 +35,31 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use hyper::header::{AUTHORIZATION, HeaderName, HeaderValue};
-use hyper::{Method, Request, Response, StatusCode};
+use hyper::header::HeaderValue;
+use hyper::{Method, Response, StatusCode};
 use quorumscope_core::replica::receipt::TrustedVoters;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::timeout;
 
 pub use connection::Connection;
+use exchange::{Call, CallKind};
 pub use keys::{Condition, Entry, Page, WriteResponse};
+use pool::ConnectionPool;
 use quorumscope_node::setup::config::ClientConfig;
 use quorumscope_node::setup::credential::Credential;
-use quorumscope_node::setup::tls::{self, TlsConnector};
+use quorumscope_node::setup::tls;
 use verified::VerifyingClient;
 pub use verified::{FailureKind, ReplicaFailure};
 pub use watch::{Watch, WatchEvent, WatchEventKind};
 
-/// Timeout for establishing a connection.
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
-
-/// Timeout for a single attempt. It exceeds the node's default request timeout of 5 s, after which the node returns
-/// 504.
-const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(6);
-
-/// Timeout for downloading a backup.
-const BACKUP_TIMEOUT: Duration = Duration::from_secs(600);
-
-/// Delay before retrying a failed attempt.
-const RETRY_DELAY: Duration = Duration::from_millis(50);
+/// Timeout for a request that a command can do without: one node's status, or the close of a session.
+const SHORT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Maximum response size. The largest response is a federation's agent list, which exceeds even a maximum-size value
 /// with every byte JSON-escaped.
 const MAX_RESPONSE_BYTES: usize = 32 << 20;
-
-/// A snapshot's length fits into 32 bits.
-const MAX_BACKUP_BYTES: usize = u32::MAX as usize;
 
 /// Error returned by a client request.
 #[derive(Clone, Debug, thiserror::Error)]
@@ -107,14 +99,11 @@ pub enum ClientError {
 pub struct Client {
     endpoints: Vec<String>,
     authorization: Option<HeaderValue>,
-    tls: Option<TlsConnector>,
+    pool: ConnectionPool,
     ca: Option<std::path::PathBuf>,
     timeout: Duration,
     /// Base URL for the next attempt: a configured endpoint, or the leader named in a redirect.
     target: String,
-    /// Number of failovers so far. Selects the next endpoint in round-robin order.
-    failovers: usize,
-    connection: Option<Connection>,
     /// The session ID and the last request number used in it.
     session: Option<(String, u64)>,
     prefers_one_off: bool,
@@ -127,10 +116,9 @@ impl Clone for Client {
         Self {
             endpoints: self.endpoints.clone(),
             authorization: self.authorization.clone(),
-            tls: self.tls.clone(),
+            pool: self.pool.clone(),
             ca: self.ca.clone(),
             target: self.target.clone(),
-            connection: None,
             session: None,
             verifying: self.verifying.clone(),
             ..*self
@@ -151,32 +139,6 @@ struct SessionBody {
     session: String,
     /// The node's time, if the session has a deadline.
     time_ms: Option<u64>,
-}
-
-struct Call<'a> {
-    method: Method,
-    target: &'a str,
-    body: Bytes,
-    session: Option<(String, u64)>,
-    condition: Option<(HeaderName, String)>,
-    kind: CallKind,
-}
-
-#[derive(Clone, Copy, PartialEq)]
-enum CallKind {
-    /// Changes neither keys nor membership.
-    Read,
-    Backup,
-    /// Safe to retry, because the session deduplicates it.
-    Write,
-    /// Not retried after an attempt with an unknown outcome.
-    Admin,
-}
-
-/// An attempt that failed without a response.
-struct TransportError {
-    was_sent: bool,
-    reason: String,
 }
 
 impl Client {
@@ -212,12 +174,10 @@ impl Client {
         Ok(Self {
             endpoints,
             authorization,
-            tls,
+            pool: ConnectionPool::new(tls),
             ca,
             timeout,
             target,
-            failovers: 0,
-            connection: None,
             session: None,
             prefers_one_off: false,
             verifying,
@@ -225,10 +185,10 @@ impl Client {
     }
 
     /// Sends writes without opening a session first, which saves a short-lived client two of three rounds of consensus.
-    /// Each write is still applied at most once.
+    /// Each write is still applied at most once, but [`WriteResponse::previous`] is empty if a retry got the response.
     ///
-    /// The client still opens a session for a large value, if its clock and the node's disagree, or if the cluster has
-    /// too many one-off writes. So call [`Self::close`] as usual.
+    /// The client still opens a session if its clock and the node's disagree, or if the cluster has too many one-off
+    /// writes. So call [`Self::close`] as usual.
     #[must_use]
     pub fn with_one_off_writes(self) -> Self {
         Self { prefers_one_off: true, ..self }
@@ -260,7 +220,7 @@ impl Client {
     pub fn with_endpoints(&self, mut endpoints: Vec<String>) -> Option<Self> {
         endpoints.retain(|url| url.starts_with("https:") || !self.target.starts_with("https:"));
         let target = endpoints.first()?.clone();
-        Some(Self { endpoints, target, failovers: 0, ..self.clone() })
+        Some(Self { endpoints, target, ..self.clone() })
     }
 
     /// Total time for which the client retries a request.
@@ -275,14 +235,11 @@ impl Client {
     }
 
     /// Makes the next request try `endpoint` first.
-    pub(crate) fn set_target(&mut self, endpoint: &str) {
+    pub fn set_target(&mut self, endpoint: &str) {
         if let Some(verifying) = &self.verifying {
             verifying.prefer(endpoint);
         }
-        if self.target != endpoint {
-            self.target = endpoint.into();
-            self.connection = None;
-        }
+        self.target = endpoint.into();
     }
 
     /// The configured base URLs.
@@ -298,17 +255,27 @@ impl Client {
     pub async fn post(&mut self, path: &str, body: &Value) -> Result<Value, ClientError> {
         parse(
             &self
-                .call(&Call { body: body.to_string().into(), ..Call::new(CallKind::Admin, Method::POST, path) })
+                .call(&Call { body: body.to_string().into(), ..Call::new(CallKind::Once, Method::POST, path) })
                 .await?,
         )
     }
 
-    /// Sends a request that is safe to retry and returns the JSON response.
+    /// Sends a `POST` whose `body` names a session or only reads, and returns the JSON response. Copies may reach
+    /// several nodes at once.
+    ///
+    /// # Errors
+    /// Same as [`Self::set`].
+    pub async fn post_in_session(&mut self, path: &str, body: &Value) -> Result<Value, ClientError> {
+        let call = Call { body: body.to_string().into(), ..Call::new(CallKind::Write, Method::POST, path) };
+        parse(&self.call(&call).await?)
+    }
+
+    /// Sends an idempotent request and returns the JSON response. Only a `GET` may reach several nodes at once.
     ///
     /// # Errors
     /// Same as [`Self::set`].
     pub async fn request(&mut self, method: Method, path: &str, body: impl Into<Bytes>) -> Result<Value, ClientError> {
-        let kind = if method == Method::GET { CallKind::Read } else { CallKind::Write };
+        let kind = if method == Method::GET { CallKind::Read } else { CallKind::Idempotent };
         parse(&self.call(&Call { body: body.into(), ..Call::new(kind, method, path) }).await?)
     }
 
@@ -347,31 +314,29 @@ impl Client {
     }
 
     async fn get_from(&self, endpoint: &str, path: &str) -> Result<Response<Bytes>, String> {
-        let request = async {
-            let mut connection = Connection::open(endpoint, self.tls.as_ref()).await?;
-            connection.send(Request::get(path), Bytes::new(), MAX_RESPONSE_BYTES).await
-        };
-        let response =
-            timeout(CONNECT_TIMEOUT.min(self.timeout), request).await.map_err(|_| "the request timed out")?;
+        // Nothing is retried, so avoid an idle connection that the node may just have closed.
+        let pool = self.pool.clone();
+        let request = pool.get(endpoint, path, MAX_RESPONSE_BYTES);
+        let response = timeout(SHORT_TIMEOUT.min(self.timeout), request).await.map_err(|_| "the request timed out")?;
         response.map_err(|error| error.to_string())
     }
 
     /// Closes the client's session, which lets the cluster free the cached response to the last write (including the
-    /// previous value). This is not retried; a session left open expires after ten minutes. The next write opens a new
-    /// session.
+    /// previous value). If that fails, the session expires after ten minutes. The next write opens a new session.
     pub async fn close(&mut self) {
         if let Some(verifying) = &self.verifying {
             verifying.close().await;
         }
         if let Some((session, _)) = self.session.take() {
             let target = format!("/sessions/{session}");
-            drop(timeout(CONNECT_TIMEOUT, self.attempt(&Call::new(CallKind::Read, Method::DELETE, &target))).await);
+            let call = Call::new(CallKind::Read, Method::DELETE, &target);
+            drop(self.exchange(&call, SHORT_TIMEOUT.min(self.timeout)).await);
         }
     }
 
-    /// Gets the ID of a one-off session. Returns `None` if `call` must use an ordinary session.
-    async fn one_off_session(&mut self, call: &Call<'_>) -> Result<Option<String>, ClientError> {
-        if !self.prefers_one_off || self.session.is_some() || call.body.len() > one_off::MAX_BYTES {
+    /// Gets the ID of a one-off session. Returns `None` if the write must use an ordinary session.
+    async fn one_off_session(&mut self) -> Result<Option<String>, ClientError> {
+        if !self.prefers_one_off || self.session.is_some() {
             return Ok(None);
         }
         let Some(lifetime_ms) = one_off::lifetime_ms(self.timeout) else { return Ok(None) };
@@ -382,9 +347,9 @@ impl Client {
     }
 
     async fn write(&mut self, mut call: Call<'_>) -> Result<Response<Bytes>, ClientError> {
-        if let Some(session) = self.one_off_session(&call).await? {
+        if let Some(session) = self.one_off_session().await? {
             call.session = Some((session, super::one_off::NUMBER.0));
-            match self.exchange(&call).await {
+            match self.exchange(&call, self.timeout).await {
                 // No attempt was applied or ever will be, so continue in an ordinary session.
                 Err(ClientError::Rejected { code, .. }) if code == "declined" || code == "no-session" => {}
                 response => return response,
@@ -402,7 +367,7 @@ impl Client {
             };
             self.session = Some((session, last + 1));
             call.session = self.session.clone();
-            match self.exchange(&call).await {
+            match self.exchange(&call, self.timeout).await {
                 // The session has expired and no attempt was applied, so retry in a new session.
                 Err(ClientError::Rejected { code, .. }) if code == "no-session" && !is_new => self.session = None,
                 response => return response,
@@ -411,114 +376,24 @@ impl Client {
     }
 
     async fn call(&mut self, call: &Call<'_>) -> Result<Bytes, ClientError> {
-        self.exchange(call).await.map(Response::into_body)
-    }
-
-    async fn exchange(&mut self, call: &Call<'_>) -> Result<Response<Bytes>, ClientError> {
-        let deadline = Instant::now() + self.timeout;
-        let (mut in_doubt, mut redirected, mut told) = (false, false, None);
-        loop {
-            let (unknown, reason, leader) = match self.attempt(call).await {
-                Ok(response) if response.status().is_success() => return Ok(response),
-                Ok(response) => {
-                    let (status, mut problem) =
-                        (response.status(), parse::<Problem>(response.body()).unwrap_or_default());
-                    if problem.detail.is_empty() {
-                        problem.detail = format!("{} returned {status}", self.target);
-                    }
-                    let Problem { code, detail, leader_api } = problem;
-                    match status.as_u16() {
-                        // The server's error message refers to a command, which would be misleading for a read.
-                        504 if matches!(call.kind, CallKind::Read | CallKind::Backup) => {
-                            let detail = format!("{} timed out waiting for a quorum", self.target);
-                            told = Some(detail.clone());
-                            (false, detail, None)
-                        }
-                        504 if code == "expired" => return Err(ClientError::Unknown(detail)),
-                        307 | 408 | 429 | 500.. => {
-                            told = leader_api.is_none().then(|| detail.clone());
-                            (status.is_server_error() && status != StatusCode::SERVICE_UNAVAILABLE, detail, leader_api)
-                        }
-                        // These three results are final, so they are also the outcome of any earlier attempt.
-                        412 => return Err(ClientError::ConditionFailed(detail)),
-                        status if code == "no-key" || code == "declined" => {
-                            return Err(ClientError::Rejected { status, code, detail });
-                        }
-                        _ if in_doubt => return Err(ClientError::Unknown(detail)),
-                        status => return Err(ClientError::Rejected { status, code, detail }),
-                    }
-                }
-                Err(TransportError { was_sent, reason }) => (was_sent, format!("{}: {reason}", self.target), None),
-            };
-            in_doubt |= unknown && matches!(call.kind, CallKind::Write | CallKind::Admin);
-            // Two nodes may briefly redirect to each other, so consecutive redirects do not all skip the retry delay.
-            redirected = self.fail_over(leader) && !redirected;
-            if Instant::now() >= deadline && !redirected || in_doubt && call.kind == CallKind::Admin {
-                // Prefer an error response from a live node to a connection error from a dead one.
-                return Err(match in_doubt {
-                    true => ClientError::Unknown(reason),
-                    false => ClientError::Unavailable(told.unwrap_or(reason)),
-                });
-            }
-            if !redirected {
-                sleep(RETRY_DELAY).await;
-            }
-        }
-    }
-
-    /// Switches to `leader` if given, otherwise to the next endpoint. Returns whether it switched to the leader.
-    /// Redirects from TLS to plain HTTP are ignored, because they would expose the token.
-    fn fail_over(&mut self, leader: Option<String>) -> bool {
-        let leader = leader.filter(|leader| leader.starts_with("https:") || !self.target.starts_with("https:"));
-        let follows = leader.is_some();
-        self.failovers += usize::from(!follows);
-        let next = leader.unwrap_or_else(|| self.endpoints[self.failovers % self.endpoints.len()].clone());
-        if next != self.target {
-            (self.target, self.connection) = (next, None);
-        }
-        follows
-    }
-
-    async fn attempt(&mut self, call: &Call<'_>) -> Result<Response<Bytes>, TransportError> {
-        let mut connection = match self.connection.take().filter(Connection::is_open) {
-            Some(connection) => connection,
-            None => within(CONNECT_TIMEOUT, false, Connection::open(&self.target, self.tls.as_ref())).await?,
-        };
-        let mut request = Request::builder().method(&call.method).uri(call.target);
-        if let Some(authorization) = &self.authorization {
-            request = request.header(AUTHORIZATION, authorization);
-        }
-        if let Some((session, number)) = &call.session {
-            request = request.header("session", session).header("request-number", *number);
-            request = request.header("acknowledged", number - 1);
-        }
-        if let Some((name, value)) = &call.condition {
-            request = request.header(name, value);
-        }
-        let (time, bytes) = match call.kind {
-            CallKind::Backup => (BACKUP_TIMEOUT, MAX_BACKUP_BYTES),
-            CallKind::Admin => (self.timeout.max(ATTEMPT_TIMEOUT), MAX_RESPONSE_BYTES),
-            CallKind::Read | CallKind::Write => (ATTEMPT_TIMEOUT.min(self.timeout), MAX_RESPONSE_BYTES),
-        };
-        let response = within(time, true, connection.send(request, call.body.clone(), bytes)).await?;
-        self.connection = Some(connection);
-        Ok(response)
+        self.exchange(call, self.timeout).await.map(Response::into_body)
     }
 }
 
-impl<'a> Call<'a> {
-    fn new(kind: CallKind, method: Method, target: &'a str) -> Self {
-        Self { method, target, body: Bytes::new(), session: None, condition: None, kind }
+impl Problem {
+    /// Parses an error response from `url`, which need not be a node.
+    fn of(url: &str, status: StatusCode, body: &[u8]) -> Self {
+        let mut problem: Self = parse(body).unwrap_or_default();
+        if problem.detail.is_empty() {
+            problem.detail = format!("{url} returned {status}");
+        }
+        problem
     }
-}
 
-async fn within<T>(
-    time: Duration,
-    was_sent: bool,
-    step: impl Future<Output = std::io::Result<T>>,
-) -> Result<T, TransportError> {
-    let done = timeout(time, step).await.unwrap_or_else(|_| Err(std::io::ErrorKind::TimedOut.into()));
-    done.map_err(|error| TransportError { was_sent, reason: error.to_string() })
+    /// Whether a retry, or another node, may succeed after this status.
+    fn is_transient(status: StatusCode) -> bool {
+        matches!(status.as_u16(), 307 | 408 | 429 | 500..)
+    }
 }
 
 fn parse<T: DeserializeOwned>(response: &[u8]) -> Result<T, ClientError> {

@@ -28,7 +28,7 @@ pub enum RequestResult {
         term: Term,
         /// Whether the update took effect.
         written: WriteResult,
-        /// The replaced value, if the client may read the key.
+        /// The replaced value, if the client may read the key. The retry of a one-off write has none.
         previous: Option<Bytes>,
     },
     /// The result of a read.

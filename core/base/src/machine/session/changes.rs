@@ -30,7 +30,10 @@ impl<S: RawStateMachine> Sessions<S> {
         let closed = table.extract_if(.., is_closed).map(|(client, _)| client).collect();
         let mut used = Vec::new();
         for (client, session) in &self.sessions {
-            if table.get(client).is_some_and(|old| old.last_used == session.last_used) {
+            // One-off results expire without a use of their session.
+            let is_same =
+                |old: &Session| old.last_used == session.last_used && old.acknowledged == session.acknowledged;
+            if table.get(client).is_some_and(is_same) {
                 continue;
             }
             let old = table.insert(*client, session.clone()).unwrap_or_default();

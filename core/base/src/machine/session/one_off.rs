@@ -1,15 +1,16 @@
 //! One-off writes: exactly-once execution with one log entry, for a client that has no open session.
 //!
-//! A one-off write has a deadline in log time. Until then its result is stored, and each copy gets that result. From
-//! then on no copy executes. Log time never decreases, so no clock can cause a second execution.
+//! A one-off write has a deadline in log time. Until then its [outcome](RawStateMachine::outcome_of) is stored, and
+//! each later copy gets that outcome. From then on no copy executes. Log time never decreases, so no clock can cause a
+//! second execution.
 //!
 //! All one-off writes share one session, which the first of them opens and which is never evicted. A write's deadline
 //! is its request number. A deadline is at most the idle timeout ahead, so the session outlives all its deadlines.
 //! Snapshots, checkpoints and edges treat it like any other session.
 //!
 //! Deadlines are grouped into periods of limited capacity, which bounds the memory. A write is *declined* if its period
-//! is full, or if another write has the same deadline. A period's results are discarded together after its end, so all
-//! copies of a declined write are declined. Its client can therefore repeat it in an ordinary session.
+//! is full, or if another write has the same deadline. The first entry after a period's end discards all its results,
+//! so all copies of a declined write are declined. Its client can therefore repeat it in an ordinary session.
 //!
 //! | response | meaning |
 //! | --- | --- |
@@ -35,7 +36,8 @@ const PERIODS: u64 = 60;
 /// The maximum number of writes whose deadlines are in one period.
 const MAX_PER_PERIOD: usize = 512;
 
-/// A result of this size is always stored. A larger one must fit into [`MAX_RESULT_BYTES`].
+/// An outcome of this size is always stored, which covers every key-value update. A larger one must fit into
+/// [`MAX_RESULT_BYTES`].
 const SMALL_RESULT_BYTES: usize = 256;
 
 /// Identifies a one-off write, together with its command. All copies of the write must have the same value.
@@ -76,11 +78,9 @@ impl<S: RawStateMachine> Sessions<S> {
         if is_late || deadline - log_time > self.limit() {
             return SessionResponse::Forgotten;
         }
-        let period_us = self.limit().0.div_ceil(PERIODS);
+        let period_us = self.period_us();
         self.open(SHARED, None, RequestNumber(0), index, log_time);
         let Some(session) = self.sessions.get_mut(&SHARED) else { return SessionResponse::Forgotten };
-        let current_period = log_time.0 - log_time.0 % period_us;
-        session.acknowledge(RequestNumber(current_period.saturating_sub(1)));
 
         let number = RequestNumber(deadline.0);
         let position = session.position_of(number);
@@ -100,12 +100,28 @@ impl<S: RawStateMachine> Sessions<S> {
 
         // An edge does not know the sizes of results, so they must not decide whether a write executes.
         let result = Self::execute(&mut self.machine, self.subscription.as_deref(), index, log_time, command);
-        let fits = result.len() <= SMALL_RESULT_BYTES || session.result_bytes() + result.len() <= MAX_RESULT_BYTES;
-        let stored = if fits && self.subscription.is_none() { fingerprint.prepend_to(&result) } else { Bytes::new() };
+        let outcome = self.machine.outcome_of(&result);
+        let fits = outcome.len() <= SMALL_RESULT_BYTES || session.result_bytes() + outcome.len() <= MAX_RESULT_BYTES;
+        let stored = if fits && self.subscription.is_none() { fingerprint.prepend_to(&outcome) } else { Bytes::new() };
         if !self.deduplication_off {
             session.results.insert(position, (number, stored));
         }
         SessionResponse::Result(result)
+    }
+
+    /// Discards the results of the periods that have ended. This does not count as a use of the shared session.
+    pub(super) fn expire_one_off_results(&mut self, log_time: WallTime) {
+        let period_us = self.period_us();
+        let Some(session) = self.sessions.get_mut(&SHARED) else { return };
+        let current_period = log_time.0 - log_time.0 % period_us;
+        let expired = session.position_of(RequestNumber(current_period));
+        if let Some(&(last, _)) = expired.checked_sub(1).and_then(|last| session.results.get(last)) {
+            session.acknowledge(last);
+        }
+    }
+
+    fn period_us(&self) -> u64 {
+        self.limit().0.div_ceil(PERIODS).max(1)
     }
 }
 

@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 
-use super::{Owner, Session, Sessions};
+use super::{Owner, Session, Sessions, one_off};
 use crate::conviction::Conviction;
 use crate::machine::{InvalidSnapshot, RawStateMachine, encode, read_state};
 use crate::tree::{StateTree, TreeItem};
@@ -58,7 +58,8 @@ impl<S: RawStateMachine> Sessions<S> {
         let mut new = Vec::with_capacity(self.sessions.len());
         for (client, session) in &self.sessions {
             let row = (*client, session.last_used);
-            if old.binary_search(&row).is_err() {
+            // One-off results expire without a use of their session.
+            if *client == one_off::SHARED || old.binary_search(&row).is_err() {
                 update_session(tree, *client, Some(session), self.owners.get(client).copied());
             }
             new.push(row);

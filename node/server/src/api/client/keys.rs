@@ -41,7 +41,7 @@ pub struct WriteResponse {
     /// The key's revision after a set or a renewal.
     pub revision: Option<u64>,
     /// The value that a set or delete replaced, if any. The bytes are empty if the token lacks `get` permission on the
-    /// key, or if the cluster is sharded.
+    /// key, if the cluster is sharded, or if a one-off write was retried.
     pub previous: Option<Bytes>,
 }
 

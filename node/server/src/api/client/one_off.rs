@@ -10,9 +10,6 @@ use quorumscope_node::os::clock::unix_now_us;
 
 use crate::api::one_off::MAX_LIFETIME_MS;
 
-/// A larger write probably replaces a large value. It uses an ordinary session, whose close frees that value.
-pub(super) const MAX_BYTES: usize = 64 << 10;
-
 /// The largest accepted difference between the client's clock and a node's.
 const MAX_SKEW_MS: u64 = 30_000;
 

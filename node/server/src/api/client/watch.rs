@@ -4,26 +4,25 @@
 //! delivered exactly once and in order. The connection is read only when the caller requests a change, so no queue is
 //! needed.
 
-use std::collections::BTreeSet;
+use std::io;
 use std::time::Duration;
 
 use bytes::{Buf as _, Bytes, BytesMut};
 use http_body_util::{BodyExt as _, Limited};
-use hyper::Request;
 use hyper::body::Incoming;
 use hyper::header::AUTHORIZATION;
+use hyper::{Request, StatusCode};
 use serde::Deserialize;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::keys::{Entry, Item, encode};
-use super::{
-    ATTEMPT_TIMEOUT, CONNECT_TIMEOUT, Client, ClientError, Connection, Problem, RETRY_DELAY, TransportError, parse,
-    unexpected_response, within,
-};
+use super::pool::within;
+use super::retry::{ATTEMPT_TIMEOUT, Attempts, LATE_AFTER, MIN_BACKOFF, Schedule};
+use super::{Client, ClientError, Connection, Problem, parse, unexpected_response};
 use crate::api::MAX_VALUE_BYTES;
 use crate::api::streams::KEEP_ALIVE;
 
-/// The node is considered dead if the stream is silent for this long.
+/// A stream that is silent for this long is broken, even if its node responds to probes.
 const IDLE_TIMEOUT: Duration = KEEP_ALIVE.saturating_mul(3);
 
 /// Maximum event size: enough for a value with every byte JSON-escaped, plus the key and event ID.
@@ -59,6 +58,12 @@ pub struct Watch {
     cursor: Option<String>,
     stream: Option<(Connection, Incoming)>,
     unread: EventParser,
+}
+
+/// A node's response to the request for a watch.
+enum OpenResponse {
+    Stream { cursor: String, stream: (Connection, Incoming), unread: EventParser },
+    Error(StatusCode, Problem),
 }
 
 /// Incremental parser for server-sent events. Only LF line endings are supported, since nodes send no others.
@@ -113,10 +118,14 @@ impl Watch {
                 self.connect().await?;
                 continue;
             };
-            if self.unread.read(body, IDLE_TIMEOUT).await.is_none() {
-                self.stream = None;
-                self.client.fail_over(None);
-                sleep(RETRY_DELAY).await;
+            let is_alive = tokio::select! {
+                biased;
+                read = self.unread.read(body, IDLE_TIMEOUT) => read.is_some(),
+                _ = self.client.pool.until_hung(&self.client.target, LATE_AFTER) => false,
+            };
+            if !is_alive {
+                self.leave_node();
+                sleep(MIN_BACKOFF).await;
             }
         }
     }
@@ -127,67 +136,73 @@ impl Watch {
         self.cursor.as_deref().unwrap_or_default()
     }
 
-    /// Opens the stream, failing over between endpoints. Nodes retain different amounts of history, so a 410 from one
-    /// node is not final.
-    async fn connect(&mut self) -> Result<(), ClientError> {
-        let deadline = Instant::now() + self.client.timeout;
-        let (mut compacted, mut told) = (BTreeSet::new(), None);
-        loop {
-            let failure = match self.open().await {
-                Ok(None) => return Ok(()),
-                Ok(Some((410, Problem { detail, .. }))) => {
-                    compacted.insert(self.client.target.clone());
-                    told = Some(ClientError::Compacted(detail.clone()));
-                    detail
-                }
-                Ok(Some((307 | 408 | 429 | 500.., Problem { detail, .. }))) => {
-                    if compacted.is_empty() {
-                        told = Some(ClientError::Unavailable(detail.clone()));
-                    }
-                    detail
-                }
-                Ok(Some((status, Problem { code, detail, .. }))) => {
-                    return Err(ClientError::Rejected { status, code, detail });
-                }
-                Err(TransportError { reason, .. }) => format!("{}: {reason}", self.client.target),
-            };
-            if Instant::now() >= deadline || self.client.endpoints.iter().all(|url| compacted.contains(url)) {
-                return Err(told.unwrap_or(ClientError::Unavailable(failure)));
-            }
-            self.client.fail_over(None);
-            sleep(RETRY_DELAY).await;
-        }
+    /// Closes the stream, and selects the next endpoint. A stalled node would accept the watch again.
+    fn leave_node(&mut self) {
+        self.stream = None;
+        let Client { endpoints, target, .. } = &mut self.client;
+        let next = endpoints.iter().rposition(|url| url == target).map_or(0, |position| position + 1);
+        target.clone_from(&endpoints[next % endpoints.len()]);
     }
 
-    /// Opens a stream and reads the first event, which carries the start position. Returns the status and error body if
-    /// the node rejects the request.
-    async fn open(&mut self) -> Result<Option<(u16, Problem)>, TransportError> {
-        let Client { target, tls, authorization, .. } = &self.client;
-        let mut connection = within(CONNECT_TIMEOUT, false, Connection::open(target, tls.as_ref())).await?;
+    /// Opens the stream at any endpoint. Nodes retain different amounts of history, so a 410 from one node is not final.
+    async fn connect(&mut self) -> Result<(), ClientError> {
+        let client = &self.client;
         let after = self.cursor.as_deref().map(|cursor| format!("&after={}", encode_cursor(cursor)));
-        let mut request = Request::get(format!("{}{}", self.target, after.unwrap_or_default()));
-        if let Some(authorization) = authorization {
-            request = request.header(AUTHORIZATION, authorization);
-        }
-        let (head, mut body) =
-            within(ATTEMPT_TIMEOUT, true, connection.begin(request, Bytes::new())).await?.into_parts();
-        if !head.status.is_success() {
-            let read = async { Limited::new(body, MAX_EVENT_BYTES).collect().await.map_err(std::io::Error::other) };
-            let problem = parse(&within(ATTEMPT_TIMEOUT, true, read).await?.to_bytes());
-            let other = |_| Problem { detail: format!("{target} returned {}", head.status), ..Problem::default() };
-            return Ok(Some((head.status.as_u16(), problem.unwrap_or_else(other))));
-        }
-        let (mut unread, broken) =
-            (EventParser::default(), || TransportError { was_sent: true, reason: "no event stream".into() });
-        loop {
-            match unread.next() {
-                Some(Event { id: Some(id), data: None }) => {
-                    (self.cursor, self.stream, self.unread) = (Some(id), Some((connection, body)), unread);
-                    return Ok(None);
+        let target = format!("{}{}", self.target, after.unwrap_or_default());
+        let deadline = Instant::now() + client.timeout;
+        let schedule = Schedule::new(&client.endpoints, &client.target, client.timeout);
+        let mut attempts = Attempts::new(schedule, |url| within(ATTEMPT_TIMEOUT, open(client, url, &target)));
+        let mut compacted = None;
+        let mut node_error = None;
+        let mut transport_error = format!("{}: timed out", client.target);
+        while let Ok(Some((url, response))) = timeout_at(deadline, attempts.next()).await {
+            match response {
+                Ok(OpenResponse::Stream { cursor, stream, unread }) => {
+                    drop(attempts);
+                    self.client.target = url;
+                    self.cursor = Some(cursor);
+                    self.stream = Some(stream);
+                    self.unread = unread;
+                    return Ok(());
                 }
-                Some(_) => return Err(broken()),
-                None => unread.read(&mut body, ATTEMPT_TIMEOUT).await.ok_or_else(broken)?,
+                Ok(OpenResponse::Error(StatusCode::GONE, problem)) => {
+                    attempts.schedule.exclude(&url);
+                    compacted = Some(ClientError::Compacted(problem.detail));
+                }
+                Ok(OpenResponse::Error(status, Problem { code, detail, .. })) => {
+                    if !Problem::is_transient(status) {
+                        return Err(ClientError::Rejected { status: status.as_u16(), code, detail });
+                    }
+                    node_error = Some(detail);
+                }
+                Err(error) => transport_error = format!("{url}: {error}"),
             }
+        }
+        Err(compacted.unwrap_or(ClientError::Unavailable(node_error.unwrap_or(transport_error))))
+    }
+}
+
+/// Opens a stream and reads the first event, which carries the start position.
+async fn open(client: &Client, url: String, target: &str) -> io::Result<OpenResponse> {
+    let mut connection = client.pool.take(&url).await?;
+    let mut request = Request::get(target);
+    if let Some(authorization) = &client.authorization {
+        request = request.header(AUTHORIZATION, authorization);
+    }
+    let (head, mut body) = connection.begin(request, Bytes::new()).await?.into_parts();
+    if !head.status.is_success() {
+        let body = Limited::new(body, MAX_EVENT_BYTES).collect().await.map_err(io::Error::other)?;
+        return Ok(OpenResponse::Error(head.status, Problem::of(&url, head.status, &body.to_bytes())));
+    }
+    let broken = || io::Error::other("no event stream");
+    let mut unread = EventParser::default();
+    loop {
+        match unread.next() {
+            Some(Event { id: Some(cursor), data: None }) => {
+                return Ok(OpenResponse::Stream { cursor, stream: (connection, body), unread });
+            }
+            Some(_) => return Err(broken()),
+            None => unread.read(&mut body, ATTEMPT_TIMEOUT).await.ok_or_else(broken)?,
         }
     }
 }

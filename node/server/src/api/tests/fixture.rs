@@ -84,7 +84,11 @@ impl Nodes {
     }
 
     pub(super) fn client(&self) -> Client {
-        Client::new(&ClientConfig::load(self.dir.path().join("client.toml")).unwrap(), TIMEOUT).unwrap()
+        Client::new(&self.client_config(), TIMEOUT).unwrap()
+    }
+
+    pub(super) fn client_config(&self) -> ClientConfig {
+        ClientConfig::load(self.dir.path().join("client.toml")).unwrap()
     }
 
     pub(super) fn authority(&self) -> keys::SecretKey {

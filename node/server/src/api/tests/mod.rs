@@ -13,6 +13,7 @@ mod readiness;
 mod recovery;
 mod replacement;
 mod restore_time;
+mod retries;
 mod revisions;
 mod sessions;
 mod streams;

@@ -1,7 +1,10 @@
 //! Session tests: a session belongs to one subject, binds each request number to one request, and can be closed.
 
+use futures_util::{StreamExt as _, stream};
+use quorumscope_core::machine::session::MAX_RESULTS;
+
 use super::fixture::{Nodes, ordinary, sharded};
-use super::{bearer, send};
+use super::{bearer, send, until};
 use quorumscope_node::setup::config::ProtocolKind;
 use quorumscope_node::setup::token::Operation;
 
@@ -29,6 +32,32 @@ async fn session_rejects_other_subject_and_reused_number() {
         assert_eq!(put(own, "open", 3).await.status, 200);
         assert_eq!(close(own).await.status, 200);
         assert_eq!(put(own, "open", 4).await.problem(), (409, "no-session"));
+    }
+}
+
+#[tokio::test]
+async fn full_session_accepts_retry_after_acknowledgement() {
+    use ProtocolKind::{HotStuff, Hybrid, Paxos, Pbft, Raft};
+    for protocol in [Raft, Paxos, Pbft, HotStuff, Hybrid] {
+        let nodes = Nodes::start(ordinary(1, protocol), |_| {}).await;
+        let session = nodes.request(0, "POST /sessions", "").await.json["session"].as_str().unwrap().to_owned();
+        let put = async |number: usize, acknowledged: usize| {
+            let headers = [
+                bearer(&nodes.admin),
+                ("session", session.clone()),
+                ("request-number", number.to_string()),
+                ("acknowledged", acknowledged.to_string()),
+            ];
+            until(async || {
+                let response = send(nodes.url(0), "PUT /kv/x", &headers, "1").await;
+                (response.status < 500 && response.problem() != (429, "overloaded")).then_some(response)
+            })
+            .await
+        };
+        let excess = MAX_RESULTS + 2;
+        stream::iter(2..excess).map(|number| put(number, 1)).buffer_unordered(32).count().await;
+        assert_eq!(put(excess, 1).await.problem(), (429, "unacknowledged"), "{protocol:?}");
+        assert_eq!(put(excess, excess - 1).await.status, 200, "{protocol:?}");
     }
 }
 

@@ -13,7 +13,7 @@ use quorumscope_core::protocol::ReadConsistency;
 use quorumscope_core::rng::Rng;
 use quorumscope_core::types::{ClientId, NodeId, RequestNumber, Time};
 use quorumscope_lab::check::linearizable::{self, History, Verdict};
-use quorumscope_server::api::client::{Client, FailureKind};
+use quorumscope_server::api::client::{Client, Condition, FailureKind};
 use quorumscope_server::config::ClientConfig;
 use quorumscope_tests::TIMEOUT;
 use quorumscope_tests::cluster::{Cluster, ClusterPlan};
@@ -132,14 +132,15 @@ async fn kv_names_replica_that_forges() {
     assert_eq!((alone.status.code(), alone.stdout), (Some(3), Vec::new()));
 }
 
-/// Each write returns the value that it has replaced, which shows a lost or repeated write.
+/// Each write requires the revision of the one before, so a lost or repeated write fails a condition.
 #[tokio::test]
 async fn one_off_writes_apply_once_under_attack() {
     let (cluster, _proxy) = launch("pbft", &ATTACKS).await;
     let config = ClientConfig::load(client_file(&cluster)).unwrap();
+    let mut condition = Condition::Absent;
     for balance in (100_u64..).take(ATTACKS.len() + 1) {
         let mut client = Client::new(&config, TIMEOUT).unwrap().with_one_off_writes();
-        let written = client.set("balance", &(balance + 1).to_string(), None).await.unwrap();
-        assert_eq!(written.previous, Some(balance.to_string().into()));
+        let written = client.set_if("savings", balance.to_string(), None, condition).await.unwrap();
+        condition = Condition::Revision(written.revision.unwrap());
     }
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::*;
 use crate::edge;
 use crate::entry::Entry;
-use crate::machine::kv::{KeyValue, Operation};
+use crate::machine::kv::{CommandResult, KeyValue, Operation, Update, WriteResult};
 use crate::machine::range_of;
 use crate::machine::session::{MAX_SESSIONS, Owner, SESSION_IDLE_LIMIT, SessionTable, ranges};
 use crate::rng::Rng;
@@ -152,4 +152,43 @@ fn write_with_unstored_result_is_not_repeated() {
     assert_eq!(log.state.sessions[&SHARED].result_bytes(), 0);
     assert_eq!(log.apply(&write), SessionResponse::Forgotten);
     assert!(!log.has_written("x"));
+}
+
+#[test]
+fn update_stores_outcome_without_replaced_value() {
+    for bytes in [1, MAX_RESULT_BYTES] {
+        let mut log = Log::default();
+        let old = Bytes::from(vec![0; bytes]);
+        log.state.machine.apply(LogIndex::ZERO, log.time, &Operation::from(Update::set("x", old.clone())).encode());
+        let write = OneOff { nonce: 1, deadline: WallTime(9) }.payload(Operation::from(Update::delete("x")).encode());
+        let written = WriteResult::Done { revision: 2, existed: true };
+        for previous in [Some(old), None] {
+            assert!(
+                log.apply(&write) == SessionResponse::Result(CommandResult::Written { written, previous }.encode())
+            );
+        }
+        assert!(log.state.sessions[&SHARED].result_bytes() < 32);
+    }
+}
+
+/// A checkpoint and a state on disk must notice the change too.
+#[test]
+fn any_entry_discards_expired_results() {
+    let mut log = Log::default();
+    let period = SESSION_IDLE_LIMIT.0 / PERIODS;
+    log.apply(&set(1, period - 1, "x", "1"));
+    log.apply(&set(1, period, "x", "2"));
+    let mut table = SessionTable::default();
+    let before = log.state.changes_since(&mut table);
+    log.state.checkpoint();
+
+    log.state.advance(WallTime(period));
+    assert_eq!(log.state.sessions[&SHARED].results.len(), 1);
+
+    let mut restored = Sessions::<KeyValue>::default();
+    let tree = log.state.checkpoint().unwrap();
+    restored.restore_tree(&tree, tree.digest()).unwrap();
+    assert_eq!(restored.sessions, log.state.sessions);
+    restored.restore_changes(vec![before, log.state.changes_since(&mut table)]);
+    assert_eq!(restored.sessions, log.state.sessions);
 }

@@ -1,34 +1,29 @@
 //! Sends a signed batch to the replicas until one of them returns a valid receipt.
 //!
-//! The batch first goes to the replica that responded last. If that attempt fails or is late, it goes to all others
-//! as well (PBFT §4.1). An HTTP error is not signed, so it ends the exchange only if f+1 endpoints report it. Redirects
-//! are not followed, and the token is not sent.
+//! The batch first goes to the replica that responded last, and `retry` decides when it goes to the others (PBFT §4.1).
+//! An HTTP error is not signed, so it ends the exchange only if f+1 endpoints report it. Redirects are not followed,
+//! and the token is not sent.
 
 use std::collections::BTreeMap;
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 use std::{fmt, io};
 
 use bytes::Bytes;
-use futures_util::StreamExt as _;
-use futures_util::stream::FuturesUnordered;
 use hyper::Response;
 use hyper::header::CONTENT_TYPE;
 use quorumscope_core::crypto::Hash256;
 use quorumscope_core::types::NodeId;
 use quorumscope_node::os::lock;
 use quorumscope_node::setup::config::Trust;
-use tokio::time::{Instant, sleep, timeout, timeout_at};
+use tokio::time::{Instant, timeout, timeout_at};
 
 use super::{VerifiedResult, VerifyingClient};
 use crate::api::body::BYTES;
-use crate::api::client::{ATTEMPT_TIMEOUT, ClientError, Connection, Problem, RETRY_DELAY, parse};
+use crate::api::client::retry::{ATTEMPT_TIMEOUT, Attempts, Schedule, late_after};
+use crate::api::client::{ClientError, Problem, parse};
 use crate::api::one_off::TimeResponse;
 use crate::signed::{BatchResponse, Request, RequestResult, SignedBatch};
-
-/// A response is late after this long, or after a quarter of the client's timeout if that is shorter.
-const LATE_AFTER: Duration = Duration::from_secs(1);
 
 /// The maximum number of characters that are quoted from a replica's error message.
 const MAX_QUOTED_CHARS: usize = 200;
@@ -67,8 +62,6 @@ pub struct ReplicaFailure {
 pub(super) struct Endpoint {
     url: String,
     node: Option<NodeId>,
-    /// At most one for each concurrent exchange.
-    idle_connections: Mutex<Vec<Connection>>,
 }
 
 /// An exchange that ended without a verified result.
@@ -97,7 +90,7 @@ struct Exchange<'a> {
 impl Endpoint {
     pub(super) fn new(url: &str, trust: &Trust) -> Self {
         let node = trust.replicas.iter().rfind(|replica| replica.api == url).map(|replica| replica.id);
-        Self { url: url.into(), node, idle_connections: Mutex::default() }
+        Self { url: url.into(), node }
     }
 
     fn failure(&self, error: &AttemptError) -> ReplicaFailure {
@@ -113,7 +106,7 @@ impl VerifyingClient {
 
     /// Sends the next batch to `url` first, if it is one of the endpoints.
     pub(in crate::api::client) fn prefer(&self, url: &str) {
-        if let Some(position) = self.endpoints.iter().position(|endpoint| endpoint.url == url) {
+        if let Some(position) = self.position_of(url) {
             self.preferred.store(position, Relaxed);
         }
     }
@@ -133,36 +126,43 @@ impl VerifyingClient {
         outcome.map_err(|error| ExchangeError { error, was_sent: exchange.was_sent.load(Relaxed) })
     }
 
-    /// The unverified time of the first replica that reports one, or `None` if a replica is late.
+    /// The unverified time of the first replica that reports one, or `None` if none does so promptly.
     pub(super) async fn replica_time_ms(&self) -> Option<u64> {
-        let deadline = Instant::now() + self.late_after();
-        let (before, from_preferred) = self.endpoints.split_at(self.preferred.load(Relaxed));
-        for endpoint in from_preferred.iter().chain(before) {
-            if let Some(time_ms) = timeout_at(deadline, self.time_ms_of(endpoint)).await.ok()? {
-                return Some(time_ms);
+        let deadline = Instant::now() + 2 * late_after(self.timeout);
+        let mut attempts = Attempts::new(self.schedule(), |url| self.time_ms_of(url));
+        loop {
+            let (url, time_ms) = timeout_at(deadline, attempts.next()).await.ok()??;
+            if time_ms.is_none() {
+                attempts.schedule.exclude(&url);
+                continue;
             }
+            // The write must not wait for the same replica again.
+            if let Some(straggler) = attempts.schedule.straggler() {
+                self.report_late(straggler);
+                self.prefer(&url);
+            }
+            return time_ms;
         }
-        None
     }
 
-    async fn time_ms_of(&self, endpoint: &Endpoint) -> Option<u64> {
-        let mut connection = self.connect(endpoint).await.ok()?;
-        let response = connection.send(hyper::Request::get("/time"), Bytes::new(), MAX_TIME_BYTES).await.ok()?;
+    async fn time_ms_of(&self, url: String) -> Option<u64> {
+        let response = self.pool.get(&url, "/time", MAX_TIME_BYTES).await.ok()?;
         let TimeResponse { time_ms } = parse(response.body()).ok()?;
-        lock(&endpoint.idle_connections).push(connection);
         Some(time_ms)
     }
 
-    async fn connect(&self, endpoint: &Endpoint) -> io::Result<Connection> {
-        let idle = lock(&endpoint.idle_connections).pop();
-        match idle.filter(Connection::is_open) {
-            Some(connection) => Ok(connection),
-            None => Connection::open(&endpoint.url, self.tls.as_ref()).await,
-        }
+    fn schedule(&self) -> Schedule {
+        Schedule::new(self.endpoints.iter().map(|endpoint| &endpoint.url), self.preferred(), self.timeout)
     }
 
-    fn late_after(&self) -> Duration {
-        LATE_AFTER.min(self.timeout / 4)
+    fn position_of(&self, url: &str) -> Option<usize> {
+        self.endpoints.iter().position(|endpoint| endpoint.url == url)
+    }
+
+    fn report_late(&self, url: &str) {
+        if let Some(position) = self.position_of(url) {
+            self.report(position, &AttemptError::late(late_after(self.timeout)));
+        }
     }
 
     fn report(&self, position: usize, error: &AttemptError) {
@@ -191,31 +191,24 @@ impl VerifyingClient {
 }
 
 impl Exchange<'_> {
-    /// Runs until there is a result or an agreed rejection. `errors` receives the last error of each endpoint.
+    /// Runs until a result, an agreed rejection or the timeout. `errors` receives the last error of each endpoint.
     async fn run(&self, errors: &mut BTreeMap<usize, AttemptError>) -> Result<Vec<VerifiedResult>, ClientError> {
         let client = self.client;
-        let first = client.preferred.load(Relaxed);
-        let late_after = client.late_after();
-        let mut untried: Vec<_> = (0..client.endpoints.len()).filter(|position| *position != first).collect();
-        let mut attempts = FuturesUnordered::from_iter([self.attempt(first, false)]);
-        loop {
-            tokio::select! {
-                Some((position, outcome)) = attempts.next() => match outcome {
-                    Ok(results) => {
-                        self.on_success(position, errors);
-                        return Ok(results);
+        let mut attempts = Attempts::new(client.schedule(), |url| self.attempt(url));
+        while let Some((url, outcome)) = attempts.next().await {
+            let position = client.position_of(&url).expect("no redirect adds an endpoint");
+            match outcome {
+                Ok(results) => {
+                    self.on_success(position, errors);
+                    if let Some(straggler) = attempts.schedule.straggler() {
+                        client.report_late(straggler);
                     }
-                    Err(error) => {
-                        self.on_error(position, error, errors)?;
-                        attempts.push(self.attempt(position, true));
-                    }
-                },
-                () = sleep(late_after), if !untried.is_empty() => {
-                    errors.insert(first, AttemptError::late(late_after));
+                    return Ok(results);
                 }
+                Err(error) => self.on_error(position, error, errors)?,
             }
-            attempts.extend(untried.drain(..).map(|position| self.attempt(position, false)));
         }
+        Err(client.timed_out(errors))
     }
 
     /// A late response or an error is held against a replica only if another replica did better.
@@ -239,28 +232,24 @@ impl Exchange<'_> {
         self.client.agreed_rejection(errors).map_or(Ok(()), Err)
     }
 
-    async fn attempt(&self, position: usize, is_retry: bool) -> (usize, Result<Vec<VerifiedResult>, AttemptError>) {
-        if is_retry {
-            sleep(RETRY_DELAY).await;
-        }
+    async fn attempt(&self, url: String) -> Result<Vec<VerifiedResult>, AttemptError> {
         let known_epoch = lock(&self.client.trust).known_epoch();
-        let outcome = match timeout(ATTEMPT_TIMEOUT, self.post(&self.client.endpoints[position], known_epoch)).await {
+        match timeout(ATTEMPT_TIMEOUT, self.post(&url, known_epoch)).await {
             Ok(Ok(response)) if response.status().is_success() => self.verify(response.body(), known_epoch),
             Ok(Ok(response)) => Err(AttemptError::of_response(&response)),
             Ok(Err(error)) => Err(AttemptError::new(FailureKind::Unreachable, error.to_string())),
             Err(_) => Err(AttemptError::late(ATTEMPT_TIMEOUT)),
-        };
-        (position, outcome)
+        }
     }
 
-    async fn post(&self, endpoint: &Endpoint, known_epoch: Option<u64>) -> io::Result<Response<Bytes>> {
-        let mut connection = self.client.connect(endpoint).await?;
+    async fn post(&self, url: &str, known_epoch: Option<u64>) -> io::Result<Response<Bytes>> {
+        let mut connection = self.client.pool.take(url).await?;
         let request = hyper::Request::post("/bft/requests").header(CONTENT_TYPE, BYTES);
         let body = SignedBatch { known_epoch, ..self.batch.clone() }.encode();
         let limit = BatchResponse::max_bytes(self.hashes.len());
         self.was_sent.store(true, Relaxed);
         let response = connection.send(request, body, limit).await?;
-        lock(&endpoint.idle_connections).push(connection);
+        self.client.pool.put(url, connection);
         Ok(response)
     }
 
@@ -296,7 +285,7 @@ impl AttemptError {
         let status = response.status();
         let Problem { code, detail, .. } = parse(response.body()).unwrap_or_default();
         let detail = if detail.is_empty() { status.to_string() } else { printable(&detail) };
-        let is_permanent = status.is_client_error() && !matches!(status.as_u16(), 408 | 429);
+        let is_permanent = !Problem::is_transient(status);
         Self { kind: FailureKind::Error, detail, permanent: is_permanent.then(|| (status.as_u16(), printable(&code))) }
     }
 }

@@ -26,6 +26,8 @@ use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout_at};
 
 use super::ClientError;
+use super::pool::ConnectionPool;
+use super::retry::GRACE_PERIOD;
 use crate::api::MAX_VALUE_BYTES;
 use crate::signed::{MAX_RECEIPT_REQUESTS, RequestResult};
 use exchange::Endpoint;
@@ -35,9 +37,6 @@ use trust::TrustState;
 
 /// The number of batches in flight. With two, the cluster orders one while the other's receipt is collected.
 const SENDERS: usize = 2;
-
-/// How long a caller waits beyond its deadline for the sender's error, which is more specific than a timeout.
-const GRACE_PERIOD: Duration = Duration::from_millis(250);
 
 /// A verified result, and the index of the entry that produced it.
 type VerifiedResult = (LogIndex, RequestResult);
@@ -49,7 +48,7 @@ pub(super) struct VerifyingClient {
     endpoints: Vec<Endpoint>,
     /// The position in `endpoints` of the replica that sent the last valid response.
     preferred: AtomicUsize,
-    tls: Option<TlsConnector>,
+    pool: ConnectionPool,
     timeout: Duration,
     trust: Mutex<TrustState>,
     /// The latest failure of each kind at each endpoint.
@@ -99,7 +98,7 @@ impl VerifyingClient {
             credential,
             endpoints: urls.iter().map(|url| Endpoint::new(url, trust)).collect(),
             preferred: AtomicUsize::new(0),
-            tls,
+            pool: ConnectionPool::new(tls),
             timeout,
             trust: Mutex::new(TrustState::new(trust, config.ca.as_deref()).map_err(ClientError::Config)?),
             failures: Mutex::default(),

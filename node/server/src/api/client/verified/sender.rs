@@ -14,7 +14,7 @@ use tokio::time::Instant;
 
 use super::results::error_of;
 use super::{PendingRequest, VerifiedResult, VerifyingClient};
-use crate::api::client::{CONNECT_TIMEOUT, ClientError, one_off, unexpected_response};
+use crate::api::client::{ClientError, SHORT_TIMEOUT, one_off, unexpected_response};
 use crate::signed::{Rejection, Request, RequestResult};
 
 /// A session that has been idle for this long is opened again before a write, well before the cluster expires it.
@@ -62,7 +62,7 @@ impl Sender {
         if self.session.is_some()
             && let Ok(close) = self.next_request(client, Payload::Close, None)
         {
-            drop(client.exchange(vec![close], Instant::now() + CONNECT_TIMEOUT.min(client.timeout)).await);
+            drop(client.exchange(vec![close], Instant::now() + SHORT_TIMEOUT.min(client.timeout)).await);
         }
     }
 
@@ -72,7 +72,7 @@ impl Sender {
         client: &VerifyingClient,
         PendingRequest { body, deadline, .. }: &PendingRequest,
     ) -> Result<Option<VerifiedResult>, ClientError> {
-        if !body.prefers_one_off || self.session.is_some() || body.command.len() > one_off::MAX_BYTES {
+        if !body.prefers_one_off || self.session.is_some() {
             return Ok(None);
         }
         let Some(lifetime_ms) = one_off::lifetime_ms(client.timeout) else { return Ok(None) };
