@@ -5,6 +5,7 @@
 
 use std::sync::Arc;
 
+use quorumscope_base::clocks;
 use quorumscope_base::crypto::{Domain, Family};
 use quorumscope_base::internal::{CheckpointSettings, TransferSettings};
 use quorumscope_base::replica::epoch::Root;
@@ -68,7 +69,7 @@ impl Default for Settings {
             max_snapshot_bytes: 64 << 20,
             snapshot_log_bytes: 0,
             pool: pool::Limits::default(),
-            tolerance: Tolerance { clocks: TimeDelta::from_secs(10), jump: quorumscope_base::entry::TICK_INTERVAL },
+            tolerance: Tolerance { clocks: clocks::TOLERANCE, jump: quorumscope_base::entry::TICK_INTERVAL },
             evidence: true,
         }
     }

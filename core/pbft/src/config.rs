@@ -4,6 +4,7 @@
 
 use std::sync::Arc;
 
+use quorumscope_base::clocks;
 use quorumscope_base::crypto::{Domain, Family};
 use quorumscope_base::replica::epoch::Root;
 use quorumscope_base::replica::pool::Limits;
@@ -80,7 +81,7 @@ impl Settings {
             complain_on_timeout: false,
             retransmit: TimeDelta::from_millis(100),
             idle_status: TimeDelta::from_secs(2),
-            tolerance: Tolerance { clocks: TimeDelta::from_secs(1), jump: TimeDelta::from_secs(600) },
+            tolerance: Tolerance { clocks: clocks::TOLERANCE, jump: TimeDelta::from_secs(600) },
             limits: Limits::default(),
             chunk_bytes: 64 << 10,
             max_snapshot_bytes: 64 << 20,

@@ -1,10 +1,12 @@
-//! Checks that log time does not run ahead of a majority's wall clocks.
+//! Bounds on log time: it must not run ahead of a majority's wall clocks, and must advance as time elapses.
 //!
-//! The bound is computed only from the simulated clocks, not from what nodes report. A clock that jumped back counts
-//! with its highest offset, because log time never decreases. Nodes extrapolate time with their monotonic clocks, so
-//! the bound advances at the rate of the fastest one.
+//! The bounds are computed from the simulated clocks and the committed entries, not from what nodes report. A clock that
+//! jumped back counts with its highest offset, because log time never decreases. Nodes extrapolate time with their
+//! monotonic clocks, so the upper bound advances with the fastest one, and the lower bound with the slowest.
 
+use quorumscope_core::clocks::TOLERANCE;
 use quorumscope_core::entry::Entry;
+use quorumscope_core::sim::TRUE_RATE_PPM;
 use quorumscope_core::small_sort;
 use quorumscope_core::types::{TimeDelta, WallTime};
 
@@ -17,11 +19,34 @@ pub(crate) struct TimeBound {
     fastest: WallTime,
     /// The smallest majority of any configuration so far.
     majority: u32,
-    tolerance: TimeDelta,
+    /// How far log time may be ahead of a majority's clocks.
+    pub(crate) tolerance: TimeDelta,
+}
+
+/// The inputs of the lower bound at one instant.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct TimeSample {
+    /// The log time of the last committed entry.
+    pub(crate) committed: WallTime,
+    /// See [`TimeBound::tolerance`].
+    pub(crate) tolerance: TimeDelta,
+    /// The rate of the slowest clock, in parts per million of global time.
+    pub(crate) slowest_rate_ppm: u32,
+}
+
+impl TimeSample {
+    /// The time that the cluster must have reached, if it had to reach `previous` at a sample `elapsed` ago. Time runs on
+    /// from each committed timestamp at nine tenths of its rate or more, whatever the wall clocks show.
+    pub(crate) fn lower_bound(&self, previous: WallTime, elapsed: TimeDelta) -> WallTime {
+        let measured_us = elapsed.0.saturating_mul(self.slowest_rate_ppm.into()) / u64::from(TRUE_RATE_PPM);
+        let proven = WallTime(self.committed.0.saturating_sub(self.tolerance.0));
+        proven.max(previous + TimeDelta(measured_us / 10 * 9))
+    }
 }
 
 impl TimeBound {
-    pub(crate) fn new(nodes: usize, tolerance: TimeDelta) -> Self {
+    pub(crate) fn new(nodes: usize, stamp_tolerance: Option<TimeDelta>) -> Self {
+        let tolerance = TimeDelta(stamp_tolerance.unwrap_or_default().0.saturating_add(TOLERANCE.0));
         Self { nodes: vec![Default::default(); nodes], fastest: WallTime(0), majority: u32::MAX, tolerance }
     }
 

@@ -8,6 +8,7 @@ use quorumscope_core::membership::{Membership, MembershipChange};
 use quorumscope_core::quorum::ByzantineQuorum;
 use quorumscope_core::types::{ClientId, LogIndex, NodeId, Time, TimeDelta, WallTime};
 
+use super::log_time::TimeSample;
 use super::property::{CHANGES_FINISH, KEYS_EXPIRE, READINESS, REQUESTS_COMPLETE, VOTERS_VOTE};
 use crate::view::Violation;
 
@@ -37,8 +38,9 @@ pub(crate) struct Guarantees {
 #[derive(Clone, Debug)]
 pub(crate) struct Sample {
     pub(crate) at: Time,
-    /// The earliest agreed time of any healthy voter.
+    /// The earliest agreed time of any healthy voter. It can only make an expiry due sooner, as after a forward jump.
     pub(crate) wall: WallTime,
+    pub(crate) time: TimeSample,
     pub(crate) committed: LogIndex,
     /// The committed membership.
     pub(crate) members: Membership,
@@ -73,6 +75,8 @@ pub(crate) struct RecoveryChecks {
     guarantees: Guarantees,
     begins: Time,
     previous: Sample,
+    /// The lower bound on the cluster's time that follows from the committed timestamps and the elapsed time.
+    min_time: WallTime,
     /// The commit index at `begins`, and the longest backlog since then.
     first_commit: LogIndex,
     max_backlog: u64,
@@ -115,6 +119,7 @@ impl RecoveryChecks {
             guarantees,
             begins: first.at,
             previous: first.clone(),
+            min_time: WallTime(0),
             first_commit: first.committed,
             max_backlog: first.backlog,
             members_since: first.at,
@@ -126,6 +131,7 @@ impl RecoveryChecks {
     /// Returns the violations that `sample` shows. A lasting violation is returned for each sample.
     pub(crate) fn observe(&mut self, sample: Sample) -> Vec<Violation> {
         self.max_backlog = self.max_backlog.max(sample.backlog);
+        self.min_time = sample.time.lower_bound(self.min_time, sample.at - self.previous.at);
         let mut found = Vec::new();
         found.extend(self.check_requests(&sample));
         self.check_voters(&sample, &mut found);
@@ -160,7 +166,7 @@ impl RecoveryChecks {
         for voter in &sample.voters {
             let node = voter.node;
             let mut state = known.iter().find(|state| state.node == node).copied().unwrap_or(VoterState::new(voter));
-            state.update(voter, sample, has_commits);
+            state.update(voter, sample, self.min_time, has_commits);
             if let Some((_, since)) = state.overdue
                 && sample.at - since > within
             {
@@ -273,8 +279,8 @@ impl VoterState {
         }
     }
 
-    fn update(&mut self, voter: &VoterSample, sample: &Sample, has_commits: bool) {
-        let due = voter.next_expiry.filter(|expiry| *expiry <= sample.wall);
+    fn update(&mut self, voter: &VoterSample, sample: &Sample, min_time: WallTime, has_commits: bool) {
+        let due = voter.next_expiry.filter(|expiry| *expiry <= min_time.max(sample.wall));
         if due != self.overdue.map(|(expiry, _)| expiry) {
             self.overdue = due.map(|expiry| (expiry, sample.at));
         }
@@ -315,6 +321,7 @@ mod tests {
             let mut sample = Sample {
                 at: Time(second * SECOND),
                 wall: WallTime(second * SECOND),
+                time: TimeSample::default(),
                 committed: LogIndex(second),
                 members: Membership::of((1..=4).map(NodeId).collect()),
                 voters: vec![voter],
@@ -365,6 +372,19 @@ mod tests {
         let stuck = first_violation(false, |_, sample| sample.voters[0].next_expiry = Some(WallTime(5 * SECOND)));
         assert_eq!(stuck, Some((KEYS_EXPIRE.into(), 16)));
         assert_eq!(first_violation(false, |_, sample| sample.voters[0].next_expiry = Some(sample.wall)), None);
+    }
+
+    /// Log time stands an hour ahead of the agreed time, and a key has 8 s to live.
+    #[test]
+    fn expiry_is_due_by_elapsed_time() {
+        for (slowest_rate_ppm, deadline) in [(1_000_000, 22), (500_000, 32)] {
+            let found = first_violation(false, |_, sample| {
+                let committed = WallTime(3_600 * SECOND);
+                sample.time = TimeSample { committed, tolerance: TimeDelta(SECOND), slowest_rate_ppm };
+                sample.voters[0].next_expiry = Some(committed + TimeDelta(8 * SECOND));
+            });
+            assert_eq!(found, Some((KEYS_EXPIRE.into(), deadline)));
+        }
     }
 
     #[test]

@@ -46,6 +46,21 @@ fn idle_cluster_expires_keys_after_clocks_jump_ahead() {
     holds_under_every_protocol(include_str!("../../../tests/scenarios/clocks-jump-ahead.toml"));
 }
 
+#[test]
+fn keys_expire_after_restart_corrects_clocks() {
+    holds_under_every_protocol(include_str!("../../../tests/scenarios/found/restart-corrects-clocks.toml"));
+}
+
+/// The power fails at each stage of the only write with a wrong timestamp, so that few logs or none contain it.
+#[test]
+fn keys_expire_after_power_loss_corrects_clocks() {
+    let text = include_str!("../../../tests/scenarios/found/power-loss-corrects-clocks.toml");
+    let text = text.replace("\"pbft\"", "\"raft\"").replace("nodes = 4", "nodes = 3");
+    for at_ms in [4_040, 4_070, 4_140, 4_200] {
+        holds_under_every_protocol(&text.replace("4070ms", &format!("{at_ms}ms")));
+    }
+}
+
 /// The Byzantine protocols under which the scenario `text` fails.
 fn failing_byzantine_protocols(text: &str) -> Vec<ProtocolName> {
     let fails = |protocol: &ProtocolName| {

@@ -258,9 +258,9 @@ macro_rules! one_of {
                 }
             }
 
-            fn time_tolerance(config: &AnyConfig) -> TimeDelta {
+            fn stamp_tolerance(config: &AnyConfig) -> Option<TimeDelta> {
                 match config {
-                    $(AnyConfig::$name(config) => <$protocol>::time_tolerance(config),)+
+                    $(AnyConfig::$name(config) => <$protocol>::stamp_tolerance(config),)+
                 }
             }
 

@@ -422,6 +422,7 @@ impl<P: SimProtocol> World<P> {
                 let event = Event::Synced { node: number(index), incarnation: node.incarnation };
                 self.queue.push(at, event);
             }
+            node.follow_log_time(self.now);
             node.armed_by = first;
             self.arm(index);
             self.start_tasks(index, first);

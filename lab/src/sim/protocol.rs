@@ -4,7 +4,6 @@
 //! level applies.
 
 pub(crate) use quorumscope_core::client::Routing;
-use quorumscope_core::clocks;
 use quorumscope_core::log::Log;
 use quorumscope_core::machine::any::AnyMachine;
 use quorumscope_core::machine::session::Sessions;
@@ -35,9 +34,9 @@ pub(crate) trait SimProtocol: Attackable {
     /// The protocol rules that are enabled.
     fn rules(config: &Self::Config) -> Switches;
 
-    /// The maximum amount by which log time may be ahead of a majority's clocks.
-    fn time_tolerance(_config: &Self::Config) -> TimeDelta {
-        clocks::TOLERANCE
+    /// How far ahead of its own time a replica accepts a timestamp. `None` if replicas do not check timestamps.
+    fn stamp_tolerance(_config: &Self::Config) -> Option<TimeDelta> {
+        None
     }
 
     /// Creates the initial state machine.
@@ -146,8 +145,8 @@ impl<P: Replica> SimProtocol for Epochs<P> {
         P::rules(config)
     }
 
-    fn time_tolerance(config: &Self::Config) -> TimeDelta {
-        TimeDelta(P::clock_tolerance(config).0.saturating_add(clocks::TOLERANCE.0))
+    fn stamp_tolerance(config: &Self::Config) -> Option<TimeDelta> {
+        Some(P::clock_tolerance(config))
     }
 
     fn voters(config: &Self::Config) -> &[NodeId] {

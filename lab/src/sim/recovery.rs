@@ -77,6 +77,7 @@ impl<P: SimProtocol> World<P> {
         Ok(Sample {
             at: self.now,
             wall: voters().map(|node| node.agreed_time(self.now).wall).min().unwrap_or_default(),
+            time: self.sample_time(),
             committed: self.committed(),
             members: self.members.clone(),
             voters: voters().map(voter).collect(),

@@ -6,7 +6,7 @@
 //! Native nodes also send readings with their pings, which is how an idle cluster learns of a jump. The simulator adds
 //! pings after the first jump of a run. They take no time, and only a cut link loses them.
 
-use quorumscope_core::clocks::{ClockReading, Clocks};
+use quorumscope_core::clocks::{ClockReading, Clocks, PING_INTERVAL};
 use quorumscope_core::record::Endpoint;
 use quorumscope_core::types::{LogIndex, MonoTime, Now, RecordId, Time, TimeDelta, WallTime};
 
@@ -14,11 +14,9 @@ use super::protocol::SimProtocol;
 use super::queue::Event;
 use super::recorder::Stamp;
 use super::world::{SimNode, World};
+use crate::check::log_time::TimeSample;
 use crate::check::property::LOG_TIME;
 use crate::view::Liveness;
-
-/// The time between two pings, as on a native link.
-const PING_INTERVAL: TimeDelta = TimeDelta::from_secs(1);
 
 impl<P: SimProtocol> SimNode<P> {
     /// Returns the node's local clocks, including wall clock jumps. The wall clock saturates at 0.
@@ -31,6 +29,13 @@ impl<P: SimProtocol> SimNode<P> {
     pub(crate) fn agreed_time(&self, at: Time) -> Now {
         let read = self.clock.read(at);
         Now { mono: read.mono, wall: self.clocks.agreed().read(self.own_time(read.wall)).wall }
+    }
+
+    /// Reports the log time of the last applied entry to the node's clocks.
+    pub(crate) fn follow_log_time(&mut self, at: Time) {
+        if let Some(executor) = &self.executor {
+            self.clocks.on_commit(MonoTime(self.clock.read(at).wall.0), executor.applied_log_time());
+        }
     }
 }
 
@@ -46,7 +51,7 @@ impl<P: SimProtocol> World<P> {
     pub(crate) fn start_clocks(&mut self, index: usize) {
         let Some(node) = self.nodes.get_mut(index) else { return };
         let (now, image) = (node.own_time(node.clock.read(self.now).wall), &node.disk.image);
-        node.clocks = Clocks::new(node.id, self.signing.is_some(), &P::rules(&self.config), now);
+        node.clocks = Clocks::new(node.id, P::stamp_tolerance(&self.config), &P::rules(&self.config), now);
         let of_snapshot = image.snapshot.as_ref().map(|snapshot| snapshot.meta.log_time);
         node.clocks.resume(now.mono, image.log.last().map(|last| last.log_time).max(of_snapshot).unwrap_or_default());
     }
@@ -113,6 +118,15 @@ impl<P: SimProtocol> World<P> {
     pub(crate) fn watch_clocks(&mut self) {
         let ahead = |node: &SimNode<P>| TimeDelta(node.jumped_us.try_into().unwrap_or_default());
         self.time_bound.observe(&mut self.nodes.iter().map(|node| (node.clock.read(self.now).wall, ahead(node))));
+    }
+
+    /// Samples log time for the expiry check, without consulting any node's agreed time.
+    pub(super) fn sample_time(&self) -> TimeSample {
+        TimeSample {
+            committed: self.checks.decided_entry(self.committed()).map(|entry| entry.log_time).unwrap_or_default(),
+            tolerance: self.time_bound.tolerance,
+            slowest_rate_ppm: self.nodes.iter().map(|node| node.clock.rate_ppm).min().unwrap_or_default(),
+        }
     }
 
     /// Checks the log time of a committed entry. Entries that are not ahead of global time need no check.

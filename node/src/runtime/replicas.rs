@@ -107,6 +107,10 @@ impl<P: NativeProtocol> Replicas<P> {
             first.zip(self.inboxes.take()).expect("a node has a replica and is spawned once");
         let writers = self.all.iter().map(|replica| replica.written.clone());
         let writers = writers.chain(self.shared_log.as_ref().map(SharedWriter::reports)).collect();
+        if let Some(peers) = &self.peers {
+            let log_times = self.all.iter().map(|replica| replica.executor.last_log_time());
+            peers.resume_clock(log_times.max().unwrap_or_default());
+        }
         let task = tokio::spawn(EventLoop { replicas: self, extension }.run(requests, packets).in_current_span());
         RunningNode { handle, task, writers }
     }
@@ -295,10 +299,17 @@ impl<P: NativeProtocol> Replicas<P> {
     fn sync_clock(&mut self) {
         let (Some(peers), Some(first)) = (&self.peers, self.all.first()) else { return };
         let voters = self.admitted.as_deref().unwrap_or(first.executor.protocol().latest_voters());
-        let log_time = || self.all.iter().map(|replica| replica.executor.last_log_time()).max().unwrap_or_default();
-        peers.sync_clock(&mut self.clock, voters, log_time);
+        // The log of a local group may be ahead of all others, and says nothing about their time.
+        let alone = [self.node];
+        let has_other_voters = self.has_groups() && voters != alone;
+        let is_local = |replica: &Replica<P>| has_other_voters && replica.executor.protocol().latest_voters() == alone;
+        let shared = || self.all.iter().filter(|replica| !is_local(replica));
+        let applied = shared().map(|replica| replica.executor.applied_log_time()).max().unwrap_or_default();
+        let logged = || shared().map(|replica| replica.executor.last_log_time()).max().unwrap_or_default();
+        peers.sync_clock(&mut self.clock, voters, applied, logged);
         for replica in &mut self.all {
-            replica.clock.follow(self.clock.agreed());
+            let time = if is_local(replica) { peers.local_time() } else { self.clock.agreed() };
+            replica.clock.follow(time);
             replica.executor.set_clock(replica.clock);
         }
     }

@@ -10,12 +10,15 @@
 //! - **A backward jump by a majority does not stop expiry.** Each node keeps a *floor*: the highest agreed time so far,
 //!   which advances at 90% of real time until the clocks catch up. A node votes with the later of its clock and its
 //!   floor.
+//! - **A restart does not stop expiry.** Floors are not persisted, but each committed timestamp proves that the agreed
+//!   time once reached it, less the *margin* by which a leader can be ahead. A node raises its floor to that time. Without
+//!   the margin, a Byzantine leader or one fast clock could raise the floors a little with each entry.
 //! - **A silent voter never votes for a jump.** Its vote is the last agreed time, extrapolated with the monotonic
 //!   clock.
 //!
 //! Caveats: the monotonic clock is trusted, as it is for leases. A reading lags by the message delay, so the agreed
 //! time errs towards the past. A node that starts while one voter is down and another's clock is behind takes the
-//! earlier of the two clocks.
+//! earlier of the two clocks. After the floors were lost, log time pauses until they have made up the margin.
 //!
 //! See `survey` for clock skew diagnostics.
 
@@ -38,12 +41,15 @@ pub const TOLERANCE: TimeDelta = TimeDelta::from_secs(1);
 /// be at one extreme when it timestamps a value and at the other when it expires the value.
 const SLACK: TimeDelta = TimeDelta(TOLERANCE.0 / 2);
 
+/// The time between two pings on a link. Each ping carries a [`ClockReading`].
+pub const PING_INTERVAL: TimeDelta = TimeDelta::from_secs(1);
+
 /// A peer counts as silent if its latest reading is older than this.
-const MAX_READING_AGE: TimeDelta = TimeDelta::from_secs(3);
+const MAX_READING_AGE: TimeDelta = TimeDelta(3 * PING_INTERVAL.0);
 
 /// Peers must contradict a node's clock for this long before its agreed time moves back. This exceeds
 /// `MAX_READING_AGE`, so delayed readings expire first.
-const CONTRADICTION_TIMEOUT: TimeDelta = TimeDelta::from_secs(4);
+const CONTRADICTION_TIMEOUT: TimeDelta = TimeDelta(MAX_READING_AGE.0 + PING_INTERVAL.0);
 
 /// The interval at which the agreed time is recomputed while no clock jumps.
 const REVIEW_INTERVAL: TimeDelta = TimeDelta::from_millis(100);
@@ -68,18 +74,22 @@ pub struct AgreedTime(Option<(MonoTime, WallTime)>);
 ///
 /// Call [`on_reading`](Self::on_reading) for each reading that arrives. Before a step, call [`review`](Self::review) if
 /// [`is_due`](Self::is_due) returns true, and pass the local clock readings to the protocol through
-/// [`AgreedTime::read`].
+/// [`AgreedTime::read`]. After a step, call [`on_commit`](Self::on_commit).
 #[derive(Clone, Debug)]
 pub struct Clocks {
     node: NodeId,
     /// Whether the protocol's replicas reject a timestamp that is far from their own time.
     stamps_are_checked: bool,
+    /// How far a committed timestamp can be ahead of the agreed time.
+    margin: TimeDelta,
     rule_enabled: bool,
     /// The last reading of each peer, and when it arrived.
     peers: Vec<(NodeId, MonoTime, ClockReading)>,
     /// The agreed time and when it was computed. `None` until readings from a majority have arrived.
     confirmed: Option<(MonoTime, WallTime)>,
     floor: (MonoTime, WallTime),
+    /// The latest committed timestamp, and when the node learned of it.
+    committed: (MonoTime, WallTime),
     /// The time since which the majority has been behind both the agreed time and this node's clock.
     contradicted: Option<MonoTime>,
     reviewed: Now,
@@ -111,26 +121,52 @@ impl AgreedTime {
 }
 
 impl Clocks {
-    /// Creates the state of a node that has no peer readings yet. Set `stamps_are_checked` for Byzantine protocols.
+    /// Creates the state of a node that has no peer readings yet.
+    ///
+    /// Under a Byzantine protocol, `stamp_tolerance` is how far ahead of its own time a replica accepts a timestamp
+    /// ([`Tolerance::clocks`](crate::replica::Tolerance::clocks)). Otherwise it is `None`.
     #[must_use]
-    pub fn new(node: NodeId, stamps_are_checked: bool, rules: &impl Rules, now: Now) -> Self {
+    pub fn new(node: NodeId, stamp_tolerance: Option<TimeDelta>, rules: &impl Rules, now: Now) -> Self {
         Self {
             node,
-            stamps_are_checked,
+            stamps_are_checked: stamp_tolerance.is_some(),
+            margin: stamp_tolerance.unwrap_or(SLACK),
             rule_enabled: rules.on(Rule::MajorityConfirmsTime),
             peers: Vec::new(),
             confirmed: None,
             floor: (now.mono, WallTime(0)),
+            committed: (now.mono, WallTime(0)),
             contradicted: None,
             reviewed: now,
             has_new_readings: true,
         }
     }
 
-    /// Raises the floor to the last log time in the node's store. Call this only once, at startup; otherwise a
-    /// Byzantine leader could raise the floor with each entry.
+    /// Raises the floor to the last log time in the node's store. Call this only once, at startup, because that entry
+    /// may be uncommitted.
     pub fn resume(&mut self, now: MonoTime, log_time: WallTime) {
-        self.floor = (now, self.floor_at(now).max(log_time));
+        // A Byzantine leader must not gain its margin with each restart of an honest node.
+        let time = if self.stamps_are_checked { self.without_margin(log_time) } else { log_time };
+        self.raise_floor(now, time);
+    }
+
+    /// Records the log time of a committed entry, so that the agreed time continues from it. Ignores a `log_time` that
+    /// is not the latest so far.
+    #[inline]
+    pub fn on_commit(&mut self, now: MonoTime, log_time: WallTime) {
+        if log_time > self.committed.1 {
+            self.committed = (now, log_time);
+            self.raise_floor(now, self.without_margin(log_time));
+        }
+    }
+
+    /// Estimates the log time that an entry would get now. Unlike the agreed time, this is never behind a committed
+    /// entry, even on a node that has readings from only a few voters.
+    #[must_use]
+    pub fn log_time(&self, now: Now) -> WallTime {
+        let (learned, committed) = self.committed;
+        let continued = self.without_margin(committed) + slowed(now.mono - learned);
+        self.agreed().read(now).wall.max(committed).max(continued)
     }
 
     /// Returns the reading to attach to an outgoing message.
@@ -180,9 +216,7 @@ impl Clocks {
         let waits = self.contradicted.is_some_and(|since| now.mono - since < CONTRADICTION_TIMEOUT);
         let time = doubted.filter(|_| waits).unwrap_or(reached);
         self.confirmed = Some((now.mono, time));
-        if time > self.floor_at(now.mono) {
-            self.floor = (now.mono, time);
-        }
+        self.raise_floor(now.mono, time);
     }
 
     /// Returns the agreed time as of the last review.
@@ -195,6 +229,14 @@ impl Clocks {
         let at = self.reviewed.mono;
         let unconfirmed = || (!self.stamps_are_checked).then(|| (at, self.floor_at(at)));
         AgreedTime(self.confirmed.or_else(unconfirmed).filter(|_| self.rule_enabled))
+    }
+
+    /// Returns the time for a group whose only voter is this node. That is the node's floor, because no peer can
+    /// confirm the timestamps of such a log.
+    #[must_use]
+    pub fn local(&self) -> AgreedTime {
+        let at = self.reviewed.mono;
+        AgreedTime(Some((at, self.floor_at(at))))
     }
 
     /// The latest time that a majority votes for, or that half of the voters know as confirmed. Both include an honest
@@ -226,6 +268,16 @@ impl Clocks {
         }
         let (_, heard, reading) = self.peers.iter().find(|(peer, ..)| *peer == node)?;
         Some(now.mono - *heard).filter(|age| *age <= oldest).map(|age| reading.after(age))
+    }
+
+    fn without_margin(&self, log_time: WallTime) -> WallTime {
+        WallTime(log_time.0.saturating_sub(self.margin.0))
+    }
+
+    fn raise_floor(&mut self, now: MonoTime, time: WallTime) {
+        if time > self.floor_at(now) {
+            self.floor = (now, time);
+        }
     }
 
     fn floor_at(&self, now: MonoTime) -> WallTime {

@@ -16,19 +16,30 @@ struct TestCluster {
     /// `None` for a node that is down.
     nodes: Vec<Option<Clocks>>,
     voters: Vec<NodeId>,
+    stamp_tolerance: Option<TimeDelta>,
 }
 
 impl TestCluster {
     fn of(offsets: &[i64]) -> Self {
+        Self::with_tolerance(offsets, Some(TOLERANCE))
+    }
+
+    fn with_tolerance(offsets: &[i64], stamp_tolerance: Option<TimeDelta>) -> Self {
         let voters: Vec<_> = (0..offsets.len() as u32).map(NodeId).collect();
-        let mut room = Self { mono: MonoTime(0), offsets: offsets.to_vec(), nodes: vec![None; offsets.len()], voters };
+        let mut room = Self {
+            mono: MonoTime(0),
+            offsets: offsets.to_vec(),
+            nodes: vec![None; offsets.len()],
+            voters,
+            stamp_tolerance,
+        };
         (0..offsets.len()).for_each(|node| room.start(node, WallTime(0)));
         room.advance(1);
         room
     }
 
     fn start(&mut self, node: usize, log_time: WallTime) {
-        let mut clocks = Clocks::new(self.voters[node], true, &AllOn, self.now(node));
+        let mut clocks = Clocks::new(self.voters[node], self.stamp_tolerance, &AllOn, self.now(node));
         clocks.resume(self.mono, log_time);
         self.nodes[node] = Some(clocks);
     }
@@ -56,6 +67,16 @@ impl TestCluster {
     fn errors(&self) -> Vec<i64> {
         let time = |node: usize| Some(self.nodes[node].as_ref()?.agreed().read(self.now(node)).wall);
         (0..self.nodes.len()).filter_map(time).map(|time| ahead_us(time, WallTime(START + self.mono.0))).collect()
+    }
+
+    fn time(&self, node: usize) -> WallTime {
+        self.nodes[node].as_ref().unwrap().agreed().read(self.now(node)).wall
+    }
+
+    fn commit(&mut self, log_time: WallTime) {
+        for clocks in self.nodes.iter_mut().flatten() {
+            clocks.on_commit(self.mono, log_time);
+        }
     }
 
     fn survey(&self, node: usize) -> ClockSurvey {
@@ -134,10 +155,64 @@ fn majority_backward_jump_slews_at_nine_tenths() {
 
 #[test]
 fn time_resumes_from_log_ahead_of_clocks() {
-    let mut room = TestCluster::of(&[0; 3]);
+    let mut room = TestCluster::with_tolerance(&[0; 3], None);
     (0..3).for_each(|node| room.start(node, WallTime(START + room.mono.0 + HOUR as u64)));
     room.advance(10);
     assert_eq!(room.errors(), [HOUR - SECOND; 3]);
+}
+
+#[test]
+fn time_continues_from_commit_ahead_of_clocks() {
+    for (tolerance, margin) in [(None, SECOND / 2), (Some(TOLERANCE), SECOND)] {
+        let mut cluster = TestCluster::with_tolerance(&[0; 4], tolerance);
+        cluster.nodes[1] = None;
+        cluster.commit(cluster.time(0) + TimeDelta(HOUR as u64));
+        cluster.advance(10);
+        assert_eq!(cluster.errors(), [HOUR - margin - SECOND; 3]);
+    }
+}
+
+/// Each timestamp is the latest that the replicas accept. Half of them restart after it.
+#[test]
+fn byzantine_timestamps_do_not_move_time() {
+    let mut cluster = TestCluster::of(&[0; 4]);
+    for _ in 0..20 {
+        let stamp = cluster.time(0) + TOLERANCE;
+        cluster.commit(stamp);
+        cluster.start(0, stamp);
+        cluster.start(1, stamp);
+        cluster.advance(1);
+    }
+    assert_eq!(cluster.errors(), [0; 4]);
+}
+
+/// The leader's clock gains so slowly that it would stay close to an agreed time that followed its timestamps.
+#[test]
+fn fast_leader_clock_does_not_move_time() {
+    let mut cluster = TestCluster::with_tolerance(&[0; 3], None);
+    for _ in 0..20 {
+        cluster.offsets[0] += SECOND / 4;
+        cluster.commit(cluster.time(0));
+        cluster.advance(1);
+    }
+    assert_eq!(cluster.errors(), [0; 3]);
+}
+
+#[test]
+fn one_log_moves_only_estimate_and_local_time() {
+    let mut cluster = TestCluster::with_tolerance(&[0; 3], None);
+    let now = cluster.now(0);
+    let stamp = now.wall + TimeDelta(HOUR as u64);
+    let clocks = cluster.nodes[0].as_mut().unwrap();
+    clocks.on_commit(now.mono, stamp);
+    assert_eq!(clocks.log_time(now), stamp);
+
+    cluster.advance(10);
+    let clocks = cluster.nodes[0].as_ref().unwrap();
+    let continued = stamp + TimeDelta::from_millis(8_500);
+    assert_eq!(clocks.log_time(cluster.now(0)), continued);
+    assert_eq!(clocks.local().read(cluster.now(0)).wall, continued);
+    assert_eq!(cluster.errors(), [0; 3]);
 }
 
 #[test]
@@ -156,7 +231,7 @@ fn delayed_readings_do_not_turn_time_back() {
 fn leader_without_majority_keeps_log_time() {
     let (now, voters) = (Now { mono: MonoTime(7), wall: WallTime(START) }, [1, 2, 3].map(NodeId));
     let time = |rules: Switches| {
-        let mut clocks = Clocks::new(NodeId(1), false, &rules, now);
+        let mut clocks = Clocks::new(NodeId(1), None, &rules, now);
         clocks.resume(now.mono, WallTime(5));
         clocks.review(now, &voters);
         assert_eq!(clocks.survey(now, &voters), None);

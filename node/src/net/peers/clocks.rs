@@ -10,7 +10,7 @@ use std::sync::Mutex;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 
-use quorumscope_core::clocks::{ClockReading, ClockSurvey, Clocks, TOLERANCE};
+use quorumscope_core::clocks::{AgreedTime, ClockReading, ClockSurvey, Clocks, TOLERANCE};
 use quorumscope_core::rules::AllOn;
 use quorumscope_core::types::{MonoTime, NodeId, Now, TimeDelta, WallTime};
 
@@ -54,23 +54,31 @@ pub(super) struct SharedClock {
 struct ClockMonitor {
     node: NodeId,
     clocks: Clocks,
-    has_resumed: bool,
+    /// The log time of the last entry as of the last review. A restarted node has not applied that entry yet.
+    last_logged: WallTime,
     /// When each finding began, and whether it has been logged.
     open: BTreeMap<ClockFinding, (MonoTime, bool)>,
     report: ClockReport,
 }
 
 impl Peers {
+    /// Continues from `log_time`, the latest in the node's stores. Call it once, at startup.
+    pub(crate) fn resume_clock(&self, log_time: WallTime) {
+        lock(&self.shared.time.monitor).clocks.resume(local_now().mono, log_time);
+    }
+
     /// Sets `clock` to the time that a majority of `voters` confirms. Call it once per event loop iteration.
     ///
-    /// `log_time` returns the time of the last entry in the node's store.
-    pub fn sync_clock(&self, clock: &mut Clock, voters: &[NodeId], log_time: impl Fn() -> WallTime) {
+    /// `applied` is the log time of the last applied entry, and `logged` returns that of the last entry in the log.
+    pub fn sync_clock(&self, clock: &mut Clock, voters: &[NodeId], applied: WallTime, logged: impl Fn() -> WallTime) {
         let mut watch = lock(&self.shared.time.monitor);
         let now = local_now();
+        watch.clocks.on_commit(now.mono, applied);
         if !watch.clocks.is_due(now) {
             return;
         }
-        let has_jumped = watch.review(now, voters, &log_time);
+        watch.last_logged = logged();
+        let has_jumped = watch.review(now, voters);
         clock.follow(watch.clocks.agreed());
         if let Some(survey) = &watch.report.survey {
             self.shared.time.majority_us.store(survey.wall.0.wrapping_sub(now.mono.0), Relaxed);
@@ -89,10 +97,15 @@ impl Peers {
         if offset != 0 && majority.abs_diff(now.wall.0) > TOLERANCE.0 { WallTime(majority) } else { now.wall }
     }
 
-    /// The log time that an entry would get now.
+    /// The log time that an entry would get now. It is never behind this node's log.
     pub fn log_time(&self) -> WallTime {
-        let agreed = lock(&self.shared.time.monitor).clocks.agreed();
-        agreed.read(local_now()).wall.max(self.wall())
+        let monitor = lock(&self.shared.time.monitor);
+        monitor.clocks.log_time(local_now()).max(monitor.last_logged).max(self.wall())
+    }
+
+    /// The time for a group whose only voter is this node.
+    pub(crate) fn local_time(&self) -> AgreedTime {
+        lock(&self.shared.time.monitor).clocks.local()
     }
 
     pub fn clock_report(&self) -> ClockReport {
@@ -129,15 +142,13 @@ impl SharedClock {
 impl ClockMonitor {
     fn new(node: NodeId, protocol: ProtocolKind, now: Now) -> Self {
         let (open, report) = Default::default();
-        let clocks = Clocks::new(node, protocol.is_byzantine(), &AllOn, now);
-        Self { node, clocks, has_resumed: false, open, report }
+        // A node with peers runs each Byzantine protocol with its default tolerance.
+        let clocks = Clocks::new(node, protocol.is_byzantine().then_some(TOLERANCE), &AllOn, now);
+        Self { node, clocks, last_logged: WallTime(0), open, report }
     }
 
     /// Compares the clocks and updates the report. Returns whether the local wall clock has jumped.
-    fn review(&mut self, now: Now, voters: &[NodeId], log_time: &dyn Fn() -> WallTime) -> bool {
-        if !std::mem::replace(&mut self.has_resumed, true) {
-            self.clocks.resume(now.mono, log_time());
-        }
+    fn review(&mut self, now: Now, voters: &[NodeId]) -> bool {
         let jump_us = self.clocks.jump_us(now);
         let has_jumped = jump_us.unsigned_abs() > TOLERANCE.0;
         if has_jumped {
@@ -230,7 +241,7 @@ mod tests {
         let floor = watch.clocks.reading(now).floor;
         (1..3)
             .for_each(|node| watch.clocks.on_reading(now.mono, VOTERS[node], ClockReading { wall: wall(node), floor }));
-        watch.review(now, &VOTERS, &WallTime::default);
+        watch.review(now, &VOTERS);
         watch.report.findings.iter().map(|(_, text)| text.clone()).collect()
     }
 

@@ -17,6 +17,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::stream::{SplitSink, SplitStream};
 use futures_util::{SinkExt as _, StreamExt as _};
+use quorumscope_core::clocks;
 use quorumscope_core::types::NodeId;
 use tokio::io::{AsyncRead, BufReader, Join, ReadBuf};
 use tokio::net::TcpStream;
@@ -37,7 +38,7 @@ pub(super) const QUEUE_BYTES: usize = 4 * MAX_PAYLOAD_BYTES;
 /// Overhead charged per queued payload, which bounds the number of small payloads.
 const ENTRY_BYTES: usize = 64;
 
-const PING_INTERVAL: Duration = Duration::from_secs(1);
+const PING_INTERVAL: Duration = Duration::from_micros(clocks::PING_INTERVAL.0);
 
 /// A link is dead after this many ping intervals without data. A local process pause counts as one interval.
 const SILENT_INTERVALS: u32 = 5;

@@ -83,6 +83,7 @@ pub struct DurableExecutor<P: Protocol, M, H = ()> {
     /// The applied index once all tasks have run.
     apply_requested: LogIndex,
     applied: LogIndex,
+    applied_time: WallTime,
     /// The membership as of `applied`.
     members: Membership,
 
@@ -140,6 +141,7 @@ impl<P: Protocol, M: LogApplier, H: Hook<P, M>> DurableExecutor<P, M, H> {
             may_replay: true,
             apply_requested: LogIndex::ZERO,
             applied: LogIndex::ZERO,
+            applied_time: WallTime(0),
             members: image.initial_members().cloned().unwrap_or_else(|| Membership::of(Vec::new())),
             unreported: None,
             projected: None,
@@ -420,6 +422,11 @@ impl<P: Protocol, M, H> DurableExecutor<P, M, H> {
     pub fn last_log_time(&self) -> WallTime {
         let of_snapshot = self.snapshot.as_ref().map(|snapshot| snapshot.meta.log_time);
         self.log.last().map(|last| last.log_time).max(of_snapshot).unwrap_or_default()
+    }
+
+    /// The log time of the last applied entry. Returns 0 if there is none yet.
+    pub fn applied_log_time(&self) -> WallTime {
+        self.applied_time
     }
 
     /// The newest snapshot. It may not be durable yet.

@@ -275,6 +275,7 @@ impl<P: Protocol, M: LogApplier, H: Hook<P, M>> DurableExecutor<P, M, H> {
         }
         self.latest_time = self.latest_time.max(log_time);
         self.applied = through;
+        self.applied_time = self.applied_time.max(log_time);
         self.changed = true;
         self.hook.on_applied(through, &self.machine);
     }
@@ -282,6 +283,7 @@ impl<P: Protocol, M: LogApplier, H: Hook<P, M>> DurableExecutor<P, M, H> {
     pub(super) fn on_restored(&mut self, snapshot: &Snapshot) {
         snapshot.data.release();
         self.applied = snapshot.meta.index;
+        self.applied_time = snapshot.meta.log_time;
         self.members = snapshot.meta.membership.clone();
         self.changed = true;
     }

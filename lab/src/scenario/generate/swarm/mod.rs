@@ -5,7 +5,7 @@
 //!
 //! This module draws a plan, has the parent module schedule it, and adds the faults that a plan cannot express.
 //! `settings` draws the settings, `ending` the fault-free period, and `driver` the load on the nodes' drivers.
-//! `power_loss` crashes all nodes at once.
+//! `power_loss` crashes all nodes at once, and `wrong_clocks` corrects wall clocks at a restart.
 
 mod driver;
 mod ending;
@@ -14,6 +14,7 @@ mod settings;
 #[cfg(test)]
 mod tests;
 mod workloads;
+mod wrong_clocks;
 
 use quorumscope_core::machine::any::{AnyCommand, MachineKind};
 use quorumscope_core::machine::kv::Operation;
@@ -76,6 +77,9 @@ pub(super) fn generate(scenario: Scenario, full: &FaultPlan) -> Scenario {
         for kind in draw_lost_kinds(scenario.protocol, rng) {
             lose_message_kind(&mut scenario, kind, faults_end, rng);
         }
+    }
+    if !plan.jumps {
+        wrong_clocks::add(&mut scenario, faults_end);
     }
     if let Some(node) = outage {
         add_outage(&mut scenario, node, faults_end, rng);

@@ -175,6 +175,6 @@ async fn hellos_and_pings_carry_clock_readings() {
     while !matches!(futures_util::StreamExt::next(&mut sockets[1]).await.unwrap().unwrap(), Message::Pong(_)) {}
     until(|| n1.info(n3).connected).await;
     let mut clock = crate::os::clock::Clock::since_epoch(0);
-    n1.peers.sync_clock(&mut clock, &[N1, N2, n3], WallTime::default);
+    n1.peers.sync_clock(&mut clock, &[N1, N2, n3], WallTime(0), WallTime::default);
     assert!(clock.now().wall >= future.wall);
 }

@@ -135,6 +135,27 @@ pub(super) fn clock_jump(kind: &'static str) -> CellResult {
     }
 }
 
+/// The clocks are an hour ahead while n3 is down. They are right after a restart, from which n2 does not return.
+pub(super) fn clocks_corrected_at_restart(kind: &'static str) {
+    let mut trial = Trial::start(kind, with_movable_clocks);
+    take_lock(&trial);
+    trial.cluster.kill(&[3]);
+    let running = trial.cluster.others(3);
+    for node in &running {
+        shift(&trial.cluster, *node, 3_600);
+    }
+    eventually("log time follows the clocks", || trial.cluster.get("lock").is_none().then_some(()));
+    trial.cluster.kill(&running);
+    for node in trial.cluster.others(2) {
+        shift(&trial.cluster, node, 0);
+        trial.cluster.start(node);
+    }
+    assert_eq!(trial.cluster.retry("PUT /kv/lock?ttl_ms=1000", "", "mine").status, 200);
+    eventually("a lock of one second expires", || trial.cluster.get("lock").is_none().then_some(()));
+    eventually("n3 reports that log time is ahead", || trial.check(3, "clock").filter(|status| status == "warning"));
+    trial.cluster.run("kv set x 1");
+}
+
 /// Writes ten keys, and waits until a node has applied as many entries.
 fn write_through(trial: &mut Trial, node: u16) {
     let applied = |trial: &Trial| trial.metric(node, "consensus_applied_index", "");

@@ -104,6 +104,13 @@ fn documented_fault_matrix_is_complete_and_passing() {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "it needs LD_PRELOAD")]
+fn keys_expire_after_restart_corrects_clocks() {
+    cells::clocks_corrected_at_restart("raft");
+    cells::clocks_corrected_at_restart("shards");
+}
+
+#[test]
 fn raft_survives_full_filesystem() {
     if full_disk::can_mount() {
         full_disk::survive("raft", 24);

@@ -1,0 +1,53 @@
+//! Generates wall clocks that are wrong until a restart, as on hosts that synchronize their clocks when they boot.
+//!
+//! The restart is the run's power loss. In a run without one, the affected voters restart as the faults end, when no
+//! other fault keeps a node down.
+
+use quorumscope_core::rng::Rng;
+use quorumscope_core::types::{Time, TimeDelta};
+
+use super::{any_voter, one_in, one_of};
+use crate::scenario::document::{Scenario, Selector, Step, StepCommand};
+
+/// The RNG stream for this fault.
+const RNG_STREAM: u64 = 0x_B007;
+
+/// The clocks are wrong for a part of the time before the restart, which is halved less often than this.
+const HALVINGS: u64 = 8;
+
+/// Adds the fault to half of the seeds. Must be called after the power loss has been added.
+pub(super) fn add(scenario: &mut Scenario, faults_end: Time) {
+    let rng = &mut Rng::new(scenario.seed, RNG_STREAM);
+    if one_in(rng, 2) {
+        return;
+    }
+    let mut affected = scenario.voters.clone();
+    if one_in(rng, 4) {
+        let first = any_voter(scenario, rng);
+        affected.retain(|node| *node == first || one_in(rng, 2));
+    }
+    let nodes: Vec<Selector> = affected.into_iter().map(Selector::Node).collect();
+    let by = TimeDelta::from_secs(one_of(rng, [5, 60, 300, 3_600, 86_400]));
+    let is_behind = one_in(rng, 4);
+
+    let steps = &mut scenario.steps;
+    let power_returns = Some(StepCommand::Restart(vec![Selector::All]));
+    let restart = if let Some(position) = steps.iter().position(|step| step.command == power_returns) {
+        position
+    } else {
+        let at = Time(faults_end.0 - 1);
+        steps.push(Step::new(at, StepCommand::Crash(nodes.clone())));
+        steps.push(Step::new(at, StepCommand::Restart(nodes.clone())));
+        steps.len() - 1
+    };
+    let end = steps[restart].at;
+    let correction = StepCommand::Jump { node: nodes.clone(), by, back: !is_behind };
+    steps.insert(restart, Step { command: Some(correction), ..steps[restart].clone() });
+
+    if is_behind {
+        // Clocks start at 0, so advance them first.
+        steps.push(Step::new(Time(0), StepCommand::Jump { node: vec![Selector::All], by, back: false }));
+    }
+    let duration_us = 1 + (rng.below(end.0) >> rng.below(HALVINGS));
+    steps.push(Step::new(Time(end.0 - duration_us), StepCommand::Jump { node: nodes, by, back: is_behind }));
+}
