@@ -396,7 +396,7 @@ impl HostLoop {
         let tabs = self.tabs.as_ref().map(|tabs| tabs.connect(node, &self.keys)).transpose()?;
         if let Some(owned) = self.nodes.get_mut(&node) {
             let started = owned.store.start(settings, self.keys.of_node(node), Options { tabs, ..kv::options() });
-            let started = started.map_err(|error| HostError::Node(node, error))?;
+            let started = started.map_err(|error| HostError::Node(node, stores::add_remedy(error)))?;
             owned.state = Lifecycle::Running { node: Node::of(started), paused: false };
         }
         Ok(())

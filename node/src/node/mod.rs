@@ -95,7 +95,8 @@ impl<S: StateMachine> Node<S> {
     ///
     /// # Errors
     /// Fails if the configuration is invalid, the peer address is in use, or the data directory is not initialized, is
-    /// in use, or belongs to another node or state machine.
+    /// in use, or belongs to another node or state machine. Returns [`NodeError::DataLoss`] if it is damaged beyond
+    /// repair.
     ///
     /// # Examples
     ///
@@ -162,7 +163,7 @@ impl<S: StateMachine> Node<S> {
     ) -> Result<Self, NodeError> {
         let config = for_machine::<S>(config)?;
         let timeout = config.consensus.request_timeout.unwrap_or(REQUEST_TIMEOUT);
-        let (opened, lock) = open(&config, timeout).await?;
+        let (opened, lock) = open(listener, &config, timeout).await?;
         let state = initial();
         let (subscribers, observer) = Subscribers::new();
         let mut supervisor = NodeSupervisor::open(&config, S::VERSION, Admission::of::<S>())?;
@@ -278,9 +279,16 @@ fn stored_name<S: StateMachine>() -> String {
 }
 
 /// Opens the data directory, and waits at most `timeout` for its previous state machine to end.
-async fn open(config: &ReplicaConfig, timeout: Duration) -> Result<(OpenedNode, MachineLock), NodeError> {
-    let opened = runtime::open(config).await.map_err(|error| match error {
+async fn open(
+    listener: Option<&TcpListener>,
+    config: &ReplicaConfig,
+    timeout: Duration,
+) -> Result<(OpenedNode, MachineLock), NodeError> {
+    let opened = runtime::open_on(listener, config).await.map_err(|error| match error {
         NodeError::Store(StoreError::NotFormatted) => NodeError::NotInitialized(config.node.data.clone()),
+        NodeError::Store(cause) if cause.is_loss() => {
+            NodeError::DataLoss { cause: Box::new(cause), remedy: config.remedy(config.node.id) }
+        }
         error => error,
     })?;
     Ok((opened, MachineLock::acquire(&config.node.data, timeout).await?))

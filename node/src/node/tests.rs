@@ -2,6 +2,7 @@
 
 mod blocking;
 mod checkpoints;
+mod damage;
 mod divergence;
 mod encoding;
 mod failures;

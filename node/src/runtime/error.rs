@@ -36,7 +36,8 @@ pub enum NodeError {
     Input(String),
     /// The data directory has not been initialized.
     #[error(
-        "{} contains no store; call `Node::init` if the node has never run, and otherwise check that its disk is mounted",
+        "{} contains no store; call `Node::init` if the node has never run, and otherwise check that its disk is \
+         mounted. If the disk is lost, replace the node through `change_voters`",
         .0.display()
     )]
     NotInitialized(PathBuf),
@@ -49,6 +50,14 @@ pub enum NodeError {
         .0.display()
     )]
     StillRunning(PathBuf),
+    /// The store may have lost acknowledged data, so the node must not run under its ID again.
+    #[error("{cause}; {remedy}")]
+    DataLoss {
+        /// The damage that recovery found.
+        cause: Box<StoreError>,
+        /// The steps that the operator should take.
+        remedy: String,
+    },
     /// The data directory is unusable.
     #[error(transparent)]
     Store(#[from] StoreError),

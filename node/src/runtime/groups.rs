@@ -82,7 +82,7 @@ pub async fn open(config: &ReplicaConfig, groups: Vec<GroupSpec>) -> Result<Open
             return Err(StoreError::Unusable(format!("{}, and no known peer has this group", damage.detail)).into());
         }
         let source = repair::Source { group: Some(groups[position].id), trusted: Some(voters) };
-        repair::from_peer(config, &damage, source, |image| SharedLog::repair(&disks, position, image)).await?;
+        repair::from_peer(config, None, &damage, source, |image| SharedLog::repair(&disks, position, image)).await?;
     };
     let (incarnation, store_id) =
         stores.first().map(|(store, image)| (image.incarnation, store.id())).unwrap_or_default();

@@ -1,5 +1,6 @@
 //! Formats, opens and starts a node with one consensus group.
 
+use std::net::TcpListener;
 use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
@@ -112,14 +113,25 @@ impl OpenedNode {
 /// The future is boxed so that the five event loops are compiled in this crate, not in each caller.
 #[must_use]
 pub fn open(config: &ReplicaConfig) -> BoxFuture<'_, Result<OpenedNode, NodeError>> {
+    open_on(None, config)
+}
+
+/// Like [`open`]. During a repair, peers connect to `listener` instead of `listen_peer`.
+pub(crate) fn open_on<'a>(
+    listener: Option<&'a TcpListener>,
+    config: &'a ReplicaConfig,
+) -> BoxFuture<'a, Result<OpenedNode, NodeError>> {
     Box::pin(async move {
         match config.cluster.protocol {
             ProtocolKind::Raft => {
                 let raft = settings::raft(config)?;
                 let store = match load_store(config).await {
+                    Err(StoreError::Damaged(damage)) if !damage.has_peers => {
+                        Err(StoreError::Unusable(format!("{}, and the node has no peer", damage.detail)))
+                    }
                     Err(StoreError::Damaged(damage)) => {
                         let install = |image| DiskStore::repair(&settings::disk(config), image);
-                        repair::from_peer(config, &damage, repair::Source::default(), install).await?;
+                        repair::from_peer(config, listener, &damage, repair::Source::default(), install).await?;
                         load_store(config).await
                     }
                     store => store,

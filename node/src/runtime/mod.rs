@@ -46,6 +46,7 @@ pub mod verification;
 
 pub use error::{NodeError, StartError};
 pub use event_loop::{Event, Extension, RunningNode};
+pub(crate) use launch::open_on;
 pub use launch::{NodeSettings, OpenedNode, Options, open, open_store, start_relayed};
 pub use machine::{Machine, StateCopy};
 pub use monitor::Tracing;

@@ -3,6 +3,7 @@
 //! The node neither votes nor acknowledges entries during the repair. The store decides whether an image is safe to
 //! install.
 
+use std::net::TcpListener;
 use std::time::Duration;
 
 use quorumscope_core::protocols::raft;
@@ -31,19 +32,20 @@ pub(super) struct Source {
     pub(super) trusted: Option<Vec<NodeId>>,
 }
 
-/// Requests images from peers until `install` accepts one.
+/// Requests images from peers until `install` accepts one. `listener` replaces `listen_peer`.
 pub(super) async fn from_peer(
     config: &ReplicaConfig,
+    listener: Option<&TcpListener>,
     damage: &Damage,
     Source { group, trusted }: Source,
     install: impl Fn(DiskImage<raft::HardState>) -> Result<(), StoreError>,
 ) -> Result<(), NodeError> {
-    if config.cluster.members.len() == 1 {
-        return Err(StoreError::Unusable(format!("{}, and the node has no peer", damage.detail)).into());
-    }
     let otherwise = config.remedy(config.node.id);
     tracing::error!(damage = damage.detail, otherwise, "the store is damaged; waiting for a peer that can repair it");
-    let (peers, mut packets) = Peers::start(config, Incarnation(0)).await?;
+    let (peers, mut packets) = match listener {
+        Some(listener) => Peers::on(listener, config, Incarnation(0))?,
+        None => Peers::start(config, Incarnation(0)).await?,
+    };
     let mut pause = BACKOFF.0;
     loop {
         tokio::time::sleep(pause).await;

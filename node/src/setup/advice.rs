@@ -146,6 +146,7 @@ mod tests {
             vote: None,
             promise: Default::default(),
             last,
+            has_peers: true,
         };
         let tail = StoreError::LostTail { found: 1, synced: 2 };
         for error in

@@ -16,9 +16,9 @@ use crate::{TIMEOUT, eventually};
 const STORM: usize = 6;
 
 /// The disk format version before the upgrade.
-pub const OLD_FORMAT: u64 = 14;
+pub const OLD_FORMAT: u64 = 16;
 /// The disk format version after the upgrade.
-const FORMAT: u64 = 15;
+const FORMAT: u64 = 17;
 
 /// A kind of fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

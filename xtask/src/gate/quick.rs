@@ -24,6 +24,7 @@ const SKIPPED: [Skipped; 7] = [
             "faults::",
             "node::tests::blocking::",
             "node::tests::checkpoints::",
+            "node::tests::damage::",
             "node::tests::divergence::",
             "node::tests::operations::",
             "node::tests::recovery::",

@@ -137,7 +137,7 @@ impl Api {
             Admin::Transfer => self.transfer(self.read_json(body, r#"{"to":"n2"}"#).await?).await,
             Admin::Snapshot => self.snapshot().await,
             Admin::Backup => self.backup().await,
-            Admin::Format => self.format(self.read_json(body, r#"{"level":15}"#).await?).await,
+            Admin::Format => self.format(self.read_json(body, r#"{"level":17}"#).await?).await,
         };
         pipeline::audit(by, route, response)
     }

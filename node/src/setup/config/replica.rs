@@ -74,7 +74,10 @@ impl ReplicaConfig {
     pub(crate) fn remedy(&self, node: NodeId) -> String {
         match &self.server {
             Some(cluster) => advice::remedy(cluster, node),
-            None => format!("replace {node} with a node under a new ID, through `change_voters`"),
+            None => format!(
+                "replace {node} with a node under a new ID, through `change_voters`. If the other nodes do not form a \
+                 quorum, call `Node::retire` on the survivors, or restore a backup"
+            ),
         }
     }
 

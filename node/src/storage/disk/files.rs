@@ -14,7 +14,7 @@ use quorumscope_core::snapshot::{Blob, Snapshot};
 use quorumscope_core::types::{Digest, LogIndex};
 
 use super::directory::{BLOCK, Directory};
-use super::frame::SnapshotFile;
+use super::frame::{SegmentFile, SnapshotFile};
 use super::gauges::Gauges;
 use super::slots::Slots;
 use super::stored::{PartChecksums, StoredSnapshot};
@@ -24,7 +24,7 @@ use crate::os::lock;
 use crate::storage::store::StoreError;
 
 /// The first format whose snapshots may be compressed.
-const COMPRESSED_FORMAT: u8 = 15;
+const COMPRESSED_FORMAT: u8 = 17;
 
 pub(super) const LOG: &str = "log-";
 pub(super) const SNAPSHOT: &str = "snapshot-";
@@ -83,6 +83,12 @@ pub(super) struct Segment {
     pub(super) highest: LogIndex,
 }
 
+impl Segment {
+    pub(super) fn file(self) -> SegmentFile {
+        SegmentFile { number: self.number, length: self.length }
+    }
+}
+
 /// File bookkeeping shared between threads. Its lock is never held during I/O.
 #[derive(Default)]
 pub(super) struct Inventory {
@@ -107,8 +113,18 @@ impl Inventory {
         self.staging + self.staged.iter().map(|(.., file)| file.stored).sum::<u64>()
     }
 
+    /// Takes the first spare after segment `current`, once the spares are limited to twice the `allowance`.
+    pub(super) fn take_spare(&mut self, current: u64, allowance: u64) -> Option<Segment> {
+        self.limit_spares(allowance.saturating_mul(2));
+        // The keeper may have finished preparing a segment after the log moved past its number.
+        while let Some(passed) = self.spares.pop_front_if(|spare| spare.number < current) {
+            self.trash.push(name(LOG, passed.number));
+        }
+        self.spares.pop_front()
+    }
+
     /// Moves spare segments to the trash until their total size is at most `bytes`, or `SMALL_SEGMENT` if larger.
-    pub(super) fn limit_spares(&mut self, bytes: u64) {
+    fn limit_spares(&mut self, bytes: u64) {
         while self.spares.iter().map(|spare| spare.length).sum::<u64>() > bytes.max(SMALL_SEGMENT) {
             self.trash.extend(self.spares.pop_back().map(|spare| name(LOG, spare.number)));
         }

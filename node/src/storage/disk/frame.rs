@@ -44,6 +44,18 @@ pub(super) struct Position {
     pub(super) base: LogBase,
     pub(super) last: LogBase,
     pub(super) snapshot: Option<Arc<(SnapshotMeta, SnapshotFile)>>,
+    /// The segment that takes the next frame. If that file is missing or shorter, later frames may be lost.
+    pub(super) next: SegmentFile,
+    /// Whether the latest Raft membership has another node, which could repair the store.
+    pub(super) has_peers: bool,
+}
+
+/// A segment whose name and length were durable before the frame that names it was written.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+pub(super) struct SegmentFile {
+    pub(super) number: u64,
+    /// The minimum file size in bytes.
+    pub(super) length: u64,
 }
 
 /// Identifies and describes a snapshot file.

@@ -6,16 +6,18 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
-use quorumscope_core::entry::Entries;
+use quorumscope_core::entry::{Entries, EntryKind};
+use quorumscope_core::membership::Membership;
 use quorumscope_core::snapshot::{LogBase, Snapshot};
 use quorumscope_core::storage::{DiskImage, LogGap, Write};
-use quorumscope_core::types::LogIndex;
+use quorumscope_core::types::{LogIndex, NodeId};
 
 use super::directory::File;
 use super::files::{Files, LOG, SNAPSHOT, Segment, name};
 use super::frame::{Frame, Position, Seed};
 use super::payloads::{REFERENCES_FORMAT, WrittenPayloads};
 use super::repair::as_raft;
+use super::watermark::{WATERMARK, Watermark};
 use super::{IoContext, SYNCING, StorableState, is_full};
 use crate::os::lock;
 use crate::storage::store::StoreError;
@@ -40,6 +42,8 @@ pub(super) struct LogEnd {
     pub(super) earlier: Vec<Segment>,
     pub(super) segment: Segment,
     pub(super) offset: u64,
+    /// The empty segment that the last frame names for the next one. Unlike a spare, it must not be deleted.
+    pub(super) successor: Option<Segment>,
     /// The position recorded in the last frame.
     pub(super) position: Position,
 }
@@ -49,7 +53,12 @@ pub(super) struct Log<H> {
     /// Whether the keeper has new work.
     pub(super) needs_maintenance: bool,
     file: Box<dyn File>,
+    watermark: Watermark,
     secret: u64,
+    node: NodeId,
+    initial_members: Membership,
+    /// The Raft memberships in the entries after the base, in order.
+    memberships: Vec<(LogIndex, Membership)>,
     end: LogEnd,
     hard: H,
     /// The first entry of each term after the base.
@@ -72,7 +81,9 @@ impl<H: StorableState> Log<H> {
         from: LogIndex,
         follows: u64,
     ) -> Result<Self, StoreError> {
-        let (secret, name) = (lock(&files.slots).label.secret, name(LOG, end.segment.number));
+        let label = lock(&files.slots).label.clone();
+        let watermark = Watermark::open(&*files.dir, label.secret).context("opening", WATERMARK)?;
+        let name = name(LOG, end.segment.number);
         let file = files.dir.open(&name, false).context("opening", &name)?;
         let hard = image.hard.clone();
         let (chores, terms, buffer, unsaved, opening) = Default::default();
@@ -81,7 +92,11 @@ impl<H: StorableState> Log<H> {
             files,
             needs_maintenance: chores,
             file,
-            secret,
+            watermark,
+            secret: label.secret,
+            node: label.identity.node,
+            initial_members: label.members,
+            memberships: Vec::new(),
             end,
             hard,
             terms,
@@ -156,8 +171,10 @@ impl<H: StorableState> Log<H> {
 
     /// Writes and syncs one frame. If `changes` is `None`, the frame contains the full hard state.
     fn append(&mut self, follows: u64, changes: Option<Vec<H>>, entries: Entries) -> Result<(), StoreError> {
+        self.end.position.has_peers = self.membership().members().any(|member| member != self.node);
         let LogEnd { segment, offset, position, .. } = &mut self.end;
         position.number += 1;
+        position.next = segment.file();
         segment.highest = entries.iter().map(|entry| entry.index).fold(segment.highest, Ord::max);
         let (hard, changes) = match changes.filter(|_| *offset > 0) {
             Some(changes) => (None, changes),
@@ -168,13 +185,22 @@ impl<H: StorableState> Log<H> {
         let allows_references = self.files.gauges.format.load(Relaxed) >= REFERENCES_FORMAT;
         let references = if allows_references { self.payloads.deduplicate(&mut frame) } else { Vec::new() };
         let seed = Seed::new(self.secret, segment.number);
-        let buffer = std::mem::take(&mut self.buffer);
-        let bytes =
-            if references.is_empty() { seed.seal(&frame, buffer)? } else { seed.seal(&(&frame, references), buffer)? };
+        let seal = |frame: &Frame<H>, buffer| {
+            if references.is_empty() { seed.seal(frame, buffer) } else { seed.seal(&(frame, &references), buffer) }
+        };
+        let mut bytes = seal(&frame, std::mem::take(&mut self.buffer))?;
+        self.end.successor = self.choose_successor(self.end.offset + bytes.len() as u64)?;
+        if let Some(successor) = self.end.successor {
+            frame.position.next = successor.file();
+            bytes = seal(&frame, bytes)?;
+        }
+
+        let LogEnd { segment, offset, position, .. } = &mut self.end;
         let failed = |doing, error| super::io_error(doing, &name(LOG, segment.number), &error);
         let write = || self.files.write(&*self.file, *offset, &bytes).map_err(|error| failed("writing", error));
         self.files.retry_while_full(write)?;
         self.file.sync().map_err(|error| failed(SYNCING, error))?;
+        self.watermark.advance(position.number)?;
         self.files.synced.store(position.number, Relaxed);
         *offset += bytes.len() as u64;
         if bytes.capacity() <= BUFFER_BYTES {
@@ -184,10 +210,17 @@ impl<H: StorableState> Log<H> {
         Ok(())
     }
 
+    /// The latest Raft membership.
+    fn membership(&self) -> &Membership {
+        let logged = self.memberships.last().map(|(_, members)| members);
+        let saved = self.end.position.snapshot.as_ref().map(|named| &named.0.membership);
+        logged.or(saved).unwrap_or(&self.initial_members)
+    }
+
     /// Releases obsolete segments and updates the store's space claim. `written` is the payload size of the last
     /// frame's entries.
     fn release_obsolete(&mut self, written: u64) {
-        let (LogEnd { earlier, segment, offset, position }, files) = (&mut self.end, &self.files);
+        let (LogEnd { earlier, segment, offset, successor, position }, files) = (&mut self.end, &self.files);
         let (saved, stored) = position.snapshot.as_ref().map_or_else(Default::default, |it| (it.0.index, it.1.stored));
         // Entries covered by a snapshot are only kept for slow followers, and they are still in memory.
         let covered = if files.account(|account| account.is_tight()) { saved } else { LogIndex::ZERO };
@@ -205,42 +238,54 @@ impl<H: StorableState> Log<H> {
         let copies = if as_raft(&self.hard).is_some() { 0 } else { COPIES * unsaved };
         let length = position.snapshot.as_ref().map_or(0, |it| it.1.length);
         let measured_growth = files.gauges.checkpoint_bytes.load(Relaxed).saturating_sub(length);
+        let after = successor.map_or(0, |successor| successor.length);
         files.set_reservation(|claim| {
-            claim.files = before + segment.length.max(*offset) + stored + files.start_bytes();
+            claim.files = before + segment.length.max(*offset) + after + stored + files.start_bytes();
             claim.log = before + *offset + copies;
             claim.next = stored + measured_growth.max(unsaved + unsaved.min(HISTORY_BYTES)) + copies;
             claim.admitted = claim.admitted.saturating_sub(written);
         });
     }
 
-    /// Switches to a new segment if the current one is full. If there is no spare, the current one grows instead.
-    ///
-    /// If space is tight, a frame that references a new snapshot starts a segment, because only
-    /// whole segments can be freed.
-    fn roll_segment(&mut self, names_snapshot: bool) -> Result<(), StoreError> {
-        let (LogEnd { earlier, segment, offset, .. }, files) = (&mut self.end, &self.files);
+    /// Takes a spare if a frame that ends at offset `end` fills the segment. Without one, the segment grows instead.
+    fn choose_successor(&self, end: u64) -> Result<Option<Segment>, StoreError> {
+        let LogEnd { segment, offset, .. } = &self.end;
+        let files = &self.files;
         // Each segment starts with the full hard state. Do not let a large one fill segment after segment by itself.
-        let is_filled = *offset >= segment.length.min(files.segment_bytes).max(2 * self.opening);
-        if !is_filled && !names_snapshot {
-            return Ok(());
+        let is_filled = end >= segment.length.min(files.segment_bytes).max(2 * self.opening);
+        if !is_filled || lock(&files.inventory).spares.is_empty() {
+            return Ok(None);
         }
         let (is_tight, allowance) = files.account(|account| (account.is_tight(), account.allowance()));
-        let frees = is_tight && names_snapshot;
-        if !frees && (!is_filled || is_tight && as_raft(&self.hard).is_none()) {
+        if is_tight && as_raft(&self.hard).is_none() {
+            return Ok(None);
+        }
+        // A successor must never be deleted, but this frame may need the space of the spares.
+        let growth = end.saturating_sub(segment.length.max(*offset));
+        if growth > files.dir.space().context("measuring", "free space")?.free {
+            return Ok(None);
+        }
+        Ok(lock(&files.inventory).take_spare(segment.number, allowance))
+    }
+
+    /// Switches to the successor, if the last frame has named one.
+    ///
+    /// If space is tight, a frame that references a new snapshot also starts a segment, because only whole segments can
+    /// be freed. No earlier frame names that segment, so only the watermark and the slots reveal its loss.
+    fn roll_segment(&mut self, names_snapshot: bool) -> Result<(), StoreError> {
+        let LogEnd { earlier, segment, offset, successor, .. } = &mut self.end;
+        let files = &self.files;
+        let spare = if let Some(successor) = successor.take() {
+            successor
+        } else if names_snapshot && files.account(|account| account.is_tight()) {
+            let allowance = files.account(|account| account.allowance());
+            let spare = lock(&files.inventory).take_spare(segment.number, allowance);
+            match spare.map_or_else(|| files.empty_segment(), Ok) {
+                Err(error) if is_full(&error) => return Ok(()),
+                spare => spare.context("creating", "a segment")?,
+            }
+        } else {
             return Ok(());
-        }
-        let mut inventory = lock(&files.inventory);
-        inventory.limit_spares(allowance.saturating_mul(2));
-        // The keeper may have finished preparing a segment after the log moved past its number.
-        while let Some(passed) = inventory.spares.pop_front_if(|spare| spare.number < segment.number) {
-            inventory.trash.push(name(LOG, passed.number));
-        }
-        let spare = inventory.spares.pop_front();
-        drop(inventory);
-        let spare = match spare.map(Ok).or_else(|| frees.then(|| files.empty_segment())) {
-            None => return Ok(()),
-            Some(Err(error)) if is_full(&error) => return Ok(()),
-            Some(spare) => spare.context("creating", "a segment")?,
         };
         let name = name(LOG, spare.number);
         self.file = files.dir.open(&name, false).context("opening", &name)?;
@@ -273,6 +318,7 @@ impl<H: StorableState> Log<H> {
             self.terms.truncate(self.terms.partition_point(|first| first.index <= index));
             *last = LogBase { index, term: term_at(&self.terms, index).unwrap_or(base.term) };
         }
+        self.memberships.retain(|(index, _)| base.index < *index && *index <= last.index);
         Ok(())
     }
 
@@ -285,6 +331,12 @@ impl<H: StorableState> Log<H> {
             *last = LogBase { index: entry.index, term: entry.term };
             if self.terms.last().is_none_or(|first| first.term != entry.term) {
                 self.terms.push(*last);
+            }
+            if entry.kind == EntryKind::Configuration
+                && as_raft(&self.hard).is_some()
+                && let Some(members) = Membership::decode(entry.payload)
+            {
+                self.memberships.push((entry.index, members));
             }
         }
         Ok(())

@@ -5,6 +5,7 @@
 //! - `frame` encodes a batch, `log` appends it, and `recover` reads it back.
 //! - `payloads` avoids writing a command both in the hard state and in its entry.
 //! - `slots` holds the store's identity and the last frame known to be synced.
+//! - `watermark` records each synced frame at once, but not durably.
 //! - `files` prepares segments and writes snapshots. Its background thread is called the keeper.
 //! - `spool` writes a snapshot that a peer is sending, and `stored` reads a large snapshot in parts.
 //! - `account` tracks free space. `volume` maintains the reserve and waits for space.
@@ -32,6 +33,7 @@ mod stored;
 mod tests;
 mod transfers;
 mod volume;
+mod watermark;
 
 use std::io::{self, ErrorKind};
 use std::path::PathBuf;
@@ -62,11 +64,11 @@ use log::{Log, LogEnd};
 use recover::Recovered;
 use slots::{SLOTS, SlotData, Slots, UNFINISHED};
 
-/// The oldest on-disk format that this release reads. Formats 1 to 13 were used only before the first release.
-pub const OLDEST_FORMAT: u8 = 14;
+/// The oldest on-disk format that this release reads. Formats 1 to 15 were used only before the first release.
+pub const OLDEST_FORMAT: u8 = 16;
 
 /// The newest on-disk format that this release supports. It adds snapshot compression and references to payloads.
-pub const NEWEST_FORMAT: u8 = 15;
+pub const NEWEST_FORMAT: u8 = 17;
 
 const SYNCING: &str = "syncing";
 
@@ -212,7 +214,8 @@ impl<H: StorableState> DiskStore<H> {
         self.dir.sync().context(SYNCING, "the data directory")?;
         files.ensure_spare().context("writing", "the first segment")?;
         let segment = lock(&files.inventory).spares.pop_front().ok_or_else(closed)?;
-        let end = LogEnd { earlier: Vec::new(), segment, offset: 0, position: frame::Position::default() };
+        let end =
+            LogEnd { earlier: Vec::new(), segment, offset: 0, successor: None, position: frame::Position::default() };
         Log::start(files, end, image, LogIndex::ZERO, 0)?;
         self.dir.rename(UNFINISHED, SLOTS).and_then(|()| self.dir.sync()).context("naming", SLOTS)
     }
@@ -260,13 +263,18 @@ impl<H: StorableState> DiskStore<H> {
         for (name, _) in listing.iter().filter(|(name, _)| is_data(name) && name.ends_with(".tmp")) {
             self.dir.remove(name).context("removing", name)?;
         }
+        // Frames will record the lengths of these segments, and a killed process may have left a length unsynced.
+        for segment in spares.iter().chain(&end.successor).chain([&end.segment]) {
+            let name = name(LOG, segment.number);
+            self.dir.open(&name, false).and_then(|file| file.sync()).context(SYNCING, &name)?;
+        }
         let (files, snapshots) = (self.files(slots)?, numbered(&listing, SNAPSHOT));
         if let Some(stored) = stored {
             stored.attach(&files);
         }
         let named = end.position.snapshot.as_ref().map(|named| named.1.number);
         let mut inventory = lock(&files.inventory);
-        inventory.last_segment = spares.back().unwrap_or(&end.segment).number;
+        inventory.last_segment = numbered(&listing, LOG).last().map_or(0, |(number, _)| *number);
         inventory.last_snapshot = snapshots.last().map_or(0, |(number, _)| *number).max(last_named);
         inventory.spares = spares;
         inventory.trash =

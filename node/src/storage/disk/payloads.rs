@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 use super::frame::Frame;
 
 /// The first format whose frames may contain references.
-pub(super) const REFERENCES_FORMAT: u8 = 15;
+pub(super) const REFERENCES_FORMAT: u8 = 17;
 
 /// A smaller payload is written again. Frames are padded to whole blocks, so a reference would save little. The value
 /// is part of the format, because only payloads of this size are numbered.

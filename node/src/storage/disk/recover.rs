@@ -1,8 +1,9 @@
 //! Recovers a store from its directory, distinguishing torn writes from corruption. Never writes.
 //!
 //! A frame is written only after the previous one is synced. A missing frame followed by a valid one is therefore a
-//! hole, and a log that ends before the frame recorded in the slots has lost its tail. Any other invalid tail is a torn
-//! write.
+//! hole. A log has lost its tail if it ends before the frame recorded in the watermark or the slots. It may also have
+//! if the segment that its last frame names is missing or too short, which no power loss causes. Any other invalid
+//! tail is a torn write.
 //!
 //! A hole may have contained a truncation, so it invalidates all earlier entries. This is harmless if a snapshot covers
 //! them. Deleted segments leave such holes too.
@@ -18,12 +19,13 @@ use quorumscope_core::types::LogIndex;
 
 use super::directory::{BLOCK, Directory, aligned};
 use super::files::{LOG, SNAPSHOT, Segment, name, numbered};
-use super::frame::{Frame, Position, Seed, SnapshotFile};
+use super::frame::{Frame, Position, Seed, SegmentFile, SnapshotFile};
 use super::log::LogEnd;
 use super::payloads::{RecoveredPayloads, Reference};
 use super::repair::{Damage, as_raft};
 use super::slots::SlotData;
 use super::stored::StoredSnapshot;
+use super::watermark::Watermark;
 use super::{IoContext, StorableState, io_error};
 use crate::storage::store::StoreError;
 
@@ -32,7 +34,7 @@ pub(super) struct Recovered<H> {
     /// The recovered contents, or the reason that they are incomplete.
     pub(super) image: Result<DiskImage<H>, StoreError>,
     pub(super) end: LogEnd,
-    /// The segments after the last frame.
+    /// The segments after the last frame, except for the successor.
     pub(super) spares: VecDeque<Segment>,
     /// For the start frame: the first index to rewrite, and the last frame that it depends on.
     pub(super) repeat: (LogIndex, u64),
@@ -78,23 +80,38 @@ pub(super) fn recover<H: StorableState>(
     if let Some(error) = replay.unreadable {
         return Err(error);
     }
-    let lost = StoreError::LostTail { found: replay.position.number, synced: label.synced };
-    let Some((current, offset)) = replay.end.filter(|_| replay.position.number >= label.synced) else {
+    let synced = label.synced.max(Watermark::read(dir, label.secret).unwrap_or(0));
+    let lost = StoreError::LostTail { found: replay.position.number, synced };
+    let Some((current, offset)) = replay.end.filter(|_| replay.position.number >= synced) else {
         return Err(lost);
     };
-    let spares = segments.split_off(segments.partition_point(|segment| segment.number <= current)).into();
+    let next = find_intact(&segments, replay.position.next)?;
+    let successor = (next.number != current).then_some(next);
+    let mut spares = VecDeque::from(segments.split_off(segments.partition_point(|segment| segment.number <= current)));
+    spares.retain(|spare| spare.number != next.number);
     let segment = segments.pop().ok_or(lost)?;
     // After a kill or a failed sync, the last frame may exist only in the page cache. Syncing again
     // may not persist it, so rewrite it.
-    let repeat = if replay.position.number > label.synced {
+    let repeat = if replay.position.number > synced {
         (replay.lowest.unwrap_or(LogIndex::MAX), replay.follows)
     } else {
         (LogIndex::MAX, replay.position.number)
     };
-    let end = LogEnd { earlier: segments, segment, offset, position: replay.position.clone() };
+    let end = LogEnd { earlier: segments, segment, offset, successor, position: replay.position.clone() };
     let mut stored = None;
     let image = replay.finish(dir, label, large_bytes, &mut stored);
     Ok(Recovered { image, end, spares, repeat, stored })
+}
+
+/// Returns the segment that the last frame names, unless it was deleted or truncated. The lost frames may have held
+/// votes, which no peer can restore.
+fn find_intact(segments: &[Segment], named: SegmentFile) -> Result<Segment, StoreError> {
+    let problem = match segments.iter().find(|segment| segment.number == named.number) {
+        Some(segment) if segment.length >= named.length => return Ok(*segment),
+        Some(segment) => format!("was truncated from {} to {} bytes", named.length, segment.length),
+        None => "is missing".into(),
+    };
+    Err(StoreError::Unusable(format!("{} {problem}, so the end of the log may be lost", name(LOG, named.number))))
 }
 
 impl<H: StorableState> Replay<H> {
@@ -186,7 +203,7 @@ impl<H: StorableState> Replay<H> {
         large_bytes: u64,
         stored: &mut Option<Arc<StoredSnapshot>>,
     ) -> Result<DiskImage<H>, StoreError> {
-        let Position { incarnation, mut base, last, snapshot: named, .. } = self.position.clone();
+        let Position { incarnation, mut base, last, snapshot: named, has_peers, .. } = self.position.clone();
         let (cluster, node) = (label.identity.cluster, label.identity.node);
         let raft = self.hard.as_ref().and_then(as_raft).cloned();
         let damaged = |what: String| match &raft {
@@ -198,6 +215,7 @@ impl<H: StorableState> Replay<H> {
                 vote: raft.voted_for,
                 promise: raft.promise,
                 last,
+                has_peers,
             }),
             None => StoreError::Unusable(what),
         };

@@ -30,6 +30,8 @@ pub struct Damage {
     pub promise: TimeDelta,
     /// The index and term of the node's last log entry.
     pub last: LogBase,
+    /// Whether the latest membership in the store has another node.
+    pub has_peers: bool,
 }
 
 /// The reason that an image cannot repair a store. Another peer, or the same peer later, may have a usable one.

@@ -3,6 +3,8 @@
 //! The file has two blocks, or slots, with the same layout. Only one is written at a time, so at least one survives a
 //! power loss. Recording the log's length outside the log means that one bad disk region cannot destroy both.
 
+use std::io::ErrorKind;
+
 use quorumscope_core::membership::Membership;
 use serde::{Deserialize, Serialize};
 
@@ -61,7 +63,10 @@ impl Slots {
         for slot in 0..2 {
             let mut block = [0; BLOCK];
             if let Err(error) = file.read((slot * BLOCK) as u64, &mut block) {
-                unreadable = Err(error);
+                // A truncated file is damaged, and another attempt would not help.
+                if error.kind() != ErrorKind::UnexpectedEof {
+                    unreadable = Err(error);
+                }
             } else if let Some((body @ [first, ..], _)) = Seed::SLOTS.unseal(&block) {
                 let (format, shares) = (first & !SHARED_FLAG, first & SHARED_FLAG != 0);
                 if format < OLDEST_FORMAT {

@@ -153,7 +153,7 @@ fn paused_leader_serves_no_stale_read() {
 /// etcd#19557: a learner's promotion reached only one of two stores. After an upgrade, voters were learners again.
 #[test]
 fn promotion_survives_log_replay_snapshot_and_upgrade() {
-    let mut cluster = Cluster::launch(raft().with("NODE_MAX_FORMAT", 14));
+    let mut cluster = Cluster::launch(raft().with("NODE_MAX_FORMAT", 16));
     let (all, voters) = ([1, 2, 3, 4], json!(["n1", "n2", "n3", "n4"]));
     add_learner(&mut cluster);
     change(&cluster, "admin promote n4", |status| status["voters"] == voters);
@@ -171,7 +171,7 @@ fn promotion_survives_log_replay_snapshot_and_upgrade() {
     cluster.plan.overrides.remove("NODE_MAX_FORMAT");
     let index = restart(&mut cluster);
     eventually("the format rises", || {
-        (cluster.retry("POST /raft/format", "", r#"{"level":15}"#).status < 300).then_some(())
+        (cluster.retry("POST /raft/format", "", r#"{"level":17}"#).status < 300).then_some(())
     });
     for node in all {
         eventually("a snapshot holds the promotion", || {

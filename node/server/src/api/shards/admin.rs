@@ -50,7 +50,7 @@ impl Api {
 
     /// Upgrades the disk format. The `index` in the response refers to the global group's log.
     pub(super) async fn format(&self, body: Incoming) -> Result<Response, Problem> {
-        let FormatRequest { level } = self.read_json(body, r#"{"level":15}"#).await?;
+        let FormatRequest { level } = self.read_json(body, r#"{"level":17}"#).await?;
         let global = self.status().await?.into_iter().next().ok_or_else(Problem::stopped)?;
         check_format(level, global.disk.usage().format, &global.now.members, &self.config, &self.peers)?;
         self.commit(Command::Upgrade(level)).await?;

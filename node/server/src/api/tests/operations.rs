@@ -122,9 +122,9 @@ async fn requested_snapshot_waits_for_running_snapshot() {
 /// Covers leadership transfer, full disks, a membership change, a format upgrade and loss of quorum.
 #[tokio::test]
 async fn health_tracks_admin_operations_and_faults() {
-    let mut cluster = Cluster::in_format(14, 3, ProtocolKind::Raft, |config| {
+    let mut cluster = Cluster::in_format(16, 3, ProtocolKind::Raft, |config| {
         config.node.allow_faults = true;
-        config.node.max_format = config.node.max_format.or((config.node.id.0 == 3).then_some(14));
+        config.node.max_format = config.node.max_format.or((config.node.id.0 == 3).then_some(16));
     })
     .await;
     let mut client = cluster.client();
@@ -138,9 +138,9 @@ async fn health_tracks_admin_operations_and_faults() {
     assert_eq!(redirect.headers["location"], format!("{}/kv/x?ttl_ms=9", cluster.url(0)));
     assert_eq!(redirect.json["leader"], "n1");
     health(&cluster, "connectivity", "healthy").await;
-    let upgrade = json!({ "level": 15 });
+    let upgrade = json!({ "level": 17 });
     let rejection = client.post("/raft/format", &upgrade).await.unwrap_err().to_string();
-    assert_eq!(rejection, "n3 supports formats up to 14; upgrade it first");
+    assert_eq!(rejection, "n3 supports formats up to 16; upgrade it first");
 
     // Fill n1's disk last, or it would transfer leadership to a node with free space.
     for node in [2, 1, 0] {
@@ -160,9 +160,9 @@ async fn health_tracks_admin_operations_and_faults() {
         client.post("/raft/members", &json!({ "remove": ["n3"] })).await.unwrap()["voters"],
         json!(["n1", "n2"])
     );
-    assert_eq!(cluster.request(1, "GET /raft/status", "").await.json["format"], 14);
+    assert_eq!(cluster.request(1, "GET /raft/status", "").await.json["format"], 16);
     client.post("/raft/format", &upgrade).await.unwrap();
-    until(async || (cluster.request(1, "GET /raft/status", "").await.json["format"] == 15).then_some(())).await;
+    until(async || (cluster.request(1, "GET /raft/status", "").await.json["format"] == 17).then_some(())).await;
 
     cluster.stop(1).await;
     health(&cluster, "connectivity", "critical").await;

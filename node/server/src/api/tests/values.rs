@@ -240,8 +240,8 @@ async fn client_works_with_non_raft_protocols() {
 
 #[tokio::test]
 async fn shards_keep_old_format_until_upgraded() {
-    let mut nodes = Nodes::start(sharded(1), |config| config.node.max_format = Some(14)).await;
-    let (upgrade, format) = (r#"{"level":15}"#, async |nodes: &Nodes| {
+    let mut nodes = Nodes::start(sharded(1), |config| config.node.max_format = Some(16)).await;
+    let (upgrade, format) = (r#"{"level":17}"#, async |nodes: &Nodes| {
         nodes.request(0, "GET /raft/status", "").await.json["format"].clone()
     });
     assert_eq!(nodes.request(0, "POST /raft/format", upgrade).await.problem(), (409, "refused"));
@@ -253,10 +253,10 @@ async fn shards_keep_old_format_until_upgraded() {
     client.set("a", "1", None).await.unwrap();
     client.close().await;
     assert_eq!(keys(&nodes.request(0, "GET /kv", "").await), ["a"]);
-    assert_eq!(format(&nodes).await, 14);
+    assert_eq!(format(&nodes).await, 16);
 
     assert_eq!(nodes.request(0, "POST /raft/format", upgrade).await.status, 200);
-    super::until(async || (format(&nodes).await == 15).then_some(())).await;
+    super::until(async || (format(&nodes).await == 17).then_some(())).await;
     let mut watch = client.watch("", None).await.unwrap();
     client.set_if("b", "2", None, Condition::Absent).await.unwrap();
     assert_eq!(watch.next().await.unwrap().key, "b");

@@ -40,13 +40,13 @@ async fn joining_node_connects_without_reconfiguring_peers() {
     let mut n1 = site.start(N1, 1);
     keys::add(site.path(), None, Some("c"), None).unwrap();
     let mut config = site.config(n4);
-    config.node.max_format = Some(14);
+    config.node.max_format = Some(16);
     let mut joining = site.start_with(&config, hello(&config, 1));
     until(|| n1.info(n4).connected && joining.info(N1).connected).await;
     assert!(n1.peers.send(n4, "log".into()) && joining.peers.send(N1, "ack".into()));
     assert_eq!((joining.next().await, n1.next().await), ((N1, "log".into()), (n4, "ack".into())));
     assert_eq!(n1.peers.api_of(n4).unwrap(), "http://127.0.0.1:7104");
-    assert_eq!((n1.info(n4).zone.unwrap().as_str(), n1.info(n4).max_format), ("c", Some(14)));
+    assert_eq!((n1.info(n4).zone.unwrap().as_str(), n1.info(n4).max_format), ("c", Some(16)));
 }
 
 #[tokio::test]

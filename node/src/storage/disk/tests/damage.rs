@@ -1,13 +1,14 @@
-//! Tests with flipped bits, read errors and missing files. The store must recover everything or report an error.
+//! Tests with flipped bits, read errors, and truncated, zeroed or missing files. The store must recover everything or
+//! report an error.
 
 use quorumscope_core::protocols::raft::HardState;
 use quorumscope_core::snapshot::LogBase;
 use quorumscope_core::storage::{DiskImage, Write};
 use quorumscope_core::types::{NodeId, Term};
 
-use super::simulated::{SimDirectory, SimDisk};
+use super::simulated::{FileFault, SimDirectory, SimDisk, WriteOutcome};
 use super::world::{World, store};
-use super::{Generate, IncrementalState, append, compact, content, count, formatted, last, nothing};
+use super::{Generate, IncrementalState, append, compact, content, count, formatted, last, nothing, random_batch};
 use crate::storage::disk::NEWEST_FORMAT;
 use crate::storage::disk::RepairRejection;
 use crate::storage::disk::directory::{BLOCK, Directory};
@@ -27,15 +28,19 @@ fn open<H: Generate>(machine: SimDisk) -> Result<DiskImage<H>, StoreError> {
     store(&SimDirectory::new(machine, 0), NEWEST_FORMAT).start(|_| Ok(())).map(|image| content(&image))
 }
 
+/// Whether `found` equals `written`, except for entries that the snapshot covers.
+pub(super) fn is_complete<H: Generate>(found: &DiskImage<H>, written: &DiskImage<H>) -> bool {
+    let mut shortened = written.clone();
+    let compact = written.snapshot.as_ref().map(|snapshot| snapshot.meta.base());
+    shortened.apply(&Write { compact, ..nothing() }).unwrap();
+    found == written || *found == shortened
+}
+
 fn check<H: Generate>(machine: SimDisk, written: &DiskImage<H>, seen: &mut OutcomeCounts) {
     let raft = crate::storage::disk::repair::as_raft(&written.hard);
     match open::<H>(machine) {
         Ok(image) => {
-            // The log may drop entries that its snapshot covers.
-            let mut shortened = written.clone();
-            let compact = written.snapshot.as_ref().map(|snapshot| snapshot.meta.base());
-            shortened.apply(&Write { compact, ..nothing() }).unwrap();
-            assert!(image == *written || image == shortened, "damage changes the content silently");
+            assert!(is_complete(&image, written), "damage changes the content silently");
             seen.started += 1;
         }
         Err(StoreError::Damaged(damage)) => {
@@ -44,6 +49,7 @@ fn check<H: Generate>(machine: SimDisk, written: &DiskImage<H>, seen: &mut Outco
             seen.damaged += 1;
         }
         Err(StoreError::LostTail { .. }) => seen.lost_tail += 1,
+        Err(StoreError::Unusable(what)) if what.ends_with("the end of the log may be lost") => seen.lost_tail += 1,
         Err(StoreError::Unusable(_)) if raft.is_none() => seen.unusable += 1,
         Err(StoreError::Io(_)) => seen.unreadable += 1,
         Err(error) => panic!("{error}"),
@@ -94,6 +100,78 @@ fn corruption_never_silently_truncates_raft_log() {
 #[test]
 fn corruption_never_silently_loses_hard_state_update() {
     assert!(damage_everywhere::<IncrementalState>().unusable > 0);
+}
+
+/// Crashes after a burst of writes that the slots do not record, and then tries each fault of each file.
+fn damage_after_burst<H: Generate>(loses_power: bool) {
+    let mut seen = OutcomeCounts::default();
+    for seed in 0..count(12) {
+        let mut world = World::<H>::new(seed);
+        world.init(&formatted(1)).unwrap();
+        world.open().unwrap();
+        for _ in 0..seed {
+            world.step().unwrap();
+        }
+        let mut before_last = world.image().clone();
+        for _ in 0..=seed {
+            world.store.opened().unwrap().log.files.ensure_spare().unwrap();
+            before_last = world.image().clone();
+            let batch = random_batch(&mut before_last.clone(), &mut world.rng);
+            world.write(&batch).unwrap();
+        }
+        let preallocated = super::settings("").segment_bytes;
+        let machine = if loses_power { world.machine().power_loss(|| WriteOutcome::Lost) } else { world.machine() };
+        for (name, fault) in machine.faults() {
+            let case = format!("seed {seed}, {name}, {fault:?}");
+            match open::<H>(machine.clone().damage(&name, fault)) {
+                Ok(image) if is_complete(&image, world.image()) => seen.started += 1,
+                Ok(image) => {
+                    let looks_torn = match fault {
+                        FileFault::Zeroed(_) => image == before_last,
+                        FileFault::ZeroedFrom(_) => true,
+                        FileFault::TruncatedTo(length) => length >= preallocated,
+                        FileFault::Deleted => false,
+                    };
+                    assert!(loses_power && name.starts_with("log-") && looks_torn, "{case}: writes are lost");
+                }
+                Err(StoreError::Damaged(damage)) if !loses_power => {
+                    assert_eq!(damage.last, last(world.image()), "{case}");
+                }
+                Err(error) => {
+                    assert!(error.is_loss(), "{case}: {error}");
+                    assert!(name != "watermark" && name != "reserve", "{case}: {error}");
+                    seen.unusable += 1;
+                }
+            }
+        }
+    }
+    assert!(seen.started > 0 && seen.unusable > 0);
+}
+
+#[test]
+fn damage_after_kill_never_loses_writes() {
+    damage_after_burst::<HardState>(false);
+    damage_after_burst::<IncrementalState>(false);
+}
+
+#[test]
+fn damage_after_power_loss_is_detected_unless_it_looks_torn() {
+    damage_after_burst::<HardState>(true);
+    damage_after_burst::<IncrementalState>(true);
+}
+
+#[test]
+fn write_syncs_once_even_across_segments() {
+    let mut world = World::<HardState>::new(0);
+    world.init(&formatted(1)).unwrap();
+    world.open().unwrap();
+    for _ in 0..12 {
+        world.maintain().unwrap();
+        let before = world.dir.get().sync_fails_after;
+        world.write(&[append(world.image(), vec![1])]).unwrap();
+        assert_eq!(before - world.dir.get().sync_fails_after, 1);
+    }
+    assert!(world.machine().files().iter().any(|(name, _)| name == "log-0000000004"));
 }
 
 #[test]

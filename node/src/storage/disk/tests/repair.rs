@@ -120,6 +120,7 @@ fn damage(image: &Image) -> Damage {
         vote: voted_for,
         promise,
         last: last(image),
+        has_peers: true,
     }
 }
 

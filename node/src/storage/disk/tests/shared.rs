@@ -9,7 +9,8 @@ use quorumscope_core::rng::Rng;
 use quorumscope_core::storage::{DiskImage, Write};
 use quorumscope_core::types::{Incarnation, WriteId};
 
-use super::simulated::{SimDirectory, SimDisk, WriteOutcome};
+use super::damage::is_complete;
+use super::simulated::{FileFault, SimDirectory, SimDisk, WriteOutcome};
 use super::world::store;
 use super::{append, content, count, formatted, random_bytes, random_write};
 use crate::storage::disk::directory::BLOCK;
@@ -182,6 +183,46 @@ fn power_loss_keeps_acknowledged_writes_of_all_groups() {
     for seed in 0..count(150) {
         assert!(std::panic::catch_unwind(|| random_run(seed)).is_ok(), "run {seed} fails");
     }
+}
+
+/// Tries each fault of each file of a group's store and of the shared log. The slots record none of the writes.
+#[test]
+fn damage_to_any_store_is_harmless_or_detected() {
+    let mut node = Node::new(0);
+    let mut process = node.start().unwrap();
+    for round in 0..12 {
+        for path in &mut process.stores {
+            path.store.opened().unwrap().log.files.ensure_spare().unwrap();
+        }
+        node.append(&mut process, &[0, 1, 2]);
+        let loses_power = round % 2 == 0;
+        let mut machines: Vec<_> = node.dirs.iter().map(|dir| dir.get().machine.clone()).collect();
+        if loses_power {
+            machines = machines.into_iter().map(|machine| machine.power_loss(|| WriteOutcome::Lost)).collect();
+        }
+        for victim in [0, SHARED] {
+            for (name, fault) in machines[victim].faults() {
+                let is_zeroed = matches!(fault, FileFault::Zeroed(_) | FileFault::ZeroedFrom(_));
+                if loses_power && is_zeroed && name.starts_with("log-") {
+                    // This may look like a torn write. The tests of a single store check when it does.
+                    continue;
+                }
+                let mut dirs: Vec<_> = machines.iter().map(|machine| SimDirectory::new(machine.clone(), 0)).collect();
+                dirs[victim] = SimDirectory::new(machines[victim].clone().damage(&name, fault), 0);
+                let stores = dirs[..GROUPS].iter().map(|dir| store(dir, NEWEST_FORMAT)).collect();
+                let case = format!("round {round}, store {victim}, {name}, {fault:?}");
+                match SharedLog::start(store(&dirs[SHARED], OLDEST_FORMAT), stores, 0) {
+                    Ok((_, opened)) => {
+                        for ((_, image), allowed) in opened.iter().zip(&node.allowed) {
+                            assert!(is_complete(&content(image), &allowed.back().unwrap().1), "{case}");
+                        }
+                    }
+                    Err(failed) => assert!(failed.error.is_loss(), "{case}: {}", failed.error),
+                }
+            }
+        }
+    }
+    assert!(process.syncs()[0] > 0 && process.syncs()[SHARED] > 4, "both stores hold writes");
 }
 
 #[test]

@@ -30,6 +30,18 @@ impl WriteOutcome {
     }
 }
 
+/// Damage to synced data.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum FileFault {
+    /// The file keeps this many bytes.
+    TruncatedTo(u64),
+    /// This block reads as zeros.
+    Zeroed(usize),
+    /// This block and all later ones read as zeros.
+    ZeroedFrom(usize),
+    Deleted,
+}
+
 #[derive(Clone, Default)]
 struct Content {
     /// Missing blocks read as zeros.
@@ -117,6 +129,52 @@ impl SimDisk {
         let block = inode.durable.blocks.entry(byte / BLOCK).or_insert_with(|| Arc::new([0; BLOCK]));
         Arc::make_mut(block)[byte % BLOCK] ^= 1 << (bit % 8);
         inode.cached = inode.durable.clone();
+        self
+    }
+
+    /// Decides the outcome of one file's unsynced blocks and length, if the file exists.
+    pub(super) fn write_back(mut self, name: &str, fate: WriteOutcome) -> Self {
+        if let Some(inode) = self.names.get(name) {
+            let inode = Arc::make_mut(&mut self.inodes[*inode]);
+            inode.write_back(&mut || fate);
+            inode.cached = inode.durable.clone();
+        }
+        self
+    }
+
+    /// Lists the faults of each file: truncation at and within each block, zeros in and from each block, and deletion.
+    pub(super) fn faults(&self) -> Vec<(String, FileFault)> {
+        let mut faults = Vec::new();
+        for (name, length) in self.files() {
+            let mut add = |fault| faults.push((name.clone(), fault));
+            add(FileFault::Deleted);
+            for (block, start) in (0..length).step_by(BLOCK).enumerate() {
+                add(FileFault::TruncatedTo(start));
+                add(FileFault::TruncatedTo((start + 20).min(length - 1)));
+                add(FileFault::Zeroed(block));
+                add(FileFault::ZeroedFrom(block));
+            }
+        }
+        faults
+    }
+
+    /// Damages a file, both on the disk and in the page cache.
+    pub(super) fn damage(mut self, name: &str, fault: FileFault) -> Self {
+        let inode = Arc::make_mut(&mut self.inodes[self.names[name]]);
+        match fault {
+            FileFault::TruncatedTo(length) => {
+                inode.cached.length = length;
+                inode.cached.blocks.retain(|number, _| ((number * BLOCK) as u64) < length);
+            }
+            FileFault::Zeroed(block) => drop(inode.cached.blocks.remove(&block)),
+            FileFault::ZeroedFrom(block) => inode.cached.blocks.retain(|number, _| *number < block),
+            FileFault::Deleted => {
+                self.names.remove(name);
+                self.durable_names.remove(name);
+            }
+        }
+        inode.durable = inode.cached.clone();
+        inode.dirty.clear();
         self
     }
 

@@ -10,6 +10,7 @@ use quorumscope_core::storage::{DiskImage, Write};
 
 use super::simulated::{SimDirectory, SimDisk, WriteOutcome};
 use super::{Generate, append, content, nothing, random_batch, settings};
+use crate::storage::disk::watermark::WATERMARK;
 use crate::storage::disk::{Disk, DiskSettings, DiskStore};
 use crate::storage::disk::{NEWEST_FORMAT, OLDEST_FORMAT};
 use crate::storage::store::{Store, StoreError};
@@ -242,12 +243,14 @@ pub(super) fn store<H: Generate>(dir: &SimDirectory, max_format: u8) -> DiskStor
 /// The machine after a kill, and after power losses that keep each subset of up to four unsynced changes, garble every
 /// block, or mix these randomly.
 fn crash_states(machine: SimDisk, rng: &mut Rng) -> Vec<SimDisk> {
+    let mut endings = vec![machine.clone()];
+    // The watermark is always unsynced. One random outcome for it avoids doubling the number of subsets.
+    let machine = machine.write_back(WATERMARK, WriteOutcome::generate(rng));
     let mut unsynced = 0;
     machine.clone().power_loss(|| {
         unsynced += 1;
         WriteOutcome::Kept
     });
-    let mut endings = vec![machine.clone()];
     for number in 0..1 << unsynced.min(4) {
         let mut subset = if unsynced > 4 && number > 0 { rng.bits() } else { number };
         endings.push(machine.clone().power_loss(|| {

@@ -1,0 +1,222 @@
+//! The damage table of `docs/explanation/storage.md`, with the damaged node in the only available quorum.
+//!
+//! `storage::disk::tests::damage` tries every block of every file on a simulated disk. These tests show what a cluster
+//! makes of each kind of result.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::time::Duration;
+
+use super::{Bank, Deposit, banks, deposit, size_of, total, under_each_protocol};
+use crate::testing::TestCluster;
+use crate::{LogIndex, Node, NodeError, ProtocolKind};
+
+const BLOCK: usize = 4096;
+
+/// The node whose files are damaged.
+const VICTIM: usize = 0;
+/// A node that has all writes, and is down when the victim returns.
+const ABSENT: usize = 1;
+/// A node that has missed the last writes.
+const LAGGING: usize = 2;
+
+/// The accounts of the last writes. The names locate their frames.
+const ACCOUNTS: [&str; 4] = ["first account", "second account", "third account", "fourth account"];
+
+/// Long enough for a damaged Raft node to ask the lagging node for a repair.
+const REPAIR_ROUND: Duration = Duration::from_millis(800);
+
+/// The contents of a data directory.
+type Files = BTreeMap<String, Vec<u8>>;
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Fault {
+    Truncation,
+    ZeroedBlock,
+    Deletion,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Expected {
+    Starts,
+    /// The node stops with the remedy, or under Raft waits for the absent node.
+    DoesNotVote,
+}
+
+impl Fault {
+    /// Destroys the byte at `offset`, and others.
+    fn apply(self, files: &mut Files, name: &str, offset: usize) {
+        let bytes = files.get_mut(name).unwrap();
+        match self {
+            Self::Truncation => bytes.truncate(offset / 2),
+            Self::ZeroedBlock => bytes.chunks_mut(BLOCK).nth(offset / BLOCK).unwrap_or_default().fill(0),
+            Self::Deletion => drop(files.remove(name)),
+        }
+    }
+}
+
+fn read_files(cluster: &TestCluster<Bank>, node: usize) -> Files {
+    let files = fs::read_dir(&cluster.config(node).node.data).unwrap().map(Result::unwrap);
+    files.map(|file| (file.file_name().into_string().unwrap(), fs::read(file.path()).unwrap())).collect()
+}
+
+fn write_files(cluster: &TestCluster<Bank>, node: usize, files: &Files) {
+    let dir = &cluster.config(node).node.data;
+    fs::remove_dir_all(dir).unwrap();
+    fs::create_dir(dir).unwrap();
+    for (name, bytes) in files {
+        fs::write(dir.join(name), bytes).unwrap();
+    }
+}
+
+/// Returns the segment and the offset of the first copy of `text` in the log.
+fn locate(files: &Files, text: &str) -> (String, usize) {
+    let mut segments = files.iter().filter(|(name, _)| name.starts_with("log-"));
+    let find = |bytes: &[u8]| bytes.windows(text.len()).position(|window| window == text.as_bytes());
+    segments.find_map(|(name, bytes)| Some((name.clone(), find(bytes)?))).expect("the log holds the text")
+}
+
+fn assert_names_remedy(error: &NodeError) {
+    assert!(matches!(error, NodeError::DataLoss { .. }), "{error}");
+    assert!(error.to_string().contains("replace n1 with a node under a new ID"), "{error}");
+}
+
+/// A stopped cluster, and the files from which each cell starts.
+struct Crashed {
+    cluster: TestCluster<Bank>,
+    files: Vec<Files>,
+    acknowledged: u64,
+}
+
+impl Crashed {
+    async fn new(protocol: ProtocolKind) -> Self {
+        let mut cluster = banks(protocol).await;
+        let data = cluster.config(VICTIM).node.data.clone();
+        let has_snapshot_file = || {
+            let mut names = fs::read_dir(&data).unwrap().map(|file| file.unwrap().file_name().into_string().unwrap());
+            names.any(|name| name.starts_with("snapshot-") && !name.ends_with(".tmp"))
+        };
+        while !has_snapshot_file() || cluster.node(VICTIM).status().await.unwrap().snapshot_index == LogIndex::ZERO {
+            cluster.node(VICTIM).propose(deposit(1)).await.unwrap();
+        }
+        cluster.kill(LAGGING).await;
+        let slots = fs::read(data.join("slots")).unwrap();
+        for account in ACCOUNTS {
+            cluster.node(VICTIM).propose(Deposit(account.into(), 1)).await.unwrap();
+        }
+        let acknowledged = cluster.node(VICTIM).read(total).await.unwrap();
+        let mut files = Vec::new();
+        for node in 0..size_of(protocol).into() {
+            cluster.kill(node).await;
+            files.push(read_files(&cluster, node));
+        }
+        // Unlike a real crash, `kill` lets the writer update the slots.
+        files[VICTIM].insert("slots".into(), slots);
+        Self { cluster, files, acknowledged }
+    }
+
+    /// Starts all nodes but the absent one, with `damaged` as the victim's directory.
+    async fn check(&mut self, cell: &str, damaged: &Files, expected: Expected) {
+        println!("{cell}");
+        let cluster = &mut self.cluster;
+        for (node, files) in self.files.iter().enumerate() {
+            cluster.kill(node).await;
+            write_files(cluster, node, if node == VICTIM { damaged } else { files });
+        }
+        for node in LAGGING..self.files.len() {
+            cluster.restart(node).await.unwrap();
+        }
+        let config = cluster.config(VICTIM).clone();
+        let mut may_start = expected == Expected::Starts;
+        let can_repair = config.cluster.protocol == ProtocolKind::Raft;
+        let mut start = Box::pin(Node::start(config, Bank::default));
+        let started = tokio::select! {
+            started = &mut start => started,
+            () = tokio::time::sleep(REPAIR_ROUND), if can_repair && !may_start => {
+                cluster.restart(ABSENT).await.unwrap();
+                may_start = true;
+                start.await
+            }
+        };
+        match started {
+            Ok(victim) => {
+                assert_eq!(victim.read(total).await, Ok(self.acknowledged), "{cell}");
+                assert!(may_start, "{cell}: the node has forgotten votes");
+                victim.kill().await;
+            }
+            Err(error) => {
+                assert_eq!(expected, Expected::DoesNotVote, "{cell}: {error}");
+                assert_names_remedy(&error);
+            }
+        }
+    }
+}
+
+async fn damaged_node_keeps_writes_or_names_remedy(protocol: ProtocolKind) {
+    let mut crashed = Crashed::new(protocol).await;
+    let killed = crashed.files[VICTIM].clone();
+    let (segment, offset) = locate(&killed, ACCOUNTS[2]);
+
+    let mut zeroed_tail = killed.clone();
+    zeroed_tail.get_mut(&segment).unwrap()[offset - offset % BLOCK..].fill(0);
+    crashed.check("zeroed tail", &zeroed_tail, Expected::DoesNotVote).await;
+
+    // In the other cells, a power loss has also destroyed the only unsynced file of the store.
+    let mut intact = killed;
+    intact.insert("watermark".into(), vec![0xA5; BLOCK]);
+    for fault in [Fault::Truncation, Fault::ZeroedBlock, Fault::Deletion] {
+        let damage = |is_target: &dyn Fn(&str) -> bool, offset| {
+            let mut files = intact.clone();
+            for name in intact.keys().filter(|name| is_target(name)) {
+                fault.apply(&mut files, name, offset);
+            }
+            assert!(files != intact, "the fault changes a file");
+            files
+        };
+        let is_auxiliary = |name: &str| !["log-", "snapshot-", "slots"].iter().any(|kind| name.starts_with(kind));
+        let without_slot = if fault == Fault::ZeroedBlock { Expected::Starts } else { Expected::DoesNotVote };
+        let cells = [
+            ("segment", damage(&|name| name == segment, offset), Expected::DoesNotVote),
+            ("snapshot", damage(&|name| name.starts_with("snapshot-"), 10), Expected::DoesNotVote),
+            ("slots", damage(&|name| name == "slots", 10), without_slot),
+            ("other files", damage(&is_auxiliary, 10), Expected::Starts),
+        ];
+        for (kind, files, expected) in cells {
+            crashed.check(&format!("{kind}, {fault:?}"), &files, expected).await;
+        }
+    }
+}
+
+under_each_protocol!(damaged_node_keeps_writes_or_names_remedy);
+
+/// The first node's configuration lists only itself, and the hole hides the entries that added its peers.
+#[tokio::test]
+async fn repair_depends_on_stored_membership() {
+    for has_peer in [true, false] {
+        let mut cluster = TestCluster::start(ProtocolKind::Raft, 1, Bank::default).await.unwrap();
+        let peers = [cluster.start_new_node().await.unwrap(), cluster.start_new_node().await.unwrap()];
+        cluster.change_voters(&peers, &[]).await.unwrap();
+        if !has_peer {
+            cluster.change_voters(&[], &peers).await.unwrap();
+        }
+        for account in ACCOUNTS {
+            cluster.node(VICTIM).propose(Deposit(account.into(), 1)).await.unwrap();
+        }
+        cluster.kill(VICTIM).await;
+        let mut files = read_files(&cluster, VICTIM);
+        let (segment, offset) = locate(&files, ACCOUNTS[0]);
+        Fault::ZeroedBlock.apply(&mut files, &segment, offset);
+        write_files(&cluster, VICTIM, &files);
+
+        let restart = tokio::time::timeout(Duration::from_secs(120), cluster.restart(VICTIM));
+        let started = restart.await.expect("the node starts or stops");
+        if has_peer {
+            started.unwrap();
+            assert_eq!(cluster.node(VICTIM).read(total).await, Ok(ACCOUNTS.len() as u64));
+        } else {
+            let error = started.unwrap_err();
+            assert!(error.to_string().contains("the node has no peer"), "{error}");
+            assert_names_remedy(&error);
+        }
+    }
+}
