@@ -92,6 +92,7 @@ impl Crashed {
     async fn new(protocol: ProtocolKind) -> Self {
         let mut cluster = banks(protocol).await;
         let data = cluster.config(VICTIM).node.data.clone();
+        let slots = fs::read(data.join("slots")).unwrap();
         let has_snapshot_file = || {
             let mut names = fs::read_dir(&data).unwrap().map(|file| file.unwrap().file_name().into_string().unwrap());
             names.any(|name| name.starts_with("snapshot-") && !name.ends_with(".tmp"))
@@ -100,7 +101,6 @@ impl Crashed {
             cluster.node(VICTIM).propose(deposit(1)).await.unwrap();
         }
         cluster.kill(LAGGING).await;
-        let slots = fs::read(data.join("slots")).unwrap();
         for account in ACCOUNTS {
             cluster.node(VICTIM).propose(Deposit(account.into(), 1)).await.unwrap();
         }
