@@ -4,9 +4,12 @@
 //! them in its log, and the other protocols in their hard state. [`Salvage`] includes all of them up to the first gap.
 //! Some may never have committed, but no client was told that they were rejected.
 //!
-//! Under a Byzantine protocol, no single survivor need have the whole history: one may have the longest log, and another
-//! a later batch. A PBFT replica may even have acknowledged that batch. So a salvage can also use the hard states of
-//! the other survivors, none of which may have a higher rank.
+//! Except under Raft, no single survivor need have the whole history: one may have the longest log, and another a later
+//! vote. A PBFT replica may even have acknowledged that batch. So a salvage can also use the hard states of the other
+//! survivors, none of which may have a higher rank.
+//!
+//! A salvage stops after a batch that ends an epoch, or the hybrid's PBFT phase. No replica executes the batches after
+//! it, and the next instance puts other entries at their indexes.
 
 #[cfg(test)]
 mod tests;
@@ -65,11 +68,16 @@ impl Salvage {
         Self { rank: (salvage.last.term.0, salvage.last.index.0), ..salvage }
     }
 
-    /// Salvages a Paxos store, including its votes.
+    /// Salvages a Paxos store, including its votes and those of the `others`. In each instance the highest ballot wins,
+    /// because every ballot after a value is chosen proposes that value ("Paxos Made Simple" §2.2, P2b).
     #[must_use]
-    pub fn of_paxos(image: &DiskImage<paxos::HardState>) -> Self {
+    pub fn of_paxos(image: &DiskImage<paxos::HardState>, others: &[paxos::HardState]) -> Self {
+        let highest_vote = |instance| {
+            let votes = others.iter().chain([&image.hard]).filter_map(|hard| hard.vote(instance));
+            votes.max_by_key(|vote| vote.ballot)
+        };
         let mut salvage = Self::of_log(image);
-        while let Some(vote) = image.hard.vote(salvage.last.index.next()) {
+        while let Some(vote) = highest_vote(salvage.last.index.next()) {
             let previous = (salvage.last.index > LogIndex::ZERO).then_some(salvage.log_time);
             let log_time = paxos::log_time_after(previous, &vote.value);
             salvage.push(Arc::new(Entry { log_time, ..Entry::clone(&vote.value) }));
@@ -106,7 +114,13 @@ impl Salvage {
         } else if hard.begun || switched.is_some() {
             let base = if hard.begun { Some(hard) } else { switched };
             let peers: Vec<_> = same_era.filter_map(|other| other.bft.as_deref()).collect();
-            base.and_then(|base| base.bft.as_ref()).map(|bft| pbft_batches(bft, &peers, image.last_index()))
+            let bft = base.and_then(|base| base.bft.as_ref());
+            let mut batches = bft.map(|bft| pbft_batches(bft, &peers, image.last_index())).unwrap_or_default();
+            let quorum = ByzantineQuorum::of(&epoch_members(image, &hard.epoch).voters, false);
+            if let Some(last) = batches.iter().position(|batch| quorumscope_hybrid::ends_pbft(batch, &quorum)) {
+                batches.truncate(last + 1);
+            }
+            Some(batches)
         } else {
             let peers: Vec<_> = same_era.filter_map(|other| other.rounds.as_deref()).collect();
             hard.rounds.as_ref().map(|rounds| rounds_batches(rounds, &peers, image.last_index()))
@@ -157,18 +171,23 @@ impl Salvage {
     }
 
     fn of_epoch<H: Hard>(image: &DiskImage<H>, epoch: &epoch::HardState, batches: &[&Batch]) -> Self {
-        let mut salvage = Self { is_byzantine: true, ..Self::of_log(image) };
-        let proof = epoch.proofs.last();
-        if let Some(members) = proof.map(|proof| &proof.members).or(image.initial_members()) {
-            salvage.members.clone_from(members);
-        }
-        let lacks_root = proof.is_some_and(|proof| proof.checkpoint.index > image.last_index());
-        if lacks_root || epoch.ended.is_some() {
+        let members = epoch_members(image, epoch);
+        let mut salvage = Self { is_byzantine: true, members: members.clone(), ..Self::of_log(image) };
+        let root = epoch.proofs.last().map_or(LogIndex::ZERO, |proof| proof.checkpoint.index);
+        if root > image.last_index() {
             return salvage;
         }
+        let ends_epoch =
+            |entry: &Arc<Entry>| entry.index > root && epoch::change::ends_epoch(entry, epoch.number, &members);
+        // Only PBFT records the end in its hard state.
+        let mut has_ended = epoch.ended.is_some() || image.log.iter().any(ends_epoch);
         for batch in batches {
+            if has_ended {
+                break;
+            }
             let entries = batch.entries_after(salvage.last.index, salvage.last.term, salvage.log_time);
             for entry in entries.shared() {
+                has_ended |= ends_epoch(&entry);
                 salvage.push(entry);
             }
         }
@@ -190,6 +209,11 @@ pub fn last_members<H>(image: &DiskImage<H>) -> Option<Membership> {
     let logged = changes.rev().find_map(|entry| Membership::decode(&entry.payload));
     let earlier = || image.snapshot.as_ref().map(|snapshot| &snapshot.meta.membership).or(image.initial_members());
     logged.or_else(|| earlier().cloned())
+}
+
+fn epoch_members<H>(image: &DiskImage<H>, epoch: &epoch::HardState) -> Membership {
+    let members = epoch.proofs.last().map(|proof| &proof.members).or(image.initial_members());
+    members.cloned().or_else(|| last_members(image)).unwrap_or_default()
 }
 
 // The following functions return the batches that continue a log that ends at `last`. There are none if the hard state has

@@ -2,12 +2,13 @@
 //!
 //! One thread runs the protocol, the peer connections and the API. Background threads write the log and the snapshots.
 
+use std::fs::File;
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use quorumscope_core::types::NodeId;
-use quorumscope_server::config::NodeConfig;
+use quorumscope_server::config::{NodeConfig, ProtocolKind};
 use quorumscope_server::{Daemon, GroupDaemon, NodeError, RetiredState, StoreError, telemetry};
 
 use crate::failure::Failure;
@@ -35,6 +36,9 @@ pub struct Arguments {
     /// With --retire: the nodes whose disks are permanently lost, such as n1,n2
     #[arg(long, value_name = "NODES", value_delimiter = ',', requires = "retire")]
     lost: Vec<NodeId>,
+    /// With --retire, under Paxos: the .votes files that retiring the other survivors wrote
+    #[arg(long, value_name = "FILES", value_delimiter = ',', requires = "retire")]
+    votes: Vec<PathBuf>,
 }
 
 pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
@@ -52,7 +56,7 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
         })?;
         println!("restored {} into {} for {node}", file.display(), data.display());
     } else if let Some(file) = &arguments.retire {
-        retire(&config, &arguments.lost, file)?;
+        retire(&config, &arguments.lost, &arguments.votes, file)?;
     } else {
         telemetry::init_logs();
         block_on(serve(config))?;
@@ -94,23 +98,49 @@ async fn serve(config: NodeConfig) -> Result<(), Failure> {
 }
 
 /// Retires the node and writes its backup. Opens `path` first, so that an invalid path leaves the node untouched.
-fn retire(config: &NodeConfig, lost: &[NodeId], path: &Path) -> Result<(), Failure> {
-    let mut options = std::fs::File::options();
-    #[cfg(unix)]
-    std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
-    let mut file = options.write(true).create_new(true).open(path).map_err(|error| Failure::writing(path, &error))?;
-    let RetiredState { backup, rank, survivors } = Daemon::retire(config, lost).map_err(|error| {
+fn retire(config: &NodeConfig, lost: &[NodeId], vote_files: &[PathBuf], path: &Path) -> Result<(), Failure> {
+    if !vote_files.is_empty() && config.cluster.protocol != ProtocolKind::Paxos {
+        return Err(Failure::input("only a paxos node combines votes; omit --votes"));
+    }
+    let mut others = Vec::new();
+    for file in vote_files {
+        others.push(std::fs::read(file).map_err(|error| Failure::reading(file, &error))?);
+    }
+    let file = create_private(path)?;
+    let RetiredState { backup, rank, survivors, votes } = Daemon::retire(config, lost, &others).map_err(|error| {
         // Remove the empty file created above.
         drop(std::fs::remove_file(path));
         failure(config, &error)
     })?;
-    file.write_all(&backup).and_then(|()| file.sync_all()).map_err(|error| Failure::writing(path, &error))?;
+    write_durably(file, path, &backup)?;
     println!("retired {}; {} has the rank {rank:?}", config.node.id, path.display());
-    if !survivors.is_empty() {
-        let names: Vec<String> = survivors.iter().map(NodeId::to_string).collect();
-        println!("Retire {} too. Restore the backup with the highest rank.", names.join(", "));
+    if survivors.is_empty() {
+        return Ok(());
+    }
+    let names = survivors.iter().map(NodeId::to_string).collect::<Vec<_>>().join(", ");
+    if votes.is_empty() {
+        println!("Retire {names} too. Restore the backup with the highest rank.");
+    } else if others.is_empty() {
+        let votes_path = path.with_added_extension("votes");
+        write_durably(create_private(&votes_path)?, &votes_path, &votes)?;
+        println!("Its votes are in {}. Retire {names} too.", votes_path.display());
+        println!("Then retire the node with the highest rank again, with the others' files as --votes.");
+    } else {
+        println!("Restore this backup if --votes included the votes of {names}.");
     }
     Ok(())
+}
+
+/// Creates a new file that only its owner can read.
+fn create_private(path: &Path) -> Result<File, Failure> {
+    let mut options = File::options();
+    #[cfg(unix)]
+    std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
+    options.write(true).create_new(true).open(path).map_err(|error| Failure::writing(path, &error))
+}
+
+fn write_durably(mut file: File, path: &Path, bytes: &[u8]) -> Result<(), Failure> {
+    file.write_all(bytes).and_then(|()| file.sync_all()).map_err(|error| Failure::writing(path, &error))
 }
 
 fn failure(config: &NodeConfig, error: &NodeError) -> Failure {

@@ -18,6 +18,7 @@ mod install;
 mod json;
 mod maelstrom;
 mod properties;
+mod retire;
 use quorumscope_base::testing::sweep;
 mod summaries;
 mod traces;

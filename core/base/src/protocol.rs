@@ -124,6 +124,13 @@ pub trait Protocol: Clone {
         false
     }
 
+    /// The bytes of commands, state and padding in a message. The executor limits these while messages wait for a write.
+    /// The default of 0 suits a protocol such as Raft, in which no message with a payload waits.
+    fn payload_bytes(message: &Self::Message) -> u64 {
+        let _ = message;
+        0
+    }
+
     /// The node's current status, for observers.
     fn status(&self) -> Status<Self::Detail>;
 

@@ -6,9 +6,9 @@
 //!
 //! A client has at most one request in flight per agent, so a session stores only the last request and its response.
 //!
-//! An agent keeps up to [`MAX_SESSIONS`] sessions and evicts the oldest. Each request names a record that existed
-//! before the request was first sent. If no session of a later record was evicted, a request without a session has not
-//! run.
+//! An agent keeps up to [`MAX_SESSIONS`] sessions with [`MAX_SESSION_BYTES`] of responses, and evicts the oldest. Each
+//! request names a record that existed before the request was first sent. If no session of a later record was evicted,
+//! a request without a session has not run.
 //!
 //! A record also contains the messages that the request sent. `mail` stores them until they are delivered.
 
@@ -39,6 +39,9 @@ use load::{CHUNK_BYTES, StoredState};
 
 /// The maximum number of client sessions per agent. Each session caches one response.
 pub const MAX_SESSIONS: usize = 4_096;
+
+/// The maximum total size of the responses that one agent's sessions cache, in bytes.
+pub const MAX_SESSION_BYTES: usize = 16 << 20;
 
 /// One executed request in an agent's history.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -109,6 +112,12 @@ pub struct Receipt {
     pub seq: Seq,
     /// The program's response.
     pub answer: AgentResponse,
+}
+
+impl Receipt {
+    fn response_bytes(&self) -> usize {
+        self.answer.as_ref().map_or(0, Bytes::len)
+    }
 }
 
 /// The result of applying a command.
@@ -246,10 +255,11 @@ impl History {
                 self.requests.remember(client, &request);
             }
         }
-        if self.sessions.len() > limits.sessions
+        let mut bytes: usize = self.sessions.values().map(Receipt::response_bytes).sum();
+        while (self.sessions.len() > limits.sessions || bytes > MAX_SESSION_BYTES)
             && let Some((seq, oldest)) = self.sessions.iter().map(|(client, last)| (last.seq, *client)).min()
         {
-            self.sessions.remove(&oldest);
+            bytes -= self.sessions.remove(&oldest).map_or(0, |evicted| evicted.response_bytes());
             self.requests.forget(oldest);
             self.expired = seq;
         }
@@ -443,13 +453,14 @@ impl LogApplier for DataGroup {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::agent::MAX_MESSAGE_BYTES;
 
     const AGENT: AgentId = AgentId(1);
 
     fn append(group: &mut DataGroup, seq: u64, client: u64, bytes: usize) -> (WriteSet, Outcome) {
         let change = WriteSet([(Bytes::from(vec![seq as u8 % 3]), Some(Bytes::from(vec![seq as u8; bytes])))].into());
         let (seq, client, number) = (Seq(seq), ClientId(client), RequestNumber(seq));
-        let (request, response, effects) = (Bytes::new(), Ok(Bytes::new()), Vec::new());
+        let (request, response, effects) = (Bytes::new(), Ok(vec![0; bytes].into()), Vec::new());
         let record = Record {
             seq,
             before: Digest(0),
@@ -476,6 +487,18 @@ mod tests {
         assert_eq!(group.histories[&AGENT].sessions.len(), MAX_SESSIONS);
         assert_eq!(append(&mut group, 1, 1, 0).1, Outcome::Expired(Seq(most + 1)));
         assert!(matches!(append(&mut group, 2, 2, 0).1, Outcome::Recorded(Receipt { seq: Seq(2), .. })));
+    }
+
+    #[test]
+    fn large_responses_evict_oldest_sessions() {
+        let mut group = DataGroup::default();
+        let last = (MAX_SESSION_BYTES / MAX_MESSAGE_BYTES) as u64 + 2;
+        for client in 1..=last {
+            let bytes = if client <= 2 { 1 } else { MAX_MESSAGE_BYTES };
+            assert!(matches!(append(&mut group, client, client, bytes).1, Outcome::Recorded(_)));
+        }
+        assert_eq!(append(&mut group, 2, 2, 1).1, Outcome::Expired(Seq(last)));
+        assert!(matches!(append(&mut group, 3, 3, 1).1, Outcome::Recorded(Receipt { seq: Seq(3), .. })));
     }
 
     #[test]

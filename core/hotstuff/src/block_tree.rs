@@ -8,7 +8,7 @@
 //! Above `max_blocks`, branches that conflict with the highest QC are dropped, and requests wait for a stable checkpoint
 //! (see `checkpoints`). A chain that cannot commit keeps growing, but only by empty blocks (see `proposals`).
 //! It has no hard limit, because only three further blocks can commit it. Each view that fails after its proposal also
-//! leaves one block until the next QC: a QC for that block may exist, and then no leader could propose without it.
+//! leaves one block until the next QC. Beyond a byte limit, these blocks are empty too (see `buffers`).
 
 use std::sync::Arc;
 

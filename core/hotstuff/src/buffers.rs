@@ -2,19 +2,22 @@
 //!
 //! `max_blocks` limits only their number. While nothing commits, leaders could add a block of the largest size in each
 //! view.
+//!
+//! A replica cannot drop a block above its highest QC: a QC for that block may exist, and then no leader could propose
+//! without it. So at the limit it accepts only empty blocks. The QC of one of those lets it drop the others.
 
 use quorumscope_base::crypto::Hash256;
 use quorumscope_base::rules::Rules;
 
-use super::HotStuff;
 use super::sync::KeepLimits;
+use super::{Block, HotStuff};
 
 /// The number of blocks in flight without faults: a three-chain and the next proposal.
 const PIPELINE_BLOCKS: u64 = 4;
 
 impl<R: Rules> HotStuff<R> {
-    /// A replica votes only for empty blocks on a chain with more uncommitted payload bytes. An honest leader stops at
-    /// half of this.
+    /// A replica votes only for empty blocks on a chain with more uncommitted payload bytes, or while it has more
+    /// uncertified bytes. An honest leader stops at half of this.
     pub(super) fn max_uncommitted_bytes(&self) -> u64 {
         self.snapshots.window_bytes() + 2 * PIPELINE_BLOCKS * u64::from(self.config.settings.max_batch_bytes)
     }
@@ -23,6 +26,17 @@ impl<R: Rules> HotStuff<R> {
     pub(super) fn uncommitted_bytes(&self, tip: Hash256) -> u64 {
         let uncommitted = self.tree.chain(tip).take_while(|block| block.view() > self.committed.view);
         uncommitted.map(|block| block.batch().bytes()).sum()
+    }
+
+    /// The size of the non-empty blocks above the highest QC, including signatures. Each failed view can add one.
+    pub(super) fn uncertified_bytes(&self) -> u64 {
+        let uncertified = self.tree.iter().filter(|block| block.view() > self.high.view && !block.batch().is_null());
+        uncertified.map(|block| block.batch().wire_bytes()).sum()
+    }
+
+    /// Whether the tree can take a proposed block.
+    pub(super) fn has_space_for(&self, block: &Block) -> bool {
+        !self.is_full() && (block.batch().is_null() || self.uncertified_bytes() <= self.max_uncommitted_bytes())
     }
 
     /// Whether the tree has too many blocks, or too many uncommitted bytes on all branches together.

@@ -232,7 +232,7 @@ pub enum VoteRejection {
     },
     /// The leader has proposed two blocks in one view.
     Equivocation,
-    /// The block contains requests but has too many ancestors after the last commit or the stable checkpoint.
+    /// The block contains requests but too many earlier blocks await a QC, a commit or a stable checkpoint.
     TooLong,
 }
 

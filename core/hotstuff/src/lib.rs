@@ -258,6 +258,26 @@ impl<R: Rules> Protocol for HotStuff<R> {
         self.follow_up(now, out);
     }
 
+    fn payload_bytes(message: &Message) -> u64 {
+        match message {
+            Message::Proposal(proposal) => proposal.block.batch().bytes(),
+            Message::Blocks(blocks) => blocks.iter().map(|block| block.batch().bytes()).sum(),
+            Message::Chunk(chunk) => chunk.data.len() as u64,
+            Message::Probe(probe) => probe.padding_bytes(),
+            Message::Later { message, .. } => Self::payload_bytes(message),
+            Message::Vote(_)
+            | Message::Certificate(_)
+            | Message::Timeout(_)
+            | Message::TimeoutCertificate(_)
+            | Message::Fetch(_)
+            | Message::Checkpoint(_)
+            | Message::Stable(_)
+            | Message::FetchChunk(_)
+            | Message::Evidence(_)
+            | Message::Epoch(_) => 0,
+        }
+    }
+
     fn next_deadline(&self) -> Option<MonoTime> {
         if self.store_lost {
             return None;

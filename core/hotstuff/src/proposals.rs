@@ -89,7 +89,8 @@ impl<R: Rules> HotStuff<R> {
         let settings = &self.config.settings;
         // Hold requests back while there are too many uncommitted blocks. After the instance's final block, propose
         // only empty blocks to drain the pipeline.
-        let is_large = self.uncommitted_bytes(self.high.block) > self.max_uncommitted_bytes() / 2;
+        let bytes = self.uncommitted_bytes(self.high.block).max(self.uncertified_bytes());
+        let is_large = bytes > self.max_uncommitted_bytes() / 2;
         if length > settings.max_blocks / 2 || is_large || (ends && self.on(Rule::EpochEndsAtChange)) {
             return Batch::null();
         }
@@ -160,7 +161,7 @@ impl<R: Rules> HotStuff<R> {
         let is_other = |known: &Arc<Block>| known.view() == block.view() && known.hash() != block.hash();
         let rejection = if self.tree.iter().any(is_other) && self.on(Rule::HotStuffVoteOncePerView) {
             Some(VoteRejection::Equivocation)
-        } else if self.is_full() && !self.tree.contains(&block.hash()) {
+        } else if !self.has_space_for(block) && !self.tree.contains(&block.hash()) {
             // The voters of a certified block must be able to supply it.
             Some(VoteRejection::TooLong)
         } else {

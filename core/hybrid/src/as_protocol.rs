@@ -9,6 +9,7 @@ use quorumscope_base::rules::Rules;
 use quorumscope_base::storage::DiskImage;
 use quorumscope_base::types::{LogIndex, MonoTime, NodeId, Now};
 use quorumscope_base::usage::BufferUsage;
+use quorumscope_pbft::Pbft;
 
 use super::relay::Part;
 use super::{Config, Effects, HardState, Hybrid, Message, PartEvent, ReplicaStatus};
@@ -26,6 +27,22 @@ impl<R: Rules> Protocol for Hybrid<R> {
 
     fn step(&mut self, now: Now, input: Input<Message>, out: &mut Effects) {
         self.step(now, input, out);
+    }
+
+    fn payload_bytes(message: &Message) -> u64 {
+        match message {
+            Message::Rounds(message) => message.payload_bytes(),
+            Message::Opening(message) | Message::Bft(message) => Pbft::<R>::payload_bytes(message),
+            Message::Opened(opened) => opened.value.batch().bytes(),
+            Message::Later { message, .. } | Message::InEpoch { message, .. } => Self::payload_bytes(message),
+            Message::Alarms(_)
+            | Message::Stop(_)
+            | Message::InPhase(_)
+            | Message::Calm(_)
+            | Message::Root(_)
+            | Message::Evidence(_)
+            | Message::Epoch(_) => 0,
+        }
     }
 
     fn next_deadline(&self) -> Option<MonoTime> {

@@ -25,7 +25,7 @@ use quorumscope_base::protocol::{Input, Protocol as _};
 use quorumscope_base::quorum::ByzantineQuorum;
 use quorumscope_base::replica::epoch::Instance as _;
 use quorumscope_base::replica::evidence::submission;
-use quorumscope_base::replica::{Bundle, Certificate, Checkpoint, StableCheckpoint, request};
+use quorumscope_base::replica::{Batch, Bundle, Certificate, Checkpoint, StableCheckpoint, request};
 use quorumscope_base::rules::{Rule, Rules};
 use quorumscope_base::types::{LogIndex, MonoTime, NodeId, Now, RequestNumber};
 use quorumscope_pbft::{self as pbft, Value};
@@ -48,13 +48,18 @@ pub(super) fn is_from_replica(bundle: &Bundle) -> bool {
     request::is_node(bundle.client())
 }
 
-/// Whether the value ends PBFT, i.e. contains `Calm` statements from a quorum. Replicas verify the signatures before
-/// they accept the value.
-fn ends(value: &Value, quorum: &ByzantineQuorum) -> bool {
+/// Whether the batch ends PBFT, i.e. contains `Calm` statements from a quorum. Replicas verify the signatures before
+/// they accept the batch.
+#[must_use]
+pub fn ends_pbft(batch: &Batch, quorum: &ByzantineQuorum) -> bool {
     let is_enough = |words: Vec<(NodeId, Signature)>| {
         words.is_sorted_by(|a, b| a.0 < b.0) && quorum.is_quorum(words.iter().map(|(voter, _)| *voter))
     };
-    value.batch().bundles().iter().filter_map(|bundle| decode(bundle)).any(is_enough)
+    batch.bundles().iter().filter_map(|bundle| decode(bundle)).any(is_enough)
+}
+
+fn ends(value: &Value, quorum: &ByzantineQuorum) -> bool {
+    ends_pbft(value.batch(), quorum)
 }
 
 /// A deliberately broken variant of `ends` for simulations: one voter's statement is enough.

@@ -48,7 +48,7 @@ use era::EraProof;
 pub use event::{Event, PartEvent, StopReason};
 pub use hard::HardState;
 use history::Stop;
-pub use leave::root;
+pub use leave::{ends_pbft, root};
 pub use message::{Message, Phase, alarm};
 use quorumscope_base::crypto::{Domain, Signature, Signer};
 use quorumscope_base::internal::{Accuser, AdaptiveTimeout, RateLimiter};

@@ -45,6 +45,6 @@ impl<R: Rules> Paxos<R> {
     }
 }
 
-fn vote_bytes(vote: &Vote) -> u64 {
+pub(super) fn vote_bytes(vote: &Vote) -> u64 {
     vote.value.payload.len() as u64
 }

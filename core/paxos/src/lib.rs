@@ -172,6 +172,22 @@ impl<R: Rules> Protocol for Paxos<R> {
         self.settle(out);
     }
 
+    fn payload_bytes(message: &Message) -> u64 {
+        match &message.body {
+            Body::Promise(votes) => votes.iter().map(buffers::vote_bytes).sum(),
+            Body::Accept(value) => value.payload.len() as u64,
+            Body::Values(values) => values.payload_bytes(),
+            Body::Chunk { data, .. } => data.len() as u64,
+            Body::Prepare
+            | Body::Accepted(_)
+            | Body::Rejected
+            | Body::Chosen
+            | Body::Heartbeat(_)
+            | Body::HeartbeatReply { .. }
+            | Body::Fetch { .. } => 0,
+        }
+    }
+
     fn next_deadline(&self) -> Option<MonoTime> {
         let takes_part = self.proposer.is_some() || self.leader.is_some() || self.is_member();
         (takes_part && !self.store_lost).then_some(self.timer.deadline)

@@ -271,6 +271,30 @@ impl<R: Rules> Protocol for Pbft<R> {
         self.follow_up(now, has_new_request, out);
     }
 
+    fn payload_bytes(message: &Message) -> u64 {
+        match message {
+            Message::Requests(relayed) => relayed.bundles.iter().map(|bundle| bundle.bytes()).sum(),
+            Message::PrePrepare(proposal) => proposal.value.batch().bytes(),
+            Message::Committed(committed) => committed.value.batch().bytes(),
+            Message::Body(_, value) => value.batch().bytes(),
+            Message::Chunk(chunk) => chunk.data.len() as u64,
+            Message::Probe(probe) => probe.padding_bytes(),
+            Message::Later { message, .. } => Self::payload_bytes(message),
+            Message::Prepare(_)
+            | Message::Commit(_)
+            | Message::Checkpoint(_)
+            | Message::ViewChange(_)
+            | Message::NewView(_)
+            | Message::StatusReport(_)
+            | Message::Stable(_)
+            | Message::FetchValues(_)
+            | Message::FetchChunk(_)
+            | Message::Evidence(_)
+            | Message::Complaint(_)
+            | Message::Epoch(_) => 0,
+        }
+    }
+
     fn next_deadline(&self) -> Option<MonoTime> {
         let others =
             self.accuser.deadline().into_iter().chain(self.snapshots.deadline()).chain(self.write_deferred_until);

@@ -2,13 +2,15 @@
 
 use quorumscope_base::testing::cluster::{Cluster, n};
 use quorumscope_base::testing::entries::entry;
-use quorumscope_base::testing::epochs::EpochProtocol;
+use quorumscope_base::testing::epochs::{EpochProtocol, change_by, swap};
 use quorumscope_base::testing::sweep;
 
 use super::*;
 use crate::protocol::Input;
 use crate::replica::epoch::Epochs;
-use crate::rules::Switches;
+use crate::replica::request::{self, OPERATOR};
+use crate::rules::{Rule, Switches};
+use crate::types::Term;
 
 type Salvager<H> = fn(&DiskImage<H>, &[H]) -> Salvage;
 
@@ -138,6 +140,70 @@ fn hybrid_salvage_follows_survivor_that_has_switched() {
     assert_eq!(combined.entries.len(), 1);
 }
 
+/// Runs under load until all nodes have logged the entry for which `is_end` holds. No salvage may add a later batch.
+/// The cluster runs without the rule that ends the instance, so its leaders keep proposing, as Byzantine ones could.
+fn assert_salvage_stops<P: EpochProtocol>(
+    cluster: &mut Cluster<Epochs<P>>,
+    salvage: Salvager<P::Hard>,
+    is_end: fn(&Entry) -> bool,
+) {
+    let mut salvaged_ends = 0;
+    let mut running = vec![1, 2, 3, 4];
+    for number in 1..=2_000 {
+        cluster.submit_to_all(1, number);
+        cluster.run(3);
+        running.retain(|node| {
+            let disk = cluster.node(*node).disk();
+            let salvaged = salvage(disk, &[]);
+            let Some(end) = salvaged.entries.iter().find(|entry| is_end(entry)) else { return true };
+            // Each batch has its own log time.
+            assert!(salvaged.log_time == end.log_time || salvaged.last.index == disk.last_index(), "n{node}");
+            salvaged_ends += u32::from(end.index > disk.last_index());
+            end.index > disk.last_index()
+        });
+        if running.is_empty() {
+            break;
+        }
+    }
+    assert!(salvaged_ends > 0);
+}
+
+fn salvage_stops_at_membership_change<P: EpochProtocol>(salvage: Salvager<P::Hard>) {
+    let mut cluster = Cluster::<Epochs<P>>::without(4, 1, Rule::EpochEndsAtChange);
+    cluster.network.delay = (8_000, 8_000);
+    // This change is for another epoch, so the salvage continues after it.
+    cluster.submit(change_by(OPERATOR, 7, 1, swap(&[], &[4])));
+    cluster.run(200);
+    cluster.submit(change_by(OPERATOR, 0, 2, swap(&[], &[4])));
+    assert_salvage_stops(&mut cluster, salvage, |entry| entry.client == OPERATOR && entry.number.0 == 2);
+}
+
+#[test]
+fn pbft_salvage_stops_at_end_of_epoch() {
+    salvage_stops_at_membership_change::<pbft::Pbft<Switches>>(Salvage::of_pbft);
+}
+
+#[test]
+fn hotstuff_salvage_stops_at_end_of_epoch() {
+    salvage_stops_at_membership_change::<hotstuff::HotStuff<Switches>>(Salvage::of_hotstuff);
+}
+
+#[test]
+fn hybrid_salvage_stops_at_end_of_epoch() {
+    salvage_stops_at_membership_change::<hybrid::Hybrid<Switches>>(Salvage::of_hybrid);
+}
+
+#[test]
+fn hybrid_salvage_stops_at_end_of_pbft() {
+    let mut cluster = Cluster::<Epochs<hybrid::Hybrid<Switches>>>::without(4, 1, Rule::HybridLeaveEndsInstance);
+    cluster.network.delay = (8_000, 8_000);
+    for node in [2, 3].repeat(6) {
+        cluster.step(n(node), Input::Forged { from: n(4) });
+    }
+    cluster.wait_for(20_000, |cluster| cluster.messages().any(|message| matches!(message, hybrid::Message::Calm(_))));
+    assert_salvage_stops(&mut cluster, Salvage::of_hybrid, |entry| request::is_node(entry.client));
+}
+
 /// A lagging replica stores a stable checkpoint before it has fetched that state.
 #[test]
 fn pbft_salvage_continues_below_unreached_checkpoint() {
@@ -157,13 +223,32 @@ fn pbft_salvage_continues_below_unreached_checkpoint() {
 #[test]
 fn paxos_salvage_includes_votes_up_to_gap() {
     let mut image = DiskImage::<paxos::HardState>::formatted(1, n(1), Membership::of(vec![n(1), n(2), n(3)]));
-    assert_eq!(Salvage::of_paxos(&image).check_lost(n(1), &[n(2), n(3)]), Err(RetireError::Empty));
+    assert_eq!(Salvage::of_paxos(&image, &[]).check_lost(n(1), &[n(2), n(3)]), Err(RetireError::Empty));
     image.log.push(Arc::new(entry(1, 1)));
     for index in [3, 2, 5] {
         image.hard.accepted.push(paxos::Vote { ballot: paxos::Ballot::default(), value: Arc::new(entry(index, 1)) });
     }
-    let salvage = Salvage::of_paxos(&image);
+    let salvage = Salvage::of_paxos(&image, &[]);
     assert_eq!(Vec::from_iter(salvage.entries.iter().map(|entry| entry.index.0)), [1, 2, 3]);
     assert_eq!(salvage.rank, (1, 3));
     assert_eq!(salvage.check_lost(n(1), &[n(1), n(2)]), Err(RetireError::NotAMember(n(1))));
+}
+
+/// A deposed leader has the most votes, and so the highest rank. Another survivor has voted for the chosen value.
+#[test]
+fn paxos_salvage_prefers_highest_ballot_of_all_survivors() {
+    let survivor = |node, votes: &[(u64, u64)]| {
+        let mut image = DiskImage::<paxos::HardState>::formatted(1, n(node), Membership::of((1..=5).map(n).collect()));
+        for (index, round) in votes {
+            let ballot = paxos::Ballot { round: Term(*round), node: n(1) };
+            let value = Arc::new(Entry { term: ballot.round, ..entry(*index, 1) });
+            image.hard.accepted.push(paxos::Vote { ballot, value });
+        }
+        image
+    };
+    let deposed = survivor(1, &[(1, 2), (2, 2), (3, 2), (5, 2)]);
+    let other = survivor(2, &[(1, 3), (2, 1), (4, 3), (7, 3)]);
+    assert!(Salvage::of_paxos(&deposed, &[]).rank > Salvage::of_paxos(&other, &[]).rank);
+    let combined = Salvage::of_paxos(&deposed, &[other.hard]);
+    assert_eq!(Vec::from_iter(combined.entries.iter().map(|entry| entry.term.0)), [3, 2, 2, 3, 2]);
 }

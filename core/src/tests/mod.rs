@@ -2,6 +2,7 @@
 
 mod checkpoints;
 mod epochs;
+mod held_messages;
 mod timing;
 
 use crate::protocols::raft::{AllOn, Config, Profile};

@@ -177,6 +177,12 @@ macro_rules! one_of {
                 }
             }
 
+            fn payload_bytes(message: &AnyMessage) -> u64 {
+                match message {
+                    $(AnyMessage::$name(message) => <$protocol as Protocol>::payload_bytes(message),)+
+                }
+            }
+
             fn applies_unsynced(&self) -> bool {
                 match self {
                     $(Self::$name(protocol) => protocol.applies_unsynced(),)+

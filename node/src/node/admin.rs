@@ -43,7 +43,7 @@ enum Operation<'a> {
 }
 
 impl<S: StateMachine> Handle<S> {
-    /// Adds and removes voters, and waits until the change has committed. It works on any member.
+    /// Adds and removes voters, and waits until the change has committed. Call it on any voter.
     ///
     /// Initialize and start each new node before you add it. Shut a removed node down afterwards, and never reuse its
     /// ID.
@@ -86,7 +86,8 @@ impl<S: StateMachine> Handle<S> {
         self.connection.administer(operation, self.deadline()).instrument(span).await
     }
 
-    /// Adds a new node as an observer, which applies all commands and serves requests, but never votes.
+    /// Adds a new node as an observer, which applies all commands and serves requests, but never votes. An observer
+    /// cannot change the membership or transfer leadership.
     ///
     /// # Errors
     /// [`Rejection::Unsupported`] under a Byzantine protocol, and [`Rejection::Membership`] if the node has another
@@ -127,11 +128,11 @@ impl<S: StateMachine> Handle<S> {
         self.connection.administer(Operation::RemoveObserver(observer), self.deadline()).instrument(span).await
     }
 
-    /// Makes `to` the leader (thesis §3.10), and waits until this node knows that. It works on any member.
+    /// Makes `to` the leader (thesis §3.10), and waits until this node knows that. Call it on any voter.
     ///
     /// # Errors
     /// [`Rejection::Unsupported`] unless the protocol is Raft, and [`Rejection::Transfer`] if `to` is not a connected
-    /// voter. The call may outlast its timeout by 3 seconds.
+    /// voter or this node is not a voter. The call may outlast its timeout by 3 seconds.
     ///
     /// # Examples
     /// ```

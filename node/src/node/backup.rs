@@ -39,8 +39,8 @@ pub struct Retired {
     /// The other voters that were not named as lost. Retire them too, and then call [`Node::retire_with_votes`] on the
     /// one with the highest `rank`.
     pub survivors: Vec<NodeId>,
-    /// The batches that the node has voted for, in an opaque encoding. They contain commands, so protect them like the
-    /// backup. Empty under Raft and Paxos.
+    /// The values that the node has voted for, in an opaque encoding. They contain commands, so protect them like the
+    /// backup. Empty under Raft.
     pub votes: Vec<u8>,
 }
 
@@ -149,13 +149,16 @@ impl<S: StateMachine> Node<S> {
     /// Like [`Node::retire`], but adds the [votes](Retired::votes) of the other survivors. Call it on the survivor with
     /// the highest rank, after retiring them all, and restore this backup.
     ///
-    /// Under a Byzantine protocol, a survivor with a shorter log may still hold a later command, even one that it has
-    /// acknowledged. The votes are not verified, so leave out any survivor that you do not trust. Under Raft and Paxos
-    /// this call adds nothing: the highest rank has every command that any survivor has applied.
+    /// A survivor with a lower rank may still have voted for a later command, even an acknowledged one. The votes are not
+    /// verified, so leave out any survivor that you do not trust. Under Raft this call adds nothing: the highest rank
+    /// has every committed command that any survivor holds.
+    ///
+    /// A state [on disk](crate::OnDisk) cannot undo a command. Under Paxos it therefore applies no votes, not even its
+    /// own, until it gets those of all other survivors. After that, repeat the call only with the same votes.
     ///
     /// # Errors
     /// Fails like [`Node::retire`]. Also fails if any of `votes` is corrupt, or comes from another cluster or from a
-    /// survivor with a higher rank.
+    /// survivor with a higher rank, or if a state on disk gets the votes of only some survivors.
     pub fn retire_with_votes(
         config: &Config,
         initial: impl FnOnce() -> S,

@@ -187,7 +187,11 @@ impl Administrator<'_> {
         if self.replica.stop_reason().is_some() {
             return Err(AdminError::Stopped);
         }
-        report.ok_or(AdminError::Unconfirmed)
+        let report = report.ok_or(AdminError::Unconfirmed)?;
+        if report.is_denied {
+            return Err(AdminError::Rejected("this node is not a voter; make the request on a voter".into()));
+        }
+        Ok(report)
     }
 }
 

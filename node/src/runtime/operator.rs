@@ -32,6 +32,8 @@ pub enum OperatorRequest {
 pub struct OperatorReport {
     /// `None` if the protocol did not respond at once.
     pub(super) response: Option<OperatorResponse>,
+    /// Whether the request was ignored, because the peer that sent it is not a voter.
+    pub(super) is_denied: bool,
     pub(super) applied: LogIndex,
     /// The members as of `applied`.
     pub(super) members: Membership,
@@ -79,7 +81,7 @@ impl<P: NativeProtocol> Replica<P> {
         };
         let members = self.members().clone();
         let is_in_effect = !members.is_joint() && members.voters == self.protocol().latest_voters();
-        OperatorReport { response, applied: self.executor.applied(), members, is_in_effect }
+        OperatorReport { response, is_denied: false, applied: self.executor.applied(), members, is_in_effect }
     }
 
     pub(super) fn forward_to(
@@ -98,14 +100,21 @@ impl<P: NativeProtocol> Replica<P> {
     }
 
     /// Only a node that accepts forwarded commands serves these requests. A server requires an administrator's token.
+    ///
+    /// Any peer may ask for the members, but only a voter may change them or the leader.
     pub(super) fn on_operator_packet(&mut self, now: MonoTime, from: NodeId, packet: OperatorPacket) {
         if !self.driver.forwards() {
             return;
         }
         match packet {
             OperatorPacket::Request(id, request) => {
-                let request = if self.members().contains(from) { request } else { OperatorRequest::Members };
-                let report = self.serve_operator(now, request);
+                // A new voter may apply its promotion before this node does.
+                let is_voter = self.members().is_voter(from) || self.protocol().latest_voters().contains(&from);
+                let report = if is_voter || matches!(request, OperatorRequest::Members) {
+                    self.serve_operator(now, request)
+                } else {
+                    OperatorReport { is_denied: true, ..self.serve_operator(now, OperatorRequest::Members) }
+                };
                 self.send_operator_packet(from, OperatorPacket::Report(id, Box::new(report)));
             }
             OperatorPacket::Report(id, report) => {

@@ -67,6 +67,12 @@ pub const MAX_RESULTS: usize = 1_024;
 /// not know the sizes of results, so it [stops](Sessions::failure) at a command that the limit may have rejected.
 pub const MAX_RESULT_BYTES: usize = 32 << 20;
 
+/// While the results of all sessions together have this many bytes, [`MIN_RESULT_BYTES`] replaces [`MAX_RESULT_BYTES`].
+const MAX_TABLE_BYTES: usize = 256 << 20;
+
+/// The bytes of results that an owned session may always store, so that other clients cannot block it.
+const MIN_RESULT_BYTES: usize = MAX_TABLE_BYTES / MAX_SESSIONS;
+
 /// The default idle timeout of a session, in log time.
 pub const SESSION_IDLE_LIMIT: TimeDelta = TimeDelta::from_secs(600);
 
@@ -492,6 +498,9 @@ impl<S: RawStateMachine> Sessions<S> {
             let write = OneOff { nonce: named.0, deadline: WallTime(acknowledged.0) };
             return self.apply_one_off(index, log_time, write, command);
         }
+        let is_pipelined = number.0.saturating_sub(acknowledged.0) > 1;
+        let is_restricted = is_pipelined && self.exceeds_share_of_full_table(client);
+        let max_result_bytes = if is_restricted { MIN_RESULT_BYTES } else { MAX_RESULT_BYTES };
         let any = self.any_session;
         let Some(session) = self.sessions.get_mut(&client).filter(|session| any || session.opened == named) else {
             return SessionResponse::NoSession;
@@ -526,7 +535,7 @@ impl<S: RawStateMachine> Sessions<S> {
             // The client cannot acknowledge any result until its oldest request has one.
             let is_oldest = number.0 - 1 == session.acknowledged.0;
             if session.results.len() >= MAX_RESULTS
-                || (is_bound && !is_oldest && session.result_bytes() >= MAX_RESULT_BYTES)
+                || (is_bound && !is_oldest && session.result_bytes() >= max_result_bytes)
             {
                 return SessionResponse::TooManyOutstanding;
             }
@@ -549,6 +558,14 @@ impl<S: RawStateMachine> Sessions<S> {
             session.results.insert(position, (number, marker.unwrap_or_else(|| result.clone())));
         }
         response(result)
+    }
+
+    /// Whether `client` has an owned session with [`MIN_RESULT_BYTES`], in a table with [`MAX_TABLE_BYTES`].
+    fn exceeds_share_of_full_table(&self, client: ClientId) -> bool {
+        self.owners.contains_key(&client)
+            && self.sessions.get(&client).is_some_and(|session| session.result_bytes() >= MIN_RESULT_BYTES)
+            && self.sessions.values().map(|session| session.result_bytes() as u64).sum::<u64>()
+                >= MAX_TABLE_BYTES as u64
     }
 
     /// Applies a command, unless it is a no-op, elided or outside an edge's ranges. An edge's results are empty.

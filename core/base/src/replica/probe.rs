@@ -48,6 +48,14 @@ pub enum Probe {
     Echo(Marker),
 }
 
+impl Probe {
+    /// The size of the padding that this probe carries, in bytes.
+    #[must_use]
+    pub fn padding_bytes(&self) -> u64 {
+        if let Self::Reply { padding, .. } = self { padding.len() as u64 } else { 0 }
+    }
+}
+
 /// A point in the messages from one replica to another. Only its sender interprets it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Marker {

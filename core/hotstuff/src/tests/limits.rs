@@ -99,6 +99,58 @@ fn leader_holds_requests_beyond_half_of_byte_limit() {
 }
 
 #[test]
+fn voter_stores_only_empty_blocks_after_many_failed_views() {
+    let mut cluster = with_byte_limit();
+    for view in [1, 2, 3, 5, 6] {
+        extend(&mut cluster, view, &genesis(), 700);
+    }
+    assert_eq!(cluster.node(ALONE).disk().hard.payload_bytes(), 1_400);
+    let empty = extend(&mut cluster, 9, &genesis(), 0);
+    extend(&mut cluster, 10, &empty, 700);
+    let views: Vec<u64> = votes(&cluster).iter().map(|(view, _)| *view).collect();
+    assert_eq!(views, [1, 2, 9, 10]);
+    assert_eq!(cluster.node(ALONE).disk().hard.payload_bytes(), 700);
+}
+
+/// A QC can appear long after its view, even for a block that the replica had no space for.
+#[test]
+fn full_voter_follows_late_certificate() {
+    for late in [0, 2] {
+        let mut cluster = with_byte_limit();
+        let blocks = [1, 2, 3].map(|view| sized(&cluster, view, &genesis(), 700));
+        for (failed, block) in (0..).zip(&blocks) {
+            let entered_by = (failed > 0).then(|| given_up(&cluster, failed, 0));
+            propose(&mut cluster, block, entered_by);
+        }
+        cluster.deliver(n(2), n(ALONE), Message::Certificate(certified(&cluster, &blocks[late])));
+        cluster.deliver(n(2), n(ALONE), Message::Blocks(vec![Arc::clone(&blocks[2])]));
+        assert_eq!(cluster.instance(ALONE).high.block, blocks[late].hash());
+    }
+}
+
+/// All votes are lost, so every view fails after its proposal.
+#[test]
+fn cluster_recovers_from_failed_views_within_byte_limit() {
+    let mut cluster = start_with(4, 1, |config| {
+        config.settings.checkpoint_bytes = 100;
+        config.settings.max_batch_bytes = 100;
+    });
+    cluster.tamper = Some(Box::new(|_, _, mut message| {
+        if let Message::Timeout(timeout) = &mut message {
+            timeout.vote = None;
+        }
+        if matches!(message, Message::Vote(_)) { Vec::new() } else { vec![message] }
+    }));
+    cluster.submit(bundle(1, &[1], 700));
+    cluster.wait_for(60_000, |cluster| cluster.instance(1).view().0 > 20);
+    for node in 1..=4 {
+        assert_eq!(cluster.node(node).disk().hard.payload_bytes(), 700);
+    }
+    cluster.tamper = None;
+    cluster.finish(5_000);
+}
+
+#[test]
 fn catch_up_keeps_newest_blocks_within_byte_limit() {
     let cluster = with_byte_limit();
     let blocks = [1, 2, 3].map(|view| sized(&cluster, view, &genesis(), 700));

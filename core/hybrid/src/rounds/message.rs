@@ -316,6 +316,28 @@ impl From<Probe> for Message {
 }
 
 impl Message {
+    /// See [`Protocol::payload_bytes`](quorumscope_base::protocol::Protocol::payload_bytes).
+    pub(crate) fn payload_bytes(&self) -> u64 {
+        let of_links = |links: &[Arc<ChainLink>]| links.iter().map(|link| link.batch().bytes()).sum();
+        match self {
+            Self::Requests(bundles, _) => bundles.iter().map(|bundle| bundle.bytes()).sum(),
+            Self::Append(append) => of_links(&append.links),
+            Self::Decided(decided) => of_links(&decided.links),
+            Self::Links(links) => of_links(links),
+            Self::Chunk(chunk) => chunk.data.len() as u64,
+            Self::Probe(probe) => probe.padding_bytes(),
+            Self::Ack(_)
+            | Self::Wishes(_)
+            | Self::Vote(_)
+            | Self::Lead(_)
+            | Self::Checkpoint(_)
+            | Self::StatusReport(_)
+            | Self::Stable(_)
+            | Self::FetchLinks { .. }
+            | Self::FetchChunk(_) => 0,
+        }
+    }
+
     /// Lists the signatures to verify.
     pub fn claims(&self, domain: &Domain, from: NodeId, claims: &mut Vec<SignatureCheck>) {
         match self {

@@ -117,7 +117,7 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
                     .because(ONE_VOTE)
                     .by(&[Rule::HotStuffVoteOncePerView]),
                 VoteRejection::TooLong => {
-                    out.reason("the block has requests, and too many of its ancestors await a commit or a checkpoint").because(BOUNDED)
+                    out.reason("the block has requests, and too many earlier blocks await a commit or a checkpoint").because(BOUNDED)
                 }
             }
         }

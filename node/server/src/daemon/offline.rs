@@ -23,6 +23,8 @@ pub struct RetiredState {
     pub rank: (u64, u64),
     /// The other surviving voters. Each must be retired before the new cluster starts.
     pub survivors: Vec<NodeId>,
+    /// The node's votes, for [`Daemon::retire`] on the survivor with the highest rank. Empty under Raft.
+    pub votes: Vec<u8>,
 }
 
 impl Daemon {
@@ -85,9 +87,13 @@ impl Daemon {
     /// Retires a surviving node of a Raft or Paxos cluster that has lost its majority, and returns its state as a
     /// backup. A retired node can never start again.
     ///
+    /// Under Paxos, retire all survivors without `votes` first. Then repeat the call on the one with the highest rank,
+    /// with the [votes](RetiredState::votes) of the others.
+    ///
     /// # Errors
-    /// Fails if a majority remains without the `lost` nodes, or if the store cannot be read.
-    pub fn retire(config: &NodeConfig, lost: &[NodeId]) -> Result<RetiredState, NodeError> {
+    /// Fails if a majority remains without the `lost` nodes, or if the store cannot be read. Also fails if any of
+    /// `votes` is corrupt, or comes from another cluster or from a survivor with a higher rank.
+    pub fn retire(config: &NodeConfig, lost: &[NodeId], votes: &[Vec<u8>]) -> Result<RetiredState, NodeError> {
         if config.cluster.agents.is_some() || config.cluster.shards.is_some() {
             let kind = config.cluster.kind();
             return Err(NodeError::Input(format!("a node of {kind} cannot be retired; restore a backup instead")));
@@ -99,7 +105,7 @@ impl Daemon {
                 format!("a {protocol} server restores only backups that a quorum has signed; use the last one");
             return Err(NodeError::Input(format!("{reason}. {hint}")));
         }
-        let retired = offline::retire(&config.replica(), lost, &[]).map_err(|error| match error {
+        let retired = offline::retire(&config.replica(), lost, votes).map_err(|error| match error {
             NodeError::Store(StoreError::Foreign(_)) => NodeError::Input(format!("{error}. {hint}")),
             error => error,
         })?;
@@ -107,6 +113,6 @@ impl Daemon {
         let meta = offline::replay(&mut machine, &retired.salvage)?;
         let meta = SnapshotMeta { digest: machine.snapshot_digest(), ..meta };
         let backup = backup::encode(protocol, &Snapshot { meta, data: machine.snapshot().into() });
-        Ok(RetiredState { backup, rank: retired.salvage.rank, survivors: retired.survivors })
+        Ok(RetiredState { backup, rank: retired.salvage.rank, survivors: retired.survivors, votes: retired.votes })
     }
 }

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use prometheus_client::encoding::text;
 use prometheus_client::registry::Registry;
+use quorumscope_core::membership::MembershipChange;
 use tracing::instrument::WithSubscriber as _;
 use tracing::span::{Attributes, Id};
 use tracing_subscriber::layer::{Context, Layer, SubscriberExt as _};
@@ -122,7 +123,7 @@ async fn follower_adds_and_removes_observer() {
         assert_eq!(observer.propose(deposit(2)).await.unwrap().output, 3);
         assert_eq!(observer.read(total).await, Ok(3));
 
-        for result in [observer.add_observer(follower.id()).await, observer.remove_observer(follower.id()).await] {
+        for result in [follower.add_observer(follower.id()).await, follower.remove_observer(follower.id()).await] {
             assert!(matches!(result, Err(RequestError::Rejected(Rejection::Membership(_)))), "{result:?}");
         }
         follower.remove_observer(observer.id()).await.unwrap();
@@ -143,20 +144,47 @@ async fn removed_voter_may_stop_at_once() {
     }
 }
 
-/// The observer sees nothing from the leader once it is removed, so only a follower can confirm the outcome.
+#[tokio::test]
+async fn leader_rejects_administration_by_non_voters() {
+    for protocol in [Raft, Paxos] {
+        let mut cluster = TestCluster::start(protocol, 1, Bank::default).await.unwrap();
+        let observer = cluster.start_new_node().await.unwrap();
+        let learner = cluster.start_new_node().await.unwrap();
+        let [leader, observer, learner] = [0, observer, learner].map(|node| cluster.node(node));
+        leader.add_observer(observer.id()).await.unwrap();
+        let change = MembershipChange { add: vec![learner.id()], ..MembershipChange::default() };
+        let administrator = leader.connection.administrator(None);
+        let index = administrator.begin_change(&change).await.unwrap();
+        let (_, members) = administrator.complete_change(&change, index).await.unwrap();
+
+        let reason = "this node is not a voter; make the request on a voter";
+        let denied = Err(Rejection::Membership(reason.into()).into());
+        for node in [observer, learner] {
+            assert_eq!(node.change_voters(&[learner.id()], &[], None).await, denied);
+            assert_eq!(node.add_observer(NodeId(9)).await, denied);
+            assert_eq!(node.remove_observer(observer.id()).await, denied);
+            if protocol == Raft {
+                assert_eq!(node.transfer_leadership(leader.id()).await, Err(Rejection::Transfer(reason.into()).into()));
+            }
+        }
+        leader.propose(deposit(1)).await.unwrap();
+        assert_eq!(leader.connection.observe().await.unwrap().members, members);
+    }
+}
+
+/// The node sees nothing from the leader once it is removed, so only a follower can confirm the outcome.
 #[tokio::test]
 async fn removed_node_learns_outcome_without_leader() {
-    let mut cluster = banks(Raft).await;
-    let observer = cluster.start_new_node().await.unwrap();
-    let observer = cluster.node(observer);
-    let leader = cluster.node(cluster.leader().await.unwrap());
-    leader.add_observer(observer.id()).await.unwrap();
-    observer.wait_until_ready().await.unwrap();
+    let cluster = banks(Raft).await;
+    let leader = cluster.leader().await.unwrap();
+    let removed = cluster.node(other_than(leader));
+    let leader = cluster.node(leader);
+    let ids = [removed.id()];
     let cut = async {
-        while !leader.status().await.unwrap().observers.is_empty() {}
-        leader.connection.peers.upgrade().unwrap().set_cut(&[observer.id()]);
+        while leader.status().await.unwrap().voters.contains(&removed.id()) {}
+        leader.connection.peers.upgrade().unwrap().set_cut(&ids);
     };
-    assert_eq!(tokio::join!(observer.remove_observer(observer.id()), cut).0, Ok(()));
+    assert_eq!(tokio::join!(removed.change_voters(&[], &ids, None), cut).0, Ok(()));
 }
 
 #[tokio::test]

@@ -4,9 +4,17 @@ use std::fmt::Debug;
 use std::time::Duration;
 
 use futures_util::future::try_join_all;
+use quorumscope_base::testing::entries::entry;
+use quorumscope_core::entry::Entry;
+use quorumscope_core::protocols::paxos;
+use quorumscope_core::storage::DiskImage;
+use quorumscope_core::types::Term;
 
 use super::{Bank, Deposit, banks, deposit, size_of, total, under_each_protocol};
-use crate::ProtocolKind::{Pbft, Raft};
+use crate::ProtocolKind::{Paxos, Pbft, Raft};
+use crate::node::for_machine;
+use crate::runtime::{offline, settings};
+use crate::storage::disk::DiskStore;
 use crate::testing::TestCluster;
 use crate::{Backup, ClusterPlan, Config, Context, Node, NodeError, NodeId, ProtocolKind, StateMachine, StoreError};
 
@@ -118,6 +126,40 @@ under_each_protocol!(
     survivor_adds_votes_of_another,
     backup_under_load_has_completed_commands
 );
+
+/// Three of six voters survive. Each has voted in the first instance, in a round that equals its ID.
+#[test]
+fn paxos_survivors_combine_stored_votes() {
+    let dir = tempfile::tempdir().unwrap();
+    let plan = ClusterPlan { protocol: Paxos, nodes: 6, ..ClusterPlan::default() };
+    Config::generate(dir.path(), &plan).unwrap();
+    let [mut first, second, third] = [1, 2, 3].map(|round| {
+        let config = Config::load(dir.path().join(format!("n{round}/node.toml"))).unwrap();
+        let config = for_machine::<Bank>(config).unwrap();
+        let members = settings::initial_members(&config);
+        let mut image = DiskImage::<paxos::HardState>::formatted(config.cluster.id, config.node.id, members);
+        let ballot = paxos::Ballot { round: Term(round), node: config.node.id };
+        image.hard.accepted.push(paxos::Vote { ballot, value: Entry { term: ballot.round, ..entry(1, 1) }.into() });
+        DiskStore::init(&settings::disk(&config), &image).unwrap();
+        config
+    });
+    let lost = [4, 5, 6].map(NodeId);
+    let votes = [second, third].map(|config| offline::retire(&config, &lost, &[]).unwrap().votes);
+    let mut salvaged_round = |is_on_disk, votes: &[Vec<u8>]| {
+        first.is_on_disk = is_on_disk;
+        let salvage = offline::retire(&first, &lost, votes)?.salvage;
+        assert_eq!(salvage.rank, (0, 1));
+        Ok::<_, NodeError>(salvage.entries.first().map(|entry| entry.term.0))
+    };
+    assert_eq!(salvaged_round(false, &[]).unwrap(), Some(1));
+    assert_eq!(salvaged_round(false, &votes).unwrap(), Some(3));
+    for length in 0..votes[0].len() {
+        assert_fails(salvaged_round(false, &[votes[0][..length].to_vec()]), "is corrupt");
+    }
+    assert_eq!(salvaged_round(true, &[]).unwrap(), None);
+    assert_fails(salvaged_round(true, &votes[..1]), "the votes of n3 are missing");
+    assert_eq!(salvaged_round(true, &votes).unwrap(), Some(3));
+}
 
 /// An old member returns, and finds the recovered cluster at the addresses of its peers.
 #[tokio::test]

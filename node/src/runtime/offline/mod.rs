@@ -49,7 +49,7 @@ pub struct RetiredStore {
     pub salvage: Salvage,
     /// The other surviving voters.
     pub survivors: Vec<NodeId>,
-    /// The node's encoded votes. Empty under Raft and Paxos.
+    /// The node's encoded votes. Empty under Raft.
     pub votes: Vec<u8>,
 }
 
@@ -58,7 +58,7 @@ pub struct RetiredStore {
 pub fn retire(config: &ReplicaConfig, lost: &[NodeId], votes: &[Vec<u8>]) -> Result<RetiredStore, NodeError> {
     match config.cluster.protocol {
         ProtocolKind::Raft => retire_as(config, lost, votes, |image, _| Salvage::of_raft(image)),
-        ProtocolKind::Paxos => retire_as(config, lost, votes, |image, _| Salvage::of_paxos(image)),
+        ProtocolKind::Paxos => retire_as(config, lost, votes, Salvage::of_paxos),
         ProtocolKind::Pbft => retire_as(config, lost, votes, Salvage::of_pbft),
         ProtocolKind::HotStuff => retire_as(config, lost, votes, Salvage::of_hotstuff),
         ProtocolKind::Hybrid => retire_as(config, lost, votes, Salvage::of_hybrid),
@@ -84,8 +84,20 @@ fn retire_as<H: StorableState>(
     let image = DiskStore::retire(&settings::disk(config))?;
     let own = salvage(&image, &[]);
     let survivors = check(&own)?;
-    let others = votes::decode(config, own.rank, votes)?;
+    let (senders, others): (Vec<_>, Vec<_>) = votes::decode(config, own.rank, votes)?.into_iter().unzip();
     let votes = votes::encode(config, own.rank, &image.hard)?;
+    // A database cannot undo a value that another survivor's vote overrides, so it gets all votes at once or none.
+    if config.is_on_disk
+        && config.cluster.protocol == ProtocolKind::Paxos
+        && let Some(missing) = survivors.iter().find(|survivor| !senders.contains(survivor))
+    {
+        if !senders.is_empty() {
+            return Err(NodeError::Input(format!("the votes of {missing} are missing; add them, or name it as lost")));
+        }
+        let mut chosen = salvage(&DiskImage { hard: H::default(), ..image }, &[]);
+        chosen.rank = own.rank;
+        return Ok(RetiredStore { salvage: chosen, survivors, votes });
+    }
     Ok(RetiredStore { salvage: salvage(&image, &others), survivors, votes })
 }
 

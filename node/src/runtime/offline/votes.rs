@@ -4,7 +4,7 @@ use quorumscope_core::types::NodeId;
 use serde::{Deserialize, Serialize};
 
 use crate::runtime::NodeError;
-use crate::setup::config::ReplicaConfig;
+use crate::setup::config::{ProtocolKind, ReplicaConfig};
 use crate::storage::disk::StorableState;
 
 /// The encoded form is followed by its CRC-32C.
@@ -21,7 +21,7 @@ pub(super) fn encode(
     rank: (u64, u64),
     hard: &impl StorableState,
 ) -> Result<Vec<u8>, NodeError> {
-    if !config.cluster.protocol.is_byzantine() {
+    if config.cluster.protocol == ProtocolKind::Raft {
         return Ok(Vec::new());
     }
     let votes = Votes { cluster: config.cluster.id, node: config.node.id, rank, hard };
@@ -30,15 +30,15 @@ pub(super) fn encode(
     Ok(bytes)
 }
 
-/// Returns the hard states of other survivors, none of which may outrank this one.
+/// Returns the IDs and hard states of other survivors, none of which may outrank this one.
 pub(super) fn decode<H: StorableState>(
     config: &ReplicaConfig,
     rank: (u64, u64),
     encoded: &[Vec<u8>],
-) -> Result<Vec<H>, NodeError> {
+) -> Result<Vec<(NodeId, H)>, NodeError> {
     let mut states = Vec::new();
     for (position, bytes) in encoded.iter().enumerate() {
-        if bytes.is_empty() && !config.cluster.protocol.is_byzantine() {
+        if bytes.is_empty() && config.cluster.protocol == ProtocolKind::Raft {
             continue;
         }
         let Some(votes) = parse::<H>(bytes).filter(|votes| votes.cluster == config.cluster.id) else {
@@ -49,7 +49,7 @@ pub(super) fn decode<H: StorableState>(
         if votes.rank > rank {
             return Err(NodeError::Input(format!("{} has a higher rank; pass the votes to that node", votes.node)));
         }
-        states.push(votes.hard);
+        states.push((votes.node, votes.hard));
     }
     Ok(states)
 }

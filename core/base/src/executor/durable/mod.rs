@@ -39,6 +39,10 @@ use crate::types::{Incarnation, LogIndex, NodeId, Now, WallTime, WriteId};
 /// protocol tolerates message loss.
 const MAX_HELD: usize = 4_096;
 
+/// The maximum payload bytes in the messages that wait for a write, for each receiver. The limit is not shared, because
+/// the copies of a broadcast share their payload, and one peer's requests must not displace the messages for another.
+const MAX_HELD_BYTES: u64 = 64 << 20;
+
 /// A node with asynchronous writes, consisting of protocol `P`, state machine `M` and an optional [`Hook`].
 ///
 /// The caller is responsible for items 1, 7, 10 and 11 of the contract on [`Protocol`]: it completes writes in order,
@@ -299,11 +303,34 @@ impl<P: Protocol, M: LogApplier, H: Hook<P, M>> DurableExecutor<P, M, H> {
             self.hook.on_sent(message.id);
             return Some(message);
         }
+        let bytes = P::payload_bytes(&message.message);
+        if bytes > 0 {
+            self.limit_held_bytes(message.to, bytes);
+        }
         self.held.push_back(message);
         if self.held.len() > MAX_HELD {
             self.drop_oldest_held();
         }
         None
+    }
+
+    /// Drops the oldest held messages with a payload for `to`, until the rest and `new_bytes` are within the limit.
+    fn limit_held_bytes(&mut self, to: NodeId, new_bytes: u64) {
+        let bytes_of = |held: &Outgoing<P::Message>| if held.to == to { P::payload_bytes(&held.message) } else { 0 };
+        let mut total = new_bytes + self.held.iter().map(bytes_of).sum::<u64>();
+        if total <= MAX_HELD_BYTES {
+            return;
+        }
+        for _ in 0..self.held.len() {
+            let Some(held) = self.held.pop_front() else { break };
+            let bytes = bytes_of(&held);
+            if bytes > 0 && total > MAX_HELD_BYTES {
+                total -= bytes;
+                self.hook.on_dropped(held.id);
+            } else {
+                self.held.push_back(held);
+            }
+        }
     }
 
     #[cold]
@@ -321,8 +348,11 @@ impl<P: Protocol, M: LogApplier, H: Hook<P, M>> DurableExecutor<P, M, H> {
             self.backlog_bytes -= bytes;
         }
         for _ in 0..self.held.len() {
-            if let Some(message) = self.held.pop_front() {
+            let Some(message) = self.held.pop_front() else { break };
+            if message.after <= self.durable {
                 self.enqueue(message);
+            } else {
+                self.held.push_back(message);
             }
         }
     }

@@ -245,6 +245,33 @@ fn owned_session_bounds_bytes_of_results() {
     assert!(matches!(overtaken, SessionResponse::Bound { .. }), "the oldest request is accepted");
 }
 
+#[test]
+fn full_table_rejects_only_sessions_above_their_share() {
+    let mut sessions = Sessions::<KeyValue>::default();
+    let apply = |sessions: &mut Sessions<KeyValue>, client, number, payload: Bytes| {
+        sessions.apply(LogIndex(1), WallTime(0), ClientId(client), RequestNumber(number), &payload)
+    };
+    let large = Bytes::from(vec![0; MAX_TABLE_BYTES / 16]);
+    for client in 1..=17 {
+        apply(&mut sessions, client, 1, Payload::OpenFor { owner: Owner(client) }.encode());
+        let result = if client == 17 { large.slice(..100) } else { large.clone() };
+        sessions.sessions.get_mut(&ClientId(client)).unwrap().results.push((RequestNumber(3), result));
+    }
+    assert_eq!(apply(&mut sessions, 1, 4, set("1", 1)), SessionResponse::TooManyOutstanding);
+    assert_eq!(sessions.machine().get("x"), None);
+    let cases = [
+        (17, 4, 1, "a session within its share"),
+        (1, 3, 1, "a retry"),
+        (1, 2, 1, "the oldest request"),
+        (2, 5, 3, "a request that acknowledges the large result"),
+        (1, 4, 1, "the rejected request, once the table has space"),
+    ];
+    for (client, number, acknowledged, case) in cases {
+        let response = apply(&mut sessions, client, number, set("1", acknowledged));
+        assert!(matches!(response, SessionResponse::Bound { .. }), "{case}");
+    }
+}
+
 /// The voters reject the last command of the owned session if the previous result is large.
 #[test]
 fn edge_stops_if_result_sizes_decide() {

@@ -11,7 +11,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::crypto::Signer;
-use crate::entry::{DurabilityClass, Proposal, Tags};
+use crate::entry::{DurabilityClass, Entry, Proposal, Tags};
 use crate::membership::{MAX_MEMBERS, Membership, MembershipChange};
 use crate::replica::Bundle;
 use crate::replica::request::OPERATOR;
@@ -176,6 +176,13 @@ pub fn validate(request: &ChangeRequest, epoch: u64, members: &Membership) -> Re
         return Err(InvalidChange::LastEpoch);
     }
     after(members, &request.change)
+}
+
+/// Whether `entry` is a valid change by the operator. If it was ordered in `epoch`, no later batch of that epoch executes.
+#[must_use]
+pub fn ends_epoch(entry: &Entry, epoch: u64, members: &Membership) -> bool {
+    entry.client == OPERATOR
+        && ChangeRequest::in_payload(&entry.payload).is_some_and(|request| validate(&request, epoch, members).is_ok())
 }
 
 /// Returns the membership after the first valid change in `bundles`. All replicas compute the same result.

@@ -161,6 +161,10 @@ impl<P: Instance> Protocol for Epochs<P> {
         self.check_end(now, out);
     }
 
+    fn payload_bytes(message: &P::Message) -> u64 {
+        P::payload_bytes(message)
+    }
+
     fn next_deadline(&self) -> Option<MonoTime> {
         let next = self.next.as_ref().map(|(_, until)| *until);
         [self.instance.next_deadline(), self.announcer.deadline(), next].into_iter().flatten().min()

@@ -48,8 +48,8 @@ async fn retired_survivor_bootstraps_new_cluster() {
         cluster.stop(node % 3).await;
     }
     let (old, others) = (&cluster.configs[leader], [1, 2].map(|after| NodeId((leader as u32 + after) % 3 + 1)));
-    assert!(Daemon::retire(old, &others[..1]).unwrap_err().to_string().contains("a quorum survives"));
-    let retired = Daemon::retire(old, &others).unwrap();
+    assert!(Daemon::retire(old, &others[..1], &[]).unwrap_err().to_string().contains("a quorum survives"));
+    let retired = Daemon::retire(old, &others, &[]).unwrap();
     assert!(matches!(Daemon::start(old.clone()).await, Err(NodeError::Store(StoreError::Retired))));
     assert!(Daemon::restore(old, &retired.backup).unwrap_err().to_string().contains("not generated for this backup"));
 

@@ -1,0 +1,54 @@
+//! End-to-end tests of `node --retire`.
+
+use quorumscope_core::machine::kv::KeyValue;
+use quorumscope_core::machine::session::Sessions;
+use quorumscope_core::membership::Membership;
+use quorumscope_core::snapshot::{Snapshot, SnapshotMeta};
+use quorumscope_core::types::{LogIndex, NodeId, Term, WallTime};
+use quorumscope_server::backup;
+use quorumscope_server::config::ProtocolKind;
+
+use super::{expect_error, quorumscope, test_dir, text};
+
+#[track_caller]
+fn succeed(arguments: &[&str]) -> String {
+    let output = quorumscope(arguments);
+    assert!(output.status.success(), "{output:?}");
+    text(&output.stdout)
+}
+
+/// A backup gives the survivors a state without running them.
+fn empty_backup() -> Vec<u8> {
+    let machine = Sessions::<KeyValue>::default();
+    let meta = SnapshotMeta {
+        index: LogIndex(1),
+        term: Term(1),
+        log_time: WallTime(0),
+        membership: Membership::of(vec![NodeId(1)]),
+        digest: machine.snapshot_digest(),
+        subscription: None,
+    };
+    backup::encode(ProtocolKind::Paxos, &Snapshot { meta, data: machine.snapshot().into() }).into()
+}
+
+#[test]
+fn paxos_survivors_exchange_vote_files() {
+    let root = test_dir("retire");
+    let path = |name: &str| root.join(name).display().to_string();
+    let seed = path("seed");
+    std::fs::write(&seed, empty_backup()).expect("the directory is writable");
+    succeed(&["config", "generate", "--dir", &path("old"), "--protocol", "paxos", "--nodes", "4", "--backup", &seed]);
+    for node in ["n1", "n2"] {
+        let config = path(&format!("old/{node}/node.toml"));
+        succeed(&["node", "--config", &config, "--restore", &seed]);
+        let printed = succeed(&["node", "--config", &config, "--retire", &path(node), "--lost", "n3,n4"]);
+        assert!(printed.contains(&format!("{node}.votes")) && printed.contains("--votes"), "{printed}");
+    }
+
+    let config = path("old/n1/node.toml");
+    let combined = path("combined");
+    let retire = ["node", "--config", &config, "--retire", &combined, "--lost", "n3,n4", "--votes"];
+    assert!(expect_error(&[&retire[..], &[&seed]].concat()).contains("is corrupt"));
+    assert!(succeed(&[&retire[..], &[&path("n2.votes")]].concat()).contains("Restore this backup"));
+    succeed(&["config", "generate", "--dir", &path("new"), "--protocol", "paxos", "--backup", &combined]);
+}

@@ -1,0 +1,75 @@
+//! Tests of the byte limit on messages that wait for a write.
+
+use std::sync::Arc;
+
+use quorumscope_base::testing::bundle;
+use quorumscope_base::testing::cluster::{Cluster, n};
+use quorumscope_base::testing::entries::entry;
+use quorumscope_base::testing::epochs::EpochProtocol;
+
+use crate::entry::Entry;
+use crate::executor::DurableExecutor;
+use crate::machine::kv::KeyValue;
+use crate::machine::session::Sessions;
+use crate::membership::Membership;
+use crate::protocol::Protocol;
+use crate::protocols::{hotstuff, hybrid, paxos, pbft};
+use crate::replica::epoch::Epochs;
+use crate::rules::Switches;
+use crate::storage::DiskImage;
+use crate::types::{Incarnation, LogIndex, Now, WriteId};
+
+/// The limit is 1,024 payloads of this size.
+const PAYLOAD_BYTES: usize = 64 << 10;
+
+/// Only the oldest `large` messages for the flooded peer are dropped.
+fn assert_limited<P: Protocol>(config: &P::Config, small: &P::Message, large: &P::Message) {
+    let image = DiskImage::formatted(1, n(1), Membership::of((1..=4).map(n).collect()));
+    let machine = Sessions::<KeyValue>::default();
+    let mut node = DurableExecutor::<P, _>::recover(config, n(1), &image, machine, (), 7, Now::default());
+    let sends = [(3, large), (2, small)].into_iter().chain([(2, large); 1_030]);
+    for (sequence, (to, message)) in (1..).zip(sends) {
+        let after = WriteId { incarnation: Incarnation(0), sequence };
+        node.act(|_, out| out.send(n(to), message.clone(), Some(after)));
+    }
+    let held: Vec<_> = node.held_messages().map(|held| held.after.unwrap().sequence).collect();
+    assert_eq!(held, Vec::from_iter([1, 2].into_iter().chain(9..=1_032)));
+}
+
+/// Tries each message with which a real run transmits a large request, in the envelope of a later epoch.
+fn assert_proposals_limited<P: EpochProtocol>() {
+    let mut cluster = Cluster::<Epochs<P>>::new(4, 1);
+    cluster.submit(bundle(1, &[1], PAYLOAD_BYTES));
+    cluster.wait_for(1_000, |cluster| !cluster.applied.is_empty());
+    let is_large = |message: &&P::Message| postcard::to_allocvec(message).unwrap().len() > PAYLOAD_BYTES;
+    let (mut large, small): (Vec<_>, Vec<_>) = cluster.messages().partition(is_large);
+    large.dedup();
+    assert!(!large.is_empty());
+    for message in large {
+        assert_limited::<Epochs<P>>(&cluster.config, small[0], &P::later(1, message.clone()));
+    }
+}
+
+#[test]
+fn held_proposals_have_byte_limit() {
+    assert_proposals_limited::<pbft::Pbft<Switches>>();
+    assert_proposals_limited::<hotstuff::HotStuff<Switches>>();
+    assert_proposals_limited::<hybrid::Hybrid<Switches>>();
+}
+
+#[test]
+fn held_promises_have_byte_limit() {
+    let ballot = paxos::Ballot::default();
+    let value = Arc::new(Entry { payload: vec![0; PAYLOAD_BYTES].into(), ..entry(1, 1) });
+    let promise = |votes| paxos::Message { ballot, chosen: LogIndex::ZERO, body: paxos::Body::Promise(votes) };
+    let config = paxos::Config {
+        voters: (1..=4).map(n).collect(),
+        settings: paxos::Settings::default(),
+        rules: Switches::all_on(),
+    };
+    assert_limited::<paxos::Paxos<Switches>>(
+        &config,
+        &promise(Vec::new()),
+        &promise(vec![paxos::Vote { ballot, value }]),
+    );
+}
