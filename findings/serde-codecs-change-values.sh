@@ -11,7 +11,10 @@
 # read it: they choose its compact form, while serde's buffer for such enums always
 # expects the human-readable one. The write succeeds, so stored data is lost.
 #
-# Encodes and decodes both values with each crate. Fails if this has changed.
+# rmp-serde's human-readable mode keeps the address. It still turns `Some(None)` into
+# `None`, as serde_json does, and the two have the same bytes.
+#
+# Encodes and decodes these values. Fails if this has changed.
 set -eu
 dir=$(mktemp -d)
 trap 'rm -rf "$dir"' EXIT
@@ -52,6 +55,20 @@ fn round_trips<T: Serialize + DeserializeOwned>(value: &T) -> [Option<T>; 4] {
     ]
 }
 
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+#[serde(untagged)]
+enum Id {
+    Short(u32),
+    Long(u64),
+}
+
+fn readable_rmp<T: Serialize + DeserializeOwned>(value: &T) -> (T, Vec<u8>) {
+    let mut bytes = Vec::new();
+    value.serialize(&mut rmp_serde::Serializer::new(&mut bytes).with_struct_map().with_human_readable()).unwrap();
+    let decoded = T::deserialize(&mut rmp_serde::Deserializer::new(&bytes[..]).with_human_readable()).unwrap();
+    (decoded, bytes)
+}
+
 fn main() {
     println!("serde_json, cbor4ii, minicbor-serde and rmp-serde return:");
     let owners = round_trips(&json!({ "owner": null })).map(|job| job.unwrap()["owner"].to_string());
@@ -61,7 +78,14 @@ fn main() {
     let login = Event::Login { from: [10, 0, 0, 1].into() };
     let logins = round_trips(&login);
     println!("{logins:?}");
+    assert_eq!(readable_rmp(&login).0, login);
     assert_eq!(logins, [Some(login), None, None, None], "the behaviour has changed");
+
+    assert_eq!(readable_rmp(&Some(None::<u8>)), readable_rmp(&None));
+    assert_eq!(readable_rmp(&Some(json!(null))), readable_rmp(&None));
+    assert_eq!(readable_rmp(&Some(())), readable_rmp(&None));
+    assert_eq!(readable_rmp(&Id::Long(5)), readable_rmp(&Id::Short(5)));
+    assert_eq!(readable_rmp(&vec![200_u8; 1_000]).1.len(), 2_003);
 }
 RUST
 cargo run --quiet --manifest-path "$dir/Cargo.toml"

@@ -1,10 +1,67 @@
-//! Digests for comparing runs.
+//! Digests for comparing runs and states.
 //!
 //! A non-cryptographic 64-bit hash that is cheap both natively and in wasm: it needs one multiplication and one
 //! rotation per word, and no 128-bit products. Types feed it through `derive(Hash)`. The standard library hashes
 //! lengths and discriminants at pointer width, so they are widened to 64 bits to make 32-bit and 64-bit targets agree.
+//!
+//! The output of `derive(Hash)` may change with the compiler. A digest that a node stores or sends therefore comes from
+//! [`Digest::of`], which hashes encoded bytes.
 
 use core::hash::Hasher;
+
+use serde::Serialize;
+
+use crate::machine::stream::put;
+use crate::types::Digest;
+
+impl Digest {
+    /// The digest of a value's postcard encoding. It is the same for every compiler and target, and needs no buffer.
+    ///
+    /// # Panics
+    /// Panics if postcard cannot encode the value, such as a sequence of unknown length.
+    #[must_use]
+    pub fn of(value: &impl Serialize) -> Self {
+        let mut digest = ByteDigest::default();
+        put(&mut |piece| digest.write(piece), value);
+        digest.finish()
+    }
+}
+
+/// A digest of bytes that does not depend on how they are divided into pieces.
+#[derive(Default)]
+struct ByteDigest {
+    chain: DigestChain,
+    /// The last `length % 8` bytes, in little-endian order.
+    pending: u64,
+    length: u64,
+}
+
+impl ByteDigest {
+    fn write(&mut self, mut bytes: &[u8]) {
+        while let Some((byte, rest)) = bytes.split_first() {
+            let offset = self.length % 8;
+            if offset == 0 && bytes.len() >= 8 {
+                let (words, rest) = bytes.split_at(bytes.len() / 8 * 8);
+                self.chain.write(words);
+                self.length += words.len() as u64;
+                bytes = rest;
+                continue;
+            }
+            self.pending |= u64::from(*byte) << (8 * offset);
+            if offset == 7 {
+                self.chain.mix(core::mem::take(&mut self.pending));
+            }
+            self.length += 1;
+            bytes = rest;
+        }
+    }
+
+    fn finish(mut self) -> Digest {
+        self.chain.mix(self.pending);
+        self.chain.mix(self.length);
+        Digest(self.chain.finish())
+    }
+}
 
 /// A running digest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -100,6 +157,22 @@ mod tests {
     #[test]
     fn digest_matches_golden_value() {
         assert_eq!(digest(&(1u64, "raft", Some(3u32), vec![1u8, 2, 3])), KNOWN);
+    }
+
+    /// Stored snapshots depend on this value.
+    #[test]
+    fn stored_digest_depends_only_on_encoded_bytes() {
+        let value = (1_u64, "replicated log entry", Some(300_u32));
+        assert_eq!(Digest::of(&value), Digest(13_454_342_910_011_221_632));
+        let bytes = postcard::to_allocvec(&value).unwrap();
+        for size in 1..=bytes.len() {
+            let mut digest = ByteDigest::default();
+            for piece in bytes.chunks(size) {
+                digest.write(piece);
+            }
+            assert_eq!(digest.finish(), Digest::of(&value));
+        }
+        assert_ne!(Digest::of(&[0_u8; 1]), Digest::of(&[0_u8; 2]));
     }
 
     /// Recorded on x86-64. The wasm tests compare against the same value.

@@ -11,10 +11,8 @@
 //!
 //! `raft/edges` replicates to edges. `machine/session` applies their entries.
 
-use std::hash::{Hash as _, Hasher as _};
 use std::sync::Arc;
 
-use crate::digest::DigestChain;
 pub use crate::entry::ElidedPayload;
 use crate::entry::{Entry, EntryKind, Proposal};
 use crate::machine::{RawStateMachine, session};
@@ -38,9 +36,7 @@ pub fn without_body(entry: &Entry) -> Option<Entry> {
         return None;
     }
     let (session, acknowledged) = session::session_of(&entry.payload)?;
-    let mut chain = DigestChain::new();
-    entry.hash(&mut chain);
-    let left_out = ElidedPayload { entry: Digest(chain.finish()), session, acknowledged };
+    let left_out = ElidedPayload { entry: Digest::of(entry), session, acknowledged };
     let payload = postcard::to_allocvec(&left_out).ok()?.into();
     Some(Entry { kind: EntryKind::Elided, payload, ..entry.clone() })
 }

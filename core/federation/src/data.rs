@@ -427,7 +427,8 @@ impl LogApplier for DataGroup {
     }
 
     fn snapshot(&self, _ranges: Option<&[u64]>) -> (Digest, Bytes) {
-        (self.digest(), encode(&(&self.histories, &self.denylist, &self.mail)))
+        let state = encode(&(&self.histories, &self.denylist, &self.mail));
+        (Digest::of(&state), state)
     }
 
     fn allows_replay(&self) -> bool {

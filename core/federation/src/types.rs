@@ -198,7 +198,8 @@ pub fn sender(client: ClientId) -> NodeId {
     NodeId((client.0 >> 20) as u32)
 }
 
-/// Computes a non-cryptographic digest that is identical on native and wasm targets.
+/// Computes a non-cryptographic digest that is identical on native and wasm targets. It may change with the compiler, so
+/// use [`Digest::of`] for a digest that is stored.
 pub fn digest(value: &impl Hash) -> Digest {
     let mut chain = DigestChain::new();
     value.hash(&mut chain);

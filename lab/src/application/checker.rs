@@ -44,8 +44,6 @@ const OVERWRITE_ADVICE: &str =
 /// The checks of one run. Only the first finding is kept.
 pub(super) struct Checker<S> {
     application: Application<S>,
-    /// Whether the protocol signs snapshots, so that their bytes must be equal.
-    is_signed: bool,
     /// The reference's steps, starting with [`Input::Start`].
     steps: Vec<Step>,
     reference: UserMachine,
@@ -87,7 +85,7 @@ pub(super) struct NodeMachine {
 }
 
 impl<S: StateMachine<Command: Debug, Output: Debug>> Checker<S> {
-    pub(super) fn new(application: Application<S>, is_signed: bool) -> Self {
+    pub(super) fn new(application: Application<S>) -> Self {
         let [reference, restored, overwritten] = [(); 3].map(|()| application.instance());
         let idle = UserMachine::new((application.factory)());
         let initial = idle.snapshot();
@@ -101,7 +99,6 @@ impl<S: StateMachine<Command: Debug, Output: Debug>> Checker<S> {
             old: application.old_instance(),
             upgraded: BTreeSet::new(),
             application,
-            is_signed,
             steps: Vec::new(),
             reference,
             restored,
@@ -162,8 +159,9 @@ impl<S: StateMachine<Command: Debug, Output: Debug>> Checker<S> {
             return Some(CONTROL_TEXT.into());
         }
         let output = output?;
-        // Equal bytes must give equal text on all nodes, even if `Debug` iterates over a `HashMap`.
-        match self.steps.get(position).filter(|step| step.expected.output.as_ref() == Some(&output)) {
+        // Equal outputs must give equal text on all nodes, even if `Debug` iterates over a `HashMap`.
+        let is_same = |expected| self.application.is_same_output(expected, &output);
+        match self.steps.get(position).filter(|step| step.expected.output.as_deref().is_some_and(is_same)) {
             Some(step) => step.output_text.clone(),
             None => Some(describe::shorten(describe::output::<S>(&output))),
         }
@@ -298,9 +296,7 @@ impl<S: StateMachine<Command: Debug, Output: Debug>> Checker<S> {
         self.compare(step, &self.restored, output)
             .map_err(|difference| self.diagnose(step, subject, &difference, SNAPSHOT_ADVICE))?;
 
-        // A machine remembers a failed restore, and the comparison reports it.
-        self.restored = self.application.instance();
-        let _ = self.restored.restore(&step.expected.snapshot);
+        self.restored = self.application.restored(&step.expected.snapshot);
         let subject = "a replica restored from a snapshot of this state";
         self.compare(step, &self.restored, None)
             .map_err(|difference| self.diagnose(step, subject, &difference, SNAPSHOT_ADVICE))?;
@@ -312,14 +308,7 @@ impl<S: StateMachine<Command: Debug, Output: Debug>> Checker<S> {
     }
 
     fn compare(&self, step: &Step, machine: &UserMachine, output: Option<Bytes>) -> Result<(), Difference> {
-        let result = step.expected.compare(self.application.observe(machine, output));
-        if let Err(Difference::Order { expected, actual }) = &result
-            && !self.is_signed
-            && !(self.application.keeps_order(expected) && self.application.keeps_order(actual))
-        {
-            return Ok(());
-        }
-        result
+        self.application.compare(&step.expected, machine, output)
     }
 
     fn check_determinism(&self) -> Result<(), Finding> {

@@ -143,7 +143,12 @@ where
         generate: impl Fn(&mut Rng) -> S::Command + 'static,
     ) -> Self {
         Self {
-            application: Application { factory: Arc::new(factory), invariants: Vec::new(), cluster: None },
+            application: Application {
+                factory: Arc::new(factory),
+                invariants: Vec::new(),
+                cluster: None,
+                is_signed: false,
+            },
             generate: schedule::generator::<S>(generate),
             old: None,
             seeds: 0..20,

@@ -4,8 +4,8 @@ use core::panic::AssertUnwindSafe;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use quorumscope_core::machine::user::{Control, ReplicaInfo, UserMachine};
-use quorumscope_core::machine::{RawStateMachine as _, StateMachine};
+use quorumscope_core::machine::user::{Control, ReplicaInfo, UserMachine, decode_output};
+use quorumscope_core::machine::{Fingerprint, RawStateMachine as _, StateMachine, encoding};
 use quorumscope_core::types::{LogIndex, NodeId, WallTime};
 
 /// A hash map with two entries repeats its order about every second time, but never this often in a row.
@@ -17,6 +17,8 @@ pub(super) struct Application<S> {
     pub(super) invariants: Vec<Arc<Invariant<S>>>,
     /// The cluster and the old version, in the run of an upgrade.
     pub(super) cluster: Option<(ReplicaInfo, OldFactory)>,
+    /// Whether the protocol signs snapshots and results, so that their bytes must be equal.
+    pub(super) is_signed: bool,
 }
 
 pub(super) type OldFactory = Arc<dyn Fn(ReplicaInfo) -> UserMachine + Send + Sync>;
@@ -89,7 +91,7 @@ impl<S: StateMachine> Application<S> {
     pub(super) fn instance(&self) -> UserMachine {
         match &self.cluster {
             Some((replica, _)) => UserMachine::in_cluster((self.factory)(), replica.clone()),
-            None => UserMachine::new((self.factory)()),
+            None => UserMachine::new((self.factory)()).with_signed_snapshots(self.is_signed),
         }
     }
 
@@ -98,13 +100,72 @@ impl<S: StateMachine> Application<S> {
         self.cluster.as_ref().map(|(replica, factory)| factory(replica.clone()))
     }
 
-    /// Whether the order of a snapshot's bytes survives a restore, and so is part of the state. It does not if a
-    /// hand-written `save` iterates over a `HashMap`.
-    pub(super) fn keeps_order(&self, snapshot: &Bytes) -> bool {
-        (0..ORDER_PROBES).all(|_| {
-            let mut machine = self.instance();
-            machine.restore(snapshot).is_ok() && machine.snapshot() == snapshot
-        })
+    /// Compares a machine whose last step returned `output` with the expected observation. A restore has no output, so a
+    /// missing one is not a difference.
+    pub(super) fn compare(
+        &self,
+        expected: &Observation,
+        machine: &UserMachine,
+        output: Option<Bytes>,
+    ) -> Result<(), Difference> {
+        let actual = self.observe(machine, output).map_err(Difference::Fault)?;
+        if let (Some(expected), Some(actual)) = (&expected.output, actual.output)
+            && !self.is_same_output(expected, &actual)
+        {
+            return Err(Difference::Output { expected: expected.clone(), actual });
+        }
+        if !is_permutation(&expected.snapshot, &actual.snapshot) {
+            return Err(Difference::State { expected: expected.snapshot.clone(), actual: actual.snapshot });
+        }
+        if expected.next_expiry != actual.next_expiry {
+            return Err(Difference::Expiry { expected: expected.next_expiry, actual: actual.next_expiry });
+        }
+        self.compare_order(&expected.snapshot, actual.snapshot)
+    }
+
+    /// Whether two results differ at most in the order of a hash table, and the protocol allows that.
+    pub(super) fn is_same_output(&self, one: &[u8], other: &[u8]) -> bool {
+        if one == other {
+            return true;
+        }
+        if self.is_signed || !is_permutation(one, other) {
+            return false;
+        }
+        let decode = |result| decode_output::<S>(result).and_then(Result::ok);
+        let first = encoding::encode(&decode(one));
+        let keeps_order = (0..ORDER_PROBES).all(|_| encoding::encode(&decode(one)) == first);
+        !keeps_order && Fingerprint::of(&decode(one)) == Fingerprint::of(&decode(other))
+    }
+
+    /// Compares two snapshots that have the same bytes in some order.
+    fn compare_order(&self, expected: &Bytes, mut actual: Bytes) -> Result<(), Difference> {
+        if *expected == actual {
+            return Ok(());
+        }
+        let must_be_equal = self.is_signed || self.keeps_order(expected) && self.keeps_order(&actual);
+        if !must_be_equal {
+            if self.restored(expected).fingerprint() == self.restored(&actual).fingerprint() {
+                return Ok(());
+            }
+            // A message names the first difference, which should not be the harmless one of a hash table.
+            let copies = (0..ORDER_PROBES).map(|_| self.restored(&actual).snapshot());
+            let common_prefix =
+                |copy: &Bytes| copy.iter().zip(expected).take_while(|(one, other)| one == other).count();
+            actual = copies.filter(|copy| copy != expected).max_by_key(common_prefix).unwrap_or(actual);
+        }
+        Err(Difference::Order { expected: expected.clone(), actual })
+    }
+
+    /// Whether the order of a snapshot's bytes survives a restore. It does not if the state has a `HashMap`.
+    fn keeps_order(&self, snapshot: &Bytes) -> bool {
+        (0..ORDER_PROBES).all(|_| self.restored(snapshot).snapshot() == snapshot)
+    }
+
+    /// A new instance that has restored `snapshot`. It remembers a failed restore, which a comparison reports.
+    pub(super) fn restored(&self, snapshot: &[u8]) -> UserMachine {
+        let mut machine = self.instance();
+        let _ = machine.restore(snapshot);
+        machine
     }
 
     /// Observes a machine whose last step returned `output`, and checks the invariants.
@@ -137,7 +198,12 @@ impl<S: StateMachine> Application<S> {
 
 impl<S> Clone for Application<S> {
     fn clone(&self) -> Self {
-        Self { factory: Arc::clone(&self.factory), invariants: self.invariants.clone(), cluster: self.cluster.clone() }
+        Self {
+            factory: Arc::clone(&self.factory),
+            invariants: self.invariants.clone(),
+            cluster: self.cluster.clone(),
+            is_signed: self.is_signed,
+        }
     }
 }
 
@@ -163,29 +229,6 @@ impl Input {
                 None
             }
         }
-    }
-}
-
-impl Observation {
-    /// Compares `actual` with this observation. A restore has no output, so a missing one is not a difference.
-    pub(super) fn compare(&self, actual: Result<Self, Fault>) -> Result<(), Difference> {
-        let actual = actual.map_err(Difference::Fault)?;
-        if let (Some(expected), Some(actual)) = (&self.output, actual.output)
-            && *expected != actual
-        {
-            return Err(Difference::Output { expected: expected.clone(), actual });
-        }
-        if !is_permutation(&self.snapshot, &actual.snapshot) {
-            return Err(Difference::State { expected: self.snapshot.clone(), actual: actual.snapshot });
-        }
-        if self.next_expiry != actual.next_expiry {
-            return Err(Difference::Expiry { expected: self.next_expiry, actual: actual.next_expiry });
-        }
-        // This comes last, because the caller may tolerate it.
-        if self.snapshot != actual.snapshot {
-            return Err(Difference::Order { expected: self.snapshot.clone(), actual: actual.snapshot });
-        }
-        Ok(())
     }
 }
 

@@ -1,7 +1,7 @@
 //! Plays the operator and the nodes' programs during a rolling upgrade.
 //!
-//! The decisions are those of a real node: a `Reporter` announces each binary and votes in its startup check, an
-//! `Admission` rejects commands that are too new, and the `UserMachine` activates the version.
+//! The decisions are those of a real node: a `Reporter` announces each binary and votes in its startup check,
+//! `admit` rejects commands that are too new, and the `UserMachine` activates the version.
 
 use core::fmt::Debug;
 use std::collections::VecDeque;
@@ -9,7 +9,7 @@ use std::collections::VecDeque;
 use bytes::Bytes;
 use quorumscope_core::machine::StateMachine;
 use quorumscope_core::machine::user::{
-    Admission, AdmissionError, Agreement, Announcement, Control, Reporter, ReporterAction,
+    AdmissionError, Agreement, Announcement, Control, Reporter, ReporterAction, admit,
 };
 use quorumscope_core::record::Command;
 use quorumscope_core::rng::Rng;
@@ -37,7 +37,6 @@ pub(super) struct Rollout {
     /// The requests that have not been sent, earliest first. Each has the old binary's command beside the new one's.
     requests: VecDeque<(Request, Bytes)>,
     programs: Vec<Program>,
-    admission: Admission,
     rng: Rng,
     next_poll: Time,
     /// The number of commands that a new binary rejected, because its version was not active yet.
@@ -63,12 +62,11 @@ struct Process {
 }
 
 impl Rollout {
-    pub(super) fn new<S: StateMachine>(plan: UpgradePlan, old: &Announcement, seed: u64) -> Self {
+    pub(super) fn new(plan: UpgradePlan, old: &Announcement, seed: u64) -> Self {
         let program = |(node, at)| Program { node, upgrade_at: Some(at), announcement: old.clone(), process: None };
         Self {
             requests: plan.requests.into(),
             programs: plan.restarts.into_iter().map(program).collect(),
-            admission: Admission::of::<S>(),
             rng: Rng::new(seed, NODE_RNG_STREAM),
             next_poll: Time(0),
             rejected: 0,
@@ -108,7 +106,7 @@ impl Rollout {
             let (program, agreement) = &serving[self.rng.below(serving.len() as u64) as usize];
             let admitted = match program.upgrade_at {
                 Some(_) => Ok(old_command),
-                None => self.admission.admit::<S>(agreement, &request.command),
+                None => admit::<S>(agreement, &request.command),
             };
             match admitted {
                 Ok(command) => propose(simulation, request.client, program.node, command)?,

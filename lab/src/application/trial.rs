@@ -74,11 +74,12 @@ impl<S: StateMachine<Command: Debug, Output: Debug>> Trial<S> {
             let replica = ReplicaInfo::new(scenario.nodes[0], scenario.nodes.clone(), is_signed);
             application.cluster = Some((replica, Arc::clone(&old.factory)));
             let plan = schedule::upgrade(&scenario, commands, &old.generate, &test.generate)?;
-            rollout = Some(Rollout::new::<S>(plan, &old.announcement, seed));
+            rollout = Some(Rollout::new(plan, &old.announcement, seed));
         } else {
             schedule::add_commands(&mut scenario, commands, &test.generate)?;
         }
-        let checker = SharedChecker::new(Checker::new(application, is_signed));
+        application.is_signed = is_signed;
+        let checker = SharedChecker::new(Checker::new(application));
         link_driver();
         let run = Run::by(|setup| Simulation::with_factory(setup, Some(checker.factory())), &scenario)
             .map_err(|error| error.to_string())?;

@@ -5,8 +5,11 @@
 //! which older builds ignore, holds the position and the note. Decoding never panics and uses bounded memory: any input
 //! yields a link or a one-line error.
 
+use core::hash::Hasher as _;
+
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use quorumscope_core::digest::DigestChain;
 use quorumscope_core::types::{Digest, Time};
 use serde::{Deserialize, Serialize};
 
@@ -97,10 +100,24 @@ struct Extension {
 
 impl Extension {
     fn sum(&self, first: u64) -> u64 {
-        use core::hash::{Hash as _, Hasher as _};
-        let mut chain = quorumscope_core::digest::DigestChain::new();
-        (self.position, &self.note, first).hash(&mut chain);
+        let mut chain = DigestChain::new();
+        write_option(&mut chain, self.position);
+        write_text(&mut chain, &self.note);
+        chain.write_u64(first);
         chain.finish()
+    }
+}
+
+/// Checksums avoid `Hash`, because a link must outlive the compiler. The terminator does not occur in UTF-8.
+fn write_text(chain: &mut DigestChain, text: &str) {
+    chain.write(text.as_bytes());
+    chain.write_u8(0xff);
+}
+
+fn write_option(chain: &mut DigestChain, number: Option<u64>) {
+    chain.write_u8(number.is_some().into());
+    if let Some(number) = number {
+        chain.write_u64(number);
     }
 }
 
@@ -111,9 +128,13 @@ fn note(text: &str) -> String {
 
 impl Packed {
     fn sum(&self) -> u64 {
-        use core::hash::{Hash as _, Hasher as _};
-        let mut chain = quorumscope_core::digest::DigestChain::new();
-        (&self.scenario, &self.engine, self.cursor_us, &self.layout, self.branch, self.digest).hash(&mut chain);
+        let mut chain = DigestChain::new();
+        write_text(&mut chain, &self.scenario);
+        write_text(&mut chain, &self.engine);
+        chain.write_u64(self.cursor_us);
+        write_text(&mut chain, &self.layout);
+        chain.write_u32(self.branch);
+        write_option(&mut chain, self.digest);
         chain.finish()
     }
 }

@@ -263,6 +263,24 @@ fn every_record_kind_round_trips() {
     assert!(summary.header.line().contains("\"digest\":\"00000000000000ab\""));
 }
 
+/// `BLESS=1` rewrites the committed file, after a new version or a new sample in [`bodies`].
+#[test]
+#[allow(clippy::disallowed_methods, reason = "the fixture is a file")]
+fn stored_formats_trace_has_every_record() {
+    let dir = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("fixtures");
+    let path = dir.join("records.qs-trace");
+    if std::env::var("BLESS").is_ok_and(|scope| scope != "values") {
+        std::fs::create_dir_all(dir).unwrap();
+        std::fs::write(&path, file()).unwrap();
+    }
+    let advice = "the trace format has changed; see \"Change a stored format\" in CONTRIBUTING.md";
+    let (summary, stored) = read(&std::fs::read_to_string(path).expect(advice)).expect(advice);
+    assert_eq!(stored, records(), "{advice}");
+    assert!(summary.sealed);
+    assert_eq!(summary.header.scenario.as_deref(), Some("nodes = 5\n"));
+    assert_eq!(summary.header.digest, Some(Digest(0xab)));
+}
+
 #[test]
 fn payload_bytes_serialize_as_hex() {
     assert!(file().contains("\"payload\":\"0001feff\""));

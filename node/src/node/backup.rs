@@ -7,7 +7,7 @@ use std::time::Duration;
 use quorumscope_core::executor::LogApplier as _;
 use quorumscope_core::machine::StateMachine;
 use quorumscope_core::machine::session::Sessions;
-use quorumscope_core::machine::user::{Admission, DiskMachine, UserMachine};
+use quorumscope_core::machine::user::{DiskMachine, UserMachine};
 use quorumscope_core::recovery::Salvage;
 use quorumscope_core::snapshot::{Snapshot, SnapshotMeta};
 use quorumscope_core::types::NodeId;
@@ -172,7 +172,7 @@ impl<S: StateMachine> Node<S> {
         let _lock = MachineLock::try_acquire(&config.node.data)?;
         if S::IS_ON_DISK {
             let mut machine = UserMachine::in_cluster(initial(), replica_info(&config));
-            NodeSupervisor::open(&config, S::VERSION, Admission::of::<S>())?.attach(&mut machine, salvage.last.index);
+            NodeSupervisor::open(&config, S::VERSION)?.attach(&mut machine, salvage.last.index);
             let write =
                 |state| on_disk::write_backup(file, stored_name::<S>(), config.cluster.id, state).map_err(failed);
             let backup = on_disk::retire(&config, machine, &salvage, write)?;
@@ -232,7 +232,7 @@ fn replay_verified<S: StateMachine>(
     salvage: &Salvage,
 ) -> Result<(Sessions<UserMachine>, SnapshotMeta), NodeError> {
     let mut machine = UserMachine::in_cluster(state, replica_info(config));
-    let mut supervisor = NodeSupervisor::open(config, S::VERSION, Admission::of::<S>())?;
+    let mut supervisor = NodeSupervisor::open(config, S::VERSION)?;
     if salvage.snapshot.is_none() {
         supervisor.pin_initial_state(&mut machine);
     }

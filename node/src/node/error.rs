@@ -49,7 +49,7 @@ pub enum Rejection {
     /// The command cannot be encoded and decoded again.
     #[error("the command cannot be encoded: {0}")]
     Encoding(EncodingError),
-    /// The command uses a field or a variant that not all voters know yet, as described.
+    /// The command uses a field or a variant that the active version lacks, as described.
     #[error("the command is too new: {0}; propose it after all voters have been upgraded")]
     NeedsUpgrade(String),
     /// The command was committed but skipped, because it does not belong to the active version.

@@ -11,7 +11,7 @@ use bytes::Bytes;
 use quorumscope_core::driver::ProposeError;
 use quorumscope_core::machine::StateMachine;
 use quorumscope_core::machine::session::Sessions;
-use quorumscope_core::machine::user::{Admission, UserMachine, decode_output, encode_command};
+use quorumscope_core::machine::user::{UserMachine, admit, decode_output, encode_command};
 use quorumscope_core::protocol::ReadConsistency;
 use quorumscope_core::types::{LogIndex, NodeId, Term};
 use tokio::sync::watch;
@@ -55,7 +55,6 @@ pub(super) struct Connection {
     pub(super) disk: Disk,
     pub(super) config: ReplicaConfig,
     pub(super) subscribers: Weak<Subscribers>,
-    pub(super) admission: Arc<Admission>,
     pub(super) verification: watch::Sender<Verification>,
 }
 
@@ -115,7 +114,7 @@ impl<S: StateMachine> Handle<S> {
             let mut limit = self.timeout;
             let deadline = self.deadline();
             if !self.connection.admits_all() {
-                bytes = Box::pin(self.connection.admit(&bytes, Admission::admit::<S>, deadline)).await?;
+                bytes = Box::pin(self.connection.admit(&bytes, admit::<S>, deadline)).await?;
                 limit = deadline - Instant::now();
             }
             let span = debug_span!("consensus.propose", node = %self.id(), bytes = bytes.len());

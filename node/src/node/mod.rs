@@ -27,7 +27,7 @@ use quorumscope_core::driver::STALL_TIMEOUT;
 use quorumscope_core::executor::{LogApplier as _, StopReason};
 use quorumscope_core::machine::StateMachine;
 use quorumscope_core::machine::session::Sessions;
-use quorumscope_core::machine::user::{Admission, Announcement, UserMachine};
+use quorumscope_core::machine::user::{Announcement, UserMachine};
 use quorumscope_core::snapshot::Snapshot;
 use tokio::sync::watch;
 
@@ -165,15 +165,11 @@ impl<S: StateMachine> Node<S> {
         let (opened, lock) = open(&config, timeout).await?;
         let state = initial();
         let (subscribers, observer) = Subscribers::new();
-        let mut supervisor = NodeSupervisor::open(&config, S::VERSION, Admission::of::<S>())?;
+        let mut supervisor = NodeSupervisor::open(&config, S::VERSION)?;
         let stored = opened.snapshot.as_ref().map(|snapshot| snapshot.meta.clone());
         let on_disk = if S::IS_ON_DISK { Some(on_disk::prepare(&config, stored.as_ref())?) } else { None };
         let state_dirs = on_disk.as_ref().map(|options| options.dirs.clone());
-        let links = MachineLinks {
-            subscribers,
-            admission: Arc::clone(&supervisor.admission),
-            verification: supervisor.verification.clone(),
-        };
+        let links = MachineLinks { subscribers, verification: supervisor.verification.clone() };
         let replica = agreement::replica_info(&config);
         let last_index = opened.last_index;
         let build = move || {
@@ -306,7 +302,6 @@ fn restore_stored(machine: &mut Machine, snapshot: &Snapshot, is_byzantine: bool
 /// What a node's handles share with its state machine.
 struct MachineLinks {
     subscribers: Weak<Subscribers>,
-    admission: Arc<Admission>,
     verification: watch::Sender<Verification>,
 }
 
@@ -316,7 +311,7 @@ fn start(
     config: ReplicaConfig,
     opened: OpenedNode,
     thread: MachineThread,
-    MachineLinks { subscribers, admission, verification }: MachineLinks,
+    MachineLinks { subscribers, verification }: MachineLinks,
     on_disk: Option<OnDiskOptions>,
     hooks: Box<dyn Hooks>,
 ) -> BoxFuture<'_, Result<(RunningNode, Connection), NodeError>> {
@@ -356,7 +351,6 @@ fn start(
             disk,
             config,
             subscribers,
-            admission,
             verification,
         };
         Ok((running, connection))

@@ -8,6 +8,7 @@ mod failures;
 mod in_code;
 mod operations;
 mod recovery;
+mod stored_formats;
 mod tutorial;
 mod upgrade;
 

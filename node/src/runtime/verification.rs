@@ -16,7 +16,7 @@ use super::protocols::NativeProtocol;
 pub struct Verification {
     /// The state machine's agreement, as of its last change.
     pub agreement: Agreement,
-    /// Whether all voters understand all commands of this binary.
+    /// Whether this binary's version is active, so that its commands need no conversion.
     pub admits_all: bool,
     /// Whether a quorum has confirmed the state with which the node started.
     pub has_started: bool,

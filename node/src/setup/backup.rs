@@ -31,11 +31,11 @@ pub const RESTORE_INDEX_GAP: u64 = 1 << 32;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Layout {
     /// One snapshot.
-    Plain = 4,
+    Plain = 8,
     /// One snapshot, and a quorum's signatures over it.
-    Signed = 5,
+    Signed = 9,
     /// The states of several groups.
-    Groups = 6,
+    Groups = 10,
 }
 
 /// An error reading or verifying a backup.

@@ -189,8 +189,20 @@ impl ClusterPlan {
 /// # Errors
 /// Fails if the plan is invalid, or if a file already exists or cannot be written. No files are changed in that case.
 pub fn generate(dir: &Path, plan: &ClusterPlan) -> Result<Vec<PathBuf>, KeysError> {
+    generate_with(dir, plan, SecretKey::generate)
+}
+
+/// Like [`generate`], with keys from `next_key`. A test can thus recreate the cluster of a stored data directory.
+///
+/// # Errors
+/// As for [`generate`].
+pub fn generate_with(
+    dir: &Path,
+    plan: &ClusterPlan,
+    mut next_key: impl FnMut() -> Result<SecretKey, EntropyError>,
+) -> Result<Vec<PathBuf>, KeysError> {
     plan.check()?;
-    let authority = Authority::generate()?;
+    let authority = Authority::from_key(next_key()?);
     let id = authority.cluster_id();
     let name =
         dir.file_name().map_or("quorumscope".into(), |name| name.to_string_lossy().replace(char::is_control, ""));
@@ -212,13 +224,13 @@ pub fn generate(dir: &Path, plan: &ClusterPlan) -> Result<Vec<PathBuf>, KeysErro
     let tls = !plan.hosts.iter().all(|host| is_loopback(host));
     let mut keys = Vec::new();
     for ((number, (zone, role)), host) in (1..).zip(plan.placements()).zip(plan.hosts.iter().cycle()) {
-        let key = SecretKey::generate()?;
+        let key = next_key()?;
         let member = member(NodeId(number), host, plan.port, tls, key.public())?;
         cluster.members.push(Member { zone, role, ..member });
         keys.push(key);
     }
 
-    let token_key = SecretKey::generate()?;
+    let token_key = next_key()?;
     let ca = authority.certificate()?;
     let admin = capability(id, "admin", &Operation::ALL, &[String::new()], ADMIN_LIFETIME);
     let mut files = Files::default();
@@ -227,7 +239,7 @@ pub fn generate(dir: &Path, plan: &ClusterPlan) -> Result<Vec<PathBuf>, KeysErro
     files.key(dir.join("token.key"), &token_key);
     files.secret(dir.join("admin.token"), admin.sign(&token_key) + "\n");
     if cluster.client_authority.is_some() {
-        let credential = Credential::issue(SecretKey::generate()?, admin, ca_key);
+        let credential = Credential::issue(next_key()?, admin, ca_key);
         files.secret(dir.join("admin.credential"), credential.to_text() + "\n");
     }
     let firsts = cluster.members.iter().take((2 * plan.regions.0.len()).max(1));

@@ -8,8 +8,6 @@
 //! state has no ranges, because placement needs all of it. This module decides neither placement nor the protocol's
 //! membership. Read `command` next.
 
-use std::hash::{Hash as _, Hasher as _};
-
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
@@ -238,9 +236,7 @@ impl RawStateMachine for ClusterMachine {
     }
 
     fn digest(&self) -> Digest {
-        let mut chain = crate::digest::DigestChain::new();
-        self.state.hash(&mut chain);
-        Digest(chain.finish())
+        Digest::of(&self.state)
     }
 
     fn snapshot(&self) -> Bytes {

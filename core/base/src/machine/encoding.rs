@@ -1,8 +1,7 @@
 //! The encoding of an application's commands, outputs and snapshots.
 //!
-//! The format is CBOR (RFC 8949), with the names of fields and variants. Struct fields, maps and sets are sorted by
-//! their bytes (§4.2.1), so equal `HashMap`s have equal bytes, and the order of declarations does not matter. An
-//! `IndexMap` and a `serde_json::Value` keep their own order.
+//! The format is CBOR (RFC 8949), with the names of fields and variants. Fields, elements and entries keep the order in
+//! which the value writes them, so equal `HashMap`s may have different bytes. [`encode_deterministic`] rejects those.
 //!
 //! | Rust | CBOR |
 //! | --- | --- |
@@ -12,8 +11,8 @@
 //! | `Vec<u8>` | a byte string with tag 64 (RFC 8746) |
 //! | `IpAddr`, `Uuid` | the human-readable form, which serde assumes inside `flatten`, `tag` and `untagged` |
 //!
-//! The crate cbor4ii reads and writes the items. Its own serde mapping is not used, because it neither sorts nor
-//! distinguishes `Some(None)` from `None`.
+//! The crate cbor4ii reads and writes the items. Its serde mapping is not used, nor is rmp-serde, because both
+//! decode `Some(None)` as `None`. `docs/explanation/decisions/encoding.md` has the comparison.
 //!
 //! # Examples
 //!
@@ -41,6 +40,7 @@ mod compare;
 mod deserializer;
 mod error;
 mod item;
+mod leaves;
 mod order;
 mod serializer;
 #[cfg(test)]
@@ -55,6 +55,7 @@ use serde::de::DeserializeOwned;
 pub use compare::first_difference;
 pub use error::EncodingError;
 use item::MAX_DEPTH;
+use leaves::Allowances;
 pub(super) use order::Order;
 use serializer::{Encoded, Encoder};
 
@@ -65,7 +66,7 @@ const MAX_COMMAND_DEPTH: usize = MAX_DEPTH / 2;
 const TYPICAL_BYTES: usize = 256;
 
 /// A hash map with two entries repeats its order about every second time, but never this often in a row.
-const ORDER_PROBES: u32 = 64;
+const MAX_REPEATED_ORDERS: u32 = 64;
 
 /// Encodes a value. Use [`encode_checked`] for bytes that will be decoded again.
 ///
@@ -78,12 +79,27 @@ pub fn encode<T: Serialize + ?Sized>(value: &T) -> Result<Vec<u8>, EncodingError
 /// Encodes a value, and verifies that the bytes decode to the same value.
 ///
 /// The two values are compared by what their `Serialize` reveals. That excludes fields with `#[serde(skip)]`, and the
-/// variant of a nested `untagged` enum if two variants have the same fields and types.
+/// variant of a nested `untagged` enum if two variants have the same fields and types. The order of a hash table may
+/// differ.
 ///
 /// # Errors
 /// Fails if [`encode`] or [`decode`] fails, or if the decoded value differs.
 pub fn encode_checked<T: Serialize + DeserializeOwned>(value: &T) -> Result<Vec<u8>, EncodingError> {
     encode_checked_within(value, MAX_DEPTH)
+}
+
+/// Like [`encode_checked`], for bytes that must be equal on all nodes, such as a snapshot under a Byzantine protocol.
+///
+/// # Errors
+/// Also fails if the value contains a hash table, even an empty one. A table behind `flatten` or a hand-written loop is
+/// found only if decoding changes its order. The error names the field.
+pub fn encode_deterministic<T: Serialize + DeserializeOwned>(value: &T) -> Result<Vec<u8>, EncodingError> {
+    let original = Encoder::new(MAX_DEPTH, TYPICAL_BYTES).reject_hash_tables().encode(value)?;
+    let copy = check_round_trip(value, &original, MAX_DEPTH)?;
+    match first_difference(&original.bytes, &copy.bytes) {
+        Some(path) => Err(EncodingError::unordered().inside(&path)),
+        None => Ok(original.bytes),
+    }
 }
 
 /// Decodes a value that fills all of `bytes`. It ignores unknown fields, so use [`decode_lossless`] for stored data.
@@ -98,7 +114,9 @@ pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, EncodingError> {
 
 /// Decodes a value that another version of the type may have written, and verifies that no data is lost.
 ///
-/// The type may have new variants, new fields with a default, wider numbers, and new names with an `alias`.
+/// Every stored number, text and collection must appear again when the result is encoded. So the type may have new
+/// variants, new fields with a default, wider numbers, and new names with an `alias`. Inside `flatten`, `tag` and
+/// `untagged`, a tag or a unit variant must keep its stored name.
 ///
 /// # Errors
 /// Fails if [`decode`] fails, or if the type drops a field, a variant or an element, or rounds a number.
@@ -116,52 +134,71 @@ pub(super) fn decode_command<T: Serialize + DeserializeOwned>(bytes: &[u8]) -> R
     decode_lossless_within(bytes, MAX_COMMAND_DEPTH, true)
 }
 
+/// Returns the path at which two values differ in more than the order of their collections.
+pub(super) fn difference<T: Serialize>(one: &T, other: &T) -> Result<Option<String>, EncodingError> {
+    let one = Encoder::new(MAX_DEPTH, TYPICAL_BYTES).encode(one)?;
+    let other = Encoder::new(MAX_DEPTH, TYPICAL_BYTES).encode(other)?;
+    Ok(changed_path(&one, &other))
+}
+
+fn changed_path(one: &Encoded, other: &Encoded) -> Option<String> {
+    if one.hash == other.hash { None } else { first_difference(&one.bytes, &other.bytes) }
+}
+
 fn encode_checked_within<T>(value: &T, max_depth: usize) -> Result<Vec<u8>, EncodingError>
 where
     T: Serialize + DeserializeOwned,
 {
     let original = Encoder::new(max_depth, TYPICAL_BYTES).encode(value)?;
+    check_round_trip(value, &original, max_depth)?;
+    Ok(original.bytes)
+}
+
+/// Verifies that `original` decodes to `value`, and returns the encoding of the decoded copy.
+fn check_round_trip<T>(value: &T, original: &Encoded, max_depth: usize) -> Result<Encoded, EncodingError>
+where
+    T: Serialize + DeserializeOwned,
+{
     let decoded: T = decode(&original.bytes)?;
     let copy = Encoder::new(max_depth, original.bytes.len()).encode(&decoded)?;
-    if let Some(path) = first_difference(&original.bytes, &copy.bytes) {
+    if let Some(path) = changed_path(original, &copy) {
         let reason = "the value changes when it is encoded and decoded; check its serde attributes";
         return Err(EncodingError::new(reason).inside(&path));
     }
     // A borrowed `Cow` is decoded as an owned one, which is the same value.
     let is_other_variant =
         discriminant(value) != discriminant(&decoded) && !type_name::<T>().starts_with("alloc::borrow::Cow<");
-    if is_other_variant || original.type_hash != copy.type_hash {
+    if is_other_variant || original.hash != copy.hash {
         return Err(EncodingError::new("an `untagged` enum is decoded as another variant; give the enum a tag"));
     }
     drop(decoded);
-    if original.key_orders != copy.key_orders {
-        check_order_is_arbitrary(value, &original, &copy)?;
+    if original.bytes != copy.bytes {
+        check_order_is_arbitrary::<T>(original, &copy)?;
     }
-    Ok(original.bytes)
+    Ok(copy)
 }
 
-/// Fails if sorting has changed a map whose order is meaningful.
+/// Fails if the type's own `Deserialize` has reordered a list.
 ///
-/// `flatten` hides a map's type. Only behaviour distinguishes an `IndexMap` from a `HashMap` there: the former always
-/// returns its entries in the order in which they were decoded.
-fn check_order_is_arbitrary<T>(value: &T, original: &Encoded, copy: &Encoded) -> Result<(), EncodingError>
+/// A hand-written `Serialize` may present a hash table as a list. Unlike a reordered list, that one also differs between
+/// two decoded copies.
+fn check_order_is_arbitrary<T>(original: &Encoded, copy: &Encoded) -> Result<(), EncodingError>
 where
     T: Serialize + DeserializeOwned,
 {
-    let unsorted = Encoder::new(MAX_DEPTH, TYPICAL_BYTES).keep_unknown_order().encode(value)?.bytes;
-    let mut suspects = original.key_orders.clone();
-    suspects.retain(|name, order| copy.key_orders.get(name) != Some(order));
-    for _ in 0..ORDER_PROBES {
-        if suspects.is_empty() {
+    let mut reordered = copy.orders.clone();
+    reordered.retain(|name, order| original.orders.get(name) != Some(order));
+    for _ in 0..MAX_REPEATED_ORDERS {
+        if reordered.is_empty() {
             break;
         }
-        let probe = reencode::<T>(&unsorted)?;
-        suspects.retain(|name, order| probe.key_orders.get(name) == Some(order));
+        let next = Encoder::new(MAX_DEPTH, original.bytes.len()).encode(&decode::<T>(&original.bytes)?)?;
+        reordered.retain(|name, order| next.orders.get(name) == Some(order));
     }
-    match suspects.keys().next() {
+    match reordered.keys().next() {
         None => Ok(()),
         Some(name) => Err(EncodingError::new(format_args!(
-            "a map would lose its order; use a `Vec` of pairs, or an `IndexMap` without `flatten`, in `{name}`"
+            "decoding changes the order of a list; make `Serialize` and `Deserialize` agree on the order of `{name}`"
         ))),
     }
 }
@@ -171,18 +208,18 @@ where
     T: Serialize + DeserializeOwned,
 {
     let value = decode(bytes)?;
-    let kept = Encoder::new(max_depth, bytes.len()).encode(&value)?.bytes;
-    if kept != bytes {
-        let gives_same_value = |altered: &[u8]| reencode::<T>(altered).is_ok_and(|encoded| encoded.bytes == kept);
-        compare::check_nothing_lost(bytes, &kept, is_command, &gives_same_value)?;
+    let kept = Encoder::new(max_depth, bytes.len()).encode(&value)?;
+    if kept.bytes != bytes {
+        let allowances = Allowances {
+            may_drop_empty: is_command,
+            skipped_fields: &kept.skipped_fields,
+            declared_variants: &|| deserializer::declared_variants::<T>(bytes),
+        };
+        leaves::check_nothing_lost(bytes, &kept.bytes, &allowances)?;
         // A Byzantine voter may have skipped this check, and a state that stores the command must still be saved.
         if is_command {
             encode_checked_within(&value, max_depth)?;
         }
     }
     Ok(value)
-}
-
-fn reencode<T: Serialize + DeserializeOwned>(bytes: &[u8]) -> Result<Encoded, EncodingError> {
-    Encoder::new(MAX_DEPTH, bytes.len()).encode(&decode::<T>(bytes)?)
 }

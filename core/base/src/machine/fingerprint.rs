@@ -72,7 +72,7 @@ pub(super) fn hash_of<T: Serialize + ?Sized>(value: &T) -> u64 {
 }
 
 /// Hashes the properties of a command that decide whether another release can decode it: its fields, its variants, and
-/// the kind and width of its scalars. Unlike a schema, this sees inside `tag`, `untagged` and `flatten`.
+/// the kind and width of its scalars.
 pub fn shapes_of<T: Serialize + ?Sized>(command: &T) -> BTreeSet<u64> {
     let mut shapes = BTreeSet::new();
     // A command whose `Serialize` fails is never proposed.
@@ -118,18 +118,18 @@ pub(super) struct Path {
 }
 
 impl Path {
-    pub(super) fn child(self, name: &[u8]) -> Self {
+    fn child(self, name: &[u8]) -> Self {
         Self { depth: self.depth.saturating_add(1), hash: extend(self.hash, name) }
     }
 }
 
 /// A scalar, the name of a variant, or the length of a sequence.
-pub(super) struct Leaf<'a> {
-    pub(super) path: Path,
+struct Leaf<'a> {
+    path: Path,
     /// A hash of the keys and the positions that lead to the value.
     keys: u64,
     /// Empty for zero, `false`, `None` and everything empty.
-    pub(super) bytes: &'a [u8],
+    bytes: &'a [u8],
     kind: LeafKind,
 }
 
@@ -149,7 +149,7 @@ impl Leaf<'_> {
 }
 
 /// Calls `visit` with each leaf of a value.
-pub(super) fn walk<T: Serialize + ?Sized>(value: &T, visit: &mut dyn FnMut(Leaf<'_>)) -> Result<(), Error> {
+fn walk<T: Serialize + ?Sized>(value: &T, visit: &mut dyn FnMut(Leaf<'_>)) -> Result<(), Error> {
     value
         .serialize(Walker { visit, path: Path::default(), keys: 0, kind: LeafKind::Other, identifies_elements: false })
         .map(drop)
@@ -368,7 +368,7 @@ impl ser::SerializeSeq for Compound<'_> {
         let walker = self.walker.reborrow();
         let element = match self.order {
             Order::Significant => walker.key(self.position),
-            Order::Arbitrary => walker.key(hash_of(value)),
+            Order::Derived | Order::Arbitrary => walker.key(hash_of(value)),
             Order::Unknown => walker,
         };
         value.serialize(element).map(drop)

@@ -7,8 +7,6 @@
 //! `update` adds conditions, `revisions` numbers the changes, `page` lists keys, and `watch` reads the `history`.
 //! `tree` maps the store to a Byzantine replica's state tree.
 
-use std::hash::{Hash, Hasher};
-
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
@@ -339,9 +337,7 @@ impl RawStateMachine for KeyValue {
     }
 
     fn digest(&self) -> Digest {
-        let mut chain = crate::digest::DigestChain::new();
-        (&self.entries, self.origin).hash(&mut chain);
-        Digest(chain.finish())
+        Digest::of(&(&self.entries, self.origin))
     }
 
     fn snapshot(&self) -> Bytes {

@@ -24,7 +24,6 @@ mod fingerprint;
 pub mod kv;
 pub mod lookup;
 mod rejection;
-mod schema;
 pub mod session;
 #[cfg(test)]
 mod session_tests;

@@ -24,7 +24,6 @@
 //! for a Byzantine replica's checkpoints.
 
 use std::collections::BTreeMap;
-use std::hash::{Hash, Hasher as _};
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -579,11 +578,7 @@ impl<S: RawStateMachine> Sessions<S> {
     }
 
     fn digest_with(&self, sessions: &BTreeMap<ClientId, Session>, owners: &BTreeMap<ClientId, Owner>) -> Digest {
-        let mut chain = crate::digest::DigestChain::new();
-        sessions.hash(&mut chain);
-        self.machine.digest().hash(&mut chain);
-        (&self.convicted, owners, self.format).hash(&mut chain);
-        Digest(chain.finish())
+        Digest::of(&(sessions, self.machine.digest(), &self.convicted, owners, self.format))
     }
 }
 

@@ -24,7 +24,8 @@ use crate::types::{LogIndex, WallTime};
 /// read a clock, random numbers, files or the iteration order of a `HashMap`. The whole state lives in memory;
 /// for a database, see [`DiskStateMachine`].
 ///
-/// Commands and outputs may be any serde types. Their [`encoding`] stores the names of fields and variants.
+/// Commands and outputs may be any serde types. Their [`encoding`] stores the names of fields and variants. Under a
+/// Byzantine protocol, the state and the outputs must not contain a `HashMap` or `HashSet`.
 ///
 /// # Examples
 ///
@@ -185,7 +186,8 @@ pub type SnapshotError = Box<dyn core::error::Error + Send + Sync>;
 /// Every type that implements serde's `Serialize` and `Deserialize` implements this trait. Implement it yourself for a
 /// state that wraps another in-memory store, or that is shared with the rest of the program through an `Arc`.
 ///
-/// Byzantine protocols sign snapshots, so there equal states must produce equal bytes. [`encoding`] ensures that.
+/// Byzantine protocols sign snapshots, so there equal states must produce equal bytes. In your own `save`, use
+/// [`encoding::encode_deterministic`].
 pub trait Snapshotter {
     /// Serializes the whole state.
     ///
@@ -204,6 +206,12 @@ pub trait Snapshotter {
     fn fingerprint(&self) -> Option<Fingerprint> {
         None
     }
+
+    /// Like `save`, but rejects a state whose bytes may differ between nodes. `None` if `save` is hand-written.
+    #[doc(hidden)]
+    fn save_deterministic(&self) -> Result<Option<Vec<u8>>, SnapshotError> {
+        Ok(None)
+    }
 }
 
 impl<T: Serialize + DeserializeOwned> Snapshotter for T {
@@ -219,5 +227,9 @@ impl<T: Serialize + DeserializeOwned> Snapshotter for T {
 
     fn fingerprint(&self) -> Option<Fingerprint> {
         Fingerprint::of(self)
+    }
+
+    fn save_deterministic(&self) -> Result<Option<Vec<u8>>, SnapshotError> {
+        Ok(Some(encoding::encode_deterministic(self)?))
     }
 }

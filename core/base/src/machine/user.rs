@@ -30,14 +30,14 @@ pub use checks::{ReplayRecord, Supervisor};
 pub use disk::{DiskMachine, Imports, PinnedState};
 use erased::{Erased, Execution};
 pub use payload::{
-    Admission, AdmissionError, MARK, decode_command, decode_output, encode_command, encode_command_for, split_command,
+    AdmissionError, MARK, admit, decode_command, decode_output, encode_command, encode_command_for, split_command,
 };
 pub use position::AppliedEntry;
 pub use reporter::{Reporter, ReporterAction};
 
 use super::encoding::EncodingError;
 pub use super::fingerprint::shapes_of;
-use super::fingerprint::{combine, extend, hash_unordered};
+use super::fingerprint::{Fingerprint, combine, extend, hash_unordered};
 use super::stream::{Sink, put};
 use super::typed::{Context, StateMachine};
 use super::{InvalidSnapshot, RawStateMachine};
@@ -89,6 +89,8 @@ pub struct UserMachine {
     agreement: Agreement,
     /// `None` if the machine runs without versions and checks.
     replica: Option<ReplicaInfo>,
+    /// Whether snapshots and results must have equal bytes on all replicas.
+    is_signed: bool,
     /// The client of the current entry.
     client: ClientId,
     supervision: Option<Supervision>,
@@ -117,7 +119,14 @@ impl UserMachine {
     /// a quorum has announced a version.
     pub fn in_cluster<S: StateMachine>(state: S, replica: ReplicaInfo) -> Self {
         let agreement = Agreement::new(&replica, None);
-        Self { state: Some(Box::new(state)), agreement, replica: Some(replica), has_news: true, ..Self::placeholder() }
+        Self {
+            state: Some(Box::new(state)),
+            agreement,
+            is_signed: replica.is_byzantine,
+            replica: Some(replica),
+            has_news: true,
+            ..Self::placeholder()
+        }
     }
 
     /// A machine without a state, for interfaces that need a value that they never use.
@@ -128,6 +137,7 @@ impl UserMachine {
             saved: OnceLock::new(),
             agreement: Agreement::default(),
             replica: None,
+            is_signed: false,
             client: ClientId(0),
             supervision: None,
             has_news: false,
@@ -137,6 +147,21 @@ impl UserMachine {
             observer: None,
             skip_error: None,
         }
+    }
+
+    /// If `is_signed`, the machine fails at a state or an output whose bytes may differ between replicas. A Byzantine
+    /// protocol needs that, and [`Self::in_cluster`] sets it by itself.
+    #[must_use]
+    pub fn with_signed_snapshots(self, is_signed: bool) -> Self {
+        Self { is_signed, ..self }
+    }
+
+    /// The summary by which replicas compare their states. `None` if the state has none, if no version is active, or
+    /// after a failure.
+    #[must_use]
+    pub fn fingerprint(&self) -> Option<Fingerprint> {
+        let version = self.agreement.version?;
+        self.inspect("hashing the state", |state| state.fingerprint(version))?
     }
 
     /// Reports every later change to `observer`.
@@ -199,11 +224,15 @@ impl UserMachine {
     fn restore_state(&mut self, version: u32, snapshot: &[u8], is_signed: bool) -> Option<()> {
         self.change(format_args!("restoring a snapshot"), |state| {
             state.restore(version, snapshot)?;
-            // A binary that corrects an arbitrary order must be able to start.
-            if is_signed && hash_unordered(&state.save(version)?) != hash_unordered(snapshot) {
-                return Err(FORMAT_CHANGED.into());
+            if !is_signed {
+                return Ok(());
             }
-            Ok(())
+            let is_reproduced = match state.save_deterministic(version)? {
+                Some(saved) => saved == snapshot,
+                // A binary that corrects the arbitrary order of its own `save` must be able to start.
+                None => hash_unordered(&state.save(version)?) == hash_unordered(snapshot),
+            };
+            if is_reproduced { Ok(()) } else { Err(FORMAT_CHANGED.into()) }
         })
     }
 
@@ -215,7 +244,9 @@ impl UserMachine {
         if version > context.version {
             return None;
         }
-        match self.change(format_args!("applying entry {}", context.index), |state| state.apply(command, &context))? {
+        let is_signed = self.is_signed;
+        let apply = |state: &mut dyn Erased| state.apply(command, &context, is_signed);
+        match self.change(format_args!("applying entry {}", context.index), apply)? {
             Execution::Applied { result, output_hash } => {
                 self.agreement.history = combine(extend(self.agreement.history, payload), output_hash);
                 self.on_state_changed();
@@ -287,7 +318,16 @@ impl UserMachine {
         }
         // Until a version is active, every node still has its initial state.
         let Some(version) = self.version() else { return Bytes::new() };
-        self.inspect("saving a snapshot", |state| state.save(version)).unwrap_or_default().into()
+        self.inspect("saving a snapshot", |state| self.save_as(state, version)).unwrap_or_default().into()
+    }
+
+    fn save_as(&self, state: &dyn Erased, version: u32) -> Result<Vec<u8>, String> {
+        if self.is_signed
+            && let Some(saved) = state.save_deterministic(version)?
+        {
+            return Ok(saved);
+        }
+        state.save(version)
     }
 }
 
@@ -418,6 +458,7 @@ impl RawStateMachine for UserMachine {
             state,
             saved,
             agreement: self.agreement.clone(),
+            is_signed: self.is_signed,
             next_expiry: self.next_expiry,
             failure: Arc::clone(&self.failure),
             ..Self::placeholder()

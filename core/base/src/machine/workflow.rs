@@ -9,7 +9,6 @@
 
 use core::fmt;
 use core::str::FromStr;
-use std::hash::{Hash as _, Hasher as _};
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -101,9 +100,7 @@ impl Command {
     }
 
     fn digest(&self) -> u64 {
-        let mut chain = crate::digest::DigestChain::new();
-        self.change.hash(&mut chain);
-        chain.finish()
+        Digest::of(&self.change).0
     }
 }
 
@@ -256,9 +253,7 @@ impl RawStateMachine for Workflow {
     }
 
     fn digest(&self) -> Digest {
-        let mut chain = crate::digest::DigestChain::new();
-        self.hash(&mut chain);
-        Digest(chain.finish())
+        Digest::of(&self.cases)
     }
 
     fn snapshot(&self) -> Bytes {

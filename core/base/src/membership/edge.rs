@@ -2,11 +2,8 @@
 //!
 //! The membership lists each edge with its ranges. [`crate::edge`] explains what an edge receives.
 
-use std::hash::{Hash as _, Hasher as _};
-
 use serde::{Deserialize, Serialize};
 
-use crate::digest::DigestChain;
 use crate::types::{Digest, NodeId};
 
 /// The maximum number of ranges per edge. The limit exists because every configuration lists all ranges.
@@ -31,9 +28,7 @@ impl Edge {
     /// A digest that identifies the subscription. It depends only on the ranges.
     #[must_use]
     pub fn subscription(&self) -> Digest {
-        let mut chain = DigestChain::new();
-        self.ranges.hash(&mut chain);
-        Digest(chain.finish())
+        Digest::of(&self.ranges)
     }
 
     /// Whether there are 1 to `MAX_RANGES` ranges, sorted and free of duplicates.

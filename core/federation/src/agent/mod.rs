@@ -24,8 +24,6 @@ use serde::{Deserialize, Serialize};
 #[cfg(not(target_family = "wasm"))]
 pub use wasm::{MAX_MEMORY_BYTES, MAX_PROGRAM_BYTES, ProgramError, Wasm};
 
-use crate::types::digest;
-
 /// The fuel limit per request. An instruction costs about one unit, as does each byte that an import copies.
 pub const FUEL: u64 = 2_000_000;
 /// The maximum size of a request, response or message. A session caches its client's last response.
@@ -206,10 +204,10 @@ impl State {
         let (mut bytes, mut sum) = (self.bytes, self.digest.0);
         for (key, value) in &change.0 {
             if let Some(old) = self.values.get(key) {
-                (bytes, sum) = (bytes.saturating_sub(size(key, old)), sum.wrapping_sub(digest(&(key, old)).0));
+                (bytes, sum) = (bytes.saturating_sub(size(key, old)), sum.wrapping_sub(Digest::of(&(key, old)).0));
             }
             if let Some(new) = value {
-                (bytes, sum) = (bytes.saturating_add(size(key, new)), sum.wrapping_add(digest(&(key, new)).0));
+                (bytes, sum) = (bytes.saturating_add(size(key, new)), sum.wrapping_add(Digest::of(&(key, new)).0));
             }
         }
         (bytes, Digest(sum))

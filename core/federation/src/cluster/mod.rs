@@ -41,7 +41,7 @@ use crate::join::{Departure, Genesis, Roster};
 use crate::rules::Rules;
 use crate::scheduler::{Scheduler, Score};
 use crate::topology::Topology;
-use crate::types::{AgentId, Epoch, NodeKind, ProcessId, Resources, Version, Zone, decode, digest, encode};
+use crate::types::{AgentId, Epoch, NodeKind, ProcessId, Resources, Version, Zone, decode, encode};
 
 /// The maximum number of agents in a cluster. Each replica keeps all of them in memory.
 pub const MAX_AGENTS: usize = 65_536;
@@ -443,7 +443,8 @@ impl LogApplier for ClusterGroup {
     }
 
     fn snapshot(&self, _ranges: Option<&[u64]>) -> (Digest, Bytes) {
-        (digest(&self.state), encode(&self.state))
+        let state = encode(&self.state);
+        (Digest::of(&state), state)
     }
 
     fn allows_replay(&self) -> bool {

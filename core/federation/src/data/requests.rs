@@ -6,15 +6,13 @@ use std::collections::BTreeMap;
 
 use quorumscope_core::types::{ClientId, Digest};
 
-use crate::types::digest;
-
 /// The fingerprint of each session's last request.
 #[derive(Clone, Debug, Default, Hash, serde::Serialize, serde::Deserialize)]
 pub(super) struct Fingerprints(BTreeMap<ClientId, Digest>);
 
 impl Fingerprints {
     pub(super) fn remember(&mut self, client: ClientId, request: &[u8]) {
-        self.0.insert(client, digest(&request));
+        self.0.insert(client, Digest::of(&request));
     }
 
     pub(super) fn forget(&mut self, client: ClientId) {
@@ -23,7 +21,7 @@ impl Fingerprints {
 
     /// Returns whether `request` is known to differ from the client's last request.
     pub(super) fn differs(&self, client: ClientId, request: &[u8]) -> bool {
-        self.0.get(&client).is_some_and(|last| *last != digest(&request))
+        self.0.get(&client).is_some_and(|last| *last != Digest::of(&request))
     }
 }
 

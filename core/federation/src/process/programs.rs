@@ -17,7 +17,7 @@ use quorumscope_core::types::{Digest, MonoTime, NodeId, TimeDelta};
 
 use super::{Context, Output, Packet, Process};
 use crate::rules::Rule;
-use crate::types::{decode, digest, encode};
+use crate::types::{decode, encode};
 
 /// The maximum total size of all programs. Each voter keeps them in memory.
 pub const MAX_STORED_BYTES: usize = 256 << 20;
@@ -58,7 +58,7 @@ impl LogApplier for Programs {
     }
 
     fn snapshot(&self, _: Option<&[u64]>) -> (Digest, Bytes) {
-        (digest(&self.0.keys().collect::<Vec<_>>()), encode(&self.0))
+        (Digest::of(&self.0.keys().collect::<Vec<_>>()), encode(&self.0))
     }
 
     fn allows_replay(&self) -> bool {

@@ -76,12 +76,14 @@ impl TestNode {
     }
 
     fn reload(&mut self, place: usize) {
+        let before = self.groups[place].digest();
         let (digest, data) = self.groups[place].freeze().unwrap().snapshot(None);
         let (index, term, log_time, membership) = (LogIndex(1), Term(1), WallTime(0), Membership::of(Vec::new()));
         let meta = SnapshotMeta { index, term, log_time, membership, digest, subscription: None };
         self.groups[place] = Group::new(IDS[place], settings());
         self.groups[place].restore(&Snapshot { meta, data: stored(data) }).unwrap();
-        assert_eq!(self.groups[place].digest(), digest);
+        assert_eq!(self.groups[place].digest(), before);
+        assert_eq!(self.groups[place].snapshot(None).0, digest);
     }
 
     fn across(&self) -> CrossShardView<'_> {

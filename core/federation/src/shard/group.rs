@@ -49,7 +49,7 @@ impl Group {
         self.store.usage()
     }
 
-    /// Returns a digest of the state, for comparing replicas.
+    /// Returns a digest of the state, for comparing the replicas of one process.
     #[must_use]
     pub fn digest(&self) -> Digest {
         digest(&(&self.store, &self.map, self.format))
@@ -64,7 +64,7 @@ impl Group {
                 None => store.write(Update::delete(key), request, None, settings),
             },
             (Command::Update(update, request), _) => {
-                let fingerprint = request.map(|_| digest(&encode(&update)));
+                let fingerprint = request.map(|_| Digest::of(&encode(&update)));
                 store.write(*update, request, fingerprint, settings)
             }
             (Command::Close(session), _) => store.close(session, settings),
@@ -133,7 +133,7 @@ impl LogApplier for Group {
     fn stream(&self) -> (Digest, Stream<'_>) {
         let trailer = self.store.trailer(&self.settings);
         let write = move |out: Sink<'_>| put(out, &(&self.store, &trailer, &self.map, self.format));
-        (self.digest(), Box::new(write))
+        (Digest::of(&(self.store.without_history(), &self.map, self.format)), Box::new(write))
     }
 
     fn freeze(&self) -> Option<Self> {

@@ -48,15 +48,31 @@ macro_rules! machine {
 
 machine!(Bank, |bank, deposit| bank.add(deposit));
 
-/// Correct, because the encoding sorts the map.
+/// Correct, unless the protocol signs snapshots.
 #[derive(Default, Serialize, Deserialize)]
-pub(super) struct HashBank(HashMap<u64, u64>);
+pub(super) struct HashBank {
+    balances: HashMap<u64, u64>,
+}
 
 machine!(HashBank, |bank, Deposit { account, amount }| {
-    let balance = bank.0.entry(account).or_default();
+    let balance = bank.balances.entry(account).or_default();
     *balance += amount;
     *balance
 });
+
+/// Returns all accounts, which it collects into `T` from a `HashSet`.
+#[derive(Default, Serialize, Deserialize)]
+pub(super) struct ListingBank<T>(Bank, core::marker::PhantomData<T>);
+
+impl<T: FromIterator<u64> + Serialize + serde::de::DeserializeOwned + Send + 'static> StateMachine for ListingBank<T> {
+    type Command = Deposit;
+    type Output = T;
+
+    fn apply(&mut self, deposit: Deposit, _: &Context) -> T {
+        self.0.add(deposit);
+        self.0.0.keys().copied().collect::<HashSet<_>>().into_iter().collect()
+    }
+}
 
 /// Correct, but its hand-written snapshots are not canonical.
 #[derive(Default)]

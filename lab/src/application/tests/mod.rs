@@ -9,6 +9,7 @@ mod traces;
 mod upgrade;
 
 use core::fmt::Debug;
+use std::collections::HashSet;
 
 use bytes::Bytes;
 use quorumscope_core::entry::{DurabilityClass, Entry, EntryKind, Tags};
@@ -16,8 +17,8 @@ use quorumscope_core::rules::Rule;
 use quorumscope_core::types::{ClientId, LogIndex, RequestNumber, Term, WallTime};
 
 use self::banks::{
-    Bank, ClockInOutput, ClockInState, CopiedOrder, Deposit, HashBank, HoldingBank, LockedBank, MergingRestore,
-    OmittedField, Panicking, SECOND_NS, SkippedField, UnsortedSnapshot, deposit,
+    Bank, ClockInOutput, ClockInState, CopiedOrder, Deposit, HashBank, HoldingBank, ListingBank, LockedBank,
+    MergingRestore, OmittedField, Panicking, SECOND_NS, SkippedField, UnsortedSnapshot, deposit,
 };
 use super::trial::Trial;
 use super::{FailureKind, StateMachineTest, TestFailure, TestReport, exactly_once};
@@ -102,14 +103,35 @@ fn frozen_copy_that_shares_state_fails() {
 }
 
 #[test]
-fn hash_map_passes_under_pbft() {
-    assert!(passes(&test::<HashBank>().protocol(ProtocolName::Pbft).commands(50)).restores > 0);
+fn hash_map_fails_only_under_byzantine_protocols() {
+    for protocol in ProtocolName::ALL {
+        let test = test::<HashBank>().protocol(protocol).commands(50);
+        if protocol.signs() {
+            fails(&test, FailureKind::Fatal, &["In the initial state", "`.balances`", "use a `BTreeMap`"]);
+        } else {
+            assert!(passes(&test).restores > 0);
+        }
+    }
+}
+
+#[test]
+fn output_may_have_hash_order_only_in_unsigned_set() {
+    let set = StateMachineTest::new(ListingBank::<HashSet<u64>>::default, deposit).seeds(0..1).commands(50);
+    assert_applied(&passes(&set), 50);
+    fails(&set.protocol(ProtocolName::Pbft), FailureKind::Fatal, &["the output of entry", "`BTreeSet`"]);
+    let list = StateMachineTest::new(ListingBank::<Vec<u64>>::default, deposit);
+    fails(&list, FailureKind::Determinism, &["but another replica returned"]);
 }
 
 #[test]
 fn copied_hash_order_fails_under_every_protocol() {
     for protocol in ProtocolName::ALL {
-        fails(&test::<CopiedOrder>().protocol(protocol), FailureKind::Determinism, &["`.audits[", "`HashSet`"]);
+        let test = test::<CopiedOrder>().protocol(protocol);
+        if protocol.signs() {
+            fails(&test, FailureKind::Fatal, &["`.accounts`", "`HashSet`"]);
+        } else {
+            fails(&test, FailureKind::Determinism, &["`.audits[", "`HashSet`"]);
+        }
     }
 }
 

@@ -7,9 +7,8 @@ use std::fs::{self, File};
 use std::io;
 use std::os::unix::fs::{FileExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 
-use quorumscope_core::machine::user::{Admission, Agreement, ReplayRecord, Supervisor, UserMachine};
+use quorumscope_core::machine::user::{Agreement, ReplayRecord, Supervisor, UserMachine};
 use quorumscope_core::types::LogIndex;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -38,17 +37,12 @@ pub(in crate::node) struct NodeSupervisor {
     is_failure_reported: bool,
     /// The version of this binary.
     version: u32,
-    pub(in crate::node) admission: Arc<Admission>,
     pub(in crate::node) verification: watch::Sender<Verification>,
 }
 
 impl NodeSupervisor {
     /// The caller must hold the lock on the data directory.
-    pub(in crate::node) fn open(
-        config: &ReplicaConfig,
-        version: u32,
-        admission: Admission,
-    ) -> Result<Self, StoreError> {
+    pub(in crate::node) fn open(config: &ReplicaConfig, version: u32) -> Result<Self, StoreError> {
         let path = config.node.data.join(RECORD);
         Ok(Self {
             dir: config.node.data.clone(),
@@ -57,7 +51,6 @@ impl NodeSupervisor {
             records_results: true,
             is_failure_reported: false,
             version,
-            admission: Arc::new(admission),
             verification: watch::Sender::default(),
         })
     }
@@ -130,7 +123,7 @@ impl NodeSupervisor {
 
 impl Supervisor for NodeSupervisor {
     fn on_agreement(&mut self, agreement: &Agreement) {
-        let admits_all = self.admission.admits_all(agreement, self.version);
+        let admits_all = agreement.version() == Some(self.version);
         self.verification.send_modify(|verification| {
             if verification.agreement.version() != agreement.version() {
                 tracing::info!(version = agreement.version(), "a version of the state machine is active");

@@ -12,7 +12,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use quorumscope_core::driver::{STALL_TIMEOUT, gateway_of, is_internal};
 use quorumscope_core::machine::user::{
-    Admission, AdmissionError, Agreement, Announcement, ReplicaInfo, Reporter, ReporterAction, Scope, shapes_of,
+    AdmissionError, Agreement, Announcement, ReplicaInfo, Reporter, ReporterAction, Scope, shapes_of,
 };
 use quorumscope_core::quorum::byzantine_quorum;
 use quorumscope_core::types::LogIndex;
@@ -39,8 +39,8 @@ const MAX_FILLERS: u32 = 512;
 /// The keys of a flattened map are shapes too, so their number needs a limit. Beyond it, the node forgets them all.
 const MAX_CONFIRMED_SHAPES: usize = 1 << 16;
 
-/// [`Admission::admit`] for one state machine.
-pub(super) type Admit = fn(&Admission, &Agreement, &[u8]) -> Result<Bytes, AdmissionError>;
+/// [`admit`](quorumscope_core::machine::user::admit) for one state machine.
+pub(super) type Admit = fn(&Agreement, &[u8]) -> Result<Bytes, AdmissionError>;
 
 pub(super) fn replica_info(config: &ReplicaConfig) -> ReplicaInfo {
     ReplicaInfo {
@@ -93,7 +93,7 @@ impl Connection {
             self.barrier(deadline).await?;
         }
         self.verified(deadline).await?;
-        let attempt = |verification: &Verification| admit(&self.admission, &verification.agreement, command);
+        let attempt = |verification: &Verification| admit(&verification.agreement, command);
         if let Ok(admitted) = attempt(&self.verification.borrow()) {
             return Ok(admitted);
         }

@@ -1,51 +1,231 @@
 //! Ordinary serde types work in commands, outputs and states, and a changed type never changes data silently.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
+use std::fmt::Debug;
 
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::{Value, json};
 
-use super::{machine, size_of, under_each_protocol};
+use super::{machine, size_of, started, status_when, under_each_protocol};
 use crate::testing::TestCluster;
-use crate::{Context, LogIndex, Node, NodeError, ProtocolKind, Rejection, RequestError, StateMachine};
+use crate::{Context, LogIndex, Node, NodeError, Previous, ProtocolKind, Rejection, RequestError, StateMachine};
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-struct Job {
+struct Job<Set, Map> {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     priority: Option<u32>,
     id: usize,
     delay: Option<Option<u32>>,
-    workers: HashSet<u32>,
+    workers: Set,
     #[serde(flatten)]
-    rest: HashMap<String, Value>,
+    rest: Map,
+}
+
+type HashedJob = Job<HashSet<u32>, HashMap<String, Value>>;
+type SortedJob = Job<BTreeSet<u32>, BTreeMap<String, Value>>;
+
+#[derive(Default, Serialize, Deserialize)]
+struct HashedQueue {
+    jobs: HashMap<usize, HashedJob>,
 }
 
 #[derive(Default, Serialize, Deserialize)]
-struct Queue(HashMap<usize, Job>);
+struct SortedQueue {
+    jobs: BTreeMap<usize, SortedJob>,
+}
 
-machine!(Queue, |queue, job: Job| -> Job { queue.0.entry(job.id).or_insert(job).clone() });
+machine!(HashedQueue, |queue, job: HashedJob| -> HashedJob { queue.jobs.entry(job.id).or_insert(job).clone() });
 
-fn job(id: usize) -> Job {
-    let rest = HashMap::from([("owner".into(), Value::Null), ("body".into(), json!({ "id": id }))]);
-    Job { priority: None, id, delay: Some(None), workers: HashSet::from([1, 2, 3]), rest }
+// A command may hold hash tables under any protocol.
+machine!(SortedQueue, |queue, job: HashedJob| -> SortedJob {
+    let Job { priority, id, delay, workers, rest } = job;
+    let sorted = Job { priority, id, delay, workers: workers.into_iter().collect(), rest: rest.into_iter().collect() };
+    queue.jobs.entry(id).or_insert(sorted).clone()
+});
+
+fn job<Set: FromIterator<u32>, Map: FromIterator<(String, Value)>>(id: usize) -> Job<Set, Map> {
+    let rest = Map::from_iter([("owner".into(), Value::Null), ("body".into(), json!({ "id": id }))]);
+    Job { priority: None, id, delay: Some(None), workers: (1..4).collect(), rest }
+}
+
+async fn jobs_survive_snapshot<S>(
+    protocol: ProtocolKind,
+    expected: fn(usize) -> S::Output,
+    stored: fn(&S) -> BTreeMap<usize, S::Output>,
+) where
+    S: StateMachine<Command = HashedJob, Output: Debug + PartialEq + Send> + Default,
+{
+    let mut cluster = TestCluster::start(protocol, size_of(protocol), S::default).await.unwrap();
+    let mut jobs = BTreeMap::new();
+    while jobs.len() < 10 || cluster.node(0).status().await.unwrap().snapshot_index == LogIndex::ZERO {
+        let id = jobs.len();
+        assert_eq!(cluster.node(0).propose(job(id)).await.unwrap().output, expected(id));
+        jobs.insert(id, expected(id));
+    }
+    cluster.restart(0).await.unwrap();
+    for node in cluster.running() {
+        assert_eq!(node.read(stored).await.unwrap(), jobs);
+    }
 }
 
 /// Under a Byzantine protocol, a snapshot exists only if a quorum has produced the same bytes.
 async fn serde_types_survive_snapshot(protocol: ProtocolKind) {
-    let mut cluster = TestCluster::start(protocol, size_of(protocol), Queue::default).await.unwrap();
-    let mut jobs = HashMap::new();
-    while jobs.len() < 10 || cluster.node(0).status().await.unwrap().snapshot_index == LogIndex::ZERO {
-        let job = job(jobs.len());
-        assert_eq!(cluster.node(0).propose(job.clone()).await.unwrap().output, job);
-        jobs.insert(job.id, job);
-    }
-    cluster.restart(0).await.unwrap();
-    for node in cluster.running() {
-        assert_eq!(node.read(|queue| queue.0.clone()).await.unwrap(), jobs);
+    if protocol.is_byzantine() {
+        let error = TestCluster::start(protocol, 1, HashedQueue::default).await.unwrap_err().to_string();
+        assert!(error.contains("`.jobs`") && error.contains("use a `BTreeMap`"), "{error}");
+        jobs_survive_snapshot::<SortedQueue>(protocol, job, |queue| queue.jobs.clone()).await;
+    } else {
+        jobs_survive_snapshot::<HashedQueue>(protocol, job, |queue| queue.jobs.clone().into_iter().collect()).await;
     }
 }
 
 under_each_protocol!(serde_types_survive_snapshot);
+
+#[tokio::test]
+async fn map_written_as_two_columns_survives_restart() {
+    struct Column<I>(I);
+
+    impl<I: Iterator<Item: Serialize> + Clone> Serialize for Column<I> {
+        fn serialize<S: Serializer>(&self, out: S) -> Result<S::Ok, S::Error> {
+            out.collect_seq(self.0.clone())
+        }
+    }
+
+    #[derive(Default)]
+    struct Bank(HashMap<String, u64>);
+
+    impl Serialize for Bank {
+        fn serialize<S: Serializer>(&self, out: S) -> Result<S::Ok, S::Error> {
+            (Column(self.0.keys()), Column(self.0.values())).serialize(out)
+        }
+    }
+
+    impl<'de> Deserialize<'de> for Bank {
+        fn deserialize<D: Deserializer<'de>>(input: D) -> Result<Self, D::Error> {
+            let (names, balances) = <(Vec<String>, Vec<u64>)>::deserialize(input)?;
+            Ok(Self(names.into_iter().zip(balances).collect()))
+        }
+    }
+
+    machine!(Bank, |bank, account: (String, u64)| -> () { bank.0.extend([account]) });
+
+    for protocol in [ProtocolKind::Raft, ProtocolKind::Paxos] {
+        let mut cluster = started(protocol, Bank::default).await;
+        cluster.node(0).propose(("ann".into(), 900)).await.unwrap();
+        cluster.node(0).propose(("bob".into(), 5)).await.unwrap();
+        for index in 0..3 {
+            cluster.node(index).read(|_| ()).await.unwrap();
+            cluster.node(index).take_snapshot().await.unwrap();
+        }
+        for index in 0..3 {
+            cluster.restart(index).await.unwrap();
+        }
+        for node in cluster.running() {
+            assert_eq!(node.read(|bank| (bank.0["ann"], bank.0["bob"])).await, Ok((900, 5)));
+        }
+    }
+}
+
+#[tokio::test]
+async fn unordered_output_stops_byzantine_node_until_replaced() {
+    #[derive(Default, Serialize, Deserialize)]
+    struct Lister<const IS_SORTED: bool>(u64);
+
+    machine!(Lister<false>, |state, id: usize| -> HashedJob {
+        state.0 += 1;
+        job(id)
+    });
+    machine!(Lister<true>, |state, id: usize| -> SortedJob {
+        state.0 += 1;
+        job(id)
+    });
+
+    let mut cluster = TestCluster::start(ProtocolKind::Pbft, 1, Lister::<false>::default).await.unwrap();
+    cluster.node(0).propose(1).await.unwrap_err();
+    let reason = cluster.node(0).stopped().await;
+    assert!(reason.contains("`.workers`") && reason.contains("`BTreeSet`"), "{reason}");
+    let corrected = cluster.restart_as(0, Lister::<true>::default).await.unwrap();
+    assert_eq!(corrected.propose(2).await.unwrap().output, job(2));
+}
+
+#[tokio::test]
+async fn reordered_fields_need_new_version_under_byzantine_protocol() {
+    #[derive(Default, Serialize, Deserialize)]
+    struct Old {
+        jobs: u64,
+        limit: u64,
+    }
+
+    #[derive(Default, Serialize, Deserialize)]
+    struct New {
+        limit: u64,
+        jobs: u64,
+    }
+
+    machine!(Old, |state, jobs: u64| -> () { state.jobs += jobs });
+    machine!(New, |state, jobs: u64| -> () { state.jobs += jobs });
+
+    let mut cluster = TestCluster::start(ProtocolKind::Pbft, 1, Old::default).await.unwrap();
+    cluster.node(0).propose(1).await.unwrap();
+    let error = cluster.restart_as(0, New::default).await.unwrap_err().to_string();
+    assert!(error.contains("raise `StateMachine::VERSION`"), "{error}");
+}
+
+#[tokio::test]
+async fn upgrade_renames_field_of_many_distinct_records() {
+    #[derive(Serialize, Deserialize)]
+    struct OldItem {
+        name: u64,
+        #[serde(flatten)]
+        labels: BTreeMap<String, u64>,
+    }
+
+    #[derive(Serialize, Deserialize)]
+    struct NewItem {
+        #[serde(alias = "name")]
+        title: u64,
+        #[serde(flatten)]
+        labels: BTreeMap<String, u64>,
+    }
+
+    #[derive(Default, Serialize, Deserialize)]
+    struct Old(Vec<OldItem>);
+
+    #[derive(Default, Serialize, Deserialize)]
+    struct Queue(Vec<NewItem>);
+
+    fn labels(name: u64) -> BTreeMap<String, u64> {
+        BTreeMap::from([(format!("label-{name}"), 1)])
+    }
+
+    machine!(Old, |state, count: u64| -> () {
+        state.0.extend((0..count).map(|name| OldItem { name, labels: labels(name) }));
+    });
+
+    impl StateMachine for Queue {
+        type Command = u64;
+        type Output = ();
+
+        const VERSION: u32 = 2;
+
+        fn previous() -> Option<Previous<Self>> {
+            Some(Previous::converting(|new: &Self| {
+                Old(new.0.iter().map(|item| OldItem { name: item.title, labels: item.labels.clone() }).collect())
+            }))
+        }
+
+        fn apply(&mut self, count: u64, _: &Context) {
+            self.0.extend((0..count).map(|title| NewItem { title, labels: labels(title) }));
+        }
+    }
+
+    let mut cluster = TestCluster::start(ProtocolKind::Raft, 1, Old::default).await.unwrap();
+    cluster.node(0).propose(200).await.unwrap();
+    cluster.node(0).take_snapshot().await.unwrap();
+    let new = cluster.restart_as(0, Queue::default).await.unwrap();
+    status_when(&new, |status| status.version == Some(2)).await;
+    assert_eq!(new.read(|queue| queue.0[199].title).await, Ok(199));
+}
 
 #[tokio::test]
 async fn ambiguous_command_and_output_are_errors() {

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::{machine, started, status_when};
 use crate::ProtocolKind::{Pbft, Raft};
 use crate::testing::TestCluster;
-use crate::{Context, LogIndex, NodeId, Previous, Rejection, SnapshotError, Snapshotter, StateMachine};
+use crate::{Context, LogIndex, NodeId, Previous, SnapshotError, Snapshotter, StateMachine};
 use crate::{Update, WallTime};
 use queue::{Command, Queue, v1};
 
@@ -162,7 +162,7 @@ async fn new_member_replays_old_rules_until_old_voter_leaves() {
 }
 
 #[tokio::test]
-async fn additions_without_new_version_wait_for_all_voters() {
+async fn addition_without_new_version_stops_old_voter_until_upgraded() {
     #[derive(Default, Serialize, Deserialize)]
     struct Unversioned(Queue);
     machine!(Unversioned, |state, command: Command| -> bool { state.0.apply(command, &Context::default()) });
@@ -172,21 +172,14 @@ async fn additions_without_new_version_wait_for_all_voters() {
     cluster.take(2).unwrap().shutdown().await;
     let new = cluster.restart_as(2, Unversioned::default).await.unwrap();
     new.propose(Command::Push { job: "b".into(), urgent: false }).await.unwrap();
-    let (variant, field) = tokio::join!(
-        new.propose(Command::Cancel("a".into())),
-        new.propose(Command::Push { job: "c".into(), urgent: true })
-    );
-    assert_eq!(variant, Err(Rejection::NeedsUpgrade("n1 does not know `Cancel`".into()).into()));
-    assert_eq!(field, Err(Rejection::NeedsUpgrade("n1 does not know `Push.urgent`".into()).into()));
     assert_eq!(cluster.node(0).read(|queue| queue.jobs.concat()).await.unwrap(), "ab");
 
-    let mut others = Vec::new();
-    for index in 0..2 {
-        others.push(cluster.restart_as(index, Unversioned::default).await.unwrap());
-        others[index].read(|_| ()).await.unwrap();
-    }
-    new.propose(Command::Cancel("a".into())).await.unwrap();
-    assert_eq!(others[0].read(|state| state.0.jobs.concat()).await.unwrap(), "b");
+    let second = cluster.restart_as(1, Unversioned::default).await.unwrap();
+    second.propose(Command::Cancel("a".into())).await.unwrap();
+    let reason = cluster.node(0).stopped().await;
+    assert!(reason.contains("unknown variant `Cancel`"), "{reason}");
+    let last = cluster.restart_as(0, Unversioned::default).await.unwrap();
+    assert_eq!(last.read(|state| state.0.jobs.concat()).await.unwrap(), "b");
 }
 
 #[tokio::test]
@@ -246,7 +239,7 @@ async fn expiry_reports_its_outputs_and_version() {
     }
 }
 
-/// No schema shows the new field, and the three old voters skip the command.
+/// The release has not raised its version, and the three old voters skip the command.
 #[tokio::test]
 async fn command_that_quorum_skips_is_not_acknowledged() {
     #[derive(Serialize, Deserialize)]

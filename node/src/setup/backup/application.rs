@@ -22,7 +22,7 @@ use super::{BackupError, CHECKSUM_BYTES, MAGIC};
 use crate::os::lock;
 
 /// The byte in place of a server's [`Layout`](super::Layout).
-pub(super) const LAYOUT: u8 = 7;
+pub(super) const LAYOUT: u8 = 11;
 
 /// The unit of reading and writing. The header fits into the first part.
 const PART_BYTES: usize = 1 << 20;
@@ -148,6 +148,9 @@ impl OpenBackup {
         let content = FileSource { file: Mutex::new(file), start: 0, end: length.saturating_sub(CHECKSUM_BYTES) };
         let first = content.read_part(0)?;
         let Some(rest) = first.strip_prefix(MAGIC).and_then(|rest| rest.strip_prefix(&[LAYOUT])) else {
+            if let Err(error @ BackupError::Version(_)) = super::unseal(&first) {
+                return Err(io::Error::new(ErrorKind::InvalidData, error));
+            }
             let reason = "this is not an application's backup; create one with `Handle::backup` or `Node::retire`";
             return Err(io::Error::new(ErrorKind::InvalidData, reason));
         };

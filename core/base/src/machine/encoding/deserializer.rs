@@ -1,5 +1,7 @@
 //! Maps CBOR items to serde's data model. The bytes may come from a Byzantine voter.
 
+use std::collections::BTreeSet;
+
 use serde::de::value::{BorrowedStrDeserializer, MapAccessDeserializer, SeqDeserializer};
 use serde::de::{self, DeserializeOwned, DeserializeSeed, Visitor};
 
@@ -12,7 +14,7 @@ type Result<T> = core::result::Result<T, EncodingError>;
 const MAX_SIZE_HINT: usize = 256;
 
 pub(super) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T> {
-    let mut decoder = Decoder { reader: Reader(bytes), depth: 0 };
+    let mut decoder = Decoder { reader: Reader(bytes), depth: 0, variants: None };
     let value = T::deserialize(&mut decoder)?;
     if !decoder.reader.0.is_empty() {
         return Err(EncodingError::malformed());
@@ -20,9 +22,18 @@ pub(super) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T> {
     Ok(value)
 }
 
+/// Returns the unit variants in `bytes` that their enum declares. serde does not reveal those inside `flatten`, `tag`
+/// and `untagged`.
+pub(super) fn declared_variants<T: DeserializeOwned>(bytes: &[u8]) -> BTreeSet<&'static str> {
+    let mut decoder = Decoder { reader: Reader(bytes), depth: 0, variants: Some(BTreeSet::new()) };
+    T::deserialize(&mut decoder).ok().and(decoder.variants).unwrap_or_default()
+}
+
 struct Decoder<'de> {
     reader: Reader<'de>,
     depth: usize,
+    /// Collects the result of [`declared_variants`].
+    variants: Option<BTreeSet<&'static str>>,
 }
 
 /// The contents of an array or a map.
@@ -98,11 +109,16 @@ impl<'de> de::Deserializer<'de> for &mut Decoder<'de> {
     fn deserialize_enum<V: Visitor<'de>>(
         self,
         name: &'static str,
-        _: &'static [&'static str],
+        declared: &'static [&'static str],
         visitor: V,
     ) -> Result<V::Value> {
         match self.reader.item()? {
-            Item::Text(variant) => visitor.visit_enum(BorrowedStrDeserializer::new(variant)),
+            Item::Text(variant) => {
+                if let Some(variants) = &mut self.variants {
+                    variants.extend(declared.iter().find(|name| **name == variant));
+                }
+                visitor.visit_enum(BorrowedStrDeserializer::new(variant))
+            }
             Item::Map(1) => self.entries(1, |entries| visitor.visit_enum(MapAccessDeserializer::new(entries))),
             _ => Err(EncodingError::new(format_args!("the data is not a variant of `{name}`"))),
         }

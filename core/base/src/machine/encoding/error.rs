@@ -35,6 +35,17 @@ impl EncodingError {
         Self::new(format_args!("the value is nested more than {max_depth} levels deep; keep its nodes in a `Vec`"))
     }
 
+    pub(super) fn unordered() -> Self {
+        Self::new(
+            "a collection has no fixed order, but a Byzantine protocol needs equal bytes on all nodes; use a `BTreeMap` \
+             or `BTreeSet` instead of a `HashMap` or `HashSet`",
+        )
+    }
+
+    pub(super) fn into_path(self) -> String {
+        self.0.path
+    }
+
     /// Prepends `segment` to the path.
     pub(super) fn inside(mut self, segment: &str) -> Self {
         self.0.path.insert_str(0, segment);

@@ -1,27 +1,32 @@
 //! Maps serde's data model to CBOR items, and notes what the round trip check needs beyond the bytes.
 
 use core::any::type_name;
-use std::collections::BTreeMap;
+use core::hash::Hasher as _;
+use std::collections::{BTreeMap, BTreeSet};
 
 use cbor4ii::core::enc::Encode;
 use cbor4ii::core::types;
 use serde::ser::{self, Serialize, SerializeMap as _};
-use smallvec::SmallVec;
 
 use super::byte::ByteSerializer;
 use super::error::EncodingError;
-use super::item::{BYTE_ARRAY_TAG, SOME_PREFIX, Writer, starts_with_option};
-use super::order::{Order, sort_entries};
+use super::item::{BYTE_ARRAY_TAG, SOME_PREFIX, Writer, key_segment, starts_with_option};
+use super::order::Order;
+use crate::digest::DigestChain;
+use crate::machine::fingerprint::hash_unordered;
 
 type Result<T = ()> = core::result::Result<T, EncodingError>;
 
 /// An encoded value.
 pub(super) struct Encoded {
     pub(super) bytes: Vec<u8>,
-    /// A hash of the types within the value. Equal bytes may come from a `u32` and a `u64`, or from two structs.
-    pub(super) type_hash: u64,
-    /// For each type that wrote maps of [`Order::Unknown`], a hash of their keys in the original order.
-    pub(super) key_orders: BTreeMap<&'static str, u64>,
+    /// A hash of the data and its types, without the order of sequences and maps. Equal bytes may come from a `u32`
+    /// and a `u64`, or from two structs. It is never stored or sent.
+    pub(super) hash: u64,
+    /// For each type of collection whose order must survive decoding, a hash of that order.
+    pub(super) orders: BTreeMap<&'static str, u64>,
+    /// The fields that `skip_serializing_if` has omitted.
+    pub(super) skipped_fields: BTreeSet<&'static str>,
 }
 
 pub(super) struct Encoder {
@@ -30,11 +35,11 @@ pub(super) struct Encoder {
     max_depth: usize,
     /// The name of the type that is serializing itself.
     current_type: &'static str,
-    /// The offsets in `out` of the entries of all open containers that will be sorted.
-    bounds: SmallVec<[usize; 12]>,
-    sorts_unknown_maps: bool,
-    type_hash: u64,
-    key_orders: BTreeMap<&'static str, u64>,
+    rejects_hash_tables: bool,
+    /// The hash of the current entry of the innermost collection, or of the whole value.
+    hash: DigestChain,
+    orders: BTreeMap<&'static str, u64>,
+    skipped_fields: BTreeSet<&'static str>,
 }
 
 #[derive(Clone, Copy)]
@@ -52,15 +57,24 @@ pub(super) struct Container<'a> {
     header: core::ops::Range<usize>,
     announced_len: usize,
     len: usize,
-    is_sorted: bool,
-    /// The index of this container's first entry in `Encoder::bounds`.
-    first_bound: usize,
-    /// The hash of the earlier types. Each entry adds its own, so that the order of the entries does not matter.
-    type_hash: u64,
-    /// This map's contribution to `Encoded::key_orders`.
-    key_order: Option<(&'static str, u64)>,
+    /// The position of the latest key in the output, for the path of an error.
+    key_start: usize,
+    /// `None` for a tuple or a struct.
+    collection: Option<Collection>,
     /// The encoder's depth once this container has ended.
     outer_depth: usize,
+}
+
+/// The hashes of an open sequence or map.
+struct Collection {
+    /// The encoder's hash before the first entry.
+    outer: DigestChain,
+    /// The sum of the entries' hashes, which does not depend on their order.
+    sum: u64,
+    /// The entries' hashes in their order.
+    order: DigestChain,
+    /// The key in `Encoded::orders`, if the order must survive decoding.
+    ordered_type: Option<&'static str>,
 }
 
 impl Encoder {
@@ -71,20 +85,25 @@ impl Encoder {
             depth: 0,
             max_depth,
             current_type: "",
-            bounds: SmallVec::new(),
-            sorts_unknown_maps: true,
-            type_hash: 0,
-            key_orders: BTreeMap::new(),
+            rejects_hash_tables: false,
+            hash: DigestChain::new(),
+            orders: BTreeMap::new(),
+            skipped_fields: BTreeSet::new(),
         }
     }
 
-    pub(super) fn keep_unknown_order(self) -> Self {
-        Self { sorts_unknown_maps: false, ..self }
+    pub(super) fn reject_hash_tables(self) -> Self {
+        Self { rejects_hash_tables: true, ..self }
     }
 
     pub(super) fn encode<T: Serialize + ?Sized>(mut self, value: &T) -> Result<Encoded> {
         self.value(value)?;
-        Ok(Encoded { bytes: self.out.0, type_hash: self.type_hash, key_orders: self.key_orders })
+        Ok(Encoded {
+            bytes: self.out.0,
+            hash: self.hash.finish(),
+            orders: self.orders,
+            skipped_fields: self.skipped_fields,
+        })
     }
 
     fn value<T: Serialize + ?Sized>(&mut self, value: &T) -> Result {
@@ -110,13 +129,16 @@ impl Encoder {
 
     #[inline]
     fn note_type(&mut self, name: &str) {
-        self.type_hash = mix(self.type_hash, name.as_bytes());
+        self.hash.write(name.as_bytes());
     }
 
     #[inline]
     fn scalar(&mut self, name: &str, item: impl Encode) -> Result {
         self.note_type(name);
-        Ok(item.encode(&mut self.out)?)
+        let start = self.out.0.len();
+        item.encode(&mut self.out)?;
+        self.hash.write(&self.out.0[start..]);
+        Ok(())
     }
 
     /// Starts a map from a variant's name to its contents.
@@ -125,7 +147,7 @@ impl Encoder {
         self.scalar(name, variant)
     }
 
-    fn open(&mut self, name: &str, kind: Kind, announced_len: usize, is_sorted: bool) -> Result<Container<'_>> {
+    fn open(&mut self, name: &str, kind: Kind, announced_len: usize) -> Result<Container<'_>> {
         let outer_depth = self.depth;
         self.descend()?;
         self.note_type(name);
@@ -136,29 +158,50 @@ impl Encoder {
             header: start..self.out.0.len(),
             announced_len,
             len: 0,
-            is_sorted,
-            first_bound: self.bounds.len(),
-            type_hash: core::mem::take(&mut self.type_hash),
-            key_order: None,
+            key_start: start,
+            collection: None,
             outer_depth,
             encoder: self,
         })
+    }
+
+    /// Opens a sequence or a map of `current_type`.
+    fn open_collection(&mut self, kind: Kind, announced_len: usize) -> Result<Container<'_>> {
+        let is_ordered = match Order::of(self.current_type) {
+            Order::Arbitrary if self.rejects_hash_tables => return Err(EncodingError::unordered()),
+            Order::Arbitrary => false,
+            Order::Significant => true,
+            // `flatten` hides a map's type.
+            Order::Derived | Order::Unknown => !matches!(kind, Kind::Map),
+        };
+        let ordered_type = is_ordered.then_some(self.current_type);
+        let container = self.open(if matches!(kind, Kind::Map) { "map" } else { "seq" }, kind, announced_len)?;
+        let outer = core::mem::take(&mut container.encoder.hash);
+        let collection = Collection { outer, sum: 0, order: DigestChain::new(), ordered_type };
+        Ok(Container { collection: Some(collection), ..container })
     }
 
     fn open_variant(&mut self, name: &str, variant: &str, kind: Kind, len: usize) -> Result<Container<'_>> {
         let outer_depth = self.depth;
         self.variant(name, variant)?;
         self.descend()?;
-        Ok(Container { outer_depth, ..self.open("", kind, len, matches!(kind, Kind::Map))? })
+        Ok(Container { outer_depth, ..self.open("", kind, len)? })
     }
 
     /// Writes a sequence of `u8` with one byte per element. An array would need up to two.
     fn byte_array(&mut self, bytes: impl Iterator<Item: Serialize>) -> Result {
         types::Tag(BYTE_ARRAY_TAG, types::Nothing).encode(&mut self.out)?;
-        let mut array = self.open("seq", Kind::Bytes, bytes.size_hint().0, false)?;
+        let is_list = Order::of(self.current_type) == Order::Significant;
+        let mut array = self.open_collection(Kind::Bytes, bytes.size_hint().0)?;
         let out = &mut array.encoder.out.0;
         out.extend(bytes.map(|byte| byte.serialize(ByteSerializer).expect("the caller has checked the type")));
-        array.len = out.len() - array.header.end;
+        let written = &out[array.header.end..];
+        array.len = written.len();
+        if let Some(collection) = &mut array.collection {
+            collection.order.write(written);
+            // Counting the bytes of every `Vec<u8>` would be slower than encoding them.
+            collection.sum = if is_list { collection.order.finish() } else { hash_unordered(written) };
+        }
         array.close()
     }
 }
@@ -176,71 +219,45 @@ impl Kind {
 
 impl Container<'_> {
     #[inline]
-    fn start_entry(&mut self) {
+    fn end_entry(&mut self) {
         self.len += 1;
-        if self.is_sorted {
-            self.mark_bound();
+        if let Some(collection) = &mut self.collection {
+            let entry = core::mem::take(&mut self.encoder.hash).finish();
+            collection.sum = collection.sum.wrapping_add(entry);
+            collection.order.write_u64(entry);
         }
-    }
-
-    #[inline]
-    fn mark_bound(&mut self) {
-        self.encoder.bounds.push(self.encoder.out.0.len());
-        self.add_entry_types();
-    }
-
-    #[inline]
-    fn add_entry_types(&mut self) {
-        self.type_hash = self.type_hash.wrapping_add(core::mem::take(&mut self.encoder.type_hash));
     }
 
     fn element<T: Serialize + ?Sized>(&mut self, value: &T) -> Result {
-        self.start_entry();
-        self.encoder.value(value)
+        self.encoder.value(value).map_err(|error| error.inside(&format!("[{}]", self.len)))?;
+        self.end_entry();
+        Ok(())
     }
 
     fn field<T: Serialize + ?Sized>(&mut self, name: &str, value: &T) -> Result {
-        // If the content of a `tag` and `content` enum came first, serde would buffer it, and then reject a `u128`.
-        if self.len == 0 && type_name::<T>().ends_with("::AdjacentlyTaggedEnumVariant") {
-            self.is_sorted = false;
-        }
-        self.start_entry();
-        self.encoder.scalar(name, name)?;
-        self.encoder.value(value)
+        self.serialize_entry(name, value)
     }
 
-    fn close(mut self) -> Result {
-        if self.is_sorted {
-            self.mark_bound();
-            sort_entries(&mut self.encoder.out.0, &mut self.encoder.bounds[self.first_bound..]);
-            self.encoder.bounds.truncate(self.first_bound);
-        } else {
-            self.add_entry_types();
-        }
+    fn close(self) -> Result {
         if self.len != self.announced_len {
             let mut header = Writer(Vec::new());
             self.kind.write_header(self.len, &mut header)?;
             self.encoder.out.0.splice(self.header, header.0);
         }
-        if let Some((name, order)) = self.key_order {
-            let sum = self.encoder.key_orders.entry(name).or_default();
-            *sum = sum.wrapping_add(order);
+        if let Some(collection) = self.collection {
+            self.encoder.hash = collection.outer;
+            self.encoder.hash.write_u64(collection.sum);
+            if let Some(name) = collection.ordered_type
+                && self.len > 1
+            {
+                let sum = self.encoder.orders.entry(name).or_default();
+                *sum = sum.wrapping_add(collection.order.finish());
+            }
         }
-        self.encoder.type_hash = self.type_hash;
+        self.encoder.hash.write_usize(self.len);
         self.encoder.depth = self.outer_depth;
         Ok(())
     }
-}
-
-/// Extends a multiplicative hash. It only has to reveal accidents, and is never stored or sent.
-#[inline]
-fn mix(mut hash: u64, bytes: &[u8]) -> u64 {
-    const GOLDEN_RATIO: u64 = 0x9e37_79b9_7f4a_7c15;
-    for chunk in bytes.chunks(8) {
-        let word = chunk.iter().fold(1, |word, byte| word << 8 | u64::from(*byte));
-        hash = (hash ^ word).wrapping_mul(GOLDEN_RATIO).rotate_left(29);
-    }
-    hash
 }
 
 macro_rules! scalars {
@@ -311,20 +328,19 @@ impl<'a> ser::Serializer for &'a mut Encoder {
         T: Serialize + ?Sized,
     {
         self.variant(name, variant)?;
-        self.nested(value)
+        self.nested(value).map_err(|error| error.inside(&format!(".{variant}")))
     }
 
     fn serialize_seq(self, len: Option<usize>) -> Result<Container<'a>> {
-        let is_sorted = Order::of(self.current_type) == Order::Arbitrary;
-        self.open("seq", Kind::Array, len.unwrap_or(0), is_sorted)
+        self.open_collection(Kind::Array, len.unwrap_or(0))
     }
 
     fn serialize_tuple(self, len: usize) -> Result<Container<'a>> {
-        self.open("tuple", Kind::Array, len, false)
+        self.open("tuple", Kind::Array, len)
     }
 
     fn serialize_tuple_struct(self, name: &'static str, len: usize) -> Result<Container<'a>> {
-        self.open(name, Kind::Array, len, false)
+        self.open(name, Kind::Array, len)
     }
 
     fn serialize_tuple_variant(
@@ -338,16 +354,11 @@ impl<'a> ser::Serializer for &'a mut Encoder {
     }
 
     fn serialize_map(self, len: Option<usize>) -> Result<Container<'a>> {
-        let (is_sorted, key_order) = match Order::of(self.current_type) {
-            Order::Significant => (false, None),
-            Order::Arbitrary => (true, None),
-            Order::Unknown => (self.sorts_unknown_maps, Some((self.current_type, 0))),
-        };
-        Ok(Container { key_order, ..self.open("map", Kind::Map, len.unwrap_or(0), is_sorted)? })
+        self.open_collection(Kind::Map, len.unwrap_or(0))
     }
 
     fn serialize_struct(self, name: &'static str, len: usize) -> Result<Container<'a>> {
-        self.open(name, Kind::Map, len, true)
+        self.open(name, Kind::Map, len)
     }
 
     fn serialize_struct_variant(
@@ -363,7 +374,7 @@ impl<'a> ser::Serializer for &'a mut Encoder {
     fn collect_seq<I: IntoIterator<Item: Serialize>>(self, collection: I) -> Result {
         let elements = collection.into_iter();
         self.current_type = type_name::<I>();
-        if type_name::<I::Item>() == type_name::<&u8>() && Order::of(self.current_type) != Order::Arbitrary {
+        if type_name::<I::Item>() == type_name::<&u8>() {
             return self.byte_array(elements);
         }
         let mut array = self.serialize_seq(Some(elements.size_hint().0))?;
@@ -389,16 +400,14 @@ impl ser::SerializeMap for Container<'_> {
     type Error = EncodingError;
 
     fn serialize_key<T: Serialize + ?Sized>(&mut self, key: &T) -> Result {
-        let start = self.encoder.out.0.len();
-        self.element(key)?;
-        if let Some((_, order)) = &mut self.key_order {
-            *order = mix(*order, &self.encoder.out.0[start..]);
-        }
-        Ok(())
+        self.key_start = self.encoder.out.0.len();
+        self.encoder.value(key)
     }
 
     fn serialize_value<T: Serialize + ?Sized>(&mut self, value: &T) -> Result {
-        self.encoder.value(value)
+        self.encoder.value(value).map_err(|error| error.inside(&key_segment(&self.encoder.out.0[self.key_start..])))?;
+        self.end_entry();
+        Ok(())
     }
 
     fn end(self) -> Result {
@@ -416,6 +425,11 @@ macro_rules! container {
             fn $method<T: Serialize + ?Sized>(&mut self, $($name: &'static str,)? value: &T) -> Result {
                 self.$target($($name,)? value)
             }
+
+            $(fn skip_field(&mut self, $name: &'static str) -> Result {
+                self.encoder.skipped_fields.insert($name);
+                Ok(())
+            })?
 
             fn end(self) -> Result {
                 self.close()

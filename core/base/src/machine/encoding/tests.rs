@@ -2,6 +2,8 @@
 
 #![allow(clippy::disallowed_types, reason = "applications use hash maps")]
 
+mod hand_written;
+
 use core::fmt::Debug;
 use core::net::IpAddr;
 use std::borrow::Cow;
@@ -13,7 +15,10 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::{decode, decode_command, decode_lossless, encode, encode_checked, encode_command, first_difference};
+use super::{
+    decode, decode_command, decode_lossless, encode, encode_checked, encode_command, encode_deterministic,
+    first_difference,
+};
 
 macro_rules! serde_types {
     ($($item:item)*) => {$(
@@ -93,7 +98,6 @@ fn assert_round_trip<T: Serialize + DeserializeOwned + PartialEq + Debug>(value:
     let bytes = encode_checked(value).unwrap();
     let decoded: T = decode_lossless(&bytes).unwrap();
     assert_eq!(decoded, *value);
-    assert_eq!(encode(&decoded).unwrap(), bytes);
 }
 
 #[track_caller]
@@ -134,9 +138,8 @@ proptest! {
     }
 
     #[test]
-    fn hashed_and_sorted_collections_have_equal_bytes(hashed in hash_map(key(), hash_set(any::<i16>(), 0..4), 0..40)) {
-        let sorted: BTreeMap<_, _> = hashed.iter().map(|(key, set)| (key, BTreeSet::from_iter(set))).collect();
-        assert_eq!(encode(&hashed), encode(&sorted));
+    fn hash_set_is_written_in_iteration_order(set in hash_set(any::<i16>(), 0..40)) {
+        assert_eq!(decode(&encode_checked(&set).unwrap()), Ok(Vec::from_iter(set)));
     }
 
     /// A state must be able to save any command that a Byzantine voter gets past the decoder.
@@ -159,7 +162,7 @@ proptest! {
 #[test]
 fn format_is_stable() {
     let variants = [External::Unit, External::Newtype(()), External::Tuple(1, -1), External::Struct { b: 1, a: 2 }];
-    let expected = b"\x84\x64Unit\xa1\x67Newtype\xf7\xa1\x65Tuple\x82\x01\x20\xa1\x66Struct\xa2\x61a\x02\x61b\x01";
+    let expected = b"\x84\x64Unit\xa1\x67Newtype\xf7\xa1\x65Tuple\x82\x01\x20\xa1\x66Struct\xa2\x61b\x01\x61a\x02";
     assert_eq!(encode_checked(&variants).unwrap(), expected);
     assert_eq!(encode(&[None, Some(None), Some(Some(1))]).unwrap(), b"\x83\xf6\xd8\x7a\xf6\x01");
     assert_eq!(encode(&vec![255_u8, 0]).unwrap(), b"\xd8\x40\x42\xff\x00");
@@ -187,48 +190,21 @@ fn value_that_decodes_differently_is_rejected() {
 }
 
 #[test]
-fn ordered_map_keeps_its_order_or_is_rejected() {
-    /// A map in insertion order.
-    #[derive(Clone, Debug, PartialEq)]
-    struct Pairs(Vec<(char, u8)>);
-
-    impl Serialize for Pairs {
-        fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-            serializer.collect_map(self.0.iter().copied())
-        }
-    }
-
-    impl<'de> Deserialize<'de> for Pairs {
-        fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-            deserializer.deserialize_map(Self(Vec::new()))
-        }
-    }
-
-    impl<'de> serde::de::Visitor<'de> for Pairs {
-        type Value = Self;
-
-        fn expecting(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
-            f.write_str("a map")
-        }
-
-        fn visit_map<A: serde::de::MapAccess<'de>>(mut self, mut map: A) -> Result<Self, A::Error> {
-            while let Some(entry) = map.next_entry()? {
-                self.0.push(entry);
-            }
-            Ok(self)
-        }
-    }
-
+fn deterministic_encoding_names_hash_table() {
     serde_types! {
-        struct Hidden {
+        struct Hidden<T> {
             #[serde(flatten)]
-            pairs: Pairs,
+            labels: T,
         }
     }
-    let pairs = Pairs(vec![('b', 1), ('a', 2)]);
-    assert_round_trip(&pairs);
-    assert_round_trip(&vec![HashSet::from([2]), HashSet::from([1])]);
-    assert_fails(encode_checked(&Hidden { pairs }), "would lose its order");
+    let empty = BTreeMap::from([(7, Internal::Holds { value: HashSet::<u8>::new() })]);
+    assert_fails(encode_deterministic(&empty), "at `[7].value`, a collection has no fixed order");
+    assert_fails(encode_deterministic(&HashMap::<u8, u8>::new()), "use a `BTreeMap`");
+
+    let labels = || (0..40).map(|number| (format!("k{number}"), number));
+    assert_fails(encode_deterministic(&[Hidden { labels: labels().collect::<HashMap<_, _>>() }]), "at `[0].k");
+    let sorted = Hidden { labels: labels().collect::<BTreeMap<_, _>>() };
+    assert_eq!(encode_deterministic(&sorted), encode(&sorted));
 }
 
 serde_types! {
@@ -264,8 +240,46 @@ fn compatible_type_reads_old_data() {
     let old = json!({ "jobs": 20, "next": [{ "children": [] }], "state": "Active", "load": 0.5, "workers": [2, 1] });
     let queue: Queue = upgrade(&old).unwrap();
     assert_eq!((queue.count, &queue.state, queue.children.len()), (20, &State::Running, 1));
-    assert_eq!(upgrade(&json!({ "type": "Holds", "value": old })), Ok(Internal::Holds { value: queue.clone() }));
+
+    // serde does not reveal here whether the variant was read through its alias or through `other`.
+    let mut tagged = json!({ "type": "Holds", "value": old });
+    assert_fails(upgrade::<Internal<Queue>>(&tagged), "at `.value.state`");
+    tagged["value"]["state"] = "Running".into();
+    assert_eq!(upgrade(&tagged), Ok(Internal::Holds { value: queue.clone() }));
     assert_eq!(upgrade(&json!(vec![old; 100])), Ok(vec![queue; 100]));
+}
+
+#[test]
+fn alias_works_for_any_number_of_distinct_records() {
+    serde_types! {
+        #[derive(Eq, Hash)]
+        struct Item {
+            #[serde(alias = "name")]
+            title: u64,
+            #[serde(flatten)]
+            labels: BTreeMap<String, u64>,
+        }
+    }
+    let old: Value = (0..1_000).map(|name| json!({ "name": name, format!("label-{name}"): 1 })).collect();
+    assert_eq!(upgrade::<Vec<Item>>(&old).unwrap()[999].title, 999);
+    assert_eq!(upgrade::<HashSet<Item>>(&old).unwrap().len(), 1_000);
+}
+
+#[test]
+fn keys_that_become_equal_are_rejected() {
+    for balance in [0, 5, 900] {
+        for other in ["::a", "0::a"] {
+            assert_fails(upgrade::<BTreeMap<IpAddr, u64>>(&json!({ "::A": balance, other: 900 })), "would drop");
+        }
+    }
+    assert_eq!(upgrade::<BTreeMap<IpAddr, u64>>(&json!({ "::A": 5, "::B": 900 })).unwrap().len(), 2);
+}
+
+#[test]
+fn long_byte_array_widens_but_loses_nothing() {
+    let stored = encode(&vec![7_u8; 300]).unwrap();
+    assert_eq!(decode_lossless(&stored), Ok(vec![7_u16; 300]));
+    assert_fails(decode_lossless::<BTreeSet<u8>>(&stored), "would drop");
 }
 
 #[test]
@@ -277,13 +291,14 @@ fn type_that_drops_old_data_is_rejected() {
         (json!({ "state": "Paused" }), ".state`"),
         (json!({ "load": 0.1 }), ".load`"),
         (json!({ "load": 16_777_217 }), ".load`"),
-        (json!({ "workers": [1, 1] }), ".workers`"),
+        (json!({ "workers": [1, 1] }), ".workers[0]`"),
     ];
     for (old, path) in losses {
         decode::<Queue>(&encode(&old).unwrap()).unwrap();
         assert_fails(upgrade::<Queue>(&old), path);
         assert_fails(upgrade::<Internal<Queue>>(&json!({ "type": "Holds", "value": old })), path);
     }
+    assert_fails(upgrade::<Owner>(&json!([1])), "would drop or change");
     assert_fails(upgrade::<(u8,)>(&json!([1, 2])), "more elements");
     assert_fails(upgrade::<Queue>(&json!({ "owner": {} })), "at `.owner`, the field `id` is missing");
 }

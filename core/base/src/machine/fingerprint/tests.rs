@@ -75,6 +75,14 @@ fn fingerprint_ignores_order_of_sets_and_heaps() {
     assert_eq!(Fingerprint::of(&BinaryHeap::from([3, 1, 2])), Fingerprint::of(&BinaryHeap::from([3, 2, 1])));
 }
 
+/// A hand-written `Serialize` may collect the entries of a hash map.
+#[test]
+fn fingerprint_ignores_order_of_borrowed_entries() {
+    let entries = Fingerprint::of(&vec![(&1, &900), (&2, &5)]);
+    assert_eq!(entries, Fingerprint::of(&vec![(&2, &5), (&1, &900)]));
+    assert_ne!(entries, Fingerprint::of(&vec![(&1, &5), (&2, &900)]));
+}
+
 #[test]
 fn shapes_distinguish_variants_and_widths_but_not_values() {
     #[derive(Serialize)]

@@ -10,15 +10,13 @@
 //! it only replays the log. One check is open at a time. A voter may replace its report, so corrected binaries can
 //! close a check on which there was no quorum.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
+use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
 use crate::entry::{EntryKind, EntryRef};
 use crate::machine::StateMachine;
 use crate::machine::fingerprint::{MAX_FIELDS, Path};
-use crate::machine::schema::{MAX_NAMES, Schema};
 use crate::membership::Membership;
 use crate::quorum::{self, ByzantineQuorum, Majority, QuorumSystem as _};
 use crate::replica::epoch::change::{self, ChangeRequest};
@@ -70,18 +68,17 @@ pub enum Control {
     },
 }
 
-/// The version of a binary, and the commands that it can decode.
+/// The version of a binary.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Announcement {
     pub(super) version: u32,
-    pub(super) commands: Arc<BTreeSet<Path>>,
 }
 
 impl Announcement {
     /// The announcement of a node that runs `S`.
     #[must_use]
     pub fn of<S: StateMachine>() -> Self {
-        Self { version: S::VERSION, commands: Arc::new(Schema::of::<S::Command>().paths()) }
+        Self { version: S::VERSION }
     }
 }
 
@@ -162,9 +159,6 @@ pub struct Agreement {
     /// The entry of the last upgrade, or 0.
     pub(super) upgraded: LogIndex,
     pub(super) announcements: BTreeMap<NodeId, Announcement>,
-    /// The voters whose announcement an honest voter has made too. A Byzantine voter could otherwise claim to know
-    /// no command.
-    credible: BTreeSet<NodeId>,
 
     /// A hash of the commands and outputs since the last check opened.
     pub(super) history: u64,
@@ -254,11 +248,6 @@ impl Agreement {
         self.replay_mismatch
     }
 
-    /// The announcements that a command must respect.
-    pub(super) fn credible_announcements(&self) -> impl Iterator<Item = (NodeId, &Announcement)> {
-        self.credible.iter().filter_map(|voter| Some((*voter, self.announcements.get(voter)?)))
-    }
-
     pub(super) fn is_voter(&self, node: NodeId) -> bool {
         self.members.is_voter(node)
     }
@@ -307,7 +296,6 @@ impl Agreement {
             return false;
         }
         self.announcements.retain(|node, _| self.members.is_voter(*node));
-        self.credible.retain(|node| self.members.is_voter(*node));
         if let Some(check) = &mut self.check {
             check.reports.retain(|node, _| self.members.is_voter(*node));
         }
@@ -328,15 +316,8 @@ impl Agreement {
     }
 
     fn on_announce(&mut self, from: NodeId, announcement: &Announcement) {
-        let is_repeated = self.announcements.get(&from) == Some(announcement);
-        if is_repeated || !self.is_voter(from) || announcement.commands.len() > MAX_NAMES {
-            return;
-        }
-        self.announcements.insert(from, announcement.clone());
-        self.credible.remove(&from);
-        let alike: Vec<_> = self.voters().filter(|voter| self.announcements.get(voter) == Some(announcement)).collect();
-        if alike.len() > self.max_faulty() {
-            self.credible.extend(alike);
+        if self.is_voter(from) {
+            self.announcements.insert(from, announcement.clone());
         }
     }
 

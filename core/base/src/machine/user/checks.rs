@@ -22,6 +22,9 @@ const MAX_HASHED_BYTES_PER_US: u64 = 4;
 /// A state up to this size is hashed after every batch, which takes microseconds.
 const MAX_RECORDED_STATE_BYTES: u64 = 4 << 10;
 
+/// Each check searches a signed state up to this size for hash tables. A larger one waits for the next checkpoint.
+const MAX_SEARCHED_STATE_BYTES: u64 = 64 << 10;
+
 const DATABASE_ADVICE: &str = "its database keeps those results, so correct the state machine, and replace the node \
     through `change_voters`";
 
@@ -70,17 +73,26 @@ pub(super) struct Supervision {
 
 impl UserMachine {
     /// Connects the machine to its node, with the record of the previous run. The machine
-    /// [fails](crate::machine::RawStateMachine::failure) if it cannot run the recorded version.
+    /// [fails](crate::machine::RawStateMachine::failure) if it cannot run the recorded version, or if its
+    /// initial state cannot be signed.
     pub fn supervise(&mut self, supervisor: Box<dyn Supervisor>, record: ReplayRecord) {
         self.inspect("checking its version", |state| state.check_version(record.version.unwrap_or(state.version())));
+        self.reject_hash_tables();
         let is_replaying = record.results.is_some();
         self.supervision = Some(Supervision { supervisor, record, is_replaying, state_bytes: 0 });
+    }
+
+    /// Fails a signed machine whose state has no fixed order. This includes the fields of a version that is not active yet.
+    fn reject_hash_tables(&self) {
+        if self.is_signed {
+            self.inspect("saving the state", |state| state.save_deterministic(state.version()));
+        }
     }
 
     /// Saves the state before the first entry, for [`Self::reset`]. Returns `None` after a failure.
     #[must_use]
     pub fn initial_state(&self) -> Option<(u32, Vec<u8>)> {
-        self.inspect("saving the initial state", |state| Ok((state.version(), state.save(state.version())?)))
+        self.inspect("saving the initial state", |state| Ok((state.version(), self.save_as(state, state.version())?)))
     }
 
     /// Returns to the [initial state](Self::initial_state) of the node's first run, before the whole log is replayed.
@@ -174,8 +186,11 @@ impl UserMachine {
             return hashes;
         }
         self.agreement.state_hashed_at = log_time;
-        if let Some(fingerprint) = self.fingerprint() {
+        if let Some(fingerprint) = self.measure_state() {
             self.agreement.state_bytes = fingerprint.bytes;
+            if fingerprint.bytes <= MAX_SEARCHED_STATE_BYTES {
+                self.reject_hash_tables();
+            }
             if is_byzantine {
                 hashes.common = combine(hashes.common, fingerprint.total());
             } else {
@@ -190,9 +205,10 @@ impl UserMachine {
         hashes
     }
 
-    fn fingerprint(&mut self) -> Option<Fingerprint> {
-        let version = self.agreement.version?;
-        let fingerprint = self.inspect("hashing the state", |state| state.fingerprint(version))?;
+    /// Returns the fingerprint, and notes the state's size.
+    fn measure_state(&mut self) -> Option<Fingerprint> {
+        self.agreement.version?;
+        let fingerprint = self.fingerprint();
         if let Some(supervision) = &mut self.supervision {
             supervision.state_bytes = fingerprint.as_ref().map_or(u64::MAX, |fingerprint| fingerprint.bytes);
         }
@@ -202,7 +218,7 @@ impl UserMachine {
     /// The results that no closed check covers.
     fn latest_results(&mut self, with_state: bool) -> Hashes {
         let in_open_check = self.agreement.check.as_ref().map_or(0, |check| check.own.common);
-        let fingerprint = if with_state { self.fingerprint() } else { None };
+        let fingerprint = if with_state { self.measure_state() } else { None };
         Hashes {
             common: combine(in_open_check, self.agreement.history),
             fields: fingerprint.map(|fingerprint| fingerprint.fields).unwrap_or_default(),

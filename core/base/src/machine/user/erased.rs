@@ -5,10 +5,10 @@ use core::any::Any;
 use bytes::Bytes;
 
 use super::disk::database_failed;
-use super::payload::{encode_result, previous_for};
+use super::payload::{OutputError, encode_result, previous_for};
 use crate::machine::encoding::{self, EncodingError};
 use crate::machine::fingerprint::Fingerprint;
-use crate::machine::typed::{Context, Database, Snapshotter, StateMachine};
+use crate::machine::typed::{Context, Database, SnapshotError, Snapshotter, StateMachine};
 use crate::types::WallTime;
 
 /// The outcome of a command.
@@ -24,8 +24,9 @@ pub(super) trait Erased: Any + Send {
     fn check_version(&self, version: u32) -> Result<(), String>;
     /// Upgrades the state from version `from` to `context.version`.
     fn activate(&mut self, from: u32, context: &Context) -> Result<(), String>;
-    fn apply(&mut self, command: &[u8], context: &Context) -> Result<Execution, String>;
+    fn apply(&mut self, command: &[u8], context: &Context, is_signed: bool) -> Result<Execution, String>;
     fn save(&self, version: u32) -> Result<Vec<u8>, String>;
+    fn save_deterministic(&self, version: u32) -> Result<Option<Vec<u8>>, String>;
     fn restore(&mut self, version: u32, snapshot: &[u8]) -> Result<(), String>;
     fn fingerprint(&self, version: u32) -> Result<Option<Fingerprint>, String>;
     fn freeze(&self) -> Option<Box<dyn Erased>>;
@@ -63,7 +64,7 @@ impl<S: StateMachine> Erased for S {
         })
     }
 
-    fn apply(&mut self, command: &[u8], context: &Context) -> Result<Execution, String> {
+    fn apply(&mut self, command: &[u8], context: &Context, is_signed: bool) -> Result<Execution, String> {
         let previous = previous_for::<S>(context.version)?;
         // Old and new binaries must skip the same commands.
         let validated = previous.as_ref().map_or(Ok(()), |previous| (previous.commands.validate)(command));
@@ -74,8 +75,12 @@ impl<S: StateMachine> Erased for S {
         let output = self
             .try_apply(command, context)
             .map_err(|error| database_failed(&format!("applying entry {}", context.index), &error))?;
-        let (result, output_hash) = encode_result(&output, previous.as_ref()).map_err(|error| {
-            format!(
+        let (result, output_hash) = encode_result(&output, previous.as_ref(), is_signed).map_err(|error| match error {
+            OutputError::Unordered(error) => format!(
+                "the output of entry {} cannot be stored: {error}; the log is intact, so change its type and restart",
+                context.index
+            ),
+            OutputError::TooNew(error) => format!(
                 "the output of entry {} does not exist in version {}, which is active: {error}; check \
                  `Context::version` in `apply`, and restart",
                 context.index, context.version
@@ -85,8 +90,11 @@ impl<S: StateMachine> Erased for S {
     }
 
     fn save(&self, version: u32) -> Result<Vec<u8>, String> {
-        in_version(self, version, |state| state.save())?
-            .map_err(|error| format!("the state cannot be saved: {error}; correct its serialization and restart"))
+        in_version(self, version, |state| state.save())?.map_err(|error| save_failed(&error))
+    }
+
+    fn save_deterministic(&self, version: u32) -> Result<Option<Vec<u8>>, String> {
+        in_version(self, version, |state| state.save_deterministic())?.map_err(|error| save_failed(&error))
     }
 
     fn restore(&mut self, version: u32, snapshot: &[u8]) -> Result<(), String> {
@@ -120,8 +128,12 @@ impl<S: StateMachine> Erased for S {
     /// The results never leave the node, so they have the format of `S`.
     fn expire(&mut self, context: &Context) -> Vec<Bytes> {
         let outputs = self.on_expiry(context);
-        outputs.iter().flat_map(|output| encode_result::<S>(output, None)).map(|(result, _)| result).collect()
+        outputs.iter().flat_map(|output| encode_result::<S>(output, None, false)).map(|(result, _)| result).collect()
     }
+}
+
+fn save_failed(error: &SnapshotError) -> String {
+    format!("the state cannot be saved: {error}; correct its serialization and restart")
 }
 
 /// Calls `read` with the state as `version` represents it.

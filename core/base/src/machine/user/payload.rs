@@ -3,14 +3,11 @@
 //! A payload is [`MARK`], a label, the version for which the command was encoded, and the command. A payload without a
 //! version holds a [`Control`] command.
 
-use std::collections::BTreeSet;
-
 use bytes::Bytes;
 
 use super::agreement::{Agreement, Control};
 use crate::machine::encoding::{self, EncodingError};
-use crate::machine::fingerprint::{Path, hash_of};
-use crate::machine::schema::Schema;
+use crate::machine::fingerprint::hash_of;
 use crate::machine::typed::{Previous, StateMachine};
 
 /// The first byte of every encoded command, which distinguishes it from commands of the built-in state machines.
@@ -30,7 +27,7 @@ pub enum AdmissionError {
     /// The command does not survive encoding.
     #[error(transparent)]
     Encoding(#[from] EncodingError),
-    /// Not all voters would understand the command, for this reason.
+    /// The active version cannot express the command, for this reason.
     #[error("{0}")]
     NeedsUpgrade(String),
 }
@@ -62,51 +59,20 @@ pub fn encode_command_for<S: StateMachine>(
     let new = encoding::encode_command(command)?;
     let old = (previous.commands.command)(&new).map_err(|error| too_new(&error))?;
     let applied: S::Command = encoding::decode_command(&old)?;
-    if let Some(path) = encoding::first_difference(&new, &encoding::encode(&applied)?) {
+    if let Some(path) = encoding::difference(command, &applied)? {
         return Err(too_new(&format_args!("it would lose {path}")));
     }
     Ok(frame(label, version, &old)?)
 }
 
-/// Admits only those commands of one type that all voters understand.
-#[derive(Clone, Debug)]
-pub struct Admission {
-    schema: Schema,
-    paths: BTreeSet<Path>,
-}
-
-impl Admission {
-    /// Examines the command type of `S`.
-    #[must_use]
-    pub fn of<S: StateMachine>() -> Self {
-        let schema = Schema::of::<S::Command>();
-        Self { paths: schema.paths(), schema }
-    }
-
-    /// Whether the cluster accepts every output of [`encode_command`] from a binary with this `version`.
-    #[must_use]
-    pub fn admits_all(&self, agreement: &Agreement, version: u32) -> bool {
-        agreement.version() == Some(version)
-            && agreement.credible_announcements().all(|(_, voter)| self.paths.is_subset(&voter.commands))
-    }
-
-    /// Converts the output of [`encode_command`] to the active version.
-    ///
-    /// # Errors
-    /// Fails if the active version cannot express the command, or if it uses a field or variant that a voter lacks.
-    pub fn admit<S: StateMachine>(&self, agreement: &Agreement, encoded: &[u8]) -> Result<Bytes, AdmissionError> {
-        let command = decode_command::<S>(encoded)?;
-        let label = split_command(encoded).map_or("", |(label, _)| label);
-        let version = agreement.version().unwrap_or(S::VERSION);
-        let payload = encode_command_for::<S>(&command, label, version)?;
-        // `Previous` describes the older voters, which ignore a new field that has its default value.
-        for (node, voter) in agreement.credible_announcements().filter(|(_, voter)| voter.version >= S::VERSION) {
-            if let Some(name) = self.schema.first_unknown(&command, &voter.commands) {
-                return Err(AdmissionError::NeedsUpgrade(format!("{node} does not know `{name}`")));
-            }
-        }
-        Ok(payload)
-    }
+/// Converts the output of [`encode_command`] to the active version.
+///
+/// # Errors
+/// Fails if the active version cannot express the command.
+pub fn admit<S: StateMachine>(agreement: &Agreement, encoded: &[u8]) -> Result<Bytes, AdmissionError> {
+    let command = decode_command::<S>(encoded)?;
+    let label = split_command(encoded).map_or("", |(label, _)| label);
+    encode_command_for::<S>(&command, label, agreement.version().unwrap_or(S::VERSION))
 }
 
 /// Decodes the output of [`encode_command`].
@@ -175,14 +141,33 @@ pub(super) fn unframe(bytes: &[u8]) -> Option<(Header<'_>, &[u8])> {
     postcard::take_from_bytes(bytes.strip_prefix(&[MARK])?).ok()
 }
 
+/// An output that would make the replicas differ.
+pub(super) enum OutputError {
+    /// The active version cannot express it.
+    TooNew(EncodingError),
+    /// Its bytes depend on the order of a hash table.
+    Unordered(EncodingError),
+}
+
 /// Returns the result for an output and its hash, in the `previous` version's format if that is given.
+///
+/// Sessions store results, so a result `is_signed` if the snapshots are.
 pub(super) fn encode_result<S: StateMachine>(
     output: &S::Output,
     previous: Option<&Previous<S>>,
-) -> Result<(Bytes, u64), EncodingError> {
-    let Ok(bytes) = encoding::encode_checked(output) else { return Ok((Bytes::from_static(&[UNENCODABLE_OUTPUT]), 0)) };
+    is_signed: bool,
+) -> Result<(Bytes, u64), OutputError> {
+    let encoded = if is_signed { encoding::encode_deterministic(output) } else { encoding::encode_checked(output) };
+    let bytes = match encoded {
+        Ok(bytes) => bytes,
+        // Not every replica may notice a hidden hash table, so this must not become a result.
+        Err(error) if is_signed && encoding::encode_checked(output).is_ok() => {
+            return Err(OutputError::Unordered(error));
+        }
+        Err(_) => return Ok((Bytes::from_static(&[UNENCODABLE_OUTPUT]), 0)),
+    };
     let (bytes, hash) = match previous {
-        Some(previous) => (previous.commands.output)(&bytes)?,
+        Some(previous) => (previous.commands.output)(&bytes).map_err(OutputError::TooNew)?,
         None => (bytes, hash_of(output)),
     };
     if bytes.len() >= MAX_OUTPUT_BYTES {

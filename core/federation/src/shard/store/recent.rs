@@ -62,6 +62,11 @@ impl Recent {
 }
 
 impl Store {
+    /// The part of the store that is equal on all replicas.
+    pub(in crate::shard) fn without_history(&self) -> impl Serialize {
+        (self, &self.recent.deadlines, &self.recent.sources)
+    }
+
     /// Returns the item for a key, whether or not the group serves its slot.
     pub fn item(&self, slot_key: &(Slot, String)) -> Option<Item> {
         let Value { bytes, revision } = self.keys.get(slot_key)?.clone();

@@ -8,6 +8,7 @@ use tempfile::TempDir;
 
 use super::{Capability, Client, ClientConfig, Operation, TIMEOUT, TestResponse, bearer, free_base, send, until};
 use crate::{Daemon, GroupDaemon};
+use quorumscope_node::os::entropy::EntropyError;
 use quorumscope_node::setup::backup;
 use quorumscope_node::setup::config::{Capacity, NodeConfig, ProtocolKind};
 use quorumscope_node::setup::keys::{self, ClusterPlan};
@@ -41,8 +42,28 @@ impl Nodes {
     /// Like [`Self::start`], and restores the nodes from `saved` if it is given.
     pub(super) async fn start_from(saved: Option<&[u8]>, plan: ClusterPlan, adjust: impl Fn(&mut NodeConfig)) -> Self {
         let plan = ClusterPlan { backup: saved.map(|saved| backup::name(saved).unwrap()), ..plan };
+        let mut nodes = Self::configure(plan, keys::SecretKey::generate, adjust);
+        for config in &nodes.configs {
+            saved.map_or_else(|| Daemon::init(config), |saved| Daemon::restore(config, saved)).unwrap();
+        }
+        for node in 0..nodes.configs.len() {
+            nodes.resume(node).await;
+        }
+        for node in 0..nodes.configs.len() {
+            nodes.ready(node).await;
+        }
+        nodes
+    }
+
+    /// Generates the nodes' files, and neither formats nor starts them.
+    pub(super) fn configure(
+        plan: ClusterPlan,
+        next_key: impl FnMut() -> Result<keys::SecretKey, EntropyError>,
+        adjust: impl Fn(&mut NodeConfig),
+    ) -> Self {
         let dir = TempDir::new().unwrap();
-        let files: Vec<PathBuf> = keys::generate(dir.path(), &ClusterPlan { port: free_base(), ..plan }).unwrap();
+        let files: Vec<PathBuf> =
+            keys::generate_with(dir.path(), &ClusterPlan { port: free_base(), ..plan }, next_key).unwrap();
         let admin = std::fs::read_to_string(dir.path().join("admin.token")).unwrap().trim().to_owned();
         let mut nodes = Self { running: Vec::new(), configs: Vec::new(), admin, dir };
         for file in files {
@@ -51,15 +72,8 @@ impl Nodes {
             config.consensus.request_timeout = Some(TIMEOUT);
             config.consensus.election_timeout = Some(Duration::from_millis(if plan.nodes == 1 { 150 } else { 400 }));
             adjust(&mut config);
-            saved.map_or_else(|| Daemon::init(&config), |saved| Daemon::restore(&config, saved)).unwrap();
             nodes.configs.push(config);
             nodes.running.push(None);
-        }
-        for node in 0..nodes.configs.len() {
-            nodes.resume(node).await;
-        }
-        for node in 0..nodes.configs.len() {
-            nodes.ready(node).await;
         }
         nodes
     }

@@ -15,6 +15,7 @@ mod replacement;
 mod restore_time;
 mod revisions;
 mod sessions;
+mod stored_formats;
 mod streams;
 mod telemetry;
 mod validation;

@@ -4,8 +4,8 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use crate::machine::user::{
-    Admission, Announcement, Control, Hashes, ReplicaInfo, Reporter, ReporterAction, Scope, UserMachine,
-    encode_command, encode_command_for,
+    Announcement, Control, Hashes, ReplicaInfo, Reporter, ReporterAction, Scope, UserMachine, encode_command,
+    encode_command_for,
 };
 use crate::machine::{Context, Previous, RawStateMachine as _, StateMachine};
 use crate::types::{LogIndex, MonoTime, NodeId, TimeDelta, WallTime};
@@ -217,9 +217,9 @@ fn difference_in_unversioned_field_is_found_and_corrected_by_upgrade() {
 fn byzantine_voter_chooses_no_version_and_blocks_no_command() {
     for version in [0, 1, u32::MAX] {
         let mut cluster = Cluster::new(true);
-        cluster.append(3, Control::Announce(Announcement { version, commands: Default::default() }).encode());
+        cluster.append(3, Control::Announce(Announcement { version }).encode());
         cluster.start::<Old>(&[0, 1, 2]);
-        assert!(Admission::of::<Old>().admits_all(cluster.machine(0).agreement(), 1));
+        assert_eq!(cluster.machine(0).version(), Some(1));
 
         cluster.append(3, Control::Check { scope: Scope::Format, from: LogIndex(u64::MAX) }.encode());
         let check = LogIndex(cluster.log.len() as u64);
@@ -241,7 +241,7 @@ fn byzantine_voter_chooses_no_version_and_blocks_no_command() {
 fn upgrade_waits_for_byzantine_voter_with_higher_version() {
     let mut cluster = Cluster::new(true);
     cluster.start::<Old>(&[0, 1, 2]);
-    cluster.append(3, Control::Announce(Announcement { version: 9, commands: Default::default() }).encode());
+    cluster.append(3, Control::Announce(Announcement { version: 9 }).encode());
     cluster.start::<New>(&[0, 1, 2]);
     assert_eq!(cluster.machine(0).version(), Some(1));
     assert_eq!(cluster.machine(0).agreement().upgrade_waits_for(), [NodeId(3)]);
@@ -325,4 +325,31 @@ fn unsupported_version_names_its_remedy() {
     assert!(skipped.to_string().contains("upgrades only from version 1"));
     let undescribed = encode_command_for::<Old>(&Command::Add(1), "", 0).unwrap_err();
     assert!(undescribed.to_string().contains("`StateMachine::previous`"));
+}
+
+/// The initial state does not show the type of its elements.
+#[test]
+#[allow(clippy::disallowed_types, reason = "applications use hash sets")]
+fn nested_hash_set_fails_first_byzantine_check_until_replaced() {
+    #[derive(Default, Serialize, Deserialize)]
+    struct Teams<T> {
+        teams: Vec<T>,
+    }
+
+    impl<T: FromIterator<u64> + Serialize + serde::de::DeserializeOwned + Send + 'static> StateMachine for Teams<T> {
+        type Command = Command;
+        type Output = ();
+
+        fn apply(&mut self, Command::Add(size): Command, _: &Context) {
+            self.teams.push((0..size).collect());
+        }
+    }
+
+    let mut cluster = Cluster::new(true);
+    cluster.start::<Teams<std::collections::HashSet<u64>>>(&[0, 1, 2, 3]);
+    cluster.add(5);
+    let reason = cluster.machine(0).failure().unwrap();
+    assert!(reason.contains("`.teams[0]`") && reason.contains("`BTreeSet`"), "{reason}");
+    cluster.start::<Teams<std::collections::BTreeSet<u64>>>(&[0, 1, 2, 3]);
+    cluster.assert_healthy();
 }

@@ -1,0 +1,246 @@
+//! Compares the data in two encoded values, whatever the order of their collections.
+//!
+//! A leaf is a scalar, or the presence of an array or a map. Its path consists of the map keys that lead to it, without
+//! array indexes. Results depend only on how often each leaf occurs, so all replicas reach the same verdict on a value
+//! with a hash table.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::error::EncodingError;
+use super::item::{Item, MAX_DEPTH, Reader, key_segment};
+use crate::machine::fingerprint::{combine, extend};
+
+type Result<T = ()> = core::result::Result<T, EncodingError>;
+
+const LOSS: &str = "this version of the type would drop or change the stored value; keep its previous name and type, or \
+    raise `StateMachine::VERSION` and convert it in `Previous::restore_with`";
+
+/// What the type has reported while it decoded and encoded a value.
+pub(super) struct Allowances<'a> {
+    /// Whether any leaf may be dropped if it is `None`, zero or empty.
+    pub(super) may_drop_empty: bool,
+    /// The fields that `skip_serializing_if` has omitted.
+    pub(super) skipped_fields: &'a BTreeSet<&'static str>,
+    /// Returns the stored names of unit variants that their enum declares, perhaps as an `alias`.
+    pub(super) declared_variants: &'a dyn Fn() -> BTreeSet<&'static str>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Kind {
+    Nothing,
+    Bool,
+    Unsigned,
+    Negative,
+    Fraction,
+    Text,
+    Container,
+}
+
+/// The value of a leaf. Equal numbers have equal contents, whatever their types.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Content {
+    hash: u64,
+    kind: Kind,
+    is_empty: bool,
+}
+
+/// The hashes of all keys that lead to a leaf, of all but the last, and of the last.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+struct Path {
+    keys: u64,
+    parent: u64,
+    last_key: u64,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Leaf {
+    path: Path,
+    content: Content,
+}
+
+/// Receives a leaf and the number of its occurrences.
+type Visit<'a> = &'a mut dyn FnMut(Leaf, i64) -> Result;
+
+/// Checks that every leaf of `stored` is still in `kept`, which is `stored` after decoding and encoding.
+///
+/// A leaf may have moved to a new path, as it does under a field with an `alias`.
+pub(super) fn check_nothing_lost(stored: &[u8], kept: &[u8], allowances: &Allowances<'_>) -> Result {
+    // This spares an unchanged type the memory for counting.
+    if hash_leaves(stored)? == hash_leaves(kept)? {
+        return Ok(());
+    }
+    let skipped: BTreeSet<_> = allowances.skipped_fields.iter().map(|name| Content::text(name).hash).collect();
+    let mut surplus = surplus(stored, kept)?;
+    let is_skipped = |leaf: &Leaf| leaf.content.is_empty && skipped.contains(&leaf.path.last_key);
+    surplus.retain(|leaf, count| *count < 0 || !is_skipped(leaf));
+
+    // A positive count is lost content, and a negative one is new content.
+    let mut balance = BTreeMap::<Content, i64>::new();
+    for (leaf, count) in &surplus {
+        *balance.entry(leaf.content).or_default() += count;
+    }
+    // An empty field may have been renamed to one with another default.
+    let has_new_data = balance.iter().any(|(content, count)| *count < 0 && !content.is_empty);
+    let lost_texts: i64 =
+        balance.iter().filter(|(content, _)| content.kind == Kind::Text).map(|(_, count)| count).sum();
+
+    let mut lost = balance;
+    lost.retain(|_, count| *count > 0);
+    if allowances.may_drop_empty && !has_new_data {
+        lost.retain(|content, _| !content.is_empty);
+    }
+    if !lost.is_empty() && lost_texts <= 0 {
+        for renamed in (allowances.declared_variants)() {
+            lost.remove(&Content::text(renamed));
+        }
+    }
+    if lost.is_empty() {
+        return Ok(());
+    }
+    surplus.retain(|leaf, _| lost.contains_key(&leaf.content));
+    Err(EncodingError::new(LOSS).inside(&lost_path(stored, &surplus)))
+}
+
+/// Chooses the leaf to blame. One whose content has appeared in the same map was probably only renamed.
+fn lost_path(stored: &[u8], surplus: &BTreeMap<Leaf, i64>) -> String {
+    let in_map = |leaf: &Leaf| (leaf.path.parent, leaf.content);
+    let added: BTreeSet<_> = surplus.iter().filter(|(_, count)| **count < 0).map(|(leaf, _)| in_map(leaf)).collect();
+    let is_missing = |leaf: &Leaf| surplus.get(leaf).is_some_and(|count| *count > 0);
+    let not_renamed = find(stored, |leaf| is_missing(leaf) && !added.contains(&in_map(leaf)));
+    not_renamed.or_else(|| find(stored, is_missing)).unwrap_or_default()
+}
+
+/// Returns the path of a leaf that occurs more often in one value than in the other.
+pub(super) fn first_unmatched(one: &[u8], other: &[u8]) -> Option<String> {
+    let surplus = surplus(one, other).ok()?;
+    let count = |leaf: &Leaf| surplus.get(leaf).copied().unwrap_or(0);
+    find(one, |leaf| count(leaf) > 0).or_else(|| find(other, |leaf| count(leaf) < 0))
+}
+
+/// How much more often each leaf occurs in `one` than in `other`. No count is zero.
+fn surplus(one: &[u8], other: &[u8]) -> Result<BTreeMap<Leaf, i64>> {
+    let mut counts = BTreeMap::<Leaf, i64>::new();
+    for (value, sign) in [(one, 1), (other, -1)] {
+        walk(&mut Reader(value), Path::default(), 0, &mut |leaf, count| {
+            *counts.entry(leaf).or_default() += sign * count;
+            Ok(())
+        })?;
+    }
+    counts.retain(|_, count| *count != 0);
+    Ok(counts)
+}
+
+fn hash_leaves(value: &[u8]) -> Result<u64> {
+    let mut sum = 0_u64;
+    walk(&mut Reader(value), Path::default(), 0, &mut |leaf, count| {
+        sum = sum.wrapping_add(leaf.hash(count));
+        Ok(())
+    })?;
+    Ok(sum)
+}
+
+/// Returns the path of the first wanted leaf in a well-formed value.
+fn find(value: &[u8], is_wanted: impl Fn(&Leaf) -> bool) -> Option<String> {
+    let stop = &mut |leaf, _| if is_wanted(&leaf) { Err(EncodingError::new("found")) } else { Ok(()) };
+    walk(&mut Reader(value), Path::default(), 0, stop).err().map(EncodingError::into_path)
+}
+
+/// Reads one value, and visits its leaves. An error of `visit` gets the leaf's position.
+fn walk(reader: &mut Reader<'_>, path: Path, depth: usize, visit: Visit<'_>) -> Result {
+    if depth > MAX_DEPTH {
+        return Err(EncodingError::too_deep(MAX_DEPTH));
+    }
+    let item = reader.item()?;
+    visit(Leaf { path, content: Content::of(item) }, 1)?;
+    match item {
+        Item::Some => walk(reader, path, depth + 1, visit)?,
+        Item::Bytes(bytes) | Item::ByteArray(bytes) => walk_bytes(bytes, path, visit)?,
+        Item::Array(len) => {
+            for index in 0..len {
+                walk(reader, path, depth + 1, visit).map_err(|error| error.inside(&format!("[{index}]")))?;
+            }
+        }
+        Item::Map(len) => {
+            for _ in 0..len {
+                let key = reader.0;
+                walk_entry(reader, path, depth + 1, visit).map_err(|error| error.inside(&key_segment(key)))?;
+            }
+        }
+        _ => {}
+    }
+    Ok(())
+}
+
+/// A text key may be the name of a field, so it is only part of the path. Any other key also has leaves.
+fn walk_entry(reader: &mut Reader<'_>, parent: Path, depth: usize, visit: Visit<'_>) -> Result {
+    let mut last_key = 0_u64;
+    let mut after_key = Reader(reader.0);
+    if let Item::Text(name) = after_key.item()? {
+        last_key = Content::text(name).hash;
+        *reader = after_key;
+    } else {
+        walk(reader, parent, depth, &mut |leaf, count| {
+            last_key = last_key.wrapping_add(leaf.hash(count));
+            visit(leaf, count)
+        })?;
+    }
+    walk(reader, Path { keys: combine(parent.keys, last_key), parent: parent.keys, last_key }, depth, visit)
+}
+
+/// Visits bytes like the elements of an array, in at most 256 calls.
+fn walk_bytes(bytes: &[u8], path: Path, visit: Visit<'_>) -> Result {
+    let leaf = |byte: u8| Leaf { path, content: Content::of(Item::Unsigned(byte.into())) };
+    if bytes.len() <= 256 {
+        return bytes.iter().try_for_each(|byte| visit(leaf(*byte), 1));
+    }
+    let mut counts = [0; 256];
+    for byte in bytes {
+        counts[usize::from(*byte)] += 1;
+    }
+    for (byte, count) in (0..=u8::MAX).zip(counts) {
+        if count > 0 {
+            visit(leaf(byte), count)?;
+        }
+    }
+    Ok(())
+}
+
+impl Leaf {
+    /// The term of `count` such leaves in a sum of hashes.
+    fn hash(&self, count: i64) -> u64 {
+        combine(self.path.keys, self.content.hash).wrapping_mul(count.cast_unsigned())
+    }
+}
+
+impl Content {
+    fn new(kind: Kind, bytes: &[u8], is_empty: bool) -> Self {
+        Self { hash: extend(kind as u64, bytes), kind, is_empty }
+    }
+
+    fn of(item: Item<'_>) -> Self {
+        match item {
+            Item::None | Item::Unit => Self::new(Kind::Nothing, &[], true),
+            Item::Bool(value) => Self::new(Kind::Bool, &[value.into()], !value),
+            Item::Unsigned(value) => Self::new(Kind::Unsigned, &value.to_le_bytes(), value == 0),
+            Item::Negative(value) => Self::new(Kind::Negative, &value.to_le_bytes(), false),
+            Item::F32(value) => Self::float(value.into()),
+            Item::F64(value) => Self::float(value),
+            Item::Text(text) => Self::text(text),
+            Item::Some => Self::new(Kind::Container, b"some", false),
+            Item::Array(_) | Item::Bytes(_) | Item::ByteArray(_) => Self::new(Kind::Container, b"array", true),
+            Item::Map(_) => Self::new(Kind::Container, b"map", true),
+        }
+    }
+
+    fn text(text: &str) -> Self {
+        Self::new(Kind::Text, text.as_bytes(), text.is_empty())
+    }
+
+    fn float(value: f64) -> Self {
+        let integer = value as i128;
+        if integer as f64 != value {
+            return Self::new(Kind::Fraction, &value.to_le_bytes(), false);
+        }
+        Self::of(u128::try_from(integer).map_or(Item::Negative(integer), Item::Unsigned))
+    }
+}
