@@ -16,6 +16,7 @@ mod restore_time;
 mod retries;
 mod revisions;
 mod sessions;
+mod stored_formats;
 mod streams;
 mod telemetry;
 mod validation;
