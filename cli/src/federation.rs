@@ -236,8 +236,14 @@ fn run_file(path: &Path, run: &RunOptions, format: Format) -> Result<ExitCode, F
         let _ = writeln!(results, "{:<9}  {text} {}", "question", answer.unwrap_or("No choice came true"));
         questions.push(json!({ "text": text, "answer": answer }));
     }
+    let has_settled = player.has_settled();
     let report = player.report();
     let mut output = timeline(&report, &totals(&report));
+    if !has_settled && report.violation.is_none() {
+        let reason = "a fault lasts, or the run ends before the cluster has settled";
+        let _ = writeln!(output.text, "progress not checked: {reason}");
+        output.json["progress_unchecked"] = reason.into();
+    }
     output.text += &results;
     output.json["expectations"] = expectations.into();
     output.json["questions"] = questions.into();

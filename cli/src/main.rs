@@ -1,7 +1,7 @@
 //! The `quorumscope` binary, which contains all native commands.
 //!
 //! Exit codes: 0, success; 1, an expectation or a property failed; 2, invalid input; 3, environment error; 4,
-//! *undecided* (nothing failed, but a check exhausted its budget or cannot evaluate the input).
+//! *undecided* (nothing failed, but a check did not run or did not finish).
 
 mod analysis;
 mod challenge;
@@ -53,7 +53,7 @@ Exit codes:
   1  an expectation or a property failed
   2  invalid input
   3  environment error, such as a file that cannot be written
-  4  undecided: nothing failed, but a check exhausted its budget or cannot evaluate the input";
+  4  undecided: nothing failed, but a check did not run or did not finish";
 
 /// A laboratory for consensus protocols
 #[derive(Debug, Parser)]

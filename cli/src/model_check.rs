@@ -137,7 +137,7 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
     } else {
         report::print(&to_text(&report))?;
     }
-    Ok(if end == StopReason::Violated { ExitCode::FAILURE } else { ExitCode::SUCCESS })
+    Ok(report::exit_code(end == StopReason::Violated, end != StopReason::Exhausted))
 }
 
 fn validate(arguments: &Arguments) -> Result<Bounds, String> {
@@ -228,8 +228,8 @@ fn to_text(report: &Report) -> String {
         None => {
             let _ = writeln!(
                 text,
-                "stopped early by {}: all states less than {} steps deep were explored, {} queued; \
-                 all properties hold so far",
+                "undecided: stopped early by {}: all states less than {} steps deep were explored, {} queued; \
+                 no violation so far",
                 report.ended, report.depth, report.waiting
             );
         }

@@ -109,7 +109,7 @@ export interface Violation {
 export interface Expectation {
   /** A one-line description of the expectation. */
   text: string;
-  /** Whether the expectation held. Absent while it is undecided. */
+  /** Whether the expectation held. Absent while it is pending, or if it could not be checked. */
   held?: boolean;
   /** The evidence against the expectation, or the time at which it was met. */
   detail: string;

@@ -179,7 +179,7 @@ impl Simulation {
         self.run.simulation().digest().to_string()
     }
 
-    /// Returns the property violations found so far.
+    /// Returns the property violations found so far. Only expectations check linearizability and liveness.
     #[wasm_bindgen(unchecked_return_type = "Violation[]")]
     pub fn violations(&self) -> JsValue {
         let violations = self.run.simulation().violations();

@@ -149,7 +149,7 @@ fn conclude(
         output::print(&to_text(&report, took))?;
     }
     let failed = report.tally.seeds_failed > 0 || !report.not_covered.is_empty();
-    Ok(output::exit_code(failed, report.tally.undecided > 0))
+    Ok(output::exit_code(failed, report.tally.undecided > 0 || report.is_unchecked()))
 }
 
 fn read(path: &Path) -> Result<Vec<u8>, Failure> {

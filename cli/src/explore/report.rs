@@ -45,6 +45,14 @@ pub(super) struct Report {
     pub(super) not_covered: Vec<&'static str>,
 }
 
+impl Report {
+    /// Whether no run checked the requested property, or else progress. Disabled rules need not leave any progress.
+    pub(super) fn is_unchecked(&self) -> bool {
+        let is_required = self.property.is_some() || self.rules_off.is_empty();
+        is_required && self.tally.runs > 0 && self.tally.property_unchecked == self.tally.runs
+    }
+}
+
 #[derive(Serialize)]
 pub(super) struct FailureReport {
     pub(super) seed: u64,
@@ -124,6 +132,11 @@ fn failures(report: &Report) -> String {
         if runs < report.runs_asked {
             let _ = writeln!(text, "stopped after {runs} of {} seeds; use --keep-going to continue", report.runs_asked);
         }
+    }
+    if report.first_failure.is_none() && report.is_unchecked() {
+        let property = report.property.as_deref().unwrap_or("progress");
+        let _ =
+            writeln!(text, "undecided  no run checked {property}; try other --faults or --seeds, or a later --until");
     }
     for name in &report.not_covered {
         let _ = writeln!(text, "FAILED  never hit in {runs} runs: {name}; the sweep has not tested what it claims to");

@@ -4,7 +4,8 @@ use std::ops::Range;
 use std::time::{Duration, Instant};
 
 use indicatif::{ProgressBar, ProgressStyle};
-use quorumscope_lab::explore::{Outcome, explore};
+use quorumscope_lab::check::property::LIVENESS;
+use quorumscope_lab::explore::{Outcome, explore_property};
 use quorumscope_lab::scenario::ScenarioError;
 
 use super::search::SearchPlan;
@@ -28,8 +29,9 @@ pub(super) fn sweep(search_plan: &SearchPlan, seeds: Range<u64>, threads: usize)
     let run = |_, seed| {
         let scenario = search_plan.scenario(seed);
         let has_spare = scenario.nodes.len() > search_plan.search.nodes as usize;
-        let outcome = explore(&scenario)?;
-        Ok((Tally::of(seed, &outcome, has_spare, search_plan.is_failure(&outcome)), outcome))
+        let (outcome, is_checked) = explore_property(&scenario, search_plan.property.unwrap_or(LIVENESS))?;
+        let tally = Tally::of(seed, &outcome, has_spare, search_plan.is_failure(&outcome));
+        Ok((Tally { property_unchecked: u64::from(!is_checked), ..tally }, outcome))
     };
     let ends_sweep = |(tally, _): &(Tally, Outcome)| tally.seeds_failed > 0 && !search_plan.search.keep_going;
     let mut result = SweepResult::default();

@@ -17,6 +17,8 @@ pub(super) struct Tally {
     pub(super) first_failed: Option<u64>,
     /// The violated properties, sorted by name. Includes properties other than the one given with `--property`.
     pub(super) broken: Vec<ViolationCount>,
+    /// The number of runs that did not check the property given with `--property`, or else progress.
+    pub(super) property_unchecked: u64,
     pub(super) events: u64,
     pub(super) committed: u64,
     pub(super) undecided: u64,
@@ -59,6 +61,7 @@ impl Tally {
                 .into_iter()
                 .map(|property| ViolationCount { property, runs: 1, first_seed: seed })
                 .collect(),
+            property_unchecked: 0,
             events: outcome.events,
             committed: outcome.committed,
             undecided: outcome.undecided.into(),
@@ -75,6 +78,7 @@ impl Tally {
         add(&mut self.runs, other.runs);
         add(&mut self.with_spare, other.with_spare);
         add(&mut self.seeds_failed, other.seeds_failed);
+        add(&mut self.property_unchecked, other.property_unchecked);
         add(&mut self.events, other.events);
         add(&mut self.committed, other.committed);
         add(&mut self.undecided, other.undecided);

@@ -15,7 +15,9 @@ use quorumscope_figure::scenarios;
 use quorumscope_lab::check::linearizable::{self, Verdict};
 use quorumscope_lab::check::property;
 use quorumscope_lab::explore::{ProgressMonitor, ProgressResult};
-use quorumscope_lab::scenario::{ExpectationResult, Fact, LINEARIZABILITY_BUDGET, MAX_DOCUMENT_BYTES, Run, Scenario};
+use quorumscope_lab::scenario::{
+    ExpectationResult, Fact, LINEARIZABILITY_BUDGET, MAX_DOCUMENT_BYTES, Run, Scenario, UNDECIDED,
+};
 use quorumscope_lab::sim::RecordingLevel;
 use quorumscope_lab::trace::summary::{self, Summary, SummaryEvent};
 use quorumscope_lab::trace::voters::{self, VoterEvent};
@@ -80,8 +82,10 @@ struct Report {
     committed: usize,
     digest: String,
     violations: Vec<ViolationReport>,
-    /// Whether the linearizability check ran out of budget.
+    /// Whether an expectation is undecided, or the linearizability check ran out of budget.
     undecided: bool,
+    /// The reason why linearizability is unknown, if it is.
+    linearizability_unchecked: Option<&'static str>,
     /// The reason why progress after the last fault could not be checked, if any.
     progress_unchecked: Option<String>,
     /// The violations of progress after the last fault. They fail only a scenario without expectations, because one
@@ -231,6 +235,8 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
         trace.finish(&run)?;
     }
     let (violations, undecided) = violations(&run);
+    let linearizability_unchecked =
+        if undecided { Some(UNDECIDED) } else { run.simulation().why_unchecked(property::LINEARIZABILITY) };
     let expects_violation = original.expect.iter().flat_map(|expect| &expect.facts).any(is_violation);
     let failed = run.error().is_some()
         || run.expectations().iter().any(|result| result.held == Some(false))
@@ -249,6 +255,7 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
         rejected,
         voters: voters.into_iter().map(Into::into).collect(),
         undecided,
+        linearizability_unchecked,
         ..make_report(&run, &violations, &progress, &arguments.base_url)
     };
     if arguments.format.json {
@@ -342,6 +349,7 @@ fn make_report(run: &Run, violations: &[Violation], progress: &ProgressResult, p
         digest: simulation.digest().to_string(),
         violations: violations.iter().map(Into::into).collect(),
         undecided: false,
+        linearizability_unchecked: None,
         progress_unchecked: progress.unchecked.map(|reason| reason.to_string()),
         progress_violations: progress.violations.iter().map(Into::into).collect(),
         expectations,

@@ -94,8 +94,9 @@ fn outcome(report: &Report) -> Vec<String> {
     }
     let mut parts =
         vec![format!("{} in {} ms of virtual time", counted(report.committed, "commit"), report.virtual_ms)];
-    if report.violations.is_empty() && !report.undecided {
-        parts.push("safety and linearizability held".into());
+    if report.violations.is_empty() {
+        let checked = if report.linearizability_unchecked.is_some() { "safety" } else { "safety and linearizability" };
+        parts.push(format!("{checked} held"));
     }
     if let Some(reason) = &report.progress_unchecked {
         parts.push(format!("progress not checked: {reason}"));

@@ -475,7 +475,7 @@ fn model_check_reports_rules_without_effect() {
 fn model_check_stops_at_state_limit() {
     let output = quorumscope(&["model-check", "--terms", "3", "--max-states", "20000"]);
     let report_text = text(&output.stdout);
-    assert_eq!(output.status.code(), Some(0), "{report_text}");
+    assert_eq!(output.status.code(), Some(4), "{report_text}");
     assert!(report_text.contains("stopped early by max-states: all states less than "), "{report_text}");
 }
 

@@ -1,4 +1,4 @@
-//! Tests of the verdict that `analyze` prints for histories and counterexamples, and of its errors for other files.
+//! Tests of verdicts and their exit codes, and of the errors of `analyze` for unsupported files.
 
 use std::fs;
 
@@ -35,6 +35,10 @@ fn first_line_and_exit_code_give_verdict() {
         (status("violation1.itf.json", apalache), 1, found),
         (status("example1.itf.json", apalache), 4, "Undecided: the model's property. The file does not say whether"),
         (status("ok.itf.json", r#""status": "ok""#), 0, "Holds: election safety, the model's property."),
+        (status("failed.itf.json", r#""status": "failed""#), 1, found),
+        (status("passed.itf.json", r#""status": "passed""#), 0, "Holds: "),
+        (status("observed.itf.json", r#""status": "observed""#), 0, "Holds: "),
+        (status("odd.itf.json", r#""status": "odd""#), 4, "Undecided: the model's property. The status \"odd\""),
         (sample("quint-two-leaders.itf.json"), 1, "This is a counterexample. Violated: election safety."),
         (sample("etcd-raft-state-trace.ndjson"), 0, "Holds: "),
         (sample("otlp-rust-http.json"), 0, "No check applies"),
@@ -88,4 +92,23 @@ fn federation_survives_leader_crash_during_migration() {
     let report_text = text(&output.stdout);
     assert_eq!(output.status.code(), Some(0), "{output:?}");
     assert!((1..=3).any(|voter| report_text.contains(&format!("script  n{voter} crashes for 1"))), "{report_text}");
+}
+
+#[test]
+fn unchecked_expectation_exits_with_4() {
+    let scenario = "protocol = 'raft'\nnodes = 3\nuntil = '1s'\n\
+                    expect = [{ at = '1s', invariant = 'liveness-after-calm' }]";
+    let output = quorumscope(&["run", &file("unchecked.toml", scenario)]);
+    let report_text = text(&output.stdout);
+    assert_eq!(output.status.code(), Some(4), "{output:?}");
+    assert!(report_text.contains("(not checked: ") && report_text.contains("; safety held"), "{report_text}");
+}
+
+#[test]
+fn sweep_that_never_checks_its_property_exits_with_4() {
+    let sweep = ["explore", "--protocol", "raft", "--seeds", "1", "--faults", "none", "--property"];
+    for (property, code) in [("edge-state", 4), ("linearizability", 0), ("requests-complete", 0)] {
+        let output = quorumscope(&[&sweep[..], &[property]].concat());
+        assert_eq!(output.status.code(), Some(code), "{property}: {output:?}");
+    }
 }

@@ -157,6 +157,13 @@ pub trait Protocol: Clone {
         false
     }
 
+    /// Checks the order of the node's indexes, watermarks and views between two steps. Simulators and test clusters
+    /// call this after every step, so it must be cheap. With a rule switched off, nothing is promised or checked.
+    ///
+    /// # Errors
+    /// Returns the first invariant that does not hold.
+    fn check_invariants(&self) -> Result<(), &'static str>;
+
     /// Lists the size of each queue and cache, in time proportional to their number of items.
     fn buffers(&self, usage: &mut Vec<BufferUsage>) {
         let _ = usage;

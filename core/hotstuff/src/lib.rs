@@ -74,7 +74,7 @@ pub use message::{
 };
 use pacemaker::Pacemaker;
 use quorumscope_base::crypto::{Hash256, SignatureCheck};
-use quorumscope_base::internal::{Accuser, Execution, Kernel, Snapshots, reject_unsigned};
+use quorumscope_base::internal::{Accuser, Execution, Kernel, Snapshots, reject_unsigned, require};
 use quorumscope_base::log::Log;
 use quorumscope_base::membership::Membership;
 use quorumscope_base::protocol::{self, Input, Outcome, Protocol, ReadConsistency};
@@ -281,6 +281,20 @@ impl<R: Rules> Protocol for HotStuff<R> {
 
     fn disputed_checkpoint(&self) -> Option<LogIndex> {
         self.snapshots.disputed(&self.quorum, self.awaits_checkpoint())
+    }
+
+    fn check_invariants(&self) -> Result<(), &'static str> {
+        if !self.config.rules.all_on() {
+            return Ok(());
+        }
+        self.kernel.check_invariants()?;
+        require(self.root.view <= self.committed.view, "the root of the block tree is committed")?;
+        require(self.root.index <= self.committed.index, "the root's entries are committed")?;
+        require(self.high.view <= self.newest.view, "no QC is above the newest one")?;
+        require(self.high.view < self.view, "the view is above the highest QC")?;
+        require(self.voting.lock.view < self.view, "the locked block is from an earlier view")?;
+        let last_vote = self.voting.vote.unwrap_or_default();
+        require(last_vote.view <= self.voting.voted, "a vote closes its view to further votes")
     }
 
     fn buffers(&self, usage: &mut Vec<BufferUsage>) {

@@ -62,6 +62,13 @@ impl<R: Rules> Protocol for Hybrid<R> {
         self.writes.is_last_by(Part::Bft) && self.bft.as_ref().is_some_and(Protocol::may_defer_last_write)
     }
 
+    fn check_invariants(&self) -> Result<(), &'static str> {
+        for instance in self.opening.iter().chain(&self.bft) {
+            instance.check_invariants()?;
+        }
+        self.rounds.check_invariants()
+    }
+
     fn buffers(&self, usage: &mut Vec<BufferUsage>) {
         self.rounds.buffers(usage);
         for instance in self.opening.iter().chain(&self.bft) {

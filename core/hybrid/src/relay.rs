@@ -145,7 +145,7 @@ impl<R: Rules> Hybrid<R> {
                 Effect::Read { request, index, consistency } if applies => out.read(request, index, consistency),
                 Effect::RespondToOperator(response) => out.respond_to_operator(response),
                 Effect::Diverged(index) => out.diverged(index),
-                Effect::Fatal(fact) => drop(out.check(false, fact)),
+                Effect::Fatal(fact) => out.fatal(fact),
                 Effect::Note(ReplicaEvent::Own(event)) => out.note(|| ReplicaEvent::Own(wrap_event(event))),
                 Effect::Note(ReplicaEvent::Evidence(event)) => out.note(|| event.into()),
                 Effect::Note(ReplicaEvent::Epoch(event)) => out.note(|| event.into()),

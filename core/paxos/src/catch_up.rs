@@ -215,7 +215,10 @@ impl<R: Rules> Paxos<R> {
         out: &mut Effects,
     ) {
         self.catch_up.taking = false;
-        let Some(last) = self.log.get(index).filter(|_| self.can_snapshot(index)) else { return };
+        if !self.can_snapshot(index) {
+            return;
+        }
+        let Some(last) = self.log.get(index) else { return out.fatal("a snapshot's last entry is in the log") };
         let membership = self.members.at(index.next()).clone();
         let meta =
             SnapshotMeta { index, term: last.term, log_time: last.log_time, membership, digest, subscription: None };

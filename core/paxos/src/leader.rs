@@ -10,7 +10,7 @@ use quorumscope_base::rules::{Rule, Rules};
 use quorumscope_base::types::{LogIndex, MonoTime, NodeId};
 
 use super::buffers::fits;
-use super::{Ballot, Body, Effects, Event, Paxos, StepDownReason, ValueOrigin};
+use super::{Ballot, Body, Effects, Event, LEADER_HAS_BALLOT, Paxos, StepDownReason, ValueOrigin};
 
 /// A pending read at the leader.
 #[derive(Clone, Debug)]
@@ -82,7 +82,7 @@ impl<R: Rules> Paxos<R> {
     /// Retransmits unacknowledged Accepts. The value must stay the same, because it may have been chosen even though no
     /// response arrived.
     fn resend_accepts(&mut self, out: &mut Effects) {
-        let Some(mut proposer) = self.proposer.take() else { return };
+        let Some(mut proposer) = self.proposer.take() else { return out.fatal(LEADER_HAS_BALLOT) };
         for slot in proposer.slots.iter_mut().filter(|slot| !slot.chosen) {
             if !std::mem::replace(&mut slot.overdue, true) {
                 continue;
@@ -97,7 +97,7 @@ impl<R: Rules> Paxos<R> {
     }
 
     pub(super) fn send_heartbeats(&mut self, out: &mut Effects) {
-        let Some(proposer) = &mut self.proposer else { return };
+        let Some(proposer) = &mut self.proposer else { return out.fatal(LEADER_HAS_BALLOT) };
         proposer.beat += 1;
         let (ballot, beat) = (proposer.ballot, proposer.beat);
         for to in self.members.nodes_from(self.chosen().next()) {

@@ -75,7 +75,7 @@ impl<R: Rules> Paxos<R> {
             out.note(|| Event::Change(ChangeStage::Learned(*from, Box::new(members.clone()))));
         }
         self.hard.trim(entry.index);
-        self.log.append(Arc::clone(&entry));
+        out.check(self.log.append(Arc::clone(&entry)), "the log has no gap");
         self.persist.append(entry.into());
     }
 

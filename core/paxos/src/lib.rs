@@ -43,7 +43,7 @@ pub use leap::log_time_after;
 use members::Members;
 pub use message::{Ballot, Body, HardState, Message, Vote};
 use proposer::Proposer;
-use quorumscope_base::internal::Persist;
+use quorumscope_base::internal::{Persist, require};
 use quorumscope_base::log::Log;
 use quorumscope_base::membership::Membership;
 use quorumscope_base::protocol::{self, Input, Protocol, Role, Status, Timer, TimerKind};
@@ -59,6 +59,8 @@ type Effects = protocol::Effects<Message, HardState, Event>;
 /// Maximum number of messages to handle while no write completes. Further messages are dropped, because each could
 /// queue another write.
 const MAX_BACKLOG: u32 = 16_384;
+
+const LEADER_HAS_BALLOT: &str = "a leader has its own ballot";
 
 /// One Multi-Paxos node.
 #[derive(Clone, Debug)]
@@ -211,6 +213,25 @@ impl<R: Rules> Protocol for Paxos<R> {
             progress: Vec::new(),
             detail: Some(Box::new(ReplicaStatus { members: self.membership().clone(), ahead })),
         }
+    }
+
+    fn check_invariants(&self) -> Result<(), &'static str> {
+        if !self.rules.all_on() {
+            return Ok(());
+        }
+        let promised = self.hard.promised;
+        require(self.applied <= self.apply_requested, "only requested entries are applied")?;
+        require(self.apply_requested <= self.chosen(), "only chosen values are applied")?;
+        require(self.log.base().index <= self.catch_up.snapshot_index(), "a snapshot covers the compacted values")?;
+        require(promised.round <= self.highest_round, "the next ballot is above the promised one")?;
+        for vote in &self.hard.accepted {
+            require(vote.ballot <= promised, "no vote is above the promised ballot")?;
+            require(vote.value.index > self.hard.chosen, "the votes of the chosen prefix are discarded")?;
+        }
+        let Some(proposer) = &self.proposer else { return require(!self.leads(), LEADER_HAS_BALLOT) };
+        require(proposer.ballot == promised, "a proposer has promised its own ballot")?;
+        let is_ordered = proposer.slots.is_sorted_by(|a, b| a.value.index < b.value.index);
+        require(is_ordered, "a ballot proposes once in each instance, in order")
     }
 
     fn buffers(&self, usage: &mut Vec<BufferUsage>) {

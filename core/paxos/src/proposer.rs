@@ -16,7 +16,7 @@ use quorumscope_base::types::{ClientId, LogIndex, NodeId, RequestNumber};
 use super::buffers::fits;
 use super::leader::{PendingRead, ProgressCheck};
 use super::members::{is_quorum, reject_change};
-use super::{Ballot, Body, ChangeStage, Effects, Event, Paxos, StepDownReason, ValueOrigin, Vote};
+use super::{Ballot, Body, ChangeStage, Effects, Event, LEADER_HAS_BALLOT, Paxos, StepDownReason, ValueOrigin, Vote};
 
 /// The state of one ballot at its proposer.
 #[derive(Clone, Debug, Default)]
@@ -227,7 +227,7 @@ impl<R: Rules> Paxos<R> {
     /// Phase 2a. Votes for the same value in earlier ballots do not count, because an intermediate ballot's value could
     /// still be chosen.
     pub(super) fn propose(&mut self, value: Arc<Entry>, origin: ValueOrigin, out: &mut Effects) {
-        let Some(proposer) = &mut self.proposer else { return };
+        let Some(proposer) = &mut self.proposer else { return out.fatal(LEADER_HAS_BALLOT) };
         let ballot = proposer.ballot;
         let mut accepted_by = Vec::new();
         if !self.rules.on(Rule::PaxosCountOneBallot) {

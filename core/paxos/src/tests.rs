@@ -293,3 +293,19 @@ fn acceptor_limits_bytes_of_votes() {
     cluster.restart(2).propose(1, "abc").run(&[2]);
     assert_eq!(cluster.node(2).hard.accepted.len(), 1, "only the next instance is exempt");
 }
+
+#[test]
+#[should_panic(expected = "a leader has its own ballot")]
+fn cluster_checks_invariants() {
+    Cluster::led(3).nodes[0].act(|paxos, _| paxos.proposer = None);
+}
+
+#[test]
+fn leader_without_ballot_halts() {
+    let node = &mut Cluster::led(3).nodes[0];
+    node.act(|paxos, out| {
+        paxos.proposer = None;
+        paxos.send_heartbeats(out);
+    });
+    assert!(node.stop_reason().is_some());
+}

@@ -17,7 +17,7 @@ use quorumscope_base::types::{NodeId, Now, Sequence};
 use super::event::IgnoreReason;
 use super::message::Message;
 use super::persist::PersistExt as _;
-use super::{Effects, Pbft};
+use super::{Effects, ONLY_VOTERS, Pbft};
 
 impl<R: Rules> Pbft<R> {
     /// Multicasts ⟨CHECKPOINT, n, d, i⟩, where d is the digest of the state after request n (§4.3).
@@ -36,7 +36,7 @@ impl<R: Rules> Pbft<R> {
         }
 
         // 3. Sign the digest, and send it to all other replicas.
-        let Some(signer) = &self.kernel.signer else { return };
+        let Some(signer) = &self.kernel.signer else { return out.fatal(ONLY_VOTERS) };
         let signature = signer.sign(&checkpoint.statement(&self.kernel.domain));
         explain!(out, "snapshot.send", true, [sequence, checkpoint.snapshot]);
         self.broadcast(&Message::Checkpoint(Box::new((checkpoint, signature))), None, out);

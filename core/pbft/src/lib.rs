@@ -82,7 +82,9 @@ use extensions::{accuse, timers};
 pub use hard::{HardSlot, HardState};
 pub use message::{CommitCertificate, Committed, Message, PrePrepare, Relayed, Stable, Stage, StatusReport, Vote};
 use quorumscope_base::crypto::SignatureCheck;
-use quorumscope_base::internal::{Accuser, Kernel, LeaderMonitor, RateLimiter, Snapshots, Timers, reject_unsigned};
+use quorumscope_base::internal::{
+    Accuser, Kernel, LeaderMonitor, RateLimiter, Snapshots, Timers, reject_unsigned, require,
+};
 use quorumscope_base::log::Log;
 use quorumscope_base::membership::Membership;
 use quorumscope_base::protocol::{self, Input, Protocol, RuleOutcome};
@@ -99,6 +101,11 @@ use slots::{Slots, ViewChanges};
 pub use status::{Phase, ReplicaStatus, SlotStatus};
 
 type Effects = protocol::Effects<Message, HardState, ReplicaEvent<Event>>;
+
+// Invariants on which the handlers rely. `step` and `check_sender` establish the first.
+const ONLY_VOTERS: &str = "only voters with a key take part";
+const HAS_PRIMARY: &str = "every view has a primary";
+const HAS_SLOT: &str = "the log covers the watermarks";
 
 /// One PBFT replica.
 #[derive(Clone, Debug)]
@@ -300,6 +307,31 @@ impl<R: Rules> Protocol for Pbft<R> {
 
     fn may_defer_last_write(&self) -> bool {
         self.write_deferred_until.is_some()
+    }
+
+    fn check_invariants(&self) -> Result<(), &'static str> {
+        if !self.config.rules.all_on() {
+            return Ok(());
+        }
+        self.kernel.check_invariants()?;
+        let watermarks = self.watermarks();
+        require(self.slots.first() <= watermarks.low.next(), HAS_SLOT)?;
+        require(
+            self.order.through <= watermarks.high.max(self.executed),
+            "nothing is ordered above the high watermark",
+        )?;
+        let entered = self.new_view.as_ref().map_or(Term(0), |new_view| new_view.view);
+        if self.changing {
+            require(entered < self.view, "a view change leads to a later view")?;
+        } else {
+            require(entered == self.view, "each view but the first begins with a NEW-VIEW")?;
+        }
+        if let Some(slot) = self.slots.get(self.executed.next())
+            && let Some(prepared) = &slot.hard.prepared
+        {
+            require(prepared.subject.view <= entered, "nothing is prepared in a view that has not begun")?;
+        }
+        Ok(())
     }
 
     fn buffers(&self, usage: &mut Vec<BufferUsage>) {

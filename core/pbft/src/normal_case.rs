@@ -21,7 +21,7 @@ use super::event::{Event, IgnoreReason, PrePrepareRejection};
 use super::message::{CommitCertificate, Message, PrePrepare, Relayed, Vote};
 use super::persist::PersistExt as _;
 use super::slots::Votes;
-use super::{Effects, Pbft, Prepared, Value, VoteTarget};
+use super::{Effects, HAS_PRIMARY, HAS_SLOT, ONLY_VOTERS, Pbft, Prepared, Value, VoteTarget};
 
 // Request.
 impl<R: Rules> Pbft<R> {
@@ -142,7 +142,7 @@ impl<R: Rules> Pbft<R> {
 
     /// On the primary, multicasts ⟨⟨PRE-PREPARE, v, n, d⟩, m⟩ (§4.2).
     pub(super) fn send_pre_prepare(&mut self, now: Now, bundles: Vec<Arc<Bundle>>, out: &mut Effects) {
-        let Some(signer) = self.kernel.signer.clone() else { return };
+        let Some(signer) = self.kernel.signer.clone() else { return out.fatal(ONLY_VOTERS) };
         let value = self.stamp_batch(now, bundles);
         let view = self.view;
         let hash = value.hash();
@@ -202,7 +202,7 @@ impl<R: Rules> Pbft<R> {
 
         // 4. One digest for each v and n. Otherwise two requests could both be prepared there.
         let is_enforced = self.on(Rule::PbftOneDigestPerSlot);
-        let Some(slot) = self.slots.at(sequence) else { return };
+        let Some(slot) = self.slots.at(sequence) else { return out.fatal(HAS_SLOT) };
         let accepted = slot.accepted_in(view).map(|accepted| accepted.hash);
         let is_only_digest = accepted.is_none_or(|accepted| accepted == hash);
         let outcome = RuleOutcome::of(is_only_digest, is_enforced);
@@ -243,7 +243,7 @@ impl<R: Rules> Pbft<R> {
         value: Arc<Value>,
         out: &mut Effects,
     ) {
-        let Some(slot) = self.slots.at(subject.sequence) else { return };
+        let Some(slot) = self.slots.at(subject.sequence) else { return out.fatal(HAS_SLOT) };
         let write = self.kernel.persist.slot(subject.sequence);
         if !slot.hard.has_written(subject.hash) {
             write.add_body(Arc::clone(&value));
@@ -260,9 +260,9 @@ impl<R: Rules> Pbft<R> {
     pub(super) fn send_prepare(&mut self, subject: VoteTarget, value: Arc<Value>, out: &mut Effects) {
         let VoteTarget { view, sequence, hash } = subject;
         let is_backup = !self.is_primary();
-        let Some(signer) = &self.kernel.signer else { return };
-        let Some(index) = self.index_of(self.kernel.id) else { return };
-        let Some(slot) = self.slots.at(sequence) else { return };
+        let Some(signer) = &self.kernel.signer else { return out.fatal(ONLY_VOTERS) };
+        let Some(index) = self.index_of(self.kernel.id) else { return out.fatal(ONLY_VOTERS) };
+        let Some(slot) = self.slots.at(sequence) else { return out.fatal(HAS_SLOT) };
 
         // 1. The log holds the request beside its pre-prepare.
         for bundle in value.batch().bundles() {
@@ -325,7 +325,7 @@ impl<R: Rules> Pbft<R> {
         }
 
         // Log the prepare. Only a replica's first one for v and n counts.
-        let Some(index) = self.index_of(from) else { return };
+        let Some(index) = self.index_of(from) else { return out.fatal(ONLY_VOTERS) };
         let Some(slot) = self.slots.at(sequence) else { return };
         let is_new = slot.prepares.add(index, self.quorum.voters().len(), &vote.subject, vote.signature);
         explain!(out, "prepare.log", is_new, [from, sequence, hash]);
@@ -347,7 +347,7 @@ impl<R: Rules> Pbft<R> {
     /// 2. Matching prepares from 2f different backups.
     fn check_prepared(&mut self, sequence: Sequence, out: &mut Effects) {
         let view = self.view;
-        let Some(primary) = self.primary() else { return };
+        let Some(primary) = self.primary() else { return out.fatal(HAS_PRIMARY) };
         let Some(slot) = self.slots.get(sequence) else { return };
         if slot.is_prepared_in(view) {
             return;
@@ -412,8 +412,8 @@ impl<R: Rules> Pbft<R> {
     /// Multicasts ⟨COMMIT, v, n, d, i⟩ for a prepared request (§4.2).
     fn send_commit(&mut self, subject: VoteTarget, out: &mut Effects) {
         let VoteTarget { view, sequence, hash } = subject;
-        let Some(index) = self.index_of(self.kernel.id) else { return };
-        let Some(signer) = &self.kernel.signer else { return };
+        let Some(index) = self.index_of(self.kernel.id) else { return out.fatal(ONLY_VOTERS) };
+        let Some(signer) = &self.kernel.signer else { return out.fatal(ONLY_VOTERS) };
 
         // 1. A commit promises that the certificate will be in this replica's view changes, so it waits for the disk.
         let vote = Vote { subject, signature: signer.sign(&subject.commit(&self.kernel.domain)) };
@@ -462,7 +462,7 @@ impl<R: Rules> Pbft<R> {
         }
 
         // Log the commit. Only a replica's first one for v and n counts.
-        let Some(index) = self.index_of(from) else { return };
+        let Some(index) = self.index_of(from) else { return out.fatal(ONLY_VOTERS) };
         let Some(slot) = self.slots.at(sequence) else { return };
         let is_new = slot.commits.add(index, self.quorum.voters().len(), &vote.subject, vote.signature);
         explain!(out, "commit.log", is_new, [from, sequence, hash]);

@@ -19,7 +19,9 @@ use quorumscope_base::types::{NodeId, Now, Sequence, Term, TimeDelta};
 use super::event::{Event, IgnoreReason, NewViewRejection, ViewChangeReason};
 use super::message::Message;
 use super::persist::PersistExt as _;
-use super::{Assigned, Effects, NewView, NewViewPlan, Pbft, ViewChange, VoteTarget, follows};
+use super::{
+    Assigned, Effects, HAS_PRIMARY, HAS_SLOT, NewView, NewViewPlan, ONLY_VOTERS, Pbft, ViewChange, VoteTarget, follows,
+};
 
 // The timer.
 impl<R: Rules> Pbft<R> {
@@ -115,7 +117,7 @@ impl<R: Rules> Pbft<R> {
 
         // 2. Send the stable checkpoint with its proof C, and in P a certificate for each request prepared after it.
         // The message waits for the disk, or the replica could vote in the old view again after a restart.
-        let Some(change) = self.own_view_change() else { return };
+        let Some(change) = self.own_view_change() else { return out.fatal(ONLY_VOTERS) };
         let is_complete = change.prepared.len() == self.slots.prepared_after(change.low()).count();
         explain!(out, "leave.prepared", RuleOutcome::of(is_complete, false), [to, change.low(), change.prepared.len()]);
         self.broadcast(&Message::ViewChange(Arc::clone(&change)), self.barrier(Rule::PbftPersistBeforeViewChange), out);
@@ -247,7 +249,7 @@ impl<R: Rules> Pbft<R> {
 impl<R: Rules> Pbft<R> {
     /// On the new primary, multicasts ⟨NEW-VIEW, v+1, V, O⟩ (§4.4).
     fn send_new_view(&mut self, now: Now, out: &mut Effects) {
-        let Some(signer) = self.kernel.signer.clone() else { return };
+        let Some(signer) = self.kernel.signer.clone() else { return out.fatal(ONLY_VOTERS) };
         let view = self.view;
 
         // 1. V holds the primary's own view change and 2f others.
@@ -357,7 +359,7 @@ impl<R: Rules> Pbft<R> {
     /// Enters a view, as its primary or as a backup (§4.4).
     fn enter_view(&mut self, now: Now, new_view: &Arc<NewView>, plan: &NewViewPlan, out: &mut Effects) {
         let view = new_view.view;
-        let Some(primary) = self.quorum.primary_of(view) else { return };
+        let Some(primary) = self.quorum.primary_of(view) else { return out.fatal(HAS_PRIMARY) };
 
         // 1. From now on, the replica accepts the messages of this view.
         self.view = view;
@@ -417,7 +419,7 @@ impl<R: Rules> Pbft<R> {
         explain!(out, "redo.once", sequence > self.executed, [sequence, self.executed]);
 
         // 2. O carries only digests. Without the request, log the pre-prepare, and vote once the request is fetched.
-        let Some(slot) = self.slots.at(sequence) else { return true };
+        let Some(slot) = self.slots.at(sequence) else { return out.check(false, HAS_SLOT) };
         let request = if hash == self.null.hash() { Some(&self.null) } else { slot.hard.value(hash) };
         explain!(out, "redo.request", request.is_some(), [sequence, hash]);
         let Some(request) = request.cloned() else {

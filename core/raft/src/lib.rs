@@ -60,6 +60,7 @@ pub use message::{
     Message, ReadIndex, ReadIndexReply, ReadToken, Relay, Relayed, RequestVote, RequestVoteReply, TimeoutNow,
 };
 pub use profile::Profile;
+use quorumscope_base::internal::require;
 pub use quorumscope_base::log::Log;
 use quorumscope_base::protocol::{self, Input, Protocol};
 use quorumscope_base::quorum::QuorumSystem;
@@ -141,6 +142,28 @@ impl<R: Rules, Q: QuorumSystem> Protocol for Raft<R, Q> {
             progress: self.progress_status(),
             detail: None,
         }
+    }
+
+    fn check_invariants(&self) -> Result<(), &'static str> {
+        if !self.config.rules.all_on() {
+            return Ok(());
+        }
+        let last_index = self.log.last_index();
+        require(self.last_applied <= self.apply_requested, "only requested entries are applied")?;
+        require(self.apply_requested <= self.commit_index, "only committed entries are applied")?;
+        require(self.log.base().index <= self.commit_index, "only committed entries are compacted")?;
+        require(self.commit_index <= last_index, "commitIndex is within the log")?;
+        require(self.log.last_term() <= self.hard.current_term, "no entry is from a term after currentTerm")?;
+        if let Role::Candidate { .. } | Role::Leader(_) = self.role {
+            require(self.hard.voted_for == Some(self.id), "a candidate or leader has voted for itself")?;
+        }
+        if let Role::Leader(leader) = &self.role {
+            for progress in &leader.progress {
+                require(progress.match_index < progress.next_index, "nextIndex is after matchIndex")?;
+                require(progress.match_index <= last_index, "matchIndex is within the leader's log")?;
+            }
+        }
+        Ok(())
     }
 
     fn buffers(&self, usage: &mut Vec<BufferUsage>) {

@@ -39,6 +39,10 @@ impl<P: Protocol> TwinCopy<P> {
         self.0.protocol()
     }
 
+    pub(crate) fn has_halted(&self) -> bool {
+        self.0.stop_reason().is_some()
+    }
+
     pub(crate) fn deadline(&self) -> Option<MonoTime> {
         self.0.next_deadline()
     }

@@ -117,6 +117,13 @@ impl History {
         self.operations.len() as u64
     }
 
+    /// Returns whether any key-value operation has a response. The linearizability check judges only those.
+    pub(crate) fn has_checkable_response(&self) -> bool {
+        self.operations.iter().any(|invoked| {
+            matches!((&invoked.operation, &invoked.outcome), (AnyCommand::Kv(_), Outcome::Completed { .. }))
+        })
+    }
+
     /// Returns whether no operation was invoked.
     #[must_use]
     pub fn is_empty(&self) -> bool {

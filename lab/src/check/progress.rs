@@ -129,6 +129,18 @@ impl ProgressChecks {
         caught_up
     }
 
+    /// Whether `property` has a bound in this period, and the period has lasted longer than a response may take. A
+    /// replica that still has time to catch up leaves its convergence open.
+    pub(crate) fn covers(&self, property: &str, now: Time) -> bool {
+        let is_judged = match property {
+            VIEWS_STABILIZE => self.bounds.view_changes.is_some(),
+            LATENCY_UNDER_LOAD => self.bounds.latency.is_some(),
+            REPLICAS_CONVERGE => self.all_are_current(),
+            _ => !self.waiting.is_empty(),
+        };
+        is_judged && now - self.began > self.bounds.response
+    }
+
     /// Whether every replica is current.
     pub(crate) fn all_are_current(&self) -> bool {
         self.lagging.iter().all(Option::is_none)

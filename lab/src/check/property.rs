@@ -49,6 +49,9 @@ pub const VIEWS_STABILIZE: &str = "Views stabilize";
 /// In a Byzantine protocol, a slow or dead leader does not set the pace of an honest cluster for long.
 pub const LATENCY_UNDER_LOAD: &str = "Latency under load";
 
+/// An honest node keeps its own invariants.
+pub const BROKEN_INVARIANT: &str = "broken invariant";
+
 /// Every queue and cache of an honest node stays within its limit in bytes. The simulator checks this itself.
 pub const BOUNDED_MEMORY: &str = "Bounded memory";
 

@@ -71,14 +71,32 @@ impl Outcome {
 /// # Errors
 /// Fails if the scenario's settings are invalid.
 pub fn explore(scenario: &Scenario) -> Result<Outcome, ScenarioError> {
+    Ok(check_run(&mut Run::new(scenario)?))
+}
+
+/// Like [`explore`], and also returns whether the run has checked `property`.
+///
+/// # Errors
+/// Fails if the scenario's settings are invalid.
+pub fn explore_property(scenario: &Scenario, property: &str) -> Result<(Outcome, bool), ScenarioError> {
     let mut run = Run::new(scenario)?;
+    let outcome = check_run(&mut run);
+    let is_monitored =
+        [property::LIVENESS, property::CLIENT_REQUEST].contains(&property) || property::RECOVERY.contains(&property);
+    let has_run =
+        if is_monitored { outcome.unchecked.is_none() } else { run.simulation().why_unchecked(property).is_none() };
+    let is_checked = has_run || outcome.violates(property);
+    Ok((outcome, is_checked))
+}
+
+fn check_run(run: &mut Run) -> Outcome {
     run.set_recording(false);
-    let mut monitor = ProgressMonitor::new(&run);
+    let mut monitor = ProgressMonitor::new(run);
     while monitor.next_at().is_some() {
-        monitor.advance(&mut run);
+        monitor.advance(run);
     }
     run.run_to_end();
-    let ProgressResult { violations: mut at_the_end, unchecked, remaining_faults } = monitor.finish(&run);
+    let ProgressResult { violations: mut at_the_end, unchecked, remaining_faults } = monitor.finish(run);
     let simulation = run.simulation();
     let now = simulation.now();
     let mut undecided = false;
@@ -95,7 +113,7 @@ pub fn explore(scenario: &Scenario) -> Result<Outcome, ScenarioError> {
         at_the_end.push(Violation { at: now, node: None, property: UNPLAYABLE.into(), detail: error.to_string() });
     }
     violations.extend(at_the_end);
-    Ok(Outcome {
+    Outcome {
         violations,
         undecided,
         unchecked,
@@ -105,7 +123,7 @@ pub fn explore(scenario: &Scenario) -> Result<Outcome, ScenarioError> {
         digest: simulation.digest(),
         coverage: simulation.coverage().clone(),
         remaining_faults,
-    })
+    }
 }
 
 /// Runs a scenario and returns the first violation of `property`.

@@ -205,6 +205,9 @@ impl LocalState {
         let committed = self.raft.commit_index();
         let mut out = Effects::new();
         self.raft.step(Now { mono: self.mono, wall: WallTime(0) }, input, &mut out);
+        if let Err(invariant) = self.raft.check_invariants() {
+            out.fatal(invariant);
+        }
         let leads = (self.raft.role() == Role::Leader).then(|| self.raft.current_term());
         if leads.is_some() && leads != led {
             outcome.elected = leads.map(|term| small(term.0));

@@ -80,7 +80,7 @@ impl FactContext<'_> {
                 return Err(with_disk(with_disk(detail, *first, reference), *node, state).into());
             }
         }
-        Ok(())
+        self.are_running(targets)
     }
 
     pub(super) fn applied_equal(&self) -> Result<(), Unmet> {

@@ -3,6 +3,10 @@
 //! An expectation *at* an instant is checked after all events of that instant. One *by* a time passes as soon as it
 //! holds. An *always* expectation is checked after every event, and a selector that matches no node yet does not fail
 //! it. `facts` evaluates a fact at the current moment.
+//!
+//! No expectation passes without a chance to fail. If the facts of a *by* expectation hold from the start, they must
+//! hold at the deadline, or become true again before it. An *always* expectation whose selectors never match is
+//! undecided.
 
 use quorumscope_core::types::Time;
 
@@ -27,7 +31,7 @@ pub struct ExpectationResult {
 }
 
 impl ExpectationResult {
-    /// Whether a check exhausted its budget, so that the expectation neither passed nor failed.
+    /// Whether a check did not run or exhausted its budget, so that the expectation neither passed nor failed.
     #[must_use]
     pub fn is_undecided(&self) -> bool {
         self.held.is_none() && self.settled.is_some()
@@ -38,6 +42,8 @@ impl ExpectationResult {
 #[derive(Clone, Debug)]
 pub(super) struct Evaluator {
     results: Vec<ExpectationResult>,
+    /// For a `by` expectation, whether its facts have been false. For an `always` one, whether they have been true.
+    is_exercised: Vec<bool>,
     /// The number of pending expectations that are checked after every event.
     watched: u32,
 }
@@ -52,7 +58,18 @@ impl Evaluator {
         let steps = scenario.steps.iter().filter_map(|step| Some((step, expected_by(step)?)));
         let of_steps = steps.map(|(step, facts)| open(step.text(), sentence::at_step(step, facts)));
         let watched = expect.iter().filter(|expect| is_watched(expect)).count();
-        Self { results: own.chain(of_steps).collect(), watched: u32::try_from(watched).unwrap_or(u32::MAX) }
+        Self {
+            results: own.chain(of_steps).collect(),
+            is_exercised: vec![false; expect.len()],
+            watched: u32::try_from(watched).unwrap_or(u32::MAX),
+        }
+    }
+
+    /// Notes which `by` expectations are false before the first event.
+    pub(super) fn begin(&mut self, expect: &[Expect], scene: &FactContext<'_>) {
+        for (expect, is_exercised) in expect.iter().zip(&mut self.is_exercised) {
+            *is_exercised = matches!(expect.when, When::By(_)) && is_watched(expect) && holds(expect, scene).is_err();
+        }
     }
 
     /// Evaluates a step's expectation when the step runs.
@@ -75,19 +92,33 @@ impl Evaluator {
         self.watched > 0
     }
 
-    /// The earliest time at which a pending `at` expectation is due.
+    /// The earliest time at which a pending expectation is due.
     pub(super) fn next_instant(&self, expect: &[Expect]) -> Option<Time> {
-        expect.iter().zip(&self.results).filter_map(|(expect, result)| due_at(expect, result)).min()
+        expect.iter().enumerate().filter_map(|(index, expect)| self.due_at(index, expect)).min()
+    }
+
+    /// The instant at which an expectation is due, if it is pending and has one.
+    fn due_at(&self, index: usize, expect: &Expect) -> Option<Time> {
+        if self.results[index].settled.is_some() {
+            return None;
+        }
+        match expect.when {
+            When::At(at) => Some(at),
+            When::By(until) if !self.is_exercised[index] => Some(until),
+            When::By(_) | When::Always => None,
+        }
     }
 
     /// Evaluates the expectations that are due at `at`, after the last event of that instant.
     pub(super) fn instant(&mut self, expect: &[Expect], at: Time, scene: &FactContext<'_>) {
-        for (expect, result) in expect.iter().zip(&mut self.results) {
-            if due_at(expect, result) == Some(at) {
+        for (index, expect) in expect.iter().enumerate() {
+            if self.due_at(index, expect) == Some(at) {
+                let result = &mut self.results[index];
                 match holds(expect, scene) {
                     Ok(()) => settle(result, at, Some(true), String::new()),
                     Err(reason) => settle(result, at, reason.held(), reason.text()),
                 }
+                self.watched = self.watched.saturating_sub(is_watched(expect).into());
             }
         }
     }
@@ -99,12 +130,13 @@ impl Evaluator {
         }
         let now = scene.simulation.now();
         let at = format_instant(now);
-        for (expect, result) in expect.iter().zip(&mut self.results) {
+        for (index, expect) in expect.iter().enumerate() {
+            let result = &mut self.results[index];
             if result.settled.is_some() || !is_watched(expect) {
                 continue;
             }
             match (expect.when, holds(expect, scene)) {
-                (When::By(until), Ok(())) if now <= until => {
+                (When::By(until), Ok(())) if now <= until && self.is_exercised[index] => {
                     settle(result, now, Some(true), format!("since {at}"));
                     self.watched = self.watched.saturating_sub(1);
                 }
@@ -112,7 +144,8 @@ impl Evaluator {
                     settle(result, now, Some(false), format!("at {at}: {detail}"));
                     self.watched = self.watched.saturating_sub(1);
                 }
-                (When::By(_) | When::Always | When::At(_), Ok(()) | Err(_)) => {}
+                (When::By(_), Err(_)) | (When::Always, Ok(())) => self.is_exercised[index] = true,
+                (When::By(_), Ok(())) | (When::Always, Err(_)) | (When::At(_), _) => {}
             }
         }
     }
@@ -121,8 +154,15 @@ impl Evaluator {
     pub(super) fn end(&mut self, expect: &[Expect], scene: &FactContext<'_>) {
         let now = scene.simulation.now();
         let end = format_instant(now);
-        for (expect, result) in expect.iter().zip(&mut self.results).filter(|(_, result)| result.settled.is_none()) {
+        for (index, expect) in expect.iter().enumerate() {
+            let result = &mut self.results[index];
+            if result.settled.is_some() {
+                continue;
+            }
             match (expect.when, holds(expect, scene)) {
+                (When::Always, Err(Unmet::NoMatch(detail))) if !self.is_exercised[index] => {
+                    settle(result, now, None, detail)
+                }
                 (When::Always, Ok(()) | Err(Unmet::NoMatch(_))) => settle(result, now, Some(true), String::new()),
                 (When::By(until), Ok(())) if now <= until => settle(result, now, Some(true), format!("since {end}")),
                 (When::At(_), _) => settle(result, now, Some(false), format!("the run ends earlier, at {end}")),
@@ -149,36 +189,28 @@ fn settle(result: &mut ExpectationResult, at: Time, held: Option<bool>, detail: 
     result.settled = Some(at);
 }
 
-/// The time at which a pending `at` expectation is due.
-fn due_at(expect: &Expect, result: &ExpectationResult) -> Option<Time> {
-    match expect.when {
-        When::At(at) => Some(at).filter(|_| result.settled.is_none()),
-        When::By(_) | When::Always => None,
-    }
-}
-
 /// Whether an expectation is checked after every event. Violations are permanent, so invariants wait for the end.
 fn is_watched(expect: &Expect) -> bool {
     let only_at_end = |fact: &Fact| matches!(fact, Fact::Invariant(_) | Fact::Linearizable);
     match expect.when {
         When::At(_) => false,
-        When::By(_) => true,
-        When::Always => !expect.facts.iter().all(only_at_end),
+        When::By(_) | When::Always => !expect.facts.iter().all(only_at_end),
     }
 }
 
-/// Checks that all facts hold. A failed fact takes precedence over an inconclusive one.
+/// Checks that all facts hold. A contradiction takes precedence over a missing node, and that over an undecided fact.
 fn holds(expect: &Expect, scene: &FactContext<'_>) -> Result<(), Unmet> {
     all_hold(&expect.facts, scene)
 }
 
 fn all_hold(facts: &[Fact], scene: &FactContext<'_>) -> Result<(), Unmet> {
-    let mut undecided = Ok(());
+    let mut result = Ok(());
     for fact in facts {
         match scene.fact(fact) {
-            Err(reason @ Unmet::Undecided) => undecided = Err(reason),
-            done => done?,
+            Err(reason @ Unmet::Contradiction(_)) => return Err(reason),
+            Err(reason) if !matches!(result, Err(Unmet::NoMatch(_))) => result = Err(reason),
+            Ok(()) | Err(_) => {}
         }
     }
-    undecided
+    result
 }

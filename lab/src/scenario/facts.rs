@@ -29,6 +29,8 @@ pub const LINEARIZABILITY_BUDGET: u64 = 10_000_000;
 /// The message for an inconclusive linearizability search.
 pub const UNDECIDED: &str = "inconclusive: the linearizability check exceeded its search budget";
 
+const STILL_WAITING: &str = "the client is still waiting for a response";
+
 /// The state that facts are evaluated against.
 pub(super) struct FactContext<'a> {
     /// The simulation.
@@ -45,8 +47,8 @@ pub(super) enum Unmet {
     Contradiction(String),
     /// One of its selectors matches no node.
     NoMatch(String),
-    /// The linearizability search exhausted its budget.
-    Undecided,
+    /// Its check did not run, or exhausted its budget.
+    Undecided(String),
 }
 
 impl From<String> for Unmet {
@@ -56,10 +58,13 @@ impl From<String> for Unmet {
 }
 
 impl Unmet {
+    fn unchecked(reason: &str) -> Self {
+        Self::Undecided(format!("not checked: {reason}"))
+    }
+
     pub(super) fn text(self) -> String {
         match self {
-            Self::Contradiction(text) | Self::NoMatch(text) => text,
-            Self::Undecided => UNDECIDED.into(),
+            Self::Contradiction(text) | Self::NoMatch(text) | Self::Undecided(text) => text,
         }
     }
 
@@ -67,7 +72,7 @@ impl Unmet {
     pub(super) fn held(&self) -> Option<bool> {
         match self {
             Self::Contradiction(_) | Self::NoMatch(_) => Some(false),
-            Self::Undecided => None,
+            Self::Undecided(_) => None,
         }
     }
 }
@@ -89,10 +94,12 @@ impl FactContext<'_> {
                     found => Err(format!("{} leads", nobody(found)).into()),
                 }
             }
-            Fact::Role { node: targets, is: role } => self.each(targets, |node, state| match state.status.role {
-                found if found == *role => Ok(()),
-                found => Err(format!("{node} is {}", found.name())),
-            }),
+            Fact::Role { node: targets, is: role } => {
+                self.each_running(targets, |node, state| match state.status.role {
+                    found if found == *role => Ok(()),
+                    found => Err(format!("{node} is {}", found.name())),
+                })
+            }
             Fact::Term(Comparison { node, is }) => self.term(node, *is),
             Fact::Vote { node: targets, is: candidate } => self.vote(targets, candidate.as_ref()),
             Fact::Committed(commit) => self.committed(commit, true),
@@ -107,18 +114,12 @@ impl FactContext<'_> {
             }
             Fact::Agree(on) => self.agree(on),
             Fact::AppliedEqual => self.applied_equal(),
-            Fact::Invariant(property) => match self.violation(property.as_deref())? {
-                None => Ok(()),
-                Some(detail) => Err(detail.into()),
-            },
+            Fact::Invariant(property) => self.invariant(property.as_deref()),
             Fact::Violation(property) => match self.violation(property.as_deref())? {
                 Some(_) => Ok(()),
                 None => Err("no such violation occurred".to_owned().into()),
             },
-            Fact::Linearizable => match self.violation(Some(LINEARIZABILITY))? {
-                None => Ok(()),
-                Some(detail) => Err(detail.into()),
-            },
+            Fact::Linearizable => self.invariant(Some(LINEARIZABILITY)),
             Fact::AllAnswered => self.all_completed(),
             Fact::Live => self.live(),
             Fact::Snapshot(Comparison { node, is }) => self.snapshot(node, *is),
@@ -158,7 +159,8 @@ impl FactContext<'_> {
     fn selected(&self, selectors: &[Selector]) -> Result<Vec<NodeId>, Unmet> {
         if selectors.is_empty() {
             let honest = select::live(self.simulation).filter(|(_, state)| !state.is_byzantine);
-            return Ok(honest.map(|(node, _)| node).collect());
+            let honest: Vec<_> = honest.map(|(node, _)| node).collect();
+            return if honest.is_empty() { Err(none_is_up()) } else { Ok(honest) };
         }
         self.nodes(selectors)
     }
@@ -171,6 +173,25 @@ impl FactContext<'_> {
         for node in self.selected(selectors)? {
             if let Some(state) = self.simulation.node(node) {
                 check(node, &state).map_err(|detail| with_disk(detail, node, &state))?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Like `each`, for a fact about the nodes' status. That of a crashed node has only default values.
+    fn each_running(
+        &self,
+        selectors: &[Selector],
+        check: impl Fn(NodeId, &NodeRef<'_>) -> Result<(), String>,
+    ) -> Result<(), Unmet> {
+        self.each(selectors, check)?;
+        self.are_running(selectors)
+    }
+
+    pub(super) fn are_running(&self, selectors: &[Selector]) -> Result<(), Unmet> {
+        for node in self.selected(selectors)? {
+            if self.simulation.node(node).is_none_or(|state| state.log.is_none()) {
+                return Err(Unmet::NoMatch(format!("{node} is down")));
             }
         }
         Ok(())
@@ -200,7 +221,7 @@ impl FactContext<'_> {
 
     fn vote(&self, targets: &[Selector], candidate: Option<&Selector>) -> Result<(), Unmet> {
         let wanted = candidate.map(|candidate| self.nodes(core::slice::from_ref(candidate))).transpose()?;
-        self.each(targets, |node, state| match state.status.voted_for {
+        self.each_running(targets, |node, state| match state.status.voted_for {
             found if found.as_slice() == wanted.as_deref().unwrap_or_default() => Ok(()),
             found => Err(format!("{node} voted for {}", nobody(found))),
         })
@@ -209,10 +230,11 @@ impl FactContext<'_> {
     fn term(&self, targets: &[Selector], is: Bound) -> Result<(), Unmet> {
         let fits = |term: Term| is.matches(term.0);
         if targets.is_empty() {
-            let highest = select::live(self.simulation).map(|(_, state)| state.status.term).max().unwrap_or_default();
+            let highest = select::live(self.simulation).map(|(_, state)| state.status.term).max();
+            let highest = highest.ok_or_else(none_is_up)?;
             return if fits(highest) { Ok(()) } else { Err(format!("the highest term is {}", highest.0).into()) };
         }
-        self.each(targets, |node, state| {
+        self.each_running(targets, |node, state| {
             if fits(state.status.term) { Ok(()) } else { Err(format!("{node} is in term {}", state.status.term.0)) }
         })
     }
@@ -250,13 +272,26 @@ impl FactContext<'_> {
         })
     }
 
+    /// Requires that `property` was checked and not violated. `None` stands for all that are checked during the run.
+    fn invariant(&self, property: Option<&str>) -> Result<(), Unmet> {
+        if let Some(detail) = self.violation(property)? {
+            return Err(detail.into());
+        }
+        match property {
+            None => Ok(()),
+            Some(CLIENT_REQUEST) if self.progress().is_some() && self.simulation.waiting() > 0 => Ok(()),
+            Some(LIVENESS | CLIENT_REQUEST) => self.live().map_err(|reason| Unmet::unchecked(&reason.text())),
+            Some(name) => self.simulation.why_unchecked(name).map_or(Ok(()), |reason| Err(Unmet::unchecked(reason))),
+        }
+    }
+
     /// Describes a violation of `property`, if there is one. `None` matches any property.
     fn violation(&self, property: Option<&str>) -> Result<Option<String>, Unmet> {
         if property == Some(LINEARIZABILITY) {
             return match linearizable::check(self.simulation.history(), LINEARIZABILITY_BUDGET) {
                 Verdict::NotLinearizable(detail) => Ok(Some(detail)),
                 Verdict::Linearizable => Ok(None),
-                Verdict::Undecided => Err(Unmet::Undecided),
+                Verdict::Undecided => Err(Unmet::Undecided(UNDECIDED.into())),
             };
         }
         if let Some(name) = property.filter(|name| [LIVENESS, CLIENT_REQUEST].contains(name)) {
@@ -274,6 +309,9 @@ impl FactContext<'_> {
     fn all_completed(&self) -> Result<(), Unmet> {
         let open = self.simulation.history().completed_since(Time(0)).find(|(_, answered)| answered.is_none());
         match open {
+            // The history lacks stale reads, and requests whose session is not open yet.
+            None if self.simulation.is_honest_client_waiting() => Err(STILL_WAITING.to_owned().into()),
+            None if self.simulation.coverage().operations_ok == 0 => Err(Unmet::unchecked("no request has succeeded")),
             None => Ok(()),
             Some((operation, _)) => Err(format!("\"{operation}\" got no response").into()),
         }
@@ -321,7 +359,7 @@ impl FactContext<'_> {
                 | ExpectedResponse::Failed
                 | ExpectedResponse::Unknown
                 | ExpectedResponse::Early,
-            ) => Err("the client is still waiting for a response".to_owned().into()),
+            ) => Err(STILL_WAITING.to_owned().into()),
         }
     }
 
@@ -352,6 +390,10 @@ impl FactContext<'_> {
 /// Appends a note to `detail` if the node has lost its disk, which may explain the failure.
 pub(super) fn with_disk(detail: String, node: NodeId, state: &NodeRef<'_>) -> String {
     if state.new_disk { format!("{detail}; {node} has lost its disk") } else { detail }
+}
+
+fn none_is_up() -> Unmet {
+    Unmet::NoMatch("no honest node is up".into())
 }
 
 fn nobody(found: Option<NodeId>) -> String {

@@ -38,6 +38,8 @@ pub(crate) mod sweep;
 #[cfg(test)]
 mod tests;
 mod units;
+#[cfg(test)]
+mod verdict_tests;
 mod vocabulary;
 #[cfg(test)]
 mod wait_tests;

@@ -12,7 +12,7 @@ pub const ANY: &str = "any";
 const WORLD: [&str; 7] = [
     "writes continue the log",
     "a promise waits for its write",
-    "broken invariant",
+    property::BROKEN_INVARIANT,
     property::BOUNDED_MEMORY,
     property::REJECTION_IS_FINAL,
     property::RESUBMISSION,

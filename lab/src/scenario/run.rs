@@ -88,7 +88,7 @@ impl Run {
         if scenario.steps.iter().any(listens) {
             simulation.watch_messages();
         }
-        Ok(Self {
+        let mut run = Self {
             simulation,
             next: 0,
             waiting: Vec::new(),
@@ -102,7 +102,9 @@ impl Run {
             executed: Vec::new(),
             ended: false,
             scenario: Arc::new(scenario.clone()),
-        })
+        };
+        run.judged(Evaluator::begin);
+        Ok(run)
     }
 
     /// The simulation.

@@ -189,6 +189,12 @@ macro_rules! one_of {
                 }
             }
 
+            fn check_invariants(&self) -> Result<(), &'static str> {
+                match self {
+                    $(Self::$name(protocol) => protocol.check_invariants(),)+
+                }
+            }
+
             fn buffers(&self, usage: &mut Vec<BufferUsage>) {
                 match self {
                     $(Self::$name(protocol) => protocol.buffers(usage),)+

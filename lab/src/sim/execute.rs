@@ -24,10 +24,11 @@ use super::protocol::SimProtocol;
 use super::queue::Event;
 use super::recorder::RecordingLevel;
 use super::world::{World, number};
+use crate::check::property::BROKEN_INVARIANT;
 use crate::view::Liveness;
 
 /// The number of events between two checks of the buffers. It is prime, so that a periodic run samples every node.
-const BUFFER_CHECK_INTERVAL: u64 = 251;
+pub(super) const BUFFER_CHECK_INTERVAL: u64 = 251;
 
 const APPLIED_FROM_DISK: StopReason = StopReason::Invariant("only locally durable entries are applied, in order");
 
@@ -174,6 +175,10 @@ impl<P: SimProtocol> World<P> {
                 executor.execute(effect);
                 is_running = self.take_outputs(index, first);
             }
+        }
+        // WebAssembly builds omit this check to keep the download small.
+        if cfg!(not(target_family = "wasm")) {
+            self.watch_invariants(index, first);
         }
     }
 
@@ -396,7 +401,7 @@ impl<P: SimProtocol> World<P> {
         let detail = if let StopReason::Invariant(invariant) = reason { (*invariant).into() } else { reason.fault() };
         (tag::BROKEN, number(index), &detail).hash(&mut self.chain);
         let halted = self.recorder.emit(self.stamp(index, Some(cause)), || Body::Halted { fault: reason.fault() });
-        self.violate(Some(index), Some(halted), "broken invariant", detail);
+        self.violate(Some(index), Some(halted), BROKEN_INVARIANT, detail);
     }
 
     /// Records that the node begins or ceases to drop its input.

@@ -22,6 +22,8 @@ mod execute;
 mod fault;
 mod hook;
 mod initial_state;
+#[cfg(all(test, not(feature = "one-world")))]
+mod invariant_tests;
 mod machine;
 mod network;
 #[cfg(all(test, not(feature = "one-world")))]
@@ -305,6 +307,13 @@ impl Simulation {
         world!(self, world => &world.violations)
     }
 
+    /// Returns the reason why the absence of a violation says nothing about `property` at this time, if there is one.
+    /// Liveness and recovery are judged outside the simulation, by `explore::ProgressMonitor`.
+    #[must_use]
+    pub fn why_unchecked(&self, property: &str) -> Option<&'static str> {
+        world!(self, world => world.why_unchecked(property))
+    }
+
     /// Records a violation that a checker outside the simulator has found. No single record is its cause.
     pub(crate) fn report(&mut self, node: Option<NodeId>, property: &str, detail: String) {
         world!(mut self, world => {
@@ -330,6 +339,12 @@ impl Simulation {
     pub fn waiting(&self) -> usize {
         let clients = world!(self, world => world.clients.as_slice());
         clients.iter().map(|client| client.session.waiting()).sum()
+    }
+
+    /// Whether a request of an honest client awaits a response.
+    pub(crate) fn is_honest_client_waiting(&self) -> bool {
+        let clients = world!(self, world => world.clients.as_slice());
+        clients.iter().any(|client| !client.setup.is_byzantine() && client.session.waiting() > 0)
     }
 
     /// The clients' recent operations, as the clients see them.

@@ -14,11 +14,12 @@ use quorumscope_core::types::{ClientId, Digest, LogIndex, NodeId, RecordId, Requ
 use quorumscope_core::usage::BufferUsage;
 use smallvec::SmallVec;
 
+use super::execute::BUFFER_CHECK_INTERVAL;
 use super::protocol::SimProtocol;
 use super::recorder::Stamp;
 use super::world::{SimNode, World};
 use crate::check::early::{EarlyOutcome, RequestKey};
-use crate::check::property::{BOUNDED_MEMORY, NO_HONEST_CONVICTED};
+use crate::check::property::{self, BOUNDED_MEMORY, BROKEN_INVARIANT, NO_HONEST_CONVICTED};
 use crate::check::{AfterStep, StoredLog, honest_conviction};
 use crate::view::{ConvictedView, Violation};
 
@@ -148,6 +149,35 @@ impl<P: SimProtocol> World<P> {
             }
         }
         self.coverage.convictions += new.len() as u64;
+    }
+
+    /// Checks the protocol's own invariants until the run's first violation, after which they need not hold.
+    pub(super) fn watch_invariants(&mut self, index: usize, cause: RecordId) {
+        let Some(protocol) = watched(&self.nodes, index, self.checking).and_then(SimNode::protocol) else { return };
+        if self.violations.is_empty()
+            && let Err(invariant) = protocol.check_invariants()
+        {
+            self.violate(Some(index), Some(cause), BROKEN_INVARIANT, invariant.into());
+        }
+    }
+
+    /// See [`Simulation::why_unchecked`](super::Simulation::why_unchecked).
+    pub(super) fn why_unchecked(&self, name: &str) -> Option<&'static str> {
+        let (is_checked, reason) = match name {
+            property::LINEARIZABILITY => (self.history.has_checkable_response(), "no key-value request got a response"),
+            _ if self.violations.len() >= MAX_VIOLATIONS => (false, "too many other violations"),
+            _ if property::UNDER_LOAD.contains(&name) => {
+                (self.progress.covers(name, self.now), "it needs a long steady period under load")
+            }
+            property::RESUBMISSION if !self.setup.protocol.signs() => (false, "it needs a Byzantine protocol"),
+            property::REJECTION_IS_FINAL | property::RESUBMISSION | property::READINESS => {
+                (self.setup.has_drivers(), "it needs a driver")
+            }
+            property::EDGE_STATE => (self.coverage.edge_entries > 0, "no edge applied an entry"),
+            BOUNDED_MEMORY => (self.events >= BUFFER_CHECK_INTERVAL, "the run is too short"),
+            _ => return None,
+        };
+        if is_checked { None } else { Some(reason) }
     }
 
     /// Checks that each of the node's queues and caches is within its limit. Reports only the first violation of a run.

@@ -62,7 +62,8 @@ pub struct Report {
     pub run: u64,
     /// The number of scenarios that committed an entry.
     pub committed: u64,
-    /// The number of scenarios run up to the first one in which honest nodes disagreed, and that scenario.
+    /// The number of scenarios run up to the first one in which honest nodes disagreed or broke an invariant, and
+    /// that scenario.
     pub broken: Option<(u64, Schedule)>,
 }
 
@@ -129,7 +130,7 @@ where
         let mut world: World<P> = World::new(config, &parting, first_view);
         world.run();
         report.committed += u64::from(world.has_committed());
-        if !world.agrees() {
+        if !world.agrees() || !world.is_sound() {
             report.broken = Some((report.run, parting));
             break;
         }

@@ -141,6 +141,12 @@ impl<P: SimProtocol> World<P> {
         self.honest().any(|log| !log.is_empty())
     }
 
+    /// Whether no honest node has halted or broken an invariant. The log of a halted node would agree trivially.
+    pub(super) fn is_sound(&self) -> bool {
+        let mut honest = self.copies.iter().filter(|(node, _)| *node != self.schedule.twin);
+        honest.all(|(_, copy)| !copy.has_halted() && copy.protocol().check_invariants().is_ok())
+    }
+
     /// Whether the committed logs of honest nodes agree on their common prefix.
     pub(super) fn agrees(&self) -> bool {
         let logs: Vec<_> = self.honest().collect();

@@ -162,6 +162,8 @@ mod tests {
     use crate::scene::layout::{Participants, Space};
 
     proptest! {
+        #![proptest_config(quorumscope_base::property_config!(256))]
+
         #[test]
         fn menu_stays_in_view_and_off_its_subject(
             width in prop_oneof![360.0..420.0, 420.0..2560.0],

@@ -64,7 +64,7 @@ impl TestCluster {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(48))]
+    #![proptest_config(crate::property_config!(48))]
 
     #[test]
     fn one_faulty_clock_shifts_time_at_most_half_tolerance(

@@ -153,12 +153,19 @@ mod tests {
     }
 
     proptest! {
+        #![proptest_config(crate::property_config!(256))]
+
         #[test]
         fn statement_encoding_is_injective(
             one in (domain(), 0..3u8, fields()), other in (domain(), 0..3u8, fields()),
         ) {
-            let (a, b) = (statement(&one.0, one.1, &one.2), statement(&other.0, other.1, &other.2));
-            prop_assert_eq!(one == other, a.bytes() == b.bytes());
+            // Independent statements nearly always differ in their first bytes, so also vary one part at a time.
+            let (domain, kind, fields) = one.clone();
+            let encoded = statement(&domain, kind, &fields);
+            let similar = [(other.0, kind, fields.clone()), (domain, other.1, fields), (domain, kind, other.2.clone())];
+            for other in similar.into_iter().chain([other]) {
+                prop_assert_eq!(one == other, encoded.bytes() == statement(&other.0, other.1, &other.2).bytes());
+            }
         }
 
         #[test]

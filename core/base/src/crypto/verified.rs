@@ -249,7 +249,7 @@ mod tests {
     }
 
     proptest! {
-        #![proptest_config(ProptestConfig::with_cases(crate::testing::sweep::cases(256)))]
+        #![proptest_config(crate::property_config!(crate::testing::sweep::cases(256)))]
         #[test]
         fn cache_matches_verifier_and_stays_bounded(
             capacity in 0..6usize,

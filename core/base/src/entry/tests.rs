@@ -42,8 +42,12 @@ fn lists() -> impl Strategy<Value = Vec<Entry>> {
 }
 
 proptest! {
+    #![proptest_config(crate::property_config!(256))]
+
     #[test]
-    fn entries_match_plain_list_in_hash_and_encoding(plain in lists(), skipped in 0..32_usize) {
+    fn entries_match_plain_list_in_hash_and_encoding(plain in lists(), skipped: prop::sample::Index) {
+        // Up to one more than all entries.
+        let skipped = skipped.index(plain.len() + 2);
         let mut entries: Entries = plain.iter().cloned().collect();
         entries.skip(skipped);
         let plain = plain.get(skipped..).unwrap_or_default();

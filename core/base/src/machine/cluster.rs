@@ -233,8 +233,12 @@ impl RawStateMachine for ClusterMachine {
         let name = conviction.culprit.to_string();
         let Some(node) = self.state.nodes.get_mut(&name) else { return };
         node.quarantine = Some(conviction.offence.name().to_owned());
-        let known = self.slash(name, conviction.name(), SLASHED);
-        debug_assert!(known.is_ok(), "the node exists, and each piece of evidence is applied only once");
+        // Any client may have used the evidence's name in a `slash` command. That must not spare the culprit.
+        let penalty = (name, SLASHED);
+        if self.state.evidence.get(&conviction.name()) != Some(&penalty) {
+            self.state.evidence.insert(conviction.name(), penalty);
+            node.slashed = node.slashed.saturating_add(SLASHED);
+        }
     }
 
     fn digest(&self) -> Digest {
@@ -332,6 +336,22 @@ mod tests {
         assert_eq!(apply_text(&mut machine, 0, "join node n1 zone-a 8"), DONE);
         assert_eq!(apply_text(&mut machine, 0, "spawn agent a1 n1"), DONE);
         machine
+    }
+
+    #[test]
+    fn conviction_slashes_once_despite_taken_name() {
+        let conviction = Conviction {
+            culprit: crate::types::NodeId(1),
+            offence: crate::conviction::Offence::TwoValues,
+            evidence: crate::crypto::Hash256::ZERO,
+            instance: 0,
+        };
+        for (earlier, total) in [(1, 1 + SLASHED), (SLASHED, SLASHED)] {
+            let mut machine = with_agent();
+            assert_eq!(machine.slash("n1".into(), conviction.name(), earlier), Ok(()));
+            machine.on_convicted(WallTime(0), &conviction);
+            assert_eq!(machine.state.nodes.get("n1").map(|node| node.slashed), Some(total));
+        }
     }
 
     #[test]

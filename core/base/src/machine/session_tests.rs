@@ -112,7 +112,7 @@ impl Model {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::with_cases(sweep::cases(500)) })]
+    #![proptest_config(crate::property_config!(sweep::cases(500)))]
 
     /// Under retries, pipelining, acknowledgements, expiry, closing, reopening and restarts from snapshots, every
     /// response matches the model, and no request number executes twice within a session.

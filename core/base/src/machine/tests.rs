@@ -102,7 +102,7 @@ fn model(now: u64, writes: &BTreeMap<String, (String, Option<u64>)>) -> BTreeMap
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(crate::testing::sweep::cases(256)))]
+    #![proptest_config(crate::property_config!(crate::testing::sweep::cases(256)))]
     #[test]
     fn command_round_trips_as_bytes_and_text((kind, steps) in run()) {
         for (_, command) in steps {

@@ -162,9 +162,15 @@ impl<M, H, E> Effects<M, H, E> {
     #[inline]
     pub fn check(&mut self, holds: bool, fact: &'static str) -> bool {
         if !holds {
-            self.list.push(Effect::Fatal(fact));
+            self.fatal(fact);
         }
         holds
+    }
+
+    /// Halts the node like a failed [`check`](Self::check), in a branch that the invariant `fact` rules out.
+    #[cold]
+    pub fn fatal(&mut self, fact: &'static str) {
+        self.list.push(Effect::Fatal(fact));
     }
 
     /// Halts the node, because its state at `index` differs from the checkpoint that a quorum signed.

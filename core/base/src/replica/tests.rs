@@ -144,25 +144,33 @@ fn timeout_extends_tolerance_only_into_the_past() {
 }
 
 proptest! {
-    /// If clocks are within Δ of each other, honest nodes accept each other's timestamps.
+    #![proptest_config(crate::property_config!(256))]
+
     #[test]
-    fn honest_nodes_accept_each_others_timestamps(clock in 10_000u64..20_000, off in 0u64..=100, previous in 0u64..30_000) {
+    fn honest_node_accepts_its_own_timestamp(clock in 10_000u64..20_000, previous in 0u64..30_000) {
         let stamp = TOLERANCE.stamp(WallTime(clock), WallTime(previous));
         prop_assert!(TOLERANCE.accepts(WallTime(clock), TimeDelta(0), Some(WallTime(previous)), stamp));
-        // Near the edge one of two clocks may see log time as ahead and the other not yet.
-        let settled = previous + 100 < clock;
+    }
+
+    /// If clocks are within Δ of each other, honest nodes accept each other's timestamps. Log time is more than Δ old,
+    /// because near that edge one of two clocks may see it as ahead and the other not yet.
+    #[test]
+    fn honest_nodes_accept_each_others_timestamps(clock in 10_000u64..20_000, off in 0u64..=100, age in 101u64..3_000) {
+        let previous = WallTime(clock - age);
+        let stamp = TOLERANCE.stamp(WallTime(clock), previous);
         for other in [clock - off, clock + off] {
-            prop_assert!(!settled || TOLERANCE.accepts(WallTime(other), TimeDelta(0), Some(WallTime(previous)), stamp));
+            prop_assert!(TOLERANCE.accepts(WallTime(other), TimeDelta(0), Some(previous), stamp));
         }
     }
 
-    /// For any proposed timestamp, accepted log time never decreases and never advances more than Δ beyond the clock.
+    /// Log time never decreases and never advances more than Δ beyond the clock.
     #[test]
-    fn accepted_timestamps_are_monotonic_and_bounded(clock: u32, previous: u32, stamp: u32, timeout: u32) {
-        let (clock, previous, stamp) = (WallTime(clock.into()), WallTime(previous.into()), WallTime(stamp.into()));
-        if TOLERANCE.accepts(clock, TimeDelta(timeout.into()), Some(previous), stamp) {
-            prop_assert!(previous <= stamp);
-            prop_assert!(stamp <= previous.max(clock + TOLERANCE.clocks));
+    fn timestamps_out_of_bounds_are_rejected(
+        clock in 10_000u64..12_000, previous in 10_000u64..12_000, excess in 1u64..2_000, timeout in 0u64..4_000,
+    ) {
+        let latest = previous.max(clock + TOLERANCE.clocks.0);
+        for stamp in [previous - excess, previous - 1, latest + 1, latest + excess].map(WallTime) {
+            prop_assert!(!TOLERANCE.accepts(WallTime(clock), TimeDelta(timeout), Some(WallTime(previous)), stamp));
         }
     }
 }

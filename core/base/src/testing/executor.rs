@@ -15,7 +15,7 @@ use crate::types::{ClientId, Digest, LogIndex, NodeId, Now, RecordId, RequestNum
 /// A node for test clusters. Its writes stay in the outbox until the test syncs them.
 pub type TestNode<P, M> = DurableExecutor<P, M, Probe<P>>;
 
-/// Holds a node's disk and records its effects. Panics if the protocol breaks the executor's contract.
+/// Holds a node's disk and records its effects. Panics if the protocol breaks an invariant or the executor's contract.
 pub struct Probe<P: Protocol> {
     /// The synced part of the store.
     pub disk: DiskImage<P::Hard>,
@@ -64,6 +64,10 @@ impl<P: Protocol, M: LogApplier> Hook<P, M> for Probe<P> {
             _ => {}
         }
         RecordId::default()
+    }
+
+    fn on_stepped(&mut self, protocol: &P) {
+        assert_eq!(protocol.check_invariants(), Ok(()), "{:?}", protocol.status_summary());
     }
 
     fn on_halted(&mut self, reason: &StopReason) {

@@ -28,3 +28,37 @@ pub fn cases(all: u32) -> u32 {
 pub fn stride() -> usize {
     if is_whole() { 1 } else { SHARE as usize }
 }
+
+/// The number of cases that a property test may reject: as many as it must pass, which `PROPTEST_CASES` overrides.
+pub fn max_rejects(cases: u32) -> u32 {
+    std::env::var("PROPTEST_CASES").ok().and_then(|cases| cases.parse().ok()).unwrap_or(cases)
+}
+
+/// The settings of every property test, given its number of cases. The test fails if `prop_assume!` rejects more than
+/// half of the generated cases. This is a macro so that the library does not depend on proptest.
+#[macro_export]
+macro_rules! property_config {
+    ($cases:expr) => {{
+        let mut config = ::proptest::test_runner::Config::with_cases($cases);
+        config.max_global_rejects = $crate::testing::sweep::max_rejects(config.cases);
+        config
+    }};
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+    use proptest::test_runner::{TestRunner, contextualize_config};
+
+    #[test]
+    fn property_fails_if_most_cases_are_rejected() {
+        for (valid_percent, passes) in [(30, false), (70, true)] {
+            let config = contextualize_config(property_config!(400));
+            let result = TestRunner::new(config).run(&(0..100), |percent| {
+                prop_assume!(percent < valid_percent);
+                Ok(())
+            });
+            assert_eq!(result.is_ok(), passes, "{result:?}");
+        }
+    }
+}

@@ -2,7 +2,7 @@
 
 use super::super::Message;
 use super::catch_up::chain;
-use super::cluster::{ClusterExt as _, n};
+use super::cluster::{Cluster, ClusterExt as _, n};
 use super::craft::{ALONE, alone, certified};
 
 /// Block fetching must be bounded. A replica abandons a fetched chain that exceeds twice `max_blocks` without
@@ -25,4 +25,11 @@ fn block_fetch_aborts_beyond_tree_limit() {
     assert!((KEPT..=KEPT + ANSWER).contains(&longest), "{longest} blocks were kept");
     assert_eq!(cluster.instance(ALONE).sync.len(), 0, "nothing is fetched any more");
     cluster.check();
+}
+
+#[test]
+fn invariants_reject_lock_in_current_view() {
+    let mut replica = Cluster::new(4, 1).replica(1).instance().clone();
+    replica.voting.lock.view = replica.view;
+    assert_eq!(crate::Protocol::check_invariants(&replica), Err("the locked block is from an earlier view"));
 }

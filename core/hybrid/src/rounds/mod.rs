@@ -54,7 +54,9 @@ pub use message::{
     vote_statement,
 };
 use quorumscope_base::crypto::{Domain, Family, Hash256, Signature, SignatureCheck};
-use quorumscope_base::internal::{Kernel, LeaderMonitor, RateLimiter, Snapshots, Timers, Watermarks, reject_unsigned};
+use quorumscope_base::internal::{
+    Kernel, LeaderMonitor, RateLimiter, Snapshots, Timers, Watermarks, reject_unsigned, require,
+};
 use quorumscope_base::log::Log;
 use quorumscope_base::membership::Membership;
 use quorumscope_base::protocol::{self, Input};
@@ -143,6 +145,18 @@ pub struct Rounds<R: Rules = AllOn> {
 }
 
 impl<R: Rules> Rounds<R> {
+    /// See [`protocol::Protocol::check_invariants`].
+    pub(crate) fn check_invariants(&self) -> Result<(), &'static str> {
+        // After `retire`, the log and the state machine belong to PBFT.
+        if !self.config.rules.all_on() || self.retired {
+            return Ok(());
+        }
+        self.kernel.check_invariants()?;
+        require(self.committed <= self.chain.last(), "the committed links are in the history")?;
+        require(self.accepted.is_none_or(|mark| mark.term <= self.term), "nothing is acknowledged in a later term")?;
+        require(self.stopped || self.statement.is_none(), "a replica stops before it says so")
+    }
+
     /// Returns the signature domain of this instance.
     #[must_use]
     pub fn domain(config: &Config<R>) -> Domain {

@@ -88,7 +88,7 @@ fn replica_losing_unpersisted_votes_is_convicted() {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(costly_seeds(0..256).count() as u32))]
+    #![proptest_config(quorumscope_base::property_config!(costly_seeds(0..256).count() as u32))]
     #[test]
     fn honest_statements_never_form_evidence(seed in any::<u64>(), seven in 0..4u32, lying in any::<bool>()) {
         let nodes = if seven == 0 { 7 } else { 4 };

@@ -316,3 +316,9 @@ fn primary_with_future_timestamps_is_replaced() {
     assert!(cluster.replica(2).log().iter().all(|entry| entry.log_time < WallTime(10_000_000)));
     cluster.assert_agreement();
 }
+
+#[test]
+#[should_panic(expected = "begins with a NEW-VIEW")]
+fn cluster_checks_invariants() {
+    Cluster::new(4, 1).act(n(1), |replica, _, _| replica.view.0 += 1);
+}

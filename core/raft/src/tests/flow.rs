@@ -269,7 +269,7 @@ fn alone(leader: &crate::Raft<crate::Switches>, out: std::ops::Range<u64>) -> bo
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::with_cases(sweep::cases(400)) })]
+    #![proptest_config(quorumscope_base::property_config!(sweep::cases(400)))]
 
     /// Limits hold under message loss, duplication and delay, compaction and restarts. Once the network recovers, every
     /// follower catches up.

@@ -3,8 +3,9 @@
 use std::sync::Arc;
 
 use proptest::prelude::*;
+use proptest::sample::{Index, select};
 use quorumscope_base::entry::{Entries, Entry, EntryKind};
-use quorumscope_base::membership::{Membership, MembershipChange};
+use quorumscope_base::membership::{Edge, Membership, MembershipChange};
 use quorumscope_base::quorum::{Majority, QuorumSystem as _};
 use quorumscope_base::snapshot::LogBase;
 use quorumscope_base::testing::entries::entry;
@@ -157,12 +158,68 @@ fn nodes() -> impl Strategy<Value = Vec<NodeId>> {
     prop::collection::btree_set(1..10_u32, 0..8).prop_map(|nodes| nodes.into_iter().map(NodeId).collect())
 }
 
+/// A node's role in a configuration.
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum MemberRole {
+    Voter,
+    Learner,
+    Observer,
+    Edge,
+    Absent,
+}
+
+/// A node's roles before and after a valid change.
+fn transition() -> impl Strategy<Value = (MemberRole, MemberRole)> {
+    use MemberRole::{Absent, Edge, Learner, Observer, Voter};
+    prop_oneof![
+        4 => (Just(Voter), select(&[Voter, Voter, Learner, Absent])),
+        3 => (Just(Learner), select(&[Voter, Voter, Learner, Absent])),
+        1 => (Just(Observer), select(&[Observer, Absent])),
+        1 => (Just(Edge), select(&[Edge, Absent])),
+        2 => (Just(Absent), select(&[Learner, Observer, Edge, Absent])),
+    ]
+}
+
+/// The configuration in which n1, n2, … have these roles.
+fn membership_of(roles: impl Iterator<Item = MemberRole>) -> Membership {
+    let mut members = Membership::default();
+    for (node, role) in (1..).map(NodeId).zip(roles) {
+        match role {
+            MemberRole::Voter => members.voters.push(node),
+            MemberRole::Learner => members.learners.push(node),
+            MemberRole::Observer => members.observers.push(node),
+            MemberRole::Edge => members.edges.push(Edge::new(node, [1])),
+            MemberRole::Absent => {}
+        }
+    }
+    members
+}
+
+/// The request for these transitions of n1, n2, ….
+fn change_of(transitions: &[(MemberRole, MemberRole)]) -> MembershipChange {
+    let mut change = MembershipChange::default();
+    for (node, (before, after)) in (1..).map(NodeId).zip(transitions) {
+        if before == after {
+            continue;
+        }
+        match after {
+            MemberRole::Voter => change.promote.push(node),
+            MemberRole::Learner if *before == MemberRole::Voter => change.demote.push(node),
+            MemberRole::Learner => change.add.push(node),
+            MemberRole::Observer => change.observe.push(node),
+            MemberRole::Edge => change.edge.push(Edge::new(node, [1])),
+            MemberRole::Absent => change.remove.push(node),
+        }
+    }
+    change
+}
+
 fn more_than_half(of: &[NodeId], has: impl Fn(NodeId) -> bool) -> bool {
     of.iter().filter(|node| has(**node)).count() * 2 > of.len()
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::with_cases(sweep::cases(400)) })]
+    #![proptest_config(quorumscope_base::property_config!(sweep::cases(400)))]
 
     #[test]
     fn log_matches_reference_model(changes in prop::collection::vec(change(), 0..40)) {
@@ -231,31 +288,15 @@ proptest! {
     /// A valid change produces the requested membership, and every joint quorum intersects every old, joint and new
     /// quorum.
     #[test]
-    fn membership_change_is_atomic_and_quorums_intersect(
-        voters in nodes(), learners in nodes(), observers in nodes(),
-        add in nodes(), promote in nodes(), remove in nodes(), observe in nodes(),
-    ) {
-        let learners: Vec<NodeId> = learners.into_iter().filter(|node| !voters.contains(node)).collect();
-        let other = |node: &NodeId| !voters.contains(node) && !learners.contains(node);
-        let observers: Vec<NodeId> = observers.into_iter().filter(other).collect();
-        let before = Membership { voters, outgoing: Vec::new(), learners, observers, edges: Vec::new() };
-        let change = MembershipChange { add, promote, remove, observe, ..MembershipChange::default() };
-        let Ok(after) = before.after(&change) else { return Ok(()) };
-        prop_assert!(after.is_well_formed() && !after.is_joint());
-        for node in (1..10).map(NodeId) {
-            let leaves = change.remove.contains(&node);
-            let votes = !leaves && (before.voters.contains(&node) || change.promote.contains(&node));
-            let learns = !leaves && !votes && (before.learners.contains(&node) || change.add.contains(&node));
-            let observes = !leaves && (before.observers.contains(&node) || change.observe.contains(&node));
-            let found = (after.voters.contains(&node), after.learners.contains(&node), after.is_observer(node));
-            prop_assert_eq!(found, (votes, learns, observes), "{}", node);
-        }
+    fn membership_change_is_atomic_and_quorums_intersect(transitions in prop::collection::vec(transition(), 9)) {
+        let before = membership_of(transitions.iter().map(|(before, _)| *before));
+        let after = membership_of(transitions.iter().map(|(_, after)| *after));
+        prop_assume!(!before.voters.is_empty() && !after.voters.is_empty() && before != after);
+        prop_assert_eq!(before.after(&change_of(&transitions)), Ok(after.clone()));
         let joint = Membership { outgoing: before.voters.clone(), ..after.clone() };
         prop_assert_eq!(joint.leave_joint(), after.clone());
         for members in [&before, &after, &joint] {
-            if members.is_well_formed() {
-                prop_assert_eq!(Membership::decode(&members.encode()), Some(members.clone()));
-            }
+            prop_assert_eq!(Membership::decode(&members.encode()), Some(members.clone()));
         }
         let systems = [&before, &joint, &after].map(|members| Majority::of(members, false));
         for set in 0..1_u32 << 9 {
@@ -266,11 +307,27 @@ proptest! {
         }
     }
 
+    /// Random bytes almost never decode, so this test damages a valid configuration.
     #[test]
-    fn decoded_membership_is_always_well_formed(bytes in prop::collection::vec(any::<u8>(), 0..40)) {
-        if let Some(members) = Membership::decode(&bytes) {
-            prop_assert!(members.is_well_formed());
-            prop_assert_eq!(Membership::decode(&members.encode()), Some(members));
+    fn decode_rejects_malformed_membership(transitions in prop::collection::vec(transition(), 9), position: Index) {
+        let valid = membership_of(transitions.iter().map(|(role, _)| *role));
+        prop_assume!(!valid.voters.is_empty());
+        let voter = *position.get(&valid.voters);
+        for malformed in [
+            Membership { voters: Vec::new(), ..valid.clone() },
+            Membership { voters: [&valid.voters[..], &[voter]].concat(), ..valid.clone() },
+            Membership { observers: vec![voter], ..valid.clone() },
+            Membership { edges: vec![Edge::new(voter, [1])], ..valid.clone() },
+        ] {
+            prop_assert_eq!(Membership::decode(&malformed.encode()), None);
+        }
+        let bytes = valid.encode();
+        prop_assert_eq!(Membership::decode(&bytes[..position.index(bytes.len())]), None);
+        prop_assert_eq!(Membership::decode(&[&bytes[..], &[0]].concat()), None);
+        let mut damaged = bytes.to_vec();
+        for byte in 0..=u8::MAX {
+            *position.get_mut(&mut damaged) = byte;
+            prop_assert!(Membership::decode(&damaged).is_none_or(|members| members.is_well_formed()));
         }
     }
 }

@@ -36,6 +36,8 @@ pub(crate) struct Behaviour<'a> {
     pub(crate) damaged: Vec<&'a str>,
     /// Whether the tool found a violation; `None` if the file does not say.
     pub(crate) is_counterexample: Option<bool>,
+    /// The status that the tool wrote, if any.
+    pub(crate) status: Option<&'a str>,
 }
 
 pub(crate) struct State<'a> {
@@ -74,10 +76,16 @@ pub(crate) fn draw(document: &Document, behaviour: &Behaviour<'_>) -> Result<Ana
 
 /// Returns the result of the tool that wrote the file. Neither format names the checked property.
 fn own_result(behaviour: &Behaviour<'_>, draft: &mut Draft<'_>) -> Check {
+    let unknown = behaviour.status.map(|status| {
+        let status = status.replace(char::is_control, " ");
+        format!("The status \"{status:.40}\" is not a known verdict. See the output of the tool that wrote the file.")
+    });
     let text = match behaviour.is_counterexample {
         Some(true) => "The file is the model checker's counterexample. Only the checker's output names the property.",
         Some(false) => "The file's status says that its tool found no violation in this run.",
-        None => "The file does not say whether it is a counterexample. See the output of the tool that wrote it.",
+        None => unknown.as_deref().unwrap_or(
+            "The file does not say whether it is a counterexample. See the output of the tool that wrote it.",
+        ),
     };
     // A truncated file ends before its violation.
     let is_whole = behaviour.damaged.is_empty() && draft.analysis.problems.is_empty();

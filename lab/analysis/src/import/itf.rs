@@ -14,8 +14,11 @@ use super::slices::bare;
 
 pub(crate) fn read(document: &Document) -> Behaviour<'_> {
     let trace = document.text.trim_start();
-    let mut behaviour =
-        Behaviour { is_counterexample: is_counterexample(trace, &document.name), ..Behaviour::default() };
+    let mut behaviour = Behaviour {
+        is_counterexample: is_counterexample(trace, &document.name),
+        status: meta(trace, "status"),
+        ..Behaviour::default()
+    };
     for (number, text) in (0..).zip(Json.list(trace, "states")) {
         let Ok(mut variables) = serde_json::from_str::<Map<String, Value>>(text) else {
             behaviour.damaged.push(text);
@@ -35,14 +38,18 @@ pub(crate) fn read(document: &Document) -> Behaviour<'_> {
 
 /// Whether the trace is a counterexample. Quint writes a status field; for Apalache only the file name shows it.
 fn is_counterexample(trace: &str, path: &str) -> Option<bool> {
-    let meta = |key| Json.field(Json.field(trace, "#meta")?, key).map(bare);
     let name = path.rsplit(['/', '\\']).next().unwrap_or(path);
     let is_named = ["violation", "counterexample"].iter().any(|word| name.starts_with(word));
-    match meta("status") {
-        Some("violation") => Some(true),
-        Some("ok") => Some(false),
-        _ => (is_named && meta("description").is_some_and(|text| text.contains("Apalache"))).then_some(true),
+    match meta(trace, "status") {
+        // `quint test` writes "failed" and "passed". An "observed" run has reached a wanted state without a violation.
+        Some("violation" | "failed") => Some(true),
+        Some("ok" | "passed" | "observed") => Some(false),
+        _ => (is_named && meta(trace, "description").is_some_and(|text| text.contains("Apalache"))).then_some(true),
     }
+}
+
+fn meta<'a>(trace: &'a str, key: &str) -> Option<&'a str> {
+    Json.field(Json.field(trace, "#meta")?, key).map(bare)
 }
 
 pub(crate) fn write(behaviour: &Behaviour<'_>, source: &str) -> String {

@@ -5,7 +5,6 @@ use std::path::{Path, PathBuf};
 
 use proptest::prelude::*;
 use proptest::sample::Index;
-use proptest::test_runner::{Config, RngSeed};
 use quorumscope_analysis::{Analysis, Lane, Leadership, report};
 
 use crate::{Files, etcd, hashicorp, read, rows, sweep, year_shift};
@@ -153,8 +152,7 @@ impl Sample {
 #[test]
 fn damaged_excerpt_agrees_with_full_logs() {
     let samples = samples();
-    let cases = sweep::cases(2000);
-    let config = Config { cases, rng_seed: RngSeed::Fixed(36), failure_persistence: None, ..Config::default() };
+    let config = quorumscope_base::property_config!(sweep::cases(2000));
     let damages = 0..HARMLESS.len() + LOSSY.len();
     proptest!(config, |((sample, file, start) in any::<(Index, Index, Index)>(), (length, damage) in (5..=40_usize, damages))| {
         let sample = sample.get(&samples);

@@ -68,13 +68,23 @@ impl World {
     /// Returns the service level of the agent's first read-only client if `reads` is set, or else of its first
     /// write-only client. `None` if there is no such client.
     pub fn service(&self, agent: AgentId, reads: bool) -> Option<ServiceLevel> {
-        let wanted = (agent, if reads { 1_000_000 } else { 0 });
-        let client = self.clients.iter().find(|it| (it.agent, it.reads_ppm) == wanted)?;
+        let client = self.client_of(agent, reads)?;
         Some(match &client.open {
             Some(_) if client.stale => ServiceLevel::Stale,
             Some((_, began)) if self.sim.now - *began > WAITING_AFTER => ServiceLevel::Waiting,
             Some(_) | None => ServiceLevel::Answered,
         })
+    }
+
+    /// Whether that client has observed `level`. Before its first response, it has not observed `Answered`.
+    pub fn has_service(&self, agent: AgentId, reads: bool, level: ServiceLevel) -> bool {
+        let was_served = self.client_of(agent, reads).is_some_and(|client| client.served.is_some());
+        self.service(agent, reads) == Some(level) && (was_served || level != ServiceLevel::Answered)
+    }
+
+    fn client_of(&self, agent: AgentId, reads: bool) -> Option<&Client> {
+        let wanted = (agent, if reads { 1_000_000 } else { 0 });
+        self.clients.iter().find(|it| (it.agent, it.reads_ppm) == wanted)
     }
 
     /// Adds a client that sends its first request after `wait`.

@@ -160,8 +160,8 @@ impl Fact {
             Self::Status(node, status) => Status::of(&live.cluster(), *node) == *status,
             Self::Holder(agent, location) => is_in(live.cluster().agents.get(agent).and_then(Agent::holder), location),
             Self::Epoch(agent, epoch) => live.cluster().agents.get(agent).is_some_and(|it| it.epoch == *epoch),
-            Self::Writes(agent, service) => live.service(*agent, false) == Some(*service),
-            Self::Reads(agent, service) => live.service(*agent, true) == Some(*service),
+            Self::Writes(agent, service) => live.has_service(*agent, false, *service),
+            Self::Reads(agent, service) => live.has_service(*agent, true, *service),
             Self::Leader(location) => is_in(live.leader(Group::Cluster), location),
         }
     }
@@ -197,6 +197,9 @@ pub struct Player {
     pub(crate) live: LiveRun<World>,
     /// When each expectation was met.
     met: Vec<Option<Time>>,
+    /// Whether each expectation has been unmet. Until then only its deadline counts, because every run starts with no
+    /// leader, no agent, and all nodes down.
+    was_unmet: Vec<bool>,
     /// For each question, the choice that came true first, and when.
     answers: Vec<Option<(usize, Time)>>,
 }
@@ -208,7 +211,7 @@ impl Player {
         let rules = scenario.without.iter().copied().fold(Rules::default(), Rules::without);
         let live = LiveRun::new(World::new(&scenario.script, &Options { rules, timeline: true, runtime }));
         let (met, answers) = (vec![None; scenario.expectations.len()], vec![None; scenario.questions.len()]);
-        Self { scenario, live, met, answers }
+        Self { scenario, live, was_unmet: vec![false; met.len()], met, answers }
     }
 
     /// Returns the scenario being run.
@@ -230,8 +233,15 @@ impl Player {
             let (now, live) = (self.live.now(), &self.live);
             let is_met =
                 |it: &Expectation| (it.from..=it.by).contains(&now) && it.facts.iter().all(|it| it.holds(live));
-            for (met, expectation) in self.met.iter_mut().zip(&self.scenario.expectations) {
-                *met = met.or_else(|| is_met(expectation).then_some(now));
+            for (index, expectation) in self.scenario.expectations.iter().enumerate() {
+                if self.met[index].is_some() {
+                    continue;
+                }
+                if !is_met(expectation) {
+                    self.was_unmet[index] = true;
+                } else if self.was_unmet[index] || now == expectation.by {
+                    self.met[index] = Some(now);
+                }
             }
             for (answer, question) in self.answers.iter_mut().zip(&self.scenario.questions) {
                 *answer = answer.or_else(|| Some((question.choices.iter().position(is_met)?, now)));
@@ -248,6 +258,12 @@ impl Player {
     #[must_use]
     pub fn answer(&self, question: usize) -> Option<(usize, Time)> {
         *self.answers.get(question)?
+    }
+
+    /// Whether the cluster has converged after its last fault. If not, and without a violation, progress is unchecked.
+    #[must_use]
+    pub fn has_settled(&self) -> bool {
+        self.live.sim.settled
     }
 
     /// Ends the run and returns its report.

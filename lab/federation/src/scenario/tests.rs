@@ -46,6 +46,23 @@ fn each_step_kind_takes_effect() {
     assert_eq!((unmet, player.live.violation()), (Vec::new(), None));
 }
 
+#[test]
+fn initial_state_meets_no_expectation() {
+    let player = played(
+        r#"
+        nodes = 4
+        until = "2s"
+        agent = [{}]
+        expect = [
+            { by = "2s", node = "n4", is = "down" },
+            { by = "2s", leader = "none" },
+            { by = "2s", agent = "a1", on = "none" },
+            { by = "2s", agent = "a1", on = "none", writes = "answered" },
+        ]"#,
+    );
+    assert_eq!(player.expectations().find(|(_, met)| met.is_some()), None);
+}
+
 /// Only a valid invitation admits a node, and that node can then replace a voter.
 #[test]
 fn join_requires_valid_invitation() {

@@ -226,6 +226,12 @@ impl<G: Copy + Ord> ReplicaHost<G> {
         let sent = outbox.messages.drain(..).map(|it| Output::Send(it.to, it.message));
         let answers = outbox.responses.drain(..).map(|it| Output::Response(it.client, it.number, it.outcome));
         let outputs = sent.chain(answers).chain(outbox.operator.drain(..).map(Output::Operator)).collect();
+        // WebAssembly builds omit this check to keep the download small.
+        if cfg!(not(target_family = "wasm"))
+            && let Err(invariant) = replica.executor.protocol().check_invariants()
+        {
+            replica.executor.halt(StopReason::Invariant(invariant));
+        }
         (outputs, replica.executor.stop_reason().map(StopReason::fault))
     }
 }

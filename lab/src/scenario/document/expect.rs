@@ -25,7 +25,7 @@ pub struct Expect {
 pub enum When {
     /// At this instant, after all its events.
     At(Time),
-    /// At least once, up to this instant.
+    /// At least once, up to this instant. Facts that hold from the start count at this instant, or once they return.
     By(Time),
     /// After every event of the run.
     Always,

@@ -59,6 +59,11 @@ impl ProgressWatch {
         Self { next_sample: Time(if setup.clients.iter().any(is_watched) { 0 } else { u64::MAX }), period: None }
     }
 
+    /// Whether the current steady period has tested `property`.
+    pub(crate) fn covers(&self, property: &str, now: Time) -> bool {
+        self.period.as_ref().is_some_and(|period| period.checks.covers(property, now))
+    }
+
     /// Ends the steady period, unless the command is only a request.
     pub(crate) fn on_command(&mut self, command: &Command) {
         use quorumscope_core::record::CommandOf::{Ask, Propose, ProposeAs, Read};

@@ -173,7 +173,7 @@ fn change() -> impl Strategy<Value = Mutation> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(crate::testing::sweep::cases(200)))]
+    #![proptest_config(crate::property_config!(crate::testing::sweep::cases(200)))]
 
     #[test]
     fn batch_verify_reports_first_forged_signature(

@@ -29,6 +29,9 @@ pub trait Hook<P: Protocol, M: LogApplier>: ApplyHook<M> {
     /// Called after the state machine has applied all entries up to `through`.
     fn on_applied(&mut self, _through: LogIndex, _machine: &M) {}
 
+    /// Called after the executor has run a whole step, unless the node has stopped.
+    fn on_stepped(&mut self, _protocol: &P) {}
+
     /// Called when the node stops.
     fn on_halted(&mut self, _reason: &StopReason) {}
 }

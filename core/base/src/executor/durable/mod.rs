@@ -254,6 +254,9 @@ impl<P: Protocol, M: LogApplier, H: Hook<P, M>> DurableExecutor<P, M, H> {
             self.execute(effect);
         }
         self.effects = effects;
+        if self.stop_reason.is_none() {
+            self.hook.on_stepped(&self.protocol);
+        }
     }
 
     #[inline]

@@ -107,7 +107,7 @@ fn upgrade<New: Serialize + DeserializeOwned>(old: &Value) -> Result<New, super:
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(128))]
+    #![proptest_config(crate::property_config!(128))]
 
     #[test]
     fn values_survive_in_every_representation(job in job(), rest in hash_map(key(), json(), 0..4)) {

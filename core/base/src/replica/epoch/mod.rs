@@ -49,6 +49,7 @@ pub use message::Message;
 pub use proof::{EndVote, EpochProof, Root};
 
 use crate::crypto::{SignatureCheck, Signer};
+use crate::internal::require;
 use crate::membership::Membership;
 use crate::protocol::{Effect, EffectsOf, Input, Protocol, Status, TableExtent};
 use crate::quorum::ByzantineQuorum;
@@ -188,6 +189,11 @@ impl<P: Instance> Protocol for Epochs<P> {
 
     fn may_defer_last_write(&self) -> bool {
         self.instance.may_defer_last_write()
+    }
+
+    fn check_invariants(&self) -> Result<(), &'static str> {
+        require(self.votes.len() == self.members.voters.len(), "each voter has one vote to end the epoch")?;
+        self.instance.check_invariants()
     }
 
     fn buffers(&self, usage: &mut Vec<BufferUsage>) {

@@ -334,31 +334,62 @@ fn some_word() -> impl Strategy<Value = Attestation> {
     ]
 }
 
+/// Two attestations that together prove an offence, of each kind that needs two.
+fn conflict() -> impl Strategy<Value = (Attestation, Attestation)> {
+    (2..300u64, 1..300u64, any::<u8>()).prop_flat_map(|(view, sequence, value)| {
+        let target = at(view, sequence, value);
+        let rival = at(view, sequence, !value);
+        let history = mark(view, sequence, value);
+        let began = |content| Attestation::Began { view: Term(view), content: hash(content) };
+        prop::sample::select(vec![
+            (Attestation::PrePrepare(target), Attestation::PrePrepare(rival)),
+            (Attestation::Prepare(target), Attestation::Commit(rival)),
+            (Attestation::Commit(target), left(view + 1, sequence - 1, &[rival])),
+            (began(value), began(!value)),
+            (Attestation::Proposal(block(view, value)), Attestation::Vote(block(view, !value))),
+            (vote_for(view, view - 1), timeout(view, view - 2)),
+            (acknowledged(history, None), acknowledged(mark(view, sequence, !value), None)),
+            (acknowledged(history, Some(history)), voted_in(view + 1, None)),
+            (stopped(None), stopped(Some(history))),
+        ])
+    })
+}
+
+fn convicts(bytes: &[u8]) -> bool {
+    Evidence::decode(bytes).is_ok_and(|evidence| evidence.judge(CLUSTER, &TestRing).is_ok())
+}
+
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(crate::testing::sweep::cases(256)))]
+    #![proptest_config(crate::property_config!(crate::testing::sweep::cases(256)))]
     #[test]
-    fn evidence_is_symmetric_round_trips_and_detects_tampering(
-        one in some_word(), other in some_word(), corrupt in any::<proptest::sample::Index>(),
-    ) {
-        prop_assert_eq!(offence::proven_by_pair(&one, &one), None, "a repeated statement is not an offence");
-        let Some(found) = evidence(one.clone(), Some(other.clone())) else { return Ok(()) };
-        let swapped = evidence(other, Some(one));
-        prop_assert_eq!(Some(&found), swapped.as_ref());
-        prop_assert!(found.judge(CLUSTER, &TestRing).is_ok());
-        let bytes = found.encode();
-        prop_assert_eq!(Evidence::decode(&bytes), Ok(found));
-        let mut corrupt_bytes = bytes.to_vec();
-        corrupt_bytes[corrupt.index(bytes.len())] ^= 1;
-        if let Ok(changed) = Evidence::decode(&corrupt_bytes) {
-            prop_assert!(changed.judge(CLUSTER, &TestRing).is_err());
-        }
+    fn repeated_statement_is_not_an_offence(statement in some_word()) {
+        prop_assert_eq!(offence::proven_by_pair(&statement, &statement), None);
     }
 
     #[test]
-    fn arbitrary_bytes_never_panic_or_convict(bytes in proptest::collection::vec(any::<u8>(), 0..400)) {
-        if let Ok(evidence) = Evidence::decode(&bytes) {
-            prop_assert!(evidence.judge(CLUSTER, &TestRing).is_err());
-        }
+    fn evidence_is_symmetric_and_round_trips((one, other) in conflict()) {
+        let found = evidence(one.clone(), Some(other.clone())).expect("the attestations conflict");
+        prop_assert_eq!(evidence(other, Some(one)), Some(found.clone()));
+        prop_assert!(convicts(&found.encode()));
+        prop_assert_eq!(Evidence::decode(&found.encode()), Ok(found));
+    }
+
+    #[test]
+    fn tampered_evidence_never_convicts((one, other) in conflict(), position: prop::sample::Index) {
+        let mut bytes = evidence(one, Some(other)).expect("the attestations conflict").encode().to_vec();
+        *position.get_mut(&mut bytes) ^= 1;
+        prop_assume!(Evidence::decode(&bytes).is_ok());
+        prop_assert!(!convicts(&bytes));
+    }
+
+    /// The valid prefix takes the decoder past its first fields.
+    #[test]
+    fn arbitrary_bytes_never_panic_or_convict(
+        (one, other) in conflict(), cut: prop::sample::Index, tail in prop::collection::vec(any::<u8>(), 0..400),
+    ) {
+        let valid = evidence(one, Some(other)).expect("the attestations conflict").encode();
+        let bytes = [&valid[..cut.index(valid.len())], &tail[..]].concat();
+        prop_assert_eq!(convicts(&bytes), bytes == valid);
     }
 }
 

@@ -37,6 +37,7 @@ use super::pool::Limits;
 use super::{Batch, Pool, Probe, Reply};
 use crate::crypto::{Domain, Hash256, Signature, Signer};
 use crate::entry::EntryKind;
+use crate::internal::require;
 use crate::log::Log;
 use crate::membership::Membership;
 use crate::protocol::{ApplyResult, Effects, Input, Outcome};
@@ -107,6 +108,12 @@ impl<H: Default> Kernel<H> {
             expiry: None,
             awaiting_reply: VecDeque::new(),
         }
+    }
+
+    /// Checks the order of the log indexes, and returns the first invariant that does not hold.
+    pub fn check_invariants(&self) -> Result<(), &'static str> {
+        require(self.applied <= self.apply_requested, "only requested entries are applied")?;
+        require(self.apply_requested <= self.log.last_index(), "only executed entries are applied")
     }
 
     /// Appends a committed batch that was first proposed in `view`. No entry gets a log time below `floor`. Returns the

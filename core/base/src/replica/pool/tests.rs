@@ -258,7 +258,7 @@ impl ModelPool {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(crate::testing::sweep::cases(256)))]
+    #![proptest_config(crate::property_config!(crate::testing::sweep::cases(256)))]
     #[test]
     fn pool_matches_reference_model(changes in prop::collection::vec(change(), 0..80)) {
         let limits = Limits { requests: 24, bytes: 400, request_bytes: 50, replies: 3, clients: 2, ..Limits::default() };

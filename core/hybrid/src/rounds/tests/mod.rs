@@ -41,6 +41,10 @@ impl Protocol for Rounds<Switches> {
         self.next_deadline()
     }
 
+    fn check_invariants(&self) -> Result<(), &'static str> {
+        self.check_invariants()
+    }
+
     fn claims(&self, from: NodeId, message: &Message, claims: &mut Vec<SignatureCheck>) {
         self.claims(from, message, claims);
     }
@@ -64,4 +68,10 @@ impl TestProtocol for Rounds<Switches> {
     fn promise(message: &Self::Message) -> Option<Promise> {
         rounds_promise(message)
     }
+}
+
+#[test]
+#[should_panic(expected = "the committed links are in the history")]
+fn cluster_checks_invariants() {
+    Cluster::new(4, 1).act(NodeId(1), |replica, _, _| replica.committed.0 += 1);
 }

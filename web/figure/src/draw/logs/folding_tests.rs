@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use proptest::prelude::*;
-use proptest::test_runner::RngSeed;
 use quorumscope_core::entry::{DurabilityClass, Entry, EntryKind, Tags};
 use quorumscope_core::snapshot::LogBase;
 use quorumscope_core::types::{ClientId, LogIndex, NodeId, RequestNumber, Term, WallTime};
@@ -57,7 +56,7 @@ fn held_indexes(view: &View) -> BTreeSet<LogIndex> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 48, rng_seed: RngSeed::Fixed(7), failure_persistence: None, ..ProptestConfig::default() })]
+    #![proptest_config(quorumscope_base::property_config!(48))]
 
     #[test]
     fn folding_keeps_first_divergence(

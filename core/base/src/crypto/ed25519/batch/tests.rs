@@ -174,7 +174,7 @@ fn recipe() -> impl Strategy<Value = Recipe> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(crate::testing::sweep::cases(400)))]
+    #![proptest_config(crate::property_config!(crate::testing::sweep::cases(400)))]
 
     #[test]
     fn batch_and_single_verification_agree(
