@@ -16,7 +16,7 @@ use crate::frame;
 use crate::message::Admission;
 
 /// The format version, stored as the first byte of each frame.
-const FORMAT: u8 = 5;
+const FORMAT: u8 = 6;
 
 /// The approximate browser storage overhead per frame.
 const FRAME_BYTES: usize = 64;

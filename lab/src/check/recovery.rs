@@ -8,8 +8,8 @@ use quorumscope_core::membership::{Membership, MembershipChange};
 use quorumscope_core::quorum::ByzantineQuorum;
 use quorumscope_core::types::{ClientId, LogIndex, NodeId, Term, Time, TimeDelta, WallTime};
 
-use super::property::{CHANGES_FINISH, KEYS_EXPIRE, READINESS, REQUESTS_COMPLETE, TERMS_SETTLE, VOTERS_VOTE};
 use super::log_time::TimeSample;
+use super::property::{CHANGES_FINISH, KEYS_EXPIRE, READINESS, REQUESTS_COMPLETE, TERMS_SETTLE, VOTERS_VOTE};
 use crate::view::Violation;
 
 /// A voter must miss the commits of this many samples. It may miss a few, because a quorum does not wait for it.
@@ -99,6 +99,8 @@ pub(crate) struct RecoveryChecks {
 #[derive(Clone, Copy, Debug)]
 struct VoterState {
     node: NodeId,
+    /// The time since which the node has been in every sample.
+    healthy_since: Time,
     applied: LogIndex,
     /// An expiry that is due, and the time since which it is.
     overdue: Option<(WallTime, Time)>,
@@ -177,7 +179,8 @@ impl RecoveryChecks {
         let known = std::mem::take(&mut self.voters);
         for voter in &sample.voters {
             let node = voter.node;
-            let mut state = known.iter().find(|state| state.node == node).copied().unwrap_or(VoterState::new(voter));
+            let mut state =
+                known.iter().find(|state| state.node == node).copied().unwrap_or(VoterState::new(voter, sample.at));
             state.update(voter, sample, self.min_time, has_commits);
             if let Some((_, since)) = state.overdue
                 && sample.at - since > within
@@ -202,11 +205,11 @@ impl RecoveryChecks {
 
     fn check_driver(&self, voter: &VoterSample, state: &mut VoterState, sample: &Sample, found: &mut Vec<Violation>) {
         let node = voter.node;
-        // A request may have waited because its node was not a member.
+        // A request may have waited because its node was not a member, or had no link to the leader.
         if let Some(invoked) = voter.oldest_call
             && sample.members == self.previous.members
         {
-            let since = invoked.max(self.members_since);
+            let since = invoked.max(self.members_since).max(state.healthy_since);
             if sample.at > since + self.guarantees.response + self.queueing_time() {
                 let what = format!("a request has been pending in the driver of {node}");
                 found.push(sample.violation(REQUESTS_COMPLETE, Some(node), &what, since));
@@ -298,8 +301,9 @@ impl Sample {
 }
 
 impl VoterState {
-    fn new(voter: &VoterSample) -> Self {
+    fn new(voter: &VoterSample, healthy_since: Time) -> Self {
         Self {
+            healthy_since,
             node: voter.node,
             applied: voter.applied,
             overdue: None,

@@ -59,7 +59,9 @@ impl<P: SimProtocol> World<P> {
 
     /// The leader of the highest term, if it works and has links to a quorum, and leaders do not rotate.
     fn stable_leader(&self) -> Option<&SimNode<P>> {
-        let working = || self.nodes.iter().filter(|node| node.is_healthy());
+        // A hung disk has no effect until the first write.
+        let is_idle = |node: &SimNode<P>| node.liveness == Liveness::Up && node.disk.pending.is_empty();
+        let working = || self.nodes.iter().filter(|node| node.is_healthy() || is_idle(node));
         let leaders = working().filter(|node| node.role_and_term.0 == Role::Leader);
         let leader = leaders.max_by_key(|leader| leader.role_and_term.1)?;
         let reached: Vec<_> = working().filter(|node| self.are_linked(leader.id, node.id)).collect();
