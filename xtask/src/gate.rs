@@ -1,8 +1,9 @@
-//! The two tiers of tests.
+//! The tiers of tests.
 //!
-//! `./test` runs the steps in [`QUICK`]. `./test all` runs all steps but `quick`, whose tests other steps run with
-//! every seed. Each step is a process, so that it has its own log and CPU time. If a step fails, the others still run.
+//! `./test` runs the steps in [`QUICK`]. `./test all` runs every test, and `./test long` repeats the long sweeps with all
+//! their seeds. Each step is a process, so that it has its own log and CPU time. If a step fails, the others still run.
 
+mod long;
 mod native;
 mod quick;
 mod report;
@@ -56,9 +57,10 @@ const STEPS: &[Step] = &[
     step("wasm-node", Lane::Wasm, "the wasm tests pass in Node", wasm_in_node),
     step("wasm-browser", Lane::Wasm, "the wasm tests pass in headless Chromium", wasm_in_browser),
     step("template", Lane::Wasm, "a copy of the template crate passes, and finds planted bugs", template::test),
-    step("simulation", Lane::Background, "the native tests in virtual time pass with all seeds", || {
+    step("simulation", Lane::Background, "the native tests in virtual time pass", || {
         native::group(Group::Simulated)
     }),
+    step("long", Lane::Background, "the long sweeps pass with all seeds", native::long_sweeps),
     step("clippy", Lane::Background, "clippy passes for the native target", clippy),
     step("clippy-wasm", Lane::Background, "clippy passes for wasm", clippy_wasm),
     step("docs", Lane::Background, "the documentation builds without warnings", docs),
@@ -72,6 +74,9 @@ const STEPS: &[Step] = &[
 
 /// The steps of the quick tier.
 const QUICK: [&str; 3] = ["architecture", "format", "quick"];
+
+/// The steps that `all` omits, because other steps run the same tests.
+const REPEATED: [&str; 2] = ["quick", "long"];
 
 /// Runs the quick tier, `all`, or the named steps, and prints the failures and the time of each step.
 ///
@@ -91,7 +96,7 @@ fn run_steps(names: &[String]) -> Result<ExitCode> {
     }
     let is_chosen = |step: &Step| match names {
         [] => QUICK.contains(&step.name),
-        _ => names.iter().any(|name| name == step.name || (name == "all" && step.name != "quick")),
+        _ => names.iter().any(|name| name == step.name || (name == "all" && !REPEATED.contains(&step.name))),
     };
     let program = env::current_exe()?;
     let logs = paths::target().join("test-logs");
@@ -114,9 +119,11 @@ fn run_steps(names: &[String]) -> Result<ExitCode> {
     }
     println!("{}", report::summary(&results, start.elapsed()));
     if names.is_empty() {
-        let others: Vec<_> = STEPS.iter().filter(|step| !is_chosen(step)).map(|step| step.name).collect();
+        let others: Vec<_> = STEPS.iter().filter(|step| !is_chosen(step) && !REPEATED.contains(&step.name)).map(|step| step.name).collect();
         println!("\nThis was the quick tier. Skipped steps: {}.", others.join(", "));
         println!("`./test all` runs them, and `./test STEP` runs one.");
+    } else if names == ["all"] {
+        println!("\nThe long sweeps ran a part of their seeds. `./test long` runs all of them.");
     }
     Ok(if results.iter().all(|result| result.has_passed) { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }

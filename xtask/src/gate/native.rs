@@ -1,9 +1,10 @@
 //! Builds and runs the native tests.
 //!
 //! Cargo compiles the test executables. This module selects tests by name, runs several executables at a time, and
-//! prints the failures and the slowest tests. `quick.rs` lists the tests that the quick tier skips.
+//! prints the failures and the slowest tests. `quick.rs` lists the tests that the quick tier skips, and `long.rs` the
+//! sweeps that `./test all` shortens.
 
-use super::quick;
+use super::{long, quick};
 use crate::{features, paths, tools};
 use anyhow::{Context as _, Result, bail, ensure};
 use serde_json::Value;
@@ -14,14 +15,14 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
 
 /// The number of slowest tests that a run lists.
-const SLOWEST: usize = 10;
+const SLOWEST: usize = 90;
 
 /// How tests are built and run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Tier {
     /// Unoptimised, with the short variant of each sweep.
     Quick,
-    /// Optimised, with all seeds.
+    /// Optimised.
     Full,
 }
 
@@ -92,14 +93,31 @@ fn build_workspace(tier: Tier) -> Result<Vec<Suite>> {
     let suites = build(tier, if tier == Tier::Full { &["--features=xtask/run"] } else { &[] })?;
     let stale = quick::stale_patterns(&names(&suites));
     ensure!(stale.is_empty(), "no test matches `{}`; update xtask/src/gate/quick.rs", stale.join("`, `"));
+    for (dir, prefix) in long::SWEEPS {
+        let mut tests = suites.iter().filter(|suite| suite.dir == Path::new(dir)).flat_map(|suite| &suite.tests);
+        ensure!(tests.any(|test| test.starts_with(prefix)), "no test matches `{prefix}`; update xtask/src/gate/long.rs");
+    }
     Ok(suites)
 }
 
-/// Runs one group of the full tier.
-pub fn group(group: Group) -> Result<()> {
+/// Runs the long sweeps with all their seeds.
+pub fn long_sweeps() -> Result<()> {
     let mut suites = build_workspace(Tier::Full)?;
     for suite in &mut suites {
-        suite.tests.retain(|test| Group::of(&suite.dir, test) == group);
+        suite.tests.retain(|test| long::contains(&suite.dir, test));
+    }
+    build_prerequisites(Tier::Full, &suites)?;
+    run_all(suites, 1)
+}
+
+/// Runs one group of the full tier, with the short variant of each long sweep.
+pub fn group(group: Group) -> Result<()> {
+    let mut suites = Vec::new();
+    for suite in build_workspace(Tier::Full)? {
+        let selected = suite.tests.iter().filter(|test| Group::of(&suite.dir, test) == group).cloned();
+        let (shortened, whole) = selected.partition(|test| long::contains(&suite.dir, test));
+        suites.push(Suite { tests: shortened, has_short_sweeps: true, ..suite.clone() });
+        suites.push(Suite { tests: whole, ..suite });
     }
     build_prerequisites(Tier::Full, &suites)?;
     // A second executable uses the cores that the last test of the first one leaves idle.
@@ -179,8 +197,11 @@ fn build_prerequisites(tier: Tier, suites: &[Suite]) -> Result<()> {
 }
 
 /// A compiled test executable.
+#[derive(Clone)]
 struct Suite {
     tier: Tier,
+    /// Whether each sweep runs only a part of its seeds.
+    has_short_sweeps: bool,
     executable: PathBuf,
     /// The crate's directory, relative to the repository. As under cargo, the tests run there.
     dir: PathBuf,
@@ -206,6 +227,7 @@ impl Suite {
         let dir = Path::new(message["manifest_path"].as_str()?).parent()?;
         Some(Self {
             tier,
+            has_short_sweeps: tier == Tier::Quick,
             executable: message["executable"].as_str()?.into(),
             dir: dir.strip_prefix(paths::root()).unwrap_or(dir).to_owned(),
             tests: Vec::new(),
@@ -217,10 +239,11 @@ impl Suite {
         let mut command = Command::new(&self.executable);
         command.current_dir(paths::root().join(&self.dir));
         command.env("QUORUMSCOPE_BIN", self.tier.binary());
-        match self.tier {
-            Tier::Quick => command.env("QUORUMSCOPE_QUICK", "1"),
-            Tier::Full => command.env_remove("QUORUMSCOPE_QUICK"),
-        };
+        if self.has_short_sweeps {
+            command.env("QUORUMSCOPE_QUICK", "1");
+        } else {
+            command.env_remove("QUORUMSCOPE_QUICK");
+        }
         command
     }
 
