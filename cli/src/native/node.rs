@@ -122,7 +122,11 @@ fn retire(config: &NodeConfig, lost: &[NodeId], vote_files: &[PathBuf], path: &P
         println!("Retire {names} too. Restore the backup with the highest rank.");
     } else if others.is_empty() {
         let votes_path = path.with_added_extension("votes");
-        write_durably(create_private(&votes_path)?, &votes_path, &votes)?;
+        // A repeated command finds the votes that it wrote before.
+        let is_written = std::fs::read(&votes_path).is_ok_and(|existing| existing == votes);
+        if !is_written {
+            write_durably(create_private(&votes_path)?, &votes_path, &votes)?;
+        }
         println!("Its votes are in {}. Retire {names} too.", votes_path.display());
         println!("Then retire the node with the highest rank again, with the others' files as --votes.");
     } else {

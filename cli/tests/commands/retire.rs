@@ -46,6 +46,9 @@ fn paxos_survivors_exchange_vote_files() {
     }
 
     let config = path("old/n1/node.toml");
+    std::fs::remove_file(path("n1")).expect("the backup exists");
+    succeed(&["node", "--config", &config, "--retire", &path("n1"), "--lost", "n3,n4"]);
+
     let combined = path("combined");
     let retire = ["node", "--config", &config, "--retire", &combined, "--lost", "n3,n4", "--votes"];
     assert!(expect_error(&[&retire[..], &[&seed]].concat()).contains("is corrupt"));

@@ -102,7 +102,7 @@ struct Limits {
 impl Default for Limits {
     fn default() -> Self {
         Self {
-            connections: connections::connection_limit(4_096),
+            connections: connections::connection_limit(0),
             stall: Duration::from_secs(10),
             idle: Duration::from_secs(120),
             body_bytes: 64 << 20,

@@ -38,6 +38,14 @@ const LINGER: Duration = Duration::from_secs(1);
 /// Delay after a failed `accept`, which gives closed connections time to release their file descriptors.
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(20);
 
+const MAX_CONNECTIONS: usize = 4_096;
+
+/// The file descriptors reserved for the log and for peer connections.
+const RESERVED_FILES: u64 = 256;
+
+/// The file descriptors that each shard keeps open.
+const FILES_PER_SHARD: u64 = 5;
+
 /// Phase: the connection is new, or part of a request head has arrived.
 const HEAD: u8 = 0;
 /// Phase: a handler is running and enforces its own timeouts.
@@ -84,13 +92,19 @@ impl Activity {
     }
 }
 
-/// Caps the connection limit `wanted` so that enough file descriptors remain for the log and for peer connections.
-pub(super) fn connection_limit(wanted: usize) -> usize {
+/// The connection limit that leaves enough file descriptors for the stores and for peer connections.
+pub(super) fn connection_limit(shards: u16) -> usize {
     #[cfg(unix)]
     if let Some(files) = rustix::process::getrlimit(rustix::process::Resource::Nofile).current {
-        return wanted.min(usize::try_from(files.saturating_sub(256).max(files / 2)).unwrap_or(wanted));
+        return limit_for(files, shards);
     }
-    wanted
+    limit_for(u64::MAX, shards)
+}
+
+fn limit_for(files: u64, shards: u16) -> usize {
+    let files = files.saturating_sub(FILES_PER_SHARD * u64::from(shards));
+    let available = files.saturating_sub(RESERVED_FILES).max(files / 2);
+    usize::try_from(available).unwrap_or(usize::MAX).min(MAX_CONNECTIONS)
 }
 
 struct OpenConnection {
@@ -276,5 +290,17 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for TrackedStream<'_, S> {
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         let poll = Pin::new(&mut self.stream).poll_shutdown(cx);
         self.record_blocked(poll)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{MAX_CONNECTIONS, limit_for};
+
+    #[test]
+    fn connection_limit_leaves_files_for_shards() {
+        assert_eq!(limit_for(1_024, 0), 768);
+        assert_eq!(limit_for(1_024, 64), 448);
+        assert_eq!(limit_for(65_536, 64), MAX_CONNECTIONS);
     }
 }

@@ -23,7 +23,7 @@ use utoipa::ToSchema;
 
 use super::admin::NodeName;
 use super::body::{self, Response};
-use super::connections::{Activity, Service};
+use super::connections::{Activity, Service, connection_limit};
 use super::endpoint::{Endpoint, op};
 use super::keys::Request;
 use super::pipeline::{self, Routes};
@@ -147,9 +147,8 @@ pub(crate) async fn serve(
     peers: Peers,
     node: Handle,
 ) -> io::Error {
-    Api::new(config.into(), peers, Limits::default(), ShardService { node })
-        .serve(listener, Service::Shards, Some(spans))
-        .await
+    let limits = Limits { connections: connection_limit(config.cluster.shards.unwrap_or(0)), ..Limits::default() };
+    Api::new(config.into(), peers, limits, ShardService { node }).serve(listener, Service::Shards, Some(spans)).await
 }
 
 impl Routes for ShardService {
