@@ -41,24 +41,38 @@ pub struct Recorder(Mutex<History>);
 enum ClientOutcome {
     /// The operation took effect and returned this value.
     Response(Option<String>),
+    /// The write took effect, but the response omits the value that it replaced.
+    Acknowledged,
     Rejected,
     Unknown,
 }
 
 impl Recorder {
+    /// The checker needs the replaced value to complete a write. A write that is acknowledged without it stays pending,
+    /// and a *witness* proves that it took effect in time: a get over the same interval that returns the written value.
     fn record(&self, client: u64, operation: Operation, perform: impl FnOnce() -> ClientOutcome) {
         let client = ClientId(client);
-        let number = {
-            let mut history = lock(&self.0);
-            let number = RequestNumber(history.len() + 1);
-            history.invoke(Time(0), client, number, operation.into());
-            number
-        };
-        match perform() {
-            ClientOutcome::Response(value) => lock(&self.0).respond(Time(0), client, number, value.as_deref()),
-            ClientOutcome::Rejected => lock(&self.0).reject(client, number),
+        let written = if let Operation::Set { value, .. } = &operation { Some(value.clone()) } else { None };
+        let witness = self.invoke(client, Operation::Get { key: operation.key().into() });
+        let number = self.invoke(client, operation);
+        let outcome = perform();
+        let mut history = lock(&self.0);
+        if !matches!(outcome, ClientOutcome::Acknowledged) {
+            history.reject(client, witness);
+        }
+        match outcome {
+            ClientOutcome::Response(value) => history.respond(Time(0), client, number, value.as_deref()),
+            ClientOutcome::Acknowledged => history.respond(Time(0), client, witness, written.as_deref()),
+            ClientOutcome::Rejected => history.reject(client, number),
             ClientOutcome::Unknown => {}
         }
+    }
+
+    fn invoke(&self, client: ClientId, operation: Operation) -> RequestNumber {
+        let mut history = lock(&self.0);
+        let number = RequestNumber(history.len() + 1);
+        history.invoke(Time(0), client, number, operation.into());
+        number
     }
 
     pub(super) fn read_last(&self, key: &str, read: impl FnOnce() -> Option<String>) {
@@ -166,9 +180,9 @@ impl Client {
         }
     }
 
-    /// Whether `reply` is that of a retried one-off write, which lacks the replaced value. No value is empty.
+    /// Whether `reply` is that of a retried one-off write, which lacks the replaced value.
     fn omits_previous(&self, reply: &Reply) -> bool {
-        self.style.session == SessionKind::OneOff && reply.text("previous").as_deref() == Some("")
+        self.style.session == SessionKind::OneOff && reply.json()["previous_omitted"].as_bool() == Some(true)
     }
 
     /// Performs and records an operation. The first attempt goes to `node`.
@@ -193,9 +207,8 @@ impl Client {
                         self.replayable.push_front(AcknowledgedWrite { request, headers, body, previous, revision });
                         self.replayable.truncate(REPLAYABLE);
                     }
-                    // The checker can place a completed write only by the value that it has replaced.
                     if self.omits_previous(&reply) {
-                        return ClientOutcome::Unknown;
+                        return ClientOutcome::Acknowledged;
                     }
                     return ClientOutcome::Response(reply.text(if reads { "value" } else { "previous" }));
                 }
@@ -318,4 +331,19 @@ impl UniqueWrites {
 
 fn value_of(key: &str) -> String {
     format!("value of {key}")
+}
+
+#[cfg(test)]
+#[test]
+fn recorder_finds_lost_write_without_replaced_value() {
+    let set = |value: &str| Operation::Set { key: "x".into(), value: value.into() };
+    for (write, written) in [(set("new"), Some("new")), (Operation::Delete { key: "x".into() }, None)] {
+        for read in [written, Some("old")] {
+            let recorder = Recorder::default();
+            recorder.record(1, set("old"), || ClientOutcome::Response(None));
+            recorder.record(1, write.clone(), || ClientOutcome::Acknowledged);
+            recorder.read_last("x", || read.map(str::to_owned));
+            assert_eq!(recorder.verdict() == Verdict::Linearizable, read == written, "{write:?}, then {read:?}");
+        }
+    }
 }

@@ -185,7 +185,7 @@ impl Client {
     }
 
     /// Sends writes without opening a session first, which saves a short-lived client two of three rounds of consensus.
-    /// Each write is still applied at most once, but [`WriteResponse::previous`] is empty if a retry got the response.
+    /// Each write is still applied at most once, but the response to a retry has [`WriteResponse::previous_omitted`].
     ///
     /// The client still opens a session if its clock and the node's disagree, or if the cluster has too many one-off
     /// writes. So call [`Self::close`] as usual.

@@ -40,9 +40,11 @@ pub struct WriteResponse {
     pub term: u64,
     /// The key's revision after a set or a renewal.
     pub revision: Option<u64>,
-    /// The value that a set or delete replaced, if any. The bytes are empty if the token lacks `get` permission on the
-    /// key, if the cluster is sharded, or if a one-off write was retried.
+    /// The value that a set or delete replaced, if any. The bytes are empty if `previous_omitted` is set.
     pub previous: Option<Bytes>,
+    /// Whether the replaced value is not shown: the token lacks `get` permission on the key, the cluster is sharded, or
+    /// a one-off write was retried.
+    pub previous_omitted: bool,
 }
 
 /// A key-value pair with its metadata.
@@ -202,6 +204,8 @@ impl Client {
             term: u64,
             previous: Option<String>,
             previous_base64: Option<String>,
+            #[serde(default)]
+            previous_omitted: bool,
         }
         if let Some(verifying) = &self.verifying {
             let update = Update { key: key.into(), action, condition: condition.for_store() };
@@ -217,8 +221,8 @@ impl Client {
         let call = Call { body, condition: condition.header(), ..Call::new(CallKind::Write, method, &target) };
         let response = self.write(call).await?;
         let revision = response.headers().get(ETAG).and_then(|tag| tag.to_str().ok()?.trim_matches('"').parse().ok());
-        let WriteBody { index, term, previous, previous_base64 } = parse(response.body())?;
-        Ok(WriteResponse { index, term, revision, previous: bytes_of(previous, previous_base64) })
+        let WriteBody { index, term, previous, previous_base64, previous_omitted } = parse(response.body())?;
+        Ok(WriteResponse { index, term, revision, previous: bytes_of(previous, previous_base64), previous_omitted })
     }
 }
 

@@ -149,7 +149,8 @@ impl Watch {
         let client = &self.client;
         let after = self.cursor.as_deref().map(|cursor| format!("&after={}", encode_cursor(cursor)));
         let target = format!("{}{}", self.target, after.unwrap_or_default());
-        let deadline = Instant::now() + client.timeout;
+        let began = Instant::now();
+        let mut deadline = began + client.timeout;
         let schedule = Schedule::new(&client.endpoints, &client.target, client.timeout);
         let mut attempts = Attempts::new(schedule, |url| within(ATTEMPT_TIMEOUT, open(client, url, &target)));
         let mut compacted = None;
@@ -167,6 +168,9 @@ impl Watch {
                 }
                 Ok(OpenResponse::Error(StatusCode::GONE, problem)) => {
                     attempts.schedule.exclude(&url);
+                    // The other nodes may be down, so they get only a short time to offer a longer history.
+                    let all_asked = Instant::now().max(began + LATE_AFTER);
+                    deadline = deadline.min(all_asked + LATE_AFTER);
                     compacted = Some(ClientError::Compacted(problem.detail));
                 }
                 Ok(OpenResponse::Error(status, Problem { code, detail, .. })) => {

@@ -38,8 +38,7 @@ pub(in crate::api) struct Fields<'a> {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false, content_encoding = "base64")]
     pub(super) value_base64: Option<String>,
-    /// The replaced value, or null if the key did not exist. Empty if the value is not UTF-8, the client may not read
-    /// the key, or the cluster is sharded.
+    /// The replaced value, or null if the key did not exist. Empty if `previous_base64` or `previous_omitted` is set.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<String>)]
     pub(super) previous: Option<Option<&'a str>>,
@@ -47,6 +46,11 @@ pub(in crate::api) struct Fields<'a> {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false, content_encoding = "base64")]
     pub(super) previous_base64: Option<String>,
+    /// True if the replaced value is not shown: the client may not read the key, the cluster is sharded, or a one-off
+    /// write was retried.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub(super) previous_omitted: Option<bool>,
     /// The remaining time to live in milliseconds.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
@@ -74,7 +78,10 @@ impl<'a> Fields<'a> {
     }
 
     /// `previous` is null only if the key had no value.
-    pub(super) fn with_previous(self, previous: Option<&'a [u8]>) -> Self {
+    pub(super) fn with_previous(self, existed: bool, previous: Option<&'a [u8]>) -> Self {
+        if existed && previous.is_none() {
+            return Self { previous: Some(Some("")), previous_omitted: Some(true), ..self };
+        }
         match previous.map(str::from_utf8).transpose() {
             Ok(text) => Self { previous: Some(text), ..self },
             Err(_) => Self { previous: Some(Some("")), previous_base64: previous.map(|it| BASE64.encode(it)), ..self },

@@ -200,13 +200,12 @@ impl<S: Backend> Api<S> {
                 return Err(Problem::conflict("group-full", format!("{group} is full; delete keys, or move a range")));
             }
         };
-        let previous = previous.as_deref().filter(|_| may_get).unwrap_or_default();
+        let previous = previous.as_deref().filter(|_| may_get);
         // A response has either `index` or `revision`. The `ETag` header has the revision in both cases.
         let response_fields =
             Fields { revision: matches!(served_at, ServedAt::Group(_)).then_some(revision), ..served_at.fields() };
-        let response_fields =
-            if renews { response_fields } else { response_fields.with_previous(existed.then_some(previous)) };
-        let bytes = fields::encode(&response_fields, previous.len());
+        let response_fields = if renews { response_fields } else { response_fields.with_previous(existed, previous) };
+        let bytes = fields::encode(&response_fields, previous.unwrap_or_default().len());
         let charge = self.bodies.force_reserve(bytes.capacity());
         let response = fields::respond(bytes, charge);
         Ok(if deletes { response } else { tagged(response, revision) })

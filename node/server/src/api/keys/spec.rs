@@ -134,7 +134,7 @@ fn fields(required: &[&str], optional: &[&str]) -> ObjectBuilder {
 }
 
 pub(in crate::api) fn written(layout: Layout) -> ObjectBuilder {
-    fields(layout.position(), &["previous", "previous_base64"]).required("previous")
+    fields(layout.position(), &["previous", "previous_base64", "previous_omitted"]).required("previous")
 }
 
 /// Returns the schema of the response to a get through the log, whose `value` is null if the key does not exist.

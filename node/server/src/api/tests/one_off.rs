@@ -57,6 +57,12 @@ async fn replay_gets_outcome_without_replaced_value() {
         let replay = put(&nodes, &nodes.admin, &session, "new").await;
         assert_eq!(replay.headers["etag"], first.headers["etag"], "{protocol:?}");
         assert_eq!(replay.json["previous"], "", "{protocol:?}");
+        assert_eq!(replay.json["previous_omitted"], true, "{protocol:?}");
+
+        nodes.client().set("x", "", None).await.unwrap();
+        let deleted = nodes.client().delete("x").await.unwrap();
+        assert_eq!(deleted.previous, Some("".into()), "{protocol:?}");
+        assert!(!deleted.previous_omitted, "{protocol:?}");
     }
 }
 
@@ -95,7 +101,8 @@ async fn client_opens_no_session() {
         let unmet = client.set_if("x", "2", None, Condition::Absent).await;
         assert!(matches!(unmet, Err(ClientError::ConditionFailed(_))));
         assert!(client.renew("x", Duration::from_secs(3_600), Condition::Always).await.unwrap().is_some());
-        assert!(client.delete("x").await.unwrap().previous.is_some());
+        let deleted = client.delete("x").await.unwrap();
+        assert!(deleted.previous_omitted || deleted.previous == Some("1".into()), "{deleted:?}");
         client.close().await;
         assert!(!has_opened_session(&nodes).await, "{protocol:?}");
     }

@@ -154,3 +154,11 @@ async fn watch_resumes_after_its_node_hangs() {
     let (_, client) = fake_cluster(&[hangs, resumes]).await;
     assert_eq!(client.watch("", None).await.unwrap().next().await.unwrap().key, "x");
 }
+
+#[tokio::test]
+async fn compacted_watch_fails_despite_hung_node() {
+    let compacted: Script = |_| Some((0, response(410)));
+    let (_, client) = fake_cluster(&[compacted, |_| None]).await;
+    let watch = tokio::time::timeout(CLIENT_TIMEOUT / 2, client.watch("", Some("7"))).await;
+    assert!(matches!(watch, Ok(Err(ClientError::Compacted(_)))));
+}

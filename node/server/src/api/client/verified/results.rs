@@ -27,12 +27,14 @@ impl VerifyingClient {
             return Err(ClientError::Unknown(error_of(&result).to_string()));
         };
         let no_key = || ClientError::Rejected { status: 404, code: "no-key".into(), detail: NO_KEY.into() };
+        let lacks_previous = previous.is_none();
         match written {
             WriteResult::Done { revision, existed } => Ok(WriteResponse {
                 index: index.0,
                 term: term.0,
                 revision: (!deletes).then_some(revision),
                 previous: (existed && !renews).then(|| previous.unwrap_or_default()),
+                previous_omitted: existed && !renews && lacks_previous,
             }),
             WriteResult::NoKey => Err(no_key()),
             WriteResult::Unmet { current: None } if renews => Err(no_key()),
