@@ -7,7 +7,7 @@
 use quorumscope_core::types::{Time, TimeDelta};
 
 use crate::check::liveness::{FaultFreePeriod, Unchecked};
-use crate::check::property::CLIENT_REQUEST;
+use crate::check::property::{CLIENT_REQUEST, COMMITS_UNDER_LOAD};
 use crate::check::recovery::{Guarantees, RecoveryChecks};
 use crate::scenario::{Run, Scenario, StepCommand};
 use crate::sim::ActiveFaults;
@@ -91,8 +91,9 @@ impl ProgressMonitor {
     /// Returns the result for a run that has ended.
     #[must_use]
     pub fn finish(mut self, run: &Run) -> ProgressResult {
-        // The checks under load have their own bounds for slow links and disks.
-        if self.result.unchecked == Some(Unchecked::Timing) && run.simulation().coverage().progress_checks > 0 {
+        // The checks under load have their own bounds for slow links and disks. Only the last steady period counts.
+        let is_checked_under_load = run.simulation().why_unchecked(COMMITS_UNDER_LOAD).is_none();
+        if self.result.unchecked == Some(Unchecked::Timing) && is_checked_under_load {
             self.result.unchecked = None;
         }
         self.result

@@ -37,6 +37,21 @@ fn unchecked_progress_gives_its_reason() {
 }
 
 #[test]
+fn load_before_last_fault_does_not_count_as_checked() {
+    for latency in ["200ms", "5s"] {
+        let text = format!(
+            "protocol = 'raft'
+            nodes = 3
+            until = '9s'
+            client = [{{ operations = 'endless' }}]
+            step = [{{ at = '1s', disk = {{ node = 'all', latency = '{latency}' }} }}]"
+        );
+        let scenario = Scenario::from_toml(&text).expect("a scenario");
+        assert_eq!(outcome(&scenario).unchecked, Some(Unchecked::Timing), "{latency}");
+    }
+}
+
+#[test]
 fn idle_time_postpones_liveness_deadline() {
     let found = outcome(&raft(&WRITE.replace("2s", "5s")));
     assert_eq!((found.violations, found.unchecked), (Vec::new(), None));
