@@ -23,7 +23,7 @@ FAULTS = [
     ("hung leader yields only after a commit", "raft", "core/raft/src/extensions/disk.rs",
      "watch.is_paused = ", "watch.is_paused = !ON && "),
     ("hung proposer yields only after a commit", "paxos", "core/paxos/src/leader.rs",
-     "&& self.is_own_disk_late()", "&& !ON && self.is_own_disk_late()"),
+     "is_stalled: previous", "is_stalled: !ON && previous"),
     ("preferred leader has no backoff", "raft", "core/raft/src/extensions/prefer.rs",
      "&& now.mono < attempt.retry_at", "&& !ON && now.mono < attempt.retry_at"),
     ("checkpoint votes are sent once", "pbft", "core/pbft/src/extensions/catch_up.rs",

@@ -57,9 +57,7 @@ const STEPS: &[Step] = &[
     step("wasm-node", Lane::Wasm, "the wasm tests pass in Node", wasm_in_node),
     step("wasm-browser", Lane::Wasm, "the wasm tests pass in headless Chromium", wasm_in_browser),
     step("template", Lane::Wasm, "a copy of the template crate passes, and finds planted bugs", template::test),
-    step("simulation", Lane::Background, "the native tests in virtual time pass", || {
-        native::group(Group::Simulated)
-    }),
+    step("simulation", Lane::Background, "the native tests in virtual time pass", || native::group(Group::Simulated)),
     step("long", Lane::Background, "the long sweeps pass with all seeds", native::long_sweeps),
     step("clippy", Lane::Background, "clippy passes for the native target", clippy),
     step("clippy-wasm", Lane::Background, "clippy passes for wasm", clippy_wasm),
@@ -119,7 +117,11 @@ fn run_steps(names: &[String]) -> Result<ExitCode> {
     }
     println!("{}", report::summary(&results, start.elapsed()));
     if names.is_empty() {
-        let others: Vec<_> = STEPS.iter().filter(|step| !is_chosen(step) && !REPEATED.contains(&step.name)).map(|step| step.name).collect();
+        let others: Vec<_> = STEPS
+            .iter()
+            .filter(|step| !is_chosen(step) && !REPEATED.contains(&step.name))
+            .map(|step| step.name)
+            .collect();
         println!("\nThis was the quick tier. Skipped steps: {}.", others.join(", "));
         println!("`./test all` runs them, and `./test STEP` runs one.");
     } else if names == ["all"] {

@@ -10,12 +10,7 @@ use quorumscope_base::rules::{Rule, Rules};
 use quorumscope_base::types::{LogIndex, MonoTime, NodeId};
 
 use super::buffers::fits;
-use super::members::is_quorum;
 use super::{Ballot, Body, Effects, Event, LEADER_HAS_BALLOT, Paxos, StepDownReason, ValueOrigin};
-
-/// A leader steps down if its own disk has held up an instance for this many election timeouts. The wait is long,
-/// because the voters that it cannot reach may be down. A slow leader is then better than none.
-const MAX_DISK_STALLS: u32 = 3;
 
 /// A pending read at the leader.
 #[derive(Clone, Debug)]
@@ -35,8 +30,12 @@ pub(super) struct ProgressCheck {
     beat: u64,
     /// The leader's log must be durable up to this instance, if a quorum's logs are.
     pub chosen: LogIndex,
-    /// The number of consecutive checks at which the instance after `chosen` has waited for the leader's own disk.
-    disk_stalls: u32,
+    /// Whether a proposal was waiting to be chosen or executed when the period began.
+    has_proposals: bool,
+    /// Whether nothing was chosen in the previous period, although a proposal was waiting.
+    is_stalled: bool,
+    /// `beat` of the previous period.
+    previous_beat: u64,
 }
 
 impl<R: Rules> Paxos<R> {
@@ -65,34 +64,36 @@ impl<R: Rules> Paxos<R> {
         if !self.quorum_of(next, &|peer| peer.beat > check.beat) {
             return Some(StepDownReason::NoQuorum);
         }
-        if check.chosen == self.chosen() && self.is_own_disk_late() {
-            let disk_stalls = check.disk_stalls + 1;
-            self.proposer.as_mut()?.check.disk_stalls = disk_stalls;
-            if disk_stalls > MAX_DISK_STALLS {
-                return Some(StepDownReason::DiskHangs);
-            }
-        }
         let others_have_it = self.quorum_of(next, &|peer| peer.durable >= check.chosen);
         (others_have_it && self.persist.durable() < check.chosen).then_some(StepDownReason::DiskHangs)
     }
 
-    /// Whether another node has stored a vote or a chosen value before this leader, and the other acceptors are a quorum
-    /// without the leader.
-    fn is_own_disk_late(&self) -> bool {
+    /// Whether a stalled leader withholds `body` from a voter that did not respond in the previous period.
+    ///
+    /// The quorum that responds may include a hung disk, such as the leader's own. A silent voter that can still hear
+    /// the leader then times out and takes over. Stepping down would be worse: if the silent voters are down, no new
+    /// ballot gets a slow acceptor's promise in time.
+    pub(super) fn withholds(&self, to: NodeId, body: &Body) -> bool {
         let Some(proposer) = &self.proposer else { return false };
-        let next = self.chosen().next();
-        let accepted_by = proposer.slot(next).map_or(&[][..], |slot| &slot.accepted_by);
-        let is_vote_late = !accepted_by.is_empty() && !accepted_by.contains(&self.id);
-        let is_log_late = proposer.peers.iter().any(|peer| peer.durable > self.persist.durable());
-        let is_replaceable = is_quorum(self.members.at(next), &|node| node != self.id);
-        (is_vote_late || is_log_late) && self.persist.barrier().is_some() && is_replaceable
+        proposer.check.is_stalled
+            && matches!(body, Body::Prepare | Body::Accept(_) | Body::Heartbeat(_))
+            && self.membership().is_voter(to)
+            && !proposer.has(to, &|peer| peer.beat > proposer.check.previous_beat)
     }
 
     pub(super) fn begin_check(&mut self) {
-        let (due, chosen) = (self.now.mono + self.settings.election_timeout.1, self.chosen());
-        if let Some(proposer) = &mut self.proposer {
-            proposer.check = ProgressCheck { due, beat: proposer.beat, chosen, disk_stalls: 0 };
-        }
+        let chosen = self.chosen();
+        let Some(proposer) = &mut self.proposer else { return };
+        let previous = proposer.check;
+        let has_proposals = !proposer.slots.is_empty();
+        proposer.check = ProgressCheck {
+            due: self.now.mono + self.settings.election_timeout.1,
+            beat: proposer.beat,
+            chosen,
+            has_proposals,
+            is_stalled: previous.has_proposals && has_proposals && previous.chosen == chosen,
+            previous_beat: previous.beat,
+        };
     }
 
     /// Extends phase 1 to the members of the next instance, if the promises do not cover them.
@@ -108,8 +109,9 @@ impl<R: Rules> Paxos<R> {
     /// Retransmits unacknowledged Accepts. The value must stay the same, because it may have been chosen even though no
     /// response arrived.
     fn resend_accepts(&mut self, out: &mut Effects) {
-        let Some(mut proposer) = self.proposer.take() else { return out.fatal(LEADER_HAS_BALLOT) };
-        for slot in proposer.slots.iter_mut().filter(|slot| !slot.chosen) {
+        let Some(proposer) = &mut self.proposer else { return out.fatal(LEADER_HAS_BALLOT) };
+        let mut slots = std::mem::take(&mut proposer.slots);
+        for slot in slots.iter_mut().filter(|slot| !slot.chosen) {
             if !std::mem::replace(&mut slot.overdue, true) {
                 continue;
             }
@@ -119,7 +121,9 @@ impl<R: Rules> Paxos<R> {
             }
             self.send_accepts(&slot.value, &slot.accepted_by, out);
         }
-        self.proposer = Some(proposer);
+        if let Some(proposer) = &mut self.proposer {
+            proposer.slots = slots;
+        }
     }
 
     pub(super) fn send_heartbeats(&mut self, out: &mut Effects) {

@@ -358,7 +358,7 @@ impl<R: Rules> Paxos<R> {
         let message = Message { ballot, chosen: self.chosen(), body };
         if to == self.id {
             self.loopback.push((after, message));
-        } else {
+        } else if !self.withholds(to, &message.body) {
             out.send(to, message, after);
         }
     }

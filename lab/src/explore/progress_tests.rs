@@ -141,18 +141,18 @@ fn quorum_replaces_hung_leader_with_cut_link() {
 /// No other leader could be elected, because the slow node's vote would arrive after the election timeout.
 #[test]
 fn slow_leader_serves_if_quorum_needs_it() {
-    for protocol in ["raft", "paxos"] {
+    for (protocol, sync) in [("raft", "450ms"), ("raft", "4s"), ("paxos", "450ms"), ("paxos", "4s")] {
         let text = format!(
             "protocol = '{protocol}'
             nodes = 3
-            until = '12s'
+            until = '60s'
             step = [
                 {{ at = '0s', timeout = 'n1' }},
                 {{ at = '1s', crash = 'n3' }},
-                {{ at = '1s', disk = {{ node = 'n1', latency = '450ms' }} }},
+                {{ at = '1s', disk = {{ node = 'n1', latency = '{sync}' }} }},
                 {WRITE},
             ]
-            expect = [{{ at = '12s', all_answered = true, leader = 'n1' }}]"
+            expect = [{{ at = '60s', all_answered = true, leader = 'n1' }}]"
         );
         assert_expectations(&Scenario::from_toml(&text).expect("a scenario"));
     }

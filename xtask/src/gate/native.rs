@@ -95,7 +95,10 @@ fn build_workspace(tier: Tier) -> Result<Vec<Suite>> {
     ensure!(stale.is_empty(), "no test matches `{}`; update xtask/src/gate/quick.rs", stale.join("`, `"));
     for (dir, prefix) in long::SWEEPS {
         let mut tests = suites.iter().filter(|suite| suite.dir == Path::new(dir)).flat_map(|suite| &suite.tests);
-        ensure!(tests.any(|test| test.starts_with(prefix)), "no test matches `{prefix}`; update xtask/src/gate/long.rs");
+        ensure!(
+            tests.any(|test| test.starts_with(prefix)),
+            "no test matches `{prefix}`; update xtask/src/gate/long.rs"
+        );
     }
     Ok(suites)
 }

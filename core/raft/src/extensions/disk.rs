@@ -10,7 +10,7 @@
 //! * If a voter has been ahead of the leader's disk for that long, but nothing commits, the leader *pauses*: it sends no
 //!   heartbeats and no entries for another timeout, and until a write completes. It cannot tell whether the missing
 //!   voters are down or only cut off from it, but the followers' Pre-Vote can. They elect another leader if they have a
-//!   quorum, and otherwise the term continues. After `MAX_STALL_TIMEOUTS` the leader steps down.
+//!   quorum, and otherwise the term continues.
 //! * A node whose disk has stalled for the minimum election timeout neither campaigns nor grants pre-votes, because it
 //!   could not persist a vote.
 //!
@@ -35,8 +35,8 @@ use quorumscope_base::types::{LogIndex, MonoTime, NodeId, Now, TimeDelta};
 use crate::state::Role;
 use crate::{Effects, Event, FollowerReason, Raft, TimerReason};
 
-/// A paused leader steps down once its disk has stalled for this many maximum election timeouts.
-const MAX_STALL_TIMEOUTS: u64 = 10;
+/// A leader interrupts its pause after this many maximum election timeouts, so that the replies show any newer term.
+const MAX_PAUSE_TIMEOUTS: u64 = 10;
 
 /// A leader's comparison of its own disk with those of the other voters.
 #[derive(Clone, Copy, Debug)]
@@ -82,6 +82,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         }
         let durable = self.persist.durable();
         let timeout = self.config.election_timeout.1;
+        let max_pause = self.timeouts(MAX_PAUSE_TIMEOUTS);
         let is_behind_commit = durable < self.commit_index;
         let is_behind_voter = self.is_behind_replacement();
         let Role::Leader(leader) = &mut self.role else { return false };
@@ -91,7 +92,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         if has_advanced || !is_behind_commit {
             watch.behind_commit_since = now.mono;
         }
-        if has_advanced || !is_behind_voter {
+        if has_advanced || !is_behind_voter || now.mono - watch.behind_voter_since > max_pause {
             watch.behind_voter_since = now.mono;
         }
         let behind_commit = now.mono - watch.behind_commit_since;
@@ -104,7 +105,10 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
                 watch.paused_until = now.mono + timeout;
                 out.note(|| Event::DiskHangs { waited: behind_voter });
             }
-            self.skip_heartbeat(now, behind_voter, out);
+
+            // Without heartbeats, the followers elect another leader if they have a quorum.
+            explain!(out, "heartbeat.pause", false, []);
+            self.arm(TimerKind::Heartbeat, now.mono, self.config.heartbeat);
             return false;
         }
         if was_paused {
@@ -124,7 +128,10 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
             let _ = self.begin_transfer(now, to, out);
             return true;
         }
-        self.step_down_for_disk(now, out);
+
+        // No other voter has taken over.
+        explain!(out, "heartbeat.disk", false, []);
+        self.become_follower(now, None, FollowerReason::DiskHangs, out);
         false
     }
 
@@ -136,23 +143,6 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         let is_behind =
             followers.any(|progress| progress.match_index > durable && self.membership().is_voter(progress.node));
         is_behind && self.quorum.is_quorum(|voter| voter != self.id)
-    }
-
-    /// Handles the heartbeat timer of a paused leader, whose disk has stalled for `waited`.
-    fn skip_heartbeat(&mut self, now: Now, waited: TimeDelta, out: &mut Effects) {
-        if waited >= self.timeouts(MAX_STALL_TIMEOUTS) {
-            return self.step_down_for_disk(now, out);
-        }
-
-        // Without heartbeats, the followers elect another leader if they have a quorum.
-        explain!(out, "heartbeat.pause", false, []);
-        self.arm(TimerKind::Heartbeat, now.mono, self.config.heartbeat);
-    }
-
-    fn step_down_for_disk(&mut self, now: Now, out: &mut Effects) {
-        // No other voter has taken over.
-        explain!(out, "heartbeat.disk", false, []);
-        self.become_follower(now, None, FollowerReason::DiskHangs, out);
     }
 
     /// Returns the responsive voter with the highest `matchIndex`. Ties go to the most preferred zone.

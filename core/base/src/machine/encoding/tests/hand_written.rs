@@ -155,7 +155,7 @@ fn tree(leaf: impl Strategy<Value = Tree> + 'static) -> impl Strategy<Value = Tr
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(128))]
+    #![proptest_config(crate::property_config!(128))]
 
     #[test]
     fn correct_value_is_returned_unchanged(value in tree(correct_leaf())) {
