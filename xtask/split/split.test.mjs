@@ -43,21 +43,22 @@ test("the PBFT workload runs without the rest", () => {
   visitPbft(startWithPbft());
 });
 
-for (const [what, count] of [["first", 0], ["PBFT", 1]]) {
-  test(`every built-in scenario renders identically if the parts after the ${what} part are linked mid-call`, () => {
-    const reference = start(whole);
-    for (const name of reference.names()) {
+test("every built-in scenario renders identically if the later parts are linked mid-call", () => {
+  const reference = start(whole);
+  for (const name of reference.names()) {
+    const expected = show(reference, name);
+    for (const count of [0, 1]) {
       const engine = count === 0 ? start(first) : startWithPbft();
       let loads = 0;
       onMissing(engine.exports, () => {
         loads += 1;
         for (const part of [pbft, rest].slice(count)) link(first, engine.exports, part);
       });
-      assert.deepEqual(show(engine, name), show(reference, name), name);
+      assert.deepEqual(show(engine, name), expected, name);
       assert.equal(loads, 1, name);
     }
-  });
-}
+  }
+});
 
 test("calling missing code traps without affecting other figures", () => {
   const engine = start(first);

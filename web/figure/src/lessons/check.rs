@@ -5,8 +5,6 @@
 //! must stay true as the run plays on, because the learner can play on too. A page that asks about a passing state
 //! limits that with `holds_until`.
 
-use std::collections::BTreeMap;
-
 use quorumscope_core::record::{Body, Record};
 use quorumscope_core::types::{Time, TimeDelta};
 use quorumscope_lab::scenario::{Expect, ExpectationResult, ProtocolName, Run, Scenario, When};
@@ -135,8 +133,8 @@ impl Slide {
 
 /// The sentences that `quorumscope trace show --reasons` prints.
 fn lines(records: &[Record], protocol: ProtocolName) -> Vec<(Time, String)> {
-    let by_id: BTreeMap<_, _> = records.iter().map(|record| (record.id, record)).collect();
-    let lookup = |id| by_id.get(&id).copied();
+    // The simulator numbers its records in order.
+    let lookup = |id| records.get(records.binary_search_by_key(&id, |record| record.id).ok()?);
     let is_told =
         |record: &&Record| matches!(record.body, Body::Event(_)) || narrate::line(record, protocol, lookup).is_some();
     records

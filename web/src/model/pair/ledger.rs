@@ -2,7 +2,7 @@
 //!
 //! The ledger reads each record once and keeps running totals, so a seek does not recount.
 
-use std::collections::VecDeque;
+use std::collections::{BinaryHeap, VecDeque};
 
 use quorumscope_core::record::{Body, Verdict};
 use quorumscope_core::types::{ClientId, RequestNumber, Time, TimeDelta};
@@ -165,12 +165,14 @@ impl Ledger {
         let last = self.sent.partition_point(|(sent, ..)| *sent <= position).checked_sub(1);
         let (_, messages, bytes) = last.map(|last| self.sent[last]).unwrap_or_default();
         let replies = self.replies.iter().take_while(|reply| reply.position <= position);
-        let mut times: Vec<u64> = replies
+        let times: BinaryHeap<u64> = replies
             .map(|reply| (reply, self.request_of(reply)))
             .filter(|(reply, request)| reply.verdict == Verdict::Ok && request.plain() == request.operation)
             .map(|(reply, request)| (reply.at - request.sent_at).0)
             .collect();
-        let latency = times.len().checked_sub(1).map(|last| TimeDelta(*times.select_nth_unstable(last / 2).1));
+        // A heap sort adds less to the download than the slice's methods.
+        let times = times.into_sorted_vec();
+        let latency = times.len().checked_sub(1).map(|last| TimeDelta(times[last / 2]));
         let requests = self.requests.iter().take_while(|request| request.position <= position);
         let sessions = self.sessions.partition_point(|(sent, ..)| *sent <= position);
         let commands = (sessions + requests.filter(|request| request.plain() == request.operation).count()) as u64;

@@ -241,7 +241,9 @@ impl Facts<'_> {
                 expect!(false, [find!(self.events, Event::CheckQuorumFailed { within, .. } => within.0 / 1_000)])
             }
             "heartbeat.disk" => expect!(after.status.role == Role::Leader, []),
-            "heartbeat.pause" => expect!(!self.sent.is_empty(), []),
+            "heartbeat.pause" => {
+                expect!(self.sent.iter().any(|sent| matches!(sent.message, Message::AppendEntries(_))), [])
+            }
             "command.leader" => expect!(before.status.role == Role::Leader, [before.status.leader]),
             "command.transfer" => expect!(false, [find!(self.events, Event::ProposalRejectedInTransfer { to } => *to)]),
             "command.size" => {
