@@ -1,6 +1,6 @@
 // node minify.mjs DIR: minifies the scripts and style sheets under DIR, and reorders the functions of its wasm modules.
-// Each file keeps its name and its exports, so the pages load the same files as in an unoptimised build.
-import { readFileSync, readdirSync, writeFileSync } from "node:fs";
+// Each script keeps its name and its exports, so the pages load the same scripts as in an unoptimised build.
+import { readFileSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { extname, join } from "node:path";
 import { transform } from "esbuild";
 import { readBody, readModule, writeModule } from "./binary.mjs";
@@ -28,6 +28,20 @@ function reorderModule(name, bytes) {
     return reordered;
   });
 }
+
+/** Adjacent links to style sheets that only the main page uses. The map shares lesson.css. */
+const OWN_SHEETS = /(?:\s*<link rel="stylesheet" href="laboratory\/(?!lesson\.css)[\w-]+\.css">)+/g;
+
+/** Joins the linked style sheets into the first one, which saves requests and compresses better. Returns its link. */
+function joinSheets(links) {
+  const paths = [...links.matchAll(/href="(.+?)"/g)].map(([, name]) => join(dir, name));
+  writeFileSync(paths[0], paths.map(path => readFileSync(path, "utf8")).join("\n"));
+  for (const path of paths.slice(1)) rmSync(path);
+  return links.slice(0, links.indexOf(">") + 1);
+}
+
+const index = join(dir, "index.html");
+writeFileSync(index, readFileSync(index, "utf8").replace(OWN_SHEETS, joinSheets));
 
 for (const name of readdirSync(dir, { recursive: true })) {
   const path = join(dir, name);
