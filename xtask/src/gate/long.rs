@@ -6,7 +6,37 @@
 use std::path::Path;
 
 /// The directory of a crate, and a prefix of test names. Each must match a test.
-pub const SWEEPS: &[(&str, &str)] = &[];
+pub const SWEEPS: &[(&str, &str)] = &[
+    ("core", "tests::epochs::runs::"),
+    ("core", "tests::epochs::under_threat::commits_survive"),
+    ("core", "tests::checkpoints::deferred_snapshots_survive"),
+    ("core/hotstuff", "tests::byzantine::f_byzantine"),
+    ("core/hotstuff", "tests::epochs::membership_changes_are_safe"),
+    ("core/hotstuff", "tests::evidence::honest_statements"),
+    ("core/hotstuff", "tests::live::commits_with_any_f"),
+    ("core/hybrid", "rounds::tests::byzantine::"),
+    ("core/hybrid", "rounds::tests::runs::"),
+    ("core/hybrid", "tests::byzantine::"),
+    ("core/hybrid", "tests::evidence::"),
+    ("core/hybrid", "tests::random::"),
+    ("core/pbft", "tests::byzantine::tolerates_two"),
+    ("core/pbft", "tests::evidence::honest_statements"),
+    ("core/pbft", "tests::runs::seven_replicas"),
+    ("lab", "adversary::tests::byzantine_run_is_deterministic"),
+    ("lab", "adversary::tests::f_byzantine_nodes_break_nothing"),
+    ("lab", "explore::one_seed::tests::honest_runs"),
+    ("lab", "explore::sustained_tests::"),
+    ("lab", "explore::targeted_search::tests::targeted_plans_pass"),
+    ("lab/analysis", "clusters::partial_logs"),
+    ("lab/analysis", "excerpts::damaged_excerpt"),
+    ("lab/analysis", "omissions::fault_series"),
+    ("lab/analysis", "omissions::single_faults"),
+    ("lab/analysis", "partial::truncated_log"),
+    ("tests", "classes::simulated_classrooms"),
+    ("tests", "fold::"),
+    ("tests", "fuzz::"),
+    ("web", "model::tests::built_in_scenarios_survive_reseeding"),
+];
 
 /// Whether a test of the crate in `dir` is a long sweep.
 pub fn contains(dir: &Path, test: &str) -> bool {

@@ -15,7 +15,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
 
 /// The number of slowest tests that a run lists.
-const SLOWEST: usize = 90;
+const SLOWEST: usize = 10;
 
 /// How tests are built and run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -75,8 +75,16 @@ impl Directory for RealDirectory {
     }
 
     fn list(&self) -> io::Result<Vec<(String, u64)>> {
-        let describe = |file: fs::DirEntry| Ok((file.file_name().to_string_lossy().into(), file.metadata()?.len()));
-        fs::read_dir(&self.0)?.map(|file| describe(file?)).collect()
+        let mut files = Vec::new();
+        for file in fs::read_dir(&self.0)? {
+            let file = file?;
+            match file.metadata() {
+                // A snapshot thread may have removed its temporary file.
+                Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+                metadata => files.push((file.file_name().to_string_lossy().into(), metadata?.len())),
+            }
+        }
+        Ok(files)
     }
 
     fn open(&self, name: &str, create: bool) -> io::Result<Box<dyn File>> {

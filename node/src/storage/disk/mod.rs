@@ -261,7 +261,11 @@ impl<H: StorableState> DiskStore<H> {
         image.incarnation.0 = end.position.incarnation.0.saturating_add(1);
 
         for (name, _) in listing.iter().filter(|(name, _)| is_data(name) && name.ends_with(".tmp")) {
-            self.dir.remove(name).context("removing", name)?;
+            match self.dir.remove(name) {
+                // After a restart within one process, the previous snapshot thread may remove its own file first.
+                Err(error) if error.kind() == ErrorKind::NotFound => {}
+                removed => removed.context("removing", name)?,
+            }
         }
         // Frames will record the lengths of these segments, and a killed process may have left a length unsynced.
         for segment in spares.iter().chain(&end.successor).chain([&end.segment]) {
