@@ -11,7 +11,7 @@ use core::hash::Hasher;
 
 use serde::Serialize;
 
-use crate::machine::stream::put;
+use crate::sink::put;
 use crate::types::Digest;
 
 impl Digest {

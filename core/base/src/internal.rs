@@ -2,6 +2,7 @@
 //!
 //! `quorumscope-core` does not re-export this module, and its contents may change in any release.
 
+pub use crate::invariant::require;
 pub use crate::replica::budget::ResponseBudget;
 pub use crate::replica::evidence::accuser::Accuser;
 pub use crate::replica::kernel::*;
@@ -9,12 +10,3 @@ pub use crate::replica::persist::Persist;
 pub use crate::replica::transfer::types::{ChunkOutcome, Target, TransferSettings};
 pub use crate::snapshot::receiver::{SnapshotReceiver, exporter_of};
 pub use crate::snapshot::window::{SendWindow, catch_up_deadline};
-
-/// One condition of [`Protocol::check_invariants`](crate::protocol::Protocol::check_invariants).
-///
-/// # Errors
-/// Returns `invariant` if `holds` is false.
-#[inline]
-pub fn require(holds: bool, invariant: &'static str) -> Result<(), &'static str> {
-    if holds { Ok(()) } else { Err(invariant) }
-}

@@ -2,18 +2,10 @@
 //!
 //! A state machine writes its values one at a time to a [`Sink`], in postcard encoding.
 
-use postcard::ser_flavors::Flavor;
-use serde::Serialize;
-
-pub use crate::snapshot::Sink;
+pub use crate::sink::{Sink, put};
 
 /// A closure that writes a serialized state. Every call writes the same bytes.
 pub type Stream<'a> = Box<dyn Fn(Sink<'_>) + 'a>;
-
-/// Serializes `value` to `out`.
-pub fn put(out: Sink<'_>, value: &impl Serialize) {
-    postcard::serialize_with_flavor(value, Passing(out)).expect("all sequences in a state have a known length");
-}
 
 /// Counts the bytes that `write` produces.
 pub fn length_of(write: &dyn Fn(Sink<'_>)) -> u64 {
@@ -27,25 +19,6 @@ pub fn collect(write: &dyn Fn(Sink<'_>)) -> Vec<u8> {
     let mut bytes = Vec::with_capacity(length_of(write) as usize);
     write(&mut |piece| bytes.extend_from_slice(piece));
     bytes
-}
-
-struct Passing<'a>(Sink<'a>);
-
-impl Flavor for Passing<'_> {
-    type Output = ();
-
-    fn try_extend(&mut self, bytes: &[u8]) -> postcard::Result<()> {
-        (self.0)(bytes);
-        Ok(())
-    }
-
-    fn try_push(&mut self, byte: u8) -> postcard::Result<()> {
-        self.try_extend(&[byte])
-    }
-
-    fn finalize(self) -> postcard::Result<()> {
-        Ok(())
-    }
 }
 
 #[cfg(test)]

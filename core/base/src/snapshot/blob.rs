@@ -17,8 +17,7 @@ use super::{InvalidSnapshot, SnapshotReader};
 use crate::crypto::{Hash256, Hasher256};
 use crate::tree::StateTree;
 
-/// A callback that consumes bytes in chunks.
-pub type Sink<'a> = &'a mut dyn FnMut(&[u8]);
+pub use crate::sink::Sink;
 
 /// A reader for snapshot data that is not in memory. A successful read returns at least one byte, starting at `offset`.
 pub trait Source: Send + Sync {

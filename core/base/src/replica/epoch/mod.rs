@@ -49,7 +49,7 @@ pub use message::Message;
 pub use proof::{EndVote, EpochProof, Root};
 
 use crate::crypto::{SignatureCheck, Signer};
-use crate::internal::require;
+use crate::invariant::require;
 use crate::membership::Membership;
 use crate::protocol::{Effect, EffectsOf, Input, Protocol, Status, TableExtent};
 use crate::quorum::ByzantineQuorum;

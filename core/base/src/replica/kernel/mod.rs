@@ -37,7 +37,7 @@ use super::pool::Limits;
 use super::{Batch, Pool, Probe, Reply};
 use crate::crypto::{Domain, Hash256, Signature, Signer};
 use crate::entry::EntryKind;
-use crate::internal::require;
+use crate::invariant::require;
 use crate::log::Log;
 use crate::membership::Membership;
 use crate::protocol::{ApplyResult, Effects, Input, Outcome};
