@@ -189,7 +189,9 @@ fn javascript() -> Result<()> {
 }
 
 /// The packages that clippy and rustdoc check. The wasm tools would add about 200 crates for one short file.
-const LINTED: [&str; 3] = ["--workspace", "--exclude=wasm-tools", "--features=xtask/run"];
+///
+/// With the profile of the tests, they reuse its procedural macros and C libraries.
+const LINTED: [&str; 4] = ["--workspace", "--exclude=wasm-tools", "--features=xtask/run", "--profile=sweep"];
 
 fn clippy() -> Result<()> {
     let mut command = paths::cargo(&["clippy", "--locked", "--all-targets"]);
