@@ -8,7 +8,13 @@ const WAIT_MS = Number(process.env.QUORUMSCOPE_WAIT_MS ?? 60_000);
 /** A test's page closes before it gains from V8's optimising WebAssembly compiler, which takes a tenth of the CPU time. */
 const SHORT_LIVED = { ...launchOptions(), args: [...launchOptions().args, "--js-flags=--liftoff-only"] };
 
-const project = (name, testDir, options) => ({ name, testDir, workers: 2, outputDir: `target/browser-tests/${name}`, ...options });
+const project = (name, testDir, options) => ({
+  name,
+  testDir,
+  workers: 2,
+  outputDir: `target/browser-tests/${name}`,
+  ...options,
+});
 
 export default {
   retries: 0,
@@ -26,7 +32,11 @@ export default {
     screenshot: "only-on-failure",
   },
   projects: [
-    project("page", "tests/page", { workers: 4, fullyParallel: true, use: { viewport: { width: 1440, height: 900 }, colorScheme: "dark", launchOptions: SHORT_LIVED } }),
+    project("page", "tests/page", {
+      workers: 4,
+      fullyParallel: true,
+      use: { viewport: { width: 1440, height: 900 }, colorScheme: "dark", launchOptions: SHORT_LIVED },
+    }),
     project("element", "wasm/package/element/test", { fullyParallel: true }),
     // These tests start their own browsers. Their nodes have real timeouts, so they must not compete for the CPU.
     project("tabs", "tests/tabs", { workers: 1 }),

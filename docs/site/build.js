@@ -24,12 +24,17 @@ const shell = await importScript("web/static/shell/parts.js");
 const files = `${reference.repository}/blob/main/`;
 
 /** Maps an application's source file to its URL, so that a link to the source opens the application. */
-const APPLICATIONS = { "web/index.html": "", "web/static/analysis.html": "analysis.html", "web/static/map.html": "map.html" };
+const APPLICATIONS = {
+  "web/index.html": "",
+  "web/static/analysis.html": "analysis.html",
+  "web/static/map.html": "map.html",
+};
 
 /** Converts a link between repository files into a relative link within the site. "/" is the site's root. */
 function resolve(href, { source, base }) {
   // A page that rustdoc also shows links to repository files by their URLs.
-  if (href.startsWith(files)) return resolve("../".repeat(source.split("/").length - 1) + href.slice(files.length), { source, base });
+  if (href.startsWith(files))
+    return resolve("../".repeat(source.split("/").length - 1) + href.slice(files.length), { source, base });
   if (/^([a-z]+:|#)/.test(href)) return href;
   if (href.startsWith("/")) return base + href.slice(1);
   const [, file, fragment] = href.match(/^([^#]*?)\/?(#.*|)$/);
@@ -58,7 +63,8 @@ function amend(markdown) {
       if (token.type === "image") place(token, env);
     }
     for (const [index, token] of tokens.entries()) {
-      if (token.type === "fence") token.info = { "": "text", cjs: "js", vue: "html", svelte: "html" }[token.info] ?? token.info.split(",")[0];
+      if (token.type === "fence")
+        token.info = { "": "text", cjs: "js", vue: "html", svelte: "html" }[token.info] ?? token.info.split(",")[0];
       // Screen readers expect text in a header cell.
       if (token.type === "th_open" && !tokens[index + 1].content) token.tag = tokens[index + 2].tag = "td";
     }

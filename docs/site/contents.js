@@ -26,7 +26,16 @@ function inDirectory(directory, names = []) {
 const sections = {
   Introduction: [page("getting-started"), page("index")],
   Tutorials: [
-    ...inDirectory("tutorials", ["command-line", "debugging", "own-raft", "mit-6.5840", "state-machine", "library", "agents", "regions"]),
+    ...inDirectory("tutorials", [
+      "command-line",
+      "debugging",
+      "own-raft",
+      "mit-6.5840",
+      "state-machine",
+      "library",
+      "agents",
+      "regions",
+    ]),
     ...generated.lessons(),
   ],
   "How-to guides": inDirectory("how-to", [

@@ -12,7 +12,11 @@ const page = (url, source, ...parts) => ({ url, source, markdown: parts.flat(Inf
 const fence = (language, code) => `\`\`\`${language}\n${code.trim()}\n\`\`\``;
 const table = (head, rows) => [head, head.map(() => "---"), ...rows].map((row) => `| ${row.join(" | ")} |`).join("\n");
 /** Escapes plain text as a single line of Markdown. */
-const plain = (text) => text.trim().replace(/[\\`*_<[|]/g, "\\$&").replace(/\s+/g, " ");
+const plain = (text) =>
+  text
+    .trim()
+    .replace(/[\\`*_<[|]/g, "\\$&")
+    .replace(/\s+/g, " ");
 const uncomment = (lines) => lines.replace(/^ *\/\/\/ ?/gm, "").trim();
 
 function lessonPart(id, part, number) {
@@ -41,7 +45,9 @@ export function lessons() {
     "web/figure/lessons",
     "# Lessons",
     "Each part of a lesson asks one question. Predict the answer, play the figure, and then open the answer.",
-    reference.lessons.map(({ id, title, about }, index) => `${index}. [${title}](/lessons/${id}.html). ${plain(about)}`),
+    reference.lessons.map(
+      ({ id, title, about }, index) => `${index}. [${title}](/lessons/${id}.html). ${plain(about)}`,
+    ),
   );
   return [contents, ...chapters];
 }
@@ -90,7 +96,11 @@ function definedRules() {
 export function rules() {
   const all = definedRules();
   const groupOf = ({ name }) => name.split(".")[0];
-  const row = ({ name, witness, kind, says }) => [witness ? `[\`${name}\`](/rules/${name}.html)` : `\`${name}\``, says, kind];
+  const row = ({ name, witness, kind, says }) => [
+    witness ? `[\`${name}\`](/rules/${name}.html)` : `\`${name}\``,
+    says,
+    kind,
+  ];
   const groups = [...new Set(all.map(groupOf))].map((group) => [
     `## ${RULE_GROUPS[group] ?? group}`,
     table(["rule", "what it says", "protects"], all.filter((rule) => groupOf(rule) === group).map(row)),
@@ -104,7 +114,15 @@ export function witnesses() {
   return witnessed.map(({ name, witness, kind, says }) => {
     const figure = fence("toml", `#: quorum-scope pause-at=violation\n${read(witness)}`);
     const link = `[Open the laboratory with this rule off](/../#without=${name}), and let it search for another run.`;
-    return page(`rules/${name}.html`, witness, `# ${name}`, says, `This run switches the rule off and violates ${kind}.`, figure, link);
+    return page(
+      `rules/${name}.html`,
+      witness,
+      `# ${name}`,
+      says,
+      `This run switches the rule off and violates ${kind}.`,
+      figure,
+      link,
+    );
   });
 }
 

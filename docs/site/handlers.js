@@ -7,7 +7,9 @@
 import { posix } from "node:path";
 import { importScript, read } from "./sources.js";
 
-const { escapeHtml, functionsOf, renderFunction, titleOf } = await importScript("web/static/laboratory/code/listing.js");
+const { escapeHtml, functionsOf, renderFunction, titleOf } = await importScript(
+  "web/static/laboratory/code/listing.js",
+);
 
 const idOf = (rule) => `rule-${rule.name}`;
 
@@ -18,10 +20,15 @@ function referenceOf(link, source) {
   const file = posix.join(posix.dirname(source), link.attrGet("href"));
   const protocol = file.split("/")[1];
   const code = JSON.parse(read(`target/handlers/${protocol}.json`));
-  const isNamed = (rule) => (kind === "rule" ? rule.name === name : rule.name.startsWith(`${name}.`) && !rule.extension);
+  const isNamed = (rule) =>
+    kind === "rule" ? rule.name === name : rule.name.startsWith(`${name}.`) && !rule.extension;
   const rules = code.handlers.flatMap(({ rules }) => rules).filter(isNamed);
-  const functions = functionsOf(code, rules.map((rule) => rule.name));
-  if (!functions.some((listing) => listing.file === file)) throw new Error(`${source} links to the ${title}, which is not in ${file}`);
+  const functions = functionsOf(
+    code,
+    rules.map((rule) => rule.name),
+  );
+  if (!functions.some((listing) => listing.file === file))
+    throw new Error(`${source} links to the ${title}, which is not in ${file}`);
   return { link, kind, rules, functions };
 }
 
@@ -30,7 +37,9 @@ function renderHandlers(references, files) {
   const functions = [...new Set(references.flatMap(({ functions }) => functions))];
   const marks = rules.map((rule) => ({ rule, id: idOf(rule) }));
   const links = rules.map((rule) => `<li><a href="#${idOf(rule)}">${escapeHtml(titleOf(rule))}</a></li>`);
-  const listings = functions.map((listing) => renderFunction(listing, marks, `${files}${listing.file}#L${listing.lines.start}`));
+  const listings = functions.map((listing) =>
+    renderFunction(listing, marks, `${files}${listing.file}#L${listing.lines.start}`),
+  );
   const label = `Source of ${functions.map(({ name }) => name).join(", ")}`;
   return `<div class="listings" tabindex="0" role="group" aria-label="${label}" data-pagefind-ignore>${listings.join("")}</div>
     <ul aria-label="Rules">${links.join("")}</ul>`;
@@ -48,7 +57,8 @@ export function includeHandlers({ tokens, env, Token }, files) {
     if (handlers.length === 0) continue;
 
     const start = tokens.indexOf(inline) - 2;
-    if (tokens[start]?.type !== "fence") throw new Error(`${env.source}: a link to a handler must directly follow a figure`);
+    if (tokens[start]?.type !== "fence")
+      throw new Error(`${env.source}: a link to a handler must directly follow a figure`);
     const [figure, ...paragraph] = tokens.splice(start, 4);
     const opening = html('<div class="with-handler"><div>');
     const between = html('</div><div class="handler">');
@@ -60,7 +70,8 @@ export function includeHandlers({ tokens, env, Token }, files) {
   for (const { link, rules } of references) {
     const id = idOf(rules[0]);
     const count = shown.filter((other) => other === id).length;
-    if (count !== 1) throw new Error(`${env.source} must show the handler of ${rules[0].name} once, not ${count} times`);
+    if (count !== 1)
+      throw new Error(`${env.source} must show the handler of ${rules[0].name} once, not ${count} times`);
     link.attrs = [["href", `#${id}`]];
   }
 }

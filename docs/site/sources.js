@@ -15,23 +15,37 @@ export const importScript = (path) => import(`data:text/javascript,${encodeURICo
 export function list(dir, ending) {
   const names = readdirSync(join(root, dir), { recursive: true });
   const isTool = (name) => dir === "docs" && name.startsWith("site/");
-  return names.filter((name) => name.endsWith(ending) && !isTool(name)).sort().map((name) => `${dir}/${name}`);
+  return names
+    .filter((name) => name.endsWith(ending) && !isTool(name))
+    .sort()
+    .map((name) => `${dir}/${name}`);
 }
 
 /** The pages that explain protocols with figures. Each of their figures must have a control and expectations. */
-export const explainers = ["raft", "paxos", "pbft", "hotstuff", "hybrid", "misconceptions"].map((name) => `docs/explanation/${name}.md`);
+export const explainers = ["raft", "paxos", "pbft", "hotstuff", "hybrid", "misconceptions"].map(
+  (name) => `docs/explanation/${name}.md`,
+);
 
 /** The Markdown files that the site publishes. */
 export const documents = () => [
   ...list("docs", ".md"),
-  ...["wasm/package/README.md", "README.md", "ARCHITECTURE.md", "CONTRIBUTING.md", "STATUS.md", "CHANGELOG.md", "SECURITY.md"],
+  ...[
+    "wasm/package/README.md",
+    "README.md",
+    "ARCHITECTURE.md",
+    "CONTRIBUTING.md",
+    "STATUS.md",
+    "CHANGELOG.md",
+    "SECURITY.md",
+  ],
 ];
 
 /** Returns the fenced code blocks with their section headings. A block after "`NAME`:" holds the file NAME. */
 export function blocks(markdown) {
   const found = [];
   let section;
-  const pattern = /^#+ (?<heading>.*)$|(?:`(?<file>[^`\s]+)`:\n\n)?^(?<fence>`{3,})(?<language>\w*)(?:,\w+)*\n(?<code>[\s\S]*?)^\k<fence>$/gm;
+  const pattern =
+    /^#+ (?<heading>.*)$|(?:`(?<file>[^`\s]+)`:\n\n)?^(?<fence>`{3,})(?<language>\w*)(?:,\w+)*\n(?<code>[\s\S]*?)^\k<fence>$/gm;
   for (const { groups } of markdown.matchAll(pattern)) {
     if (groups.heading) section = groups.heading;
     else found.push({ section, file: groups.file, language: groups.language, code: groups.code });

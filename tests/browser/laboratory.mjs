@@ -41,7 +41,12 @@ async function readState() {
   await window.rendered();
   const all = (selector, root = document) => [...root.querySelectorAll(selector)];
   const byId = (id) => document.querySelector(`[data-testid=${id}]`);
-  const nodes = all("[data-node]").map(({ dataset }) => ({ id: dataset.node, role: dataset.role, term: Number(dataset.term), status: dataset.status }));
+  const nodes = all("[data-node]").map(({ dataset }) => ({
+    id: dataset.node,
+    role: dataset.role,
+    term: Number(dataset.term),
+    status: dataset.status,
+  }));
   const leaders = nodes.filter(({ role, status }) => role === "leader" && status === "up");
   // The editor shows the scenario's source, which includes glossary markup.
   const html = document.querySelector(".app")?.outerHTML.replace(/<scenario-editor.*<\/scenario-editor>/s, "");
@@ -90,7 +95,8 @@ async function extendTimeline(seconds) {
     if (known >= seconds) return;
     if (known !== requested) {
       // A step beyond the end requests more of the run.
-      for (const name of ["end", "step-forward"]) document.dispatchEvent(new CustomEvent("shell-command", { detail: { name, value: "" } }));
+      for (const name of ["end", "step-forward"])
+        document.dispatchEvent(new CustomEvent("shell-command", { detail: { name, value: "" } }));
       requested = known;
     }
     await new Promise((resolve) => setTimeout(resolve, POLL_MS));
@@ -291,7 +297,8 @@ export class Laboratory {
     await expect(this.page.getByTestId(id).first()).toBeAttached();
     for (let stop = 0; stop < MAX_TAB_STOPS; stop++) {
       await this.page.keyboard.press("Tab");
-      if ((await this.page.evaluate(() => window.rendered().then(() => document.activeElement.dataset.testid))) === id) return;
+      if ((await this.page.evaluate(() => window.rendered().then(() => document.activeElement.dataset.testid))) === id)
+        return;
     }
     throw new Error(`Tab does not reach ${id}`);
   }
@@ -456,7 +463,9 @@ export class Laboratory {
   }
 
   expectSucceeded(hasText) {
-    return this.inInspector(() => expect(this.page.locator("[data-testid=operation].ok", { hasText }).first()).toBeAttached());
+    return this.inInspector(() =>
+      expect(this.page.locator("[data-testid=operation].ok", { hasText }).first()).toBeAttached(),
+    );
   }
 
   expectStatus(id, status) {

@@ -43,7 +43,9 @@ function readOverflow() {
 /** The page fits its window, and nothing scrolls horizontally. A panel may scroll vertically. */
 export function expectFits(page) {
   // A phone enlarges its layout viewport if the content is too wide.
-  return expect.poll(() => page.evaluate(readOverflow)).toMatchObject({ ...page.viewportSize(), pageScrolls: false, horizontal: [] });
+  return expect
+    .poll(() => page.evaluate(readOverflow))
+    .toMatchObject({ ...page.viewportSize(), pageScrolls: false, horizontal: [] });
 }
 
 export function expectNoPanelScrolls(page) {
@@ -55,10 +57,15 @@ function findHidden({ parts, covers, frame }) {
   const visible = (selector) =>
     [...document.querySelectorAll(selector)]
       .filter((element) => getComputedStyle(element).visibility !== "hidden")
-      .map((element) => ({ name: `${element.getAttribute("class")} ${element.textContent.slice(0, 20)}`, ...element.getBoundingClientRect().toJSON() }))
+      .map((element) => ({
+        name: `${element.getAttribute("class")} ${element.textContent.slice(0, 20)}`,
+        ...element.getBoundingClientRect().toJSON(),
+      }))
       .filter(({ width, height }) => width > 0 && height > 0);
-  const overlap = (a, b) => a.right > b.left + 1 && b.right > a.left + 1 && a.bottom > b.top + 1 && b.bottom > a.top + 1;
-  const exceeds = (a, b) => a.left < b.left - 1 || a.top < b.top - 1 || a.right > b.right + 1 || a.bottom > b.bottom + 1;
+  const overlap = (a, b) =>
+    a.right > b.left + 1 && b.right > a.left + 1 && a.bottom > b.top + 1 && b.bottom > a.top + 1;
+  const exceeds = (a, b) =>
+    a.left < b.left - 1 || a.top < b.top - 1 || a.right > b.right + 1 || a.bottom > b.bottom + 1;
   const above = visible(covers);
   const problems = [];
   for (const part of visible(parts)) {
@@ -77,7 +84,9 @@ export async function expectClusterVisible(page, message) {
   const MIN_DIAMETER_PX = 43.5;
   const covers = ".legend li, .tools button, .side-panel, .hint, .notice, .from-link, .top, .time, .log, .board";
   await untilStill(page);
-  await expect.poll(() => page.evaluate(findHidden, { parts: CLUSTER, covers, frame: ".picture" }), message).toEqual([]);
+  await expect
+    .poll(() => page.evaluate(findHidden, { parts: CLUSTER, covers, frame: ".picture" }), message)
+    .toEqual([]);
   const diameter = () => page.evaluate(() => document.querySelector(".node .body").getBoundingClientRect().width);
   await expect.poll(diameter, message).toBeGreaterThan(MIN_DIAMETER_PX);
   await expectFits(page);
@@ -100,8 +109,16 @@ export async function expectCaptionClear(page, message) {
 export function readDensity() {
   const isVisible = (element) => {
     const { width, height, top, bottom } = element.getBoundingClientRect();
-    const isClipped = (part) => part !== null && (getComputedStyle(part).clipPath.startsWith("inset(50%") || isClipped(part.parentElement));
-    return width > 1 && height > 1 && bottom > 0 && top < innerHeight && element.checkVisibility({ visibilityProperty: true }) && !isClipped(element);
+    const isClipped = (part) =>
+      part !== null && (getComputedStyle(part).clipPath.startsWith("inset(50%") || isClipped(part.parentElement));
+    return (
+      width > 1 &&
+      height > 1 &&
+      bottom > 0 &&
+      top < innerHeight &&
+      element.checkVisibility({ visibilityProperty: true }) &&
+      !isClipped(element)
+    );
   };
   const visible = (selector) => [...document.querySelectorAll(selector)].filter(isVisible);
   const ownText = (element) => {
@@ -110,9 +127,13 @@ export function readDensity() {
     return [...element.childNodes].map((child) => (child.nodeType === Node.TEXT_NODE ? child.data : " ")).join("");
   };
   const words = visible("body *").flatMap((element) => ownText(element).split(/\s+/));
-  const controls = visible("a[href], button, input, select, textarea, summary, [role=button], [role=slider]").map((control) => control.closest(".log > svg") ?? control);
+  const controls = visible("a[href], button, input, select, textarea, summary, [role=button], [role=slider]").map(
+    (control) => control.closest(".log > svg") ?? control,
+  );
   return {
     words: words.filter((word) => /[\p{L}\p{N}]/u.test(word)),
-    controls: [...new Set(controls)].map((control) => control.dataset.testid ?? control.ariaLabel ?? control.textContent.slice(0, 20)),
+    controls: [...new Set(controls)].map(
+      (control) => control.dataset.testid ?? control.ariaLabel ?? control.textContent.slice(0, 20),
+    ),
   };
 }

@@ -9,12 +9,17 @@ function findDefects(subject) {
   const MIN_TARGET_PX = 43.5;
   const menu = document.querySelector(".action-menu");
   if (!menu) return ["there is no menu"];
-  const [box, picture, own] = [menu, menu.closest(".picture"), subject].map((element) => element.getBoundingClientRect());
+  const [box, picture, own] = [menu, menu.closest(".picture"), subject].map((element) =>
+    element.getBoundingClientRect(),
+  );
   const defects = [];
-  if (box.left < picture.left || box.right > picture.right || box.top < picture.top || box.bottom > picture.bottom) defects.push("it leaves the picture");
-  if (box.left < own.right && own.left < box.right && box.top < own.bottom && own.top < box.bottom) defects.push("it covers its subject");
+  if (box.left < picture.left || box.right > picture.right || box.top < picture.top || box.bottom > picture.bottom)
+    defects.push("it leaves the picture");
+  if (box.left < own.right && own.left < box.right && box.top < own.bottom && own.top < box.bottom)
+    defects.push("it covers its subject");
   for (const button of menu.querySelectorAll("button")) {
-    if (Math.min(button.offsetWidth, button.offsetHeight) < MIN_TARGET_PX) defects.push(`${button.textContent} is too small`);
+    if (Math.min(button.offsetWidth, button.offsetHeight) < MIN_TARGET_PX)
+      defects.push(`${button.textContent} is too small`);
   }
   return defects;
 }
@@ -70,7 +75,10 @@ onScreens([reducedMotion(DESKTOP), reducedMotion(SMALL_PHONE)], () => {
 
   test("each page of a node's menu fits the picture", async ({ lab, page }) => {
     await lab.openAt("pbft-silent-primary", 0.2);
-    for (const [node, item] of [["n1", "menu-more"], ["n2", "menu-attacks"]]) {
+    for (const [node, item] of [
+      ["n1", "menu-more"],
+      ["n2", "menu-attacks"],
+    ]) {
       await lab.press(node.slice(1));
       await expectMenuAt(lab.nodeButton(node));
       await expect(page.getByTestId("details")).toHaveCount(Number(lab.isPhone));
@@ -105,7 +113,10 @@ test("the keyboard drops a message, cuts a link and partitions", async ({ lab, p
   };
   await lab.open();
   await lab.stepUntil(page.getByTestId("message").nth(3));
-  for (const [list, item, action, result] of [["messages", "message", "drop", ".loss"], ["links", "link", "cut", ".lane.cut"]]) {
+  for (const [list, item, action, result] of [
+    ["messages", "message", "drop", ".loss"],
+    ["links", "link", "cut", ".lane.cut"],
+  ]) {
     await choose("more", list, item);
     await expect(page.getByTestId(`menu-${action}`).first()).toBeFocused();
     await lab.edit(() => lab.press("Enter"));

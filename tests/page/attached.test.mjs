@@ -21,7 +21,11 @@ onScreens([DESKTOP, PHONE], () => {
     await lab.checkScreen("crashed");
     const next = await lab.leader(old.id);
     expect(next.term).toBeGreaterThan(old.term);
-    await lab.inInspector(() => expect(lab.reasons.first()).toContainText(`Why did the leader change?${old.id} crashed; ${next.id} heard nothing for `));
+    await lab.inInspector(() =>
+      expect(lab.reasons.first()).toContainText(
+        `Why did the leader change?${old.id} crashed; ${next.id} heard nothing for `,
+      ),
+    );
     await lab.propose("city", "Gent");
     await lab.untilCommitted("city = Gent", 2);
     await lab.checkScreen("new leader");

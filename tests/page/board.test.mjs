@@ -97,7 +97,8 @@ test("conflicting batches get letters and a legend", async ({ lab, page }) => {
 
 test("the next Paxos leader recovers a chosen value that nobody has learned", async ({ lab, page }) => {
   const state = page.locator(".board .state").last();
-  const lastCell = (node) => page.getByTestId(`board-${node}`).locator(".cell:last-child text", { hasText: /./ }).first();
+  const lastCell = (node) =>
+    page.getByTestId(`board-${node}`).locator(".cell:last-child text", { hasText: /./ }).first();
   await lab.openAt("paxos-chosen-unknown", 0.14);
   await expect(state).toHaveText("chosen, not yet learned");
   await expect(lastCell("n2")).toHaveText("x=1 @1.n1");

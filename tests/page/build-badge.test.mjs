@@ -15,7 +15,11 @@ const PAGES = {
   "#": (page) => page.getByTestId("crash-leader").waitFor(),
   "#laboratory": (page) => page.locator("[data-node]").first().waitFor(),
   "#learn": (page) => page.getByTestId("choice-0").waitFor(),
-  "analysis.html": (page) => page.getByTestId("example").click().then(() => page.getByTestId("lanes").waitFor()),
+  "analysis.html": (page) =>
+    page
+      .getByTestId("example")
+      .click()
+      .then(() => page.getByTestId("lanes").waitFor()),
   "map.html": (page) => page.locator('#map[data-pace="paused"]').waitFor(),
   "snippets.html": (page) => page.locator(".ends").waitFor(),
 };
@@ -24,21 +28,33 @@ test.use({ reducedMotion: "reduce" });
 
 async function addBadge(page) {
   await page.route("**/run/status.json", (route) => route.fulfill({ json: STATUS }));
-  await page.route(/\/run\/status\.(css|js)\b/, (route) => route.fulfill({ path: join(ROOT, "web", new URL(route.request().url()).pathname) }));
+  await page.route(/\/run\/status\.(css|js)\b/, (route) =>
+    route.fulfill({ path: join(ROOT, "web", new URL(route.request().url()).pathname) }),
+  );
   await page.addScriptTag({ type: "module", url: `/run/status.js?build=${STATUS.build}` });
 }
 
 /** Runs in the page. Returns the header's controls that overlap another control, or that leave the header. */
 function findCovered() {
-  const controls = [...document.querySelectorAll("a, button, input, select, summary, .chooser")].filter((control) => control.checkVisibility());
+  const controls = [...document.querySelectorAll("a, button, input, select, summary, .chooser")].filter((control) =>
+    control.checkVisibility(),
+  );
   const header = document.querySelector(".top").getBoundingClientRect();
-  const overlap = (a, b) => Math.min(a.right, b.right) - Math.max(a.left, b.left) > 1 && Math.min(a.bottom, b.bottom) - Math.max(a.top, b.top) > 1;
+  const overlap = (a, b) =>
+    Math.min(a.right, b.right) - Math.max(a.left, b.left) > 1 &&
+    Math.min(a.bottom, b.bottom) - Math.max(a.top, b.top) > 1;
   const isCovered = (control) => {
     const box = control.getBoundingClientRect();
     const others = controls.filter((other) => !other.contains(control) && !control.contains(other));
-    return box.right > header.right || box.bottom > header.bottom + 1 || others.some((other) => overlap(box, other.getBoundingClientRect()));
+    return (
+      box.right > header.right ||
+      box.bottom > header.bottom + 1 ||
+      others.some((other) => overlap(box, other.getBoundingClientRect()))
+    );
   };
-  return controls.filter((control) => control.closest(".top, .run-badge") && isCovered(control)).map((control) => control.ariaLabel ?? control.textContent);
+  return controls
+    .filter((control) => control.closest(".top, .run-badge") && isCovered(control))
+    .map((control) => control.ariaLabel ?? control.textContent);
 }
 
 for (const [address, arrange] of Object.entries(PAGES)) {

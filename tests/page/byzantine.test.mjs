@@ -23,7 +23,10 @@ test("the node menu makes a node Byzantine", async ({ lab, page }) => {
 
 test("too many Byzantine nodes void the guarantees", async ({ lab, page }) => {
   await lab.openAt("pbft-silent-primary", 0.2);
-  for (const [node, attack] of [["n1", "lie-twins"], ["n2", "together-twins"]]) {
+  for (const [node, attack] of [
+    ["n1", "lie-twins"],
+    ["n2", "together-twins"],
+  ]) {
     await lab.selectNode(node);
     await expect(lab.selectionHeading).toContainText(node);
     await lab.actOnNode("attacks");

@@ -13,7 +13,11 @@ async function showNotice(lab) {
 
 onScreens([DESKTOP, PHONE], () => {
   test("hints and notices do not cover content", async ({ lab, page }) => {
-    for (const [scenario, seconds] of [["pbft-members", 1.9], ["leader-lost", 0.8], ["hybrid-under-attack", 2.1]]) {
+    for (const [scenario, seconds] of [
+      ["pbft-members", 1.9],
+      ["leader-lost", 0.8],
+      ["hybrid-under-attack", 2.1],
+    ]) {
       await lab.openAt(scenario, seconds);
       await expectCaptionClear(page, scenario);
       await lab.checkScreen(scenario);

@@ -9,12 +9,24 @@ const DIRECTORY = join(ROOT, "web/figure/challenges");
 const ALL = readdirSync(DIRECTORY).map((name) => {
   const text = readFileSync(join(DIRECTORY, name), "utf8");
   const value = (key) => JSON.parse(text.match(new RegExp(`^${key} = (.*)$`, "m"))[1]);
-  return { id: name.replace(".toml", ""), text, solution: value("solution"), wrong: value("wrong"), par: text.match(/^par = (\d+)/m)?.[1] };
+  return {
+    id: name.replace(".toml", ""),
+    text,
+    solution: value("solution"),
+    wrong: value("wrong"),
+    par: text.match(/^par = (\d+)/m)?.[1],
+  };
 });
 const CHALLENGES = ALL.filter(({ par }) => !par);
 
 const DESKTOP = { viewport: { width: 1440, height: 900 }, colorScheme: "light", reducedMotion: "reduce" };
-const PHONE = { viewport: { width: 390, height: 844 }, colorScheme: "light", reducedMotion: "reduce", hasTouch: true, isMobile: true };
+const PHONE = {
+  viewport: { width: 390, height: 844 },
+  colorScheme: "light",
+  reducedMotion: "reduce",
+  hasTouch: true,
+  isMobile: true,
+};
 
 test.use(DESKTOP);
 
@@ -81,7 +93,10 @@ async function open(page, id) {
   await pictureShown(page);
 }
 
-for (const [name, options] of [["keyboard", DESKTOP], ["touch", PHONE]]) {
+for (const [name, options] of [
+  ["keyboard", DESKTOP],
+  ["touch", PHONE],
+]) {
   onScreens([options], () => {
     test(`every easy challenge is solved by ${name}`, async ({ lab, page }) => {
       await lab.visit("#challenges");
@@ -134,7 +149,10 @@ async function makeHardMove(page, player, press, move) {
   }
 }
 
-for (const [name, options] of [["keyboard", DESKTOP], ["touch", { ...PHONE, viewport: { width: 390, height: 664 } }]]) {
+for (const [name, options] of [
+  ["keyboard", DESKTOP],
+  ["touch", { ...PHONE, viewport: { width: 390, height: 664 } }],
+]) {
   onScreens([options], () => {
     for (const { id, solution, par } of ALL.filter(({ par }) => par)) {
       test(`the hard challenge ${id} is solved by ${name}`, async ({ lab, page }) => {
@@ -149,7 +167,9 @@ for (const [name, options] of [["keyboard", DESKTOP], ["touch", { ...PHONE, view
           await pictureShown(page);
         }
         await expect(page.getByTestId("result")).toContainText(`Solved in ${par} moves. That is par.`);
-        await expect.poll(() => page.evaluate(() => location.hash)).toBe(`#challenge=${id}/${solution.join("/").replaceAll(" ", ".")}`);
+        await expect
+          .poll(() => page.evaluate(() => location.hash))
+          .toBe(`#challenge=${id}/${solution.join("/").replaceAll(" ", ".")}`);
       });
     }
   });
@@ -185,21 +205,30 @@ test("a hard challenge takes a click on a message, and keeps a failure until the
   await expect(page.getByTestId("failure")).toHaveCount(0);
 });
 
-for (const viewport of [{ width: 390, height: 664 }, { width: 360, height: 600 }]) {
+for (const viewport of [
+  { width: 390, height: 664 },
+  { width: 360, height: 600 },
+]) {
   onScreens([{ ...PHONE, viewport }], () => {
-    test(`every challenge shows its nodes and moves at ${viewport.width} px without scrolling`, async ({ lab, page }) => {
+    test(`every challenge shows its nodes and moves at ${viewport.width} px without scrolling`, async ({
+      lab,
+      page,
+    }) => {
       await lab.visit("#challenges");
       await page.getByTestId("solved-count").waitFor();
       const findClipped = (elements) =>
         elements.flatMap((element) => {
           const own = element.getBoundingClientRect();
           const frame = element.closest(".picture, .slide").getBoundingClientRect();
-          const isInside = own.top >= frame.top && own.bottom <= Math.min(frame.bottom, innerHeight) && own.right <= innerWidth;
+          const isInside =
+            own.top >= frame.top && own.bottom <= Math.min(frame.bottom, innerHeight) && own.right <= innerWidth;
           return isInside ? [] : [element.closest("[data-testid]").dataset.testid];
         });
       for (const { id } of ALL) {
         await open(page, id);
-        await expect.poll(() => page.locator(".node .body, .client, .deck button").evaluateAll(findClipped), id).toEqual([]);
+        await expect
+          .poll(() => page.locator(".node .body, .client, .deck button").evaluateAll(findClipped), id)
+          .toEqual([]);
       }
       await open(page, "elect-n5");
       await play(page, PLAYERS.mouse(page), ["timeout n5"]);
@@ -251,13 +280,18 @@ test("undo, start over, hints and the solution work", async ({ lab, page }) => {
 test("a teacher's file opens, and its link keeps the moves", async ({ lab, page }) => {
   await lab.visit("#challenges");
   const { text, solution } = CHALLENGES.find(({ id }) => id === "two-leaders");
-  const choose = (text) => page.getByTestId("open-file").setInputFiles({ name: "own.toml", mimeType: "text/plain", buffer: Buffer.from(text) });
+  const choose = (text) =>
+    page
+      .getByTestId("open-file")
+      .setInputFiles({ name: "own.toml", mimeType: "text/plain", buffer: Buffer.from(text) });
   await choose(text.replace("limit = 3", "limit = 0"));
   await expect(page.getByTestId("notice")).toHaveText(/own\.toml cannot be opened: line 7: limit/);
   await choose(text);
   await pictureShown(page);
   expect(await play(page, PLAYERS.mouse(page), solution)).toBe("solved");
-  await expect.poll(() => page.evaluate(() => location.hash)).toMatch(/^#challenge=~[\w-]+\/partition\.n1\/timeout\.n2$/);
+  await expect
+    .poll(() => page.evaluate(() => location.hash))
+    .toMatch(/^#challenge=~[\w-]+\/partition\.n1\/timeout\.n2$/);
   await page.reload();
   await waitFor(page, '[data-state="solved"]');
   await page.getByTestId("to-laboratory").click();
@@ -268,15 +302,20 @@ test("a teacher's file opens, and its link keeps the moves", async ({ lab, page 
 test("the lessons lead to the challenges", async ({ lab, page }) => {
   const pages = readFileSync(join(ROOT, "web/figure/lessons/stale-read.toml"), "utf8").match(/^\[\[page\]\]/gm).length;
   // The lesson's delayed URL update fires at the worst time: after Back has changed the URL, and before `hashchange`.
-  await page.addInitScript((writeDelayMs) => {
-    const schedule = setTimeout;
-    const delayed = (callback, ms, ...rest) => {
-      if (ms !== writeDelayMs) return schedule(callback, ms, ...rest);
-      addEventListener("hashchange", () => addEventListener("popstate", () => callback(), { once: true }), { once: true });
-      return 0;
-    };
-    Object.assign(window, { setTimeout: delayed });
-  }, Number(readFileSync(join(ROOT, "web/src/app/address.rs"), "utf8").match(/WRITE_DELAY_MS: i32 = (\d+)/)[1]));
+  await page.addInitScript(
+    (writeDelayMs) => {
+      const schedule = setTimeout;
+      const delayed = (callback, ms, ...rest) => {
+        if (ms !== writeDelayMs) return schedule(callback, ms, ...rest);
+        addEventListener("hashchange", () => addEventListener("popstate", () => callback(), { once: true }), {
+          once: true,
+        });
+        return 0;
+      };
+      Object.assign(window, { setTimeout: delayed });
+    },
+    Number(readFileSync(join(ROOT, "web/src/app/address.rs"), "utf8").match(/WRITE_DELAY_MS: i32 = (\d+)/)[1]),
+  );
   await lab.visit(`#learn=stale-read/${pages}`);
   await page.getByTestId("choice-0").click();
   await page.getByTestId("to-challenge").click();
@@ -293,7 +332,9 @@ test("a low phone shows the stale value, the result's heading and a lagging log"
   await page.setViewportSize({ width: 390, height: 664 });
   await lab.open("#challenge=stale-read");
   await pictureShown(page);
-  expect(await play(page, PLAYERS.mouse(page), CHALLENGES.find(({ id }) => id === "stale-read").solution)).toBe("solved");
+  expect(await play(page, PLAYERS.mouse(page), CHALLENGES.find(({ id }) => id === "stale-read").solution)).toBe(
+    "solved",
+  );
   await expect(lab.node("n1")).toContainText("x = old");
   await expect(page.locator(".result > :first-child")).toBeInViewport({ ratio: 0.9 });
   await page.reload();

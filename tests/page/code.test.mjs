@@ -16,10 +16,14 @@ async function expectSource(page, rule) {
   const [file, first] = (await listing.locator(".code-file").textContent()).split(":");
   const rows = listing.locator(".code-line");
   const last = await rows.last().getAttribute("data-line");
-  const source = readFileSync(join(ROOT, file), "utf8").split("\n").slice(first - 1, last);
+  const source = readFileSync(join(ROOT, file), "utf8")
+    .split("\n")
+    .slice(first - 1, last);
   const withoutSpaces = (lines) => lines.join("").replace(/\s/g, "");
   expect(withoutSpaces(await rows.allTextContents())).toBe(withoutSpaces(source));
-  await expect(page.locator(".code-rule", { has: label(page, rule) }).locator(".code-anchor")).toContainText(`"${rule}"`);
+  await expect(page.locator(".code-rule", { has: label(page, rule) }).locator(".code-anchor")).toContainText(
+    `"${rule}"`,
+  );
 }
 
 onScreens([DESKTOP, { ...PHONE, viewport: { width: 390, height: 664 } }], () => {

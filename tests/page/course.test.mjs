@@ -2,12 +2,17 @@
 
 import { PHONE, PROJECTOR, expect, onScreens, test } from "../browser/fixtures.mjs";
 
-const expectPage = (page, lesson, number, phase) => expect(page.locator(`[data-lesson=${lesson}][data-page="${number}"][data-phase=${phase}]`)).toBeAttached();
+const expectPage = (page, lesson, number, phase) =>
+  expect(page.locator(`[data-lesson=${lesson}][data-page="${number}"][data-phase=${phase}]`)).toBeAttached();
 
 /** Runs in the page. Counts the visible elements that can take the focus. */
 function countControls() {
-  const controls = [...document.querySelectorAll("a[href], button, input, select, textarea, summary, [tabindex], .word")];
-  return controls.filter((control) => control.checkVisibility({ visibilityProperty: true }) && !control.matches(".slide")).length;
+  const controls = [
+    ...document.querySelectorAll("a[href], button, input, select, textarea, summary, [tabindex], .word"),
+  ];
+  return controls.filter(
+    (control) => control.checkVisibility({ visibilityProperty: true }) && !control.matches(".slide"),
+  ).length;
 }
 
 /** Runs in the page. Whether the text fits without scrolling, with the picture beside or above it. */
@@ -15,7 +20,9 @@ function slideFits() {
   const slide = document.querySelector(".slide");
   const text = slide.getBoundingClientRect();
   const picture = document.querySelector(".stage").getBoundingClientRect();
-  return slide.scrollHeight <= slide.clientHeight + 1 && (picture.left >= text.right - 1 || picture.bottom <= text.top + 1);
+  return (
+    slide.scrollHeight <= slide.clientHeight + 1 && (picture.left >= text.right - 1 || picture.bottom <= text.top + 1)
+  );
 }
 
 test("the first lesson shows a question and few controls", async ({ lab, page }) => {
@@ -27,7 +34,9 @@ test("the first lesson shows a question and few controls", async ({ lab, page })
   await lab.click("choice-0");
   await lab.click("turn");
   await expectPage(page, "why-agree", 0, "answered");
-  await expect(page.locator("[aria-live][data-testid=outcome]")).toHaveText(/^The answer: Both\. The copies have diverged/);
+  await expect(page.locator("[aria-live][data-testid=outcome]")).toHaveText(
+    /^The answer: Both\. The copies have diverged/,
+  );
 
   await lab.open("#learn");
   await expectPage(page, "why-agree", 1, "asked");

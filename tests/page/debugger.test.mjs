@@ -114,7 +114,10 @@ test("a trace file keeps the verdicts, but cannot replay", async ({ lab, page })
   await expect(page.getByTestId("replay-rule")).toHaveCount(0);
 });
 
-for (const [protocol, name] of [["raft", "append.store"], ["pbft", "committed.quorum"]]) {
+for (const [protocol, name] of [
+  ["raft", "append.store"],
+  ["pbft", "committed.quorum"],
+]) {
   test.describe(protocol, () => {
     test.use({ clusterOptions: `--protocol ${protocol} --profile wan` });
 

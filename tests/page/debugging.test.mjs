@@ -70,7 +70,9 @@ test("the list follows a live cluster", async ({ lab, page, cluster }) => {
 test("the timeline is slim, and it and the lanes zoom at the pointer", async ({ lab, page }) => {
   await lab.openAt("paxos-duelling-proposers", 0.15);
   await expect(page.locator(".time").locator("button, select, [tabindex]").filter({ visible: true })).toHaveCount(6);
-  const marks = await page.locator(".mark").evaluateAll((all) => all.map((mark) => mark.getBoundingClientRect().toJSON()));
+  const marks = await page
+    .locator(".mark")
+    .evaluateAll((all) => all.map((mark) => mark.getBoundingClientRect().toJSON()));
   expect(marks.at(-1).x - marks[0].x).toBeGreaterThan(300);
   expect(marks.slice(1).filter(({ left }, before) => left < marks[before].right)).toEqual([]);
 
@@ -78,7 +80,11 @@ test("the timeline is slim, and it and the lanes zoom at the pointer", async ({ 
   await lab.showLanesByTime();
   await expect(page.locator(".flight-name", { hasText: "promise" })).not.toHaveCount(0);
   for (const surface of ["lanes", "timeline"].map((id) => page.getByTestId(id))) {
-    const cursor = () => surface.locator(".cursor").evaluate((line) => line.getBoundingClientRect().toJSON()).then(({ x, y, width }) => ({ x: x + width / 2, y }));
+    const cursor = () =>
+      surface
+        .locator(".cursor")
+        .evaluate((line) => line.getBoundingClientRect().toJSON())
+        .then(({ x, y, width }) => ({ x: x + width / 2, y }));
     const { x, y } = await cursor();
     // A zoom by two doubles the cursor's distance from the pointer.
     await page.mouse.move(x - 80, y + 30);
@@ -105,7 +111,11 @@ onScreens([TOUCH], () => {
     const devtools = await page.context().newCDPSession(page);
     // The fingers rest before they lift, so that Chromium starts no fling.
     const begun = Date.now() / 1000 - 0.5;
-    for (const [type, touchPoints, seconds] of [["touchStart", fingers(80), 0], ["touchMove", fingers(160), 0.2], ["touchEnd", [], 0.5]]) {
+    for (const [type, touchPoints, seconds] of [
+      ["touchStart", fingers(80), 0],
+      ["touchMove", fingers(160), 0.2],
+      ["touchEnd", [], 0.5],
+    ]) {
       await devtools.send("Input.dispatchTouchEvent", { type, touchPoints, timestamp: begun + seconds });
     }
     await expect.poll(async () => (await windowOf(page)).length).toBeCloseTo(length / 2, 2);

@@ -11,7 +11,8 @@ test.beforeEach(async ({ lab }) => {
 });
 
 const editorText = (page) => page.locator("scenario-editor").getAttribute("text");
-const untilText = (page, part) => page.waitForFunction((part) => document.querySelector("scenario-editor").getAttribute("text").includes(part), part);
+const untilText = (page, part) =>
+  page.waitForFunction((part) => document.querySelector("scenario-editor").getAttribute("text").includes(part), part);
 const step = (page, name) => page.getByTestId("step").and(page.getByRole("slider", { name }));
 const timeOf = async (handle) => Number(await handle.getAttribute("aria-valuenow"));
 
@@ -57,7 +58,11 @@ test("invalid text keeps the run, and loses neither its own edit nor a slider's"
 test("the editor completes tables, keys and values", async ({ lab, page }) => {
   await lab.openTool("editor");
   await page.locator(".cm-content").press("ControlOrMeta+End");
-  for (const [typed, name] of [["\n[[st", "step"], ["]]\nlose", "lose-disk"], [' = "any', "any-follower"]]) {
+  for (const [typed, name] of [
+    ["\n[[st", "step"],
+    ["]]\nlose", "lose-disk"],
+    [' = "any', "any-follower"],
+  ]) {
     await page.keyboard.insertText(typed);
     await page.getByRole("option", { name, exact: true }).click();
   }
@@ -93,13 +98,17 @@ test("steps move and disappear by pointer and by keyboard, and undo restores the
 
 onScreens([PHONE], () => {
   test("without CodeMirror, a phone edits the text and moves steps by touch", async ({ lab, page }) => {
-    await page.route("**/codemirror.js*", (route) => route.fulfill({ contentType: "text/javascript", body: "throw new Error()" }));
+    await page.route("**/codemirror.js*", (route) =>
+      route.fulfill({ contentType: "text/javascript", body: "throw new Error()" }),
+    );
     await lab.openTool("editor");
     const area = page.getByRole("textbox", { name: "Scenario as TOML" });
     await area.fill((await editorText(page)).replace("seed =", "sead ="));
     await page.getByTestId("show-error").tap();
     await expect(page.getByTestId("text-status")).toHaveText(/^Error in line 5\. .*"seed"/);
-    expect(await area.evaluate((area) => area.value.slice(area.selectionStart, area.selectionEnd))).toMatch(/^sead = \d+$/);
+    expect(await area.evaluate((area) => area.value.slice(area.selectionStart, area.selectionEnd))).toMatch(
+      /^sead = \d+$/,
+    );
     expect(await axe(page)).toEqual([]);
     await page.getByTestId("discard-text").tap();
 
@@ -114,7 +123,11 @@ onScreens([PHONE], () => {
     const devtools = await page.context().newCDPSession(page);
     // The finger rests before it lifts. Otherwise Chromium starts a fling, and the next tap only ends that.
     const begun = Date.now() / 1000 - 0.5;
-    for (const [type, touchPoints, seconds] of [["touchStart", [from], 0], ["touchMove", [{ ...from, x: from.x + 30 }], 0.2], ["touchEnd", [], 0.5]]) {
+    for (const [type, touchPoints, seconds] of [
+      ["touchStart", [from], 0],
+      ["touchMove", [{ ...from, x: from.x + 30 }], 0.2],
+      ["touchEnd", [], 0.5],
+    ]) {
       await devtools.send("Input.dispatchTouchEvent", { type, touchPoints, timestamp: begun + seconds });
     }
     await page.waitForFunction(() => !document.querySelector("scenario-editor textarea").value.includes("1700ms"));
@@ -149,8 +162,14 @@ onScreens([light(DESKTOP)], () => {
     await lab.openTool("inspector");
     await page.getByTestId("menu-crash").waitFor();
     await expect(page.getByRole("button", { name: "Crash", exact: true })).toHaveCount(1);
-    const [panel, progress] = await Promise.all([lab.selection.boundingBox(), page.getByTestId("progress").boundingBox()]);
-    expect(progress.y + progress.height <= panel.y + panel.height, "the followers' progress needs no scrolling").toBeTruthy();
+    const [panel, progress] = await Promise.all([
+      lab.selection.boundingBox(),
+      page.getByTestId("progress").boundingBox(),
+    ]);
+    expect(
+      progress.y + progress.height <= panel.y + panel.height,
+      "the followers' progress needs no scrolling",
+    ).toBeTruthy();
     await lab.showView("log");
     await page.getByTestId("menu-crash").waitFor();
   });

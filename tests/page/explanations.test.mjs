@@ -9,7 +9,9 @@ test("a commit highlights its replicas and explains the entry", async ({ lab, pa
   await expect(page.getByTestId("copy")).toHaveCount(3);
   await lab.checkScreen("copies");
   await page.locator(".log .entry.committed").first().click();
-  await expect(lab.reasons.first()).toHaveText(/^Why is entry 1 committed\?Entry 1 of term .* of 5 voters hold it on disk \(n/);
+  await expect(lab.reasons.first()).toHaveText(
+    /^Why is entry 1 committed\?Entry 1 of term .* of 5 voters hold it on disk \(n/,
+  );
   await expect(lab.values).toBeAttached();
   await expect(lab.reasons.or(lab.values).first(), "the reason precedes the data").toContainClass("why");
   await lab.checkScreen("reason");

@@ -43,6 +43,8 @@ onScreens([DESKTOP, PHONE], ({ colorScheme }) => {
     await lab.click("step-forward");
     await lab.until(({ position }) => position !== here.position);
     await lab.click("step-back");
-    await expect.poll(() => lab.state()).toMatchObject({ position: here.position, moment: here.moment, messages: here.messages });
+    await expect
+      .poll(() => lab.state())
+      .toMatchObject({ position: here.position, moment: here.moment, messages: here.messages });
   });
 });

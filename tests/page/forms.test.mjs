@@ -22,7 +22,8 @@ const withoutRender = (page, ...steps) =>
       click: (control) => control.click(),
       submit: (field) => field.form.requestSubmit(),
     };
-    for (const [action, name, text] of steps) actions[action](document.querySelector(`[data-testid=${name}], #${name}`), text);
+    for (const [action, name, text] of steps)
+      actions[action](document.querySelector(`[data-testid=${name}], #${name}`), text);
   }, steps);
 
 /** Waits until the scenario in the page's link contains `part`. */
@@ -43,7 +44,10 @@ test("validation uses the current fields", async ({ lab, page }) => {
   await openScenario(lab, "three");
   await page.getByTestId("propose-value").fill("fig");
   await withoutRender(page, ["fill", "propose-key", ""], ["click", "propose-set"]);
-  await page.getByTestId("propose-set").and(page.getByRole("button", { disabled: true })).waitFor();
+  await page
+    .getByTestId("propose-set")
+    .and(page.getByRole("button", { disabled: true }))
+    .waitFor();
   await withoutRender(page, ["fill", "propose-key", "fruit"], ["click", "propose-set"]);
   await lab.operation("fig").waitFor();
   await expect(page.getByTestId("operation").getByText("fig")).toHaveText(["set fruit = fig"]);
@@ -173,7 +177,9 @@ async function openMap(page, site) {
 
 test("the map queues a command with the current choices", async ({ site, page }) => {
   await openMap(page, site);
-  const [first, second] = await page.locator("#rule option").evaluateAll((options) => options.map(({ value }) => value));
+  const [first, second] = await page
+    .locator("#rule option")
+    .evaluateAll((options) => options.map(({ value }) => value));
   await withoutRender(page, ["change", "rule", first], ["click", "without"], ["change", "rule", second]);
   await expect(page.locator("#lesson .note b")).toHaveText(first);
 });

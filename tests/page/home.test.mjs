@@ -47,7 +47,10 @@ onScreens([reducedMotion(DESKTOP)], () => {
   test("reduced motion starts paused, and the other pages are one click away", async ({ page }) => {
     await page.getByRole("button", { name: "Play" }).waitFor();
     await expect(page.locator(".timer")).toHaveCount(0);
-    for (const [link, arrival] of [["Learn", "choice-0"], ["Laboratory", "scenario"]]) {
+    for (const [link, arrival] of [
+      ["Learn", "choice-0"],
+      ["Laboratory", "scenario"],
+    ]) {
       await page.locator(".home").getByRole("link", { name: link }).click();
       await page.getByTestId(arrival).waitFor();
       await page.getByTestId("node-n1").waitFor();

@@ -40,7 +40,11 @@ test("the keyboard crashes a node and sends a request", async ({ lab, page }) =>
   await lab.edit(() => lab.press("Enter"));
   await expect(lab.operation("set x = 1")).toBeAttached();
   await lab.press("Escape", "Tab", "Tab", id.slice(1));
-  for (const [key, status] of [["k", "crashed"], ["Control+z", "up"], ["Control+y", "crashed"]]) {
+  for (const [key, status] of [
+    ["k", "crashed"],
+    ["Control+z", "up"],
+    ["Control+y", "crashed"],
+  ]) {
     await lab.edit(() => lab.press(key));
     await lab.expectStatus(id, status);
   }
@@ -186,7 +190,9 @@ test("a focused menu item keeps its action when the run adds another", async ({ 
   await lab.click("menu-more");
   await page.getByTestId("menu-disk-normal").focus();
   await expect(page.getByTestId("menu-transfer")).toHaveCount(0);
-  await page.evaluate(() => document.dispatchEvent(new CustomEvent("shell-command", { detail: { name: "end", value: "" } })));
+  await page.evaluate(() =>
+    document.dispatchEvent(new CustomEvent("shell-command", { detail: { name: "end", value: "" } })),
+  );
   await expect(page.getByTestId("menu-transfer")).toBeVisible();
   await expect(page.getByTestId("menu-disk-normal")).toBeFocused();
 });

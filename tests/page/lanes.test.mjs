@@ -7,7 +7,8 @@ onScreens([DESKTOP, reducedMotion(PHONE)], () => {
     await lab.openAt("pbft-silent-primary", 0.06);
     await lab.showLanesByTime();
     expect((await page.locator(".lane-name .name").allTextContents()).slice(-4)).toEqual(["n1", "n2", "n3", "n4"]);
-    for (const phase of ["pre-prepare", "prepare", "commit"]) await expect(page.locator(`[data-step="s1 ${phase}"]`)).not.toHaveCount(0);
+    for (const phase of ["pre-prepare", "prepare", "commit"])
+      await expect(page.locator(`[data-step="s1 ${phase}"]`)).not.toHaveCount(0);
     await expect(page.getByTestId("flight").nth(19)).toBeAttached();
     await expect(page.locator(".grid")).not.toHaveCount(0);
     await lab.checkScreen("pbft");
@@ -24,7 +25,11 @@ onScreens([DESKTOP, reducedMotion(PHONE)], () => {
     await lab.seek(1.1);
     await expect(page.locator(".flight.lost")).not.toHaveCount(0);
 
-    for (const [scenario, seconds, phase] of [["hybrid-under-attack", 0.56, "acknowledge"], ["hotstuff-silent-leader", 0.5, "vote"], ["leader-lost", 0.9]]) {
+    for (const [scenario, seconds, phase] of [
+      ["hybrid-under-attack", 0.56, "acknowledge"],
+      ["hotstuff-silent-leader", 0.5, "vote"],
+      ["leader-lost", 0.9],
+    ]) {
       await lab.openAt(scenario, seconds);
       await lab.showLanesByTime();
       await expect(page.getByTestId("flight")).not.toHaveCount(0);
@@ -75,7 +80,8 @@ test("the lanes follow the cursor during playback", async ({ lab, page }) => {
 
 test("the round view has one column per phase, and a link restores it", async ({ lab, page }) => {
   const PHASES = ["request", "pre-prepare", "prepare", "commit", "reply"];
-  const phases = () => page.locator("[data-phase]").evaluateAll((columns) => columns.map(({ dataset }) => dataset.phase));
+  const phases = () =>
+    page.locator("[data-phase]").evaluateAll((columns) => columns.map(({ dataset }) => dataset.phase));
   await lab.openAt("pbft-normal-case", 0.137);
   await lab.showView("lanes");
   await expect.poll(phases).toEqual(PHASES);

@@ -7,19 +7,30 @@ test.use(PROJECTOR);
 
 /** Runs in the page. Lists the texts below 20 pixels, which is 1/36 of a projector's height. */
 function findSmallText() {
-  const hasText = (element) => [...element.childNodes].some((node) => node.nodeType === Node.TEXT_NODE && node.textContent.trim());
-  const isOnScreen = ({ left, top, right, bottom }) => right > Math.max(left, 0) && bottom > Math.max(top, 0) && left < innerWidth && top < innerHeight;
+  const hasText = (element) =>
+    [...element.childNodes].some((node) => node.nodeType === Node.TEXT_NODE && node.textContent.trim());
+  const isOnScreen = ({ left, top, right, bottom }) =>
+    right > Math.max(left, 0) && bottom > Math.max(top, 0) && left < innerWidth && top < innerHeight;
   const size = (element) => {
     // Lanes, logs and boards are enlarged by their view box.
     const picture = element.closest(".lanes, :is(.log, .board) > svg");
-    const scale = picture ? picture.getBoundingClientRect().width / picture.viewBox.baseVal.width : element.currentCSSZoom;
+    const scale = picture
+      ? picture.getBoundingClientRect().width / picture.viewBox.baseVal.width
+      : element.currentCSSZoom;
     return parseFloat(getComputedStyle(element).fontSize) * scale;
   };
   return [...document.querySelectorAll("body *")]
     .filter((element) => hasText(element) && !element.closest(".aloud, title, option, optgroup"))
-    .filter((element) => isOnScreen(element.getBoundingClientRect()) && element.checkVisibility({ visibilityProperty: true, opacityProperty: true }))
+    .filter(
+      (element) =>
+        isOnScreen(element.getBoundingClientRect()) &&
+        element.checkVisibility({ visibilityProperty: true, opacityProperty: true }),
+    )
     .filter((element) => size(element) < 19.9)
-    .map((element) => `${size(element).toFixed(1)} px: ${element.getAttribute("class")} ${element.textContent.slice(0, 30)}`);
+    .map(
+      (element) =>
+        `${size(element).toFixed(1)} px: ${element.getAttribute("class")} ${element.textContent.slice(0, 30)}`,
+    );
 }
 
 onScreens([PROJECTOR, light(PROJECTOR)], () => {
@@ -32,7 +43,11 @@ onScreens([PROJECTOR, light(PROJECTOR)], () => {
     await lab.openAt("leader-lost", 0.8);
     await lab.press("l");
     await expect(page.locator(".app.lecture")).toBeVisible();
-    for (const [key, view] of [["1", "ring"], ["2", "lanes"], ["3", "log"]]) {
+    for (const [key, view] of [
+      ["1", "ring"],
+      ["2", "lanes"],
+      ["3", "log"],
+    ]) {
       await lab.press(key);
       await lab.untilView(view);
       await expectLarge(view);
@@ -44,7 +59,10 @@ onScreens([PROJECTOR, light(PROJECTOR)], () => {
     await expectLarge("inspector");
     await lab.press("Escape");
 
-    for (const [scenario, seconds] of [["pbft-members", 1.9], ["pbft-two-faced-primary", 0.52]]) {
+    for (const [scenario, seconds] of [
+      ["pbft-members", 1.9],
+      ["pbft-two-faced-primary", 0.52],
+    ]) {
       await lab.openAt(scenario, seconds);
       await lab.press("l", "4");
       await expect(page.locator(".board-only")).toBeVisible();

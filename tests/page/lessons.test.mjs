@@ -22,7 +22,10 @@ test("a log folds into a snapshot, and a wrong prediction is not listed as corre
   await page.locator('[data-of="n2"] .entry').nth(5).waitFor();
   await predict(page, "None while n3 is down");
   await expect(page.locator('[data-of="n2"] .entry')).toHaveCount(0);
-  await expect(page.locator('[data-of="n2"] .compacted')).toHaveAttribute("aria-label", /^snapshot of entries 1–6: x=3 y=2;/);
+  await expect(page.locator('[data-of="n2"] .compacted')).toHaveAttribute(
+    "aria-label",
+    /^snapshot of entries 1–6: x=3 y=2;/,
+  );
   await expect(page.getByTestId("mark-snapshot-taken")).toHaveCount(1);
   expect(await axe(page)).toEqual([]);
   await page.getByTestId("all-lessons").click();

@@ -150,7 +150,8 @@ test("a link that is followed while the page starts is not overwritten", async (
     // The page has read its fragment when it first observes a size. The event is held back until after its next update.
     const { observe } = ResizeObserver.prototype;
     ResizeObserver.prototype.observe = function (...values) {
-      if (location.hash === "#challenges" && document.querySelector(".app.challenges")) history.replaceState(null, "", "#challenge=split-vote");
+      if (location.hash === "#challenges" && document.querySelector(".app.challenges"))
+        history.replaceState(null, "", "#challenge=split-vote");
       observe.apply(this, values);
     };
   });

@@ -10,7 +10,8 @@ function collectReplays() {
   new MutationObserver(collect).observe(document, { subtree: true, childList: true, characterData: true });
 }
 
-const expectReplay = (page, pattern) => expect.poll(() => page.evaluate(() => [...window.replays].join("\n"))).toMatch(pattern);
+const expectReplay = (page, pattern) =>
+  expect.poll(() => page.evaluate(() => [...window.replays].join("\n"))).toMatch(pattern);
 
 for (const [protocol, screen, change] of [
   ["raft", PHONE, /The election of n\d took [\d.]+\s[mµ]?s/],

@@ -4,7 +4,16 @@ import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import { get } from "node:http";
 import { join } from "node:path";
-import { DESKTOP, DIST, expect, ignoreMessages, light, onScreens, requireOptimisedPage, test } from "../browser/fixtures.mjs";
+import {
+  DESKTOP,
+  DIST,
+  expect,
+  ignoreMessages,
+  light,
+  onScreens,
+  requireOptimisedPage,
+  test,
+} from "../browser/fixtures.mjs";
 
 test("a loaded page works without its server", async ({ cluster, lab }) => {
   await lab.open(`${cluster.url}#laboratory`);
@@ -30,12 +39,21 @@ test("static files are compressed and cached", async ({ server }) => {
     ["quorum-scope.js", "text/javascript"],
     ["laboratory/quorumscope_web_bg.wasm", "application/wasm"],
   ]) {
-    for (const [accepted, encoding, suffix] of [["gzip, deflate, br, zstd", "br", ".br"], ["gzip", "gzip", ".gz"], ["identity", undefined, ""]]) {
-      const request = (conditions) => download(new URL(file, server.url), { "Accept-Encoding": accepted, ...conditions });
+    for (const [accepted, encoding, suffix] of [
+      ["gzip, deflate, br, zstd", "br", ".br"],
+      ["gzip", "gzip", ".gz"],
+      ["identity", undefined, ""],
+    ]) {
+      const request = (conditions) =>
+        download(new URL(file, server.url), { "Accept-Encoding": accepted, ...conditions });
       const name = file + suffix;
       const { headers, body } = await request();
       expect(body.equals(readFileSync(join(DIST, name))), name).toBe(true);
-      expect(headers, name).toMatchObject({ "content-type": type, "cache-control": "no-cache", vary: "accept-encoding" });
+      expect(headers, name).toMatchObject({
+        "content-type": type,
+        "cache-control": "no-cache",
+        vary: "accept-encoding",
+      });
       expect(headers["content-encoding"], name).toBe(encoding);
       expect((await request({ "If-None-Match": headers.etag })).status, name).toBe(304);
       expect((await request({ "If-Modified-Since": headers["last-modified"] })).status, name).toBe(304);
@@ -50,7 +68,8 @@ onScreens([light(DESKTOP)], () => {
     await page.route("**/*.wasm", (route) => route.abort());
     await lab.visit("");
     await expect(message).toBeVisible();
-    for (const text of ["has not started", "Error: ", "reload the page", "WebAssembly"]) await expect(message).toContainText(text);
+    for (const text of ["has not started", "Error: ", "reload the page", "WebAssembly"])
+      await expect(message).toContainText(text);
     await lab.expectTheme("light");
     await expect(page.locator("body")).toHaveCSS("background-color", "rgb(243, 244, 247)");
     await lab.checkScreen("error");

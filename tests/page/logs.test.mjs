@@ -20,7 +20,13 @@ const LONG = ["3 ".repeat(40), "3 ".repeat(40), "2 ".repeat(5)].map((end) => "1 
 /** Opens the Log view of a cluster that starts with these logs. */
 async function openLogs(lab, logs) {
   const lines = logs.map((terms, node) => `n${node + 1} = "${terms}"`);
-  const scenario = [`nodes = ${logs.length}`, 'protocol = "raft"', 'protocol-config.election_timeout = ["10s", "20s"]', "[logs]", ...lines];
+  const scenario = [
+    `nodes = ${logs.length}`,
+    'protocol = "raft"',
+    'protocol-config.election_timeout = ["10s", "20s"]',
+    "[logs]",
+    ...lines,
+  ];
   await lab.open();
   await lab.openTool("editor");
   await lab.page.locator(".cm-content").press("ControlOrMeta+a");

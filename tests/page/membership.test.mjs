@@ -79,7 +79,10 @@ async function inspectNewVoter(lab, reason) {
   await lab.closeSheet();
 }
 
-for (const [protocol, theme] of [["pbft", dark], ["hotstuff", light]]) {
+for (const [protocol, theme] of [
+  ["pbft", dark],
+  ["hotstuff", light],
+]) {
   onScreens([theme(DESKTOP), theme(PHONE)], () => {
     test(`all views show a ${protocol} membership change`, async ({ lab, page }) => {
       const mark = page.getByTestId("mark-epoch").first();
@@ -128,7 +131,9 @@ onScreens([DESKTOP, PHONE], () => {
     await lab.expectMembership(["retired", ...voters(4)]);
     await expect(lab.nodeButton("n1")).toHaveAttribute("aria-label", /retired, no vote, lies, convicted/);
     await expect(lab.nodeButton((await lab.leader()).id)).toHaveAttribute("aria-label", /epoch 1, term /);
-    await expect(page.getByTestId("mark-epoch").first()).toContainText("begins epoch 1 with voters n2, n3, n4, n5; up to 1 may be faulty");
+    await expect(page.getByTestId("mark-epoch").first()).toContainText(
+      "begins epoch 1 with voters n2, n3, n4, n5; up to 1 may be faulty",
+    );
     if (!lab.isPhone) await expect(page.getByTestId("timeline")).toContainText("epoch 1, term ");
     await lab.checkScreen("after");
     await inspectNewVoter(lab, /^Why do n2, n3, n4, n5 vote\?.*up to 1 may be faulty/);
@@ -145,7 +150,11 @@ onScreens([DESKTOP, PHONE], () => {
   });
 });
 
-for (const [protocol, screen] of [["pbft", DESKTOP], ["hotstuff", DESKTOP], ["hybrid", light(DESKTOP)]]) {
+for (const [protocol, screen] of [
+  ["pbft", DESKTOP],
+  ["hotstuff", DESKTOP],
+  ["hybrid", light(DESKTOP)],
+]) {
   onScreens([screen], () => {
     test(`node actions and the form change ${protocol} voters`, async ({ lab, page }) => {
       await lab.open();

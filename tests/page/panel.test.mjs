@@ -53,7 +53,12 @@ onScreens([DESKTOP, PHONE], () => {
     const panel = page.locator(".side-panel");
     await lab.open();
     await expect(panel).toHaveCount(0);
-    for (const [tool, title] of Object.entries({ editor: "Edit", debugger: "Events", inspector: "Inspector", about: "About" })) {
+    for (const [tool, title] of Object.entries({
+      editor: "Edit",
+      debugger: "Events",
+      inspector: "Inspector",
+      about: "About",
+    })) {
       await lab.openTool(tool);
       await expect(panel).toHaveAccessibleName(title);
       await expect(page.locator(":popover-open")).toHaveCount(0);
@@ -93,7 +98,12 @@ test("a comparison shows all nodes at any window size", async ({ lab, page }) =>
   await lab.click("compare-pbft");
   await expect(page.locator(".side .node")).toHaveCount(10);
   await lab.untilComputed();
-  for (const [width, height] of [[1024, 768], [1366, 768], [390, 664], [1280, 720]]) {
+  for (const [width, height] of [
+    [1024, 768],
+    [1366, 768],
+    [390, 664],
+    [1280, 720],
+  ]) {
     await resize(page, width, height);
     await expect(page.locator(".side .ring.scrolls"), `${width}x${height}`).toHaveCount(0);
     await expect(page.locator(".side .log-tail").first()).toBeVisible();

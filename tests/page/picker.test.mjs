@@ -4,7 +4,11 @@ import { expect, test } from "../browser/fixtures.mjs";
 
 test("the scenario search matches synonyms", async ({ lab, page }) => {
   await lab.open();
-  for (const [query, scenario] of [["equivocating", "pbft-two-faced-primary"], ["joint", "raft-figure-11"], ["network partition", "cut-off-leader"]]) {
+  for (const [query, scenario] of [
+    ["equivocating", "pbft-two-faced-primary"],
+    ["joint", "raft-figure-11"],
+    ["network partition", "cut-off-leader"],
+  ]) {
     await lab.openTool("scenarios");
     await page.keyboard.type(query);
     await expect(page.getByTestId("scenario")).toHaveAttribute("aria-activedescendant", `scenario-${scenario}`);
@@ -34,7 +38,9 @@ test("the scenario list keeps its scroll position", async ({ lab, page }) => {
   await lab.openTool("scenarios");
   const before = await lab.state();
   await list.evaluate((list) => (list.scrollTop = 600));
-  await page.evaluate(() => document.dispatchEvent(new CustomEvent("shell-command", { detail: { name: "next-mark", value: "" } })));
+  await page.evaluate(() =>
+    document.dispatchEvent(new CustomEvent("shell-command", { detail: { name: "next-mark", value: "" } })),
+  );
   await lab.until(({ time }) => time !== before.time);
   expect(await list.evaluate(({ scrollTop }) => scrollTop)).toBeGreaterThan(500);
 });

@@ -79,7 +79,13 @@ test("the lasso selects the enclosed node", async ({ lab, page }) => {
   const moveTo = (right, down) => page.mouse.move(x - MARGIN_PX + right, y - MARGIN_PX + down, { steps: 4 });
   await moveTo(0, 0);
   await page.mouse.down();
-  for (const corner of [[side, 0], [side, side], [0, side], [0, side / 4]]) await moveTo(...corner);
+  for (const corner of [
+    [side, 0],
+    [side, side],
+    [0, side],
+    [0, side / 4],
+  ])
+    await moveTo(...corner);
   await page.mouse.up();
   await expect(page.locator(".node.chosen")).toHaveAttribute("data-node", "n2");
 });

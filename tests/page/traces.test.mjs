@@ -5,11 +5,14 @@ import { readFileSync } from "node:fs";
 import { BINARY, expect, ignoreMessages, test } from "../browser/fixtures.mjs";
 
 function dropFile(page, name, text) {
-  return page.evaluate(([name, text]) => {
-    const dataTransfer = new DataTransfer();
-    dataTransfer.items.add(new File([text], name));
-    dispatchEvent(new DragEvent("drop", { dataTransfer, cancelable: true }));
-  }, [name, text]);
+  return page.evaluate(
+    ([name, text]) => {
+      const dataTransfer = new DataTransfer();
+      dataTransfer.items.add(new File([text], name));
+      dispatchEvent(new DragEvent("drop", { dataTransfer, cancelable: true }));
+    },
+    [name, text],
+  );
 }
 
 /** Saves the displayed run, checks the file's name and that the command line reads it, and returns its text. */

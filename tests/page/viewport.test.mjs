@@ -6,8 +6,20 @@ import { DESKTOP, PHONE, ROOT, dark, expect, onScreens, reducedMotion, test } fr
 import { expectClusterVisible, resize } from "../browser/layout.mjs";
 
 /** A laptop at 150 %, at 125 % and without zoom, a common laptop, two monitors, and a phone in landscape. */
-const WINDOWS = [[853, 480], [1024, 576], [1280, 720], [1366, 633], [1440, 900], [1920, 1080], [740, 360]];
-const MOMENTS = [["leader-lost", 0.8], ["three", 0.7], ["pbft-members", 1.9]];
+const WINDOWS = [
+  [853, 480],
+  [1024, 576],
+  [1280, 720],
+  [1366, 633],
+  [1440, 900],
+  [1920, 1080],
+  [740, 360],
+];
+const MOMENTS = [
+  ["leader-lost", 0.8],
+  ["three", 0.7],
+  ["pbft-members", 1.9],
+];
 
 test("the cluster fits every viewport and zoom", async ({ lab, page }) => {
   for (const [scenario, seconds] of MOMENTS) {
@@ -52,7 +64,11 @@ onScreens([dark(PHONE)], () => {
   });
 
   test("node labels avoid other nodes on a phone", async ({ lab }) => {
-    for (const [scenario, seconds] of [["leader-lost", 0.8], ["pbft-members", 3.5], ["hybrid-under-attack", 2.1]]) {
+    for (const [scenario, seconds] of [
+      ["leader-lost", 0.8],
+      ["pbft-members", 3.5],
+      ["hybrid-under-attack", 2.1],
+    ]) {
       await lab.openAt(scenario, seconds);
       await expect.poll(() => lab.nodes.evaluateAll(findLabelsOnNodes), scenario).toEqual([]);
       await lab.checkScreen(scenario);
@@ -62,8 +78,14 @@ onScreens([dark(PHONE)], () => {
 
 /** Runs in the page. Returns the minimum distance between two nodes, in node radii. */
 function closestDistance(bodies) {
-  const circles = bodies.map((body) => ({ x: body.parentNode.getCTM().e, y: body.parentNode.getCTM().f, radius: body.r.baseVal.value }));
-  return Math.min(...circles.flatMap((a) => circles.filter((b) => a !== b).map((b) => Math.hypot(a.x - b.x, a.y - b.y) / a.radius)));
+  const circles = bodies.map((body) => ({
+    x: body.parentNode.getCTM().e,
+    y: body.parentNode.getCTM().f,
+    radius: body.r.baseVal.value,
+  }));
+  return Math.min(
+    ...circles.flatMap((a) => circles.filter((b) => a !== b).map((b) => Math.hypot(a.x - b.x, a.y - b.y) / a.radius)),
+  );
 }
 
 test("nodes do not overlap on a small laptop", async ({ lab, page }) => {
@@ -132,7 +154,10 @@ onScreens([reducedMotion(DESKTOP)], () => {
 
 onScreens([{ ...reducedMotion(PHONE), viewport: { width: 390, height: 664 } }], () => {
   test("each challenge opens with nodes of 44 px that show their term", async ({ lab, page }) => {
-    const isUnreadable = (nodes) => nodes.some((node) => node.querySelector(".body").getBoundingClientRect().width < 43.5 || !node.querySelector(".term"));
+    const isUnreadable = (nodes) =>
+      nodes.some(
+        (node) => node.querySelector(".body").getBoundingClientRect().width < 43.5 || !node.querySelector(".term"),
+      );
     for (const file of readdirSync(join(ROOT, "web/figure/challenges"))) {
       await lab.visit(`#challenge=${file.replace(".toml", "")}`);
       const running = page.locator(".stage[aria-busy=false] [data-status=up]");

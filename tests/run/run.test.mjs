@@ -4,7 +4,16 @@
 // optimised modules stand in for the unoptimised ones. tests/bench/node/first-run.mjs makes a real cold run.
 import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { existsSync, mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
+import {
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { ROOT, axe, expect, record, test } from "../browser/fixtures.mjs";
@@ -24,7 +33,8 @@ test.beforeAll(() => {
   for (const dir of ["debug", "wasm32-unknown-unknown", "bin"]) mkdirSync(join(target, dir));
   symlinkSync(QUORUMSCOPE_BIN, join(target, "debug/quorumscope"));
   symlinkSync(`${QUORUMSCOPE_BIN}-serve`, join(target, "debug/quorumscope-serve"));
-  for (const profile of ["debug", "wasm-page"]) symlinkSync(QUORUMSCOPE_MODULES, join(target, "wasm32-unknown-unknown", profile));
+  for (const profile of ["debug", "wasm-page"])
+    symlinkSync(QUORUMSCOPE_MODULES, join(target, "wasm32-unknown-unknown", profile));
   writeFileSync(join(target, "bin/xdg-open"), '#!/bin/sh\necho "$1" >"$GATES/opened"\n', { mode: 0o755 });
 });
 test.afterEach(() => Promise.all(runs.splice(0).map((run) => run.stop("SIGTERM"))));
@@ -62,7 +72,8 @@ class Run {
     };
     this.process = spawn(XTASK, ["run", "--listen", "127.0.0.1:0", ...options], { env });
     this.exited = once(this.process, "exit");
-    for (const stream of [this.process.stdout, this.process.stderr]) stream.on("data", (chunk) => (this.output += chunk));
+    for (const stream of [this.process.stdout, this.process.stderr])
+      stream.on("data", (chunk) => (this.output += chunk));
     runs.push(this);
   }
 
@@ -75,7 +86,13 @@ class Run {
   read = (name) => (existsSync(join(this.gates, name)) ? readFileSync(join(this.gates, name), "utf8").trim() : "");
 
   /** Maps each build that has started to its process ID. */
-  builds = () => new Map(this.read("started").split("\n").filter(Boolean).map((line) => line.split(" ")));
+  builds = () =>
+    new Map(
+      this.read("started")
+        .split("\n")
+        .filter(Boolean)
+        .map((line) => line.split(" ")),
+    );
 
   prints(pattern) {
     return until(pattern, () => {
@@ -100,7 +117,13 @@ async function open(context, url) {
   return tab;
 }
 
-const buildsOf = (tab) => [...new Set(tab.fetched.filter((path) => /\.(js|wasm|css)$/.test(path) && !path.startsWith("/run/")).map((path) => path.match(/^\/builds\/\w+-(\w+)\//)?.[1] ?? path))];
+const buildsOf = (tab) => [
+  ...new Set(
+    tab.fetched
+      .filter((path) => /\.(js|wasm|css)$/.test(path) && !path.startsWith("/run/"))
+      .map((path) => path.match(/^\/builds\/\w+-(\w+)\//)?.[1] ?? path),
+  ),
+];
 
 test("a class gets only optimised modules", async ({ context }) => {
   const run = new Run("--class", "--no-open");
@@ -156,7 +179,8 @@ test("an open tab keeps its run and its build through both handovers", async ({ 
   await tab.evaluate(() => (window.neverReloaded = true));
 
   const [live, map, docs] = await Promise.all(["#live", "map.html", "docs/"].map((path) => open(context, url + path)));
-  for (const pending of [live, map, docs]) await pending.locator(".run-panel").getByText("41/82 compiling quorumscope-lab").waitFor();
+  for (const pending of [live, map, docs])
+    await pending.locator(".run-panel").getByText("41/82 compiling quorumscope-lab").waitFor();
 
   // No request may fail during the handover.
   run.finish("server");
@@ -171,7 +195,10 @@ test("an open tab keeps its run and its build through both handovers", async ({ 
   await map.locator("#picture [data-pick]").first().waitFor({ state: "attached" });
   await map.close();
   await run.prints(/Documentation +done/);
-  await docs.locator("quorum-scope").first().evaluate((element) => element.ready);
+  await docs
+    .locator("quorum-scope")
+    .first()
+    .evaluate((element) => element.ready);
   await docs.close();
 
   run.finish("release-pages");

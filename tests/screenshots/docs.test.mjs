@@ -5,7 +5,18 @@ import { readFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { startServer } from "../../docs/site/test/server.js";
-import { BINARY, DESKTOP, DIST, PROJECTOR, ROOT, drop, expect, light, reducedMotion, test } from "../browser/fixtures.mjs";
+import {
+  BINARY,
+  DESKTOP,
+  DIST,
+  PROJECTOR,
+  ROOT,
+  drop,
+  expect,
+  light,
+  reducedMotion,
+  test,
+} from "../browser/fixtures.mjs";
 import { untilStill } from "../browser/layout.mjs";
 import { hasEtcd, withEtcd } from "./etcd.mjs";
 
@@ -17,12 +28,20 @@ const redrawn = [];
 
 const read = (path) => readFileSync(join(ROOT, path), "utf8");
 const captures = (path, pattern) => [...read(path).matchAll(pattern)].map((match) => match[1]);
-const files = (pattern) => execFileSync("git", ["ls-files", "--cached", "--others", "--exclude-standard", pattern], { cwd: ROOT, encoding: "utf8" }).trim().split("\n");
+const files = (pattern) =>
+  execFileSync("git", ["ls-files", "--cached", "--others", "--exclude-standard", pattern], {
+    cwd: ROOT,
+    encoding: "utf8",
+  })
+    .trim()
+    .split("\n");
 
 test("every image has a recipe", () => {
   const pages = files("*.md");
   const stored = files("docs").filter((path) => /\.(a?png|avif|gif|jpe?g|mp4|svg|webm|webp)$/.test(path));
-  const linked = pages.flatMap((page) => captures(page, /^!\[.*\]\(([^:)]+)\)/gm).map((link) => join(dirname(page), link)));
+  const linked = pages.flatMap((page) =>
+    captures(page, /^!\[.*\]\(([^:)]+)\)/gm).map((link) => join(dirname(page), link)),
+  );
   const previews = captures("web/index.html", /"og:image" content="[^"]*?([^/"]+)"/g).map((name) => join(IMAGES, name));
   // A benchmark's chart must match the numbers in its page, so the command in that page draws it.
   const charts = pages.flatMap((page) => captures(page, /--picture (docs\/\S+)/g));

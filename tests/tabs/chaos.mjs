@@ -42,30 +42,51 @@ try {
 
   const rest = async (id, method, key, body) => {
     const response = await ask(id, `/kv/${key}`, { method, body });
-    if (response.status === 307) return rest(Number(new URL(response.headers.get("location")).port) - Number(new URL(response.url).port) + id, method, key, body);
+    if (response.status === 307)
+      return rest(
+        Number(new URL(response.headers.get("location")).port) - Number(new URL(response.url).port) + id,
+        method,
+        key,
+        body,
+      );
     if (response.status === 404) return null;
     return response.ok ? (await response.json()).value : Promise.reject(new Error(`status ${response.status}`));
   };
   const clients = [
-    ...tabs.map((tab) => ({ name: tab.engine, get: (key) => call(tab.page, "get", key), set: (key, value) => call(tab.page, "set", key, value) })),
-    { name: "REST", get: (key) => rest(1 + below(3), "GET", key), set: (key, value) => rest(1 + below(3), "PUT", key, value) },
+    ...tabs.map((tab) => ({
+      name: tab.engine,
+      get: (key) => call(tab.page, "get", key),
+      set: (key, value) => call(tab.page, "set", key, value),
+    })),
+    {
+      name: "REST",
+      get: (key) => rest(1 + below(3), "GET", key),
+      set: (key, value) => rest(1 + below(3), "PUT", key, value),
+    },
   ];
   const [history, acknowledged, end] = [[], [], Date.now() + minutes * 60_000];
   let [operations, processes] = [0, 0];
-  const within = (promise) => Promise.race([promise, sleep(TIMEOUT_MS).then(() => Promise.reject(new Error("timeout")))]);
+  const within = (promise) =>
+    Promise.race([promise, sleep(TIMEOUT_MS).then(() => Promise.reject(new Error("timeout")))]);
   async function work(client) {
     let own = processes++;
     client.done = 0;
     while (Date.now() < end) {
       const [number, writes] = [++operations, below(2) === 0];
       const register = Math.floor(number / OPERATIONS_PER_REGISTER);
-      const note = (type, value) => history.push(`{:index ${history.length}, :time ${process.hrtime.bigint()}, :type :${type}, :process ${own}, :f :${writes ? "write" : "read"}, :value [${register} ${value ?? "nil"}]}`);
+      const note = (type, value) =>
+        history.push(
+          `{:index ${history.length}, :time ${process.hrtime.bigint()}, :type :${type}, :process ${own}, :f :${writes ? "write" : "read"}, :value [${register} ${value ?? "nil"}]}`,
+        );
       note("invoke", writes ? number : null);
       try {
         const found = await within(writes ? client.set(`r${register}`, `${number}`) : client.get(`r${register}`));
         note("ok", writes ? number : found);
         client.done++;
-        await within(client.set(`own${number}`, "1")).then(() => acknowledged.push(`own${number}`), () => {});
+        await within(client.set(`own${number}`, "1")).then(
+          () => acknowledged.push(`own${number}`),
+          () => {},
+        );
       } catch {
         note(writes ? "info" : "fail", writes ? number : null);
         own = processes++;
@@ -76,7 +97,12 @@ try {
   }
 
   const lasting = () => sleep(2_000 + below(10_000));
-  const cut = (id, peers) => ask(id, "/faults", { method: "PUT", body: JSON.stringify({ cut: peers.map((peer) => `n${peer}`) }), headers: { "Content-Type": "application/json" } });
+  const cut = (id, peers) =>
+    ask(id, "/faults", {
+      method: "PUT",
+      body: JSON.stringify({ cut: peers.map((peer) => `n${peer}`) }),
+      headers: { "Content-Type": "application/json" },
+    });
   const signal = (tab, name) => spawnSync("pkill", [`-${name}`, "-g", `${tab.browser.processGroup}`]);
   /** Injects a fault, waits for a random time, and recovers from it. */
   const temporarily = async (inject, recover) => {
@@ -86,18 +112,54 @@ try {
   };
   const faults = {
     reload: (tab) => tab.page.reload(),
-    freeze: (tab) => temporarily(() => signal(tab, "STOP"), () => signal(tab, "CONT")),
-    "killed browser": (tab) => temporarily(() => tab.browser.kill(), () => open(tab)),
-    "cut tab": (tab) => temporarily(() => (tab.way.isCut = true), () => tab.way.heal()),
-    "killed relay": () => temporarily(() => relay.kill(), () => (relay = relay.again())),
-    "killed daemon": (_, id) => temporarily(() => nodes[id - 1].kill(), () => (nodes[id - 1] = nodes[id - 1].again())),
+    freeze: (tab) =>
+      temporarily(
+        () => signal(tab, "STOP"),
+        () => signal(tab, "CONT"),
+      ),
+    "killed browser": (tab) =>
+      temporarily(
+        () => tab.browser.kill(),
+        () => open(tab),
+      ),
+    "cut tab": (tab) =>
+      temporarily(
+        () => (tab.way.isCut = true),
+        () => tab.way.heal(),
+      ),
+    "killed relay": () =>
+      temporarily(
+        () => relay.kill(),
+        () => (relay = relay.again()),
+      ),
+    "killed daemon": (_, id) =>
+      temporarily(
+        () => nodes[id - 1].kill(),
+        () => (nodes[id - 1] = nodes[id - 1].again()),
+      ),
     "cut daemon": (_, id) => {
-      const isolate = async () => assert.ok((await until("a daemon", () => cut(id, [1, 2, 3].filter((peer) => peer !== id)))).ok);
+      const isolate = async () =>
+        assert.ok(
+          (
+            await until("a daemon", () =>
+              cut(
+                id,
+                [1, 2, 3].filter((peer) => peer !== id),
+              ),
+            )
+          ).ok,
+        );
       return temporarily(isolate, () => cut(id, []));
     },
     // With two daemons down, only the tabs' votes make a majority.
     "two killed daemons": (tab, id) => Promise.all([id, (id % 3) + 1].map((id) => faults["killed daemon"](tab, id))),
-    "tab leads": (tab) => host.room().leader <= 3 && ask(host.room().leader, "/raft/transfer", { method: "POST", body: JSON.stringify({ to: `n${tab.node}` }), headers: { "Content-Type": "application/json" } }).catch(() => {}),
+    "tab leads": (tab) =>
+      host.room().leader <= 3 &&
+      ask(host.room().leader, "/raft/transfer", {
+        method: "POST",
+        body: JSON.stringify({ to: `n${tab.node}` }),
+        headers: { "Content-Type": "application/json" },
+      }).catch(() => {}),
   };
   const counts = {};
   async function disturb() {
@@ -120,8 +182,14 @@ try {
   const file = join(ROOT, "target/tabs-chaos.edn");
   writeFileSync(file, `${history.join("\n")}\n`);
   const check = spawnSync(BINARY, ["analyze", file], { encoding: "utf8" });
-  console.log(`faults: ${Object.entries(counts).map(([name, count]) => `${count} × ${name}`).join(", ")}`);
-  console.log(`operations on registers: ${operations}; with a result: ${clients.map(({ name, done }) => `${done} by ${name}`).join(", ")}`);
+  console.log(
+    `faults: ${Object.entries(counts)
+      .map(([name, count]) => `${count} × ${name}`)
+      .join(", ")}`,
+  );
+  console.log(
+    `operations on registers: ${operations}; with a result: ${clients.map(({ name, done }) => `${done} by ${name}`).join(", ")}`,
+  );
   console.log(`acknowledged keys: ${acknowledged.length}; lost: ${lost.length}\n${check.stdout.split("\n")[0]}`);
   assert.deepEqual([lost, check.status], [[], 0], `see ${file}`);
   assert.ok(clients.every(({ done }) => done > 0));

@@ -1,23 +1,51 @@
 // End-to-end test of a classroom session: the presenter's projector, and phones that each have their own storage.
 
 import assert from "node:assert/strict";
-import { axe, screenshot, setHidden, stateOf, surely, test, theme, until, untilMember, untilState, untilText } from "./harness.mjs";
+import {
+  axe,
+  screenshot,
+  setHidden,
+  stateOf,
+  surely,
+  test,
+  theme,
+  until,
+  untilMember,
+  untilState,
+  untilText,
+} from "./harness.mjs";
 
 const NAMES = ["Ada", "Grace", "Leslie", "Barbara", "Nancy", "Diego", "Miguel"];
 
 const press = (page, text) =>
-  until(`the button ${text}`, () => page.$$eval("body > tab-room button", (buttons, text) => !buttons.find((it) => it.textContent === text).click(), text));
-const ring = (page) => page.$$eval(".ring [data-node]", (nodes) => nodes.map((node) => ({ ...node.dataset, name: node.querySelector(".chosen")?.textContent })));
+  until(`the button ${text}`, () =>
+    page.$$eval(
+      "body > tab-room button",
+      (buttons, text) => !buttons.find((it) => it.textContent === text).click(),
+      text,
+    ),
+  );
+const ring = (page) =>
+  page.$$eval(".ring [data-node]", (nodes) =>
+    nodes.map((node) => ({ ...node.dataset, name: node.querySelector(".chosen")?.textContent })),
+  );
 
-test("five phones elect a leader, and the presenter replaces a voter, partitions, resets and runs a poll", async ({ site }) => {
+test("five phones elect a leader, and the presenter replaces a voter, partitions, resets and runs a poll", async ({
+  site,
+}) => {
   const [host, browser] = [await site.serve(["--class", "--max-tabs", 6]), await site.browser("chromium")];
   const began = Date.now();
   await host.said(/(█▀▀▀▀▀█)/);
-  const projector = await site.open(browser, host.live, { viewport: { width: 1280, height: 720 }, prepare: theme("dark") });
+  const projector = await site.open(browser, host.live, {
+    viewport: { width: 1280, height: 720 },
+    prepare: theme("dark"),
+  });
   await untilText(projector, "body > tab-room", /0 of 5 phones/);
   const phones = [];
   const scan = async (name) => {
-    const phone = await site.open(await browser.newContext(), host.link, { prepare: theme(phones.length % 2 ? "light" : "dark") });
+    const phone = await site.open(await browser.newContext(), host.link, {
+      prepare: theme(phones.length % 2 ? "light" : "dark"),
+    });
     phones.push(phone);
     if (!name) return;
     await untilMember(phone);
@@ -28,17 +56,29 @@ test("five phones elect a leader, and the presenter replaces a voter, partitions
   await untilText(projector, "body > tab-room", /3 of 5 phones/);
   await screenshot(projector, "class-filling");
   for (const name of NAMES.slice(3, 6)) await scan(name);
-  const seated = () => until("five named seats with a leader", async () => {
-    const nodes = await ring(projector);
-    return nodes.length === 5 && nodes.every(({ name, part, status }) => name && part === "voter" && status === "up") && nodes.some(({ role }) => role === "leader") && nodes;
-  });
-  assert.deepEqual((await seated()).map(({ name }) => name), NAMES.slice(0, 5));
+  const seated = () =>
+    until("five named seats with a leader", async () => {
+      const nodes = await ring(projector);
+      return (
+        nodes.length === 5 &&
+        nodes.every(({ name, part, status }) => name && part === "voter" && status === "up") &&
+        nodes.some(({ role }) => role === "leader") &&
+        nodes
+      );
+    });
+  assert.deepEqual(
+    (await seated()).map(({ name }) => name),
+    NAMES.slice(0, 5),
+  );
   console.log(`five phones had a leader ${((Date.now() - began) / 1_000).toFixed(1)} s after the start`);
   const ids = await Promise.all(phones.map(async (phone) => (await stateOf(phone)).node));
   const leader = async () => phones[ids.indexOf(await until("a leader", () => host.room().leader))];
   await surely(phones[5], "set", "x", "1");
   await untilText(projector, "[data-testid=requests] .ok", /^Diego.*x ?= ?1/);
-  const controls = await projector.$$eval("button, a, input, select, summary", (all) => all.filter((it) => it.checkVisibility({ visibilityProperty: true })).length);
+  const controls = await projector.$$eval(
+    "button, a, input, select, summary",
+    (all) => all.filter((it) => it.checkVisibility({ visibilityProperty: true })).length,
+  );
   assert.ok(controls <= 16, `the projector has ${controls} controls`);
   await screenshot(projector, "class");
   await screenshot(await leader(), "leader");
@@ -49,12 +89,23 @@ test("five phones elect a leader, and the presenter replaces a voter, partitions
   for (const phone of phones.slice(0, 3)) await setHidden(phone, true);
   await untilText(phones[0], `#ring [data-node=n${ids[0]}]`, /crashed/);
   await untilText(projector, "body > tab-room", /Only 2 of 5 voters reachable/);
-  await until("three crashes", async () => (await ring(projector)).filter(({ status }) => status === "crashed").length === 3);
+  await until(
+    "three crashes",
+    async () => (await ring(projector)).filter(({ status }) => status === "crashed").length === 3,
+  );
   await screenshot(projector, "class-stopped");
   for (const phone of phones.slice(1, 3)) await setHidden(phone, false);
   assert.equal(await surely(phones[5], "get", "x"), "1");
-  await until("the swap", async () => host.partOf(ids[5]) === "voter" || void (await projector.$eval(`body > tab-room [data-tab="${ids[0]}"] button`, (swap) => swap.click())));
-  assert.deepEqual((await seated()).map(({ name }) => name), NAMES.slice(1, 6));
+  await until(
+    "the swap",
+    async () =>
+      host.partOf(ids[5]) === "voter" ||
+      void (await projector.$eval(`body > tab-room [data-tab="${ids[0]}"] button`, (swap) => swap.click())),
+  );
+  assert.deepEqual(
+    (await seated()).map(({ name }) => name),
+    NAMES.slice(1, 6),
+  );
   await setHidden(phones[0], false);
   await untilState(phones[0], "a learner", ({ role }) => role === "learner");
 
@@ -65,9 +116,12 @@ test("five phones elect a leader, and the presenter replaces a voter, partitions
   await surely(await leader(), "set", "x", "3");
   await press(projector, "Partition the room");
   const isOldLeader = ({ cut, role }) => cut.length === 3 && role === "leader";
-  const few = await until("the old leader", async () => (await Promise.all(phones.slice(1).map(async (phone) => isOldLeader(await stateOf(phone)) && phone))).find(Boolean));
+  const few = await until("the old leader", async () =>
+    (await Promise.all(phones.slice(1).map(async (phone) => isOldLeader(await stateOf(phone)) && phone))).find(Boolean),
+  );
   await untilText(projector, "[data-testid=hint]", /^[A-Z][a-z]+ and [A-Z][a-z]+ both act as leader/);
-  const copies = () => projector.$$eval(".log-tail", (logs) => logs.filter((log) => log.textContent.includes("x=lost")).length);
+  const copies = () =>
+    projector.$$eval(".log-tail", (logs) => logs.filter((log) => log.textContent.includes("x=lost")).length);
   await few.type("#value", "lost\n");
   await until("the doomed entry", async () => (await copies()) === 2);
   await surely(await leader(), "set", "x", "won");
@@ -96,7 +150,11 @@ test("five phones elect a leader, and the presenter replaces a voter, partitions
   await untilText(projector, "body > tab-room h2", /^3 predictions$/);
   assert.deepEqual(host.room().tally.slice(0, 2), [2, 1]);
   assert.equal(await projector.$(".tally"), null, "the tally is hidden while the class votes");
-  const followed = (phase) => phones[2].waitForFunction((phase) => document.querySelector("iframe").contentDocument.querySelector(`.follows .page[data-phase=${phase}]`), phase);
+  const followed = (phase) =>
+    phones[2].waitForFunction(
+      (phase) => document.querySelector("iframe").contentDocument.querySelector(`.follows .page[data-phase=${phase}]`),
+      phase,
+    );
   await followed("asked");
   await screenshot(projector, "class-tally");
   await screenshot(phones[2], "prediction");

@@ -29,9 +29,11 @@ const PATIENCE_MS = 90_000;
 export async function until(what, attempt) {
   let last = "it is not so";
   for (const end = Date.now() + PATIENCE_MS; Date.now() < end; await sleep(50)) {
-    const value = await Promise.resolve().then(attempt).catch((error) => {
-      last = error.message;
-    });
+    const value = await Promise.resolve()
+      .then(attempt)
+      .catch((error) => {
+        last = error.message;
+      });
     if (value) return value;
   }
   throw new Error(`${what}: ${last}`);
@@ -49,7 +51,10 @@ let nextPort = 10_000 + (process.pid % 80) * 250;
 
 async function isFree(port) {
   const server = createServer().listen(port, "127.0.0.1");
-  return once(server, "listening").then(() => once(server.close(), "close"), () => false);
+  return once(server, "listening").then(
+    () => once(server.close(), "close"),
+    () => false,
+  );
 }
 
 /** Returns a base port such that `port + offset` is free for all `offsets`. */
@@ -65,7 +70,11 @@ export async function freePort(offsets = [0]) {
 async function launchChromium(userDataDir, flags) {
   const options = launchOptions();
   const args = [...options.args, "--host-resolver-rules=MAP lan.test 127.0.0.1", "--no-proxy-server", ...flags];
-  const profile = await playwright.chromium.launchPersistentContext(userDataDir, { ...options, args, timeout: PATIENCE_MS });
+  const profile = await playwright.chromium.launchPersistentContext(userDataDir, {
+    ...options,
+    args,
+    timeout: PATIENCE_MS,
+  });
   const devtools = await profile.browser().newBrowserCDPSession();
   const { processInfo } = await devtools.send("SystemInfo.getProcessInfo");
   const { id } = processInfo.find(({ type }) => type === "browser");
@@ -81,7 +90,13 @@ async function launchChromium(userDataDir, flags) {
 async function launchFirefox(userDataDir) {
   const { launch } = await import("puppeteer-core");
   const extraPrefsFirefox = { "network.dns.localDomains": "lan.test", "network.proxy.type": 0 };
-  const browser = await launch({ browser: "firefox", executablePath: installed("firefox-esr", "firefox"), userDataDir, extraPrefsFirefox, timeout: PATIENCE_MS });
+  const browser = await launch({
+    browser: "firefox",
+    executablePath: installed("firefox-esr", "firefox"),
+    userDataDir,
+    extraPrefsFirefox,
+    timeout: PATIENCE_MS,
+  });
   const newPage = async () => {
     const page = await browser.newPage();
     return Object.assign(page, { setViewportSize: page.setViewport });
@@ -112,15 +127,20 @@ export class Site {
 
   /** Starts a process. The handle's `said(pattern)` waits for a match in the output and returns capture group 1. */
   start(program, words, env = {}) {
-    const child = spawn(program, words.map(String), { stdio: ["ignore", "pipe", "pipe"], env: { ...process.env, ...env } });
+    const child = spawn(program, words.map(String), {
+      stdio: ["ignore", "pipe", "pipe"],
+      env: { ...process.env, ...env },
+    });
     const exited = once(child, "exit");
     let output = "";
-    for (const stream of [child.stdout, child.stderr]) stream.on("data", (data) => (output = (output + data).slice(-65_536)));
+    for (const stream of [child.stdout, child.stderr])
+      stream.on("data", (data) => (output = (output + data).slice(-65_536)));
     const kill = async (signal = "SIGKILL") => {
       child.kill(signal);
       return (await exited)[0];
     };
-    const said = (pattern) => until(`${words[0]} says ${pattern}`, () => pattern.exec(output)?.[1] ?? Promise.reject(new Error(output)));
+    const said = (pattern) =>
+      until(`${words[0]} says ${pattern}`, () => pattern.exec(output)?.[1] ?? Promise.reject(new Error(output)));
     this.atEnd(kill);
     return { pid: child.pid, kill, said, again: () => this.start(program, words, env) };
   }
@@ -128,13 +148,33 @@ export class Site {
   /** Starts `quorumscope relay` on a free port. */
   async relay(...words) {
     const port = await freePort();
-    const relay = this.start(BINARY, ["relay", "--listen", `127.0.0.1:${port}`, "--relay-token-file", this.token, "--web-dir", DIST, "--allow-host", "lan.test", ...words]);
+    const relay = this.start(BINARY, [
+      "relay",
+      "--listen",
+      `127.0.0.1:${port}`,
+      "--relay-token-file",
+      this.token,
+      "--web-dir",
+      DIST,
+      "--allow-host",
+      "lan.test",
+      ...words,
+    ]);
     return { ...relay, port, url: await relay.said(/relay +(http\S+)/) };
   }
 
   async nats() {
     const port = await freePort();
-    const server = this.start(installed("nats-server"), ["-a", "127.0.0.1", "-p", port, "--user", "relay", "--pass", "p@ss"]);
+    const server = this.start(installed("nats-server"), [
+      "-a",
+      "127.0.0.1",
+      "-p",
+      port,
+      "--user",
+      "relay",
+      "--pass",
+      "p@ss",
+    ]);
     await server.said(/(Server is ready)/);
     return { ...server, url: `nats://relay:p%40ss@127.0.0.1:${port}` };
   }
@@ -143,7 +183,11 @@ export class Site {
   async serve(words, { port, env } = {}) {
     port ??= await freePort();
     const lan = words.includes("--relay") ? [] : ["--public-url", `http://lan.test:${port}`];
-    const server = this.start(BINARY, ["serve", "--listen", `127.0.0.1:${port}`, "--web-dir", DIST, ...lan, ...words], env);
+    const server = this.start(
+      BINARY,
+      ["serve", "--listen", `127.0.0.1:${port}`, "--web-dir", DIST, ...lan, ...words],
+      env,
+    );
     const [live, link] = [await server.said(/live cluster +(\S+)\n/), await server.said(/invitation +(\S+)\n/)];
     const socket = new WebSocket(`ws://127.0.0.1:${port}/desk`).on("error", () => {});
     let room = { tabs: [] };
@@ -154,25 +198,34 @@ export class Site {
     const wish = (wish) => socket.send(JSON.stringify(wish));
     const partOf = (node) => room.tabs.find((tab) => tab.node === node)?.part;
     // The host rejects a promotion to voter until it knows the native nodes' configuration, so retry the request.
-    const seat = (node) => until(`n${node} gets a vote`, async () => {
-      if (partOf(node) === "voter") return true;
-      wish({ seat: node });
-      await sleep(200);
-    });
+    const seat = (node) =>
+      until(`n${node} gets a vote`, async () => {
+        if (partOf(node) === "voter") return true;
+        wish({ seat: node });
+        await sleep(200);
+      });
     return { ...server, live, link, port, room: () => room, wish, partOf, seat };
   }
 
   /** Starts `count` daemons that accept tabs as members, and their host. Tabs connect through `relay` if given. */
   async daemons(count, relay, publicUrl = relay && `http://lan.test:${relay.port}`) {
     const ids = Array.from({ length: count }, (_, at) => at + 1);
-    const [port, base, dir] = [await freePort(), await freePort(ids.flatMap((id) => [id, id + 100])), join(this.dir, "cluster")];
+    const [port, base, dir] = [
+      await freePort(),
+      await freePort(ids.flatMap((id) => [id, id + 100])),
+      join(this.dir, "cluster"),
+    ];
     execFileSync(BINARY, ["config", "generate", "--dir", dir, "--nodes", `${count}`, "--port", `${base}`]);
     const config = (id) => join(dir, `n${id}/node.toml`);
-    for (const id of ids) appendFileSync(config(id), `\n[relay]\nurl = "ws://127.0.0.1:${port}/peer"\ntoken_file = "${this.token}"\n`);
+    for (const id of ids)
+      appendFileSync(config(id), `\n[relay]\nurl = "ws://127.0.0.1:${port}/peer"\ntoken_file = "${this.token}"\n`);
     // Browsers and unoptimised nodes share two cores.
     const env = { QUORUMSCOPE_CONSENSUS_PROFILE: "wan", QUORUMSCOPE_NODE_ALLOW_FAULTS: "true" };
     const outside = relay ? ["--relay", relay.url, "--public-url", publicUrl] : [];
-    const host = await this.serve(["--watch", config(1), "--tabs", join(this.dir, "host.json"), ...outside], { port, env });
+    const host = await this.serve(["--watch", config(1), "--tabs", join(this.dir, "host.json"), ...outside], {
+      port,
+      env,
+    });
     const more = `${await host.said(/(tabs_host = "\w+")/)}\n${relay ? `tabs_url = "ws://127.0.0.1:${relay.port}"\n` : ""}`;
     const nodes = ids.map((id) => {
       appendFileSync(config(id), more);
@@ -180,7 +233,13 @@ export class Site {
       return this.start(BINARY, ["node", "--config", config(id)], env);
     });
     const headers = { Authorization: `Bearer ${readFileSync(join(dir, "admin.token"), "utf8").trim()}` };
-    const ask = (id, path, options) => fetch(`http://127.0.0.1:${base + id}${path}`, { redirect: "manual", signal: AbortSignal.timeout(5_000), ...options, headers: { ...headers, ...options?.headers } });
+    const ask = (id, path, options) =>
+      fetch(`http://127.0.0.1:${base + id}${path}`, {
+        redirect: "manual",
+        signal: AbortSignal.timeout(5_000),
+        ...options,
+        headers: { ...headers, ...options?.headers },
+      });
     return { host, nodes, ask };
   }
 
@@ -228,7 +287,8 @@ export const theme = (colorScheme) => (page) => page.emulateMedia({ colorScheme,
 export const stateOf = (page) => page.evaluate(() => import("./tab/main.js").then(({ tab }) => tab.state));
 
 /** Calls a method on the node running in tab.html. */
-export const call = (page, method, ...words) => page.evaluate(([method, words]) => import("./tab/main.js").then(({ tab }) => tab[method](...words)), [method, words]);
+export const call = (page, method, ...words) =>
+  page.evaluate(([method, words]) => import("./tab/main.js").then(({ tab }) => tab[method](...words)), [method, words]);
 
 /** Waits until the node in tab.html is running and its state satisfies `fits`. Returns that state. */
 export const untilState = (page, what, fits) =>
@@ -241,7 +301,8 @@ export const untilState = (page, what, fits) =>
 export const untilMember = (page) => untilState(page, "a member", ({ role }) => role !== "joining");
 
 /** Retries a method call until it succeeds, and returns its result. */
-export const surely = async (page, method, ...words) => (await until(`${method} ${words}`, async () => [await call(page, method, ...words)]))[0];
+export const surely = async (page, method, ...words) =>
+  (await until(`${method} ${words}`, async () => [await call(page, method, ...words)]))[0];
 
 export const textOf = (page, selector) => page.$eval(selector, (element) => element.textContent);
 

@@ -49,14 +49,19 @@ try {
     await until("the phone has left", () => host.room().tabs.length === 0);
     await context.close();
   }
-  console.log(`a slow phone is a learner after ${median(times).toFixed(0)} ms (at most ${Math.max(...times).toFixed(0)}), and has received ${median(downloads)} bytes`);
+  console.log(
+    `a slow phone is a learner after ${median(times).toFixed(0)} ms (at most ${Math.max(...times).toFixed(0)}), and has received ${median(downloads)} bytes`,
+  );
 
   const page = await site.open(await site.browser("chromium"), (await otherSite(site)).url);
-  const took = await page.evaluate(async ([link, count]) => {
-    const [{ join }, began] = [await import("/tab/join.js"), performance.now()];
-    window.tabs = await Promise.all(Array.from({ length: count }, (_, store) => join(link, { store: `s${store}` })));
-    return performance.now() - began;
-  }, [host.link, phones]);
+  const took = await page.evaluate(
+    async ([link, count]) => {
+      const [{ join }, began] = [await import("/tab/join.js"), performance.now()];
+      window.tabs = await Promise.all(Array.from({ length: count }, (_, store) => join(link, { store: `s${store}` })));
+      return performance.now() - began;
+    },
+    [host.link, phones],
+  );
   console.log(`${phones} nodes are members after ${(took / 1_000).toFixed(1)} s`);
 
   await until("a phone leads", () => !host.room().isFounding && host.room().leader);
@@ -66,7 +71,9 @@ try {
   const before = way.received;
   await sleep(IDLE_S * 1_000);
   const awake = host.room().tabs.filter(({ isAwake }) => isAwake).length;
-  console.log(`an idle learner among ${awake} awake nodes receives ${((way.received - before) / IDLE_S).toFixed(0)} bytes a second`);
+  console.log(
+    `an idle learner among ${awake} awake nodes receives ${((way.received - before) / IDLE_S).toFixed(0)} bytes a second`,
+  );
 } finally {
   await site.end();
 }

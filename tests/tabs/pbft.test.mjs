@@ -1,13 +1,29 @@
 // Tests tabs as PBFT replicas: one beside three native replicas, and a class of seven in which students attack.
 
 import assert from "node:assert/strict";
-import { ENGINES, axe, call, screenshot, stateOf, test, theme, until, untilMember, untilState, untilText } from "./harness.mjs";
+import {
+  ENGINES,
+  axe,
+  call,
+  screenshot,
+  stateOf,
+  test,
+  theme,
+  until,
+  untilMember,
+  untilState,
+  untilText,
+} from "./harness.mjs";
 
 const NAMES = ["Ada", "Grace", "Leslie", "Barbara", "Nancy", "Diego", "Miguel", "Radia"];
 
 const ring = (page) => page.$$eval(".ring [data-node]", (nodes) => nodes.map(({ dataset }) => ({ ...dataset })));
-const click = (page, selector) => until(`a click on ${selector}`, () => page.$eval(selector, (element) => element.dispatchEvent(new MouseEvent("click", { bubbles: true }))));
-const untilLogged = (page, text) => untilState(page, `${text} in the log`, ({ log }) => log.some((line) => line.text === text));
+const click = (page, selector) =>
+  until(`a click on ${selector}`, () =>
+    page.$eval(selector, (element) => element.dispatchEvent(new MouseEvent("click", { bubbles: true }))),
+  );
+const untilLogged = (page, text) =>
+  untilState(page, `${text} in the log`, ({ log }) => log.some((line) => line.text === text));
 
 /** Collects all log entries that a phone shows. A checkpoint may remove them at any time. */
 const collectLog = (phone) =>
@@ -28,7 +44,11 @@ async function behave(phone, name) {
 
 /** Rewinds to the tab's last message of this kind, and finds it in flight. A busy machine may draw no frame of it live. */
 async function replay(page, kind) {
-  await page.$eval("[data-testid=event-filter]", (field, value) => Object.assign(field, { value }).dispatchEvent(new InputEvent("input", { bubbles: true })), `n4 ${kind}`);
+  await page.$eval(
+    "[data-testid=event-filter]",
+    (field, value) => Object.assign(field, { value }).dispatchEvent(new InputEvent("input", { bubbles: true })),
+    `n4 ${kind}`,
+  );
   const pick = (rows, kind) => !rows.findLast((row) => row.textContent.includes(`n4 → n3: ${kind} `)).click();
   await until(`the tab's ${kind} in the list`, () => page.$$eval("[data-testid=event-list] li", pick, kind));
   await untilText(page, "[data-testid=event-list] .selected", new RegExp(kind));
@@ -36,7 +56,9 @@ async function replay(page, kind) {
 }
 
 for (const engine of ENGINES) {
-  test(`${engine}: a view change and the next write need the tab's votes, and its lies are rejected`, async ({ site }) => {
+  test(`${engine}: a view change and the next write need the tab's votes, and its lies are rejected`, async ({
+    site,
+  }) => {
     const host = await site.serve(["--protocol", "pbft", "--nodes", 3]);
     const browser = await site.browser(engine);
     const live = await site.open(browser, host.live, { viewport: { width: 1440, height: 900 } });
@@ -48,7 +70,11 @@ for (const engine of ENGINES) {
     await call(tab, "set", "x", "Leiden");
     const before = await untilLogged(tab, "set x = Leiden");
     await tab.reload();
-    await untilState(tab, "the same replica", ({ node, role, commit }) => node === 4 && role === "backup" && commit >= before.commit);
+    await untilState(
+      tab,
+      "the same replica",
+      ({ node, role, commit }) => node === 4 && role === "backup" && commit >= before.commit,
+    );
 
     // A quorum is three of four, so without the primary it includes the tab.
     await until("four replicas", async () => (await ring(live)).filter(({ status }) => status === "up").length === 4);
@@ -59,7 +85,9 @@ for (const engine of ENGINES) {
     await tab.type("#value", "Delft\n");
     await untilText(tab, "#answer", /^Committed: x = Delft/);
     assert.ok((await stateOf(tab)).term > before.term);
-    await until("a new primary", async () => (await ring(live)).some(({ role, node }) => role === "leader" && node !== primary));
+    await until("a new primary", async () =>
+      (await ring(live)).some(({ role, node }) => role === "leader" && node !== primary),
+    );
     await untilText(live, ".clients li.ok", /x = Delft/);
     await click(live, "[data-testid=menu-restart]");
     assert.deepEqual(host.room().pbft.convicted, []);
@@ -102,11 +130,16 @@ test("a tab keeps its seat across a host restart, and the live view's client out
 test("two phones of seven cannot break agreement, and three that collude can", async ({ site }) => {
   const host = await site.serve(["--protocol", "pbft", "--class"]);
   const browser = await site.browser("chromium");
-  const projector = await site.open(browser, host.live, { viewport: { width: 1280, height: 720 }, prepare: theme("dark") });
+  const projector = await site.open(browser, host.live, {
+    viewport: { width: 1280, height: 720 },
+    prepare: theme("dark"),
+  });
   await untilText(projector, "body > tab-room", /0 of 7 phones/);
   const phones = [];
   for (const name of NAMES) {
-    const phone = await site.open(await browser.newContext(), host.link, { prepare: theme(phones.length % 2 ? "light" : "dark") });
+    const phone = await site.open(await browser.newContext(), host.link, {
+      prepare: theme(phones.length % 2 ? "light" : "dark"),
+    });
     await untilMember(phone);
     await call(phone, "setName", name);
     await collectLog(phone);
@@ -117,8 +150,12 @@ test("two phones of seven cannot break agreement, and three that collude can", a
   await call(client, "set", "x", "free");
   await until("the native node has left", async () => (await ring(projector)).length === 7);
 
-  const fillOf = (page, selector) => page.$eval(`${selector} circle[fill^="var(--hue"]`, (body) => body.getAttribute("fill"));
-  await until("one colour on a phone and on the projector", async () => (await fillOf(phones[0], "#ring [data-node=n2]")) === (await fillOf(projector, ".ring [data-node=n2]")));
+  const fillOf = (page, selector) =>
+    page.$eval(`${selector} circle[fill^="var(--hue"]`, (body) => body.getAttribute("fill"));
+  await until(
+    "one colour on a phone and on the projector",
+    async () => (await fillOf(phones[0], "#ring [data-node=n2]")) === (await fillOf(projector, ".ring [data-node=n2]")),
+  );
 
   // The phones in the order in which they become the primary, starting with the current one.
   const { term } = await untilLogged(phones[0], "set x = free");
@@ -146,8 +183,14 @@ test("two phones of seven cannot break agreement, and three that collude can", a
   // A slow victim may catch up from the other half before it commits the rival. The attack repeats with each write.
   const fork = await until("a fork", async () => host.room().pbft.fork ?? void (await call(client, "set", "x", "Bob")));
   // A batch may hold several writes.
-  assert.deepEqual(fork.branches.map(({ text }) => text.split(", ")[0]), ["set x = Bob", "set x = Mallory"]);
-  assert.deepEqual(fork.signedBoth, host.room().pbft.attacks.map(([node]) => node));
+  assert.deepEqual(
+    fork.branches.map(({ text }) => text.split(", ")[0]),
+    ["set x = Bob", "set x = Mallory"],
+  );
+  assert.deepEqual(
+    fork.signedBoth,
+    host.room().pbft.attacks.map(([node]) => node),
+  );
   const victim = phones[fork.branches[1].nodes.find((node) => !fork.signedBoth.includes(node)) - 2];
   await untilSeen(victim, "set x = Mallory");
   assert.equal((await stateOf(victim)).pbft.attack, null);
@@ -161,7 +204,11 @@ test("two phones of seven cannot break agreement, and three that collude can", a
   assert.deepEqual([await axe(projector), await axe(client)], [[], []]);
 
   host.wish("new-round");
-  await untilState(client, "a new cluster", ({ node, voters, pbft }) => node > 9 && voters.length === 7 && !pbft.isForked);
+  await untilState(
+    client,
+    "a new cluster",
+    ({ node, voters, pbft }) => node > 9 && voters.length === 7 && !pbft.isForked,
+  );
   assert.equal(await call(client, "get", "x"), null);
   assert.deepEqual(site.complaints, []);
 });

@@ -9,17 +9,22 @@ export async function proxy(site, target) {
   const [sockets, own] = [new Set(), { isCut: false, received: 0, port: await freePort() }];
   const server = createServer({ noDelay: true }, (client) => {
     const upstream = connect({ port: target, host: "127.0.0.1", noDelay: true });
-    for (const [from, to] of [[client, upstream], [upstream, client]]) {
+    for (const [from, to] of [
+      [client, upstream],
+      [upstream, client],
+    ]) {
       sockets.add(from);
       from.on("data", (data) => {
         if (own.isCut) return;
         to.write(data);
         if (to === client) own.received += data.length;
       });
-      from.on("error", () => {}).on("close", () => {
-        sockets.delete(from);
-        to.end();
-      });
+      from
+        .on("error", () => {})
+        .on("close", () => {
+          sockets.delete(from);
+          to.end();
+        });
     }
   });
   await once(server.listen(own.port, "127.0.0.1"), "listening");

@@ -20,9 +20,12 @@ const FREEZER = `new BroadcastChannel("freeze").onmessage = () => {
 /** Starts the site. `frozen()` resolves once a worker is frozen, with a function that unfreezes the worker. */
 export async function otherSite(site) {
   const server = createServer(async ({ url }, response) => {
-    if (url === "/frozen") return server.emit("frozen", () => response.writeHead(200, { "Cache-Control": "no-store" }).end());
+    if (url === "/frozen")
+      return server.emit("frozen", () => response.writeHead(200, { "Cache-Control": "no-store" }).end());
     const body = url === "/" ? PAGE : await readFile(join(DIST, url));
-    response.writeHead(200, { "Content-Type": TYPES[extname(url)] ?? "text/html", "Cache-Control": "max-age=600" }).end(url === "/tab/worker.js" ? FREEZER + body : body);
+    response
+      .writeHead(200, { "Content-Type": TYPES[extname(url)] ?? "text/html", "Cache-Control": "max-age=600" })
+      .end(url === "/tab/worker.js" ? FREEZER + body : body);
   });
   await once(server.listen(0, "127.0.0.1"), "listening");
   site.atEnd(() => server.close().closeAllConnections());

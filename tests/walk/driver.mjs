@@ -68,7 +68,9 @@ async function openWebDriver(engine) {
   const port = await freePort();
   // Use a separate process group, so that one signal also stops Xvfb and the browser.
   const driver = spawn(program, [...options, `--port=${port}`], { stdio: "ignore", detached: true });
-  await once(driver, "spawn").catch(() => Promise.reject(new Error(`${program} is not installed; see CONTRIBUTING.md`)));
+  await once(driver, "spawn").catch(() =>
+    Promise.reject(new Error(`${program} is not installed; see CONTRIBUTING.md`)),
+  );
   const stop = () => driver.exitCode === null && process.kill(-driver.pid);
   process.once("exit", stop);
   driver.unref();
@@ -76,7 +78,12 @@ async function openWebDriver(engine) {
   let base = `http://127.0.0.1:${port}`;
   async function ask(path, body, method = body ? "POST" : "GET") {
     const headers = { "Content-Type": "application/json" };
-    const response = await fetch(base + path, { method, headers, body: JSON.stringify(body), signal: AbortSignal.timeout(2 * PATIENCE_MS) });
+    const response = await fetch(base + path, {
+      method,
+      headers,
+      body: JSON.stringify(body),
+      signal: AbortSignal.timeout(2 * PATIENCE_MS),
+    });
     const { value } = await response.json();
     if (!response.ok) throw new Error(`${value.error}: ${value.message}`);
     return value;
@@ -103,7 +110,12 @@ async function openWebDriver(engine) {
     visit: (url) => ask("/url", { url: "about:blank" }).then(() => ask("/url", { url })),
     reload: () => ask("/refresh", {}),
     click: (selector) => act(selector, "click", {}),
-    press: (key) => ask("/actions", { actions: [{ type: "key", id: "keys", actions: ["keyDown", "keyUp"].map((type) => ({ type, value: KEYS[key] ?? key })) }] }),
+    press: (key) =>
+      ask("/actions", {
+        actions: [
+          { type: "key", id: "keys", actions: ["keyDown", "keyUp"].map((type) => ({ type, value: KEYS[key] ?? key })) },
+        ],
+      }),
     screenshot: async () => Buffer.from(await ask("/screenshot"), "base64"),
     async close() {
       await ask("", undefined, "DELETE").catch(() => {});

@@ -61,7 +61,8 @@ async function classics(page, look) {
     // A small window hides the list of scenarios.
     await page.setViewportSize({ width: WINDOWS.wide.width, height: WINDOWS.wide.height });
     if (await page.locator(".app.lecture").count()) await page.keyboard.press("l");
-    if (await page.locator(".app.learning").count()) await page.getByText("Laboratory", { exact: true }).first().click();
+    if (await page.locator(".app.learning").count())
+      await page.getByText("Laboratory", { exact: true }).first().click();
     await page.getByRole("combobox", { name: "Scenario" }).fill(scenario);
     await page.getByRole("option").filter({ hasText: scenario }).first().click();
     await page.evaluate(() => document.activeElement.blur());
@@ -82,7 +83,10 @@ async function compose(sheet, name, columns, shots) {
   await sheet.screenshot({ path: join(OUT, `${name}.jpg`), quality: 90, fullPage: true });
 }
 
-const { values, positionals } = parseArgs({ options: { only: { type: "string", default: "" } }, allowPositionals: true });
+const { values, positionals } = parseArgs({
+  options: { only: { type: "string", default: "" } },
+  allowPositionals: true,
+});
 const unknown = positionals.find((look) => !LOOKS.includes(look));
 if (unknown) throw new Error(`${unknown} is no look: choose from ${LOOKS.join(", ")}`);
 const isWanted = (name) => values.only.split(",").some((text) => name.includes(text));
@@ -99,7 +103,9 @@ try {
     await page.goto(`${site.url}/#learn`);
     await page.getByTestId("all-lessons").click();
     await page.getByTestId("lesson-why-agree").waitFor();
-    const ids = await page.locator('.lessons [data-testid^="lesson-"]').evaluateAll((all) => all.map((one) => one.dataset.testid));
+    const ids = await page
+      .locator('.lessons [data-testid^="lesson-"]')
+      .evaluateAll((all) => all.map((one) => one.dataset.testid));
     await page.keyboard.press("Escape");
     for (const id of ids.map((id) => id.replace("lesson-", "")).filter(isWanted)) {
       const phases = Object.entries(await lesson(page, look, id));

@@ -15,21 +15,35 @@ const id = (name) => `[data-testid="${name}"]`;
 /** WebDriver cannot read the console, so each page records its errors in `sessionStorage`. */
 function listen() {
   const note = (text) => (sessionStorage.errors = `${sessionStorage.errors ?? ""}${location.pathname}: ${text}\n`);
-  addEventListener("error", (event) => note(event.message ?? `cannot load ${event.target.src ?? event.target.href}`), true);
+  addEventListener(
+    "error",
+    (event) => note(event.message ?? `cannot load ${event.target.src ?? event.target.href}`),
+    true,
+  );
   addEventListener("unhandledrejection", (event) => note(event.reason));
   console.error = (...parts) => note(parts.join(" "));
 }
 
 // These run in the page.
 const text = (selector) => document.querySelector(selector)?.textContent;
-const leader = (not) => [...document.querySelectorAll('[data-role="leader"][data-status="up"]')].map((node) => node.dataset.node).find((node) => node !== not);
-const nodes = () => [...document.querySelectorAll("[data-node]")].map(({ dataset: it }) => [it.node, it.role, it.term, it.status].join()).join(" ");
+const leader = (not) =>
+  [...document.querySelectorAll('[data-role="leader"][data-status="up"]')]
+    .map((node) => node.dataset.node)
+    .find((node) => node !== not);
+const nodes = () =>
+  [...document.querySelectorAll("[data-node]")]
+    .map(({ dataset: it }) => [it.node, it.role, it.term, it.status].join())
+    .join(" ");
 
 /** The test steps, in order. Each step must return the same value in all engines. */
 const STEPS = {
   async home(tab, url) {
     await tab.visit(`${url}/`);
-    await tab.until("a committed write", (selector) => document.querySelector(selector)?.textContent.startsWith("3 writes"), id("score"));
+    await tab.until(
+      "a committed write",
+      (selector) => document.querySelector(selector)?.textContent.startsWith("3 writes"),
+      id("score"),
+    );
     const old = await tab.until("a leader", leader);
     await tab.click(id("crash-leader"));
     await tab.until("another leader", leader, old);
@@ -67,10 +81,19 @@ const STEPS = {
   async link(tab) {
     await tab.click(id("share"));
     await tab.click(id("copy-link"));
-    const [address, before, time] = [await tab.run(() => location.href), await tab.run(nodes), await tab.run(text, id("time"))];
+    const [address, before, time] = [
+      await tab.run(() => location.href),
+      await tab.run(nodes),
+      await tab.run(text, id("time")),
+    ];
     assert.match(address, /#v/);
     await tab.visit(address);
-    await tab.until("the same moment", (selector, time) => document.querySelector(selector)?.textContent === time, id("time"), time);
+    await tab.until(
+      "the same moment",
+      (selector, time) => document.querySelector(selector)?.textContent === time,
+      id("time"),
+      time,
+    );
     assert.equal(await tab.run(nodes), before);
   },
 
@@ -95,7 +118,9 @@ const STEPS = {
   async figure(tab, url) {
     await tab.visit(`${url}/figure.html`);
     await tab.until("the figure plays to its end", () => window.ended);
-    assert.ok(await tab.run(() => document.querySelector("quorum-scope").shadowRoot.querySelectorAll("svg circle").length >= 5));
+    assert.ok(
+      await tab.run(() => document.querySelector("quorum-scope").shadowRoot.querySelectorAll("svg circle").length >= 5),
+    );
     const elections = await tab.run(() => window.elections);
     assert.equal(elections.length, 2);
     return elections;
@@ -121,7 +146,11 @@ process.once("SIGINT", () => process.exit(130));
 
 const site = await serve(DIST);
 const built = (name) => readFileSync(join(DIST, name), "utf8");
-for (const [name, html] of Object.entries({ "index.html": built("index.html"), "analysis.html": built("analysis.html"), "figure.html": FIGURE })) {
+for (const [name, html] of Object.entries({
+  "index.html": built("index.html"),
+  "analysis.html": built("analysis.html"),
+  "figure.html": FIGURE,
+})) {
   site.files.set(`/${name}`, html.replace('<meta charset="utf-8">', `$&<script>(${listen})()</script>`));
 }
 const dir = join(ROOT, "target/walk");
@@ -142,7 +171,9 @@ for (const engine of engines) {
     }
     console.log(`ok      ${engine} ${tab.version}: ${Object.keys(STEPS).join(", ")}`);
   } catch (error) {
-    console.log(`FAILED  ${engine} ${tab?.version ?? ""}: ${step}: ${error.message}${error.actual ? `\n${error.actual}` : ""}`);
+    console.log(
+      `FAILED  ${engine} ${tab?.version ?? ""}: ${step}: ${error.message}${error.actual ? `\n${error.actual}` : ""}`,
+    );
     process.exitCode = 1;
   }
   await tab?.close();

@@ -24,7 +24,8 @@ const { version, repository } = crates.find(({ name }) => name === "quorumscope-
 
 /** Maps each output file to its source path. Unlisted files belong to the element. */
 const sources = new Map([[MODULE, "wasm/"]]);
-for (const end of [".js", "_bg.wasm", "_pbft.js", "_pbft_bg.wasm"]) sources.set(`tab/quorumscope_tab${end}`, "web/tab/");
+for (const end of [".js", "_bg.wasm", "_pbft.js", "_pbft_bg.wasm"])
+  sources.set(`tab/quorumscope_tab${end}`, "web/tab/");
 
 function put(name, source, text) {
   writeFileSync(join(folder, name), text);
@@ -74,7 +75,9 @@ function notices() {
 function provenance() {
   const describe = (name) => ({
     source: sources.get(name) ?? "wasm/package/element/, web/",
-    sha256: createHash("sha256").update(readFileSync(join(folder, name))).digest("hex"),
+    sha256: createHash("sha256")
+      .update(readFileSync(join(folder, name)))
+      .digest("hex"),
   });
   // `git describe` fails when building from a source archive.
   const git = spawnSync("git", ["describe", "--always", "--dirty", "--abbrev=40", "--exclude=*"], { cwd: root });

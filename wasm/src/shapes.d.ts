@@ -132,10 +132,4 @@ export interface TraceRecord {
 
 /** The `code` property of every `Error` that the API throws. */
 export type ErrorCode =
-  | "bad-options"
-  | "bad-scenario"
-  | "bad-operation"
-  | "bad-node"
-  | "bad-command"
-  | "bad-time"
-  | "not-initialized";
+  "bad-options" | "bad-scenario" | "bad-operation" | "bad-node" | "bad-command" | "bad-time" | "not-initialized";

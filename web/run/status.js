@@ -52,7 +52,13 @@ class Panel {
   #title = create("h1", {});
   #stages = new StageList();
   #back = create("p", {}, create("a", { href: "/" }, "Open the laboratory"));
-  element = create("main", { className: `run-panel${isPending ? "" : " run-for-live"}` }, this.#title, ...this.#stages.elements, this.#back);
+  element = create(
+    "main",
+    { className: `run-panel${isPending ? "" : " run-for-live"}` },
+    this.#title,
+    ...this.#stages.elements,
+    this.#back,
+  );
 
   attach() {
     document.documentElement.append(this.element);
@@ -64,7 +70,14 @@ class Panel {
     const isExpected = isBuilding(status) || status.stages.every(({ state }) => state === "done");
     const title = isExpected ? `${subject} not built yet` : `${subject} not available`;
     setText(this.#title, status.stopped ? "./run has stopped" : hasFailed(status) ? "The build failed" : title);
-    this.#stages.show(status, status.stopped ? "Start it again to resume the build." : isExpected ? "The page reloads automatically when it is ready." : "");
+    this.#stages.show(
+      status,
+      status.stopped
+        ? "Start it again to resume the build."
+        : isExpected
+          ? "The page reloads automatically when it is ready."
+          : "",
+    );
     this.#back.hidden = !status.build || status.stopped;
   }
 }
@@ -73,7 +86,12 @@ class Badge {
   #label = create("b", { role: "status" });
   #stages = new StageList();
   #hasOpened = false;
-  element = create("details", { className: "run-badge" }, create("summary", {}, this.#label), create("div", {}, ...this.#stages.elements));
+  element = create(
+    "details",
+    { className: "run-badge" },
+    create("summary", {}, this.#label),
+    create("div", {}, ...this.#stages.elements),
+  );
 
   constructor() {
     // The page's shortcuts must not act on keys that scroll the error.
@@ -117,7 +135,9 @@ async function fetchStatus(last) {
     const response = await fetch("/run/status.json", { cache: "no-store" });
     if (response.ok) return await response.json();
   } catch {}
-  const stages = last.stages.map((stage) => (stage.state === "running" ? { name: stage.name, state: "waiting" } : stage));
+  const stages = last.stages.map((stage) =>
+    stage.state === "running" ? { name: stage.name, state: "waiting" } : stage,
+  );
   return { ...last, stages, stopped: true };
 }
 
@@ -144,7 +164,11 @@ async function follow() {
     attach();
     observer.observe(document.body, { childList: true, subtree: true });
     // The browser logs each status 503, so the page is requested only after a stage has ended.
-    const milestone = JSON.stringify([status.build, status.live, status.stages.filter(({ state }) => state === "done")]);
+    const milestone = JSON.stringify([
+      status.build,
+      status.live,
+      status.stages.filter(({ state }) => state === "done"),
+    ]);
     if (isPending && !status.stopped && milestone !== checked && (await exists())) return location.reload();
     checked = milestone;
     if (!isPending && (status.stopped || (status.live && !isBuilding(status)))) return;

@@ -22,6 +22,6 @@ async function compress(name) {
   writeFileSync(`${path}.gz`, gz);
 }
 
-const names = readdirSync(dir, { recursive: true }).filter(name => /\.(css|html|js|json|svg|wasm)$/.test(name));
-await Promise.all(names.filter(name => !APP.test(name)).map(compress));
-await Promise.all(names.filter(name => APP.test(name)).map(compress));
+const names = readdirSync(dir, { recursive: true }).filter((name) => /\.(css|html|js|json|svg|wasm)$/.test(name));
+await Promise.all(names.filter((name) => !APP.test(name)).map(compress));
+await Promise.all(names.filter((name) => APP.test(name)).map(compress));

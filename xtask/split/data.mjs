@@ -21,8 +21,8 @@ function linking(linked, id) {
 
 /** Returns each symbol's address range, or `undefined` if the symbol is not a constant. */
 function readConstants(linked) {
-  const names = linking(linked, SEGMENT_INFO).list(r => [r.take().toString(), r.number(), r.number()][0]);
-  return linking(linked, SYMBOL_TABLE).list(reader => {
+  const names = linking(linked, SEGMENT_INFO).list((r) => [r.take().toString(), r.number(), r.number()][0]);
+  return linking(linked, SYMBOL_TABLE).list((reader) => {
     const [kind, flags] = [reader.byte(), reader.number()];
     if (kind !== DATA_SYMBOL) {
       reader.number();
@@ -57,7 +57,7 @@ function readPointers(bytes, constants) {
 function pointersInData(linked, constants) {
   const start = ({ content }) => content.byteOffset - linked.sections.get(SECTION.data).byteOffset;
   const pointers = readPointers(linked.sections.get("reloc.DATA"), constants).map(({ offset, target }) => {
-    const segment = linked.data.findLast(segment => start(segment) <= offset);
+    const segment = linked.data.findLast((segment) => start(segment) <= offset);
     return [segment.at + offset - start(segment), target];
   });
   return new Map(pointers);
@@ -104,5 +104,5 @@ export function splitData(segments, linked, functions) {
     return { at, content: kept };
   });
   // Memory starts as zeros.
-  return { needed: needed.filter(({ content }) => content.some(byte => byte !== 0)), rest };
+  return { needed: needed.filter(({ content }) => content.some((byte) => byte !== 0)), rest };
 }

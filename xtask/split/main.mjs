@@ -7,11 +7,11 @@ import { split } from "./split.mjs";
 import { PBFT_DEFAULT, visitPbft, visitRaft } from "./visit-figure.mjs";
 
 const [linkedPath, stem] = process.argv.slice(2);
-const [linked, bound, glue] = [linkedPath, `${stem}_bg.wasm`, `${stem}.js`].map(path => readFileSync(path));
-const own = path => new URL(path, import.meta.url);
-const sources = [...readdirSync(own(".")), "../package-lock.json"].map(path => readFileSync(own(path)));
+const [linked, bound, glue] = [linkedPath, `${stem}_bg.wasm`, `${stem}.js`].map((path) => readFileSync(path));
+const own = (path) => new URL(path, import.meta.url);
+const sources = [...readdirSync(own(".")), "../package-lock.json"].map((path) => readFileSync(own(path)));
 
-const visits = [visitRaft, visitPbft].map(visit => module => {
+const visits = [visitRaft, visitPbft].map((visit) => (module) => {
   const engine = instantiate(glue.toString(), module);
   visit(engine);
   return engine.exports;

@@ -11,7 +11,7 @@ import { reorder } from "./reorder.mjs";
 const BROWSERS = ["chrome120", "firefox126", "safari17.4"];
 
 const [dir] = process.argv.slice(2);
-const scripts = ["minify.mjs", "reorder.mjs", "binary.mjs"].map(name => readFileSync(new URL(name, import.meta.url)));
+const scripts = ["minify.mjs", "reorder.mjs", "binary.mjs"].map((name) => readFileSync(new URL(name, import.meta.url)));
 
 async function minifyText(name, bytes) {
   const loader = extname(name).slice(1);
@@ -35,7 +35,7 @@ const OWN_SHEETS = /(?:\s*<link rel="stylesheet" href="laboratory\/(?!lesson\.cs
 /** Joins the linked style sheets into the first one, which saves requests and compresses better. Returns its link. */
 function joinSheets(links) {
   const paths = [...links.matchAll(/href="(.+?)"/g)].map(([, name]) => join(dir, name));
-  writeFileSync(paths[0], paths.map(path => readFileSync(path, "utf8")).join("\n"));
+  writeFileSync(paths[0], paths.map((path) => readFileSync(path, "utf8")).join("\n"));
   for (const path of paths.slice(1)) rmSync(path);
   return links.slice(0, links.indexOf(">") + 1);
 }

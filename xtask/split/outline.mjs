@@ -8,10 +8,10 @@ import { I32, OP, VOID, instruction, opensBlock, typeIndex } from "./binary.mjs"
 /** Outlining a shorter branch saves little more than the call costs, and adds a point that can wait for a download. */
 const LEAST_INSTRUCTIONS = 40;
 
-const jumps = op => op >= OP.br && op <= OP.brTable;
-const usesLocal = op => op >= OP.get && op <= OP.tee;
-const goesOn = op => ![OP.unreachable, OP.br, OP.brTable, OP.return].includes(op);
-const bit = local => 1n << BigInt(local);
+const jumps = (op) => op >= OP.br && op <= OP.brTable;
+const usesLocal = (op) => op >= OP.get && op <= OP.tee;
+const goesOn = (op) => ![OP.unreachable, OP.br, OP.brTable, OP.return].includes(op);
+const bit = (local) => 1n << BigInt(local);
 
 /** Whether a branch can start at this instruction. */
 export const startsBranch = (code, at) => at === 0 || [OP.end, OP.brIf].includes(code[at - 1].op);
@@ -52,12 +52,12 @@ function liveness(code, around) {
 /** Copies a branch so that it exits only by jumps. Exit `n` of the copy stands for a jump to depth `exits[n]`. */
 function detach(branch) {
   const exits = [];
-  const exit = depth => (exits.includes(depth) ? exits.indexOf(depth) : exits.push(depth) - 1);
+  const exit = (depth) => (exits.includes(depth) ? exits.indexOf(depth) : exits.push(depth) - 1);
   let inside = 0;
-  const code = [...branch, ...(goesOn(branch.at(-1).op) ? [instruction(OP.br, 0)] : [])].map(item => {
+  const code = [...branch, ...(goesOn(branch.at(-1).op) ? [instruction(OP.br, 0)] : [])].map((item) => {
     inside += opensBlock(item.op) - (item.op === OP.end);
     if (!jumps(item.op)) return item;
-    return instruction(item.op, ...item.args.map(depth => (depth < inside ? depth : inside + exit(depth - inside))));
+    return instruction(item.op, ...item.args.map((depth) => (depth < inside ? depth : inside + exit(depth - inside))));
   });
   return { code, exits };
 }
@@ -71,35 +71,35 @@ function addLate(module, part, body) {
 function move(module, branch, { part, blocks, types, liveIn, live }) {
   if (branch.some(({ op }) => op === OP.return) || (goesOn(branch.at(-1).op) && blocks[0].isLoop)) return undefined;
   const { code, exits } = detach(branch);
-  if (!exits.every(depth => blocks[depth].isPlain || blocks[depth].isLoop)) return undefined;
+  if (!exits.every((depth) => blocks[depth].isPlain || blocks[depth].isLoop)) return undefined;
 
-  const localsOf = items => [...new Set(items.map(({ args }) => args[0]))].sort((a, b) => a - b);
+  const localsOf = (items) => [...new Set(items.map(({ args }) => args[0]))].sort((a, b) => a - b);
   const uses = code.filter(({ op }) => usesLocal(op));
   const liveOut = exits.reduce((set, depth) => set | live[blocks[depth].target], 0n);
-  const inputs = localsOf(uses).filter(local => liveIn & bit(local));
-  const others = localsOf(uses).filter(local => !inputs.includes(local));
-  const outputs = localsOf(uses.filter(({ op }) => op !== OP.get)).filter(local => liveOut & bit(local));
+  const inputs = localsOf(uses).filter((local) => liveIn & bit(local));
+  const others = localsOf(uses).filter((local) => !inputs.includes(local));
+  const outputs = localsOf(uses.filter(({ op }) => op !== OP.get)).filter((local) => liveOut & bit(local));
 
   // With several exits, the first result says which one was taken.
   const chooses = exits.length > 1;
   const leave = (_, exit) => [
     instruction(OP.end),
     ...(chooses ? [instruction(OP.const, exit)] : []),
-    ...outputs.map(local => instruction(OP.get, local)),
+    ...outputs.map((local) => instruction(OP.get, local)),
     instruction(OP.return),
   ];
   const body = [...exits.map(() => instruction(OP.block, VOID)), ...code, ...exits.flatMap(leave), instruction(OP.end)];
   const order = [...inputs, ...others];
-  const typesOf = locals => locals.map(local => types[local]);
+  const typesOf = (locals) => locals.map((local) => types[local]);
   const call = addLate(module, part, {
     type: typeIndex(module, typesOf(inputs), [...(chooses ? [I32] : []), ...typesOf(outputs)]),
     locals: typesOf(others),
-    code: body.map(item => (usesLocal(item.op) ? instruction(item.op, order.indexOf(item.args[0])) : item)),
+    code: body.map((item) => (usesLocal(item.op) ? instruction(item.op, order.indexOf(item.args[0])) : item)),
   });
   return [
-    ...inputs.map(local => instruction(OP.get, local)),
+    ...inputs.map((local) => instruction(OP.get, local)),
     call,
-    ...outputs.map(local => instruction(OP.set, local)).reverse(),
+    ...outputs.map((local) => instruction(OP.set, local)).reverse(),
     instruction([OP.unreachable, OP.br][exits.length] ?? OP.brTable, ...exits),
   ];
 }

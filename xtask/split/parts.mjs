@@ -10,7 +10,7 @@ import { splitData } from "./data.mjs";
 import { reorder } from "./reorder.mjs";
 
 export const callees = ({ code }) => code.filter(({ op }) => op === OP.call).map(({ args }) => args[0]);
-const numbered = indices => new Map(indices.map((old, index) => [old, index]));
+const numbered = (indices) => new Map(indices.map((old, index) => [old, index]));
 const rewrite = (body, change) => ({ ...body, code: body.code.flatMap(change) });
 const renumber = (item, numbers) => (item.op === OP.call ? instruction(OP.call, numbers.get(item.args[0])) : item);
 
@@ -54,9 +54,9 @@ function sharedState({ tables, globals }) {
 /** Assigns a table slot to each function called from another part. Indices refer to the unsplit module. */
 function plan(module) {
   const all = [...module.imports, ...module.functions];
-  const partOf = index => all[index].part ?? 0;
+  const partOf = (index) => all[index].part ?? 0;
   const defined = [...all.keys()].slice(module.imports.length);
-  const definedIn = part => defined.filter(index => partOf(index) === part);
+  const definedIn = (part) => defined.filter((index) => partOf(index) === part);
 
   const slots = Array(module.tables[0].size);
   for (const { at, content } of module.elements) slots.splice(at, content.length, ...content);
@@ -77,7 +77,7 @@ function plan(module) {
 function code(module, { all, partOf, definedIn, slots, slotOf }, part, imported) {
   const numbers = numbered([...imported, "guard", ...definedIn(part)]);
   const check = instruction(OP.call, numbers.get("guard"));
-  const guarded = item => {
+  const guarded = (item) => {
     if (item.op === OP.callIndirect) return [check, item];
     if (item.op !== OP.call || partOf(item.args[0]) <= part) return renumber(item, numbers);
     const [callee] = item.args;
@@ -85,14 +85,14 @@ function code(module, { all, partOf, definedIn, slots, slotOf }, part, imported)
   };
   return {
     numbers,
-    functions: [guard(module, slots.length), ...definedIn(part).map(index => rewrite(all[index], guarded))],
-    elements: elements(slots, index => partOf(index) === part, numbers),
+    functions: [guard(module, slots.length), ...definedIn(part).map((index) => rewrite(all[index], guarded))],
+    elements: elements(slots, (index) => partOf(index) === part, numbers),
   };
 }
 
 function firstPart(module, layout) {
   const { numbers, functions, elements } = code(module, layout, 0, module.imports.keys());
-  const moved = item => (item.kind === KIND.function ? { ...item, index: numbers.get(item.index) } : item);
+  const moved = (item) => (item.kind === KIND.function ? { ...item, index: numbers.get(item.index) } : item);
   return {
     ...module,
     functions,
@@ -104,13 +104,13 @@ function firstPart(module, layout) {
 
 function laterPart(module, layout, part) {
   const { all, partOf, definedIn, slotOf } = layout;
-  const called = new Set(definedIn(part).flatMap(index => callees(all[index])));
-  const borrowed = [...called].filter(index => partOf(index) < part).sort((a, b) => slotOf.get(a) - slotOf.get(b));
-  const imports = borrowed.map(index => {
+  const called = new Set(definedIn(part).flatMap((index) => callees(all[index])));
+  const borrowed = [...called].filter((index) => partOf(index) < part).sort((a, b) => slotOf.get(a) - slotOf.get(b));
+  const imports = borrowed.map((index) => {
     const type = index < module.imports.length ? all[index].type : unsigned(all[index].type);
     return { from: "slot", name: `${slotOf.get(index)}`, kind: KIND.function, type };
   });
-  imports.push(...sharedState(module).map(item => ({ from: "first", ...item })));
+  imports.push(...sharedState(module).map((item) => ({ from: "first", ...item })));
   const { functions, elements } = code(module, layout, part, borrowed);
   return { types: module.types, imports, functions, elements };
 }
@@ -130,5 +130,5 @@ export function writeParts(module, linked, count) {
   }
   // Parts of different builds would link and then corrupt the memory, so the loader compares this digest.
   const build = createHash("sha256").update(Buffer.concat(parts)).digest("hex").slice(0, 16);
-  return parts.map(part => withCustomSection(part, "build", build));
+  return parts.map((part) => withCustomSection(part, "build", build));
 }

@@ -62,12 +62,16 @@ export function reorder(module) {
   const imported = module.imports.filter(({ kind }) => kind === KIND.function).length;
   const order = orderBySimilarity(module.functions);
   const indices = new Map(order.map((from, to) => [imported + from, imported + to]));
-  const moved = index => indices.get(index) ?? index;
-  const renumber = item => (item.op === OP.call ? instruction(OP.call, moved(item.args[0])) : item);
+  const moved = (index) => indices.get(index) ?? index;
+  const renumber = (item) => (item.op === OP.call ? instruction(OP.call, moved(item.args[0])) : item);
   return {
     ...module,
-    functions: order.map(position => module.functions[position]).map(body => ({ ...body, code: body.code.map(renumber) })),
-    exports: module.exports?.map(item => (item.kind === KIND.function ? { ...item, index: moved(item.index) } : item)),
+    functions: order
+      .map((position) => module.functions[position])
+      .map((body) => ({ ...body, code: body.code.map(renumber) })),
+    exports: module.exports?.map((item) =>
+      item.kind === KIND.function ? { ...item, index: moved(item.index) } : item,
+    ),
     elements: module.elements.map(({ at, content }) => ({ at, content: content.map(moved) })),
   };
 }

@@ -18,7 +18,7 @@ const UNPREDICTABLE = /hashbrown|indexmap/;
  */
 function instrument(module) {
   let count = 0;
-  const functions = module.functions.map(body => {
+  const functions = module.functions.map((body) => {
     body.probes = new Map();
     const code = body.code.flatMap((item, at) => {
       if (!startsBranch(body.code, at)) return item;
@@ -50,26 +50,26 @@ function keptWhole(module, bodyAt) {
 export async function split(bound, linked, visits) {
   const module = readModule(bound);
   module.functions = module.functions.map(({ type, body }) => ({ type, part: 0, ...readBody(body) }));
-  const bodyAt = index => module.functions[index - module.imports.length];
-  const names = subsection(new Reader(module.sections.get("name")), 1).list(r => [r.number(), r.take().toString()]);
+  const bodyAt = (index) => module.functions[index - module.imports.length];
+  const names = subsection(new Reader(module.sections.get("name")), 1).list((r) => [r.number(), r.take().toString()]);
   for (const [index, name] of names.filter(([index]) => bodyAt(index))) bodyAt(index).name = name;
 
   const instrumented = await WebAssembly.compile(instrument(module));
-  const memories = visits.map(visit => new Uint8Array(visit(instrumented).memory.buffer));
+  const memories = visits.map((visit) => new Uint8Array(visit(instrumented).memory.buffer));
   const whole = writeModule(module);
   const kept = keptWhole(module, bodyAt);
   const exported = module.exports.filter(({ kind }) => kind === KIND.function).map(({ index }) => bodyAt(index));
-  for (const body of module.functions.filter(body => !kept.has(body))) {
+  for (const body of module.functions.filter((body) => !kept.has(body))) {
     // The last part takes its code first, since a branch of an earlier part may enclose it.
     for (let part = visits.length; part > 0 && body.part === 0; part--) {
       const earlier = memories.slice(0, part);
-      const isUnused = item => body.probes.has(item) && earlier.every(memory => !memory[body.probes.get(item)]);
+      const isUnused = (item) => body.probes.has(item) && earlier.every((memory) => !memory[body.probes.get(item)]);
       if (!isUnused(body.code[0])) outlineBranches(module, body, part, isUnused);
       else if (exported.includes(body)) outlineAll(module, body, part);
       else body.part = part;
     }
   }
   const parts = writeParts(module, readModule(linked), visits.length + 1);
-  await Promise.all(parts.map(part => WebAssembly.compile(part)));
+  await Promise.all(parts.map((part) => WebAssembly.compile(part)));
   return { parts, whole };
 }

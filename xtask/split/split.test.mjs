@@ -5,13 +5,13 @@ import { test } from "node:test";
 import { instantiate } from "./glue.mjs";
 import { play, visitPbft, visitRaft } from "./visit-figure.mjs";
 
-const read = path => readFileSync(new URL(`../../${path}`, import.meta.url));
+const read = (path) => readFileSync(new URL(`../../${path}`, import.meta.url));
 // Imported as a data URL because Node 20 would treat a .js file as CommonJS.
 const loader = read("wasm/package/element/parts.js").toString("base64");
 const { buildOf, link } = await import(`data:text/javascript;base64,${loader}`);
-const compile = ending => new WebAssembly.Module(read(`target/element/engine${ending}.wasm`));
+const compile = (ending) => new WebAssembly.Module(read(`target/element/engine${ending}.wasm`));
 const [whole, first, pbft, rest] = ["_bg", ".first", ".pbft", ".rest"].map(compile);
-const start = module => instantiate(read("target/element/engine.js").toString(), module);
+const start = (module) => instantiate(read("target/element/engine.js").toString(), module);
 
 /** `(module (func (export "f") (import "" "f")))`: a table only accepts a JavaScript function wrapped by a module. */
 const WRAPPER = [0, 97, 115, 109, 1, 0, 0, 0, 1, 4, 1, 96, 0, 0, 2, 6, 1, 0, 1, 102, 0, 0, 7, 5, 1, 1, 102, 0, 0];

@@ -6,14 +6,30 @@ export const PBFT_DEFAULT = readFileSync(new URL("../../web/src/model/home/pbft.
 
 /** The scenarios of the Raft lessons, plus the best-known other ones. */
 const NAMES = [
-  "leader-election", "log-replication", "split-vote", "leader-crash", "split-brain", "quorum-loss", "figure-8/3",
-  "stale-read", "snapshot", "lossy", "check-quorum", "one-way-cut",
+  "leader-election",
+  "log-replication",
+  "split-vote",
+  "leader-crash",
+  "split-brain",
+  "quorum-loss",
+  "figure-8/3",
+  "stale-read",
+  "snapshot",
+  "lossy",
+  "check-quorum",
+  "one-way-cut",
 ];
 
 /** The PBFT scenarios without a membership change. */
 const PBFT_NAMES = [
-  "pbft-normal-case", "pbft-silent-primary", "pbft-two-faced-primary", "pbft-two-faced-primary/1", "pbft-two-liars",
-  "pbft-state-transfer", "pbft-two-faced-primary/2", "pbft-two-faced-primary/3",
+  "pbft-normal-case",
+  "pbft-silent-primary",
+  "pbft-two-faced-primary",
+  "pbft-two-faced-primary/1",
+  "pbft-two-liars",
+  "pbft-state-transfer",
+  "pbft-two-faced-primary/2",
+  "pbft-two-faced-primary/3",
 ];
 
 /** A custom scenario, as a documentation author would write it. */
@@ -89,7 +105,7 @@ function issueCommands(figure) {
 function varySeeds(Figure, sources, seeds, looks) {
   for (let seed = 1; seed <= seeds; seed++) {
     const figure = new Figure(sources[seed % sources.length], { seed: `${seed}` });
-    const time = figure.info().end * ((seed % 7) + 1) / 8;
+    const time = (figure.info().end * ((seed % 7) + 1)) / 8;
     while (!figure.prepare(time));
     for (const step of [COMMANDS[0], `crash = "n${(seed % 3) + 1}"`].slice(seed % 2)) tryCommand(figure, time, step);
     play(figure, 8_000, looks);
@@ -100,7 +116,7 @@ function varySeeds(Figure, sources, seeds, looks) {
 /** Runs the code of the first part. */
 export function visitRaft({ Figure, stylesheet }) {
   stylesheet();
-  const figures = [...NAMES, SOURCE].map(source => new Figure(source, {}));
+  const figures = [...NAMES, SOURCE].map((source) => new Figure(source, {}));
   for (const nodes of ["3", "5", "7"]) {
     figures.push(issueCommands(new Figure("", { protocol: "raft", nodes, seed: nodes, start: "0us", end: "3s" })));
   }
@@ -114,8 +130,9 @@ export function visitRaft({ Figure, stylesheet }) {
 /** Runs the code of the PBFT part. */
 export function visitPbft({ Figure }) {
   const sources = [...PBFT_NAMES, `protocol = "pbft"\n${SOURCE}\n[[client]]\noperations = 8`];
-  const figures = sources.map(source => new Figure(source, {}));
-  for (const name of [...PBFT_NAMES.slice(0, 4), "lossy"]) figures.push(new Figure(name, { protocol: "pbft", nodes: "7" }));
+  const figures = sources.map((source) => new Figure(source, {}));
+  for (const name of [...PBFT_NAMES.slice(0, 4), "lossy"])
+    figures.push(new Figure(name, { protocol: "pbft", nodes: "7" }));
   figures.push(new Figure(PBFT_DEFAULT, { nodes: "10", end: "500ms" }));
   for (const nodes of ["4", "7"]) {
     figures.push(issueCommands(new Figure(PBFT_DEFAULT, { protocol: "pbft", nodes, end: "3s" })));

@@ -56,12 +56,17 @@ function programExists(line) {
   if (task) return new RegExp(`Task::${task.replaceAll("-", "")}\\b`, "i").test(read("xtask/src/main.rs"));
   const [, crate, kind, name] = line.match(/-p quorumscope-(\w+) .*--(bin|example) (\S+)/) ?? [];
   const dir = crate === "bench" ? "tests/bench" : crate;
-  const path = crate ? `${dir}/${kind === "bin" ? "src/bin" : "examples"}/${name}` : line.replace(/^node /, "").split(" ")[0];
+  const path = crate
+    ? `${dir}/${kind === "bin" ? "src/bin" : "examples"}/${name}`
+    : line.replace(/^node /, "").split(" ")[0];
   return [path, `${path}.rs`].some((path) => existsSync(join(root, path)));
 }
 
 function shell({ code }) {
-  for (const line of code.replace(/(^| +)#.*/gm, "").split("\n").filter(Boolean)) {
+  for (const line of code
+    .replace(/(^| +)#.*/gm, "")
+    .split("\n")
+    .filter(Boolean)) {
     const own = line.match(/^(?:quorumscope|cargo sweep-cli|cargo run .*-p quorumscope --) (.*)/);
     if (own) quorumscope(own[1]);
     else expect(programExists(line), `no program is known for: ${line}`).toBeTruthy();
@@ -75,7 +80,9 @@ function session(path, examples) {
     "$@" >"$n.out" 2>&1 &
     until grep -qs 'Try,\\|"started"' "$n.out"; do kill -0 $! || { cat "$n.out"; exit 1; }; sleep 0.1; done
   }`;
-  const commands = examples.map(({ code }) => code.replace(/^(.*) &$/gm, "serve $1").replace(/^curl /gm, "curl --fail --retry 9 "));
+  const commands = examples.map(({ code }) =>
+    code.replace(/^(.*) &$/gm, "serve $1").replace(/^curl /gm, "curl --fail --retry 9 "),
+  );
   const script = ["set -ex", "trap 'kill $(jobs -p); wait' EXIT", serve, ...commands].join("\n");
   const dir = join(cwd, path);
   mkdirSync(dir, { recursive: true });
@@ -96,7 +103,8 @@ async function inBrowser({ context, site }, html, script = "") {
 }
 
 function script({ code, language }, fixtures) {
-  if (code.includes("quorumscope/element")) return inBrowser(fixtures, "", code.replace("quorumscope/element", "/element.js"));
+  if (code.includes("quorumscope/element"))
+    return inBrowser(fixtures, "", code.replace("quorumscope/element", "/element.js"));
   const input = tool("esbuild").transformSync(code, { loader: "ts", target: "node20" }).code;
   execFileSync(process.execPath, [`--input-type=${language === "cjs" ? "commonjs" : "module"}`], { cwd, input });
 }
@@ -121,14 +129,19 @@ const RUNNERS = {
 const OUTPUT = ["", "text", "json"];
 
 for (const path of documents()) {
-  const examples = blocks(read(path)).filter((block) => !OUTPUT.includes(block.language) && !isTestedElsewhere(path, block));
+  const examples = blocks(read(path)).filter(
+    (block) => !OUTPUT.includes(block.language) && !isTestedElsewhere(path, block),
+  );
   if (examples.length === 0) continue;
   test(`the examples of ${path} work`, async ({ context, site }) => {
     const startsServer = examples.some(({ code }) => / &$/m.test(code));
     const inSession = startsServer ? examples.filter(({ language }) => language === "sh") : [];
     if (startsServer) session(path, inSession);
     for (const example of examples.filter((example) => !inSession.includes(example))) {
-      expect(RUNNERS[example.language], `no test runs the ${example.language} block of "${example.section}"`).toBeTruthy();
+      expect(
+        RUNNERS[example.language],
+        `no test runs the ${example.language} block of "${example.section}"`,
+      ).toBeTruthy();
       await RUNNERS[example.language](example, { context, site });
     }
   });

@@ -27,7 +27,10 @@ function checkScenario(code) {
   let from = 0;
   for (const [, until, caption, below] of code.matchAll(CAPTION)) {
     const events = lines.filter((line) => from <= parseFloat(line) && parseFloat(line) <= Number(until)).join("\n");
-    expect(quotes(below).filter((quote) => !events.includes(quote)), `"${caption}" follows:\n${events}`).toEqual([]);
+    expect(
+      quotes(below).filter((quote) => !events.includes(quote)),
+      `"${caption}" follows:\n${events}`,
+    ).toEqual([]);
     from = Number(until);
   }
 }
@@ -52,7 +55,8 @@ function checkControl(code) {
 }
 
 for (const path of list("docs", ".md")) {
-  const isChecked = ({ code }) => code.startsWith("#: quorum-scope") && (explainers.includes(path) || quotes(code).length > 0);
+  const isChecked = ({ code }) =>
+    code.startsWith("#: quorum-scope") && (explainers.includes(path) || quotes(code).length > 0);
   for (const [index, { section, code }] of blocks(read(path)).filter(isChecked).entries()) {
     test(`figure ${index + 1} of ${path}, "${section}", meets its expectations and matches its quoted events`, () => {
       if (explainers.includes(path) || Control.parse(code)) checkControl(code);
@@ -64,7 +68,9 @@ for (const path of list("docs", ".md")) {
 test("the links into the laboratory name lessons and rules that exist", () => {
   const { lessons, rules } = JSON.parse(quorumscope("reference"));
   const known = [...lessons.map(({ id }) => `learn=${id}`), ...rules.map((rule) => `without=${rule}`)];
-  const named = list("docs", ".md").flatMap((path) => read(path).match(/(?<=index\.html#)(learn|without)=[\w.-]+/g) ?? []);
+  const named = list("docs", ".md").flatMap(
+    (path) => read(path).match(/(?<=index\.html#)(learn|without)=[\w.-]+/g) ?? [],
+  );
   expect(named.length).toBeGreaterThan(0);
   expect(named.filter((name) => !known.includes(name))).toEqual([]);
 });

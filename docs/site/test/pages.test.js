@@ -38,7 +38,9 @@ test.use({
 function layoutShifts() {
   const observer = new PerformanceObserver(() => {});
   observer.observe({ type: "layout-shift", buffered: true });
-  return observer.takeRecords().map(({ value, sources }) => `shift of ${value}: ${sources.map(({ node }) => node?.nodeName)}`);
+  return observer
+    .takeRecords()
+    .map(({ value, sources }) => `shift of ${value}: ${sources.map(({ node }) => node?.nodeName)}`);
 }
 
 test("all internal links and anchors resolve, and no resource is external", () => {
@@ -47,7 +49,8 @@ test("all internal links and anchors resolve, and no resource is external", () =
     for (const [, tag, address] of html.matchAll(/<(\w+)\b[^<>]* (?:href|src)="([^"]*)"/g)) {
       const { host, pathname, hash } = new URL(address, `http://site${path}`);
       // The laboratory uses the URL fragment for routing, not as an anchor.
-      const hasAnchor = !hash || pathname === "/" || pages.get(pathname)?.includes(` id="${decodeURIComponent(hash.slice(1))}"`);
+      const hasAnchor =
+        !hash || pathname === "/" || pages.get(pathname)?.includes(` id="${decodeURIComponent(hash.slice(1))}"`);
       const works = host === "site" ? existsSync(join(root, "dist", pathname)) && hasAnchor : tag === "a";
       if (!works) broken.push(`${path}: ${address}`);
     }
@@ -73,7 +76,9 @@ test("every figure starts", async ({ page }) => {
   const startAll = async (html) => {
     const article = document.querySelector("article");
     article.hidden = true;
-    article.replaceChildren(...new DOMParser().parseFromString(html, "text/html").querySelectorAll("quorum-scope, pre"));
+    article.replaceChildren(
+      ...new DOMParser().parseFromString(html, "text/html").querySelectorAll("quorum-scope, pre"),
+    );
     await new Promise((resolve) => setTimeout(resolve));
     const outcomes = await Promise.allSettled([...article.querySelectorAll("quorum-scope")].map(({ ready }) => ready));
     return outcomes.map(({ reason }) => reason?.message);
@@ -94,7 +99,8 @@ const MIN_TEXT_PX = 8.5;
 async function restingFrame(figure, value) {
   await figure.select(value);
   const root = figure.shadowRoot;
-  const size = (text) => parseFloat(getComputedStyle(text).fontSize) * Math.hypot(text.getScreenCTM().a, text.getScreenCTM().b);
+  const size = (text) =>
+    parseFloat(getComputedStyle(text).fontSize) * Math.hypot(text.getScreenCTM().a, text.getScreenCTM().b);
   const overflows = (part) => part.scrollHeight > part.clientHeight + 1 || part.scrollWidth > part.clientWidth + 1;
   // A single character is the glyph of a symbol, not text to read.
   const texts = [...root.querySelectorAll("#picture text")].filter(({ textContent }) => textContent.length > 1);
@@ -116,7 +122,10 @@ for (const path of explainers) {
         const frames = new Set();
         for (const value of control.values) {
           control.select(value);
-          const { outcome, picture, smallest, clipped } = await page.locator("quorum-scope").nth(index).evaluate(restingFrame, value);
+          const { outcome, picture, smallest, clipped } = await page
+            .locator("quorum-scope")
+            .nth(index)
+            .evaluate(restingFrame, value);
           const subject = `${section}, ${control.label} = ${value}: ${outcome}`;
           // Linearizability is checked after the run, so a figure does not report it.
           const expectsViolation = /violation = "(?!linearizability)/.test(control.scenario);
@@ -143,7 +152,10 @@ test("a rule links to its lines in the handler beside the figure", async ({ page
 test("search is usable with the keyboard", async ({ page }) => {
   await page.goto("/docs/lessons/");
   await page.getByRole("combobox").fill("reproducing incident");
-  await page.getByRole("option", { name: /Reproducing an incident/ }).first().waitFor();
+  await page
+    .getByRole("option", { name: /Reproducing an incident/ })
+    .first()
+    .waitFor();
   await page.keyboard.press("ArrowDown");
   await page.keyboard.press("Enter");
   await page.waitForURL(/\/docs\/tutorials\/debugging\.html/);

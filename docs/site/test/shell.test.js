@@ -20,20 +20,26 @@ const PAGES = [
 /** Returns a regex that matches exactly `time`. A substring match for 1.900 s would also match 11.900 s. */
 const whole = (time) => new RegExp(`^${time.replaceAll(".", "\\.")}$`);
 
-const link = (page, name) => page.getByRole("navigation", { name: "Quorumscope" }).getByRole("link", { name, exact: true });
+const link = (page, name) =>
+  page.getByRole("navigation", { name: "Quorumscope" }).getByRole("link", { name, exact: true });
 
 /** Runs in the page. Returns the header links that can be tapped without scrolling. */
 function reachable(links) {
   const isOnTop = (link) => {
     const { left, right, top } = link.getBoundingClientRect();
-    return [left + 2, right - 2].every((x) => document.elementFromPoint(x, top + 10) === link) && link.scrollWidth <= link.clientWidth;
+    return (
+      [left + 2, right - 2].every((x) => document.elementFromPoint(x, top + 10) === link) &&
+      link.scrollWidth <= link.clientWidth
+    );
   };
   return links.filter(isOnTop).map(({ textContent, href }) => [textContent, href]);
 }
 
 async function reachesAll(page) {
   await page.locator(".places summary").click();
-  await expect.poll(() => page.locator(".places a").evaluateAll(reachable), page.url()).toEqual(PAGES.map(([name, path]) => [name, new URL(`/dist/${path}`, page.url()).href]));
+  await expect
+    .poll(() => page.locator(".places a").evaluateAll(reachable), page.url())
+    .toEqual(PAGES.map(([name, path]) => [name, new URL(`/dist/${path}`, page.url()).href]));
   await page.keyboard.press("Escape");
   await expect(link(page, "Map")).toBeHidden();
 }
@@ -62,7 +68,10 @@ onScreens([PHONE], () => {
       expect([await page.evaluate(() => window.firstTheme), await theme()], page.url()).toEqual(["dark", "dark"]);
       expect(await page.evaluate(() => document.documentElement.scrollWidth <= innerWidth), page.url()).toBeTruthy();
       expect(await axe(page), page.url()).toEqual([]);
-      for (const [key, name] of [["?", "Keys and help"], ["s", "Share"]]) {
+      for (const [key, name] of [
+        ["?", "Keys and help"],
+        ["s", "Share"],
+      ]) {
         await page.keyboard.press(key);
         await page.getByRole("dialog", { name }).waitFor();
         expect(await axe(page), `${name} at ${page.url()}`).toEqual([]);
@@ -81,7 +90,10 @@ onScreens([PHONE], () => {
       await arrive(page, destination);
       await check();
     }
-    await arrive(page, PAGES.find(([name]) => name === "Docs"));
+    await arrive(
+      page,
+      PAGES.find(([name]) => name === "Docs"),
+    );
     const figureTheme = (figure) => figure.shadowRoot.querySelector(".frame").style.colorScheme === "dark";
     expect(await page.locator("quorum-scope").first().evaluate(figureTheme)).toBeTruthy();
     await page.goto("snippets.html");
@@ -108,7 +120,11 @@ test("laboratory, log viewer and map share playback controls and shortcuts", asy
   const bars = [];
   const check = async () => {
     await rests();
-    bars.push(await page.locator(".time shell-transport button").evaluateAll((all) => all.map((it) => [it.title, it.offsetWidth, it.offsetHeight])));
+    bars.push(
+      await page
+        .locator(".time shell-transport button")
+        .evaluateAll((all) => all.map((it) => [it.title, it.offsetWidth, it.offsetHeight])),
+    );
     const speed = Number(await page.getByTestId("speed").inputValue());
     await page.keyboard.press("+");
     await page.locator(`shell-transport[speed="${speed + 1}"]`).waitFor();
@@ -158,7 +174,9 @@ onScreens([{ ...PHONE, javaScriptEnabled: false }], () => {
 });
 
 onScreens([{ viewport: { width: 1280, height: 720 }, reducedMotion: "no-preference" }], () => {
-  test("the Laboratory link keeps the current run, and hovering over the logo shows the links in lecture mode", async ({ page }) => {
+  test("the Laboratory link keeps the current run, and hovering over the logo shows the links in lecture mode", async ({
+    page,
+  }) => {
     await page.goto("#without=raft.up-to-date-check");
     await page.getByTestId("rule-off").waitFor();
     await link(page, "Laboratory").click();

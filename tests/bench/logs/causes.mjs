@@ -40,7 +40,7 @@ const USAGE = `Usage: cargo xtask etcd-causes [OPTIONS]
   --judge DIR     Make nothing, and judge all runs below this directory`;
 
 function readOptions() {
-  const text = fallback => ({ type: "string", ...(fallback && { default: fallback }) });
+  const text = (fallback) => ({ type: "string", ...(fallback && { default: fallback }) });
   const flag = { type: "boolean" };
   const options = { binary: text(), runs: text("5"), causes: text(Object.keys(CAUSES).join()), etcd: text("etcd") };
   Object.assign(options, { text: flag, members: text("3"), jobs: text("2"), keep: text(), judge: text(), help: flag });
@@ -53,14 +53,14 @@ function readOptions() {
 
 async function make(root, options) {
   const causes = options.causes.split(",");
-  if (!causes.every(cause => cause in CAUSES) || !(options.runs >= 1 && options.jobs >= 1)) fail(USAGE);
+  if (!causes.every((cause) => cause in CAUSES) || !(options.runs >= 1 && options.jobs >= 1)) fail(USAGE);
   const sizes = options.members.split(",");
-  if (!sizes.every(size => /^[3-9]$/.test(size))) fail(USAGE);
+  if (!sizes.every((size) => /^[3-9]$/.test(size))) fail(USAGE);
   checkMachine({ [options.etcd]: "etcd-server" });
   const script = fileURLToPath(new URL("incident.mjs", import.meta.url));
   const runs = Array.from({ length: options.runs }, (_, index) =>
-    sizes.flatMap(size =>
-      causes.map(cause => {
+    sizes.flatMap((size) =>
+      causes.map((cause) => {
         const number = `${index + 1}`;
         return { cause, size, number, dir: join(root, `${cause}-of-${size}-${number}`) };
       }),
@@ -79,12 +79,12 @@ async function make(root, options) {
     }
   };
   await Promise.all(Array.from({ length: options.jobs }, work));
-  return runs.map(run => run.dir);
+  return runs.map((run) => run.dir);
 }
 
 /** Returns the verdict for one run and the cause that `analyze` reported. */
 function judge(binary, dir, truth) {
-  const logs = readdirSync(dir).filter(name => name.endsWith(".log"));
+  const logs = readdirSync(dir).filter((name) => name.endsWith(".log"));
   // The directory name reveals the cause, so `analyze` gets only the file names.
   const opened = spawnSync(binary, ["analyze", "--json", ...logs], { cwd: dir, maxBuffer: Infinity });
   if (opened.error) fail(`Cannot run ${binary}: ${opened.error.message}`);
@@ -102,9 +102,9 @@ function judge(binary, dir, truth) {
   const finding = survives ? impairments[0] : hit.ending;
   if (!finding) return ["unnamed", "nothing"];
   const { cause, sure, sides = [] } = finding;
-  const named = sides.map(side => side.map(index => lanes[index].name).sort());
+  const named = sides.map((side) => side.map((index) => lanes[index].name).sort());
   const said = `${sure ? "" : "probably "}${cause} ${named.join(" | ")}`;
-  if (named.some((side, index) => side.some(name => !truth.sides?.[index].includes(name)))) return ["wrong", said];
+  if (named.some((side, index) => side.some((name) => !truth.sides?.[index].includes(name)))) return ["wrong", said];
   const hasSides = named.join("|") === (truth.sides ?? []).join("|");
   if (cause === CAUSES[truth.cause]) return [hasSides ? (sure ? "right" : "unsure") : "unnamed", said];
   // "network_cut" also covers a partition whose direction cannot be inferred from the logs.
@@ -125,14 +125,14 @@ function report(binary, dirs) {
   console.log("\n| cause | right | right, unconfirmed | no direction | cause or sides missing | wrong |");
   console.log("| --- | --- | --- | --- | --- | --- |");
   for (const [cause, row] of Object.entries(table)) console.log(`| ${cause} | ${Object.values(row).join(" | ")} |`);
-  return Object.values(table).every(row => row.wrong === 0);
+  return Object.values(table).every((row) => row.wrong === 0);
 }
 
 function keptRuns(root) {
   const files = existsSync(root) ? readdirSync(root, { recursive: true }) : [];
-  const truths = files.filter(file => file.endsWith("truth.json")).sort();
+  const truths = files.filter((file) => file.endsWith("truth.json")).sort();
   if (!truths.length) fail(`${root} holds no run: make some with --keep.`);
-  return truths.map(file => dirname(join(root, file)));
+  return truths.map((file) => dirname(join(root, file)));
 }
 
 const options = readOptions();

@@ -28,7 +28,7 @@ const ONE_WAY = [
 ];
 
 const [dir, count, causes, number, etcd, ...options] = process.argv.slice(2);
-const pick = choices => choices[(number - 1) % choices.length];
+const pick = (choices) => choices[(number - 1) % choices.length];
 const members = machines(dir, Number(count));
 // Each member has its own file system, so that one of them can fill up.
 for (const { name } of members) {
@@ -60,17 +60,17 @@ async function call(member, path, body) {
 
 /** Returns the leader and term if all members in `some` agree on them, and a falsy value otherwise. */
 async function agreed(some) {
-  const states = await Promise.all(some.map(async member => (await call(member, "/debug/vars"))["raft.status"]));
+  const states = await Promise.all(some.map(async (member) => (await call(member, "/debug/vars"))["raft.status"]));
   for (const [index, state] of states.entries()) some[index].id = state.id;
   const [{ lead, term }] = states;
-  const leader = some.find(member => member.id === lead);
-  return leader && states.every(state => state.lead === lead && state.term === term) && { leader, term };
+  const leader = some.find((member) => member.id === lead);
+  return leader && states.every((state) => state.lead === lead && state.term === term) && { leader, term };
 }
 
-const decimal = member => BigInt(`0x${member.id}`).toString();
+const decimal = (member) => BigInt(`0x${member.id}`).toString();
 
 const ALL_PACKETS = { input: "", output: "" };
-const names = some => some.map(member => member.name).sort();
+const names = (some) => some.map((member) => member.name).sort();
 
 /** Drops packets between the members `near` and the members `far`. */
 function cut(near, far, detail, rules) {
@@ -103,8 +103,8 @@ async function stop(leader, signal) {
  * `electorate` that chooses a new leader unless that is all the other members.
  */
 const FAULTS = {
-  killed: leader => stop(leader, "SIGKILL"),
-  restarted: leader => stop(leader, "SIGTERM"),
+  killed: (leader) => stop(leader, "SIGKILL"),
+  restarted: (leader) => stop(leader, "SIGTERM"),
   paused(leader) {
     leader.process.kill("SIGSTOP");
     return { detail: "SIGSTOP", heal: () => leader.process.kill("SIGCONT") };
@@ -139,7 +139,7 @@ const FAULTS = {
     spawnSync("dd", ["if=/dev/zero", `of=/run/${leader.name}/filler`, "bs=1M"]);
     return { detail: await writeUntilFailure(leader), gone: true };
   },
-  quota: async leader => ({ detail: await writeUntilFailure(leader), electorate: [] }),
+  quota: async (leader) => ({ detail: await writeUntilFailure(leader), electorate: [] }),
   async transfer(leader, [next]) {
     await call(leader, "/v3/maintenance/transfer-leadership", { targetID: decimal(next) });
     return { detail: `to ${next.name}` };
@@ -155,7 +155,7 @@ const FAULTS = {
 async function incident(cause) {
   await sleep(SETTLE_MS);
   const { leader, term } = await eventually("the members agree", () => agreed(members));
-  const others = members.filter(member => member !== leader);
+  const others = members.filter((member) => member !== leader);
   const at = new Date();
   const { detail, heal, gone, sides, electorate = others } = await FAULTS[cause](leader, others);
   if (electorate.length) await eventually("another member leads", () => agreed(electorate));

@@ -46,7 +46,7 @@ export async function eventually(what, ask) {
   throw new Error(`waited in vain until ${what}`);
 }
 
-const shell = script => execFileSync("sh", ["-ec", script], { stdio: ["ignore", "ignore", "inherit"] });
+const shell = (script) => execFileSync("sh", ["-ec", script], { stdio: ["ignore", "ignore", "inherit"] });
 
 class Machine {
   constructor(number, dir) {
@@ -71,7 +71,7 @@ class Machine {
    * packets.
    */
   drop(peers, { input, output }) {
-    const addresses = `{ ${peers.map(peer => peer.ip)} }`;
+    const addresses = `{ ${peers.map((peer) => peer.ip)} }`;
     const chain = (hook, address, match) =>
       match === undefined
         ? ""

@@ -2,7 +2,16 @@
 // Records six incidents on a real five-member etcd cluster, pads the logs to the requested size, and times both
 // programs on the same files. Throughput is based on CPU time, but other load still lowers it, so use an idle machine.
 import { spawnSync } from "node:child_process";
-import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
+import {
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from "node:fs";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import { fileURLToPath } from "node:url";
@@ -48,12 +57,12 @@ function measure(words) {
 
 /** Prints the table. Returns the checks that failed. */
 function compare(binary, baseline, dir, distinct) {
-  const logs = readdirSync(dir).flatMap(name => (name.endsWith(".log") ? [join(dir, name)] : []));
+  const logs = readdirSync(dir).flatMap((name) => (name.endsWith(".log") ? [join(dir, name)] : []));
   const megabytes = logs.reduce((sum, log) => sum + statSync(log).size, 0) / 1e6;
   // `open` is the earlier name of `analyze`, and every version knows it.
   const programs = baseline ? [binary, resolve(baseline)] : [binary];
-  const rounds = Array.from({ length: ROUNDS }, () => programs.map(it => measure([it, "open", "--json", ...logs])));
-  const median = index => rounds.map(round => round[index]).sort((a, b) => a.seconds - b.seconds)[ROUNDS >> 1];
+  const rounds = Array.from({ length: ROUNDS }, () => programs.map((it) => measure([it, "open", "--json", ...logs])));
+  const median = (index) => rounds.map((round) => round[index]).sort((a, b) => a.seconds - b.seconds)[ROUNDS >> 1];
   const ours = median(0);
   const jq = measure(["jq", "-cR", FILTER, ...logs]);
   const results = { "quorumscope analyze --json": ours, ...(baseline && { baseline: median(1) }), jq };
@@ -65,10 +74,10 @@ function compare(binary, baseline, dir, distinct) {
   }
   console.log(`\nanalyze is ${(jq.seconds / ours.seconds).toFixed(1)} times as fast as jq.`);
   if (baseline) console.log(`It has ${(results.baseline.seconds / ours.seconds).toFixed(2)} of the baseline's speed.`);
-  const ended = JSON.parse(ours.output).leaders.flatMap(leader => (leader.ending ? [leader.term] : []));
+  const ended = JSON.parse(ours.output).leaders.flatMap((leader) => (leader.ending ? [leader.term] : []));
   const faults = JSON.parse(readFileSync(join(dir, "faults.json")));
   return [
-    faults.some(fault => !ended.includes(fault.term)) && "analyze missed a change of leader",
+    faults.some((fault) => !ended.includes(fault.term)) && "analyze missed a change of leader",
     !distinct && megabytes / ours.seconds < LEAST_MB_PER_SECOND && `analyze must read ${LEAST_MB_PER_SECOND} MB/s`,
     ours.memory > MOST_MEMORY_MB && `analyze may take ${MOST_MEMORY_MB} MB`,
     !distinct && jq.seconds / ours.seconds < LEAST_TIMES_JQ && `analyze must be ${LEAST_TIMES_JQ} times as fast as jq`,

@@ -14,7 +14,9 @@ if (paths.length === 0) {
 }
 
 const bytesOf = (path) =>
-  statSync(path).isDirectory() ? readdirSync(path).reduce((sum, name) => sum + bytesOf(join(path, name)), 0) : statSync(path).size;
+  statSync(path).isDirectory()
+    ? readdirSync(path).reduce((sum, name) => sum + bytesOf(join(path, name)), 0)
+    : statSync(path).size;
 
 /** Runs in the page. `window.measured` resolves after the frame that paints the lanes. */
 function observe() {
@@ -41,7 +43,9 @@ function observe() {
 
 const [browser, site] = [await launch(), await serve(DIST)];
 try {
-  console.log(`${(paths.reduce((sum, path) => sum + bytesOf(path), 0) / 1e6).toFixed(1)} MB in Chromium ${browser.version()}`);
+  console.log(
+    `${(paths.reduce((sum, path) => sum + bytesOf(path), 0) / 1e6).toFixed(1)} MB in Chromium ${browser.version()}`,
+  );
   const times = [];
   for (let run = 1; run <= RUNS; run++) {
     const page = await newTab(browser, { viewport: { width: 1440, height: 900 } });

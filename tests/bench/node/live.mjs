@@ -49,7 +49,10 @@ function observe() {
     if (!timeline) return;
     const now = performance.now();
     // The most punctual record gives the offset between the page's clock and the cluster's.
-    probe.offset = Math.min(probe.offset, timeline.ariaValueMax > 0.001 ? now - timeline.ariaValueMax * 1_000 : Infinity);
+    probe.offset = Math.min(
+      probe.offset,
+      timeline.ariaValueMax > 0.001 ? now - timeline.ariaValueMax * 1_000 : Infinity,
+    );
     // The previous frame has been on the screen until now.
     probe.lag = Math.max(probe.lag, now - probe.offset - shown);
     shown = timeline.ariaValueNow * 1_000;
@@ -79,7 +82,9 @@ function writer(dir) {
     new Promise((resolve) => {
       count += 1;
       const url = `http://127.0.0.1:${Number(options.port) + Number(node.slice(1))}/kv/k${count % 100}`;
-      const put = request(url, { method: "PUT", headers, agent }, (response) => resolve(response.resume().statusCode < 300));
+      const put = request(url, { method: "PUT", headers, agent }, (response) =>
+        resolve(response.resume().statusCode < 300),
+      );
       put.on("error", () => resolve(false)).end(`${count}`);
     });
 }
@@ -115,7 +120,8 @@ async function measure(page, protocol, write) {
     console.log(`${protocol}  ${isMet ? "ok    " : "MISSED"}  ${name}: ${value}`);
     if (!isMet) process.exitCode = 1;
   };
-  const reportReplay = ({ text, visible }) => report(`“${text}” on the screen`, `${Math.round(visible)} ms`, visible >= MIN_VISIBLE_MS);
+  const reportReplay = ({ text, visible }) =>
+    report(`“${text}” on the screen`, `${Math.round(visible)} ms`, visible >= MIN_VISIBLE_MS);
 
   await write(await leader());
   await page.getByTestId("playback").getByText("Real time").waitFor();
@@ -145,7 +151,9 @@ async function measure(page, protocol, write) {
   }
   const seconds = (performance.now() - start) / 1_000;
   const megabytes = await Promise.all(memory);
-  const { lag, frames, sampled } = await page.evaluate(() => new Promise(requestAnimationFrame).then(() => window.probe));
+  const { lag, frames, sampled } = await page.evaluate(() =>
+    new Promise(requestAnimationFrame).then(() => window.probe),
+  );
   report("writes/s", Math.round(written / seconds), written / seconds >= 0.95 * options.rate);
   report("largest lag", `${Math.round(lag)} ms, at ${Math.round(frames / seconds)} frames/s`, lag <= MAX_LAG_MS);
   report("memory after each quarter", `${megabytes.join(", ")} MB`, megabytes.at(-1) <= MAX_MEMORY_MB);
@@ -155,7 +163,20 @@ async function measure(page, protocol, write) {
 
 for (const protocol of options.protocol) {
   const dir = mkdtempSync(join(tmpdir(), "quorumscope-live-"));
-  const words = ["cluster", "--dir", dir, "--port", options.port, "--protocol", protocol, "--web", "--listen", "127.0.0.1:0", "--web-dir", DIST];
+  const words = [
+    "cluster",
+    "--dir",
+    dir,
+    "--port",
+    options.port,
+    "--protocol",
+    protocol,
+    "--web",
+    "--listen",
+    "127.0.0.1:0",
+    "--web-dir",
+    DIST,
+  ];
   const cluster = spawn(BINARY, words, { stdio: ["ignore", "pipe", "inherit"] });
   const exited = once(cluster, "exit");
   const link = await new Promise((resolve, reject) => {

@@ -22,12 +22,13 @@ async function serve(program, page) {
 /** Runs in the page. The page counts as interactive once a click on the crash button has visibly crashed a node. */
 async function watch() {
   const frame = () => new Promise(requestAnimationFrame);
-  const painted = async selector => {
+  const painted = async (selector) => {
     while (!document.querySelector(selector)) await frame();
     await frame();
     return performance.now();
   };
-  const click = selector => document.querySelector(selector).dispatchEvent(new MouseEvent("click", { bubbles: true }));
+  const click = (selector) =>
+    document.querySelector(selector).dispatchEvent(new MouseEvent("click", { bubbles: true }));
   const times = { "first frame": await painted(".app"), "cluster drawn": await painted("[data-node]") };
   click("[data-node]");
   await painted("[data-testid=menu-crash]");
@@ -44,7 +45,7 @@ async function visit(url) {
   await devtools.send("Emulation.setCPUThrottlingRate", { rate: CPU_SLOWDOWN });
   await page.addInitScript(watch);
   const downloads = [];
-  page.on("request", request => downloads.push(request.response().then(response => response?.finished())));
+  page.on("request", (request) => downloads.push(request.response().then((response) => response?.finished())));
   await page.goto(url, { waitUntil: "commit" });
   await page.waitForSelector("[data-status=crashed]", { timeout: 120_000 });
   await Promise.all(downloads);
@@ -67,9 +68,9 @@ for (let round = 0; round < Number(rounds); round++) {
 
 const table = {};
 for (const moment of Object.keys(visits[0][0])) {
-  const sorted = visits.map(side => side.map(times => Math.round(times[moment])).sort((a, b) => a - b));
-  const [before, now] = sorted.map(times => times[times.length >> 1]);
-  const ranges = sorted.map(times => `${times[0]} to ${times.at(-1)}`).join(", ");
+  const sorted = visits.map((side) => side.map((times) => Math.round(times[moment])).sort((a, b) => a - b));
+  const [before, now] = sorted.map((times) => times[times.length >> 1]);
+  const ranges = sorted.map((times) => `${times[0]} to ${times.at(-1)}`).join(", ");
   table[moment] = { "older, ms": before, "this tree, ms": now, ratio: Number((now / before).toFixed(2)), ranges };
 }
 console.table(table);

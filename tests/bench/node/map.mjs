@@ -9,10 +9,14 @@ import { DIST, launch, newTab, serve } from "../../../wasm/package/element/test/
 /** Each case plays in real time, from 4 s of simulated time to its end time (in s). A failed zone is down by 20 s. */
 const CASES = [
   ["calm", 10, () => {}],
-  ["a zone of 40 nodes fails", 22, async (page) => {
-    await page.locator('[data-pick="z4"]').click();
-    await page.getByRole("button", { name: "Fail the zone" }).click();
-  }],
+  [
+    "a zone of 40 nodes fails",
+    22,
+    async (page) => {
+      await page.locator('[data-pick="z4"]').click();
+      await page.getByRole("button", { name: "Fail the zone" }).click();
+    },
+  ],
 ];
 
 /** Runs in the page. Returns simulated seconds per real second. */
@@ -56,7 +60,8 @@ for (const [name, end, act] of CASES) {
   await browser.startTracing(page, { categories: ["toplevel"] });
   const speed = await page.evaluate(playUntil, end);
   const frames = framesOf(JSON.parse(await browser.stopTracing()));
-  const ms = (field, share) => Math.round(frames.map((it) => it[field]).sort((a, b) => a - b)[Math.ceil(frames.length * share) - 1] / 100) / 10;
+  const ms = (field, share) =>
+    Math.round(frames.map((it) => it[field]).sort((a, b) => a - b)[Math.ceil(frames.length * share) - 1] / 100) / 10;
   rows[name] = {
     frames: frames.length,
     "median (ms)": ms("dur", 0.5),

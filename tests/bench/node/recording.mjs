@@ -16,7 +16,8 @@ const USAGE = `Measures 20 virtual seconds of seven PBFT nodes with two clients.
   --rounds N           the number of interleaved rounds (default: 5)`;
 
 /** A share link to the end of the run. Old and new pages open it alike. */
-const LINK = "#v1.m8xYUJRfkp-cn6Ngq6BUkJRWosRVnJmel1oE4idnpCYWKHHl5aekFgP55lyleSWZYJVGBsVKXNHRyTmZqXklsbFc-QWpRYklmfl5IHVGBgYGXCUZmXnZEKW5JKplNdAz1DNouHWEk4GB4dKKrVu37t50qAAA";
+const LINK =
+  "#v1.m8xYUJRfkp-cn6Ngq6BUkJRWosRVnJmel1oE4idnpCYWKHHl5aekFgP55lyleSWZYJVGBsVKXNHRyTmZqXklsbFc-QWpRYklmfl5IHVGBgYGXCUZmXnZEKW5JKplNdAz1DNouHWEk4GB4dKKrVu37t50qAAA";
 const { scenario: SCENARIO, seconds: SECONDS } = decodeLink(LINK);
 /** The clients of this run also keep writing until its end. */
 const TENFOLD = SCENARIO.replace(/(until = "|operations = )(\d+)/g, (_, key, value) => key + value * 10);
@@ -28,7 +29,9 @@ function measureRun(binary, scenario, { isTraced = false } = {}) {
     const file = join(directory, "scenario.toml");
     writeFileSync(file, scenario);
     const trace = isTraced ? ["--trace", join(directory, "run.qs-trace")] : [];
-    const run = spawnSync("time", ["--format", "%U %S %M", binary, "run", file, "--json", ...trace], { encoding: "utf8" });
+    const run = spawnSync("time", ["--format", "%U %S %M", binary, "run", file, "--json", ...trace], {
+      encoding: "utf8",
+    });
     if (run.status !== 0) throw new Error(`${binary} failed: ${run.error ?? run.stderr + run.stdout}`);
     const [user, system, kibibytes] = run.stderr.trim().split("\n").at(-1).split(" ").map(Number);
     return { "CPU, s": user + system, "peak MB": (kibibytes * 1024) / 1e6 };
@@ -73,7 +76,13 @@ async function measureSeek(directory) {
     const cpu = (await rendererSeconds(browser)) - cpuBefore;
     const inPage = await page.evaluate(wasmMegabytes);
     const inWorker = await page.workers()[0].evaluate(wasmMegabytes);
-    return { "seek, s": seconds, "CPU, s": cpu, "wasm MB": inPage + inWorker, "in the page": inPage, "in the worker": inWorker };
+    return {
+      "seek, s": seconds,
+      "CPU, s": cpu,
+      "wasm MB": inPage + inWorker,
+      "in the page": inPage,
+      "in the worker": inWorker,
+    };
   } finally {
     clearTimeout(timeout);
     await browser.close();

@@ -50,4 +50,6 @@ for (const rule of process.argv.length > 2 ? process.argv.slice(2) : RULES) {
 }
 console.table(rows);
 await Promise.all([browser.close(), site.close()]);
-process.exitCode = Number(Object.values(rows).some(({ seconds, played }) => seconds > LIMIT_SECONDS || played === "nothing"));
+process.exitCode = Number(
+  Object.values(rows).some(({ seconds, played }) => seconds > LIMIT_SECONDS || played === "nothing"),
+);

@@ -7,7 +7,8 @@ import { DIST, launch, newTab, serve } from "../element/test/harness.mjs";
 
 const rounds = Number(process.argv[2] ?? 5);
 if (!Number.isInteger(rounds) || rounds < 1) throw new Error("ROUNDS must be a whole number above 0");
-const quantile = (values, share) => values.toSorted((first, second) => first - second)[Math.ceil(values.length * share) - 1];
+const quantile = (values, share) =>
+  values.toSorted((first, second) => first - second)[Math.ceil(values.length * share) - 1];
 const count = (selector) => document.querySelectorAll(selector).length;
 
 const [browser, site] = await Promise.all([launch(), serve(DIST)]);
@@ -16,7 +17,11 @@ for (let round = 0; round < rounds; round++) {
   const page = await newTab(browser, { viewport: { width: 1440, height: 900 } });
   const now = () => page.evaluate(() => performance.now());
   const frames = async () => quantile(await page.evaluate(() => window.__quorumscope_frames()), 0.99);
-  const committed = (writes) => page.waitForFunction((text) => document.querySelector("[data-testid=score]")?.textContent.startsWith(text), `${writes} write`);
+  const committed = (writes) =>
+    page.waitForFunction(
+      (text) => document.querySelector("[data-testid=score]")?.textContent.startsWith(text),
+      `${writes} write`,
+    );
   await page.goto(site.url);
   // The cluster opens with two committed writes.
   await committed(3);
@@ -34,6 +39,8 @@ for (let round = 0; round < rounds; round++) {
   await page.close();
 }
 for (const [name, values] of Object.entries(measured)) {
-  console.log(`${name.padEnd(22)} median ${quantile(values, 0.5).toFixed(1).padStart(7)}   worst ${quantile(values, 1).toFixed(1).padStart(7)}`);
+  console.log(
+    `${name.padEnd(22)} median ${quantile(values, 0.5).toFixed(1).padStart(7)}   worst ${quantile(values, 1).toFixed(1).padStart(7)}`,
+  );
 }
 await Promise.all([browser.close(), site.close()]);

@@ -23,9 +23,12 @@ const WINDOW = { viewport: { width: 1440, height: 900 } };
 
 function options() {
   const text = (value) => ({ type: "string", default: value });
-  const { values } = parseArgs({ options: { old: { type: "string" }, rounds: text("5"), frames: text("400"), only: text("") } });
+  const { values } = parseArgs({
+    options: { old: { type: "string" }, rounds: text("5"), frames: text("400"), only: text("") },
+  });
   const [rounds, frames] = [Number(values.rounds), Number(values.frames)];
-  if (![rounds, frames].every((count) => Number.isInteger(count) && count > 0)) throw new Error("--rounds and --frames take a whole number above 0");
+  if (![rounds, frames].every((count) => Number.isInteger(count) && count > 0))
+    throw new Error("--rounds and --frames take a whole number above 0");
   const missing = [DIST, values.old].find((folder) => folder && !existsSync(join(folder, "index.html")));
   if (missing) throw new Error(`${missing} has no page: build one with cargo xtask page`);
   const cases = CASES.filter((one) => one.join(" ").includes(values.only));
@@ -33,7 +36,8 @@ function options() {
   return { old: values.old, rounds, frames, cases };
 }
 
-const quantile = (values, share) => values.toSorted((first, second) => first - second)[Math.ceil(values.length * share) - 1];
+const quantile = (values, share) =>
+  values.toSorted((first, second) => first - second)[Math.ceil(values.length * share) - 1];
 
 /** Opens a URL in a new tab and calls `use` once the run is visible. */
 async function visit(browser, address, use) {
@@ -63,7 +67,8 @@ const choose = (scenario, view) => (page) =>
   });
 
 /** Adds a second run with a client session rule disabled, which has as much to render as the first. */
-const double = (page) => linkAfter(page, () => page.locator('[data-testid^="compare-session."]').first().dispatchEvent("click"));
+const double = (page) =>
+  linkAfter(page, () => page.locator('[data-testid^="compare-session."]').first().dispatchEvent("click"));
 
 /** Plays `count` frames and returns the 99th percentile of their script times. */
 const play = (count, runs) => async (page) => {
@@ -87,7 +92,10 @@ async function measure({ old, rounds, frames, cases }) {
       // Links are backward compatible but not forward compatible, so the old build creates the link.
       const link = await visit(browser, `${(oldSite || site).url}/#laboratory`, choose(scenario, view));
       const pair = await visit(browser, `${site.url}/${link}`, double);
-      const variants = [["one", `${site.url}/${link}`, 1], ["two", `${site.url}/${pair}`, 2]];
+      const variants = [
+        ["one", `${site.url}/${link}`, 1],
+        ["two", `${site.url}/${pair}`, 2],
+      ];
       if (oldSite) variants.unshift(["old", `${oldSite.url}/${link}`, 1]);
       const p99 = { old: [], one: [], two: [] };
       for (let round = 0; round < rounds; round++) {
@@ -95,10 +103,17 @@ async function measure({ old, rounds, frames, cases }) {
         variants.push(variants.shift());
       }
       const median = (name) => quantile(p99[name], 0.5);
-      const shown = (name) => `${median(name).toFixed(1)} (${Math.min(...p99[name]).toFixed(1)} to ${Math.max(...p99[name]).toFixed(1)})`;
+      const shown = (name) =>
+        `${median(name).toFixed(1)} (${Math.min(...p99[name]).toFixed(1)} to ${Math.max(...p99[name]).toFixed(1)})`;
       const ratio = (over, under) => ({ [`${over} / ${under}`]: Number((median(over) / median(under)).toFixed(2)) });
       const against = oldSite && { ...ratio("one", "old"), ...ratio("two", "old") };
-      table[`${scenario}, ${view}`] = { ...(oldSite && { old: shown("old") }), one: shown("one"), two: shown("two"), ...ratio("two", "one"), ...against };
+      table[`${scenario}, ${view}`] = {
+        ...(oldSite && { old: shown("old") }),
+        one: shown("one"),
+        two: shown("two"),
+        ...ratio("two", "one"),
+        ...against,
+      };
     }
   } finally {
     await browser.close();

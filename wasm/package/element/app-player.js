@@ -34,8 +34,10 @@ function optionsOf(host, kind, source) {
   const foreign = foreignOption(host, kind);
   if (foreign) throw new Error(`The option ${foreign} does not apply to a ${kind}. Remove it.`);
   const exercise = exerciseIn(source);
-  if (exercise && exercise !== kind) throw new Error(`This file is a ${exercise}. Use the option ${exercise} instead of ${kind}.`);
-  if (isExercise(kind) && isBlank(source)) throw new Error(`The option ${kind} needs a built-in name or the URL of a file.`);
+  if (exercise && exercise !== kind)
+    throw new Error(`This file is a ${exercise}. Use the option ${exercise} instead of ${kind}.`);
+  if (isExercise(kind) && isBlank(source))
+    throw new Error(`The option ${kind} needs a built-in name or the URL of a file.`);
   for (const name of ["nodes", "seed"]) {
     if (!/^\d+$/.test(host[name] ?? 0)) throw new Error(`${name} must be a whole number.`);
   }
@@ -103,7 +105,10 @@ export class AppPlayer {
     this.#disconnect();
     const { port1, port2 } = new MessageChannel();
     this.#port = port1;
-    this.#timer = setTimeout(() => fail(new Error(`${url} did not start. The site must serve it and allow it in a frame.`)), CONNECT_TIMEOUT_MS);
+    this.#timer = setTimeout(
+      () => fail(new Error(`${url} did not start. The site must serve it and allow it in a frame.`)),
+      CONNECT_TIMEOUT_MS,
+    );
     port1.onmessage = ({ data: { type, detail } }) => {
       if (type === "connected") clearTimeout(this.#timer);
       else if (type === "ready") this.#onReady(detail, onReady);

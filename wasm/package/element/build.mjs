@@ -47,7 +47,8 @@ await bundle("standalone", "quorum-scope.standalone.js", "iife");
 const isSplit = existsSync(resolve(engine, "engine.rest.wasm"));
 copyFileSync(isSplit ? resolve(engine, "engine.first.wasm") : wasm, resolve(out, "quorum-scope.wasm"));
 if (isSplit) {
-  for (const part of ["pbft", "rest"]) copyFileSync(resolve(engine, `engine.${part}.wasm`), resolve(out, `quorum-scope.${part}.wasm`));
+  for (const part of ["pbft", "rest"])
+    copyFileSync(resolve(engine, `engine.${part}.wasm`), resolve(out, `quorum-scope.${part}.wasm`));
 }
 if (forPackage) {
   await bundle("module", "element.js", "esm");

@@ -37,7 +37,8 @@ export function kindOf(host, source) {
 /** Like `fetch`, but throws an error that includes the URL on any network or HTTP failure. */
 export async function download(url, signal) {
   const response = await fetch(url, { signal }).catch(() => null);
-  if (!response?.ok) throw new Error(`${url} did not load${response ? ` (HTTP ${response.status})` : ""}. Check the URL.`);
+  if (!response?.ok)
+    throw new Error(`${url} did not load${response ? ` (HTTP ${response.status})` : ""}. Check the URL.`);
   return response;
 }
 
@@ -65,6 +66,7 @@ export async function sourceOf(host, signal) {
     await new Promise((resolve) => document.addEventListener("readystatechange", resolve, { once: true }));
   }
   const script = id ? host.getRootNode().getElementById(id) : host.querySelector("script");
-  if (id && !script) throw new Error(`No element has the id "${id}". Put the TOML in <script type="application/toml" id="${id}">.`);
+  if (id && !script)
+    throw new Error(`No element has the id "${id}". Put the TOML in <script type="application/toml" id="${id}">.`);
   return script?.textContent ?? "";
 }

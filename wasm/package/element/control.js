@@ -53,7 +53,10 @@ export class Control {
     this.#lines = lines.map((line, index) => this.#vary(line, index));
     if (this.#lines.every((texts) => new Set(texts).size === 1)) {
       const example = this.values.join(" | ");
-      throw lineError(declaration, `no line depends on this ${this.kind}. End a line with a comment such as #: ${example}`);
+      throw lineError(
+        declaration,
+        `no line depends on this ${this.kind}. End a line with a comment such as #: ${example}`,
+      );
     }
   }
 
@@ -97,12 +100,18 @@ export class Control {
   /** `TEXT #: a | b | c` replaces the initial value's alternative in the line with that of each value. */
   #substitute(text, replacements, index) {
     if (replacements.length !== this.values.length) {
-      throw lineError(index, `write ${this.values.length} alternatives separated by |, one for each value of ${this.label}`);
+      throw lineError(
+        index,
+        `write ${this.values.length} alternatives separated by |, one for each value of ${this.label}`,
+      );
     }
     const initial = replacements[this.values.indexOf(this.selected)];
     const parts = text.split(initial);
     if (!initial || parts.length !== 2) {
-      throw lineError(index, `the alternative for the initial value, "${initial}", must occur exactly once in this line`);
+      throw lineError(
+        index,
+        `the alternative for the initial value, "${initial}", must occur exactly once in this line`,
+      );
     }
     return replacements.map((replacement) => parts.join(replacement));
   }
@@ -121,17 +130,24 @@ function parseDeclaration(line, index) {
   if (!label) throw lineError(index, `a ${kind} needs a label and values, such as #: ${kind} Nodes: 3 | [5] | 7`);
   const written = alternatives(list);
   const values = written.map((value) => value.replace(/^\[(.*)\]$/, "$1").trim());
-  if (values.length < 2 || values.length > VALUES_MAX[kind] || values.includes("") || new Set(values).size < values.length) {
+  if (
+    values.length < 2 ||
+    values.length > VALUES_MAX[kind] ||
+    values.includes("") ||
+    new Set(values).size < values.length
+  ) {
     throw lineError(index, `a ${kind} needs 2 to ${VALUES_MAX[kind]} different values, separated by |`);
   }
   const initial = values.filter((value, position) => value !== written[position]);
-  if (initial.length !== 1) throw lineError(index, `put exactly one value in brackets as the initial one, such as [${values[0]}]`);
+  if (initial.length !== 1)
+    throw lineError(index, `put exactly one value in brackets as the initial one, such as [${values[0]}]`);
   return { kind, label: label.trim(), values, selected: initial[0] };
 }
 
 function parseFacts(line, index) {
   const facts = OUTCOME.exec(line)[1].match(/\S+/g) ?? [""];
   const unknown = facts.find((fact) => !FACTS.includes(fact));
-  if (unknown !== undefined) throw lineError(index, `an outcome cannot report "${unknown}". Choose from ${FACTS.join(", ")}.`);
+  if (unknown !== undefined)
+    throw lineError(index, `an outcome cannot report "${unknown}". Choose from ${FACTS.join(", ")}.`);
   return facts;
 }

@@ -4,10 +4,32 @@
 import FRAME_CSS from "./frame.css";
 import { kindOf, sourceOf } from "./content.js";
 import { make, sheetOf } from "./dom.js";
-import { COMMON_OPTIONS, FLAGS, OPTIONS, RUN_OPTIONS, checkOptions, heightRules, isSet, propertyOf } from "./options.js";
+import {
+  COMMON_OPTIONS,
+  FLAGS,
+  OPTIONS,
+  RUN_OPTIONS,
+  checkOptions,
+  heightRules,
+  isSet,
+  propertyOf,
+} from "./options.js";
 
 export const TAG = "quorum-scope";
-const METHODS = ["play", "pause", "seek", "reset", "select", "propose", "crash", "restart", "partition", "heal", "export", "cluster"];
+const METHODS = [
+  "play",
+  "pause",
+  "seek",
+  "reset",
+  "select",
+  "propose",
+  "crash",
+  "restart",
+  "partition",
+  "heal",
+  "export",
+  "cluster",
+];
 
 /** Resolves to a module that exports `open(host, source, frame, signal, fail)`. Each entry point provides its own loader. */
 let loadPlayer;
@@ -143,7 +165,10 @@ class QuorumScope extends Base {
     // color-mix() converts any colour to sRGB. Chromium does not update a mix of `currentColor`, so pass the value.
     const { color } = getComputedStyle(this);
     this.#probe.firstChild.style.color = `color-mix(in srgb, ${color}, ${color})`;
-    const [red, green, blue] = getComputedStyle(this.#probe.firstChild).color.match(/[\d.]+(e-\d+)?/g)?.map(Number) ?? [];
+    const [red, green, blue] =
+      getComputedStyle(this.#probe.firstChild)
+        .color.match(/[\d.]+(e-\d+)?/g)
+        ?.map(Number) ?? [];
     const pageTheme = 0.3 * red + 0.6 * green + 0.1 * blue > 0.55 ? "dark" : "light";
     this.#frame.style.colorScheme = ["light", "dark"].includes(this.theme) ? this.theme : pageTheme;
     if (this.#run?.isFramed) this.#run.player?.refresh();
@@ -196,7 +221,9 @@ class QuorumScope extends Base {
     }
     // Without the app, a figure shows the default cluster.
     if (run.kind !== "figure" && run.kind !== "cluster") {
-      throw new Error(`A ${run.kind} needs the directory quorum-scope.app. Serve it, and add <meta name="quorum-scope-app" content="URL">.`);
+      throw new Error(
+        `A ${run.kind} needs the directory quorum-scope.app. Serve it, and add <meta name="quorum-scope-app" content="URL">.`,
+      );
     }
     const { open } = await loadPlayer();
     checkOptions(this);

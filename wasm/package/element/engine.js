@@ -44,7 +44,9 @@ function newPlainFigure(source, host) {
   try {
     return newFigure(source, host);
   } catch (error) {
-    throw error.message.includes("no scenario is named") ? new Error(STRINGS.notAScenario(error.message, source)) : error;
+    throw error.message.includes("no scenario is named")
+      ? new Error(STRINGS.notAScenario(error.message, source))
+      : error;
   }
 }
 

@@ -63,7 +63,8 @@ async function recordVideo(figure, { from, to, style, speed, onProgress }, signa
   const canvas = await paint(figure.frame(from, style));
   const recorder = new MediaRecorder(canvas.captureStream(), { mimeType, videoBitsPerSecond: 4e6 });
   const recorded = new Promise((resolve) => (recorder.ondataavailable = ({ data }) => resolve(data)));
-  const show = (time) => Promise.all([paint(figure.frame(time, { ...style, playing: true }), canvas), nextTask(signal, VIDEO_FRAME_MS)]);
+  const show = (time) =>
+    Promise.all([paint(figure.frame(time, { ...style, playing: true }), canvas), nextTask(signal, VIDEO_FRAME_MS)]);
   // Hold the last frame for a second, because the encoder drops unfinished frames when it stops.
   times.push(...Array(30).fill(to));
   recorder.start();

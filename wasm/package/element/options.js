@@ -1,7 +1,18 @@
 // Figure options. Each is available as an attribute, a property, an option of `create` and a key in a code block.
 
 /** Changing one of these options starts a new run. */
-export const RUN_OPTIONS = ["scenario", "src", "lesson", "challenge", "debugger", "protocol", "nodes", "seed", "start", "end"];
+export const RUN_OPTIONS = [
+  "scenario",
+  "src",
+  "lesson",
+  "challenge",
+  "debugger",
+  "protocol",
+  "nodes",
+  "seed",
+  "start",
+  "end",
+];
 export const FLAGS = ["autoplay", "loop"];
 /** These options apply to every kind of content. */
 export const COMMON_OPTIONS = ["theme", "height", "poster", "label", "page"];
@@ -11,7 +22,18 @@ export const OPTIONS = [...RUN_OPTIONS, ...FLAGS, "speed", "pause-at", "panels",
 const OTHER_ATTRIBUTES = /^(on|item|(data|aria|x|v|ng|hx)-)|^_|[^\w-]|^(class|is|exportparts|markdown|captions)$/;
 
 /** Heights in CSS pixels. They are independent of the scenario, so a figure can reserve space before it loads. */
-const PANEL_HEIGHTS = { ring: 340, log: 150, lanes: 220, round: 340, board: 180, cluster: 340, logs: 150, votes: 180, blocks: 180, timers: 110 };
+const PANEL_HEIGHTS = {
+  ring: 340,
+  log: 150,
+  lanes: 220,
+  round: 340,
+  board: 180,
+  cluster: 340,
+  logs: 150,
+  votes: 180,
+  blocks: 180,
+  timers: 110,
+};
 const CONTROLS_HEIGHT = 160;
 /** The height of a lesson, a challenge or the debugger. A phone shows the text below the picture. */
 const APP_HEIGHTS = { wide: 560, phone: 680 };

@@ -307,9 +307,15 @@ export class Player {
   #draw() {
     // An event listener may have changed the scenario, which frees this run.
     if (this.#signal.aborted) return;
-    const style = { ...this.#view.size, panels: this.#visiblePanels(), theme: "page", still: this.#reducedMotion.matches };
+    const style = {
+      ...this.#view.size,
+      panels: this.#visiblePanels(),
+      theme: "page",
+      still: this.#reducedMotion.matches,
+    };
     const outcome = this.#outcome();
-    const text = outcome?.text || this.#caption?.text || (this.#opening && this.#info.about) || this.#figure.narration(this.time);
+    const text =
+      outcome?.text || this.#caption?.text || (this.#opening && this.#info.about) || this.#figure.narration(this.time);
     this.#view.show({
       info: this.#info,
       marks: this.#marks,

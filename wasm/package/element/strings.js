@@ -23,5 +23,6 @@ export const STRINGS = {
   noControl: "This figure has no control. Declare one in its scenario, such as #: slider Nodes: 3 | [5] | 7",
   withValue: ({ label, selected }, message) => `${label} = ${selected}: ${message}`,
   noFormat: (format, known) => `Unknown format "${format}". Choose from ${known.join(", ")}.`,
-  notAScenario: (message, name) => `${message}\nFor a lesson or a challenge, write lesson="${name}" or challenge="${name}".`,
+  notAScenario: (message, name) =>
+    `${message}\nFor a lesson or a challenge, write lesson="${name}" or challenge="${name}".`,
 };

@@ -25,7 +25,8 @@ const ICONS = {
 };
 const icon = (name) => `<svg class="icon" viewBox="0 0 16 16" aria-hidden="true"><path d="${ICONS[name]}"/></svg>`;
 const tool = (name) => `<button id="${name}" title="${STRINGS[name][1]}">${STRINGS[name][0]}</button>`;
-const jump = (id, name) => `<button id="${id}" title="${TRANSPORT[name]}" aria-label="${TRANSPORT[name]}">${icon(name)}</button>`;
+const jump = (id, name) =>
+  `<button id="${id}" title="${TRANSPORT[name]}" aria-label="${TRANSPORT[name]}">${icon(name)}</button>`;
 
 const MARKUP = `
   <div id="head" part="head">
@@ -226,7 +227,11 @@ export class View {
       (this.#control?.element ?? slider).addEventListener(type, (event) => event.stopPropagation(), { passive: true });
     }
     // Encode the link on demand instead of on every frame.
-    const link = () => this.#player.call("link").then((fragment) => this.#showLink(fragment), () => {});
+    const link = () =>
+      this.#player.call("link").then(
+        (fragment) => this.#showLink(fragment),
+        () => {},
+      );
     open.oncontextmenu = open.onpointerdown = link;
     open.onclick = async (event) => {
       event.preventDefault();

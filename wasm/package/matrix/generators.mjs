@@ -40,8 +40,13 @@ async function visit({ page, screenshot }, url, { raw = "script", navigates = fa
   return ["three lines", "code block", `raw ${raw}`, "keys", ...(navigates ? ["client navigation"] : [])];
 }
 
-const EXERCISES = ["lesson=why-agree", "challenge=elect.toml"].map((option) => `\`\`\`toml\n#: quorum-scope ${option}\n\`\`\``);
-const courseIn = (dir) => ({ [`${dir}/course/index.md`]: ["# Course", ...EXERCISES].join("\n\n"), [`${dir}/course/elect.toml`]: CHALLENGE });
+const EXERCISES = ["lesson=why-agree", "challenge=elect.toml"].map(
+  (option) => `\`\`\`toml\n#: quorum-scope ${option}\n\`\`\``,
+);
+const courseIn = (dir) => ({
+  [`${dir}/course/index.md`]: ["# Course", ...EXERCISES].join("\n\n"),
+  [`${dir}/course/elect.toml`]: CHALLENGE,
+});
 
 /** Serves the site under a subpath, and plays the exercises of `courseIn` on a phone. */
 async function takeCourse(project, output) {
@@ -188,7 +193,11 @@ export const GENERATORS = {
     navigates: true,
     files: { "docs/index.md": home(), "docs/guide/figures.md": figures("src"), "docs/run.toml": SCENARIO },
     amend(project, url) {
-      const settings = ["  features: [navigation.instant]", `site_url: ${url}/`, "markdown_extensions: [pymdownx.superfences]"];
+      const settings = [
+        "  features: [navigation.instant]",
+        `site_url: ${url}/`,
+        "markdown_extensions: [pymdownx.superfences]",
+      ];
       append(project, "mkdocs.yml", settings.join("\n"));
     },
   }),
@@ -228,7 +237,9 @@ export const GENERATORS = {
     },
     amend(project) {
       append(project, "modules/ROOT/pages/example.adoc", "\nxref:guide/figures.adoc[Go on]\n");
-      return project.run("git init && git -c user.name=Test -c user.email=test@example.org commit --allow-empty -m Start");
+      return project.run(
+        "git init && git -c user.name=Test -c user.email=test@example.org commit --allow-empty -m Start",
+      );
     },
   }),
   rustdoc: { check: rustdoc, version: "rustdoc --version" },

@@ -48,7 +48,10 @@ async function newProject(name, tools, page, servers) {
 async function runRow(browser, name) {
   const { tools = name, check, version } = ROWS[name];
   const pinned = Object.values(TOOLS[tools]).flat();
-  let versions = pinned.filter((pin) => tools !== "bundlers" || pin.startsWith(`${name}@`)).slice(0, 2).join(", ");
+  let versions = pinned
+    .filter((pin) => tools !== "bundlers" || pin.startsWith(`${name}@`))
+    .slice(0, 2)
+    .join(", ");
   const [servers, errors] = [[], []];
   const page = await browser.newPage({ viewport: { width: 1440, height: 900 } });
   page.on("pageerror", (error) => errors.push(error.stack || error.message));

@@ -68,7 +68,11 @@ async function checkBundle(page, url, expected) {
 function bundler(command) {
   async function check(project) {
     const expected = await addCases(project);
-    project.write({ "main.js": IMPORTS + IN_BROWSER, "index.html": html("main.js"), "dist/index.html": html("main.js") });
+    project.write({
+      "main.js": IMPORTS + IN_BROWSER,
+      "index.html": html("main.js"),
+      "dist/index.html": html("main.js"),
+    });
     await project.run(command);
     return checkBundle(project.page, await project.serve("dist"), expected);
   }
@@ -134,7 +138,10 @@ export const RUNTIMES = {
     "Svelte",
     `import { mount, unmount } from "svelte"; import Figure from "./Figure.svelte";
      const app = mount(Figure, { target, props }); window.unmount = () => unmount(app);`,
-    { "vite.config.mjs": 'import { svelte } from "@sveltejs/vite-plugin-svelte"; export default { plugins: [svelte()] };' },
+    {
+      "vite.config.mjs":
+        'import { svelte } from "@sveltejs/vite-plugin-svelte"; export default { plugins: [svelte()] };',
+    },
   ),
   node20: runtime("node", { using: false }),
   node24: runtime("node"),

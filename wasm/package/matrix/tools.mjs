@@ -65,7 +65,8 @@ function environment(tools) {
 }
 
 /** Starts a server. Resolves to `{ url, close }`. */
-export const start = (tools, command, cwd) => startServer("sh", ["-c", `exec ${command}`], { cwd, env: environment(tools) });
+export const start = (tools, command, cwd) =>
+  startServer("sh", ["-c", `exec ${command}`], { cwd, env: environment(tools) });
 
 /** Runs a shell command and returns its trimmed stdout. */
 export async function shell(tools, command, cwd) {

@@ -76,16 +76,26 @@ test("a workflow state machine accepts text commands", () => {
   sim.runUntil(3000);
   equal(sim.view().clients[0].operations.at(-1).verdict, "ok");
   for (const wrong of [{ set: { key: "x", value: "1" } }, { command: "create" }]) {
-    throws(() => sim.propose(wrong), (error) => error.code === "bad-operation" && error.message !== "");
+    throws(
+      () => sim.propose(wrong),
+      (error) => error.code === "bad-operation" && error.message !== "",
+    );
   }
   const store = new Simulation({ nodes: 3 });
-  throws(() => store.propose({ command: "create case c1 open" }), (error) => error.code === "bad-operation");
+  throws(
+    () => store.propose({ command: "create case c1 open" }),
+    (error) => error.code === "bad-operation",
+  );
 });
 
 test("an invalid argument throws an Error with a code and leaves the simulation unchanged", () => {
   const sim = new Simulation({ nodes: 3 });
   const before = sim.digest();
-  const throwing = { get seed() { throw new TypeError("no"); } };
+  const throwing = {
+    get seed() {
+      throw new TypeError("no");
+    },
+  };
   for (const [attempt, code] of [
     [() => new Simulation({ nodes: -1 }), "bad-options"],
     [() => new Simulation("raft"), "bad-options"],
@@ -111,7 +121,10 @@ test("an invalid argument throws an Error with a code and leaves the simulation 
 test("Symbol.dispose frees the simulation", () => {
   const sim = new Simulation({ nodes: 3 });
   sim[Symbol.dispose]();
-  throws(() => sim.now(), (error) => error instanceof Error);
+  throws(
+    () => sim.now(),
+    (error) => error instanceof Error,
+  );
 });
 
 test("a second init() keeps existing simulations", async () => {

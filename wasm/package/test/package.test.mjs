@@ -47,7 +47,9 @@ test("the package has the app that runs lessons and challenges", () => {
 test("provenance.json lists every file with its digest", () => {
   const { files, version } = JSON.parse(read("provenance.json"));
   assert.equal(version, JSON.parse(read("package.json")).version);
-  const present = readdirSync(installed, { recursive: true }).filter((name) => statSync(new URL(name, installed)).isFile());
+  const present = readdirSync(installed, { recursive: true }).filter((name) =>
+    statSync(new URL(name, installed)).isFile(),
+  );
   assert.deepEqual([...Object.keys(files), "provenance.json"].sort(), present.sort());
   for (const [name, { sha256 }] of Object.entries(files)) {
     assert.equal(createHash("sha256").update(read(name)).digest("hex"), sha256, name);

@@ -123,7 +123,13 @@ async function openStored() {
 function onDrop(event) {
   event.preventDefault();
   const { files, items } = event.dataTransfer;
-  if (files.length > 0) open(collect([...files], [...items].map((item) => item.webkitGetAsEntry())));
+  if (files.length > 0)
+    open(
+      collect(
+        [...files],
+        [...items].map((item) => item.webkitGetAsEntry()),
+      ),
+    );
 }
 
 /** Connects the app to browser events and opens the source given in the URL. */
@@ -159,7 +165,9 @@ export function openPasted(event, prefix) {
   const blob = new Blob([text, text.endsWith("\n") ? "" : "\n"]);
   const before = shown;
   // The new analysis removes the text area, so move the focus.
-  open([{ name: number > 1 ? `${prefix}-${number}` : prefix, blob }], earlier).then(() => shown !== before && requestAnimationFrame(() => focus(".answer")));
+  open([{ name: number > 1 ? `${prefix}-${number}` : prefix, blob }], earlier).then(
+    () => shown !== before && requestAnimationFrame(() => focus(".answer")),
+  );
 }
 
 export function submitByKey(event) {
@@ -193,7 +201,9 @@ export function measure(element) {
   sizes.observe(element);
 }
 
-const strips = globalThis.ResizeObserver && new ResizeObserver(([{ contentRect }]) => requestAnimationFrame(() => page.resize_strip(contentRect.width)));
+const strips =
+  globalThis.ResizeObserver &&
+  new ResizeObserver(([{ contentRect }]) => requestAnimationFrame(() => page.resize_strip(contentRect.width)));
 
 /** Reports changes of the timeline's width to the app. */
 export function measureStrip(element) {

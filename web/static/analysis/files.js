@@ -13,7 +13,10 @@ export const toNamedFile = (blob) => ({ name: blob.webkitRelativePath || blob.na
 
 /** Whether a file is a Quorumscope trace. */
 export async function isTrace({ blob }) {
-  const head = await blob.slice(0, TRACE_HEAD_BYTES).text().catch(() => "");
+  const head = await blob
+    .slice(0, TRACE_HEAD_BYTES)
+    .text()
+    .catch(() => "");
   return /^\s*\{\s*"quorumscope_trace"/.test(head);
 }
 
@@ -77,7 +80,8 @@ export async function storeFiles(files, isWanted = () => true) {
   try {
     const isSmall = files.reduce((sum, { blob }) => sum + blob.size, 0) <= MAX_STORED_BYTES;
     // Store bytes: WebKit cannot store Blobs in private or automated windows.
-    const copies = isSmall && (await Promise.all(files.map(async ({ name, blob }) => ({ name, bytes: await blob.arrayBuffer() }))));
+    const copies =
+      isSmall && (await Promise.all(files.map(async ({ name, blob }) => ({ name, bytes: await blob.arrayBuffer() }))));
     if (!isWanted()) return false;
     await clearFiles();
     if (copies) await transact((store) => store.put(copies, STORE));
@@ -91,7 +95,12 @@ export async function storeFiles(files, isWanted = () => true) {
 /** The stored files, if any. `isCopy` is false for handles. */
 export async function loadFiles() {
   const files = await transact((store) => store.get(STORE)).catch(() => undefined);
-  return files && { files: files.map(({ name, bytes, blob }) => ({ name, blob: blob ?? new Blob([bytes]) })), isCopy: !files[0]?.blob };
+  return (
+    files && {
+      files: files.map(({ name, bytes, blob }) => ({ name, blob: blob ?? new Blob([bytes]) })),
+      isCopy: !files[0]?.blob,
+    }
+  );
 }
 
 /** Deletes the files from browser storage. */

@@ -48,16 +48,25 @@ function iframe(options, height) {
 }
 
 export const PLATFORMS = {
-  Markdown: { instructions: `${COPY} Add ${SCRIPT} to its head. Without the script, readers see code.`, text: markdown },
+  Markdown: {
+    instructions: `${COPY} Add ${SCRIPT} to its head. Without the script, readers see code.`,
+    text: markdown,
+  },
   HTML: {
     instructions: `${COPY} A page opened from disk can show only figures, with quorum-scope.standalone.js.`,
     text: (options) => `${SCRIPT}\n\n${html(options)}`,
   },
   iframe: { instructions: "Use this on a platform that accepts HTML but no scripts.", text: iframe },
-  React: { instructions: "Install the package quorumscope. The same import and element work in Vue and Svelte.", text: react },
+  React: {
+    instructions: "Install the package quorumscope. The same import and element work in Vue and Svelte.",
+    text: react,
+  },
   "reveal.js": {
     instructions: `${COPY} Put the script in the deck's head. Escape returns keyboard focus to the deck.`,
     text: (options) => `${SCRIPT}\n\n<section>\n${html(options)}\n</section>`,
   },
-  Notion: { instructions: "Type /embed and paste this URL. It also works in other tools that have an embed block.", text: embedUrl },
+  Notion: {
+    instructions: "Type /embed and paste this URL. It also works in other tools that have an embed block.",
+    text: embedUrl,
+  },
 };

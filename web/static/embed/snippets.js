@@ -69,7 +69,10 @@ async function save(format) {
   progress.hidden = find("#cancel").hidden = false;
   find("#saved").textContent = format === "video" ? "Recording. Keep this tab in the foreground." : "Drawing…";
   try {
-    const file = await figure.export(format, { signal: exporting.signal, onProgress: (done) => (progress.value = done) });
+    const file = await figure.export(format, {
+      signal: exporting.signal,
+      onProgress: (done) => (progress.value = done),
+    });
     const extension = /\/(\w+)/.exec(file.type)[1];
     const download = `quorumscope${format === extension ? "" : `-${format}`}.${extension}`;
     const href = URL.createObjectURL(file);
@@ -94,7 +97,12 @@ async function copy() {
 }
 
 for (const [index, value] of Object.keys(PLATFORMS).entries()) {
-  const radio = Object.assign(document.createElement("input"), { type: "radio", name: "place", value, checked: !index });
+  const radio = Object.assign(document.createElement("input"), {
+    type: "radio",
+    name: "place",
+    value,
+    checked: !index,
+  });
   find("#places").appendChild(document.createElement("label")).append(radio, value);
 }
 find("#places").onchange = update;

@@ -75,7 +75,8 @@ class HandlerCode extends HTMLElement {
   }
 
   #showError() {
-    this.innerHTML = '<p role="alert">The code failed to load. Check your connection to the server.</p><button>Try again</button>';
+    this.innerHTML =
+      '<p role="alert">The code failed to load. Check your connection to the server.</p><button>Try again</button>';
     this.querySelector("button").onclick = () => {
       this.focus();
       this.#load();

@@ -9,7 +9,8 @@
 /** The pause in typing after which the page checks the text, in milliseconds. */
 const IDLE_MS = 400;
 
-const send = (name, value = "") => document.dispatchEvent(new CustomEvent("shell-command", { detail: { name, value } }));
+const send = (name, value = "") =>
+  document.dispatchEvent(new CustomEvent("shell-command", { detail: { name, value } }));
 
 /** Resolves to the TOML tokens that the page's parser accepts between two texts. */
 async function complete(before, after) {
@@ -94,5 +95,6 @@ class ScenarioEditor extends HTMLElement {
 
 customElements.define("scenario-editor", ScenarioEditor);
 document.addEventListener("shell-command", ({ detail }) => {
-  if (detail.name === "show-error") /** @type {ScenarioEditor} */ (document.querySelector("scenario-editor"))?.showError();
+  if (detail.name === "show-error")
+    /** @type {ScenarioEditor} */ (document.querySelector("scenario-editor"))?.showError();
 });

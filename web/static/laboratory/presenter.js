@@ -10,7 +10,13 @@ const MARGIN = 3;
 /** The speeds of a class, with their labels. */
 const PACES = { full: "Full", quarter: "1/4", tenth: "1/10" };
 /** What a tab with each attack does. */
-const ATTACKS = { silent: "stays silent", equivocate: "equivocates", forge: "forges votes", "false-reply": "lies to clients", collude: "colludes" };
+const ATTACKS = {
+  silent: "stays silent",
+  equivocate: "equivocates",
+  forge: "forges votes",
+  "false-reply": "lies to clients",
+  collude: "colludes",
+};
 
 const make = (tag, properties, ...children) => {
   const element = Object.assign(document.createElement(tag), properties);
@@ -29,31 +35,66 @@ const toggled = new Set();
 const send = (request) => socket.readyState === WebSocket.OPEN && socket.send(JSON.stringify(request));
 
 /** `name` is used to restore focus after a redraw. */
-const button = (text, request, properties) => make("button", { name: JSON.stringify(request), onclick: () => send(request), ...properties }, text);
+const button = (text, request, properties) =>
+  make("button", { name: JSON.stringify(request), onclick: () => send(request), ...properties }, text);
 
 function qrCode(rows) {
   const size = rows.length + 2 * MARGIN;
-  const path = rows.flatMap((row, y) => [...row].map((dark, x) => (dark === "1" ? `M${x + MARGIN} ${y + MARGIN}h1v1h-1z` : ""))).join("");
-  const box = make("div", { innerHTML: `<svg viewBox="0 0 ${size} ${size}" role="img" aria-label="The invitation as a QR code"><path d="${path}"/></svg>` });
+  const path = rows
+    .flatMap((row, y) => [...row].map((dark, x) => (dark === "1" ? `M${x + MARGIN} ${y + MARGIN}h1v1h-1z` : "")))
+    .join("");
+  const box = make("div", {
+    innerHTML: `<svg viewBox="0 0 ${size} ${size}" role="img" aria-label="The invitation as a QR code"><path d="${path}"/></svg>`,
+  });
   return box.firstChild;
 }
 
 function invitation({ link, code: rows, minutesLeft, seats, tabs, places }) {
-  if (minutesLeft === 0) return [make("p", {}, "The invitation has expired."), make("div", { className: "wishes" }, button("New invitation", "invite"))];
+  if (minutesLeft === 0)
+    return [
+      make("p", {}, "The invitation has expired."),
+      make("div", { className: "wishes" }, button("New invitation", "invite")),
+    ];
   const isLocal = /^(127\.|localhost$|\[::1\])/.test(new URL(link).hostname);
   const join = make("a", { href: link, target: "_blank", name: "join" }, "Join as a node");
   const validity = `${tabs.length >= places ? "The room is full. " : ""}The invitation expires in ${count(minutesLeft, "minute")}.`;
   return [
     !isLocal && qrCode(rows),
-    isLocal && seats && make("p", { className: "trouble" }, "Phones cannot reach this address. Start without --listen, or set the public address with --public-url."),
-    make("div", { className: "wishes" }, join, button("New invitation", "invite", { title: "Revokes the current invitation." })),
+    isLocal &&
+      seats &&
+      make(
+        "p",
+        { className: "trouble" },
+        "Phones cannot reach this address. Start without --listen, or set the public address with --public-url.",
+      ),
+    make(
+      "div",
+      { className: "wishes" },
+      join,
+      button("New invitation", "invite", { title: "Revokes the current invitation." }),
+    ),
     make("p", { className: "quiet" }, validity),
   ];
 }
 
 function row({ node, name, part, isAwake, isChanging }, ...actions) {
-  const state = !isAwake ? "silent" : isChanging ? "changing" : node === room.leader ? (room.pbft ? "primary" : "leader") : part;
-  const line = make("li", { className: isAwake ? "" : "asleep" }, make("b", {}, `n${node}`), make("span", {}, name), make("small", {}, state), ...actions);
+  const state = !isAwake
+    ? "silent"
+    : isChanging
+      ? "changing"
+      : node === room.leader
+        ? room.pbft
+          ? "primary"
+          : "leader"
+        : part;
+  const line = make(
+    "li",
+    { className: isAwake ? "" : "asleep" },
+    make("b", {}, `n${node}`),
+    make("span", {}, name),
+    make("small", {}, state),
+    ...actions,
+  );
   line.dataset.tab = node;
   return line;
 }
@@ -62,15 +103,24 @@ function tabList({ tabs }) {
   const actions = ({ node, part, isChanging }) =>
     part === "voter" || isChanging
       ? [button("Demote", { unseat: node }, { name: `vote-${node}` })]
-      : [button("Promote", { seat: node }, { name: `vote-${node}` }), button("✕", { remove: node }, { ariaLabel: `Remove n${node}`, className: "plain" })];
-  return [make("h2", {}, "Browser tabs"), ...invitation(room), make("ul", {}, ...tabs.map((tab) => row(tab, ...actions(tab))))];
+      : [
+          button("Promote", { seat: node }, { name: `vote-${node}` }),
+          button("✕", { remove: node }, { ariaLabel: `Remove n${node}`, className: "plain" }),
+        ];
+  return [
+    make("h2", {}, "Browser tabs"),
+    ...invitation(room),
+    make("ul", {}, ...tabs.map((tab) => row(tab, ...actions(tab)))),
+  ];
 }
 
 function status({ seats, voters, tabs, isFounding, leader, isCut, pbft }) {
   const awake = tabs.filter(({ part, isAwake }) => isAwake && (isFounding || part === "voter")).length;
-  if (isFounding) return `${Math.min(awake, seats)} of ${count(seats, "phone")}. A native node leads until the seats are full.`;
+  if (isFounding)
+    return `${Math.min(awake, seats)} of ${count(seats, "phone")}. A native node leads until the seats are full.`;
   if (pbft?.fork) return "The replicas cannot recover. Start a new round.";
-  if (pbft ? awake < pbft.quorum : 2 * awake <= voters) return `Only ${awake} of ${count(voters, "voter")} reachable, so nothing commits. Unlock a phone, or start a new round.`;
+  if (pbft ? awake < pbft.quorum : 2 * awake <= voters)
+    return `Only ${awake} of ${count(voters, "voter")} reachable, so nothing commits. Unlock a phone, or start a new round.`;
   if (pbft && leader === null) return "No primary responds. The next request will start a view change.";
   return leader === null ? "The host has not heard from a leader yet." : isCut ? "The room is partitioned." : "";
 }
@@ -86,22 +136,49 @@ function folded(name, title, isUsuallyOpen, parts) {
 
 function paces({ pace }) {
   const choice = ([value, text]) => button(text, { pace: value }, { ariaPressed: String(value === pace) });
-  return make("div", { className: "pace", role: "group", ariaLabel: "Speed" }, make("span", {}, "Speed"), ...Object.entries(PACES).map(choice));
+  return make(
+    "div",
+    { className: "pace", role: "group", ariaLabel: "Speed" },
+    make("span", {}, "Speed"),
+    ...Object.entries(PACES).map(choice),
+  );
 }
 
 function controls({ isFounding, isCut }) {
-  const first = isFounding ? button("Start with fewer", "start") : isCut ? button("Heal the partition", "heal") : button("Partition the room", "cut");
-  return [!isFounding && paces(room), make("div", { className: "wishes" }, first, button("New round", "new-round")), status(room) && make("p", { role: "status" }, status(room))];
+  const first = isFounding
+    ? button("Start with fewer", "start")
+    : isCut
+      ? button("Heal the partition", "heal")
+      : button("Partition the room", "cut");
+  return [
+    !isFounding && paces(room),
+    make("div", { className: "wishes" }, first, button("New round", "new-round")),
+    status(room) && make("p", { role: "status" }, status(room)),
+  ];
 }
 
 function seats({ tabs }) {
   const [voters, learners] = [true, false].map((votes) => tabs.filter(({ part }) => (part === "voter") === votes));
   const learner = ({ node, name, isAwake }) => {
-    const properties = { className: isAwake ? "" : "asleep", title: `Promote n${node} to voter. Shift-click to remove it.` };
-    return button(name || `n${node}`, { seat: node }, { ...properties, onclick: ({ shiftKey }) => send(shiftKey ? { remove: node } : { seat: node }) });
+    const properties = {
+      className: isAwake ? "" : "asleep",
+      title: `Promote n${node} to voter. Shift-click to remove it.`,
+    };
+    return button(
+      name || `n${node}`,
+      { seat: node },
+      { ...properties, onclick: ({ shiftKey }) => send(shiftKey ? { remove: node } : { seat: node }) },
+    );
   };
   return [
-    voters.length > 0 && make("ul", { ariaLabel: "Seats" }, ...voters.map((tab) => row(tab, button("Swap", { unseat: tab.node }, { ariaLabel: `Swap the seat of n${tab.node}` })))),
+    voters.length > 0 &&
+      make(
+        "ul",
+        { ariaLabel: "Seats" },
+        ...voters.map((tab) =>
+          row(tab, button("Swap", { unseat: tab.node }, { ariaLabel: `Swap the seat of n${tab.node}` })),
+        ),
+      ),
     learners.length > 0 && make("h2", {}, count(learners.length, room.pbft ? "client" : "learner")),
     make("div", { className: "learners" }, ...learners.map(learner)),
   ];
@@ -111,9 +188,12 @@ const nameOf = (id) => room.tabs.find(({ node }) => node === id)?.name || `n${id
 
 /** The announced attacks, against the number that the cluster tolerates. */
 function attackers({ voters, pbft: { attacks, convicted, tolerated } }) {
-  const cells = Array.from({ length: voters }, (_, seat) => make("i", { className: seat < attacks.length ? "attacks" : "" }));
+  const cells = Array.from({ length: voters }, (_, seat) =>
+    make("i", { className: seat < attacks.length ? "attacks" : "" }),
+  );
   cells.splice(tolerated, 0, make("b", {}));
-  const attacker = ([node, attack]) => make("li", {}, make("span", {}, nameOf(node)), make("small", {}, ATTACKS[attack]));
+  const attacker = ([node, attack]) =>
+    make("li", {}, make("span", {}, nameOf(node)), make("small", {}, ATTACKS[attack]));
   return [
     make("p", {}, `${count(attacks.length, "attacker")} of ${voters}. PBFT tolerates ${tolerated}.`),
     make("div", { className: "faults" }, ...cells),
@@ -124,10 +204,14 @@ function attackers({ voters, pbft: { attacks, convicted, tolerated } }) {
 
 /** The two committed values, each with the replicas that executed it and did not sign both. */
 function fork({ sequence, branches, signedBoth }) {
-  const sides = branches.map(({ text, nodes }) => ({ text, honest: nodes.filter((node) => !signedBoth.includes(node)) }));
+  const sides = branches.map(({ text, nodes }) => ({
+    text,
+    honest: nodes.filter((node) => !signedBoth.includes(node)),
+  }));
   // The picture assigns the two colours in this order.
   sides.sort((one, other) => Math.min(...one.honest) - Math.min(...other.honest));
-  const branch = ({ text, honest }) => make("p", { className: "branch" }, make("code", {}, text), honest.map(nameOf).join(", "));
+  const branch = ({ text, honest }) =>
+    make("p", { className: "branch" }, make("code", {}, text), honest.map(nameOf).join(", "));
   const cause = make("p", {}, `${signedBoth.map(nameOf).join(", ")} signed both at sequence number ${sequence}.`);
   return make("div", { className: "fork" }, make("strong", {}, "Agreement is broken"), ...sides.map(branch), cause);
 }
@@ -138,21 +222,39 @@ function tally({ slide, tally }) {
   const bar = (text, choice) => {
     const isRight = choice === slide.answer;
     const length = make("i", { style: `width:${(100 * tally[choice]) / (all || 1)}%` });
-    return make("li", { className: isRight ? "right" : "" }, make("span", {}, isRight ? `✓ ${text}` : text), make("b", {}, `${tally[choice]}`), length);
+    return make(
+      "li",
+      { className: isRight ? "right" : "" },
+      make("span", {}, isRight ? `✓ ${text}` : text),
+      make("b", {}, `${tally[choice]}`),
+      length,
+    );
   };
-  const result = slide.asks ? make("p", {}, "The tally appears when the run starts.") : make("ol", { className: "tally" }, ...slide.choices.map(bar));
+  const result = slide.asks
+    ? make("p", {}, "The tally appears when the run starts.")
+    : make("ol", { className: "tally" }, ...slide.choices.map(bar));
   return [make("h2", { className: "predictions", ariaLive: "polite" }, count(all, "prediction")), result];
 }
 
 function draw() {
   const parts = () => {
-    const problem = rejection ?? (socket.readyState !== WebSocket.OPEN ? "Disconnected from the host. Reload the page." : room.trouble && `Tabs cannot join: ${room.trouble}.`);
+    const problem =
+      rejection ??
+      (socket.readyState !== WebSocket.OPEN
+        ? "Disconnected from the host. Reload the page."
+        : room.trouble && `Tabs cannot join: ${room.trouble}.`);
     const note = problem && make("p", { className: "trouble", role: "alert" }, problem);
     if (room.seats === null) return [...tabList(room), note];
     const code = folded("invitation", "Invitation", room.isFounding, invitation(room));
     if (room.slide) return [note, ...tally(room), code];
     const byzantine = room.pbft && !room.isFounding ? [...attackers(room), room.pbft.fork && fork(room.pbft.fork)] : [];
-    return [...controls(room), note, ...byzantine, code, folded("seats", `Seats (${count(room.tabs.length, "phone")})`, false, seats(room))];
+    return [
+      ...controls(room),
+      note,
+      ...byzantine,
+      code,
+      folded("seats", `Seats (${count(room.tabs.length, "phone")})`, false, seats(room)),
+    ];
   };
   for (const element of room ? document.querySelectorAll("tab-room") : []) {
     const focused = element.contains(document.activeElement) && document.activeElement.getAttribute("name");
@@ -179,7 +281,8 @@ function slideOf(page) {
 function present() {
   const page = /** @type {HTMLElement} */ (document.querySelector(".page[data-link]"));
   const slide = page && slideOf(page);
-  if (JSON.stringify(slide) === shownSlide || socket.readyState !== WebSocket.OPEN || !document.querySelector(".app")) return;
+  if (JSON.stringify(slide) === shownSlide || socket.readyState !== WebSocket.OPEN || !document.querySelector(".app"))
+    return;
   shownSlide = JSON.stringify(slide);
   send({ show: slide });
 }
@@ -189,7 +292,11 @@ function openClass() {
   document.body.append(make("tab-room", { role: "complementary", ariaLabel: "The class" }));
   // A narrow window has no sidebar, and is not a projector.
   if (matchMedia("(min-width: 1000px)").matches) command("class", "");
-  new MutationObserver(present).observe(document.body, { subtree: true, childList: true, attributeFilter: ["data-link", "data-phase"] });
+  new MutationObserver(present).observe(document.body, {
+    subtree: true,
+    childList: true,
+    attributeFilter: ["data-link", "data-phase"],
+  });
 }
 
 function onMessage(message) {
@@ -221,10 +328,13 @@ function connect(token) {
 export function open(token) {
   document.head.append(make("link", { rel: "stylesheet", href: new URL("presenter.css", import.meta.url) }));
   connect(token);
-  customElements.define("tab-room", class extends HTMLElement {
-    connectedCallback() {
-      this.classList.add("room");
-      draw();
-    }
-  });
+  customElements.define(
+    "tab-room",
+    class extends HTMLElement {
+      connectedCallback() {
+        this.classList.add("room");
+        draw();
+      }
+    },
+  );
 }

@@ -1,7 +1,7 @@
 // Starts the page and its worker.
 import init, { start } from "./quorumscope_web.js";
 
-const sibling = name => new URL(name, import.meta.url).href;
+const sibling = (name) => new URL(name, import.meta.url).href;
 
 /** Downloads and compiles the module. Some servers omit the MIME type that streaming needs. */
 export async function compileApp() {
@@ -22,12 +22,12 @@ function startWorker() {
 /** Forwards files to analysis.html, except one trace, lesson or scenario. Off in live mode, to keep the recording. */
 function watchFiles() {
   let redispatched;
-  const openTrace = file => {
+  const openTrace = (file) => {
     redispatched = new DragEvent("drop", { dataTransfer: new DataTransfer() });
     redispatched.dataTransfer.items.add(file);
     dispatchEvent(redispatched);
   };
-  const divert = event => {
+  const divert = (event) => {
     const source = event.dataTransfer ?? event.target;
     const files = [...(source.files ?? [])];
     const isOurs = files.length === 1 && /\.(qs-trace|toml)$/.test(files[0].name);
@@ -35,10 +35,10 @@ function watchFiles() {
     event.preventDefault();
     event.stopImmediatePropagation();
     // Dropped directories are only accessible during the event.
-    const entries = [...(source.items ?? [])].map(item => item.webkitGetAsEntry());
+    const entries = [...(source.items ?? [])].map((item) => item.webkitGetAsEntry());
     if (event.type === "change") source.value = "";
     import("../analysis/files.js").then(
-      analysis => analysis.forwardFiles(files, entries, openTrace),
+      (analysis) => analysis.forwardFiles(files, entries, openTrace),
       () => openTrace(files[0]),
     );
   };
@@ -51,9 +51,13 @@ function openPresenter() {
   try {
     stored = sessionStorage.getItem("quorumscope.live");
   } catch {}
-  const token = [location.hash, stored].map(fragment => /^#live=.*&token=([^&]+)/.exec(fragment)?.[1]).find(Boolean);
+  const token = [location.hash, stored].map((fragment) => /^#live=.*&token=([^&]+)/.exec(fragment)?.[1]).find(Boolean);
   // If presenter.js fails to load, the page still works.
-  if (token && window === top) import("./presenter.js").then(presenter => presenter.open(token), () => {});
+  if (token && window === top)
+    import("./presenter.js").then(
+      (presenter) => presenter.open(token),
+      () => {},
+    );
 }
 
 /** Starting the page clears the body. Puts the still image back until the worker has opened the first screen's run. */

@@ -3,7 +3,7 @@
 let module;
 let attempts = 0;
 /** Throws the HTTP error status, if any. `./run` returns 503 until it has built the module. */
-const throwStatus = async error => {
+const throwStatus = async (error) => {
   const response = await fetch(new URL("quorumscope_traces.js", import.meta.url), { method: "HEAD" });
   throw response.ok ? error : response.status;
 };
@@ -12,7 +12,7 @@ const load = async () => {
   await bindings.default();
   return bindings;
 };
-const withModule = async call => {
+const withModule = async (call) => {
   try {
     module ??= load();
     return call(await module);
@@ -23,9 +23,9 @@ const withModule = async call => {
   }
 };
 
-export const read = text => withModule(traces => traces.read(text));
+export const read = (text) => withModule((traces) => traces.read(text));
 export const write = (protocol, name, scenario, records) => {
   // `records` is a view of the page's memory. It becomes invalid if that memory grows while the module loads.
   const copy = records.slice();
-  return withModule(traces => traces.write(protocol, name, scenario, copy));
+  return withModule((traces) => traces.write(protocol, name, scenario, copy));
 };

@@ -7,7 +7,9 @@ let onResponse = (_response) => {};
 let failure = null;
 worker.onmessage = ({ data }) => onResponse(data);
 worker.onerror = ({ message = "map/worker.js did not load" }) => {
-  failure = { error: state.frame ? `the engine has stopped: save or share the run, then reload (${message})` : message };
+  failure = {
+    error: state.frame ? `the engine has stopped: save or share the run, then reload (${message})` : message,
+  };
   onResponse(failure);
 };
 

@@ -8,7 +8,9 @@ export const readNote = (fragment) => (new URLSearchParams(fragment.slice(1)).ge
 
 /** Encodes a run. The compression has a checksum, so a truncated or corrupt link is rejected. */
 export async function writeLink(text, at) {
-  const packed = await new Response(new Blob([text]).stream().pipeThrough(new CompressionStream("deflate"))).arrayBuffer();
+  const packed = await new Response(
+    new Blob([text]).stream().pipeThrough(new CompressionStream("deflate")),
+  ).arrayBuffer();
   const base64 = btoa(Array.from(new Uint8Array(packed), (byte) => String.fromCharCode(byte)).join(""));
   return `#run=${base64.replaceAll("+", "-").replaceAll("/", "_").replaceAll("=", "")}&at=${at}`;
 }
@@ -29,7 +31,9 @@ export async function readLink(fragment, lessons, maxBytes) {
 
 /** Decompresses up to just over `maxBytes`, so the engine rejects oversized text. */
 async function unpack(base64, maxBytes) {
-  const packed = Uint8Array.from(atob(base64.replaceAll("-", "+").replaceAll("_", "/")), (letter) => letter.charCodeAt(0));
+  const packed = Uint8Array.from(atob(base64.replaceAll("-", "+").replaceAll("_", "/")), (letter) =>
+    letter.charCodeAt(0),
+  );
   const stream = new Blob([packed]).stream().pipeThrough(new DecompressionStream("deflate"));
   const reader = stream.pipeThrough(new TextDecoderStream()).getReader();
   let text = "";

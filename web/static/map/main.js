@@ -39,7 +39,10 @@ let queue = Promise.resolve();
 
 /** Queues a task. Only queued tasks may call the engine, so none sees a partially updated run. */
 function enqueue(task) {
-  queue = queue.then(task).catch((error) => notify(error.message)).then(redraw);
+  queue = queue
+    .then(task)
+    .catch((error) => notify(error.message))
+    .then(redraw);
 }
 
 /** Calls the engine, passes the result to `onResult`, then updates `state`. */
@@ -71,7 +74,9 @@ async function load(text, { at = 0, playing = false, keep = false, errorPrefix =
   const onSetup = (json) => {
     const setup = JSON.parse(json);
     const seekTarget = Math.max(at, setup.start);
-    const picks = setup.questions.filter((it) => it.at < seekTarget).map((_, index) => (keep ? state.picks[index] : null) ?? -1);
+    const picks = setup.questions
+      .filter((it) => it.at < seekTarget)
+      .map((_, index) => (keep ? state.picks[index] : null) ?? -1);
     if (setup.shards !== state.setup?.shards) showView(setup.shards);
     Object.assign(state, { text, setup, seekTarget, playing, picks, frame: null, page: Math.max(0, picks.length - 1) });
     if (!keep) Object.assign(state, { selected: null, undo: [] });
@@ -81,7 +86,10 @@ async function load(text, { at = 0, playing = false, keep = false, errorPrefix =
     if (!keep) showNote("");
     if (!isEditingSeed) input("seed").value = setup.seed;
     if (!keep) $("settings").toggleAttribute("open", setup.questions.length === 0);
-    const [name, original] = [...scenarios].find(([, it]) => titleOf(it) === setup.name) ?? [setup.shards ? "shards" : "", text];
+    const [name, original] = [...scenarios].find(([, it]) => titleOf(it) === setup.name) ?? [
+      setup.shards ? "shards" : "",
+      text,
+    ];
     dropdown("scenario").value = name;
     const lessons = [...scenarios.keys()].filter((it) => it !== "shards");
     state.nextLesson = scenarios.get(lessons[lessons.indexOf(name) + 1]);
@@ -133,7 +141,12 @@ async function seek(at) {
 /** Saves the run in the URL. */
 async function updateUrl() {
   const lesson = [...scenarios].find(([, it]) => it === state.text)?.[0];
-  history.replaceState(null, "", (lesson ? `#lesson=${lesson}` : await writeLink(state.text, state.seekTarget ?? state.frame.time)) + writeNote(state.note));
+  history.replaceState(
+    null,
+    "",
+    (lesson ? `#lesson=${lesson}` : await writeLink(state.text, state.seekTarget ?? state.frame.time)) +
+      writeNote(state.note),
+  );
 }
 
 async function openLink(fragment) {
@@ -203,7 +216,8 @@ async function advance() {
   const seeks = state.seekTarget !== null;
   const end = seeks ? Math.min(state.seekTarget, barrier()) : state.clock;
   try {
-    if (state.stopsAtMark && (seeks || state.playing)) await call("step", [Math.min(end, state.frame.time + (seeks ? STRIDE_MS : MAX_LAG_MS))]);
+    if (state.stopsAtMark && (seeks || state.playing))
+      await call("step", [Math.min(end, state.frame.time + (seeks ? STRIDE_MS : MAX_LAG_MS))]);
     else if (seeks || state.playing) await call("runUntil", [end, SLICE_MS]);
   } catch (error) {
     Object.assign(state, { playing: false, seekTarget: null });
@@ -246,7 +260,12 @@ function drawPanels() {
 const TURNS = [drawPicture, log.draw, drawPicture, drawProcedure, drawPicture, log.draw, drawPicture, drawPanels];
 
 function draw(slow) {
-  const takesTurns = state.playing && state.seekTarget === null && !state.setup.shards && picture.plan?.spacious === false && !hasOutcome;
+  const takesTurns =
+    state.playing &&
+    state.seekTarget === null &&
+    !state.setup.shards &&
+    picture.plan?.spacious === false &&
+    !hasOutcome;
   if (takesTurns) TURNS[turn](TURN_ENTRIES);
   else for (const drawPart of new Set(TURNS)) drawPart(log.MAX_ENTRIES);
   turn = takesTurns ? (turn + 1) % TURNS.length : 0;
@@ -261,14 +280,24 @@ function draw(slow) {
 
 function appendLog(entries) {
   log.append(entries);
-  if (timeline.append(entries) && state.stopsAtMark) Object.assign(state, { stopsAtMark: false, playing: false, seekTarget: null });
+  if (timeline.append(entries) && state.stopsAtMark)
+    Object.assign(state, { stopsAtMark: false, playing: false, seekTarget: null });
   const rejection = entries.findLast(({ kind }) => kind === "rejection");
   if (rejection && state.seekTarget === null) notify(rejection.text);
 }
 
 function drawTransport({ over }, slow) {
   timeline.draw(state, isRunning());
-  const pace = state.seekTarget !== null ? "computing" : over ? "ended" : slow ? "slow motion" : state.playing ? "playing" : "paused";
+  const pace =
+    state.seekTarget !== null
+      ? "computing"
+      : over
+        ? "ended"
+        : slow
+          ? "slow motion"
+          : state.playing
+            ? "playing"
+            : "paused";
   if ($("map").dataset.pace !== pace) $("map").dataset.pace = $("pace").textContent = pace;
   $("undo").toggleAttribute("disabled", state.undo.length === 0);
 }
@@ -284,7 +313,8 @@ function showView(hasShards) {
 
 function showTab(tab) {
   $("map").dataset.tab = tab;
-  for (const button of $("tabs").querySelectorAll("button")) button.setAttribute("aria-pressed", String(button.dataset.tab === tab));
+  for (const button of $("tabs").querySelectorAll("button"))
+    button.setAttribute("aria-pressed", String(button.dataset.tab === tab));
 }
 
 function select(name) {
@@ -308,7 +338,8 @@ const COMMANDS = {
     const wasRunning = isRunning();
     if (!wasRunning) passQuestion();
     // Pausing also cancels a seek, except for cluster startup.
-    if (state.seekTarget !== null && wasRunning) state.seekTarget = state.frame.time < state.setup.start ? state.setup.start : null;
+    if (state.seekTarget !== null && wasRunning)
+      state.seekTarget = state.frame.time < state.setup.start ? state.setup.start : null;
     Object.assign(state, { clock: state.frame.time, playing: !wasRunning, stopsAtMark: false });
   },
   "step-back": () => goBack(timeline.eventBefore(state.frame.time)),
@@ -359,7 +390,10 @@ const COMMANDS = {
   },
   /** Advances a lesson: question, run, answer, next page. */
   forward() {
-    const { page, setup: { questions } } = state;
+    const {
+      page,
+      setup: { questions },
+    } = state;
     const now = panels.phase(state);
     if (now === "asked") return COMMANDS.predict(-1);
     if (now === "running") return void Object.assign(state, { playing: false, seekTarget: questions[page].by });
@@ -388,7 +422,9 @@ const COMMANDS = {
   async "copy-link"(note) {
     showNote(note);
     await updateUrl();
-    notify((await copyUrl()) ? "link copied. It opens this run." : "could not copy the link. Copy it from the address bar.");
+    notify(
+      (await copyUrl()) ? "link copied. It opens this run." : "could not copy the link. Copy it from the address bar.",
+    );
   },
   closeNote() {
     showNote("");
@@ -405,12 +441,16 @@ const FIELDS = {
     dropdown("topology").value = state.layout.topology;
     return change("topology", `"${value}"`);
   },
-  seed: ({ value }) => (/^\d+$/.test(value) ? change("seed", Number(value)) : notify("the seed must be a whole number, such as 7")),
+  seed: ({ value }) =>
+    /^\d+$/.test(value) ? change("seed", Number(value)) : notify("the seed must be a whole number, such as 7"),
   rule: ({ value }) => ($("rule-says").textContent = rules.get(value)),
   seek: ({ value }) => seek(Number(value)),
   async file({ file }) {
     input("file").value = "";
-    if (file) await begin(await file.slice(0, maxBytes + 1).text(), { errorPrefix: `the file ${file.name} cannot be opened: ` });
+    if (file)
+      await begin(await file.slice(0, maxBytes + 1).text(), {
+        errorPrefix: `the file ${file.name} cannot be opened: `,
+      });
   },
 };
 
@@ -449,7 +489,8 @@ function onClick({ target, detail }) {
 /** Moves focus between nodes on arrow keys. The shell handles other keys. */
 function onKey(event) {
   const { key, target } = event;
-  if (event.ctrlKey || event.metaKey || event.altKey || event.shiftKey || !(key in ARROWS && target.matches(".site"))) return;
+  if (event.ctrlKey || event.metaKey || event.altKey || event.shiftKey || !(key in ARROWS && target.matches(".site")))
+    return;
   picture.moveFocus(target, ARROWS[key]);
   event.preventDefault();
 }
@@ -466,12 +507,19 @@ async function start() {
   [scenarios, rules, maxBytes] = [new Map([...lessons, ["shards", sharded]]), new Map(lists.flat()), bytes];
   ruleNames = lists.map((list) => list.map(([name]) => name));
   const lesson = ([name, text], index) => html`<option value="${name}">${index + 1}. ${titleOf(text)}</option>`;
-  write(dropdown("scenario"), html`<option value="">Free play: agents</option><option value="shards">Free play: shards</option>${lessons.map(lesson)}`);
+  write(
+    dropdown("scenario"),
+    html`<option value="">Free play: agents</option><option value="shards">Free play: shards</option>${lessons.map(lesson)}`,
+  );
   await openLink(location.hash);
   $("not-started").remove();
   $("map").hidden = false;
   $("slow").before(timeline.buttons());
-  for (const [name, value] of [["link", "run"], ["offers", "save-scenario"]]) document.querySelector("shell-header").setAttribute(name, value);
+  for (const [name, value] of [
+    ["link", "run"],
+    ["offers", "save-scenario"],
+  ])
+    document.querySelector("shell-header").setAttribute(name, value);
   draw();
 
   const on = (type, listener) => {
@@ -490,7 +538,8 @@ async function start() {
   for (const type of ["themechange", "input"]) addEventListener(type, redraw);
   on("pointerdown", (event) => dragAgent(event, picture, onDrop));
   on("change", onChange);
-  for (const type of ["input", "change", "blur"]) input("seed").addEventListener(type, () => (isEditingSeed = type === "input"));
+  for (const type of ["input", "change", "blur"])
+    input("seed").addEventListener(type, () => (isEditingSeed = type === "input"));
   on("hashchange", () => enqueue(() => openLink(location.hash)));
   new ResizeObserver(() => {
     if (state.setup.shards) return;

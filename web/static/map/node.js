@@ -8,8 +8,14 @@ export const SHAPES = {
 };
 /** The length of each outline. */
 const LENGTHS = { voter: 252, observer: 267, edge: 258 };
-const MARKS = { crown: "M-17-49-20-70-9-61 0-75 9-61 20-70 17-49Z", off: "M-26-26 26 26M26-26-26 26", paused: "M-11-20V20M11-20V20" };
-const PATHS = Object.fromEntries(Object.entries({ ...SHAPES, ...MARKS }).map(([name, path]) => [name, new Path2D(path)]));
+const MARKS = {
+  crown: "M-17-49-20-70-9-61 0-75 9-61 20-70 17-49Z",
+  off: "M-26-26 26 26M26-26-26 26",
+  paused: "M-11-20V20M11-20V20",
+};
+const PATHS = Object.fromEntries(
+  Object.entries({ ...SHAPES, ...MARKS }).map(([name, path]) => [name, new Path2D(path)]),
+);
 /** The badge glyph, badge colour and outline style for each node status. */
 const STATUSES = {
   suspect: ["?", "warn", { stroke: "warn", width: 7, dash: [13, 8] }],
@@ -36,7 +42,11 @@ export function paintNode(context, theme, { x, y, size, spacious }, { name, kind
   const fill = (path, colour) => Object.assign(context, { fillStyle: theme[colour] }).fill(PATHS[path]);
   const text = (label, colour, weight, pixels, [left, top]) => {
     const font = `${weight} ${(pixels * 100) / size}px ${theme.font}`;
-    Object.assign(context, { fillStyle: theme[colour], font, textAlign: "center" }).fillText(label, left, top + (pixels * 36) / size);
+    Object.assign(context, { fillStyle: theme[colour], font, textAlign: "center" }).fillText(
+      label,
+      left,
+      top + (pixels * 36) / size,
+    );
   };
   context.setTransform(...[size / 100, 0, 0, size / 100, x, y].map((it) => it * devicePixelRatio));
   // This box contains the whole node and overlaps no other node's box.
@@ -53,12 +63,19 @@ export function paintNode(context, theme, { x, y, size, spacious }, { name, kind
   if (gauge > 0) line(kind, "warn", spacious ? 11 : 18, [LENGTHS[kind] * gauge, LENGTHS[kind]]);
   if (power !== "on") line(power, power === "off" ? "bad" : "ink", 6, [], "round");
   else if (leads) fill("crown", "accent");
-  if (power === "on" && size >= 22) text(name, "ink", spacious ? 660 : 520, Math.max(9, spacious ? size / 4 : Math.min(13, size * 0.32)), [0, 0]);
+  if (power === "on" && size >= 22)
+    text(name, "ink", spacious ? 660 : 520, Math.max(9, spacious ? size / 4 : Math.min(13, size * 0.32)), [0, 0]);
   if (glyph) {
     const radius = Math.min(36, Math.max(18, 650 / size));
     const [left, top] = [64 - radius, radius - 48];
     context.beginPath();
-    context.roundRect(left - radius, top - radius, 2 * radius, 2 * radius, status === "quarantined" ? radius / 4 : radius);
+    context.roundRect(
+      left - radius,
+      top - radius,
+      2 * radius,
+      2 * radius,
+      status === "quarantined" ? radius / 4 : radius,
+    );
     Object.assign(context, { fillStyle: theme[badge] }).fill();
     text(glyph, "stage", 800, (radius * size) / 76, [left, top]);
   }

@@ -19,7 +19,11 @@ export const seconds = (ms) => `${(ms / 1000).toFixed(3)} s`;
 export const hue = (agent) => [1, 3, 4, 6, 5, 2][(agent - 1) % 6];
 const sentence = (text) => (/^[a-z]\d/.test(text) ? text : text[0].toUpperCase() + text.slice(1));
 const phi = (tenths) => `φ ${(tenths / 10).toFixed(1)}`;
-const listNodes = (nodes) => nodes.slice(0, 6).map((node) => `n${node}`).join(", ") + (nodes.length > 6 ? ` and ${nodes.length - 6} more` : "");
+const listNodes = (nodes) =>
+  nodes
+    .slice(0, 6)
+    .map((node) => `n${node}`)
+    .join(", ") + (nodes.length > 6 ? ` and ${nodes.length - 6} more` : "");
 
 /** Returns a node's label, which shows its most important state. */
 export function nodeLabel({ kind, status, power, level, leased, leads: [cluster, data] }) {
@@ -36,17 +40,20 @@ export function roleLabel({ count, writes }, role, terse) {
   return { holder, pending: "no host", standby: "standby", target: "arrives", leaving: "leaves" }[role];
 }
 
-export const entry = ({ time, kind, text }) => html`<li data-kind="${kind}"><time>${seconds(time)}</time><span>${sentence(text)}</span></li>`;
+export const entry = ({ time, kind, text }) =>
+  html`<li data-kind="${kind}"><time>${seconds(time)}</time><span>${sentence(text)}</span></li>`;
 
 export const invariants = ({ violation }) =>
   violation
     ? html`<span class="bad"><i>✕</i> <span>An invariant is </span>violated</span>`
     : html`<span class="ok"><i>✓</i> <span>All </span>invariants<span> hold</span></span>`;
 
-export const notice = (text) => html`<div class="notice"><span>${sentence(text)}</span><button data-do="dismiss">Close</button></div>`;
+export const notice = (text) =>
+  html`<div class="notice"><span>${sentence(text)}</span><button data-do="dismiss">Close</button></div>`;
 
 /** Renders a link's note. */
-export const note = (text) => html`<div class="from-link" data-testid="shared-note"><span>${text}</span><button data-do="closeNote">Close</button></div>`;
+export const note = (text) =>
+  html`<div class="from-link" data-testid="shared-note"><span>${text}</span><button data-do="closeNote">Close</button></div>`;
 
 // Progress bar below the picture
 
@@ -75,7 +82,10 @@ export function procedure({ frame, setup, selected }) {
   const rank = (it) => (selected === `a${it.agent}` ? 2e6 : 0) + (it.outcome ? it.changed : 1e6);
   const it = frame.procedures.reduce((best, other) => (!best || rank(other) > rank(best) ? other : best), null);
   // Lessons show no hint.
-  if (!it) return setup.questions.length > 0 ? "" : html`<p class="hint">Select a node and pull its plug, or drag an agent to another node.</p>`;
+  if (!it)
+    return setup.questions.length > 0
+      ? ""
+      : html`<p class="hint">Select a node and pull its plug, or drag an agent to another node.</p>`;
   const times = it.steps.map(([, time]) => time).filter((time) => time !== null);
   const [first, last] = [Math.min(...times), Math.max(...times)];
   const current = it.steps.findLastIndex(([, time]) => time === last);
@@ -107,14 +117,20 @@ export const WELCOME = html`<p>Each agent is a WebAssembly program that counts.
 /** Renders the guide. `greeting` is the fallback text. */
 export function guide(state, rules, greeting) {
   const { setup, frame } = state;
-  const failure = frame.violation && html`<div class="why failure"><h2>Invariant violated</h2>
+  const failure =
+    frame.violation &&
+    html`<div class="why failure"><h2>Invariant violated</h2>
     <p>${sentence(frame.violation[0])}.</p><p class="cite">${frame.violation[1]}</p></div>`;
-  const off = setup.without.length > 0 && html`${setup.without.map((rule) => html`<p class="note"><b>${rule}</b> is disabled. The rule: ${rules.get(rule)}</p>`)}
+  const off =
+    setup.without.length > 0 &&
+    html`${setup.without.map((rule) => html`<p class="note"><b>${rule}</b> is disabled. The rule: ${rules.get(rule)}</p>`)}
     <div class="actions">${!frame.over && frame.time < frame.end && html`<button data-do="finish">Skip to the end</button>`}
     <button data-do="allRules">Run with all rules</button></div>`;
   const expectation = (text, at) =>
     html`<li class="${{ true: "ok", false: "bad" }[frame.met[at]]}"><i>${{ true: "✓", false: "✕" }[frame.met[at]] ?? "…"}</i> ${text}</li>`;
-  const expectations = setup.expectations.length > 0 && html`<h2>Expectations</h2><ul id="expectations">${setup.expectations.map(expectation)}</ul>`;
+  const expectations =
+    setup.expectations.length > 0 &&
+    html`<h2>Expectations</h2><ul id="expectations">${setup.expectations.map(expectation)}</ul>`;
   const welcome = !off && !expectations && !setup.about && greeting;
   if (setup.questions.length > 0) return html`${failure}${off}${question(state)}`;
   return html`<h2 class="name">${setup.name || "A scenario"}</h2>${failure}${setup.about && html`<p>${setup.about}</p>`}${off}
@@ -129,12 +145,21 @@ export function phase({ setup: { questions }, frame, page, picks }) {
 
 /** Renders a lesson page with the laboratory's markup and wording (`parts/learn.rs`). */
 function question(state) {
-  const { setup: { name, questions }, frame, page, picks, altered, nextLesson } = state;
+  const {
+    setup: { name, questions },
+    frame,
+    page,
+    picks,
+    altered,
+    nextLesson,
+  } = state;
   const [it, picked, answer, now] = [questions[page], picks[page], frame.answers[page], phase(state)];
   const mark = (index) => now === "answered" && (index === answer ? "ok" : index === picked && "bad");
   const choice = (label, index) => html`<button data-do="predict" data-with="${index}" class="${mark(index)}"
     aria-pressed="${String(index === picked)}" aria-disabled="${String(now !== "asked")}">${label}</button>`;
-  const why = altered ? "This run differs from the lesson's. See the log for what happened." : answer !== null && it.why;
+  const why = altered
+    ? "This run differs from the lesson's. See the log for what happened."
+    : answer !== null && it.why;
   const verdict = html`<p class="verdict" id="answer"><b>${it.verdicts.at(answer ?? -1).at(picked ?? -1)}</b> ${why}
     ${it.source && html`<cite>${it.source}</cite>`}</p>`;
   const next = page + 1 < questions.length ? "Next" : nextLesson ? "Next lesson" : "Free play";
@@ -148,8 +173,10 @@ function question(state) {
 
 // Inspector. The facts change every frame, so the controls are rendered separately.
 
-export const values = (rows) => html`<dl class="values">${rows.map(([name, value]) => html`<dt>${name}</dt><dd>${value}</dd>`)}</dl>`;
-export const button = (label, step, danger) => html`<button data-step="${step}" class="${danger && "danger"}">${label}</button>`;
+export const values = (rows) =>
+  html`<dl class="values">${rows.map(([name, value]) => html`<dt>${name}</dt><dd>${value}</dd>`)}</dl>`;
+export const button = (label, step, danger) =>
+  html`<button data-step="${step}" class="${danger && "danger"}">${label}</button>`;
 
 /** Returns the selection's markup: `[facts, actions, reasons]`. */
 export function inspector(state) {
@@ -165,13 +192,17 @@ export function inspector(state) {
 const LEGEND = legend();
 
 function legend() {
-  const shape = (kind, more = html``) => html`<svg viewBox="-50 -50 100 100" aria-hidden="true"><path d="${SHAPES[kind]}"/>${more}</svg>`;
+  const shape = (kind, more = html``) =>
+    html`<svg viewBox="-50 -50 100 100" aria-hidden="true"><path d="${SHAPES[kind]}"/>${more}</svg>`;
   const chip = (role) => html`<span class="agent" data-role="${role}" data-hue="1"><b>a1</b></span>`;
   const rows = [
     [shape("voter"), "A voter stores the cluster log and the data log. A crown marks the cluster leader."],
     [shape("observer"), "An observer has no vote and hosts agents."],
     [shape("edge"), "An edge node hosts agents near the clients."],
-    [shape("observer", html`<path class="gauge" pathLength="8" stroke-dasharray="5 8" d="${SHAPES.observer}"/>`), "φ fills while a node is silent. Lines show who probes whom."],
+    [
+      shape("observer", html`<path class="gauge" pathLength="8" stroke-dasharray="5 8" d="${SHAPES.observer}"/>`),
+      "φ fills while a node is silent. Lines show who probes whom.",
+    ],
     [chip("holder"), "An agent, with its count."],
     [chip("standby"), "A standby, ready to take over."],
   ];
@@ -180,7 +211,9 @@ function legend() {
 
 function inspectNode({ frame, layout }, id) {
   const [{ status, power, phi: level, lease }, { kind, zone, room }] = [frame.nodes[id - 1], layout.sites[id - 1]];
-  const copies = frame.agents.filter((agent) => agent.copies.some(([node]) => node === id)).map((agent) => `a${agent.id}`);
+  const copies = frame.agents
+    .filter((agent) => agent.copies.some(([node]) => node === id))
+    .map((agent) => `a${agent.id}`);
   const facts = values([
     ["machine", { on: "running", paused: "paused", off: "powered off" }[power]],
     ["committed status", status],
@@ -196,13 +229,20 @@ function inspectNode({ frame, layout }, id) {
     status === "up" && kind !== "voter" && button("Promote to voter", `promote = "n${id}"`),
     kind === "voter" && [button("Demote", `demote = "n${id}"`), button("Wipe its disk", `lose-disk = "n${id}"`, true)],
   ];
-  return [html`<h2 class="name">n${id} <small>${kind} in z${zone}</small></h2>${facts}`, html`<div class="actions">${actions}</div>`, ""];
+  return [
+    html`<h2 class="name">n${id} <small>${kind} in z${zone}</small></h2>${facts}`,
+    html`<div class="actions">${actions}</div>`,
+    "",
+  ];
 }
 
 function inspectArea({ frame, layout, selected }, zones) {
   const nodes = frame.nodes.filter((_, at) => zones.includes(layout.sites[at].zone));
   const voters = layout.sites.filter(({ kind }) => kind === "voter");
-  const [off, cut] = [nodes.filter(({ power }) => power === "off").length, layout.cuts.some((it) => zones.every((zone) => it.includes(zone)))];
+  const [off, cut] = [
+    nodes.filter(({ power }) => power === "off").length,
+    layout.cuts.some((it) => zones.every((zone) => it.includes(zone))),
+  ];
   const word = selected[0] === "z" ? "zone" : "region";
   const facts = values([
     ["powered on", `${nodes.length - off} of ${nodes.length} nodes`],
@@ -215,13 +255,24 @@ function inspectArea({ frame, layout, selected }, zones) {
     off > 0 && button("Restore power", `restart = "${selected}"`),
     word === "zone" && button("Start an agent here", `start = { zone = "${selected}" }`),
   ];
-  return [html`<h2 class="name">${selected} <small>${word}</small></h2>${facts}`, html`<div class="actions">${actions}</div>`, ""];
+  return [
+    html`<h2 class="name">${selected} <small>${word}</small></h2>${facts}`,
+    html`<div class="actions">${actions}</div>`,
+    "",
+  ];
 }
 
 function inspectAgent({ why, layout }, agent) {
   const holder = agent.copies.find(([, role]) => role === "holder")?.[0];
-  const facts = values([["count", agent.count], ["epoch", agent.epoch], ["writes", agent.writes ?? "no client"], ["reads", agent.reads ?? "no client"]]);
-  const targets = layout.sites.map(({ room }, at) => room > 0 && html`<option value="n${at + 1}">to n${at + 1}</option>`);
+  const facts = values([
+    ["count", agent.count],
+    ["epoch", agent.epoch],
+    ["writes", agent.writes ?? "no client"],
+    ["reads", agent.reads ?? "no client"],
+  ]);
+  const targets = layout.sites.map(
+    ({ room }, at) => room > 0 && html`<option value="n${at + 1}">to n${at + 1}</option>`,
+  );
   const actions = html`<div class="actions">
     <span class="pick"><select id="target" name="target-a${agent.id}" aria-label="Target node"><option value="">to any</option>${targets}</select></span>
     <span class="pick"><select id="mode" aria-label="Migration mode"><option>live</option><option>stop-start</option></select></span>
@@ -232,13 +283,18 @@ function inspectAgent({ why, layout }, agent) {
 
 function reasons(why, holder) {
   if (!why.here) return "";
-  const moved = why.moved.length > 0 && html`<div class="why" id="why-moved"><h2>Why did it move?</h2><ol class="entries">${why.moved.map(entry)}</ol></div>`;
+  const moved =
+    why.moved.length > 0 &&
+    html`<div class="why" id="why-moved"><h2>Why did it move?</h2><ol class="entries">${why.moved.map(entry)}</ol></div>`;
   return html`<div class="why" id="why-here"><h2>${holder ? "Why is it here?" : "Why does it have no host?"}</h2>
     <p>${sentence(why.here.text)}.</p><p class="cite"><time>at ${seconds(why.here.time)}</time></p>${why.judgement && judgement(why.judgement)}</div>${moved}`;
 }
 
 function judgement({ scores, others, filtered }) {
-  const row = ([node, [data, zone, affinity, load, copies]]) => html`<tr><th scope="row">n${node}${copies > 0 && "*"}</th>
+  const row = ([
+    node,
+    [data, zone, affinity, load, copies],
+  ]) => html`<tr><th scope="row">n${node}${copies > 0 && "*"}</th>
     ${[data, zone, affinity, load, data + zone + affinity + load].map((points) => html`<td>${points || "·"}</td>`)}</tr>`;
   const heads = ["node", "data", "zone", "affinity", "load", "sum"].map((name) => html`<th scope="col">${name}</th>`);
   return html`${scores.length > 0 && html`<table class="scores"><caption>The scores when n${scores[0][0]} got its copy</caption><thead><tr>${heads}</tr></thead><tbody>${scores.map(row)}</tbody></table>`}

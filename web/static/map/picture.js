@@ -22,7 +22,9 @@ export function arrange(sites, regions, width, height) {
   let left = -wide;
   const zones = order.map((id, index) => {
     left += wide + gap * (borders[index] ? 2 : 1);
-    const tiers = KINDS.map((kind) => range(sites.length).filter((at) => sites[at].zone === id && sites[at].kind === kind));
+    const tiers = KINDS.map((kind) =>
+      range(sites.length).filter((at) => sites[at].zone === id && sites[at].kind === kind),
+    );
     return { id, x: left, y: top, width: wide, height: height - top - gap, tiers };
   });
 
@@ -54,7 +56,12 @@ export function arrange(sites, regions, width, height) {
   // Agent replicas go below their node: stacked if the height allows, otherwise side by side.
   const tall = !spacious ? 15 : size >= 60 ? 26 : 20;
   const stacked = spacious && down - size - 24 >= capacity * (tall + 3);
-  const chip = { width: spacious ? Math.min(tall * 3.8, across - 6) : Math.min(26, across), height: tall, stacked, row: across - 4 };
+  const chip = {
+    width: spacious ? Math.min(tall * 3.8, across - 6) : Math.min(26, across),
+    height: tall,
+    stacked,
+    row: across - 4,
+  };
   const bands = regions.map((members) => {
     const own = zones.filter(({ id }) => members.includes(id));
     return { x: own[0].x, y: gap - 3, width: own.at(-1).x + wide - own[0].x, height: 24 };
@@ -65,7 +72,8 @@ export function arrange(sites, regions, width, height) {
 /** Returns a link's path. Within a row, it arcs over other nodes. */
 function curve(from, to) {
   const [x1, y1, x2, y2] = [from.x, from.y, to.x, to.y].map(Math.round);
-  if (y1 === y2) return `M${x1} ${y1}Q${(x1 + x2) / 2} ${y1 - Math.min(130, y1 * 0.7, Math.abs(x2 - x1) * 0.26)} ${x2} ${y2}`;
+  if (y1 === y2)
+    return `M${x1} ${y1}Q${(x1 + x2) / 2} ${y1 - Math.min(130, y1 * 0.7, Math.abs(x2 - x1) * 0.26)} ${x2} ${y2}`;
   return `M${x1} ${y1}C${x1} ${(y1 + y2) / 2} ${x2} ${(y1 + y2) / 2} ${x2} ${y2}`;
 }
 
@@ -102,7 +110,9 @@ export class Picture {
     this.layout = layout;
     this.regions = regions;
     this.version++;
-    ifChanged(this.root, JSON.stringify([layout.sites, regions, width, height, displayKey()]), () => this.build(width, height));
+    ifChanged(this.root, JSON.stringify([layout.sites, regions, width, height, displayKey()]), () =>
+      this.build(width, height),
+    );
   }
 
   build(width, height) {
@@ -110,10 +120,18 @@ export class Picture {
     this.plan = arrange(sites, this.regions, width, height);
     const { zones, bands, nodes, size, spacious, chip } = this.plan;
     const focused = this.root.contains(document.activeElement) && document.activeElement.getAttribute("data-pick");
-    const node = ({ kind }, at, area) => `<button class="site" data-kind="${kind}" data-pick="n${at + 1}" tabindex="${at ? -1 : 0}"
+    const node = (
+      { kind },
+      at,
+      area,
+    ) => `<button class="site" data-kind="${kind}" data-pick="n${at + 1}" tabindex="${at ? -1 : 0}"
       style="margin:${nodes[at].y - area.y - size / 2}px 0 0 ${nodes[at].x - area.x - size / 2}px">${spacious ? "<span></span>" : ""}</button>`;
     // Use margins, because every positioned element adds work to every frame.
-    const group = (area) => `<div class="sites" style="${box(area)}">${area.tiers.flat().map((at) => node(sites[at], at, area)).join("")}</div>`;
+    const group = (area) =>
+      `<div class="sites" style="${box(area)}">${area.tiers
+        .flat()
+        .map((at) => node(sites[at], at, area))
+        .join("")}</div>`;
     this.root.className = `${spacious ? "roomy" : "dense"} ${size < 22 ? "tiny" : size < 44 ? "small" : ""}`;
     this.root.style.cssText = `--size:${size}px;--chip:${chip.height}px`;
     this.root.innerHTML = `
@@ -138,9 +156,14 @@ export class Picture {
       const whole = (length) => Math.round(length * devicePixelRatio) / devicePixelRatio;
       const { x, y, width, height } = zones[index];
       const area = { x: whole(x), y: whole(y), width: whole(width), height: whole(height) };
-      Object.assign(canvas, { style: box(area), width: Math.round(area.width * devicePixelRatio), height: Math.round(area.height * devicePixelRatio) });
+      Object.assign(canvas, {
+        style: box(area),
+        width: Math.round(area.width * devicePixelRatio),
+        height: Math.round(area.height * devicePixelRatio),
+      });
       const context = canvas.getContext("2d");
-      for (const at of zones[index].tiers.flat()) this.targets[at] = { context, x: nodes[at].x - area.x, y: nodes[at].y - area.y, size, spacious };
+      for (const at of zones[index].tiers.flat())
+        this.targets[at] = { context, x: nodes[at].x - area.x, y: nodes[at].y - area.y, size, spacious };
     });
     if (focused) this.root.querySelector(`[data-pick="${focused}"]`)?.focus();
   }
@@ -148,7 +171,12 @@ export class Picture {
   /** The box for replica `index` of `count` on a node. Node 0 is the corner for agents without a host. */
   slot(node, index, count) {
     const { nodes, size, spacious, chip } = this.plan;
-    if (node === 0) return { x: 20 + index * Math.min(104, (this.plan.width - 120) / count), y: this.plan.height - chip.height - 4, width: 100 };
+    if (node === 0)
+      return {
+        x: 20 + index * Math.min(104, (this.plan.width - 120) / count),
+        y: this.plan.height - chip.height - 4,
+        width: 100,
+      };
     const { x, y } = nodes[node - 1];
     if (!spacious) return { x: x - chip.width / 2 + index * 9, y: y + size * 0.22 + index * 9, width: chip.width };
     if (chip.stacked) return { x: x - chip.width / 2, y: y + size / 2 + index * (chip.height + 3), width: chip.width };
@@ -177,14 +205,29 @@ export class Picture {
       const text = nodeLabel({ kind, status, power, level, leased: lease > 0, leads: [first, second] });
       const name = this.plan.size < 40 && this.sites.length > 20 ? `${id}` : `n${id}`;
       const target = this.targets[id - 1];
-      paintNode(target.context, this.theme, target, { name, kind, status, power, gauge: level / MAX_PHI, leads: first });
+      paintNode(target.context, this.theme, target, {
+        name,
+        kind,
+        status,
+        power,
+        gauge: level / MAX_PHI,
+        leads: first,
+      });
       element.setAttribute("aria-pressed", chosen);
       element.setAttribute("aria-label", `Node n${id} ${text}, in z${zone}`);
       const label = element.firstChild;
       if (!label) return;
       label.textContent = power === "on" ? text : `n${id} ${text}`;
       const isBad = status === "down" || status === "quarantined";
-      label.dataset.tone = isBad ? "bad" : status === "suspect" || level >= 5 ? "warn" : first || power !== "on" ? "strong" : text === kind ? "plain" : "";
+      label.dataset.tone = isBad
+        ? "bad"
+        : status === "suspect" || level >= 5
+          ? "warn"
+          : first || power !== "on"
+            ? "strong"
+            : text === kind
+              ? "plain"
+              : "";
     });
   }
 
@@ -196,22 +239,31 @@ export class Picture {
         button.setAttribute("aria-pressed", selected === name);
         button.innerHTML = `<span>${word}</span> <b>${name}</b>${cut ? " <em>partitioned</em>" : ""}`;
       });
-    for (const [at, { id }] of this.plan.zones.entries()) draw(this.zones[at], this.zones[at].firstChild, "zone", `z${id}`, isCut(id));
-    for (const [at, band] of this.bands.entries()) draw(band, band, "region", `r${at + 1}`, this.regions[at].every(isCut));
+    for (const [at, { id }] of this.plan.zones.entries())
+      draw(this.zones[at], this.zones[at].firstChild, "zone", `z${id}`, isCut(id));
+    for (const [at, band] of this.bands.entries())
+      draw(band, band, "region", `r${at + 1}`, this.regions[at].every(isCut));
   }
 
   /** Draws the links. A large cluster redraws them at most every 2 s of playback. */
   drawLinks(frame, selected, playing) {
     const { sites, links, cuts, alone } = this.layout;
-    const path = (pairs) => pairs.map(([from, to]) => curve(this.plan.nodes[from - 1], this.plan.nodes[to - 1])).join("");
+    const path = (pairs) =>
+      pairs.map(([from, to]) => curve(this.plan.nodes[from - 1], this.plan.nodes[to - 1])).join("");
     const period = playing && !this.plan.spacious ? Math.floor(frame.time / 2000) : frame.time;
     if (!playing || period !== this.period) [this.period, this.linksVersion] = [period, this.version];
     ifChanged(this.wires[0], `${this.linksVersion} ${cuts} ${alone} ${selected}`, () => {
-      const pairs = [...new Map(links.map(([a, b]) => (a < b ? [a * 1000 + b, [a, b]] : [b * 1000 + a, [b, a]]))).values()];
-      const isSevered = ([a, b]) => alone.includes(a) || alone.includes(b) || cuts.some((cut) => cut.includes(sites[a - 1].zone) !== cut.includes(sites[b - 1].zone));
+      const pairs = [
+        ...new Map(links.map(([a, b]) => (a < b ? [a * 1000 + b, [a, b]] : [b * 1000 + a, [b, a]]))).values(),
+      ];
+      const isSevered = ([a, b]) =>
+        alone.includes(a) ||
+        alone.includes(b) ||
+        cuts.some((cut) => cut.includes(sites[a - 1].zone) !== cut.includes(sites[b - 1].zone));
       const whole = pairs.filter((pair) => !isSevered(pair));
       const own = whole.filter((pair) => pair.some((node) => selected === `n${node}`));
-      for (const [index, group] of [whole, pairs.filter(isSevered), own].entries()) this.wires[index].setAttribute("d", path(group));
+      for (const [index, group] of [whole, pairs.filter(isSevered), own].entries())
+        this.wires[index].setAttribute("d", path(group));
       this.wires[0].parentNode.style.setProperty("--strength", clamp(6 / Math.sqrt(pairs.length), 0.2, 1).toFixed(1));
     });
     const routes = frame.procedures.filter(({ to, from, outcome }) => to && to !== from && !outcome);

@@ -26,7 +26,8 @@ export function head({ frame, selected }) {
   const pick = (name) => html`data-pick="${name}" aria-pressed="${String(selected === name)}"`;
   const range = ([bounds, group]) =>
     html`<button ${pick(`s${bounds[0]}`)} data-hue="${hueOf(group)}" style="${position(bounds)}" aria-label="${group} in the map: ${slots(bounds)}">${group}</button>`;
-  const node = (up, at) => html`<button ${pick(`n${at + 1}`)} data-up="${String(up)}" aria-label="n${at + 1}${!up && ", powered off"}">n${at + 1}</button>`;
+  const node = (up, at) =>
+    html`<button ${pick(`n${at + 1}`)} data-up="${String(up)}" aria-label="n${at + 1}${!up && ", powered off"}">n${at + 1}</button>`;
   return html`<b>the map</b><div class="slots">${frame.ranges.map(range)}</div>${frame.up.map(node)}`;
 }
 
@@ -41,7 +42,8 @@ export function lanes({ frame }) {
   if (now < 0) written.clear();
   drawnAt = frame.time;
   const lane = ({ name, voters, leader, parts, keys }) => {
-    const part = ([bounds, word]) => html`<div data-part="${word}" style="${position(bounds)}">${word !== "served" && html`<em>${word}</em>`}</div>`;
+    const part = ([bounds, word]) =>
+      html`<div data-part="${word}" style="${position(bounds)}">${word !== "served" && html`<em>${word}</em>`}</div>`;
     const key = ([key, slot, revision]) => {
       if (written.get(name + key)?.[0] !== revision) written.set(name + key, [revision, now]);
       const [, since] = written.get(name + key);
@@ -61,9 +63,12 @@ export function procedure({ frame: { moving, clients, up } }) {
   if (!moving) return html`<p class="hint">Select a range of the map, and split or move it.${waiting}</p>`;
   const { range, from, to, driver, stage, outcome } = moving;
   const names = Object.keys(STAGES);
-  const step = (name, index) => html`<li data-state="${outcome || index < names.indexOf(stage) ? "reached" : name === stage ? "current" : "ahead"}">${name}</li>`;
+  const step = (name, index) =>
+    html`<li data-state="${outcome || index < names.indexOf(stage) ? "reached" : name === stage ? "current" : "ahead"}">${name}</li>`;
   const progress = up[driver - 1] ? STAGES[stage](moving) : "The global group's next leader continues the move.";
-  const description = { done: `g${to} serves them.`, rejected: `g${to} rejected them, and g${from} serves them again.` }[outcome] ?? progress;
+  const description =
+    { done: `g${to} serves them.`, rejected: `g${to} rejected them, and g${from} serves them again.` }[outcome] ??
+    progress;
   return html`<p><b>${slots(range)} from g${from} to g${to}</b> ${!outcome && html`<span class="quiet">n${driver} ${up[driver - 1] ? "coordinates" : "is off"}</span>`}</p>
     <ol>${names.map(step)}</ol><p class="doing">${description}${waiting}</p>`;
 }
@@ -77,16 +82,37 @@ export function inspector({ frame, selected }) {
   const [kind, id] = [selected?.[0], Number(selected?.slice(1))];
   const [bounds, owner] = (kind === "s" && frame.ranges.find(([[start]]) => start === id)) || [];
   const names = (predicate) => frame.groups.filter(predicate).map(({ name }) => name);
-  const panel = (title, word, facts, actions) => [html`<h2 class="name">${title} <small>${word}</small></h2>${values(facts)}`, html`<div class="actions">${actions}</div>`, ""];
+  const panel = (title, word, facts, actions) => [
+    html`<h2 class="name">${title} <small>${word}</small></h2>${values(facts)}`,
+    html`<div class="actions">${actions}</div>`,
+    "",
+  ];
   if (bounds) {
-    const serves = ({ name, parts }) => isShard(name) && parts.some(([[start, end], word]) => word === "served" && start <= bounds[0] && bounds[1] <= end);
+    const serves = ({ name, parts }) =>
+      isShard(name) &&
+      parts.some(([[start, end], word]) => word === "served" && start <= bounds[0] && bounds[1] <= end);
     const move = (to) => button(`Move to ${to}`, `move = ${id}\nto = "${to}"`);
-    const actions = [bounds[1] - id > 1 && button("Split in half", `split = ${(id + bounds[1]) >> 1}`), names(({ name }) => isShard(name) && name !== owner).map(move)];
-    return panel(`${id} to ${bounds[1] - 1}`, "slots", [["assigned to", owner], ["served by", names(serves).join(" ") || "no group"]], actions);
+    const actions = [
+      bounds[1] - id > 1 && button("Split in half", `split = ${(id + bounds[1]) >> 1}`),
+      names(({ name }) => isShard(name) && name !== owner).map(move),
+    ];
+    return panel(
+      `${id} to ${bounds[1] - 1}`,
+      "slots",
+      [
+        ["assigned to", owner],
+        ["served by", names(serves).join(" ") || "no group"],
+      ],
+      actions,
+    );
   }
   if (kind === "n" && id <= frame.up.length) {
-    const facts = [["machine", frame.up[id - 1] ? "running" : "powered off"], ["leads", names(({ leader }) => leader === id).join(" ") || "no group"]];
-    const fault = (label, step) => [3, 10].map((length) => button(`${label} ${length} s`, `${step} = "n${id}"\nfor = "${length}s"`, true));
+    const facts = [
+      ["machine", frame.up[id - 1] ? "running" : "powered off"],
+      ["leads", names(({ leader }) => leader === id).join(" ") || "no group"],
+    ];
+    const fault = (label, step) =>
+      [3, 10].map((length) => button(`${label} ${length} s`, `${step} = "n${id}"\nfor = "${length}s"`, true));
     return panel(selected, "node", facts, [fault("Pull the plug for", "crash"), fault("Partition it for", "cut")]);
   }
   const part = (word) => html`<div class="slots" data-hue="1"><div data-part="${word}"></div></div>`;
@@ -97,5 +123,9 @@ export function inspector({ frame, selected }) {
     [html`<i data-replica="leads" data-hue="1"></i>`, "A replica. The filled one leads its group."],
     [html`<span></span>`, "The global group holds the map and the global keys. Only n3 holds the keys of local-n3."],
   ];
-  return [html`<h2>Nothing is selected</h2><ul id="key">${rows.map(([glyph, label]) => html`<li>${glyph}<span>${label}</span></li>`)}</ul>`, "", ""];
+  return [
+    html`<h2>Nothing is selected</h2><ul id="key">${rows.map(([glyph, label]) => html`<li>${glyph}<span>${label}</span></li>`)}</ul>`,
+    "",
+    "",
+  ];
 }

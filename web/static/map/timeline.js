@@ -4,7 +4,14 @@ import { $, input } from "./dom.js";
 import { html, seconds } from "./panels.js";
 
 /** @type {[label: string, factor: number][]} */
-export const SPEEDS = [["1/10 ×", 0.1], ["1/4 ×", 0.25], ["1/2 ×", 0.5], ["1 ×", 1], ["4 ×", 4], ["16 ×", 16]];
+export const SPEEDS = [
+  ["1/10 ×", 0.1],
+  ["1/4 ×", 0.25],
+  ["1/2 ×", 0.5],
+  ["1 ×", 1],
+  ["4 ×", 4],
+  ["16 ×", 16],
+];
 /** The timeline grows in steps of this many milliseconds. */
 const GROWTH_MS = 30_000;
 /** The approximate number of marks that fit. Overlapping marks are omitted. */
@@ -14,7 +21,8 @@ const MAX_TICKS = 6;
 const GLYPHS = { action: "M0 5-5.5-5h11Z", decision: "M0-3.8a3.8 3.8 0 1 1 0 7.6a3.8 3.8 0 1 1 0-7.6Z" };
 
 const slider = input("seek");
-const update = (element, name, value) => element.getAttribute(name) === String(value) || element.setAttribute(name, value);
+const update = (element, name, value) =>
+  element.getAttribute(name) === String(value) || element.setAttribute(name, value);
 
 /** The times of all log entries, and the entries shown as marks. */
 let [events, marks] = [[], []];
@@ -50,9 +58,13 @@ function thinned(percentOf) {
 
 function drawStrip(start, span, percentOf) {
   const step = Math.ceil(span / MAX_TICKS / 5000) * 5000;
-  const ticks = Array.from({ length: MAX_TICKS }, (_, index) => index * step).filter((time) => time >= start && time < span);
-  const tick = (time) => html`<svg class="tick" x="${percentOf(time)}%"><path d="M0 60v4"/><text y="75">${time / 1000} s</text></svg>`;
-  const mark = ({ time, kind }) => html`<svg class="mark ${kind}" x="${percentOf(time)}%" y="15"><path d="${GLYPHS[kind]}"/></svg>`;
+  const ticks = Array.from({ length: MAX_TICKS }, (_, index) => index * step).filter(
+    (time) => time >= start && time < span,
+  );
+  const tick = (time) =>
+    html`<svg class="tick" x="${percentOf(time)}%"><path d="M0 60v4"/><text y="75">${time / 1000} s</text></svg>`;
+  const mark = ({ time, kind }) =>
+    html`<svg class="mark ${kind}" x="${percentOf(time)}%" y="15"><path d="${GLYPHS[kind]}"/></svg>`;
   $("marks").innerHTML = String(html`${ticks.map(tick)}${thinned(percentOf).map(mark)}`);
   Object.assign(slider, { min: start, max: span });
 }

@@ -12,6 +12,7 @@ const EVERYWHERE = ["home", "learn", "challenge", ...PLAYERS, "docs", "other"];
  *
  * @type {[Record<string, string | null>, string[], string][]}
  */
+// biome-ignore format: one row per line, which a test in web/src/keys.rs reads
 export const KEYS = [
   [{ Space: "play" }, ["learn", ...TIMELINES], "play, pause"],
   [{ "←": "step-back", "→": "step-forward" }, TIMELINES, "previous or next event"],
@@ -75,4 +76,6 @@ export function commandOf({ key, shiftKey, ctrlKey, metaKey, altKey }, page) {
 
 /** Returns the first key bound to `command` on `page`. */
 export const keyOf = (command, page) =>
-  keysOf(page).flatMap(([keys]) => Object.entries(keys)).find(([, name]) => name === command)?.[0];
+  keysOf(page)
+    .flatMap(([keys]) => Object.entries(keys))
+    .find(([, name]) => name === command)?.[0];

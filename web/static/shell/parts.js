@@ -2,12 +2,14 @@
 
 /** SVG paths on a 16 px grid. The playback icons are filled. */
 export const TRANSPORT_ICONS = {
-  "previous-mark": "M14 3.5v9c0 .4-.4.6-.7.4L8 8.8v3.7c0 .4-.4.6-.7.4L1.9 8.5a.6.6 0 0 1 0-1L7.3 3.1c.3-.2.7 0 .7.4v3.7l5.3-4.1c.3-.2.7 0 .7.4Z",
+  "previous-mark":
+    "M14 3.5v9c0 .4-.4.6-.7.4L8 8.8v3.7c0 .4-.4.6-.7.4L1.9 8.5a.6.6 0 0 1 0-1L7.3 3.1c.3-.2.7 0 .7.4v3.7l5.3-4.1c.3-.2.7 0 .7.4Z",
   "step-back": "M13 3.2v9.6c0 .4-.4.6-.7.4L6 8.5a.6.6 0 0 1 0-1l6.3-4.7c.3-.2.7 0 .7.4ZM2.6 2.8h1.8v10.4H2.6z",
   play: "M4.5 2.6v10.8c0 .5.5.8.9.5l8-5.4a.6.6 0 0 0 0-1l-8-5.4a.6.6 0 0 0-.9.5Z",
   pause: "M4 2.5h2.8v11H4zM9.2 2.5H12v11H9.2z",
   "step-forward": "M3 3.2v9.6c0 .4.4.6.7.4L10 8.5a.6.6 0 0 0 0-1L3.7 2.8c-.3-.2-.7 0-.7.4ZM11.6 2.8h1.8v10.4h-1.8z",
-  "next-mark": "M2 3.5v9c0 .4.4.6.7.4L8 8.8v3.7c0 .4.4.6.7.4l5.4-4.4a.6.6 0 0 0 0-1L8.7 3.1c-.3-.2-.7 0-.7.4v3.7L2.7 3.1c-.3-.2-.7 0-.7.4Z",
+  "next-mark":
+    "M2 3.5v9c0 .4.4.6.7.4L8 8.8v3.7c0 .4.4.6.7.4l5.4-4.4a.6.6 0 0 0 0-1L8.7 3.1c-.3-.2-.7 0-.7.4v3.7L2.7 3.1c-.3-.2-.7 0-.7.4Z",
 };
 
 /** The playback buttons in display order, as command: label. */
@@ -58,14 +60,16 @@ export const PAGES = {
     title: "Your logs",
     path: "analysis.html",
     inMenu: true,
-    about: "This page analyses a cluster's logs. Each mark is a leader change. Drag the lanes to pan; scroll or pinch to zoom.",
+    about:
+      "This page analyses a cluster's logs. Each mark is a leader change. Drag the lanes to pan; scroll or pinch to zoom.",
     manual: ["How to collect and read logs", "docs/how-to/logs.html"],
   },
   map: {
     title: "Map",
     path: "map.html",
     inMenu: true,
-    about: "The map simulates a federation. Each event is a log entry. Triangles mark actions, and dots mark decisions.",
+    about:
+      "The map simulates a federation. Each event is a log entry. Triangles mark actions, and dots mark decisions.",
     manual: ["How to read the map", "docs/reference/map.html"],
   },
   docs: {
@@ -77,8 +81,13 @@ export const PAGES = {
 
 /** Renders the header. `root` is the laboratory's URL with a trailing slash; `current` is a page name. */
 export function header(root, current) {
-  const link = ([page, { title, path }]) => `<a href="${root}${path}" data-page="${page}"${page === current ? ' aria-current="page"' : ""}>${title}</a>`;
-  const links = (inMenu) => Object.entries(PAGES).filter(([, page]) => "inMenu" in page === inMenu).map(link).join("");
+  const link = ([page, { title, path }]) =>
+    `<a href="${root}${path}" data-page="${page}"${page === current ? ' aria-current="page"' : ""}>${title}</a>`;
+  const links = (inMenu) =>
+    Object.entries(PAGES)
+      .filter(([, page]) => "inMenu" in page === inMenu)
+      .map(link)
+      .join("");
   const button = (command, label, content, id = command) =>
     `<button data-command="${command}" data-testid="${id}" aria-label="${label}">${content}</button>`;
   return `<header>

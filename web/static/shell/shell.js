@@ -24,13 +24,19 @@ const ROOT = new URL("..", import.meta.url).href.replace(/builds\/[0-9a-f]{16}-(
 const headerElement = () => document.querySelector("shell-header");
 const pageAttribute = (name) => headerElement()?.getAttribute(name);
 const keysName = () => pageAttribute("keys") ?? pageAttribute("page");
-const send = (name, value = "") => document.dispatchEvent(new CustomEvent("shell-command", { detail: { name, value } }));
+const send = (name, value = "") =>
+  document.dispatchEvent(new CustomEvent("shell-command", { detail: { name, value } }));
 
 /** Calls `callback` with each command's name and value. */
-export const onCommands = (callback) => document.addEventListener("shell-command", ({ detail }) => callback(detail.name, detail.value));
+export const onCommands = (callback) =>
+  document.addEventListener("shell-command", ({ detail }) => callback(detail.name, detail.value));
 
 /** Copies the page URL. Resolves to whether the browser allowed it. */
-export const copyUrl = async () => navigator.clipboard?.writeText(location.href).then(() => true, () => false);
+export const copyUrl = async () =>
+  navigator.clipboard?.writeText(location.href).then(
+    () => true,
+    () => false,
+  );
 
 /** Sets a button's tooltip, including its shortcut. */
 function setTooltip(button) {
@@ -53,7 +59,10 @@ class Header extends HTMLElement {
       else link.removeAttribute("aria-current");
     }
     this.querySelectorAll(".ends button").forEach(setTooltip);
-    this.querySelector('[data-command="lecture"]')?.setAttribute("aria-pressed", String(this.getAttribute("lecture") === "true"));
+    this.querySelector('[data-command="lecture"]')?.setAttribute(
+      "aria-pressed",
+      String(this.getAttribute("lecture") === "true"),
+    );
   }
 }
 
@@ -63,11 +72,17 @@ class Transport extends HTMLElement {
   connectedCallback() {
     const button = ([command, label]) =>
       `<button class="square ${command}" data-command="${command}" data-testid="${command}" aria-label="${label}">${icon(command)}</button>`;
-    const commands = Object.entries(TRANSPORT).filter(([command]) => !(this.hasAttribute("slim") && command.endsWith("-mark")));
+    const commands = Object.entries(TRANSPORT).filter(
+      ([command]) => !(this.hasAttribute("slim") && command.endsWith("-mark")),
+    );
     this.innerHTML = `${commands.map(button).join("")}
       <label class="speed"><span>${STRINGS.speed}</span><select data-testid="speed" aria-label="${STRINGS.speed}"></select></label>`;
     const list = this.querySelector("select");
-    list.append(...this.getAttribute("speeds").split("|").map((label, index) => new Option(label, String(index))));
+    list.append(
+      ...this.getAttribute("speeds")
+        .split("|")
+        .map((label, index) => new Option(label, String(index))),
+    );
     // Blur after a pointer selection, so that shortcuts work again.
     let byPointer = false;
     list.addEventListener("pointerdown", () => (byPointer = true));
@@ -95,9 +110,12 @@ class Transport extends HTMLElement {
 
 /** Opens a modal dialog. It is a child of the header so that lecture mode scales it. */
 function openDialog(id, title, content) {
-  headerElement().insertAdjacentHTML("beforeend", `<dialog class="sheet" data-testid="${id}" aria-label="${title}">
+  headerElement().insertAdjacentHTML(
+    "beforeend",
+    `<dialog class="sheet" data-testid="${id}" aria-label="${title}">
     <div class="sheet-title"><h2>${title}</h2><button id="${id}-close" aria-label="${STRINGS.close}">${icon("close")}</button></div>${content}
-  </dialog>`);
+  </dialog>`,
+  );
   const dialog = /** @type {HTMLDialogElement} */ (headerElement().lastElementChild);
   dialog.onclose = () => dialog.remove();
   dialog.querySelector("button").onclick = () => dialog.close();
@@ -113,10 +131,17 @@ function openDialog(id, title, content) {
 /** Opens the help. Pages may add a legend to `#help-more`. */
 function openHelp() {
   const { about, manual } = PAGES[keysName()] ?? {};
-  const row = ([keys, , meaning]) => `<div><dt>${Object.keys(keys).map((key) => `<kbd>${key}</kbd>`).join(" ")}</dt><dd>${meaning}</dd></div>`;
+  const row = ([keys, , meaning]) =>
+    `<div><dt>${Object.keys(keys)
+      .map((key) => `<kbd>${key}</kbd>`)
+      .join(" ")}</dt><dd>${meaning}</dd></div>`;
   const link = manual ? `<a href="${ROOT}${manual[1]}" data-testid="manual">${manual[0]}</a>` : "";
-  openDialog("help", STRINGS.help, `${about ? `<p>${about} ${link}</p>` : ""}
-    <dl class="keys">${keysOf(keysName()).map(row).join("")}</dl><div id="help-more"></div>`);
+  openDialog(
+    "help",
+    STRINGS.help,
+    `${about ? `<p>${about} ${link}</p>` : ""}
+    <dl class="keys">${keysOf(keysName()).map(row).join("")}</dl><div id="help-more"></div>`,
+  );
 }
 
 function openShare() {
@@ -124,11 +149,18 @@ function openShare() {
   const note = `<label>${STRINGS.note}<textarea data-testid="note" rows="3" maxlength="${MAX_NOTE}" placeholder="${STRINGS.noteExample}"></textarea></label>`;
   const checkbox = `<label class="tick"><input type="checkbox" data-testid="in-lecture"${pageAttribute("lecture") === "true" ? " checked" : ""}>${STRINGS.inLecture}</label>`;
   const copy = `<p class="copy"><button data-testid="copy-link">${icon("link")}${STRINGS.copy}</button><span role="status"></span></p>`;
-  const form = { run: note + (pageAttribute("lecture") ? checkbox : "") + copy, lesson: checkbox + copy, page: copy }[kind];
-  const offer = (name) => `<button data-command="${name}" data-testid="${name}"><b>${SHARE_ACTIONS[name][0]}</b> ${SHARE_ACTIONS[name][1]}</button>`;
+  const form = { run: note + (pageAttribute("lecture") ? checkbox : "") + copy, lesson: checkbox + copy, page: copy }[
+    kind
+  ];
+  const offer = (name) =>
+    `<button data-command="${name}" data-testid="${name}"><b>${SHARE_ACTIONS[name][0]}</b> ${SHARE_ACTIONS[name][1]}</button>`;
   const offers = pageAttribute("offers")?.split(" ").filter(Boolean).map(offer).join("");
-  const dialog = openDialog("share-dialog", STRINGS.share, `<p${form ? "" : ' data-testid="no-link"'}>${SHARE_INTROS[kind]}</p>
-    ${form ?? ""}${offers ? `<div class="offers">${offers}</div>` : ""}`);
+  const dialog = openDialog(
+    "share-dialog",
+    STRINGS.share,
+    `<p${form ? "" : ' data-testid="no-link"'}>${SHARE_INTROS[kind]}</p>
+    ${form ?? ""}${offers ? `<div class="offers">${offers}</div>` : ""}`,
+  );
   const find = (selector) => dialog.querySelector(selector);
   if (kind === "run") find("textarea").value = pageAttribute("note") ?? "";
   find(".copy button")?.addEventListener("click", async () => {

@@ -20,7 +20,16 @@ const STOPPED = "The node is not running.";
 /** After these errors, a tab does not rejoin automatically. */
 const FINAL = ["left", "removed"];
 /** `join` rejects on these errors. Others may be transient. */
-const FATAL = [...Object.keys(EXIT_MESSAGES), ...FINAL, "expired", "no-room", "other-version", "other-protocol", "full", "class-full"];
+const FATAL = [
+  ...Object.keys(EXIT_MESSAGES),
+  ...FINAL,
+  "expired",
+  "no-room",
+  "other-version",
+  "other-protocol",
+  "full",
+  "class-full",
+];
 /** A node restarts after a storage failure, at most this often. This recovers from cleared site data. */
 const RETRY_INTERVAL_MS = 30_000;
 
@@ -65,7 +74,8 @@ export class Tab extends EventTarget {
   leave = () => this.#send(0, "leave");
 
   async attack(name, value = "Mallory") {
-    if (name !== null && !ATTACKS.includes(name)) throw new TypeError(`An attack must be null or one of ${ATTACKS.join(", ")}.`);
+    if (name !== null && !ATTACKS.includes(name))
+      throw new TypeError(`An attack must be null or one of ${ATTACKS.join(", ")}.`);
     await this.#execute("attack", name ?? "", value);
   }
 
@@ -99,7 +109,8 @@ export class Tab extends EventTarget {
   /** @param {{ state?: State, outcomes?: Outcome[], pictures?: (string | null)[], ended?: string, frame?: number }} message */
   #onMessage({ state, outcomes, pictures, ended, frame }) {
     if (ended) {
-      const retries = ended === "no-storage" && this.state.runs && performance.now() - this.#retriedAt > RETRY_INTERVAL_MS;
+      const retries =
+        ended === "no-storage" && this.state.runs && performance.now() - this.#retriedAt > RETRY_INTERVAL_MS;
       this.#stop({ frame, problem: retries ? null : [ended, EXIT_MESSAGES[ended]] });
       if (retries) {
         this.#retriedAt = performance.now();
@@ -129,7 +140,8 @@ export class Tab extends EventTarget {
 
   #execute(operation, key, value) {
     if (!this.#worker) return Promise.reject(failure(["no-node", STOPPED]));
-    if (typeof key !== "string" || typeof value !== "string") return Promise.reject(new TypeError("Keys and values must be strings."));
+    if (typeof key !== "string" || typeof value !== "string")
+      return Promise.reject(new TypeError("Keys and values must be strings."));
     this.#send(++this.#lastRequestId, operation, key, value);
     return new Promise((resolve, reject) => this.#pending.set(this.#lastRequestId, { resolve, reject }));
   }

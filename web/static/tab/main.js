@@ -37,19 +37,29 @@ function nameOf({ names = [] }, node) {
 /** Returns the status heading and text. */
 function describe(state) {
   const { runs, node, role, leader, term, votedFor, voters, cut, problem } = state;
-  if (!runs) return node === null ? [problem ? "Not joined" : "Joining…", ""] : ["Stopped", "Your node is not running."];
-  if (node === null) return [problem ? "Not joined" : "Joining…", problem ? "" : "Waiting for the host to admit this tab."];
-  const vote = votedFor === null ? "" : ` You voted for ${votedFor === node ? "yourself" : nameOf(state, votedFor)} in term ${term}.`;
+  if (!runs)
+    return node === null ? [problem ? "Not joined" : "Joining…", ""] : ["Stopped", "Your node is not running."];
+  if (node === null)
+    return [problem ? "Not joined" : "Joining…", problem ? "" : "Waiting for the host to admit this tab."];
+  const vote =
+    votedFor === null
+      ? ""
+      : ` You voted for ${votedFor === node ? "yourself" : nameOf(state, votedFor)} in term ${term}.`;
   const partition = cut.length > 0 ? ` You are cut off from ${cut.length} of ${voters.length} voters.` : "";
   const follows = leader === null ? "No leader is known." : `You follow ${nameOf(state, leader)}.`;
-  const [title, text] = pbft?.describe(state, (node) => nameOf(state, node)) ?? {
-    joining: ["Joining…", "The leader has not added you yet."],
-    learner: ["Learner", `You replicate the log but do not vote. ${follows}`],
-    follower: ["Follower", follows + vote],
-    "pre-candidate": ["Pre-candidate", "Your election timer expired. You are checking whether you could win an election."],
-    candidate: ["Candidate", `You are requesting votes in term ${term}.`],
-    leader: ["Leader", `You lead term ${term}.`],
-  }[role];
+  const [title, text] =
+    pbft?.describe(state, (node) => nameOf(state, node)) ??
+    {
+      joining: ["Joining…", "The leader has not added you yet."],
+      learner: ["Learner", `You replicate the log but do not vote. ${follows}`],
+      follower: ["Follower", follows + vote],
+      "pre-candidate": [
+        "Pre-candidate",
+        "Your election timer expired. You are checking whether you could win an election.",
+      ],
+      candidate: ["Candidate", `You are requesting votes in term ${term}.`],
+      leader: ["Leader", `You lead term ${term}.`],
+    }[role];
   return [title, text + partition];
 }
 
@@ -62,14 +72,28 @@ function showNode(state) {
   const [running, stopped, log] = tab.pictures;
   setPicture("ring", node === null ? "" : runs ? running : stopped);
   setPicture("log", log);
-  Object.assign(document.querySelector("main").dataset, { role: runs || node === null ? role : "down", node: node ?? "" });
+  Object.assign(document.querySelector("main").dataset, {
+    role: runs || node === null ? role : "down",
+    node: node ?? "",
+  });
   $("member").hidden = node === null || !runs;
   if (node === null) return;
   $("write").toggleAttribute("disabled", !state.mayWrite);
   const own = state.names.find(([named]) => named === node)?.[1] ?? "";
   if (input("name").defaultValue !== own) input("name").defaultValue = own;
-  setText("hint", state.isClass ? "Locking your phone crashes your node. Tap the screen now and then to keep it awake." : "Closing this tab crashes your node. Its log stays in this browser.");
-  const message = ({ sent, peer, kind, count }) => make("li", {}, make("span", {}, `${kind} ${sent ? "to" : "from"} ${nameOf(state, peer)}`), make("small", {}, `× ${count}`));
+  setText(
+    "hint",
+    state.isClass
+      ? "Locking your phone crashes your node. Tap the screen now and then to keep it awake."
+      : "Closing this tab crashes your node. Its log stays in this browser.",
+  );
+  const message = ({ sent, peer, kind, count }) =>
+    make(
+      "li",
+      {},
+      make("span", {}, `${kind} ${sent ? "to" : "from"} ${nameOf(state, peer)}`),
+      make("small", {}, `× ${count}`),
+    );
   $("messages").replaceChildren(...messages.map(message));
 }
 
@@ -83,13 +107,15 @@ function follow({ link, asks, question }, prediction) {
   const inner = frame.contentDocument;
   inner?.documentElement?.classList.add("follows");
   const shown = /** @type {HTMLElement} */ (inner?.querySelector(".page"))?.dataset;
-  const command = (name, value = "") => inner.dispatchEvent(new CustomEvent("shell-command", { detail: { name, value } }));
+  const command = (name, value = "") =>
+    inner.dispatchEvent(new CustomEvent("shell-command", { detail: { name, value } }));
   setText("question", shown?.link === link ? "" : question);
   if (!shown) return;
   if (shown.link !== link) {
     if (frame.dataset.wanted !== link) frame.contentWindow.location.replace(`./${link}`);
   } else if (asks && shown.phase !== "asked") command("lead-back");
-  else if (!asks && shown.phase === "asked") prediction ? command("number", String(prediction[0] + 1)) : command("lead-on");
+  else if (!asks && shown.phase === "asked")
+    prediction ? command("number", String(prediction[0] + 1)) : command("lead-on");
   frame.dataset.wanted = link;
 }
 
@@ -103,15 +129,23 @@ function showLesson({ slide, prediction }) {
   }
   if (choices !== JSON.stringify(slide.choices)) {
     choices = JSON.stringify(slide.choices);
-    $("choices").replaceChildren(...slide.choices.map((text, choice) => make("button", { onclick: () => tab.predict(choice) }, text)));
+    $("choices").replaceChildren(
+      ...slide.choices.map((text, choice) => make("button", { onclick: () => tab.predict(choice) }, text)),
+    );
   }
-  $("choices").querySelectorAll("button").forEach((button, choice) => {
-    button.disabled = !slide.asks;
-    button.setAttribute("aria-pressed", String(prediction?.[0] === choice));
-    const isWrong = slide.answer !== null && prediction?.[0] === choice;
-    button.className = slide.answer === choice ? "right" : isWrong ? "wrong" : "";
-  });
-  const open = prediction ? (prediction[1] ? "Counted. You can still change it." : "Sending…") : "What will happen? Choose one.";
+  $("choices")
+    .querySelectorAll("button")
+    .forEach((button, choice) => {
+      button.disabled = !slide.asks;
+      button.setAttribute("aria-pressed", String(prediction?.[0] === choice));
+      const isWrong = slide.answer !== null && prediction?.[0] === choice;
+      button.className = slide.answer === choice ? "right" : isWrong ? "wrong" : "";
+    });
+  const open = prediction
+    ? prediction[1]
+      ? "Counted. You can still change it."
+      : "Sending…"
+    : "What will happen? Choose one.";
   const verdict = prediction?.[0] === slide.answer ? "You were right." : `The answer: ${slide.choices[slide.answer]}`;
   setText("counted", slide.asks ? open : slide.answer === null ? "Watch the run to find out." : verdict);
   follow(slide, prediction);
@@ -122,9 +156,11 @@ function draw() {
   if (state !== received?.state) {
     received = { state, at: performance.now() };
     timer = state.runs && state.timer;
-    const rolledBack = state.wasRolledBack && "This browser had an old copy of your node's log, so you have joined under a new id.";
+    const rolledBack =
+      state.wasRolledBack && "This browser had an old copy of your node's log, so you have joined under a new id.";
     // Hide "class-full" during a lesson to save space.
-    const problem = state.slide && state.problem?.[0] === "class-full" ? "" : (state.problem?.[1] ?? (rolledBack || ""));
+    const problem =
+      state.slide && state.problem?.[0] === "class-full" ? "" : (state.problem?.[1] ?? (rolledBack || ""));
     setText("problem", problem);
     $("problem").hidden = !problem;
     showNode(state);
@@ -151,7 +187,11 @@ function schedule() {
   });
 }
 tab.addEventListener("change", schedule);
-tab.addEventListener("change", () => dispatchEvent(new Event(tab.state.problem?.[0] === "not-running" ? "node-failed" : "node-started")), { once: true });
+tab.addEventListener(
+  "change",
+  () => dispatchEvent(new Event(tab.state.problem?.[0] === "not-running" ? "node-failed" : "node-started")),
+  { once: true },
+);
 
 $("naming").onsubmit = (event) => {
   event.preventDefault();
@@ -163,7 +203,10 @@ $("asking").onsubmit = async (event) => {
   const writes = event.submitter !== $("read");
   $("answer").textContent = pbft ? "Waiting for matching replies…" : "Waiting for a majority…";
   const read = (found) => (found === null ? `${key} has no value.` : `${key} is ${found}.`);
-  $("answer").textContent = await (writes ? tab.set(key, value).then(() => `Committed: ${key} = ${value}`) : tab.get(key).then(read)).catch((error) => error.message);
+  $("answer").textContent = await (writes
+    ? tab.set(key, value).then(() => `Committed: ${key} = ${value}`)
+    : tab.get(key).then(read)
+  ).catch((error) => error.message);
 };
 $("leave").onclick = () => tab.leave();
 // A new invitation changes only the fragment, so force a reload.

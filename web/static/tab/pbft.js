@@ -16,46 +16,91 @@ const make = (tag, properties, ...children) => {
   element.append(...children);
   return element;
 };
-const falseValue = make("input", { id: "false-value", value: "Mallory", maxLength: 32, autocomplete: "off", autocapitalize: "off" });
+const falseValue = make("input", {
+  id: "false-value",
+  value: "Mallory",
+  maxLength: 32,
+  autocomplete: "off",
+  autocapitalize: "off",
+});
 
 /** Adds the controls to the page. */
 export function mount(tab) {
-  const choose = (name) => tab.attack(name === "honest" ? null : name, falseValue.value).catch((error) => ($("answer").textContent = error.message));
-  const buttons = Object.entries(BEHAVIOURS).map(([name, [label]]) => make("button", { name, onclick: () => choose(name) }, label));
+  const choose = (name) =>
+    tab
+      .attack(name === "honest" ? null : name, falseValue.value)
+      .catch((error) => ($("answer").textContent = error.message));
+  const buttons = Object.entries(BEHAVIOURS).map(([name, [label]]) =>
+    make("button", { name, onclick: () => choose(name) }, label),
+  );
   falseValue.onchange = () => choose(tab.state.pbft.attack);
   document.head.append(make("link", { rel: "stylesheet", href: new URL("pbft.css", import.meta.url) }));
-  $("problem").after(make("p", { id: "forked", role: "alert", hidden: true }, "Agreement is broken: two different values are committed at one sequence number."));
+  $("problem").after(
+    make(
+      "p",
+      { id: "forked", role: "alert", hidden: true },
+      "Agreement is broken: two different values are committed at one sequence number.",
+    ),
+  );
   $("asking").append(make("ul", { id: "replies", ariaLabel: "Signed replies" }));
-  const parts = [make("div", {}, ...buttons), make("p", { id: "effect", role: "status" }), make("label", {}, "Your false value", falseValue)];
+  const parts = [
+    make("div", {}, ...buttons),
+    make("p", { id: "effect", role: "status" }),
+    make("label", {}, "Your false value", falseValue),
+  ];
   $("naming").before(make("section", { id: "attacks", ariaLabel: "Your behaviour", hidden: true }, ...parts));
 }
 
 /** Returns the status heading and text. `nameOf` names a node. */
 export function describe({ node, role, leader, term, pbft }, nameOf) {
   const convicted = pbft.convicted.includes(node) ? " The others have convicted you by your own signatures." : "";
-  const follows = leader === null ? `You are changing to view ${term}.` : `${nameOf(leader)} is the primary of view ${term}.`;
+  const follows =
+    leader === null ? `You are changing to view ${term}.` : `${nameOf(leader)} is the primary of view ${term}.`;
   return {
     joining: ["Joining…", "Waiting for the replicas' keys."],
-    client: ["Client", `You accept a result once ${pbft.needed === 1 ? "one replica has" : `${pbft.needed} replicas have`} signed it.`],
+    client: [
+      "Client",
+      `You accept a result once ${pbft.needed === 1 ? "one replica has" : `${pbft.needed} replicas have`} signed it.`,
+    ],
     backup: ["Backup", follows + convicted],
     primary: ["Primary", `You order the requests in view ${term}.${convicted}`],
   }[role];
 }
 
 function effect({ node, role, leader, pbft: { attack, coalition, splitsWrites } }, nameOf) {
-  const splits = splitsWrites ? "For each write, you propose your false value to half of the honest replicas." : "Preparing to propose two values…";
+  const splits = splitsWrites
+    ? "For each write, you propose your false value to half of the honest replicas."
+    : "Preparing to propose two values…";
   if (attack === "equivocate" && role === "primary") return splits;
   if (attack !== "collude") return BEHAVIOURS[attack ?? "honest"][1];
   const accomplices = coalition.filter((other) => other !== node).map(nameOf);
-  const plan = role === "primary" ? splits : coalition.includes(leader) ? "You vote for both of the primary's values." : BEHAVIOURS.collude[1];
+  const plan =
+    role === "primary"
+      ? splits
+      : coalition.includes(leader)
+        ? "You vote for both of the primary's values."
+        : BEHAVIOURS.collude[1];
   return `${accomplices.length > 0 ? `With ${accomplices.join(", ")}` : "Alone so far"}. ${plan}`;
 }
 
 function showReplies({ voters, pbft: { replies, accepted } }, nameOf) {
   const reply = (voter) => {
     const result = replies.find(([by]) => by === voter)?.[1];
-    const [className, verdict] = result === undefined ? ["", "no reply"] : accepted === null ? ["", "signed"] : result === accepted ? ["ok", "✓ matches"] : ["bad", "✕ outvoted"];
-    return make("li", { className }, make("span", {}, nameOf(voter)), make("span", {}, result ?? ""), make("small", {}, verdict));
+    const [className, verdict] =
+      result === undefined
+        ? ["", "no reply"]
+        : accepted === null
+          ? ["", "signed"]
+          : result === accepted
+            ? ["ok", "✓ matches"]
+            : ["bad", "✕ outvoted"];
+    return make(
+      "li",
+      { className },
+      make("span", {}, nameOf(voter)),
+      make("span", {}, result ?? ""),
+      make("small", {}, verdict),
+    );
   };
   const heading = make("li", { className: "quiet" }, "Signed replies. A write returns the previous value.");
   $("replies").replaceChildren(...(replies.length > 0 ? [heading, ...voters.map(reply)] : []));

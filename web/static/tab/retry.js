@@ -24,7 +24,9 @@
   };
 
   const on = (name, listener) => addEventListener(name, listener, { capture: true, signal: loading.signal });
-  on("error", ({ message }) => retry(`${message ?? "A file of this page could not be downloaded"}. Check your network, and reload this page.`));
+  on("error", ({ message }) =>
+    retry(`${message ?? "A file of this page could not be downloaded"}. Check your network, and reload this page.`),
+  );
   // `main.js` dispatches these two, and shows the cause of a failure itself.
   on("node-failed", () => retry(""));
   on("node-started", () => {

@@ -67,7 +67,13 @@ async function start(link, disk, channel) {
   if ((await disk.read())[0].length > 0 && (await isRunning(channel))) return false;
   for (let attempt = 0; attempt < MAX_START_ATTEMPTS; attempt++) {
     const [keys, frames] = await disk.read();
-    const next = new wasm.Tab(link, new Float64Array(keys), frames, crypto.getRandomValues(new Uint8Array(32)), performance.now());
+    const next = new wasm.Tab(
+      link,
+      new Float64Array(keys),
+      frames,
+      crypto.getRandomValues(new Uint8Array(32)),
+      performance.now(),
+    );
     try {
       await disk.add(next.startFrame());
     } catch (error) {
@@ -102,7 +108,8 @@ async function eventLoop(disk, draws) {
     stored = frame?.[0] ?? stored;
     const [frames, outcomes] = tab.endTurn();
     for (const bytes of frames) {
-      if (connection.readyState === WebSocket.OPEN && connection.bufferedAmount < MAX_BUFFERED_BYTES) connection.send(bytes);
+      if (connection.readyState === WebSocket.OPEN && connection.bufferedAmount < MAX_BUFFERED_BYTES)
+        connection.send(bytes);
     }
     if (outcomes.length > 0) report(outcomes);
   }

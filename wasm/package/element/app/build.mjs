@@ -16,4 +16,7 @@ const sheets = [...links].map(([, path]) => join(page, path));
 const filter = (path) => !UNUSED.test(path) && !sheets.includes(path);
 for (const dir of ["shell", "laboratory"]) cpSync(join(page, dir), join(app, dir), { recursive: true, filter });
 for (const name of ["frame.html", "frame.js"]) cpSync(own(name), join(app, name));
-writeFileSync(join(app, "frame.css"), [...sheets, own("frame.css")].map((path) => readFileSync(path, "utf8")).join("\n"));
+writeFileSync(
+  join(app, "frame.css"),
+  [...sheets, own("frame.css")].map((path) => readFileSync(path, "utf8")).join("\n"),
+);

@@ -9,9 +9,11 @@ import { compileApp, startApp } from "./laboratory/start.js";
 const DISABLED_COMMANDS = ["share", "help", "theme", "lecture", "blank"];
 
 /** Escape closes these first. If none is shown, it returns the keyboard to the embedding page. */
-const CLOSABLE = "dialog[open], :popover-open, .tip, .action-menu, .app:not(.challenges) .choosing, .learning .side-panel";
+const CLOSABLE =
+  "dialog[open], :popover-open, .tip, .action-menu, .app:not(.challenges) .choosing, .learning .side-panel";
 
-const send = (name, value = "") => document.dispatchEvent(new CustomEvent("shell-command", { detail: { name, value } }));
+const send = (name, value = "") =>
+  document.dispatchEvent(new CustomEvent("shell-command", { detail: { name, value } }));
 
 class Host {
   isHidden = false;

@@ -13,7 +13,9 @@ async function fetchPlayer() {
     throw new Error("A page opened from disk needs quorum-scope.standalone.js instead of quorum-scope.js.");
   }
   return import(scriptUrl ? new URL(PLAYER_FILE, scriptUrl).href : PLAYER_FILE).catch((cause) => {
-    throw new Error("quorum-scope.figure.js did not load. It must be in the same directory as quorum-scope.js.", { cause });
+    throw new Error("quorum-scope.figure.js did not load. It must be in the same directory as quorum-scope.js.", {
+      cause,
+    });
   });
 }
 

@@ -6,7 +6,13 @@ import { create, register } from "../element.js";
 
 /** Registers the element and renders figures for code blocks. Runs on import; later calls are no-ops. */
 function define() {
-  if (register(() => import("./quorum-scope.inline.js"), async () => ({ AppPlayer }))) watchBlocks();
+  if (
+    register(
+      () => import("./quorum-scope.inline.js"),
+      async () => ({ AppPlayer }),
+    )
+  )
+    watchBlocks();
 }
 
 define();

@@ -5,5 +5,11 @@ import { watchBlocks } from "../blocks.js";
 import { create, register } from "../element.js";
 import { open } from "./inline.js";
 
-if (register(async () => ({ open }), async () => ({ AppPlayer }))) watchBlocks();
+if (
+  register(
+    async () => ({ open }),
+    async () => ({ AppPlayer }),
+  )
+)
+  watchBlocks();
 globalThis.Quorumscope ??= { create };

@@ -98,7 +98,11 @@ test("lines pasted by keyboard explain a missing leader, and survive a reload", 
   await expect(page.getByTestId("problems")).toHaveCount(0);
   await page.locator(".answer:focus").waitFor();
   await page.getByTestId("leaderless").locator("summary").first().press("Enter");
-  await page.getByTestId("leaderless").getByText(/^pasted:\d+$/).first().waitFor();
+  await page
+    .getByTestId("leaderless")
+    .getByText(/^pasted:\d+$/)
+    .first()
+    .waitFor();
   expect(await axe(page)).toEqual([]);
   await page.getByTestId("forget").waitFor();
   await page.reload();
@@ -126,7 +130,10 @@ test("pasted lines extend or replace the analysis, and rejected input stays in t
 });
 
 test("each group of a multi-Raft server shows its own leaders", async ({ page }) => {
-  await open(page, [1, 2, 3].map((server) => sample(`systems/nats/n${server}.log`)));
+  await open(
+    page,
+    [1, 2, 3].map((server) => sample(`systems/nats/n${server}.log`)),
+  );
   const first = await page.getByTestId("leaders").textContent();
   await page.getByTestId("groups").selectOption({ index: 1 });
   await page.getByTestId("leaders").filter({ hasNotText: first }).waitFor();
@@ -136,7 +143,11 @@ test("each group of a multi-Raft server shows its own leaders", async ({ page })
 test("the state panel shows when an earlier value was logged", async ({ page }) => {
   await open(page, LOGS);
   await press(page, "End");
-  await page.getByTestId("state").locator("dd", { hasText: /^\d+ at 23:2\d:\d\d\.\d{3}$/ }).first().waitFor();
+  await page
+    .getByTestId("state")
+    .locator("dd", { hasText: /^\d+ at 23:2\d:\d\d\.\d{3}$/ })
+    .first()
+    .waitFor();
 });
 
 test("keyboard, wheel and drag navigate the timeline", async ({ page }) => {
@@ -206,7 +217,10 @@ test("a journal opens at the two conflicting messages, with the nodes' stderr", 
   const [, term] = /term=(\d+)/.exec(await messages.last().textContent());
   expect((await stderr()).includes(`term ${term}: leads`)).toBeTruthy();
   await messages.first().press("Enter");
-  await page.getByTestId("cursor").getByText(await messages.first().locator(".when").textContent()).waitFor();
+  await page
+    .getByTestId("cursor")
+    .getByText(await messages.first().locator(".when").textContent())
+    .waitFor();
   expect((await stderr()).includes(`term ${term}: leads`)).toBe(false);
   expect(await axe(page)).toEqual([]);
 });
@@ -253,7 +267,9 @@ test("a saved analysis loads from the server, and live updates preserve the view
   await expect.poll(() => leaders(page)).toEqual(LEADERS);
 });
 
-test("the laboratory passes a log directory to the viewer, opens traces itself, and continues from an analysis", async ({ page }) => {
+test("the laboratory passes a log directory to the viewer, opens traces itself, and continues from an analysis", async ({
+  page,
+}) => {
   for (const [member, log] of LOGS.entries()) cpSync(log, test.info().outputPath("cluster", `${member}`, "raft.log"));
   await page.goto("/index.html#laboratory");
   await page.getByTestId("open-about").click();
@@ -278,10 +294,15 @@ onScreens([{ ...WIDE, colorScheme: "light", reducedMotion: "reduce" }], () => {
     expect(await axe(page)).toEqual([]);
     await page.getByTestId("example").click();
     await page.getByRole("button", { name: /^term 3 n2/ }).click();
-    for (const [width, height] of [[1440, 900], [853, 480], [390, 844]]) {
+    for (const [width, height] of [
+      [1440, 900],
+      [853, 480],
+      [390, 844],
+    ]) {
       await page.setViewportSize({ width, height });
       await page.getByRole("button", { name: "Switch the theme" }).click();
-      const sticksOut = (all) => all.filter((one) => one.getBoundingClientRect().right > innerWidth).map((one) => one.outerHTML);
+      const sticksOut = (all) =>
+        all.filter((one) => one.getBoundingClientRect().right > innerWidth).map((one) => one.outerHTML);
       await expect.poll(() => page.locator("button, .chooser, section").evaluateAll(sticksOut)).toEqual([]);
       expect(await axe(page)).toEqual([]);
     }
@@ -299,7 +320,10 @@ test("a stuck member, an unsupported log and missing levels are explained", asyn
   await page.getByTestId("coverage").getByText("Kafka, which is unsupported").waitFor();
   await page.getByTestId("warnings").getByText("2 × warning").waitFor();
 
-  await drop(page, [1, 2, 3].map((member) => sample(`versions/vault-2.0.1-warn/m${member}.log`)));
+  await drop(
+    page,
+    [1, 2, 3].map((member) => sample(`versions/vault-2.0.1-warn/m${member}.log`)),
+  );
   await page.getByRole("heading", { name: "The leader changed at least 4 times" }).waitFor();
 });
 

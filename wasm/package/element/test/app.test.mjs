@@ -159,7 +159,10 @@ test("the debugger opens at a rule without scrolling the page, and follows the t
 });
 
 test("each mistake gets an error that says what to do", async ({ site, page, visit }) => {
-  site.files.set("/empty.toml", "\n").set("/elect.toml", CHALLENGE).set("/typo.toml", CHALLENGE.replace("goals", "goal"));
+  site.files
+    .set("/empty.toml", "\n")
+    .set("/elect.toml", CHALLENGE)
+    .set("/typo.toml", CHALLENGE.replace("goals", "goal"));
   const cases = [
     ['_ngcontent-a pause_at="none"', /Unknown option "pause_at"/],
     ["lesson", /lesson needs a built-in name/],
@@ -177,7 +180,12 @@ test("each mistake gets an error that says what to do", async ({ site, page, vis
   ];
   await visit(GAP + cases.map(([attributes]) => element(attributes)).join(""));
   for (const [index, [, message]] of cases.entries()) {
-    await expect(page.locator("quorum-scope").nth(index).evaluate((one) => one.ready)).rejects.toThrow(message);
+    await expect(
+      page
+        .locator("quorum-scope")
+        .nth(index)
+        .evaluate((one) => one.ready),
+    ).rejects.toThrow(message);
   }
 });
 
@@ -198,7 +206,10 @@ test("the frame obeys only its parent, and cannot reach live nodes", async ({ pa
 });
 
 test("another origin's iframe of a challenge link shows only the challenge", async ({ site, page, visit }) => {
-  await visit(`<iframe width="720" height="560" src="${site.url.replace("127.0.0.1", "localhost")}/#challenge=two-leaders"></iframe>`, "");
+  await visit(
+    `<iframe width="720" height="560" src="${site.url.replace("127.0.0.1", "localhost")}/#challenge=two-leaders"></iframe>`,
+    "",
+  );
   const app = page.frameLocator("iframe").frameLocator("iframe");
   await app.getByTestId("challenge").waitFor();
   await expect(app.getByRole("link")).toHaveCount(0);

@@ -36,7 +36,13 @@ const blockOf = (source) => `<pre>${escaped(source)}</pre>`;
 const says = (page, text) => page.locator("#text", { hasText: text }).waitFor();
 
 test("a control substitutes, adds and removes lines, and keeps their numbers", () => {
-  const lines = ["#: slider Size: S | [M] | L", "a = 2  #: 1 | 2 | $&", "b = 1  #: if S | M", "  # c = 1  #: if L", "#: 5ms Hi  #: if L"];
+  const lines = [
+    "#: slider Size: S | [M] | L",
+    "a = 2  #: 1 | 2 | $&",
+    "b = 1  #: if S | M",
+    "  # c = 1  #: if L",
+    "#: 5ms Hi  #: if L",
+  ];
   const control = Control.parse(lines.join("\r\n"));
   const linesFor = (value) => {
     control.select(value);
@@ -73,15 +79,25 @@ test("an invalid control is rejected with its line and a remedy", () => {
 });
 
 test("an outcome reports a violation first, even if safety is not named", () => {
-  const values = [["n1", "Ann"], ["n2", "Bob"], ["n3", "Ann"]].map(([node, value]) => ({ node, key: "seat", value }));
+  const values = [
+    ["n1", "Ann"],
+    ["n2", "Bob"],
+    ["n3", "Ann"],
+  ].map(([node, value]) => ({ node, key: "seat", value }));
   const text = "Safety is violated. seat = Ann on n1 and n3; seat = Bob on n2.";
   expect(describeOutcome(["values"], { values, violation: "Agreement" })).toEqual({ text, violated: true });
 });
 
 test("an outcome reports only each client's last request", () => {
   const done = { operation: "get x", sent: 10, completed: 30, verdict: "ok", result: "old" };
-  const requests = [{ client: "c1", ...done }, { client: "c1", sent: 40 }, { client: "c9", ...done }];
-  expect(describeOutcome(["responses"], { requests }).text).toBe("Ann is still waiting. c9 reads “old” after 20\u00a0ms.");
+  const requests = [
+    { client: "c1", ...done },
+    { client: "c1", sent: 40 },
+    { client: "c9", ...done },
+  ];
+  expect(describeOutcome(["responses"], { requests }).text).toBe(
+    "Ann is still waiting. c9 reads “old” after 20\u00a0ms.",
+  );
 });
 
 test("a slider works by keyboard, and replaces the player's other controls", async ({ page, visit }) => {

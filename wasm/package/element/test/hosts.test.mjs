@@ -14,7 +14,10 @@ const policy = (scripts) =>
   `<meta http-equiv="Content-Security-Policy" content="default-src 'self'; script-src ${scripts}">${LOADER}`;
 const ownFiles = (page) => page.fetched.filter((path) => path.startsWith("/quorum-scope"));
 
-test("an off-screen figure downloads at most 15 KB, and a running Raft figure 334 KB with brotli", async ({ page, visit }) => {
+test("an off-screen figure downloads at most 15 KB, and a running Raft figure 334 KB with brotli", async ({
+  page,
+  visit,
+}) => {
   requireOptimisedPage();
   const bytes = (pack) => ownFiles(page).reduce((sum, path) => sum + pack(readFileSync(join(DIST, path))).length, 0);
   await visit(GAP + figureWith('autoplay speed="100" pause-at="none"'));
@@ -44,7 +47,9 @@ test("figures are added and removed with dynamically inserted code blocks", asyn
   const received = await page.evaluate(() => [content.firstChild.source, content.firstChild.label]);
   expect(received).toEqual([BLOCK, "Five nodes"]);
   await expect(page.locator(".language-toml")).toBeVisible();
-  await show('<div class="language-toml"><pre><code>#: quorum-scope protocol=pbft panels="round votes"\n</code></pre></div>');
+  await show(
+    '<div class="language-toml"><pre><code>#: quorum-scope protocol=pbft panels="round votes"\n</code></pre></div>',
+  );
   await page.locator("quorum-scope text", { hasText: "pre-prepare" }).first().waitFor();
   await expect(page.locator(".language-toml"), "a block without a scenario is not shown").toBeHidden();
   await page.evaluate(() => content.lastChild.remove());
@@ -157,7 +162,10 @@ test("under a CSP that forbids wasm, a figure shows its poster and an error", as
 test("on file: URLs the standalone script works, and the loader's error recommends it", async ({ page }) => {
   const folder = mkdtempSync(join(tmpdir(), "quorum-scope-"));
   const open = (script) => {
-    const [file, head] = [join(folder, `${script}.html`), `<script src="${pathToFileURL(join(DIST, script))}"></script>`];
+    const [file, head] = [
+      join(folder, `${script}.html`),
+      `<script src="${pathToFileURL(join(DIST, script))}"></script>`,
+    ];
     writeFileSync(file, documentOf(figureWith('autoplay speed="100"'), head));
     return page.goto(pathToFileURL(file).href);
   };

@@ -13,7 +13,8 @@ const POLICY = /"(default-src [^"]+)"/.exec(relay)[1].replace(/\{own\}|\\\n\s*/g
 test.use({ ...WIDE, siteOptions: { headersOf: () => ({ "Content-Security-Policy": POLICY }) } });
 
 const isPaused = (page) => page.locator('#map[data-pace="paused"]').waitFor();
-const holder = (page, agent, node) => page.locator(`#picture [data-pick="${agent}"][data-role="holder"][data-node="${node}"]`);
+const holder = (page, agent, node) =>
+  page.locator(`#picture [data-pick="${agent}"][data-role="holder"][data-node="${node}"]`);
 const button = (page, name) => page.getByRole("button", { name, exact: true });
 
 /** Opens the map, which starts paused because of reduced motion, and selects the highest playback speed. */
@@ -29,9 +30,12 @@ async function centre(locator) {
   return { x: x + width / 2, y: y + height / 2 };
 }
 
-const picture = (page) => Promise.all(["#clock", "#entries", "#picture"].map(async (id) => (await page.innerText(id)).split("\n").sort()));
+const picture = (page) =>
+  Promise.all(["#clock", "#entries", "#picture"].map(async (id) => (await page.innerText(id)).split("\n").sort()));
 
-test("a node can be powered off by keyboard, the map explains the recovery, and a share link restores it", async ({ page }) => {
+test("a node can be powered off by keyboard, the map explains the recovery, and a share link restores it", async ({
+  page,
+}) => {
   await open(page);
   const press = async (...keys) => {
     for (const key of keys) await page.keyboard.press(key);
@@ -63,7 +67,9 @@ test("a node can be powered off by keyboard, the map explains the recovery, and 
   await expect(page.locator('[data-pick="n4"]')).toHaveText(/off · down/, { useInnerText: true });
 
   await page.locator('#picture [data-pick="a1"]').press("Enter");
-  await expect(page.locator("#why-here")).toHaveText(/a1 is placed on n7 in epoch 2[\s\S]*Not up: n4/, { useInnerText: true });
+  await expect(page.locator("#why-here")).toHaveText(/a1 is placed on n7 in epoch 2[\s\S]*Not up: n4/, {
+    useInnerText: true,
+  });
   await expect(page.locator("#why-moved")).toHaveText(/n4 is suspect[\s\S]*n4 is down/, { useInnerText: true });
   // A non-zero count proves that the program in map/counter.wasm ran.
   await expect(page.locator("#facts")).toHaveText(/count\s+[1-9]/, { useInnerText: true });
@@ -126,9 +132,13 @@ test("a witness violates its invariant, and its saved file passes with all rules
 
   const [download] = await Promise.all([page.waitForEvent("download"), button(page, "Save").click()]);
   const text = readFileSync(await download.path(), "utf8").replace(/^rule-off.*/m, "");
-  const choose = (more) => page.setInputFiles("#file", { name: "mine.toml", mimeType: "text/plain", buffer: Buffer.from(text + more) });
+  const choose = (more) =>
+    page.setInputFiles("#file", { name: "mine.toml", mimeType: "text/plain", buffer: Buffer.from(text + more) });
   await choose("nodes = 9");
-  await page.getByRole("alert").getByText(/mine.toml cannot be opened: line 5, column 9/).waitFor();
+  await page
+    .getByRole("alert")
+    .getByText(/mine.toml cannot be opened: line 5, column 9/)
+    .waitFor();
   await choose('[[expect]]\nat = "4s"\nagent = "a1"\nepoch = 2');
   await page.locator("#expectations .ok").waitFor();
   await expect(page.locator("#invariants")).toHaveText(/hold/, { useInnerText: true });
@@ -139,7 +149,10 @@ test("an expired token is rejected, and a node with a valid token joins and beco
   await button(page, "Play").click();
   await page.selectOption("#invitation", "expired");
   await button(page, "Add a node").click();
-  await page.locator("#entries").getByText(/n13 is rejected: the token has expired/).waitFor();
+  await page
+    .locator("#entries")
+    .getByText(/n13 is rejected: the token has expired/)
+    .waitFor();
   await page.selectOption("#invitation", "valid");
   await button(page, "Add a node").click();
   await page.getByRole("button", { name: /^Node n14 observer/ }).click();
@@ -153,7 +166,9 @@ test("the canvas draws a powered-off node in each theme's colours", async ({ pag
     page.evaluate(() => {
       const canvas = document.querySelector("#picture canvas");
       const [node, box] = [document.querySelector('[data-pick="n4"]'), canvas].map((it) => it.getBoundingClientRect());
-      const { data } = canvas.getContext("2d").getImageData(node.x + node.width / 2 - box.x, node.y + node.height / 2 - box.y, 1, 1);
+      const { data } = canvas
+        .getContext("2d")
+        .getImageData(node.x + node.width / 2 - box.x, node.y + node.height / 2 - box.y, 1, 1);
       const hex = [...data.slice(0, 3)].map((byte) => byte.toString(16).padStart(2, "0")).join("");
       return [`#${hex}`, getComputedStyle(canvas).getPropertyValue("--bad")];
     });
@@ -191,7 +206,10 @@ test("a range can be split and moved by keyboard, and a sharding witness violate
 });
 
 test("an invalid link shows one error, and the map still loads", async ({ page }) => {
-  for (const [fragment, error] of [["#run=eJwrKS0qTgUABhQ", /truncated or corrupt/], ["#lesson=<b>", /unknown lesson/]]) {
+  for (const [fragment, error] of [
+    ["#run=eJwrKS0qTgUABhQ", /truncated or corrupt/],
+    ["#lesson=<b>", /unknown lesson/],
+  ]) {
     await open(page, fragment);
     await page.getByRole("alert").getByText(error).waitFor();
     await holder(page, "a1", 4).waitFor();

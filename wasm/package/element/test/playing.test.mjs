@@ -50,7 +50,9 @@ test("methods apply in call order, and reset() discards their changes", async ({
 });
 
 test("every protocol commits in a figure", async ({ page, visit }) => {
-  await visit('<quorum-scope id="figure" scenario="seed = 1" nodes="4" speed="100" start="0" panels="ring log lanes"></quorum-scope>');
+  await visit(
+    '<quorum-scope id="figure" scenario="seed = 1" nodes="4" speed="100" start="0" panels="ring log lanes"></quorum-scope>',
+  );
   for (const protocol of ["raft", "paxos", "pbft", "hotstuff", "hybrid"]) {
     await page.evaluate(async (protocol) => {
       Object.assign(figure, { protocol, end: "1s" });

@@ -10,7 +10,10 @@ async function popup(page, selector) {
   return opened;
 }
 
-test("a figure's scenario and time carry over to the laboratory and, through Share, to the snippet page", async ({ page, visit }) => {
+test("a figure's scenario and time carry over to the laboratory and, through Share, to the snippet page", async ({
+  page,
+  visit,
+}) => {
   await visit(figureWith('page="/" start="0"'));
   await page.evaluate(() => Promise.all([figure.seek(400), figure.crash("n2"), figure.seek(437.5)]));
   const app = await popup(page, "#open");

@@ -9,7 +9,9 @@ const MOST_PIXELS_APART = 40;
 
 /** Runs in the page. Returns the centre of each visible node. */
 function centres(root) {
-  const boxes = [...(root.shadowRoot ?? root).querySelectorAll("[data-node]")].map((node) => node.querySelector("circle").getBoundingClientRect());
+  const boxes = [...(root.shadowRoot ?? root).querySelectorAll("[data-node]")].map((node) =>
+    node.querySelector("circle").getBoundingClientRect(),
+  );
   return boxes.map(({ x, y, width, height }) => [x + width / 2, y + height / 2]);
 }
 
@@ -29,6 +31,9 @@ onScreens([WIDE, PHONE], () => {
     await expect(page.locator("#still")).toHaveCount(0);
     const running = await page.locator(".ring").evaluate(centres);
     const apart = running.map(([x, y], node) => Math.round(Math.hypot(x - still[node][0], y - still[node][1])));
-    expect(apart.length === 5 && Math.max(...apart) <= MOST_PIXELS_APART, `${still.join(" ")} became ${running.join(" ")}`).toBeTruthy();
+    expect(
+      apart.length === 5 && Math.max(...apart) <= MOST_PIXELS_APART,
+      `${still.join(" ")} became ${running.join(" ")}`,
+    ).toBeTruthy();
   });
 });

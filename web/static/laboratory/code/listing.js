@@ -107,12 +107,17 @@ function readMarks(code, text, selected) {
 export function showStep(element, code, marksText, selected) {
   const marks = readMarks(code, marksText, selected);
   const shown = marks.filter(({ verdict, isSelected }) => isSelected || verdict !== "unreached");
-  const listings = functionsOf(code, shown.map(({ rule }) => rule.name)).map((listing) => renderFunction(listing, marks));
+  const listings = functionsOf(
+    code,
+    shown.map(({ rule }) => rule.name),
+  ).map((listing) => renderFunction(listing, marks));
   element.innerHTML = listings.join("") || '<p class="quiet">Select a rule to see the code that checks it.</p>';
 
   // `scrollIntoView` would also scroll the page around the element.
   element.scrollTop = 0;
-  const target = element.querySelector('[aria-current="true"]') ?? element.querySelector('[data-verdict="failed"], [data-verdict="waived"]');
+  const target =
+    element.querySelector('[aria-current="true"]') ??
+    element.querySelector('[data-verdict="failed"], [data-verdict="waived"]');
   if (!target) return;
   const headerHeight = target.parentElement.querySelector(".code-file").offsetHeight;
   element.scrollTop = target.offsetTop - Math.max(headerHeight, (element.clientHeight - target.offsetHeight) / 2);
