@@ -8,7 +8,9 @@ mod native;
 mod quick;
 mod report;
 
-use crate::{architecture, element, features, licences, package, page, paths, site, size, template, tools};
+use crate::{
+    architecture, declarations, element, features, licences, package, page, paths, site, size, template, tools,
+};
 use anyhow::{Context as _, Result};
 use native::{Group, Tier};
 use report::StepResult;
@@ -48,12 +50,12 @@ const STEPS: &[Step] = &[
     step("features", Lane::Native, "native builds share one feature set", features::check),
     step("licences", Lane::Native, "every dependency's licence is allowed", licences::check),
     step("format", Lane::Wasm, "the code is formatted", format),
-    step("js", Lane::Native, "the JavaScript passes Biome and tsc", javascript),
     step("quick", Lane::Native, "native tests pass with short sweeps", native::quick_tier),
     step("build", Lane::Native, "the native tests build", native::build_full_tier),
     step("doctests", Lane::Native, "the examples in the API documentation work", native::doctests),
     step("page", Lane::Wasm, "the page builds within its size budget", page_in_budget),
     step("package", Lane::Wasm, "the npm package builds and works in Node", package::test),
+    step("js", Lane::Wasm, "the JavaScript passes Biome and tsc", javascript),
     step("wasm-node", Lane::Wasm, "the wasm tests pass in Node", wasm_in_node),
     step("wasm-browser", Lane::Wasm, "the wasm tests pass in headless Chromium", wasm_in_browser),
     step("template", Lane::Wasm, "a copy of the template crate passes, and finds planted bugs", template::test),
@@ -176,9 +178,10 @@ fn format() -> Result<()> {
     paths::run(&mut paths::cargo(&["fmt", "--manifest-path=template/Cargo.toml", "--check"]))
 }
 
-/// Lints all JavaScript (`biome.json`), and type-checks the shipped scripts (`web/tsconfig.json`).
+/// Checks the format and lints of all JavaScript (`biome.json`), and the shipped scripts' types (`web/tsconfig.json`).
 fn javascript() -> Result<()> {
     tools::npm()?;
+    declarations::update()?;
     let run = |tool: &str, arguments: &[&str]| {
         let program = paths::root().join("xtask/node_modules/.bin").join(tool);
         paths::run(Command::new(program).args(arguments).current_dir(paths::root()))

@@ -5,6 +5,7 @@
 
 mod architecture;
 mod cycles;
+mod declarations;
 mod dist;
 mod element;
 mod events;

@@ -19,14 +19,19 @@ pub fn sources() -> PathBuf {
     paths::root().join("wasm/package")
 }
 
+/// Compiles the package's wasm module and returns its path.
+pub fn compile() -> Result<PathBuf> {
+    let (profile, wasm) = ("wasm-release", "wasm32-unknown-unknown");
+    let arguments = ["build", "--locked", "-p", "quorumscope-wasm", "--lib", "--target", wasm, "--profile", profile];
+    paths::run(&mut paths::cargo(&arguments))?;
+    Ok(paths::target().join(wasm).join(profile).join("quorumscope_wasm.wasm"))
+}
+
 /// Builds the package.
 pub fn build() -> Result<()> {
     ensure!(page::has_node(), "the package needs Node 20 or newer with npm");
     let modules = page::compile(page::Build::Release)?;
-    let (profile, wasm) = ("wasm-release", "wasm32-unknown-unknown");
-    let arguments = ["build", "--locked", "-p", "quorumscope-wasm", "--lib", "--target", wasm, "--profile", profile];
-    paths::run(&mut paths::cargo(&arguments))?;
-    let module = paths::target().join(wasm).join(profile).join("quorumscope_wasm.wasm");
+    let module = compile()?;
 
     let dir = output_dir();
     paths::empty(&dir)?;

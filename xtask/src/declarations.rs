@@ -1,0 +1,42 @@
+//! Generates the TypeScript declarations of the wasm modules, against which `tsc` checks the scripts.
+//!
+//! `target/declarations` mirrors the source tree, so a script's import of its bindings resolves to their declarations
+//! (`rootDirs` in `web/tsconfig.json`).
+
+use crate::{package, page, paths, tools};
+use anyhow::Result;
+use std::fs;
+use std::path::Path;
+
+/// The file name of each module of the page, and the path under which the scripts import its bindings.
+const PAGE_MODULES: [(&str, &str); 7] = [
+    ("quorumscope-web", "web/static/laboratory/quorumscope_web"),
+    ("quorumscope_traces", "web/static/laboratory/quorumscope_traces"),
+    ("quorumscope_analysis", "web/static/analysis/quorumscope_analysis"),
+    ("map_engine", "web/static/map/map_engine"),
+    ("quorumscope_tab", "web/static/tab/quorumscope_tab"),
+    ("quorumscope_tab_pbft", "web/static/tab/quorumscope_tab_pbft"),
+    ("quorumscope_engine", "engine"),
+];
+
+/// Compiles the shipped modules if their sources have changed, and updates their declarations.
+pub fn update() -> Result<()> {
+    let modules = page::compile(page::Build::Release)?;
+    for (name, bindings) in PAGE_MODULES {
+        update_module(&modules.join(name).with_extension("wasm"), bindings)?;
+    }
+    update_module(&package::compile()?, "wasm/package/src/glue")
+}
+
+fn update_module(module: &Path, bindings: &str) -> Result<()> {
+    let dir = paths::root().join("target/declarations");
+    let declarations = dir.join(bindings).with_extension("d.ts");
+    if declarations.exists() && fs::metadata(&declarations)?.modified()? > fs::metadata(module)?.modified()? {
+        return Ok(());
+    }
+    let generated = tempfile::tempdir()?;
+    tools::bindgen(module, "module").web(true)?.typescript(true).generate(generated.path())?;
+    fs::create_dir_all(declarations.parent().unwrap_or(&dir))?;
+    fs::copy(generated.path().join("module.d.ts"), declarations)?;
+    Ok(())
+}
