@@ -1,31 +1,56 @@
 // Browser glue for analysis.html: files, the worker, live polling, commands and timers. Contains no user-facing text.
 import { MAX_FILES, clearFiles, collect, isTrace, loadFiles, replaced, storeFiles, toNamedFile } from "./files.js";
 
+/** @import { NamedFile, PageMessage, WorkerMessage } from "../../analysis" */
+/** @import { Page } from "./quorumscope_analysis.js" */
+
 const EXAMPLE = [1, 2, 3].map((member) => `hashicorp-raft-${member}.log`);
 /** The polling interval for a live analysis. */
 const POLL_MS = 1000;
 
-let page, module, worker, ticker;
-/** The files of the current analysis. */
+/** @type {Page} */
+let page;
+/** @type {WebAssembly.Module} */
+let module;
+/** @type {Worker | undefined} */
+let worker;
+/** @type {number | undefined} */
+let ticker;
+/**
+ * The files of the current analysis.
+ *
+ * @type {NamedFile[]}
+ */
 let shown = [];
 /** Incremented for each new source, which cancels older ones. */
 let generation = 0;
-/** Aborts the worker's current read. */
+/**
+ * Aborts the worker's current read.
+ *
+ * @type {(() => void) | undefined}
+ */
 let interrupt;
 
 function startWorker() {
   worker?.terminate();
   worker = new Worker(new URL("worker.js", import.meta.url), { type: "module" });
   worker.onerror = () => (worker = undefined);
-  worker.postMessage({ module });
+  worker.postMessage(/** @satisfies {PageMessage} */ ({ module }));
 }
 
-/** Resolves to the analysis JSON, or to `undefined` if cancelled. */
+/**
+ * Resolves to the analysis JSON, or to `undefined` if cancelled.
+ *
+ * @param {NamedFile[]} files
+ * @param {(doneBytes: number) => void} [onProgress]
+ * @returns {Promise<Uint8Array | undefined>}
+ */
 function read(files, onProgress) {
   if (!worker) startWorker();
   return new Promise((resolve, reject) => {
+    /** @param {string} reason */
     const fail = (reason) => {
-      worker.terminate();
+      /** @type {Worker} */ (worker).terminate();
       worker = undefined;
       reject(new Error(reason));
     };
@@ -33,13 +58,13 @@ function read(files, onProgress) {
       startWorker();
       resolve(undefined);
     };
-    worker.onerror = (event) => fail(event.message ?? "analysis/worker.js");
-    worker.onmessage = ({ data }) => {
+    /** @type {Worker} */ (worker).onerror = (event) => fail(event.message ?? "analysis/worker.js");
+    /** @type {Worker} */ (worker).onmessage = (/** @type {MessageEvent<WorkerMessage>} */ { data }) => {
       if (data.analysis) resolve(data.analysis);
       else if ("failed" in data) fail(data.failed);
       else onProgress?.(data.done);
     };
-    worker.postMessage({ module, files });
+    /** @type {Worker} */ (worker).postMessage(/** @satisfies {PageMessage} */ ({ module, files }));
   }).finally(() => (interrupt = undefined));
 }
 
@@ -51,7 +76,12 @@ export function cancel() {
   return () => current === generation;
 }
 
-/** Analyzes files and shows the result. `isStored` means they are already in browser storage. */
+/**
+ * Analyzes files and shows the result. `isStored` means they are already in browser storage.
+ *
+ * @param {NamedFile[] | Promise<NamedFile[]>} found
+ * @param {NamedFile[]} earlier
+ */
 async function open(found, earlier = [], isStored = false) {
   const isCurrent = cancel();
   if (location.hash) history.replaceState(null, "", location.pathname);
@@ -67,7 +97,7 @@ async function open(found, earlier = [], isStored = false) {
       page.progress(0, total);
       const analysis = await read(files, (done) => page.progress(done, total));
       if (!isCurrent()) return;
-      if (page.show(analysis, false, false)) {
+      if (page.show(/** @type {Uint8Array} */ (analysis), false, false)) {
         shown = files;
         const isShown = () => shown === files;
         Promise.resolve(isStored || storeFiles(files, isShown)).then((succeeded) => isShown() && page.kept(succeeded));
@@ -75,20 +105,26 @@ async function open(found, earlier = [], isStored = false) {
     }
     if (traces.includes(true)) page.trace(given[traces.indexOf(true)].name);
   } catch (error) {
-    if (isCurrent()) page.unreadable(error.message);
+    if (isCurrent()) page.unreadable(/** @type {Error} */ (error).message);
   }
 }
 
+/** @type {(a: NamedFile, b: NamedFile) => boolean} */
 const isSame = (a, b) => a.name === b.name && a.blob.size === b.blob.size;
 
+/** @param {string} url */
 async function download(url) {
   const response = await fetch(url, { mode: "same-origin", cache: "no-store" });
   if (!response.ok) throw new Error(`${response.status} ${response.statusText}`);
-  const name = url.split("/").at(-1);
+  const name = /** @type {string} */ (url.split("/").at(-1));
   return { name, blob: await response.blob(), live: response.headers.get("x-analysis-live") === "1" };
 }
 
-/** Shows a same-origin file, and polls it while the server marks it as live. */
+/**
+ * Shows a same-origin file, and polls it while the server marks it as live.
+ *
+ * @param {string} url
+ */
 async function follow(url) {
   const isCurrent = cancel();
   if (new URL(url, location.href).origin !== location.origin) return page.foreign();
@@ -99,9 +135,9 @@ async function follow(url) {
       const analysis = isCurrent() && (await read([file]));
       if (!isCurrent()) return;
       ({ live } = file);
-      if (page.show(analysis, live, isUpdate)) [isUpdate, shown] = [true, [file]];
+      if (page.show(/** @type {Uint8Array} */ (analysis), live, isUpdate)) [isUpdate, shown] = [true, [file]];
     } catch (error) {
-      if (isCurrent()) page.unreachable(url, error.message, live);
+      if (isCurrent()) page.unreachable(url, /** @type {Error} */ (error).message, live);
     }
     if (!live) return;
     await new Promise((resolve) => setTimeout(resolve, POLL_MS));
@@ -120,9 +156,10 @@ async function openStored() {
   if (shown.length === 0) await clearFiles();
 }
 
+/** @param {DragEvent} event */
 function onDrop(event) {
   event.preventDefault();
-  const { files, items } = event.dataTransfer;
+  const { files, items } = /** @type {DataTransfer} */ (event.dataTransfer);
   if (files.length > 0)
     open(
       collect(
@@ -132,7 +169,12 @@ function onDrop(event) {
     );
 }
 
-/** Connects the app to browser events and opens the source given in the URL. */
+/**
+ * Connects the app to browser events and opens the source given in the URL.
+ *
+ * @param {Page} running
+ * @param {WebAssembly.Module} compiled
+ */
 export function connect(running, compiled) {
   [page, module] = [running, compiled];
   startWorker();
@@ -150,16 +192,24 @@ export function forgetFiles() {
   clearFiles().then(() => page.kept(false));
 }
 
+/**
+ * @param {{ target: HTMLInputElement & { files: FileList } }} event
+ * @param {boolean} add
+ */
 export function openChosen({ target }, add) {
   const files = [...target.files].map(toNamedFile);
   target.value = "";
   if (files.length > 0) open(files, add ? shown : []);
 }
 
+/**
+ * @param {SubmitEvent & { target: HTMLFormElement, submitter: HTMLButtonElement | null }} event
+ * @param {string} prefix
+ */
 export function openPasted(event, prefix) {
   event.preventDefault();
   const earlier = event.submitter?.value === "add" ? shown : [];
-  const text = event.target.querySelector("textarea").value;
+  const text = /** @type {HTMLTextAreaElement} */ (event.target.querySelector("textarea")).value;
   const number = earlier.filter(({ name }) => name.startsWith(prefix)).length + 1;
   // Pasted text often lacks the final newline, so its last line would count as truncated.
   const blob = new Blob([text, text.endsWith("\n") ? "" : "\n"]);
@@ -170,21 +220,28 @@ export function openPasted(event, prefix) {
   );
 }
 
+/** @param {KeyboardEvent & { target: { form: HTMLFormElement } }} event */
 export function submitByKey(event) {
   if (event.key === "Enter" && (event.ctrlKey || event.metaKey)) event.target.form.requestSubmit();
 }
 
+/** @param {{ target: HTMLSelectElement }} event */
 export const chosenOption = ({ target }) => target.selectedIndex;
 
+/** @param {string} selector */
 export function focus(selector) {
-  document.querySelector(selector)?.focus();
+  /** @type {HTMLElement | null} */ (document.querySelector(selector))?.focus();
 }
 
 export function openExample() {
   open(Promise.all(EXAMPLE.map((name) => download(new URL(`../example/${name}`, import.meta.url).href))));
 }
 
-/** Calls `page.tick` every `periodMs`; 0 stops it. */
+/**
+ * Calls `page.tick` every `periodMs`; 0 stops it.
+ *
+ * @param {number} periodMs
+ */
 export function tickEvery(periodMs) {
   clearInterval(ticker);
   if (periodMs > 0) ticker = setInterval(() => page.tick(), periodMs);
@@ -195,7 +252,11 @@ export function tickEvery(periodMs) {
 const onResize = ([{ contentRect }]) => requestAnimationFrame(() => page.resize(contentRect.width));
 const sizes = globalThis.ResizeObserver && new ResizeObserver(onResize);
 
-/** Reports changes of the element's width to the app. */
+/**
+ * Reports changes of the element's width to the app.
+ *
+ * @param {Element} element
+ */
 export function measure(element) {
   sizes.disconnect();
   sizes.observe(element);
@@ -205,7 +266,11 @@ const strips =
   globalThis.ResizeObserver &&
   new ResizeObserver(([{ contentRect }]) => requestAnimationFrame(() => page.resize_strip(contentRect.width)));
 
-/** Reports changes of the timeline's width to the app. */
+/**
+ * Reports changes of the timeline's width to the app.
+ *
+ * @param {Element} element
+ */
 export function measureStrip(element) {
   strips.disconnect();
   strips.observe(element);
@@ -216,12 +281,17 @@ export function reveal() {
   document.querySelector(".finding.selected")?.scrollIntoView({ block: "nearest" });
 }
 
+/**
+ * @param {string} name
+ * @param {string} text
+ */
 export function save(name, text) {
   const href = URL.createObjectURL(new Blob([text]));
   Object.assign(document.createElement("a"), { href, download: name }).click();
   URL.revokeObjectURL(href);
 }
 
+/** @param {string} url */
 export function openTab(url) {
   window.open(url);
 }

@@ -1,10 +1,14 @@
 // Analyzes files in a worker, so that analysis.html stays responsive.
 import init, { Reading } from "./quorumscope_analysis.js";
 
+/** @import { NamedFile, PageMessage, WorkerMessage } from "../../analysis" */
+
 /** The minimum interval between progress reports. */
 const PROGRESS_MS = 100;
+/** @type {ReturnType<typeof init> | undefined} */
 let ready;
 
+/** @param {NamedFile[]} files */
 async function read(files) {
   const reading = new Reading();
   let done = 0;
@@ -17,14 +21,17 @@ async function read(files) {
       done += chunk.value.length;
       if (performance.now() - reportedAt < PROGRESS_MS) continue;
       reportedAt = performance.now();
-      postMessage({ done });
+      postMessage(/** @satisfies {WorkerMessage} */ ({ done }));
     }
   }
   const analysis = reading.finish();
-  postMessage({ analysis }, { transfer: [analysis.buffer] });
+  postMessage(/** @satisfies {WorkerMessage} */ ({ analysis }), { transfer: [analysis.buffer] });
 }
 
+/** @param {MessageEvent<PageMessage>} event */
 self.onmessage = ({ data: { module, files } }) => {
   ready ??= init({ module_or_path: module });
-  ready.then(() => files && read(files)).catch((error) => postMessage({ failed: String(error.message ?? error) }));
+  ready
+    .then(() => files && read(files))
+    .catch((error) => postMessage(/** @satisfies {WorkerMessage} */ ({ failed: String(error.message ?? error) })));
 };

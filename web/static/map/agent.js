@@ -2,20 +2,36 @@
 //
 // Instantiation is slow, so each program has one instance, whose memory is reset before each request.
 
-/** @typedef {{ request: Uint8Array, response: Uint8Array, get: Function, set: Function }} Call */
+/** @typedef {(key: Uint8Array) => Uint8Array | undefined} Getter */
+/** @typedef {(key: Uint8Array, value: Uint8Array | undefined) => void} Setter */
+/** @typedef {{ request: Uint8Array, response: Uint8Array, get: Getter, set: Setter }} Call */
+/**
+ * @typedef {object} Program
+ * @property {{ memory: WebAssembly.Memory, handle(): void }} exports
+ * @property {Uint8Array} memory A copy of the initial memory.
+ * @property {Call} call The current request. `runAgent` sets it before the program can call an import.
+ */
 
+/** @type {Map<string, Program>} */
 const programs = new Map();
 
-/** Fetches a program and registers it for `runAgent`. */
+/**
+ * Fetches a program and registers it for `runAgent`.
+ *
+ * @param {string} name
+ * @param {string} url
+ */
 export async function install(name, url) {
-  /** @type {{ exports?: { memory: WebAssembly.Memory, handle(): void }, memory?: Uint8Array, call?: Call }} */
-  const program = {};
+  const program = /** @type {Program} */ ({});
+  /** @type {(at: number, length: number) => Uint8Array} */
   const bytes = (at, length) => new Uint8Array(program.exports.memory.buffer, at >>> 0, length >>> 0);
+  /** @type {(value: Uint8Array, at: number, capacity: number) => number} */
   const copyOut = (value, at, capacity) => {
     const fitting = value.subarray(0, capacity >>> 0);
     bytes(at, fitting.length).set(fitting);
     return value.length;
   };
+  /** @type {Record<string, (...values: number[]) => number | void>} */
   const agent = {
     request: (at, capacity) => copyOut(program.call.request, at, capacity),
     get(key, length, at, capacity) {
@@ -29,12 +45,19 @@ export async function install(name, url) {
     },
   };
   const { instance } = await WebAssembly.instantiateStreaming(fetch(url), { agent });
-  program.exports = /** @type {typeof program.exports} */ (instance.exports);
+  program.exports = /** @type {Program["exports"]} */ (instance.exports);
   program.memory = bytes(0, program.exports.memory.buffer.byteLength).slice();
   programs.set(name, program);
 }
 
-/** Runs one request. Returns the response, or `undefined` if the program is unknown. */
+/**
+ * Runs one request. Returns the response, or `undefined` if the program is unknown.
+ *
+ * @param {string} name
+ * @param {Uint8Array} request
+ * @param {Getter} get
+ * @param {Setter} set
+ */
 export function runAgent(name, request, get, set) {
   const program = programs.get(name);
   if (!program) return undefined;

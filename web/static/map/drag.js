@@ -1,16 +1,30 @@
 // Drags an agent to another node with a mouse, a finger or a pen.
 
-/** Starts a drag if the `pointerdown` event `down` is on an agent. Calls `onDrop` with the agent's and the node's name. */
+/** @import { Targeted } from "../../map" */
+/** @import { Picture } from "./picture.js" */
+
+/**
+ * Starts a drag if the `pointerdown` event `down` is on an agent. Calls `onDrop` with the agent's and the node's name.
+ *
+ * @param {Targeted<PointerEvent>} down
+ * @param {Picture} picture
+ * @param {(agent: string, node: string) => void} onDrop
+ */
 export function dragAgent(down, picture, onDrop) {
+  /** @type {HTMLElement | null} */
   const chip = down.target.closest('#picture [data-role="holder"]');
   if (!chip || down.button !== 0) return;
   const ended = new AbortController();
+  /** @type {(type: `pointer${"move" | "up"}` | "lostpointercapture", listener: (event: PointerEvent) => void) => void} */
   const listen = (type, listener) => chip.addEventListener(type, listener, { signal: ended.signal });
+  /** @type {number | undefined} */
   let target;
+  /** @param {number | undefined} node */
   const aim = (node) => {
-    picture.sites[target - 1]?.classList.remove("aimed");
+    // Without a target the index is `NaN`, which selects no element.
+    picture.sites[/** @type {number} */ (target) - 1]?.classList.remove("aimed");
     target = node === Number(chip.dataset.node) ? undefined : node;
-    picture.sites[target - 1]?.classList.add("aimed");
+    picture.sites[/** @type {number} */ (target) - 1]?.classList.add("aimed");
   };
   chip.setPointerCapture(down.pointerId);
   listen("pointermove", ({ clientX, clientY }) => {
@@ -21,7 +35,7 @@ export function dragAgent(down, picture, onDrop) {
     aim(picture.nodeAt(clientX, clientY));
   });
   listen("pointerup", () => {
-    if (target) onDrop(chip.dataset.pick, `n${target}`);
+    if (target) onDrop(/** @type {string} */ (chip.dataset.pick), `n${target}`);
   });
   listen("lostpointercapture", () => {
     chip.classList.remove("dragged");

@@ -3,10 +3,17 @@
 
 import { MAX_NOTE } from "../shell/parts.js";
 
+/** @param {string} note */
 export const writeNote = (note) => (note ? `&${new URLSearchParams({ note })}` : "");
+/** @param {string} fragment */
 export const readNote = (fragment) => (new URLSearchParams(fragment.slice(1)).get("note") ?? "").slice(0, MAX_NOTE);
 
-/** Encodes a run. The compression has a checksum, so a truncated or corrupt link is rejected. */
+/**
+ * Encodes a run. The compression has a checksum, so a truncated or corrupt link is rejected.
+ *
+ * @param {string} text
+ * @param {number} at
+ */
 export async function writeLink(text, at) {
   const packed = await new Response(
     new Blob([text]).stream().pipeThrough(new CompressionStream("deflate")),
@@ -15,11 +22,18 @@ export async function writeLink(text, at) {
   return `#run=${base64.replaceAll("+", "-").replaceAll("/", "_").replaceAll("=", "")}&at=${at}`;
 }
 
-/** Returns `{ text, at }`. Throws if the link is invalid. */
+/**
+ * Returns the scenario and the time. Throws if the link is invalid.
+ *
+ * @param {string} fragment
+ * @param {Map<string, string>} lessons
+ * @param {number} maxBytes
+ * @returns {Promise<{ text: string, at?: number }>}
+ */
 export async function readLink(fragment, lessons, maxBytes) {
   const parts = new URLSearchParams(fragment.slice(1));
   if (parts.has("lesson")) {
-    const text = lessons.get(parts.get("lesson"));
+    const text = lessons.get(/** @type {string} */ (parts.get("lesson")));
     if (!text) throw new Error(`unknown lesson. The lessons are ${[...lessons.keys()].join(", ")}`);
     return { text };
   }
@@ -29,10 +43,16 @@ export async function readLink(fragment, lessons, maxBytes) {
   return { text, at: Number(at) };
 }
 
-/** Decompresses up to just over `maxBytes`, so the engine rejects oversized text. */
+/**
+ * Decompresses up to just over `maxBytes`, so the engine rejects oversized text.
+ *
+ * @param {string | null} base64 `null` is rejected like any other invalid input.
+ * @param {number} maxBytes
+ */
 async function unpack(base64, maxBytes) {
-  const packed = Uint8Array.from(atob(base64.replaceAll("-", "+").replaceAll("_", "/")), (letter) =>
-    letter.charCodeAt(0),
+  const packed = Uint8Array.from(
+    atob(/** @type {string} */ (base64).replaceAll("-", "+").replaceAll("_", "/")),
+    (letter) => letter.charCodeAt(0),
   );
   const stream = new Blob([packed]).stream().pipeThrough(new DecompressionStream("deflate"));
   const reader = stream.pipeThrough(new TextDecoderStream()).getReader();

@@ -12,6 +12,22 @@ import * as shards from "./shards.js";
 import { barrier, isLesson, isRunning, passQuestion, state } from "./state.js";
 import * as timeline from "./timeline.js";
 
+/** @import { AgentFrame, AgentState, CallArguments, CallName, CallResult, Catalogue, Entry, Frame } from "../../map" */
+/** @import { Lesson, Setup, ShardState, State, Targeted, UndoEntry, Why } from "../../map" */
+/** @import { InspectorParts, SafeMarkup } from "./panels.js" */
+/** @typedef {{ at?: number, playing?: boolean, keep?: boolean, errorPrefix?: string }} LoadOptions */
+/** @typedef {Record<string, string>} Choices The value of each dropdown, by its id. */
+/** @typedef {(argument: string | undefined, choices: Choices) => unknown} Command */
+/**
+ * The exports that panels.js and shards.js have in common. Each module accepts only the state of its own kind of run.
+ *
+ * @typedef {{
+ *   WELCOME: SafeMarkup,
+ *   procedure(state: State): SafeMarkup | string,
+ *   inspector(state: State): InspectorParts,
+ * }} View
+ */
+
 const SIZES = [6, 12, 24, 48, 100, 200];
 /** The playback speed during the fast steps of a move or recovery. */
 const SLOW_MOTION = 1 / 32;
@@ -23,42 +39,86 @@ const STRIDE_MS = 100;
 const MARK_SEARCH_MS = 10_000;
 /** Text layout is slow, so at most this many log entries are added per turn. */
 const TURN_ENTRIES = 2;
+/** @type {Record<string, [dx: number, dy: number]>} */
 const ARROWS = { ArrowLeft: [-1, 0], ArrowRight: [1, 0], ArrowUp: [0, -1], ArrowDown: [0, 1] };
 
-const titleOf = (lesson) => /^name = "(.*)"/.exec(lesson)[1];
+/** @param {string} lesson */
+const titleOf = (lesson) => /** @type {RegExpExecArray} */ (/^name = "(.*)"/.exec(lesson))[1];
 const { html } = panels;
 const picture = new Picture($("picture"));
-/** Scenarios and rules by name, the rule names for agents and for shards, and the file size limit. */
-let scenarios, rules, ruleNames, maxBytes;
-/** The panel module for this run: shards or agents. */
+/**
+ * The text of each scenario, by name.
+ *
+ * @type {Map<string, string>}
+ */
+let scenarios;
+/**
+ * The description of each rule, by name.
+ *
+ * @type {Map<string, string>}
+ */
+let rules;
+/**
+ * The rule names for agents and for shards.
+ *
+ * @type {string[][]}
+ */
+let ruleNames;
+/**
+ * The size limit of a scenario.
+ *
+ * @type {number}
+ */
+let maxBytes;
+/**
+ * The panel module for this run: shards or agents.
+ *
+ * @type {() => View}
+ */
 const view = () => (state.setup.shards ? shards : panels);
 
 // The engine
 
 let queue = Promise.resolve();
 
-/** Queues a task. Only queued tasks may call the engine, so none sees a partially updated run. */
+/**
+ * Queues a task. Only queued tasks may call the engine, so none sees a partially updated run.
+ *
+ * @param {() => unknown} task
+ */
 function enqueue(task) {
   queue = queue
     .then(task)
-    .catch((error) => notify(error.message))
+    .catch((/** @type {Error} */ error) => notify(error.message))
     .then(redraw);
 }
 
-/** Calls the engine, passes the result to `onResult`, then updates `state`. */
-async function call(name, values = [], onResult = (_result) => {}) {
+/**
+ * Calls the engine, passes the result to `onResult`, then updates `state`.
+ *
+ * @template {CallName} Name
+ * @param {Name} name
+ * @param {CallArguments<Name>} values
+ * @param {(result: CallResult<Name>) => void} onResult
+ */
+async function call(name, values = /** @type {never} */ ([]), onResult = (_result) => {}) {
   const agent = state.selected?.[0] === "a" ? Number(state.selected.slice(1)) : 0;
   const { error, result, frame, why } = await request([name, agent, ...values]);
   if (error) throw new Error(error);
-  onResult(result);
+  onResult(/** @type {CallResult<Name>} */ (result));
   if (frame) applyFrame(JSON.parse(frame), { agent, ...JSON.parse(why) });
-  return result;
+  return /** @type {CallResult<Name>} */ (result);
 }
 
+/**
+ * @param {Frame} frame
+ * @param {Why} why
+ */
 function applyFrame(frame, why) {
   const before = state.frame;
   Object.assign(state, { frame, why, layout: frame.layout ?? state.layout });
-  const answered = before?.answers?.[state.page] === null && frame.answers[state.page] !== null;
+  const answered =
+    before?.answers?.[state.page] === null && /** @type {AgentFrame} */ (frame).answers[state.page] !== null;
   if (answered && state.seekTarget === null) state.playing = false;
   hasOutcome ||= answered || (frame.violation && !before?.violation);
   appendLog(frame.log);
@@ -69,9 +129,16 @@ function applyFrame(frame, why) {
 /** Whether the seed field has text that the user has not submitted. */
 let isEditingSeed = false;
 
-/** Loads a scenario. If it is invalid, keeps the old run and throws an error prefixed with `errorPrefix`. */
+/**
+ * Loads a scenario. If it is invalid, keeps the old run and throws an error prefixed with `errorPrefix`.
+ *
+ * @param {string} text
+ * @param {LoadOptions} options
+ */
 async function load(text, { at = 0, playing = false, keep = false, errorPrefix = "" } = {}) {
+  /** @param {string} json */
   const onSetup = (json) => {
+    /** @type {Setup} */
     const setup = JSON.parse(json);
     const seekTarget = Math.max(at, setup.start);
     const picks = setup.questions
@@ -99,7 +166,12 @@ async function load(text, { at = 0, playing = false, keep = false, errorPrefix =
   await call("load", [text], onSetup).catch((error) => Promise.reject(new Error(errorPrefix + error.message)));
 }
 
-/** Starts a run that the user chose. Autoplays unless it has questions. */
+/**
+ * Starts a run that the user chose. Autoplays unless it has questions.
+ *
+ * @param {string} text
+ * @param {LoadOptions} [options]
+ */
 async function begin(text, options) {
   await load(text, options);
   state.playing = state.setup.questions.length === 0;
@@ -110,13 +182,19 @@ async function begin(text, options) {
 
 const sandbox = (size = 12) => call("sandbox", [size]);
 
-/** Restarts the scenario with `key` set to `value`, or removed if `null`. */
+/**
+ * Restarts the scenario with `key` set to `value`, or removed if `null`.
+ *
+ * @param {string} key
+ * @param {string | number | null} value
+ */
 function change(key, value) {
   const spellings = key === "rule-off" ? "(rule-off|without)" : key;
   const rest = state.text.replace(new RegExp(`^${spellings} *=.*\\n?`, "m"), "");
   return begin(value === null ? rest : `${key} = ${value}\n${rest}`);
 }
 
+/** @param {string} step */
 async function act(step) {
   const { over, time, leaders } = state.frame;
   if (over) return notify("this run is over: undo an action, or go back in time");
@@ -131,8 +209,10 @@ async function act(step) {
   await updateUrl();
 }
 
+/** @type {(agent: string, to: string, mode: string) => Promise<void>} */
 const move = (agent, to, mode) => act(`move = { agent = "${agent}", ${to ? `to = "${to}", ` : ""}mode = "${mode}" }`);
 
+/** @param {number} at */
 async function seek(at) {
   if (at < state.frame.time) await load(state.text, { at, playing: state.playing, keep: true });
   else Object.assign(state, { seekTarget: at, stopsAtMark: false });
@@ -149,6 +229,7 @@ async function updateUrl() {
   );
 }
 
+/** @param {string} fragment */
 async function openLink(fragment) {
   let problem = null;
   if (fragment.length > 1) {
@@ -158,7 +239,7 @@ async function openLink(fragment) {
       showNote(readNote(fragment));
       return showTab("guide");
     } catch (error) {
-      problem = `this link cannot be opened: ${error.message}`;
+      problem = `this link cannot be opened: ${/** @type {Error} */ (error).message}`;
     }
   }
   if (!state.frame) await load(await sandbox(), { playing: !matchMedia("(prefers-reduced-motion: reduce)").matches });
@@ -171,17 +252,24 @@ let requested = false;
 let advancing = false;
 let lastFrame = 0;
 let turn = 0;
+/** @type {Setup | null} */
 let drawnSetup = null;
-/** Whether a question was answered or an invariant violated since the last frame. */
+/**
+ * Whether a question was answered or an invariant violated since the last frame.
+ *
+ * @type {boolean | null}
+ */
 let hasOutcome = false;
 
+/** @param {string | null} text */
 function notify(text) {
   write($("notice"), text ? panels.notice(text) : "");
 }
 
+/** @param {string} note */
 function showNote(note) {
   state.note = note;
-  document.querySelector("shell-header").setAttribute("note", note);
+  /** @type {Element} */ (document.querySelector("shell-header")).setAttribute("note", note);
   write($("note"), note ? panels.note(note) : "");
 }
 
@@ -190,8 +278,9 @@ function redraw() {
   requested = true;
 }
 
+/** @param {number} now */
 function onFrame(now) {
-  const slow = $("slow").querySelector("input").checked && state.frame?.hurried;
+  const slow = /** @type {HTMLInputElement} */ ($("slow").querySelector("input")).checked && state.frame?.hurried;
   const speed = Math.min(timeline.SPEEDS[state.speed][1], slow ? SLOW_MOTION : Infinity);
   if (state.playing && state.seekTarget === null) {
     const clock = state.clock + Math.min(now - lastFrame, 2 * SLICE_MS) * speed;
@@ -214,7 +303,7 @@ function onFrame(now) {
 /** Simulates one time slice, towards the seek target or else the playback position. */
 async function advance() {
   const seeks = state.seekTarget !== null;
-  const end = seeks ? Math.min(state.seekTarget, barrier()) : state.clock;
+  const end = seeks ? Math.min(/** @type {number} */ (state.seekTarget), barrier()) : state.clock;
   try {
     if (state.stopsAtMark && (seeks || state.playing))
       await call("step", [Math.min(end, state.frame.time + (seeks ? STRIDE_MS : MAX_LAG_MS))]);
@@ -237,14 +326,22 @@ async function started() {
 
 function drawPicture() {
   const { frame, layout, setup } = state;
-  if (setup.shards) return [write($("ranges"), shards.head(state)), write($("lanes"), shards.lanes(state))];
+  if (setup.shards)
+    return [
+      write($("ranges"), shards.head(/** @type {ShardState} */ (state))),
+      write($("lanes"), shards.lanes(/** @type {ShardState} */ (state))),
+    ];
   const isOther = layout.sites.length !== picture.layout?.sites.length || setup !== drawnSetup;
   if (layout !== picture.layout) picture.layOut(layout, setup.regions);
-  picture.draw(frame, state.selected, state.playing);
+  picture.draw(/** @type {AgentFrame} */ (frame), state.selected, state.playing);
   if (!isOther) return;
   const sizes = [...new Set([...SIZES, layout.sites.length])].sort((a, b) => a - b);
   write(dropdown("size"), html`${sizes.map((size) => html`<option>${size}</option>`)}`);
-  [dropdown("size").value, dropdown("topology").value, drawnSetup] = [layout.sites.length, layout.topology, setup];
+  [dropdown("size").value, dropdown("topology").value, drawnSetup] = [
+    String(layout.sites.length),
+    layout.topology,
+    setup,
+  ];
 }
 
 const drawProcedure = () => write($("procedure"), view().procedure(state));
@@ -259,6 +356,7 @@ function drawPanels() {
 /** While a large cluster plays, each frame draws one of these, round-robin. */
 const TURNS = [drawPicture, log.draw, drawPicture, drawProcedure, drawPicture, log.draw, drawPicture, drawPanels];
 
+/** @param {boolean} [slow] */
 function draw(slow) {
   const takesTurns =
     state.playing &&
@@ -273,11 +371,13 @@ function draw(slow) {
     hasOutcome = false;
     showTab("guide");
     ($("lesson").querySelector(".failure, .primary") ?? $("lesson")).scrollIntoView({ block: "nearest" });
-    if (document.activeElement.matches(".choices button")) focusWithin($("lesson"), ".primary");
+    if (/** @type {Element} */ (document.activeElement).matches(".choices button"))
+      focusWithin($("lesson"), ".primary");
   }
   drawTransport(state.frame, slow);
 }
 
+/** @param {Entry[]} entries */
 function appendLog(entries) {
   log.append(entries);
   if (timeline.append(entries) && state.stopsAtMark)
@@ -286,6 +386,10 @@ function appendLog(entries) {
   if (rejection && state.seekTarget === null) notify(rejection.text);
 }
 
+/**
+ * @param {Frame} frame
+ * @param {boolean} [slow]
+ */
 function drawTransport({ over }, slow) {
   timeline.draw(state, isRunning());
   const pace =
@@ -304,19 +408,23 @@ function drawTransport({ over }, slow) {
 
 // Input
 
+/** @param {boolean} hasShards */
 function showView(hasShards) {
   $("map").dataset.view = hasShards ? "shards" : "agents";
+  /** @param {string} name */
   const option = (name) => html`<option ${name === "fence-records" && "selected"}>${name}</option>`;
   write(dropdown("rule"), html`${ruleNames[Number(hasShards)].map(option)}`);
   FIELDS.rule(dropdown("rule"));
 }
 
+/** @param {string} tab */
 function showTab(tab) {
   $("map").dataset.tab = tab;
   for (const button of $("tabs").querySelectorAll("button"))
     button.setAttribute("aria-pressed", String(button.dataset.tab === tab));
 }
 
+/** @param {string | null} name */
 function select(name) {
   state.selected = name;
   if (name) showTab("inspector");
@@ -330,6 +438,7 @@ function goBack(at = 0) {
   return seek(Math.max(at, state.setup.start));
 }
 
+/** @param {number} speed */
 const setSpeed = (speed) => (state.speed = Math.max(0, Math.min(speed, timeline.SPEEDS.length - 1)));
 
 /** Command handlers, keyed by shell command name or by a button's `id` or `data-do`. */
@@ -360,6 +469,7 @@ const COMMANDS = {
     passQuestion();
     Object.assign(state, { clock: state.frame.time, playing: true, stopsAtMark: true });
   },
+  /** @param {string} index */
   speed: (index) => setSpeed(Number(index)),
   faster: () => setSpeed(state.speed + 1),
   slower: () => setSpeed(state.speed - 1),
@@ -377,12 +487,14 @@ const COMMANDS = {
   },
   async undo() {
     if (state.undo.length === 0) return;
-    const { text, at } = state.undo.pop();
+    const { text, at } = /** @type {UndoEntry} */ (state.undo.pop());
     await load(text, { at, keep: true });
     await updateUrl();
   },
   finish: () => seek(Math.max(state.frame.end, state.frame.time)),
+  /** @type {(agent: string, choices: Choices) => Promise<void>} */
   move: (agent, { target, mode }) => move(agent, target, mode),
+  /** @param {string | number} choice */
   predict(choice) {
     if (state.picks.length > state.page) return;
     state.picks.push(Number(choice));
@@ -394,7 +506,7 @@ const COMMANDS = {
       page,
       setup: { questions },
     } = state;
-    const now = panels.phase(state);
+    const now = panels.phase(/** @type {AgentState} */ (state));
     if (now === "asked") return COMMANDS.predict(-1);
     if (now === "running") return void Object.assign(state, { playing: false, seekTarget: questions[page].by });
     if (page + 1 === questions.length) return COMMANDS.nextLesson();
@@ -403,14 +515,17 @@ const COMMANDS = {
   },
   /** Returns to the question, or from it to the previous page. */
   async back() {
-    const page = Math.max(0, state.page - Number(panels.phase(state) === "asked"));
+    const page = Math.max(0, state.page - Number(panels.phase(/** @type {AgentState} */ (state)) === "asked"));
     await load(state.text, { at: state.setup.questions[page].at, keep: true });
     state.page = page;
   },
   nextLesson: async () => begin(state.nextLesson ?? (await sandbox())),
+  /** @type {Command} */
   witness: async (_, { rule }) => begin(await call("witness", [rule])),
+  /** @type {Command} */
   without: (_, { rule }) => change("rule-off", JSON.stringify([...new Set([...state.setup.without, rule])])),
   allRules: () => change("rule-off", null),
+  /** @type {Command} */
   join: (_, { invitation }) => act(`join = "${invitation}"`),
   open: () => input("file").click(),
   save() {
@@ -419,6 +534,7 @@ const COMMANDS = {
     URL.revokeObjectURL(href);
   },
   "save-scenario": () => COMMANDS.save(),
+  /** @param {string} note */
   async "copy-link"(note) {
     showNote(note);
     await updateUrl();
@@ -433,7 +549,11 @@ const COMMANDS = {
   dismiss: () => notify(null),
 };
 
-/** The change handler of each field, by its id. */
+/**
+ * The change handler of each field, by its id.
+ *
+ * @type {Record<string, (field: { value: string, file?: File }) => unknown>}
+ */
 const FIELDS = {
   scenario: async ({ value }) => begin(scenarios.get(value) ?? (await sandbox())),
   size: async ({ value }) => begin(await sandbox(Number(value))),
@@ -443,7 +563,7 @@ const FIELDS = {
   },
   seed: ({ value }) =>
     /^\d+$/.test(value) ? change("seed", Number(value)) : notify("the seed must be a whole number, such as 7"),
-  rule: ({ value }) => ($("rule-says").textContent = rules.get(value)),
+  rule: ({ value }) => ($("rule-says").textContent = /** @type {string} */ (rules.get(value))),
   seek: ({ value }) => seek(Number(value)),
   async file({ file }) {
     input("file").value = "";
@@ -454,6 +574,7 @@ const FIELDS = {
   },
 };
 
+/** @param {Targeted<Event, HTMLInputElement>} event A dropdown has the same fields, except `files`. */
 function onChange({ target: { id, value, files } }) {
   // The mode bypasses the queue, or the next frame would restore the previous one.
   if (id === "mode") state.mode = value;
@@ -461,12 +582,18 @@ function onChange({ target: { id, value, files } }) {
   enqueue(() => FIELDS[id]?.(field));
 }
 
-/** Queues a command with the current values of all dropdowns, which may change before the command runs. */
+/**
+ * Queues a command with the current values of all dropdowns, which may change before the command runs.
+ *
+ * @param {string} name
+ * @param {string | undefined} argument
+ */
 function enqueueCommand(name, argument) {
   const choices = Object.fromEntries([...document.querySelectorAll("select")].map(({ id, value }) => [id, value]));
-  enqueue(() => COMMANDS[name]?.(argument, choices));
+  enqueue(() => /** @type {Partial<Record<string, Command>>} */ (COMMANDS)[name]?.(argument, choices));
 }
 
+/** @param {Targeted<MouseEvent>} event */
 function onClick({ target, detail }) {
   if (target.closest("shell-header, [data-command]")) return;
   const button = target.closest("button");
@@ -482,11 +609,18 @@ function onClick({ target, detail }) {
   // Ignore the second click of a double click: the button may be stale.
   else if (detail > 1 && (step || button?.dataset.do)) return;
   else if (step) enqueue(() => act(step));
-  else if (button) enqueueCommand(command, argument);
-  else if ($("picture").contains(target)) select(target.closest(".zone")?.firstChild.dataset.pick ?? null);
+  else if (button) enqueueCommand(/** @type {string} */ (command), argument);
+  else if ($("picture").contains(target))
+    select(
+      /** @type {{ firstChild: HTMLElement } | null} */ (target.closest(".zone"))?.firstChild.dataset.pick ?? null,
+    );
 }
 
-/** Moves focus between nodes on arrow keys. The shell handles other keys. */
+/**
+ * Moves focus between nodes on arrow keys. The shell handles other keys.
+ *
+ * @param {Targeted<KeyboardEvent>} event
+ */
 function onKey(event) {
   const { key, target } = event;
   if (event.ctrlKey || event.metaKey || event.altKey || event.shiftKey || !(key in ARROWS && target.matches(".site")))
@@ -495,6 +629,10 @@ function onKey(event) {
   event.preventDefault();
 }
 
+/**
+ * @param {string} agent
+ * @param {string} node
+ */
 function onDrop(agent, node) {
   select(agent);
   const { mode } = state;
@@ -503,9 +641,11 @@ function onDrop(agent, node) {
 
 async function start() {
   const module = await WebAssembly.compileStreaming(fetch(new URL("map_engine_bg.wasm", import.meta.url)));
+  /** @type {Catalogue} */
   const [lessons, sharded, lists, bytes] = JSON.parse(await call("start", [module]));
   [scenarios, rules, maxBytes] = [new Map([...lessons, ["shards", sharded]]), new Map(lists.flat()), bytes];
   ruleNames = lists.map((list) => list.map(([name]) => name));
+  /** @type {(lesson: Lesson, index: number) => SafeMarkup} */
   const lesson = ([name, text], index) => html`<option value="${name}">${index + 1}. ${titleOf(text)}</option>`;
   write(
     dropdown("scenario"),
@@ -515,19 +655,25 @@ async function start() {
   $("not-started").remove();
   $("map").hidden = false;
   $("slow").before(timeline.buttons());
-  for (const [name, value] of [
+  /** @type {Element} */ for (const [name, value] of [
     ["link", "run"],
     ["offers", "save-scenario"],
   ])
-    document.querySelector("shell-header").setAttribute(name, value);
+    (document.querySelector("shell-header")).setAttribute(name, value);
   draw();
 
+  /**
+   * @template {keyof WindowEventMap} Type
+   * @template {Element} [Target=HTMLElement]
+   * @param {Type} type
+   * @param {(event: Targeted<WindowEventMap[Type], Target>) => void} listener
+   */
   const on = (type, listener) => {
-    addEventListener(type, listener);
+    addEventListener(type, /** @type {EventListener} */ (listener));
     addEventListener(type, redraw);
   };
   on("click", onClick);
-  $("picture").addEventListener("keydown", onKey);
+  $("picture").addEventListener("keydown", /** @type {EventListener} */ (onKey));
   onCommands((name, value) => {
     // Escape bypasses the queue, because the next key press depends on the focus it sets.
     if (name === "escape") {
@@ -549,7 +695,7 @@ async function start() {
   redraw();
 }
 
-start().catch((error) => {
+start().catch((/** @type {Error} */ error) => {
   if (!$("not-started")) throw error;
   $("not-started").textContent = `The map could not start. Reload the page to try again. Error: ${error.message}`;
 });

@@ -1,5 +1,12 @@
 // Paints one node. Nodes use a canvas because the cost of a frame grows with the number of SVG elements.
 
+/** @import { NodeKind, NodeStatus, Power } from "../../map" */
+/** @typedef {"stage" | "raise" | "ink" | "soft" | "mute" | "faint" | "accent" | "bad" | "warn"} Colour */
+/** @typedef {Record<Colour | "font", string>} Theme */
+/** @typedef {{ fill: Colour, stroke: Colour, width: number, dash?: number[] }} Outline */
+/** @typedef {keyof typeof SHAPES | keyof typeof MARKS} PathName */
+/** @typedef {{ x: number, y: number, size: number, spacious: boolean }} Placement */
+
 /** Node outlines in a box from −50 to 50. Each path starts at the top, where its gauge starts. */
 export const SHAPES = {
   voter: "M0-40a40 40 0 0 1 0 80a40 40 0 0 1 0-80",
@@ -16,7 +23,11 @@ const MARKS = {
 const PATHS = Object.fromEntries(
   Object.entries({ ...SHAPES, ...MARKS }).map(([name, path]) => [name, new Path2D(path)]),
 );
-/** The badge glyph, badge colour and outline style for each node status. */
+/**
+ * The badge glyph, badge colour and outline style for each node status.
+ *
+ * @type {Partial<Record<NodeStatus, [glyph: string, badge: Colour, outline?: Partial<Outline>]>>}
+ */
 const STATUSES = {
   suspect: ["?", "warn", { stroke: "warn", width: 7, dash: [13, 8] }],
   down: ["↓", "bad", { fill: "stage", stroke: "faint", dash: [3, 7] }],
@@ -29,17 +40,27 @@ const STATUSES = {
 export function palette() {
   const style = getComputedStyle(document.documentElement);
   const names = ["font", "stage", "raise", "ink", "soft", "mute", "faint", "accent", "bad", "warn"];
-  return Object.fromEntries(names.map((name) => [name, style.getPropertyValue(`--${name}`)]));
+  return /** @type {Theme} */ (Object.fromEntries(names.map((name) => [name, style.getPropertyValue(`--${name}`)])));
 }
 
-/** Repaints the node at `x`, `y`. `size` is its width in pixels; `gauge` ranges from 0 to 1. */
+/**
+ * Repaints the node at `x`, `y`. `size` is its width in pixels; `gauge` ranges from 0 to 1.
+ *
+ * @param {CanvasRenderingContext2D} context
+ * @param {Theme} theme
+ * @param {Placement} placement
+ * @param {{ name: string, kind: NodeKind, status: NodeStatus, power: Power, gauge: number, leads: boolean }} node
+ */
 export function paintNode(context, theme, { x, y, size, spacious }, { name, kind, status, power, gauge, leads }) {
   const [glyph, badge, statusOutline] = STATUSES[status] ?? [];
+  /** @type {(path: PathName, stroke: Colour, lineWidth: number, dash?: number[], lineCap?: CanvasLineCap) => void} */
   const line = (path, stroke, lineWidth, dash = [], lineCap = "butt") => {
     Object.assign(context, { strokeStyle: theme[stroke], lineWidth, lineCap }).setLineDash(dash);
     context.stroke(PATHS[path]);
   };
+  /** @type {(path: PathName, colour: Colour) => void} */
   const fill = (path, colour) => Object.assign(context, { fillStyle: theme[colour] }).fill(PATHS[path]);
+  /** @type {(label: string, colour: Colour, weight: number, pixels: number, at: [number, number]) => void} */
   const text = (label, colour, weight, pixels, [left, top]) => {
     const font = `${weight} ${(pixels * 100) / size}px ${theme.font}`;
     Object.assign(context, { fillStyle: theme[colour], font, textAlign: "center" }).fillText(
@@ -48,10 +69,15 @@ export function paintNode(context, theme, { x, y, size, spacious }, { name, kind
       top + (pixels * 36) / size,
     );
   };
-  context.setTransform(...[size / 100, 0, 0, size / 100, x, y].map((it) => it * devicePixelRatio));
+  context.setTransform(
+    .../** @type {[number, number, number, number, number, number]} */ (
+      [size / 100, 0, 0, size / 100, x, y].map((it) => it * devicePixelRatio)
+    ),
+  );
   // This box contains the whole node and overlaps no other node's box.
   context.clearRect(-70, -78, 140, 140);
 
+  /** @type {Outline} */
   const outline = {
     ...{ fill: "raise", stroke: spacious ? "soft" : "mute", width: spacious ? 3 : 5 },
     ...(leads && { stroke: "accent", width: 7 }),
@@ -76,7 +102,7 @@ export function paintNode(context, theme, { x, y, size, spacious }, { name, kind
       2 * radius,
       status === "quarantined" ? radius / 4 : radius,
     );
-    Object.assign(context, { fillStyle: theme[badge] }).fill();
+    Object.assign(context, { fillStyle: theme[/** @type {Colour} */ (badge)] }).fill();
     text(glyph, "stage", 800, (radius * size) / 76, [left, top]);
   }
 }

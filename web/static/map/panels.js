@@ -2,30 +2,67 @@
 
 import { SHAPES } from "./node.js";
 
+/** @import { Agent, AgentFrame, AgentState, Entry, Frame, MigrationStep, NodeKind, NodeStatus } from "../../map" */
+/** @import { PlacementScores, Power, Procedure, ProcedureOutcome, RecoveryStep, Role, State, Why } from "../../map" */
+
+/** @typedef {Markup} SafeMarkup The result of `html`. */
+/** @typedef {SafeMarkup | string | number | false | null | undefined | ContentList} Content A value in `html`. */
+/** @typedef {Content[]} ContentList */
+/** @typedef {[name: string, value: Content]} Fact */
+/** @typedef {[facts: SafeMarkup, actions: SafeMarkup | "", reasons: SafeMarkup | ""]} InspectorParts */
+
 class Markup extends String {}
+/** @type {Record<string, string>} */
 const ESCAPES = { "&": "&amp;", "<": "&lt;", ">": "&gt;", '"': "&quot;" };
 
+/**
+ * @param {Content} value
+ * @returns {Markup | string}
+ */
 function escaped(value) {
   if (Array.isArray(value)) return value.map(escaped).join("");
   if (value instanceof Markup) return value;
   return value === false || value == null ? "" : String(value).replace(/[&<>"]/g, (letter) => ESCAPES[letter]);
 }
 
-/** Template tag that escapes values, since links are untrusted. `false` and `null` render as "". */
+/**
+ * Template tag that escapes values, since links are untrusted. `false` and `null` render as "".
+ *
+ * @param {TemplateStringsArray} parts
+ * @param {Content[]} values
+ */
 export const html = (parts, ...values) => new Markup(String.raw({ raw: parts }, ...values.map(escaped)));
 
+/** @param {number} ms */
 export const seconds = (ms) => `${(ms / 1000).toFixed(3)} s`;
-/** An agent's hue. Warning-like hues are used last. */
+/**
+ * An agent's hue. Warning-like hues are used last.
+ *
+ * @param {number} agent
+ */
 export const hue = (agent) => [1, 3, 4, 6, 5, 2][(agent - 1) % 6];
+/** @param {string} text */
 const sentence = (text) => (/^[a-z]\d/.test(text) ? text : text[0].toUpperCase() + text.slice(1));
+/** @param {number} tenths */
 const phi = (tenths) => `φ ${(tenths / 10).toFixed(1)}`;
+/** @param {number[]} nodes */
 const listNodes = (nodes) =>
   nodes
     .slice(0, 6)
     .map((node) => `n${node}`)
     .join(", ") + (nodes.length > 6 ? ` and ${nodes.length - 6} more` : "");
 
-/** Returns a node's label, which shows its most important state. */
+/**
+ * Returns a node's label, which shows its most important state.
+ *
+ * @param {object} node
+ * @param {NodeKind} node.kind
+ * @param {NodeStatus} node.status
+ * @param {Power} node.power
+ * @param {number} node.level φ in tenths.
+ * @param {boolean} node.leased
+ * @param {[cluster: boolean, data: boolean]} node.leads
+ */
 export function nodeLabel({ kind, status, power, level, leased, leads: [cluster, data] }) {
   const fault = { on: "", off: "off", paused: "paused" }[power];
   const health = status !== "up" ? status : level >= 5 ? (level >= 80 ? "φ ≥ 8" : phi(level)) : "";
@@ -34,30 +71,47 @@ export function nodeLabel({ kind, status, power, level, leased, leads: [cluster,
   return cluster && data ? "leads both" : cluster ? "leads cluster" : data ? "leads data" : kind;
 }
 
-/** The label next to an agent replica's name. */
+/**
+ * The label next to an agent replica's name.
+ *
+ * @param {Agent} agent
+ * @param {Role | "pending"} role
+ * @param {boolean} terse
+ */
 export function roleLabel({ count, writes }, role, terse) {
   const holder = writes === "waiting" ? "waits" : terse ? "runs" : String(count);
   return { holder, pending: "no host", standby: "standby", target: "arrives", leaving: "leaves" }[role];
 }
 
+/** @param {Entry} entry */
 export const entry = ({ time, kind, text }) =>
   html`<li data-kind="${kind}"><time>${seconds(time)}</time><span>${sentence(text)}</span></li>`;
 
+/** @param {Frame} frame */
 export const invariants = ({ violation }) =>
   violation
     ? html`<span class="bad"><i>✕</i> <span>An invariant is </span>violated</span>`
     : html`<span class="ok"><i>✓</i> <span>All </span>invariants<span> hold</span></span>`;
 
+/** @param {string} text */
 export const notice = (text) =>
   html`<div class="notice"><span>${sentence(text)}</span><button data-do="dismiss">Close</button></div>`;
 
-/** Renders a link's note. */
+/**
+ * Renders a link's note.
+ *
+ * @param {string} text
+ */
 export const note = (text) =>
   html`<div class="from-link" data-testid="shared-note"><span>${text}</span><button data-do="closeNote">Close</button></div>`;
 
 // Progress bar below the picture
 
-/** Describes the work after each step. */
+/**
+ * Describes the work after each step.
+ *
+ * @type {Record<RecoveryStep | MigrationStep, (procedure: Procedure) => string>}
+ */
 const STEP_DESCRIPTIONS = {
   suspend: ({ from }) => `The leader waits until the lease of n${from} has expired.`,
   confirm: () => "No node fits, so the agent waits for one.",
@@ -70,6 +124,7 @@ const STEP_DESCRIPTIONS = {
   "re-route": ({ from, to }) => `n${from} forwards the waiting requests to n${to}.`,
   "clean up": ({ from }) => `n${from} deletes its copy.`,
 };
+/** @type {Record<ProcedureOutcome, (procedure: Procedure, first: number, last: number) => string>} */
 const OUTCOMES = {
   done: ({ to }, first, last) => `n${to} took over at ${seconds(last)}. All steps took ${last - first} ms.`,
   aborted: ({ from }, _, last) => `The move was aborted at ${seconds(last)}, and n${from} resumed in a new epoch.`,
@@ -77,10 +132,18 @@ const OUTCOMES = {
   lost: ({ from }, _, last) => `n${from} was lost during the move, at ${seconds(last)}.`,
 };
 
-/** Renders the selected agent's move or recovery, else the first in progress, else the last to end. */
+/**
+ * Renders the selected agent's move or recovery, else the first in progress, else the last to end.
+ *
+ * @param {AgentState} state
+ */
 export function procedure({ frame, setup, selected }) {
+  /** @param {Procedure} it */
   const rank = (it) => (selected === `a${it.agent}` ? 2e6 : 0) + (it.outcome ? it.changed : 1e6);
-  const it = frame.procedures.reduce((best, other) => (!best || rank(other) > rank(best) ? other : best), null);
+  const it = frame.procedures.reduce(
+    (best, other) => (!best || rank(other) > rank(best) ? other : best),
+    /** @type {Procedure | null} */ (null),
+  );
   // Lessons show no hint.
   if (!it)
     return setup.questions.length > 0
@@ -91,6 +154,7 @@ export function procedure({ frame, setup, selected }) {
   const current = it.steps.findLastIndex(([, time]) => time === last);
   const description = current < 0 ? "The move is committed to the log." : STEP_DESCRIPTIONS[it.steps[current][0]](it);
   const others = frame.procedures.filter((other) => other !== it && !other.outcome).length;
+  /** @type {(step: Procedure["steps"][number], index: number) => Content} */
   const step = ([name, time], index) =>
     html`<li data-state="${time === null ? "ahead" : index === current && !it.outcome ? "current" : "reached"}">${name}</li>`;
   return html`<p><b class="hued" data-hue="${hue(it.agent)}">a${it.agent}</b>
@@ -114,7 +178,13 @@ export const WELCOME = html`<p>Each agent is a WebAssembly program that counts.
   <div class="tries"><h2>Try</h2><ol>${SUGGESTIONS.map((text) => html`<li>${text}</li>`)}</ol></div>
   <div class="actions"><button class="primary" data-do="nextLesson">Start the lessons</button></div>`;
 
-/** Renders the guide. `greeting` is the fallback text. */
+/**
+ * Renders the guide. `greeting` is the fallback text.
+ *
+ * @param {State} state
+ * @param {Map<string, string>} rules
+ * @param {Markup} greeting
+ */
 export function guide(state, rules, greeting) {
   const { setup, frame } = state;
   const failure =
@@ -126,24 +196,36 @@ export function guide(state, rules, greeting) {
     html`${setup.without.map((rule) => html`<p class="note"><b>${rule}</b> is disabled. The rule: ${rules.get(rule)}</p>`)}
     <div class="actions">${!frame.over && frame.time < frame.end && html`<button data-do="finish">Skip to the end</button>`}
     <button data-do="allRules">Run with all rules</button></div>`;
-  const expectation = (text, at) =>
-    html`<li class="${{ true: "ok", false: "bad" }[frame.met[at]]}"><i>${{ true: "✓", false: "✕" }[frame.met[at]] ?? "…"}</i> ${text}</li>`;
+  /** @type {(text: string, at: number) => Content} */
+  const expectation = (text, at) => {
+    // Only a run with agents has expectations or questions.
+    const met = String(/** @type {AgentFrame} */ (frame).met[at]);
+    return html`<li class="${{ true: "ok", false: "bad" }[met]}"><i>${{ true: "✓", false: "✕" }[met] ?? "…"}</i> ${text}</li>`;
+  };
   const expectations =
     setup.expectations.length > 0 &&
     html`<h2>Expectations</h2><ul id="expectations">${setup.expectations.map(expectation)}</ul>`;
   const welcome = !off && !expectations && !setup.about && greeting;
-  if (setup.questions.length > 0) return html`${failure}${off}${question(state)}`;
+  if (setup.questions.length > 0) return html`${failure}${off}${question(/** @type {AgentState} */ (state))}`;
   return html`<h2 class="name">${setup.name || "A scenario"}</h2>${failure}${setup.about && html`<p>${setup.about}</p>`}${off}
     ${welcome}${expectations}`;
 }
 
-/** The phase of the current lesson page: "asked", "running" or "answered". */
+/**
+ * The phase of the current lesson page: "asked", "running" or "answered".
+ *
+ * @param {AgentState} state
+ */
 export function phase({ setup: { questions }, frame, page, picks }) {
   if (frame.answers[page] !== null || frame.time >= questions[page].by) return "answered";
   return picks[page] === undefined ? "asked" : "running";
 }
 
-/** Renders a lesson page with the laboratory's markup and wording (`parts/learn.rs`). */
+/**
+ * Renders a lesson page with the laboratory's markup and wording (`parts/learn.rs`).
+ *
+ * @param {AgentState} state
+ */
 function question(state) {
   const {
     setup: { name, questions },
@@ -154,13 +236,15 @@ function question(state) {
     nextLesson,
   } = state;
   const [it, picked, answer, now] = [questions[page], picks[page], frame.answers[page], phase(state)];
+  /** @param {number} index */
   const mark = (index) => now === "answered" && (index === answer ? "ok" : index === picked && "bad");
+  /** @type {(label: string, index: number) => Content} */
   const choice = (label, index) => html`<button data-do="predict" data-with="${index}" class="${mark(index)}"
     aria-pressed="${String(index === picked)}" aria-disabled="${String(now !== "asked")}">${label}</button>`;
   const why = altered
     ? "This run differs from the lesson's. See the log for what happened."
     : answer !== null && it.why;
-  const verdict = html`<p class="verdict" id="answer"><b>${it.verdicts.at(answer ?? -1).at(picked ?? -1)}</b> ${why}
+  const verdict = html`<p class="verdict" id="answer"><b>${/** @type {string[]} */ (it.verdicts.at(answer ?? -1)).at(picked ?? -1)}</b> ${why}
     ${it.source && html`<cite>${it.source}</cite>`}</p>`;
   const next = page + 1 < questions.length ? "Next" : nextLesson ? "Next lesson" : "Free play";
   const forward = { asked: "Just watch", running: "Skip ahead", answered: next }[now];
@@ -173,18 +257,25 @@ function question(state) {
 
 // Inspector. The facts change every frame, so the controls are rendered separately.
 
+/** @param {Fact[]} rows */
 export const values = (rows) =>
   html`<dl class="values">${rows.map(([name, value]) => html`<dt>${name}</dt><dd>${value}</dd>`)}</dl>`;
+/** @type {(label: string, step: string, danger?: boolean) => Markup} */
 export const button = (label, step, danger) =>
   html`<button data-step="${step}" class="${danger && "danger"}">${label}</button>`;
 
-/** Returns the selection's markup: `[facts, actions, reasons]`. */
+/**
+ * Returns the selection's markup.
+ *
+ * @param {AgentState} state
+ * @returns {InspectorParts}
+ */
 export function inspector(state) {
   const [kind, id] = [state.selected?.[0], Number(state.selected?.slice(1))];
   const agent = kind === "a" && state.frame.agents.find((it) => it.id === id);
   if (agent) return inspectAgent(state, agent);
   if (kind === "n" && state.frame.nodes[id - 1]) return inspectNode(state, id);
-  const zones = { z: [id], r: state.setup.regions[id - 1] }[kind];
+  const zones = { z: [id], r: state.setup.regions[id - 1] }[/** @type {string} */ (kind)];
   if (zones) return inspectArea(state, zones);
   return [LEGEND, "", ""];
 }
@@ -192,8 +283,10 @@ export function inspector(state) {
 const LEGEND = legend();
 
 function legend() {
+  /** @param {NodeKind} kind */
   const shape = (kind, more = html``) =>
     html`<svg viewBox="-50 -50 100 100" aria-hidden="true"><path d="${SHAPES[kind]}"/>${more}</svg>`;
+  /** @param {Role} role */
   const chip = (role) => html`<span class="agent" data-role="${role}" data-hue="1"><b>a1</b></span>`;
   const rows = [
     [shape("voter"), "A voter stores the cluster log and the data log. A crown marks the cluster leader."],
@@ -209,6 +302,11 @@ function legend() {
   return html`<h2>Nothing is selected</h2><ul id="key">${rows.map(([glyph, label]) => html`<li>${glyph}<span>${label}</span></li>`)}</ul>`;
 }
 
+/**
+ * @param {AgentState} state
+ * @param {number} id
+ * @returns {InspectorParts}
+ */
 function inspectNode({ frame, layout }, id) {
   const [{ status, power, phi: level, lease }, { kind, zone, room }] = [frame.nodes[id - 1], layout.sites[id - 1]];
   const copies = frame.agents
@@ -236,6 +334,11 @@ function inspectNode({ frame, layout }, id) {
   ];
 }
 
+/**
+ * @param {AgentState} state
+ * @param {number[]} zones
+ * @returns {InspectorParts}
+ */
 function inspectArea({ frame, layout, selected }, zones) {
   const nodes = frame.nodes.filter((_, at) => zones.includes(layout.sites[at].zone));
   const voters = layout.sites.filter(({ kind }) => kind === "voter");
@@ -243,7 +346,7 @@ function inspectArea({ frame, layout, selected }, zones) {
     nodes.filter(({ power }) => power === "off").length,
     layout.cuts.some((it) => zones.every((zone) => it.includes(zone))),
   ];
-  const word = selected[0] === "z" ? "zone" : "region";
+  const word = /** @type {string} */ (selected)[0] === "z" ? "zone" : "region";
   const facts = values([
     ["powered on", `${nodes.length - off} of ${nodes.length} nodes`],
     ["voters", `${voters.filter(({ zone }) => zones.includes(zone)).length} of the cluster's ${voters.length}`],
@@ -262,6 +365,11 @@ function inspectArea({ frame, layout, selected }, zones) {
   ];
 }
 
+/**
+ * @param {AgentState} state
+ * @param {Agent} agent
+ * @returns {InspectorParts}
+ */
 function inspectAgent({ why, layout }, agent) {
   const holder = agent.copies.find(([, role]) => role === "holder")?.[0];
   const facts = values([
@@ -281,6 +389,10 @@ function inspectAgent({ why, layout }, agent) {
   return [html`${title}${facts}`, actions, why.agent === agent.id ? reasons(why, holder) : ""];
 }
 
+/**
+ * @param {Why} why
+ * @param {number | undefined} holder
+ */
 function reasons(why, holder) {
   if (!why.here) return "";
   const moved =
@@ -290,7 +402,9 @@ function reasons(why, holder) {
     <p>${sentence(why.here.text)}.</p><p class="cite"><time>at ${seconds(why.here.time)}</time></p>${why.judgement && judgement(why.judgement)}</div>${moved}`;
 }
 
+/** @param {PlacementScores} placement */
 function judgement({ scores, others, filtered }) {
+  /** @param {PlacementScores["scores"][number]} score */
   const row = ([
     node,
     [data, zone, affinity, load, copies],

@@ -4,18 +4,36 @@
 import { paintNode, palette } from "./node.js";
 import { hue, nodeLabel, roleLabel } from "./panels.js";
 
+/** @import { Agent, AgentFrame, Coercing, Layout, MapNode, NodeKind, Role, Site } from "../../map" */
+/** @import { Placement, Theme } from "./node.js" */
+/** @typedef {{ x: number, y: number }} Point */
+/** @typedef {Point & { width: number, height: number }} Box */
+/** @typedef {ReturnType<typeof arrange>} Plan */
+/** @typedef {Coercing & { dataset: { pick: string }, firstChild: Part | null }} Part An element of the picture. */
+
+/** @type {NodeKind[]} */
 const KINDS = ["voter", "observer", "edge"];
 /** The gauge is full at this φ, in tenths. */
 const MAX_PHI = 80;
 
+/** @type {(value: number, low: number, high: number) => number} */
 const clamp = (value, low, high) => Math.min(high, Math.max(low, value));
+/** @param {number} count */
 const range = (count) => Array.from({ length: count }, (_, index) => index);
 
-/** Computes the layout in pixels: one column per zone, and the same rows for each node kind. */
+/**
+ * Computes the layout in pixels: one column per zone, and the same rows for each node kind.
+ *
+ * @param {Site[]} sites
+ * @param {number[][]} regions
+ * @param {number} width
+ * @param {number} height
+ */
 export function arrange(sites, regions, width, height) {
   const order = [...new Set([...regions.flat(), ...sites.map(({ zone }) => zone).sort((a, b) => a - b)])];
   const gap = width < 700 || height < 420 ? 7 : 16;
   const [top, head] = [gap + (regions.length ? 26 : 0), height < 420 ? 28 : 38];
+  /** @param {number} zone */
   const regionOf = (zone) => regions.findIndex((zones) => zones.includes(zone));
   const borders = order.map((zone, index) => index > 0 && regionOf(zone) !== regionOf(order[index - 1]));
   const wide = (width - gap * (order.length + 1 + borders.filter(Boolean).length)) / order.length;
@@ -39,6 +57,7 @@ export function arrange(sites, regions, width, height) {
   const spacious = across >= 58 && down >= 68;
   const size = spacious ? clamp(Math.min(across * 0.6, down - 42), 28, 80) : Math.min(across, down) * 0.7;
 
+  /** @type {Point[]} */
   const nodes = [];
   for (const zone of zones) {
     let firstRow = 0;
@@ -64,12 +83,17 @@ export function arrange(sites, regions, width, height) {
   };
   const bands = regions.map((members) => {
     const own = zones.filter(({ id }) => members.includes(id));
-    return { x: own[0].x, y: gap - 3, width: own.at(-1).x + wide - own[0].x, height: 24 };
+    return { x: own[0].x, y: gap - 3, width: /** @type {Box} */ (own.at(-1)).x + wide - own[0].x, height: 24 };
   });
   return { zones, bands, nodes, size, spacious, chip, width, height };
 }
 
-/** Returns a link's path. Within a row, it arcs over other nodes. */
+/**
+ * Returns a link's path. Within a row, it arcs over other nodes.
+ *
+ * @param {Point} from
+ * @param {Point} to
+ */
 function curve(from, to) {
   const [x1, y1, x2, y2] = [from.x, from.y, to.x, to.y].map(Math.round);
   if (y1 === y2)
@@ -77,9 +101,16 @@ function curve(from, to) {
   return `M${x1} ${y1}C${x1} ${(y1 + y2) / 2} ${x2} ${(y1 + y2) / 2} ${x2} ${y2}`;
 }
 
+/** @type {WeakMap<Element, string | true>} */
 const shown = new WeakMap();
 
-/** Calls `update` only if `key` has changed since the element's last call. */
+/**
+ * Calls `update` only if `key` has changed since the element's last call.
+ *
+ * @param {Element} element
+ * @param {string | true} key
+ * @param {() => void} update
+ */
 function ifChanged(element, key, update) {
   if (shown.get(element) !== key) {
     shown.set(element, key);
@@ -88,26 +119,36 @@ function ifChanged(element, key, update) {
 }
 
 const displayKey = () => `${document.documentElement.dataset.theme} ${devicePixelRatio}`;
+/** @type {(agent: Agent) => [node: number, role: Role | "pending"][]} */
 const copiesOf = ({ copies }) => (copies.some(([, role]) => role === "holder") ? copies : [[0, "pending"], ...copies]);
+/** @param {Box} area */
 const box = ({ x, y, width, height }) => `left:${x}px;top:${y}px;width:${width}px;height:${height}px`;
 
+/** Call `layOut` before any other method. It sets `layout`, and `build` sets the plan and the elements. */
 export class Picture {
-  /** The engine's cluster layout, and the zones of each region. */
-  layout;
-  regions;
   /** Incremented for each new layout. `linksVersion` is the version that the links show. */
   version = 0;
+  /** @type {number | undefined} */
   linksVersion;
+  /** @type {number | undefined} */
   period;
 
+  /** @param {HTMLElement} root */
   constructor(root) {
     this.root = root;
   }
 
-  /** Sets the layout. Rebuilds the DOM only if sites, size or theme changed. */
+  /**
+   * Sets the layout. Rebuilds the DOM only if sites, size or theme changed.
+   *
+   * @param {Layout} layout
+   * @param {number[][]} regions The zones of each region.
+   */
   layOut(layout, regions) {
     const { clientWidth: width, clientHeight: height } = this.root;
+    /** @type {Layout} */
     this.layout = layout;
+    /** @type {number[][]} */
     this.regions = regions;
     this.version++;
     ifChanged(this.root, JSON.stringify([layout.sites, regions, width, height, displayKey()]), () =>
@@ -115,11 +156,19 @@ export class Picture {
     );
   }
 
+  /**
+   * @param {number} width
+   * @param {number} height
+   */
   build(width, height) {
     const { sites } = this.layout;
+    /** @type {Plan} */
     this.plan = arrange(sites, this.regions, width, height);
     const { zones, bands, nodes, size, spacious, chip } = this.plan;
-    const focused = this.root.contains(document.activeElement) && document.activeElement.getAttribute("data-pick");
+    const focused =
+      this.root.contains(document.activeElement) &&
+      /** @type {Element} */ (document.activeElement).getAttribute("data-pick");
+    /** @type {(site: Site, at: number, area: Box) => string} */
     const node = (
       { kind },
       at,
@@ -127,6 +176,7 @@ export class Picture {
     ) => `<button class="site" data-kind="${kind}" data-pick="n${at + 1}" tabindex="${at ? -1 : 0}"
       style="margin:${nodes[at].y - area.y - size / 2}px 0 0 ${nodes[at].x - area.x - size / 2}px">${spacious ? "<span></span>" : ""}</button>`;
     // Use margins, because every positioned element adds work to every frame.
+    /** @param {Plan["zones"][number]} area */
     const group = (area) =>
       `<div class="sites" style="${box(area)}">${area.tiers
         .flat()
@@ -141,18 +191,28 @@ export class Picture {
       <svg class="routes" aria-hidden="true"><path class="route"/></svg>
       ${zones.map(group).join("")}
       ${zones.map(() => `<canvas aria-hidden="true"></canvas>`).join("")}`;
-    const all = (selector) => [...this.root.querySelectorAll(selector)];
-    this.sites = all(".site").sort((a, b) => a.dataset.pick.slice(1) - b.dataset.pick.slice(1));
+    /** @param {string} selector */
+    const all = (selector) => /** @type {Part[]} */ ([...this.root.querySelectorAll(selector)]);
+    /** @type {Part[]} */
+    this.sites = all(".site").sort((a, b) => Number(a.dataset.pick.slice(1)) - Number(b.dataset.pick.slice(1)));
+    /** @type {Part[]} */
     this.zones = all(".zone");
+    /** @type {Part[]} */
     this.bands = all(".region");
+    /** @type {Element[]} */
     this.wires = all(".wires > path");
+    /** @type {Element} */
     this.route = all(".route")[0];
+    /** @type {Map<string, Coercing>} */
     this.chips = new Map();
+    /** @type {Theme} */
     this.theme = palette();
     this.display = displayKey();
+    /** @type {(Placement & { context: CanvasRenderingContext2D })[]} */
     this.targets = [];
-    all("canvas").forEach((canvas, index) => {
+    all("canvas").forEach((/** @type {HTMLElement} */ canvas, index) => {
       // Align the canvas to device pixels to keep it sharp.
+      /** @param {number} length */
       const whole = (length) => Math.round(length * devicePixelRatio) / devicePixelRatio;
       const { x, y, width, height } = zones[index];
       const area = { x: whole(x), y: whole(y), width: whole(width), height: whole(height) };
@@ -161,14 +221,22 @@ export class Picture {
         width: Math.round(area.width * devicePixelRatio),
         height: Math.round(area.height * devicePixelRatio),
       });
-      const context = canvas.getContext("2d");
+      const context = /** @type {CanvasRenderingContext2D} */ (
+        /** @type {HTMLCanvasElement} */ (canvas).getContext("2d")
+      );
       for (const at of zones[index].tiers.flat())
         this.targets[at] = { context, x: nodes[at].x - area.x, y: nodes[at].y - area.y, size, spacious };
     });
-    if (focused) this.root.querySelector(`[data-pick="${focused}"]`)?.focus();
+    if (focused) /** @type {Part | null} */ (this.root.querySelector(`[data-pick="${focused}"]`))?.focus();
   }
 
-  /** The box for replica `index` of `count` on a node. Node 0 is the corner for agents without a host. */
+  /**
+   * The box for replica `index` of `count` on a node. Node 0 is the corner for agents without a host.
+   *
+   * @param {number} node
+   * @param {number} index
+   * @param {number} count
+   */
   slot(node, index, count) {
     const { nodes, size, spacious, chip } = this.plan;
     if (node === 0)
@@ -184,6 +252,11 @@ export class Picture {
     return { x: x + (index - count / 2) * (width + 2) + 1, y: y + size / 2, width };
   }
 
+  /**
+   * @param {AgentFrame} frame
+   * @param {string | null} selected
+   * @param {boolean} playing
+   */
   draw(frame, selected, playing) {
     if (this.display !== displayKey()) this.layOut(this.layout, this.regions);
     const chosen = selected?.[0] === "n" && Number(selected.slice(1));
@@ -193,6 +266,12 @@ export class Picture {
     this.drawAgents(frame, selected);
   }
 
+  /**
+   * @param {AgentFrame} frame
+   * @param {MapNode} node
+   * @param {number} id
+   * @param {boolean} chosen
+   */
   drawNode(frame, { status, power, phi, lease }, id, chosen) {
     const element = this.sites[id - 1];
     // Small gauges use 25% steps.
@@ -231,23 +310,33 @@ export class Picture {
     });
   }
 
+  /** @param {string | null} selected */
   drawAreas(selected) {
+    /** @param {number} zone */
     const isCut = (zone) => this.layout.cuts.some((cut) => cut.includes(zone));
+    /** @type {(element: Part, button: Part, word: string, name: string, cut: boolean) => void} */
     const draw = (element, button, word, name, cut) =>
       ifChanged(element, `${cut}${selected === name}`, () => {
-        element.dataset.cut = cut;
+        element.dataset.cut = String(cut);
         button.setAttribute("aria-pressed", selected === name);
         button.innerHTML = `<span>${word}</span> <b>${name}</b>${cut ? " <em>partitioned</em>" : ""}`;
       });
     for (const [at, { id }] of this.plan.zones.entries())
-      draw(this.zones[at], this.zones[at].firstChild, "zone", `z${id}`, isCut(id));
+      draw(this.zones[at], /** @type {Part} */ (this.zones[at].firstChild), "zone", `z${id}`, isCut(id));
     for (const [at, band] of this.bands.entries())
       draw(band, band, "region", `r${at + 1}`, this.regions[at].every(isCut));
   }
 
-  /** Draws the links. A large cluster redraws them at most every 2 s of playback. */
+  /**
+   * Draws the links. A large cluster redraws them at most every 2 s of playback.
+   *
+   * @param {AgentFrame} frame
+   * @param {string | null} selected
+   * @param {boolean} playing
+   */
   drawLinks(frame, selected, playing) {
     const { sites, links, cuts, alone } = this.layout;
+    /** @param {number[][]} pairs */
     const path = (pairs) =>
       pairs.map(([from, to]) => curve(this.plan.nodes[from - 1], this.plan.nodes[to - 1])).join("");
     const period = playing && !this.plan.spacious ? Math.floor(frame.time / 2000) : frame.time;
@@ -256,6 +345,7 @@ export class Picture {
       const pairs = [
         ...new Map(links.map(([a, b]) => (a < b ? [a * 1000 + b, [a, b]] : [b * 1000 + a, [b, a]]))).values(),
       ];
+      /** @param {number[]} pair */
       const isSevered = ([a, b]) =>
         alone.includes(a) ||
         alone.includes(b) ||
@@ -264,15 +354,24 @@ export class Picture {
       const own = whole.filter((pair) => pair.some((node) => selected === `n${node}`));
       for (const [index, group] of [whole, pairs.filter(isSevered), own].entries())
         this.wires[index].setAttribute("d", path(group));
-      this.wires[0].parentNode.style.setProperty("--strength", clamp(6 / Math.sqrt(pairs.length), 0.2, 1).toFixed(1));
+      /** @type {SVGElement} */ (this.wires[0].parentNode).style.setProperty(
+        "--strength",
+        clamp(6 / Math.sqrt(pairs.length), 0.2, 1).toFixed(1),
+      );
     });
     const routes = frame.procedures.filter(({ to, from, outcome }) => to && to !== from && !outcome);
-    const d = path(routes.map(({ from, to }) => [from, to]));
+    const d = path(routes.map(({ from, to }) => [from, /** @type {number} */ (to)]));
     ifChanged(this.route, d, () => this.route.setAttribute("d", d));
   }
 
-  /** Draws the agents. A migrating agent keeps its element, so the move animates. */
+  /**
+   * Draws the agents. A migrating agent keeps its element, so the move animates.
+   *
+   * @param {AgentFrame} frame
+   * @param {string | null} selected
+   */
   drawAgents(frame, selected) {
+    /** @type {[Map<number, number>, Set<string>]} */
     const [taken, gone] = [new Map(), new Set(this.chips.keys())];
     const everywhere = frame.agents.flatMap(copiesOf).map(([node]) => node);
     for (const agent of frame.agents) {
@@ -292,26 +391,36 @@ export class Picture {
           Object.assign(element.dataset, { role, node, terse, waits: role === "holder" && agent.writes === "waiting" });
           element.setAttribute("aria-pressed", selected === name);
           element.setAttribute("aria-label", `Agent ${name} ${text}${node ? `, on n${node}` : ""}`);
-          element.lastChild.textContent = text;
+          /** @type {Element} */ (element.lastChild).textContent = text;
         });
       }
     }
     for (const key of gone) {
-      this.chips.get(key).remove();
+      /** @type {Element} */ (this.chips.get(key)).remove();
       this.chips.delete(key);
     }
   }
 
+  /**
+   * @param {string} key
+   * @param {number} id
+   * @param {boolean} main
+   */
   addChip(key, id, main) {
     const element = Object.assign(document.createElement("button"), { className: main ? "agent" : "agent spare-copy" });
     Object.assign(element.dataset, { pick: `a${id}`, hue: hue(id) });
     element.tabIndex = main ? 0 : -1;
     element.innerHTML = `<b>a${id}</b> <span></span>`;
-    this.chips.set(key, this.root.appendChild(element));
-    return element;
+    this.chips.set(key, this.root.appendChild(/** @type {Coercing} */ (element)));
+    return /** @type {Coercing} */ (element);
   }
 
-  /** Returns the ID of the node at or near a viewport position, if any. */
+  /**
+   * Returns the ID of the node at or near a viewport position, if any.
+   *
+   * @param {number} clientX
+   * @param {number} clientY
+   */
   nodeAt(clientX, clientY) {
     const { left, top } = this.root.getBoundingClientRect();
     const { nodes, size, spacious } = this.plan;
@@ -320,9 +429,14 @@ export class Picture {
     return least < size / 2 + (spacious ? 30 : 8) ? distances.indexOf(least) + 1 : undefined;
   }
 
-  /** Moves focus to the nearest node in a direction. All nodes share one tab stop. */
+  /**
+   * Moves focus to the nearest node in a direction. All nodes share one tab stop.
+   *
+   * @param {HTMLElement} element
+   * @param {[dx: number, dy: number]} direction
+   */
   moveFocus(element, [dx, dy]) {
-    const from = this.plan.nodes[this.sites.indexOf(element)];
+    const from = this.plan.nodes[this.sites.indexOf(/** @type {Part} */ (element))];
     const costs = this.plan.nodes.map(({ x, y }) => {
       const [ahead, aside] = [(x - from.x) * dx + (y - from.y) * dy, Math.abs((x - from.x) * dy + (y - from.y) * dx)];
       return ahead > 1 ? ahead + aside * (dx ? 4 : 0.9) : Infinity;

@@ -4,24 +4,37 @@
 // transaction. Add no other requests: a frozen tab would hold a longer transaction open, and Firefox commits the other
 // requests even if the `add` fails.
 
+/** @import { StorageFrame } from "../../tab" */
+/** @typedef {Awaited<ReturnType<typeof openDisk>>} Disk */
+
 const FRAMES = "frames";
 
+/** @type {<T>(request: IDBRequest<T>) => Promise<T>} */
 const settled = (request) =>
   new Promise((resolve, reject) => {
     request.onsuccess = () => resolve(request.result);
     request.onerror = () => reject(request.error);
   });
 
+/** @type {(transaction: IDBTransaction) => Promise<Event>} */
 const completed = (transaction) =>
   new Promise((resolve, reject) => {
     transaction.oncomplete = resolve;
     transaction.onabort = () => reject(transaction.error);
   });
 
-/** Whether a write failed because another tab already used its key. */
-export const isKeyConflict = (error) => error?.name === "ConstraintError";
+/**
+ * Whether a write failed because another tab already used its key.
+ *
+ * @param {unknown} error
+ */
+export const isKeyConflict = (error) => /** @type {Error | null} */ (error)?.name === "ConstraintError";
 
-/** Opens the named database, creating it if necessary. */
+/**
+ * Opens the named database, creating it if necessary.
+ *
+ * @param {string} name
+ */
 export async function openDisk(name) {
   const opening = indexedDB.open(name, 1);
   opening.onupgradeneeded = () => opening.result.createObjectStore(FRAMES);
@@ -34,10 +47,14 @@ export async function openDisk(name) {
       const frames = database.transaction(FRAMES).objectStore(FRAMES);
       const both = [frames.getAllKeys(), frames.getAll()];
       frames.transaction.commit();
-      return Promise.all(both.map(settled));
+      return /** @type {Promise<[keys: number[], frames: Uint8Array[]]>} */ (Promise.all(both.map(settled)));
     },
 
-    /** Resolves once the frame is durable, and then deletes the frames that it replaces. */
+    /**
+     * Resolves once the frame is durable, and then deletes the frames that it replaces.
+     *
+     * @param {StorageFrame} frame
+     */
     async add([key, bytes, prune]) {
       const writing = database.transaction(FRAMES, "readwrite", { durability: "strict" });
       const added = writing.objectStore(FRAMES).add(bytes, key);

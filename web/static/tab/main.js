@@ -2,19 +2,40 @@
 // web/figure/src/draw/tab.rs, which escapes them.
 import { Tab, isPbft } from "./join.js";
 
-const $ = (id) => document.getElementById(id);
+/** @import { PbftNodeState, Prediction, Slide, State } from "../../tab" */
+
+/** @param {string} id */
+const $ = (id) => /** @type {HTMLElement} */ (document.getElementById(id));
+/** @param {string} id */
 const input = (id) => /** @type {HTMLInputElement} */ ($(id));
+/**
+ * @template {keyof HTMLElementTagNameMap} Tag
+ * @param {Tag} tag
+ * @param {Partial<HTMLElementTagNameMap[Tag]>} properties
+ * @param {(Node | string)[]} children
+ * @returns {HTMLElementTagNameMap[Tag]}
+ */
 const make = (tag, properties, ...children) => {
   const element = Object.assign(document.createElement(tag), properties);
   element.append(...children);
   return element;
 };
-/** Sets text only if it changed, so that screen readers do not repeat it. */
+/**
+ * Sets text only if it changed, so that screen readers do not repeat it.
+ *
+ * @param {string} id
+ * @param {string} text
+ */
 function setText(id, text) {
   if ($(id).textContent !== text) $(id).textContent = text;
 }
 
+/** @type {Map<string, string>} */
 const drawn = new Map();
+/**
+ * @param {string} id
+ * @param {string} svg
+ */
 function setPicture(id, svg) {
   if (drawn.get(id) !== svg) $(id).innerHTML = svg;
   drawn.set(id, svg);
@@ -25,16 +46,38 @@ const pbft = isPbft(location.href) ? await import("./pbft.js") : undefined;
 /** The node. Exported for the browser console: `import("./tab/main.js")`. */
 export const tab = new Tab(location.href, { draws: true });
 pbft?.mount(tab);
-let timer, received, choices;
+/** @type {State["timer"] | false} */
+let timer;
+/**
+ * The state that was last drawn, and when it was first drawn.
+ *
+ * @type {{ state: State, at: number }}
+ */
+let received;
+/**
+ * The JSON of the choices on screen.
+ *
+ * @type {string | undefined}
+ */
+let choices;
 /** @type {HTMLIFrameElement | undefined} */
 let frame;
 
+/**
+ * @param {State} state
+ * @param {number} node
+ */
 function nameOf({ names = [] }, node) {
   const name = names.find(([named]) => named === node)?.[1];
   return name ? `${name} (n${node})` : `n${node}`;
 }
 
-/** Returns the status heading and text. */
+/**
+ * Returns the status heading and text.
+ *
+ * @param {State} state
+ * @returns {string[]}
+ */
 function describe(state) {
   const { runs, node, role, leader, term, votedFor, voters, cut, problem } = state;
   if (!runs)
@@ -48,8 +91,8 @@ function describe(state) {
   const partition = cut.length > 0 ? ` You are cut off from ${cut.length} of ${voters.length} voters.` : "";
   const follows = leader === null ? "No leader is known." : `You follow ${nameOf(state, leader)}.`;
   const [title, text] =
-    pbft?.describe(state, (node) => nameOf(state, node)) ??
-    {
+    pbft?.describe(/** @type {PbftNodeState} */ (state), (node) => nameOf(state, node)) ??
+    /** @type {Record<string, string[]>} */ ({
       joining: ["Joining…", "The leader has not added you yet."],
       learner: ["Learner", `You replicate the log but do not vote. ${follows}`],
       follower: ["Follower", follows + vote],
@@ -59,10 +102,11 @@ function describe(state) {
       ],
       candidate: ["Candidate", `You are requesting votes in term ${term}.`],
       leader: ["Leader", `You lead term ${term}.`],
-    }[role];
+    })[role];
   return [title, text + partition];
 }
 
+/** @param {State} state */
 function showNode(state) {
   const { runs, node, role, messages } = state;
   const [title, text] = describe(state);
@@ -72,7 +116,7 @@ function showNode(state) {
   const [running, stopped, log] = tab.pictures;
   setPicture("ring", node === null ? "" : runs ? running : stopped);
   setPicture("log", log);
-  Object.assign(document.querySelector("main").dataset, {
+  Object.assign(/** @type {HTMLElement} */ (document.querySelector("main")).dataset, {
     role: runs || node === null ? role : "down",
     node: node ?? "",
   });
@@ -87,6 +131,7 @@ function showNode(state) {
       ? "Locking your phone crashes your node. Tap the screen now and then to keep it awake."
       : "Closing this tab crashes your node. Its log stays in this browser.",
   );
+  /** @param {typeof messages[number]} counter */
   const message = ({ sent, peer, kind, count }) =>
     make(
       "li",
@@ -97,7 +142,12 @@ function showNode(state) {
   $("messages").replaceChildren(...messages.map(message));
 }
 
-/** Syncs the lesson with the presenter. It runs locally in an iframe, driven by shell commands. */
+/**
+ * Syncs the lesson with the presenter. It runs locally in an iframe, driven by shell commands.
+ *
+ * @param {Slide} slide
+ * @param {Prediction | null | undefined} prediction
+ */
 function follow({ link, asks, question }, prediction) {
   if (!frame) {
     frame = make("iframe", { title: "The lesson", src: `./${link}` });
@@ -106,20 +156,21 @@ function follow({ link, asks, question }, prediction) {
   }
   const inner = frame.contentDocument;
   inner?.documentElement?.classList.add("follows");
-  const shown = /** @type {HTMLElement} */ (inner?.querySelector(".page"))?.dataset;
+  const shown = /** @type {HTMLElement | null | undefined} */ (inner?.querySelector(".page"))?.dataset;
+  /** @param {string} name */
   const command = (name, value = "") =>
-    inner.dispatchEvent(new CustomEvent("shell-command", { detail: { name, value } }));
+    /** @type {Document} */ (inner).dispatchEvent(new CustomEvent("shell-command", { detail: { name, value } }));
   setText("question", shown?.link === link ? "" : question);
   if (!shown) return;
   if (shown.link !== link) {
-    if (frame.dataset.wanted !== link) frame.contentWindow.location.replace(`./${link}`);
+    if (frame.dataset.wanted !== link) /** @type {Window} */ (frame.contentWindow).location.replace(`./${link}`);
   } else if (asks && shown.phase !== "asked") command("lead-back");
   else if (!asks && shown.phase === "asked")
     prediction ? command("number", String(prediction[0] + 1)) : command("lead-on");
   frame.dataset.wanted = link;
 }
 
-/** @param {import("./join.js").State} state */
+/** @param {State} state */
 function showLesson({ slide, prediction }) {
   $("lesson").hidden = !slide;
   if (!slide) {
@@ -146,7 +197,11 @@ function showLesson({ slide, prediction }) {
       ? "Counted. You can still change it."
       : "Sending…"
     : "What will happen? Choose one.";
-  const verdict = prediction?.[0] === slide.answer ? "You were right." : `The answer: ${slide.choices[slide.answer]}`;
+  // `verdict` is shown only if there is an answer.
+  const verdict =
+    prediction?.[0] === slide.answer
+      ? "You were right."
+      : `The answer: ${slide.choices[/** @type {number} */ (slide.answer)]}`;
   setText("counted", slide.asks ? open : slide.answer === null ? "Watch the run to find out." : verdict);
   follow(slide, prediction);
 }
@@ -168,7 +223,7 @@ function draw() {
     showLesson(state);
   }
   const left = timer ? Math.max(0, timer[1] - (performance.now() - received.at)) / timer[0] : 0;
-  /** @type {SVGCircleElement} */
+  /** @type {SVGCircleElement | null} */
   const arc = $("ring").querySelector("[stroke-dashoffset] circle");
   if (!arc) return;
   arc.style.strokeDashoffset = String(2 * Math.PI * arc.r.baseVal.value * (1 - left));
@@ -202,11 +257,12 @@ $("asking").onsubmit = async (event) => {
   const [key, value] = [input("key").value, input("value").value];
   const writes = event.submitter !== $("read");
   $("answer").textContent = pbft ? "Waiting for matching replies…" : "Waiting for a majority…";
+  /** @param {string | null} found */
   const read = (found) => (found === null ? `${key} has no value.` : `${key} is ${found}.`);
   $("answer").textContent = await (writes
     ? tab.set(key, value).then(() => `Committed: ${key} = ${value}`)
     : tab.get(key).then(read)
-  ).catch((error) => error.message);
+  ).catch((/** @type {Error} */ error) => error.message);
 };
 $("leave").onclick = () => tab.leave();
 // A new invitation changes only the fragment, so force a reload.

@@ -1,6 +1,15 @@
 // The parts of tab.html that only a PBFT room loads: the roles, the replicas' signed replies, and the attacks.
 
-/** The label and the effect of each behaviour. */
+/** @import { Attack, PbftState } from "../../../wasm/package/src/join" */
+/** @import { PbftNodeState, State } from "../../tab" */
+/** @import { Tab } from "./join.js" */
+/** @typedef {(node: number) => string} NameOf */
+
+/**
+ * The label and the effect of each behaviour.
+ *
+ * @type {Record<Attack | "honest", [label: string, effect: string]>}
+ */
 const BEHAVIOURS = {
   honest: ["Be honest", "You follow the protocol."],
   silent: ["Stay silent", "You send no votes and no replies."],
@@ -10,7 +19,15 @@ const BEHAVIOURS = {
   collude: ["Collude", "You complain about each primary until it is a colluder."],
 };
 
-const $ = (id) => document.getElementById(id);
+/** @param {string} id */
+const $ = (id) => /** @type {HTMLElement} */ (document.getElementById(id));
+/**
+ * @template {keyof HTMLElementTagNameMap} Tag
+ * @param {Tag} tag
+ * @param {Partial<HTMLElementTagNameMap[Tag]> | { rel: string, href: URL }} properties
+ * @param {(Node | string)[]} children
+ * @returns {HTMLElementTagNameMap[Tag]}
+ */
 const make = (tag, properties, ...children) => {
   const element = Object.assign(document.createElement(tag), properties);
   element.append(...children);
@@ -24,16 +41,21 @@ const falseValue = make("input", {
   autocapitalize: "off",
 });
 
-/** Adds the controls to the page. */
+/**
+ * Adds the controls to the page.
+ *
+ * @param {Tab} tab
+ */
 export function mount(tab) {
+  /** @param {Attack | "honest" | null} name */
   const choose = (name) =>
     tab
       .attack(name === "honest" ? null : name, falseValue.value)
-      .catch((error) => ($("answer").textContent = error.message));
+      .catch((/** @type {Error} */ error) => ($("answer").textContent = error.message));
   const buttons = Object.entries(BEHAVIOURS).map(([name, [label]]) =>
-    make("button", { name, onclick: () => choose(name) }, label),
+    make("button", { name, onclick: () => choose(/** @type {keyof typeof BEHAVIOURS} */ (name)) }, label),
   );
-  falseValue.onchange = () => choose(tab.state.pbft.attack);
+  falseValue.onchange = () => choose(/** @type {PbftState} */ (tab.state.pbft).attack);
   document.head.append(make("link", { rel: "stylesheet", href: new URL("pbft.css", import.meta.url) }));
   $("problem").after(
     make(
@@ -51,12 +73,18 @@ export function mount(tab) {
   $("naming").before(make("section", { id: "attacks", ariaLabel: "Your behaviour", hidden: true }, ...parts));
 }
 
-/** Returns the status heading and text. `nameOf` names a node. */
+/**
+ * Returns the status heading and text. `nameOf` names a node.
+ *
+ * @param {PbftNodeState} state
+ * @param {NameOf} nameOf
+ * @returns {string[] | undefined}
+ */
 export function describe({ node, role, leader, term, pbft }, nameOf) {
   const convicted = pbft.convicted.includes(node) ? " The others have convicted you by your own signatures." : "";
   const follows =
     leader === null ? `You are changing to view ${term}.` : `${nameOf(leader)} is the primary of view ${term}.`;
-  return {
+  return /** @type {Partial<Record<State["role"], string[]>>} */ ({
     joining: ["Joining…", "Waiting for the replicas' keys."],
     client: [
       "Client",
@@ -64,9 +92,13 @@ export function describe({ node, role, leader, term, pbft }, nameOf) {
     ],
     backup: ["Backup", follows + convicted],
     primary: ["Primary", `You order the requests in view ${term}.${convicted}`],
-  }[role];
+  })[role];
 }
 
+/**
+ * @param {PbftNodeState} state
+ * @param {NameOf} nameOf
+ */
 function effect({ node, role, leader, pbft: { attack, coalition, splitsWrites } }, nameOf) {
   const splits = splitsWrites
     ? "For each write, you propose your false value to half of the honest replicas."
@@ -77,13 +109,18 @@ function effect({ node, role, leader, pbft: { attack, coalition, splitsWrites } 
   const plan =
     role === "primary"
       ? splits
-      : coalition.includes(leader)
+      : /** @type {(number | null)[]} */ (coalition).includes(leader)
         ? "You vote for both of the primary's values."
         : BEHAVIOURS.collude[1];
   return `${accomplices.length > 0 ? `With ${accomplices.join(", ")}` : "Alone so far"}. ${plan}`;
 }
 
+/**
+ * @param {PbftNodeState} state
+ * @param {NameOf} nameOf
+ */
 function showReplies({ voters, pbft: { replies, accepted } }, nameOf) {
+  /** @param {number} voter */
   const reply = (voter) => {
     const result = replies.find(([by]) => by === voter)?.[1];
     const [className, verdict] =
@@ -106,6 +143,10 @@ function showReplies({ voters, pbft: { replies, accepted } }, nameOf) {
   $("replies").replaceChildren(...(replies.length > 0 ? [heading, ...voters.map(reply)] : []));
 }
 
+/**
+ * @param {State} state
+ * @param {NameOf} nameOf
+ */
 export function show(state, nameOf) {
   const { role, isClass, pbft } = state;
   $("forked").hidden = !pbft?.isForked;
@@ -116,7 +157,7 @@ export function show(state, nameOf) {
     // Beside native nodes, the tabs are too few for a coalition to achieve anything.
     button.hidden = button.name === "collude" && !isClass;
   }
-  const text = effect(state, nameOf);
+  const text = effect(/** @type {PbftNodeState} */ (state), nameOf);
   if ($("effect").textContent !== text) $("effect").textContent = text;
-  showReplies(state, nameOf);
+  showReplies(/** @type {PbftNodeState} */ (state), nameOf);
 }

@@ -3,9 +3,11 @@
 {
   const MAX_RETRIES = 3;
   const BASE_DELAY_MS = 400;
+  /** @type {number} */
   const retries = history.state?.retries ?? 0;
   const loading = new AbortController();
 
+  /** @param {string} cause */
   const retry = (cause) => {
     loading.abort();
     if (retries < MAX_RETRIES) {
@@ -16,13 +18,14 @@
     }
     history.replaceState(null, "");
     const report = () => {
-      document.getElementById("role").textContent = "Not joined";
-      document.getElementById("doing").textContent = cause;
+      /** @type {HTMLElement} */ (document.getElementById("role")).textContent = "Not joined";
+      /** @type {HTMLElement} */ (document.getElementById("doing")).textContent = cause;
     };
     if (document.readyState === "loading") addEventListener("DOMContentLoaded", report);
     else report();
   };
 
+  /** @type {(name: string, listener: (event: Event & { message?: string }) => void) => void} */
   const on = (name, listener) => addEventListener(name, listener, { capture: true, signal: loading.signal });
   on("error", ({ message }) =>
     retry(`${message ?? "A file of this page could not be downloaded"}. Check your network, and reload this page.`),

@@ -4,6 +4,11 @@
 // after each turn, and `{ ended, frame }` on exit.
 import { isKeyConflict, openDisk } from "./disk.js";
 
+/** @import { ExitReason, NodeRequest, Outcome, PageMessage } from "../../tab" */
+/** @import { StorageFrame, TurnMessage, WorkerOptions } from "../../tab" */
+/** @import { Disk } from "./disk.js" */
+/** @typedef {typeof import("./quorumscope_tab.js") | typeof import("./quorumscope_tab_pbft.js")} Bindings */
+
 /** A running tab responds to a probe within this time. A frozen one does not. */
 const PROBE_TIMEOUT_MS = 300;
 /** Idle timeout. The relay answers a ping every 5 s. */
@@ -15,19 +20,35 @@ const MAX_BUFFERED_BYTES = 8 << 20;
 /** The first write may lose the race for its key to an unresponsive tab. */
 const MAX_START_ATTEMPTS = 50;
 
-/** The bindings of the protocol's wasm module. */
+/**
+ * The bindings of the protocol's wasm module.
+ *
+ * @type {Bindings}
+ */
 let wasm;
+/**
+ * Unset until `start` has acquired the store.
+ *
+ * @type {InstanceType<Bindings["Tab"]>}
+ */
 let tab;
+/** @type {WebSocket} */
 let socket;
 let wake = () => {};
 /** The key of the last stored frame. No message sent so far depends on a later one. */
 let stored = 0;
-/** Requests that arrived before the node started. */
+/**
+ * Requests that arrived before the node started.
+ *
+ * @type {NodeRequest[]}
+ */
 const queued = [];
 
+/** @param {string} url */
 function connect(url, backoff = BACKOFF_MS[0]) {
   const connection = Object.assign(new WebSocket(url), { binaryType: "arraybuffer" });
   const startedAt = performance.now();
+  /** @type {number | undefined} */
   let idleTimer;
   // A dead socket may never fire `close`.
   const end = () => {
@@ -43,6 +64,7 @@ function connect(url, backoff = BACKOFF_MS[0]) {
     clearTimeout(idleTimer);
     idleTimer = setTimeout(end, IDLE_TIMEOUT_MS);
   };
+  /** @param {MessageEvent<ArrayBuffer>} event */
   connection.onmessage = ({ data }) => {
     resetIdleTimer();
     tab.receive(new Uint8Array(data));
@@ -53,7 +75,12 @@ function connect(url, backoff = BACKOFF_MS[0]) {
   socket = connection;
 }
 
-/** Resolves to whether another tab is using this store. */
+/**
+ * Resolves to whether another tab is using this store.
+ *
+ * @param {BroadcastChannel} channel
+ * @returns {Promise<boolean>}
+ */
 function isRunning(channel) {
   return new Promise((resolve) => {
     channel.onmessage = ({ data }) => data === "here" && resolve(true);
@@ -62,7 +89,13 @@ function isRunning(channel) {
   });
 }
 
-/** Acquires the store. Resolves to `false` if another tab is using it. */
+/**
+ * Acquires the store. Resolves to `false` if another tab is using it.
+ *
+ * @param {string} link
+ * @param {Disk} disk
+ * @param {BroadcastChannel} channel
+ */
 async function start(link, disk, channel) {
   if ((await disk.read())[0].length > 0 && (await isRunning(channel))) return false;
   for (let attempt = 0; attempt < MAX_START_ATTEMPTS; attempt++) {
@@ -88,8 +121,17 @@ async function start(link, disk, channel) {
   return false;
 }
 
+/**
+ * @param {Disk} disk
+ * @param {boolean} draws
+ * @returns {Promise<never>}
+ */
 async function eventLoop(disk, draws) {
-  const report = (outcomes) => postMessage({ state: tab.screen(), outcomes, pictures: draws ? tab.pictures() : [] });
+  /** @param {Outcome[]} outcomes */
+  const report = (outcomes) =>
+    postMessage(
+      /** @satisfies {TurnMessage} */ ({ state: tab.screen(), outcomes, pictures: draws ? tab.pictures() : [] }),
+    );
   for (;;) {
     report([]);
     await new Promise((resolve) => {
@@ -103,9 +145,11 @@ async function eventLoop(disk, draws) {
     });
     // A turn sends only on the connection that was current when it began.
     const connection = socket;
+    /** @type {StorageFrame | null} */
     const frame = tab.beginTurn(performance.now());
     if (frame) await disk.add(frame);
     stored = frame?.[0] ?? stored;
+    /** @type {[Uint8Array<ArrayBuffer>[], Outcome[]]} */
     const [frames, outcomes] = tab.endTurn();
     for (const bytes of frames) {
       if (connection.readyState === WebSocket.OPEN && connection.bufferedAmount < MAX_BUFFERED_BYTES)
@@ -115,7 +159,12 @@ async function eventLoop(disk, draws) {
   }
 }
 
-/** Runs the node. Resolves to its exit reason. */
+/**
+ * Runs the node. Resolves to its exit reason.
+ *
+ * @param {WorkerOptions} options
+ * @returns {Promise<ExitReason | undefined>}
+ */
 async function run({ link, store, draws }) {
   await wasm.default();
   const room = wasm.roomOf(link);
@@ -133,15 +182,21 @@ async function run({ link, store, draws }) {
   }
 }
 
+/** @param {NodeRequest} request */
 function submit(request) {
   if (!tab) return void queued.push(request);
   tab.ask(...request);
   wake();
 }
 
-/** Handles the page's messages with these wasm bindings. */
+/**
+ * Handles the page's messages with these wasm bindings.
+ *
+ * @param {Bindings} bindings
+ */
 export function serve(bindings) {
   wasm = bindings;
+  /** @param {MessageEvent<PageMessage>} event */
   self.onmessage = async ({ data }) => {
     if (data.request) return submit(data.request);
     postMessage({ ended: await run(data).catch(() => "not-running"), frame: stored });
