@@ -24,3 +24,9 @@ interface DocumentEventMap {
   /** See `static/shell/shell.js`. */
   "shell-command": CustomEvent<{ name: string; value: string }>;
 }
+
+/** Shell commands do not bubble, so the window receives them only in the capture phase. */
+interface WindowEventMap extends Pick<DocumentEventMap, "shell-command"> {}
+
+/** An event whose target is known to be a `T`. */
+type Targeted<E extends Event, T = HTMLElement> = E & { target: T };

@@ -6,11 +6,14 @@ const PLAYERS = [...LABORATORY, "analysis", "map"];
 const TIMELINES = ["home", ...PLAYERS];
 const EVERYWHERE = ["home", "learn", "challenge", ...PLAYERS, "docs", "other"];
 
+/** @typedef {Record<string, string | null>} Bindings */
+/** @typedef {[bindings: Bindings, pages: string[], description: string]} KeyRow */
+
 /**
  * Each row is `[{ key: command }, pages, description]`. A key with a `null` command is handled by the focused
  * control. A test in `web/src/keys.rs` parses this table, so keep one row per line.
  *
- * @type {[Record<string, string | null>, string[], string][]}
+ * @type {KeyRow[]}
  */
 // biome-ignore format: one row per line, which a test in web/src/keys.rs reads
 export const KEYS = [
@@ -58,23 +61,39 @@ export const KEYS = [
   [{ "?": "help" }, EVERYWHERE, "show this help"],
 ];
 
-/** Maps `KeyboardEvent.key` to the names in `KEYS`. */
+/**
+ * Maps `KeyboardEvent.key` to the names in `KEYS`.
+ *
+ * @type {Record<string, string | undefined>}
+ */
 const NAMES = { " ": "Space", ArrowLeft: "←", ArrowRight: "→", Escape: "Esc", "-": "−", _: "−", "=": "+" };
 
+/** @param {string} page */
 export const keysOf = (page) => KEYS.filter(([, pages]) => pages.includes(page));
 
-/** Returns the command for a key press on `page`, if any. */
+/**
+ * Returns the command for a key press on `page`, if any.
+ *
+ * @param {KeyboardEvent} event
+ * @param {string} page
+ */
 export function commandOf({ key, shiftKey, ctrlKey, metaKey, altKey }, page) {
   // Some keyboard layouts need AltGr (Ctrl+Alt) or Option to type a bracket.
   const isSymbol = /^[^\w\s]$/.test(key);
   if (altKey && !isSymbol) return undefined;
   const name = NAMES[key] ?? (/^[1-9]$/.test(key) ? "1 … 9" : key.length === 1 ? key.toUpperCase() : key);
   const control = (ctrlKey && !altKey) || metaKey ? "Ctrl " : "";
+  /** @type {Partial<Bindings>} */
   const commands = Object.assign({}, ...keysOf(page).map(([keys]) => keys));
   return (shiftKey && commands[`${control}Shift ${name}`]) || commands[control + name];
 }
 
-/** Returns the first key bound to `command` on `page`. */
+/**
+ * Returns the first key bound to `command` on `page`.
+ *
+ * @param {string} command
+ * @param {string} page
+ */
 export const keyOf = (command, page) =>
   keysOf(page)
     .flatMap(([keys]) => Object.entries(keys))

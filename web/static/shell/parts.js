@@ -1,6 +1,10 @@
 // Strings, icons and markup shared by all pages. The site build and the element import it, so it must not use the DOM.
 
-/** SVG paths on a 16 px grid. The playback icons are filled. */
+/**
+ * SVG paths on a 16 px grid. The playback icons are filled.
+ *
+ * @type {Record<string, string>}
+ */
 export const TRANSPORT_ICONS = {
   "previous-mark":
     "M14 3.5v9c0 .4-.4.6-.7.4L8 8.8v3.7c0 .4-.4.6-.7.4L1.9 8.5a.6.6 0 0 1 0-1L7.3 3.1c.3-.2.7 0 .7.4v3.7l5.3-4.1c.3-.2.7 0 .7.4Z",
@@ -21,6 +25,7 @@ export const TRANSPORT = {
   "next-mark": "To the next mark",
 };
 
+/** @type {Record<string, string>} */
 const ICONS = {
   link: "M6.6 9.4 9.4 6.6M7.2 4.6 8.8 3a3 3 0 0 1 4.2 4.2l-1.6 1.6M8.8 11.4 7.2 13A3 3 0 0 1 3 8.8l1.6-1.6",
   lecture: "M1.5 2.5h13M2.5 2.5v8h11v-8M8 10.5V13M5 14.5 8 12l3 2.5",
@@ -29,10 +34,24 @@ const ICONS = {
   close: "m4 4 8 8M12 4l-8 8",
 };
 
+/** @param {string} name A key of `ICONS` or `TRANSPORT_ICONS`. */
 export const icon = (name) =>
   `<svg class="icon${name in ICONS ? "" : " solid"}" data-icon="${name}" viewBox="0 0 16 16" aria-hidden="true"><path d="${ICONS[name] ?? TRANSPORT_ICONS[name]}"/></svg>`;
 
-/** The pages in the header. `about` is the help dialog's intro; `manual` links to the docs; `inMenu` puts a page under "More". */
+/**
+ * @typedef {object} Page
+ * @property {string} title
+ * @property {string} path
+ * @property {string} [about] The help dialog's intro.
+ * @property {[title: string, path: string]} [manual] A link to the docs.
+ * @property {true} [inMenu] Puts the page under "More".
+ */
+
+/**
+ * The pages in the header.
+ *
+ * @type {Record<string, Page>}
+ */
 export const PAGES = {
   learn: {
     title: "Learn",
@@ -79,15 +98,23 @@ export const PAGES = {
   },
 };
 
-/** Renders the header. `root` is the laboratory's URL with a trailing slash; `current` is a page name. */
+/**
+ * Renders the header.
+ *
+ * @param {string} root The laboratory's URL with a trailing slash.
+ * @param {string} [current] A key of `PAGES`.
+ */
 export function header(root, current) {
+  /** @param {[string, Page]} entry */
   const link = ([page, { title, path }]) =>
     `<a href="${root}${path}" data-page="${page}"${page === current ? ' aria-current="page"' : ""}>${title}</a>`;
+  /** @param {boolean} inMenu */
   const links = (inMenu) =>
     Object.entries(PAGES)
       .filter(([, page]) => "inMenu" in page === inMenu)
       .map(link)
       .join("");
+  /** @type {(command: string, label: string, content: string, id?: string) => string} */
   const button = (command, label, content, id = command) =>
     `<button data-command="${command}" data-testid="${id}" aria-label="${label}">${content}</button>`;
   return `<header>
@@ -105,7 +132,11 @@ export function header(root, current) {
   </header>`;
 }
 
-/** The share dialog's actions, as command: [label, description]. */
+/**
+ * The share dialog's actions, by command.
+ *
+ * @type {Record<string, [label: string, description: string]>}
+ */
 export const SHARE_ACTIONS = {
   "save-trace": ["Save as a trace file", "All records of this run."],
   embed: ["Embed or export", "Code for your own page. A run also exports as an image or a video."],
@@ -114,7 +145,11 @@ export const SHARE_ACTIONS = {
   "save-analysis": ["Save the analysis", "A JSON file that this page can reopen."],
 };
 
-/** The share dialog's intro text for each kind of link. */
+/**
+ * The share dialog's intro text for each kind of link.
+ *
+ * @type {Record<string, string>}
+ */
 export const SHARE_INTROS = {
   run: "The link contains the whole run. Nothing is stored on a server.",
   lesson: "The link opens this page of the lesson. A custom lesson is included in the link.",

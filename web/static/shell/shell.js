@@ -15,6 +15,7 @@
 //     slim     present if the page offers the jumps between marks elsewhere
 //     speeds   the speed labels, separated by "|"; `speed` is the selected index
 
+/** @import { KeyRow } from "./keys.js" */
 import { commandOf, keyOf, keysOf } from "./keys.js";
 import { MAX_NOTE, PAGES, SHARE_ACTIONS, SHARE_INTROS, STRINGS, TRANSPORT, header, icon } from "./parts.js";
 
@@ -22,12 +23,18 @@ import { MAX_NOTE, PAGES, SHARE_ACTIONS, SHARE_INTROS, STRINGS, TRANSPORT, heade
 const ROOT = new URL("..", import.meta.url).href.replace(/builds\/[0-9a-f]{16}-(dev|release)\/$/, "");
 
 const headerElement = () => document.querySelector("shell-header");
+/** @param {string} name */
 const pageAttribute = (name) => headerElement()?.getAttribute(name);
-const keysName = () => pageAttribute("keys") ?? pageAttribute("page");
+const keysName = () => /** @type {string} */ (pageAttribute("keys") ?? pageAttribute("page"));
+/** @param {string} name */
 const send = (name, value = "") =>
   document.dispatchEvent(new CustomEvent("shell-command", { detail: { name, value } }));
 
-/** Calls `callback` with each command's name and value. */
+/**
+ * Calls `callback` with each command's name and value.
+ *
+ * @param {(name: string, value: string) => void} callback
+ */
 export const onCommands = (callback) =>
   document.addEventListener("shell-command", ({ detail }) => callback(detail.name, detail.value));
 
@@ -38,9 +45,13 @@ export const copyUrl = async () =>
     () => false,
   );
 
-/** Sets a button's tooltip, including its shortcut. */
+/**
+ * Sets a button's tooltip, including its shortcut.
+ *
+ * @param {HTMLElement} button
+ */
 function setTooltip(button) {
-  const key = keyOf(button.dataset.command, pageAttribute("page"));
+  const key = keyOf(/** @type {string} */ (button.dataset.command), /** @type {string} */ (pageAttribute("page")));
   button.title = button.getAttribute("aria-label") + (key ? ` (${key})` : "");
 }
 
@@ -58,7 +69,7 @@ class Header extends HTMLElement {
       if (link.getAttribute("data-page") === this.getAttribute("page")) link.setAttribute("aria-current", "page");
       else link.removeAttribute("aria-current");
     }
-    this.querySelectorAll(".ends button").forEach(setTooltip);
+    /** @type {NodeListOf<HTMLElement>} */ (this.querySelectorAll(".ends button")).forEach(setTooltip);
     this.querySelector('[data-command="lecture"]')?.setAttribute(
       "aria-pressed",
       String(this.getAttribute("lecture") === "true"),
@@ -70,6 +81,7 @@ class Transport extends HTMLElement {
   static observedAttributes = ["playing", "speed"];
 
   connectedCallback() {
+    /** @param {[string, string]} entry */
     const button = ([command, label]) =>
       `<button class="square ${command}" data-command="${command}" data-testid="${command}" aria-label="${label}">${icon(command)}</button>`;
     const commands = Object.entries(TRANSPORT).filter(
@@ -77,9 +89,9 @@ class Transport extends HTMLElement {
     );
     this.innerHTML = `${commands.map(button).join("")}
       <label class="speed"><span>${STRINGS.speed}</span><select data-testid="speed" aria-label="${STRINGS.speed}"></select></label>`;
-    const list = this.querySelector("select");
+    const list = /** @type {HTMLSelectElement} */ (this.querySelector("select"));
     list.append(
-      ...this.getAttribute("speeds")
+      .../** @type {string} */ (this.getAttribute("speeds"))
         .split("|")
         .map((label, index) => new Option(label, String(index))),
     );
@@ -96,29 +108,38 @@ class Transport extends HTMLElement {
   }
 
   attributeChangedCallback() {
+    /** @type {HTMLElement | null} */
     const play = this.querySelector(".play");
     if (!play) return;
     const playing = this.getAttribute("playing") === "true";
     play.setAttribute("aria-label", playing ? STRINGS.pause : TRANSPORT.play);
     play.innerHTML = icon(playing ? "pause" : "play");
     setTooltip(play);
-    this.querySelector("select").value = this.getAttribute("speed");
+    /** @type {HTMLSelectElement} */ (this.querySelector("select")).value = /** @type {string} */ (
+      this.getAttribute("speed")
+    );
   }
 }
 
 // Dialogs
 
-/** Opens a modal dialog. It is a child of the header so that lecture mode scales it. */
+/**
+ * Opens a modal dialog. It is a child of the header so that lecture mode scales it.
+ *
+ * @param {string} id
+ * @param {string} title
+ * @param {string} content HTML.
+ */
 function openDialog(id, title, content) {
-  headerElement().insertAdjacentHTML(
+  /** @type {Element} */ (headerElement()).insertAdjacentHTML(
     "beforeend",
     `<dialog class="sheet" data-testid="${id}" aria-label="${title}">
     <div class="sheet-title"><h2>${title}</h2><button id="${id}-close" aria-label="${STRINGS.close}">${icon("close")}</button></div>${content}
   </dialog>`,
   );
-  const dialog = /** @type {HTMLDialogElement} */ (headerElement().lastElementChild);
+  const dialog = /** @type {HTMLDialogElement} */ (/** @type {Element} */ (headerElement()).lastElementChild);
   dialog.onclose = () => dialog.remove();
-  dialog.querySelector("button").onclick = () => dialog.close();
+  /** @type {HTMLElement} */ (dialog.querySelector("button")).onclick = () => dialog.close();
   // Backdrop events target the dialog, so check the coordinates.
   dialog.onpointerdown = ({ clientX: x, clientY: y }) => {
     const { left, right, top, bottom } = dialog.getBoundingClientRect();
@@ -131,6 +152,7 @@ function openDialog(id, title, content) {
 /** Opens the help. Pages may add a legend to `#help-more`. */
 function openHelp() {
   const { about, manual } = PAGES[keysName()] ?? {};
+  /** @param {KeyRow} row */
   const row = ([keys, , meaning]) =>
     `<div><dt>${Object.keys(keys)
       .map((key) => `<kbd>${key}</kbd>`)
@@ -152,6 +174,7 @@ function openShare() {
   const form = { run: note + (pageAttribute("lecture") ? checkbox : "") + copy, lesson: checkbox + copy, page: copy }[
     kind
   ];
+  /** @param {string} name */
   const offer = (name) =>
     `<button data-command="${name}" data-testid="${name}"><b>${SHARE_ACTIONS[name][0]}</b> ${SHARE_ACTIONS[name][1]}</button>`;
   const offers = pageAttribute("offers")?.split(" ").filter(Boolean).map(offer).join("");
@@ -161,17 +184,23 @@ function openShare() {
     `<p${form ? "" : ' data-testid="no-link"'}>${SHARE_INTROS[kind]}</p>
     ${form ?? ""}${offers ? `<div class="offers">${offers}</div>` : ""}`,
   );
+  /** @type {(selector: string) => HTMLElement | null} */
   const find = (selector) => dialog.querySelector(selector);
-  if (kind === "run") find("textarea").value = pageAttribute("note") ?? "";
+  if (kind === "run") /** @type {HTMLTextAreaElement} */ (find("textarea")).value = pageAttribute("note") ?? "";
   find(".copy button")?.addEventListener("click", async () => {
     if (kind === "page") {
-      find("[role=status]").textContent = (await copyUrl()) ? STRINGS.copied : STRINGS.notCopied;
+      /** @type {HTMLElement} */ (find("[role=status]")).textContent = (await copyUrl())
+        ? STRINGS.copied
+        : STRINGS.notCopied;
       return;
     }
     dialog.close();
-    send(find(":checked") ? "copy-lecture-link" : "copy-link", find("textarea")?.value ?? "");
+    send(
+      find(":checked") ? "copy-lecture-link" : "copy-link",
+      /** @type {HTMLTextAreaElement | null} */ (find("textarea"))?.value ?? "",
+    );
   });
-  find(".copy button, .offers button").focus();
+  /** @type {HTMLElement} */ (find(".copy button, .offers button")).focus();
 }
 
 // Input
@@ -179,6 +208,7 @@ function openShare() {
 /** The header's "More" menu, if it is open. */
 const openMenu = () => document.querySelector(".places details[open]");
 
+/** @param {Targeted<MouseEvent>} event */
 function onClick(event) {
   const { target, detail } = event;
   if (!target.closest?.(".places summary")) openMenu()?.removeAttribute("open");
@@ -188,21 +218,26 @@ function onClick(event) {
   // The first screen's run continues there, so the page must not load again, as it would from `index.html`.
   if (isPlain && target.matches?.('[page="home"] [data-page="laboratory"]')) {
     event.preventDefault();
-    location.hash = target.hash;
+    location.hash = /** @type {HTMLAnchorElement} */ (target).hash;
   }
   // A focused link would keep the dropdown open in lecture mode.
-  if (detail > 0) target.closest?.(".places a")?.blur();
+  if (detail > 0) /** @type {HTMLElement | null} */ (target.closest?.(".places a"))?.blur();
+  /** @type {HTMLElement | null} */
   const button = target.closest?.("[data-command]");
   if (!button) return;
   button.closest("dialog")?.close();
   // Blur after a click, so that Space toggles playback instead of this button.
   if (detail > 0) /** @type {HTMLElement} */ (document.activeElement).blur();
-  send(button.dataset.command);
+  send(/** @type {string} */ (button.dataset.command));
 }
 
 const FIELDS = "textarea, [contenteditable=true], select, input:not([type=range], [type=checkbox], [type=file])";
 
-/** Whether the focused element handles this key itself. */
+/**
+ * Whether the focused element handles this key itself.
+ *
+ * @param {Targeted<KeyboardEvent>} event
+ */
 function isHandledByTarget({ target, key }) {
   if (target.matches(FIELDS)) return true;
   if (target.matches("[data-arrows]") && /^(Arrow|Home$|End$)/.test(key)) return true;
@@ -211,15 +246,16 @@ function isHandledByTarget({ target, key }) {
   return ["Home", "End", "PageUp", "PageDown"].includes(key) && target.matches(".scrolls");
 }
 
+/** @param {Targeted<KeyboardEvent>} event */
 function onKey(event) {
   const { target, key } = event;
   // A browser's autofill sends key events without a key.
   if (!headerElement() || !key || event.defaultPrevented || event.isComposing) return;
-  const dialog = /** @type {HTMLDialogElement} */ (document.querySelector("dialog[open]"));
+  const dialog = /** @type {HTMLDialogElement | null} */ (document.querySelector("dialog[open]"));
   if (dialog) return key === "?" && dialog.dataset.testid === "help" ? dialog.close() : undefined;
   if (key === "Escape" && openMenu()) {
-    openMenu().querySelector("summary").focus();
-    return openMenu().removeAttribute("open");
+    /** @type {HTMLElement} */ (/** @type {Element} */ (openMenu()).querySelector("summary")).focus();
+    return /** @type {Element} */ (openMenu()).removeAttribute("open");
   }
   let command = commandOf(event, keysName());
   if (pageAttribute("blank") === "true") command = "escape";
@@ -231,15 +267,19 @@ function onKey(event) {
   send(command, key);
 }
 
-/** The commands that the shell handles itself. `theme.js` handles "theme". */
+/**
+ * The commands that the shell handles itself. `theme.js` handles "theme".
+ *
+ * @type {Record<string, (() => void) | undefined>}
+ */
 const COMMANDS = {
   help: openHelp,
   share: openShare,
-  search: () => /** @type {HTMLElement} */ (document.querySelector("pagefind-searchbox input"))?.focus(),
+  search: () => /** @type {HTMLElement | null} */ (document.querySelector("pagefind-searchbox input"))?.focus(),
 };
 
 customElements.define("shell-header", Header);
 customElements.define("shell-transport", Transport);
-document.addEventListener("click", onClick);
-addEventListener("keydown", onKey);
+document.addEventListener("click", /** @type {EventListener} */ (onClick));
+addEventListener("keydown", /** @type {EventListener} */ (onKey));
 onCommands((name) => COMMANDS[name]?.());

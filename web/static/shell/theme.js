@@ -4,14 +4,22 @@
   const KEY = "quorumscope.theme";
   const system = matchMedia("(prefers-color-scheme: light)");
   const root = document.documentElement;
-  /** If storage is blocked, the choice applies to this page only. */
+  /**
+   * If storage is blocked, the choice applies to this page only.
+   *
+   * @type {string | undefined}
+   */
   let chosen;
 
   const apply = () => {
     try {
       chosen = localStorage.getItem(KEY) ?? chosen;
     } catch {}
-    const theme = ["light", "dark"].includes(chosen) ? chosen : system.matches ? "light" : "dark";
+    const theme = ["light", "dark"].includes(/** @type {string} */ (chosen))
+      ? chosen
+      : system.matches
+        ? "light"
+        : "dark";
     if (root.dataset.theme === theme) return;
     root.dataset.theme = theme;
     dispatchEvent(new Event("themechange"));
