@@ -1,6 +1,5 @@
 // Ambient declarations for `tsc --checkJs` (web/tsconfig.json). This file is not shipped.
 
-declare module "*/laboratory/start.js";
 declare module "*/packed.js";
 declare module "*/quorum-scope.inline.js";
 declare module "*.wasm";
@@ -30,3 +29,14 @@ interface WindowEventMap extends Pick<DocumentEventMap, "shell-command"> {}
 
 /** An event whose target is known to be a `T`. */
 type Targeted<E extends Event, T = HTMLElement> = E & { target: T };
+
+/** `wasm/package/element/app/build.mjs` copies the laboratory's scripts next to `frame.js`. */
+declare module "*/laboratory/start.js" {
+  export const compileApp: typeof import("./static/laboratory/start.js").compileApp;
+  export const startApp: typeof import("./static/laboratory/start.js").startApp;
+}
+
+interface HTMLElementTagNameMap {
+  /** See `static/laboratory/presenter.js`. */
+  "tab-room": HTMLElement;
+}

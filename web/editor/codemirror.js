@@ -1,6 +1,10 @@
 // CodeMirror, set up for scenario files. `build.mjs` bundles this file, and `static/laboratory/editor.js` loads it.
 // The page parses the text and supplies errors and completions. The colours are in `static/laboratory/editor.css`.
 
+/** @import { Completion, CompletionSource } from "@codemirror/autocomplete" */
+/** @import { AnnotationType, StateEffectType } from "@codemirror/state" */
+/** @import { DecorationSet } from "@codemirror/view" */
+/** @import { Field, FieldOptions } from "../static/laboratory/editor.js" */
 import { autocompletion, insertCompletionText } from "@codemirror/autocomplete";
 import { history, historyKeymap, standardKeymap, toggleComment } from "@codemirror/commands";
 import { StreamLanguage, syntaxHighlighting } from "@codemirror/language";
@@ -9,18 +13,26 @@ import { Annotation, StateEffect, StateField } from "@codemirror/state";
 import { Decoration, EditorView, WidgetType, keymap, lineNumbers } from "@codemirror/view";
 import { classHighlighter } from "@lezer/highlight";
 
-/** Marks a change that came from the page, which must not be reported back to it. */
+/** @typedef {(before: string, after: string) => Promise<string[]>} Complete */
+
+/**
+ * Marks a change that came from the page, which must not be reported back to it.
+ *
+ * @type {AnnotationType<boolean>}
+ */
 const fromPage = Annotation.define();
-/** @type {import("@codemirror/state").StateEffectType<import("@codemirror/view").DecorationSet>} */
+/** @type {StateEffectType<DecorationSet>} */
 const showError = StateEffect.define();
 
 /** The error message below its line. */
 class Message extends WidgetType {
+  /** @param {string} text */
   constructor(text) {
     super();
     this.text = text;
   }
 
+  /** @param {Message} other */
   eq(other) {
     return other.text === this.text;
   }
@@ -36,7 +48,12 @@ const errorField = StateField.define({
   provide: (field) => EditorView.decorations.from(field),
 });
 
-/** The single change that turns `old` into `text`. It leaves the caret and the scroll position in place if it can. */
+/**
+ * The single change that turns `old` into `text`. It leaves the caret and the scroll position in place if it can.
+ *
+ * @param {string} old
+ * @param {string} text
+ */
 function difference(old, text) {
   const shorter = Math.min(old.length, text.length);
   let from = 0;
@@ -46,18 +63,30 @@ function difference(old, text) {
   return { from, to: old.length - tail, insert: text.slice(from, text.length - tail) };
 }
 
-/** Replaces the word at the caret, including its quotes, with a TOML token. */
+/**
+ * Replaces the word at the caret, including its quotes, with a TOML token.
+ *
+ * @param {string} token
+ * @returns {Completion["apply"]}
+ */
 const insertToken = (token) => (view, _completion, from, to) => {
   const { state } = view;
   const isQuoted = state.sliceDoc(Math.max(from - 1, 0), from) === '"';
-  const [rest] = (isQuoted ? /^[\w.-]*"?/ : /^[\w-]*/).exec(state.sliceDoc(to, state.doc.lineAt(to).to));
+  const [rest] = /** @type {RegExpExecArray} */ (
+    (isQuoted ? /^[\w.-]*"?/ : /^[\w-]*/).exec(state.sliceDoc(to, state.doc.lineAt(to).to))
+  );
   view.dispatch(insertCompletionText(state, token, from - Number(isQuoted), to + rest.length));
 };
 
-/** A completion source for the tokens that `complete(before, after)` finds for the word at the caret. */
+/**
+ * A completion source for the tokens that `complete(before, after)` finds for the word at the caret.
+ *
+ * @param {Complete} complete
+ * @returns {CompletionSource}
+ */
 const completionSource = (complete) => async (context) => {
   const { state, pos, explicit } = context;
-  const word = context.matchBefore(/"[\w.-]*|[\w-]*/);
+  const word = /** @type {{ from: number, text: string }} */ (context.matchBefore(/"[\w.-]*|[\w-]*/));
   if (!word.text && !explicit) return null;
   const tokens = await complete(state.sliceDoc(0, word.from), state.sliceDoc(pos));
   // After a finished token, Enter must start a new line.
@@ -66,7 +95,13 @@ const completionSource = (complete) => async (context) => {
   return { from: word.from + Number(word.text.startsWith('"')), options };
 };
 
-/** Creates the editor in `parent`. With a `caret`, it takes the focus at that offset. */
+/**
+ * Creates the editor in `parent`. With a `caret`, it takes the focus at that offset.
+ *
+ * @param {HTMLElement} parent
+ * @param {FieldOptions & { text: string, caret?: number, complete: Complete }} options
+ * @returns {Field}
+ */
 export function createField(parent, { label, text, caret, onType, complete }) {
   const reportTyping = EditorView.updateListener.of(({ transactions, state }) => {
     if (transactions.some((each) => each.docChanged && !each.annotation(fromPage))) onType(state.doc.toString());
@@ -89,6 +124,7 @@ export function createField(parent, { label, text, caret, onType, complete }) {
     ],
   });
   if (caret !== undefined) view.focus();
+  /** @param {number} number */
   const lineAt = (number) => view.state.doc.line(Math.min(number, view.state.doc.lines));
   let error = "";
   return {

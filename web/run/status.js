@@ -3,6 +3,25 @@
 // A page that is not built yet (`?pending`) gets a full panel, and reloads once it exists. Live gets the same panel
 // until the native server runs. Other pages (`?build=ID`) get a badge in the header. They never reload by themselves.
 
+/**
+ * @typedef {object} Stage
+ * @property {string} name
+ * @property {keyof typeof ICONS} state
+ * @property {string} [detail] The current activity, or the reason for skipping the stage.
+ * @property {number} [done]
+ * @property {number} [total]
+ * @property {string} [error]
+ */
+
+/**
+ * @typedef {object} Status Until the first response, only `stages` is set.
+ * @property {Stage[]} stages
+ * @property {string | null} [build] The ID of the current build.
+ * @property {boolean} [live] Whether the native server runs.
+ * @property {string} [log] The path of the build log.
+ * @property {boolean} [stopped] Set by `fetchStatus` if `./run` does not respond.
+ */
+
 const POLL_MS = 1_000;
 
 const query = new URL(import.meta.url).searchParams;
@@ -10,13 +29,25 @@ const isPending = query.has("pending");
 
 const ICONS = { waiting: "○", running: "●", done: "✓", failed: "✕", skipped: "–" };
 
+/**
+ * @template {keyof HTMLElementTagNameMap} Tag
+ * @param {Tag} tag
+ * @param {Partial<HTMLElementTagNameMap[Tag]>} properties
+ * @param {...(Node | string)} children
+ * @returns {HTMLElementTagNameMap[Tag]}
+ */
 function create(tag, properties, ...children) {
   const element = Object.assign(document.createElement(tag), properties);
   element.append(...children);
   return element;
 }
 
-/** Updates in place, so that polling keeps a selection and does not repeat an announcement. */
+/**
+ * Updates in place, so that polling keeps a selection and does not repeat an announcement.
+ *
+ * @param {HTMLElement} element
+ * @param {string} text
+ */
 function setText(element, text) {
   if (element.textContent !== text) element.textContent = text;
   element.hidden = !text;
@@ -29,6 +60,10 @@ class StageList {
   #note = create("p", { hidden: true });
   elements = [this.#list, this.#error, this.#note];
 
+  /**
+   * @param {Status} status
+   * @param {string} note
+   */
   show({ stages, log }, note) {
     this.#list.replaceChildren(...stages.map(StageList.#row));
     const errors = stages.flatMap(({ error }) => error ?? []);
@@ -36,6 +71,7 @@ class StageList {
     setText(this.#note, errors.length > 0 ? `The full output is in ${log}. Fix the error, and restart ./run.` : note);
   }
 
+  /** @param {Stage} stage */
   static #row({ name, state, detail, done, total }) {
     const icon = create("i", { ariaHidden: "true" }, ICONS[state]);
     const text = create("span", {}, (total ? `${done}/${total} ` : "") + (detail || state));
@@ -45,7 +81,9 @@ class StageList {
   }
 }
 
+/** @param {Status} status */
 const hasFailed = ({ stages }) => stages.some(({ state }) => state === "failed");
+/** @param {Status} status */
 const isBuilding = ({ stages }) => stages.some(({ state }) => state === "waiting" || state === "running");
 
 class Panel {
@@ -64,8 +102,9 @@ class Panel {
     document.documentElement.append(this.element);
   }
 
+  /** @param {Status} status */
   show(status) {
-    this.element.hidden = !isPending && status.live;
+    this.element.hidden = /** @type {boolean} */ (!isPending && status.live);
     const subject = isPending ? "This page is" : "The native nodes are";
     const isExpected = isBuilding(status) || status.stages.every(({ state }) => state === "done");
     const title = isExpected ? `${subject} not built yet` : `${subject} not available`;
@@ -78,7 +117,7 @@ class Panel {
           ? "The page reloads automatically when it is ready."
           : "",
     );
-    this.#back.hidden = !status.build || status.stopped;
+    this.#back.hidden = /** @type {boolean} */ (!status.build || status.stopped);
   }
 }
 
@@ -107,18 +146,20 @@ class Badge {
     document.querySelector("shell-header .ends")?.prepend(this.element);
   }
 
+  /** @param {Status} status */
   show(status) {
     const [label, note] = Badge.#texts(status);
     this.element.hidden = !label;
     this.element.classList.toggle("run-has-failed", hasFailed(status));
     setText(this.#label, label);
-    this.#label.parentElement.title = label;
+    /** @type {HTMLElement} */ (this.#label.parentElement).title = label;
     this.#stages.show(status, note);
     if (hasFailed(status) && !this.#hasOpened) this.element.open = this.#hasOpened = true;
   }
 
+  /** @param {Status} status */
   static #texts(status) {
-    const own = query.get("build");
+    const own = /** @type {string} */ (query.get("build"));
     const running = status.stages.find(({ state }) => state === "running");
     const unoptimised = own.endsWith("-dev") ? "This tab runs unoptimised modules, so searches are slower. " : "";
     if (hasFailed(status)) return ["Build failed", ""];
@@ -129,12 +170,18 @@ class Badge {
   }
 }
 
-/** Returns the current status, or the last one marked as stopped. */
+/**
+ * Returns the current status, or the last one marked as stopped.
+ *
+ * @param {Status} last
+ * @returns {Promise<Status>}
+ */
 async function fetchStatus(last) {
   try {
     const response = await fetch("/run/status.json", { cache: "no-store" });
     if (response.ok) return await response.json();
   } catch {}
+  /** @type {Stage[]} */
   const stages = last.stages.map((stage) =>
     stage.state === "running" ? { name: stage.name, state: "waiting" } : stage,
   );
@@ -156,6 +203,7 @@ async function follow() {
   };
   // A page replaces its header when it starts, and the main page also between its screens.
   const observer = new MutationObserver(attach);
+  /** @type {Status} */
   let status = { stages: [] };
   let checked;
   for (;;) {

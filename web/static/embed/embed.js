@@ -19,7 +19,7 @@ function show() {
       figure.setAttribute(name, value);
     }
   }
-  document.querySelector("main").replaceChildren(figure);
+  /** @type {HTMLElement} */ (document.querySelector("main")).replaceChildren(figure);
   // An iframe that is hidden or off screen may have no layout yet.
   const observer = new ResizeObserver(() => {
     if (!figure.offsetHeight) return;
@@ -30,6 +30,7 @@ function show() {
   observer.observe(figure);
 }
 
+/** @param {WindowEventMap["qs-answer" | "qs-solved"]} event */
 function forward(event) {
   parent.postMessage({ type: event.type.replace("qs-", "quorum-scope:"), ...event.detail }, "*");
 }

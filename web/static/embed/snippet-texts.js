@@ -1,4 +1,6 @@
-// Generates the embed snippet for each platform. `options` maps attribute names to strings; a set flag is "true".
+// Generates the embed snippet for each platform.
+
+/** @typedef {Record<string, string>} Options The element's attributes by name. A set flag is "true". */
 
 const SCRIPT = '<script src="/quorum-scope.js"></script>';
 const COPY = "Copy dist/quorum-scope.*, including the directory, to the root of your site.";
@@ -7,14 +9,19 @@ const APP_COMMENT = `// Serve the package's directory quorum-scope.app, and add 
 `;
 
 const isName = (scenario = "") => /^[\w/-]*$/.test(scenario);
+/** @param {string} text */
 const escaped = (text) => text.replace(/[&"<]/g, (letter) => `&#${letter.charCodeAt(0)};`);
+/** @param {Options} options */
 const embedUrl = (options) => `${new URL("embed.html", location.href)}#${new URLSearchParams(options)}`;
 
+/** @param {Options} options */
 function attributes(options) {
+  /** @param {[string, string]} entry */
   const one = ([name, value]) => (value === "true" ? ` ${name}` : ` ${name}="${escaped(value)}"`);
   return Object.entries(options).map(one).join("");
 }
 
+/** @param {Options} options */
 function markdown(options) {
   const { scenario, ...others } = options;
   const text = isName(scenario) ? attributes(options) : `${attributes(others)}\n${scenario}`;
@@ -23,6 +30,7 @@ function markdown(options) {
   return `${fence}toml\n#: quorum-scope${text}\n${fence}`;
 }
 
+/** @param {Options} options */
 function html(options) {
   const { scenario, ...others } = options;
   // These sequences would end a script element, or keep it from ending.
@@ -30,6 +38,7 @@ function html(options) {
   return `<quorum-scope${attributes(others)}>\n<script type="application/toml">\n${scenario}\n</script>\n</quorum-scope>`;
 }
 
+/** @param {Options} options */
 function react({ scenario, ...others }) {
   const constant = scenario ? `\nconst scenario = \`${scenario.replace(/[\\`$]/g, "\\$&")}\`;\n` : "";
   const needsApp = others.lesson || others.challenge || others.debugger || others.protocol;
@@ -41,12 +50,17 @@ export default function Figure() {
 }`;
 }
 
+/**
+ * @param {Options} options
+ * @param {number} height
+ */
 function iframe(options, height) {
   return `<iframe title="Live figure of a cluster"
   width="100%" height="${height}" frameborder="0" loading="lazy"
   src="${embedUrl(options).replaceAll("&", "&amp;")}"></iframe>`;
 }
 
+/** @type {Record<string, { instructions: string, text: (options: Options, height: number) => string }>} */
 export const PLATFORMS = {
   Markdown: {
     instructions: `${COPY} Add ${SCRIPT} to its head. Without the script, readers see code.`,

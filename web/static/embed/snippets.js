@@ -1,17 +1,48 @@
 // snippets.html#scenario=…&at=437 previews a figure, writes its snippets and exports it. `at` is in milliseconds.
 
+/** @import { Format, QuorumScopeElement } from "../../../wasm/package/element/api.js" */
+/** @import { Options } from "./snippet-texts.js" */
 import { PLATFORMS } from "./snippet-texts.js";
 
-const find = (selector) => document.querySelector(selector);
+/**
+ * The elements of snippets.html, by selector.
+ *
+ * @typedef {{
+ *   "quorum-scope": QuorumScopeElement,
+ *   "#options": HTMLFormElement & { elements: Record<string, HTMLInputElement> },
+ *   "#places": HTMLFormElement & { elements: { place: RadioNodeList } },
+ *   "#snippet": HTMLTextAreaElement,
+ *   "#exports": { parentElement: HTMLElement, children: Iterable<HTMLButtonElement & { value: Format }> },
+ *   progress: HTMLProgressElement,
+ * } & Record<"#as-figure" | "#how" | "#local" | "#copy" | "#copied" | "#saved" | "#cancel", HTMLElement>} Elements
+ */
+
+/**
+ * @template {keyof Elements} Selector
+ * @param {Selector} selector
+ */
+const find = (selector) => /** @type {Elements[Selector]} */ (document.querySelector(selector));
 const figure = find("quorum-scope");
 const form = find("#options");
 /** With one of these options, the element is not a figure, and has neither panels nor exports. */
-const APP_FIELDS = ["lesson", "challenge", "debugger", "protocol"];
-const FIELDS = [...APP_FIELDS, "scenario", "panels", "start", "end", "speed", "theme", "autoplay", "loop"];
+const APP_FIELDS = /** @type {const} */ (["lesson", "challenge", "debugger", "protocol"]);
+const FIELDS = /** @type {const} */ ([
+  ...APP_FIELDS,
+  "scenario",
+  "panels",
+  "start",
+  "end",
+  "speed",
+  "theme",
+  "autoplay",
+  "loop",
+]);
 /** Padding around a shared time that is outside the scenario's default range. */
 const MARGIN_MS = 500;
+/** @type {AbortController | undefined} */
 let exporting;
 
+/** @returns {Options} */
 function options() {
   const data = new FormData(form);
   const pairs = FIELDS.map((name) => [name, data.getAll(name).join(" ").trim()]);
@@ -20,7 +51,7 @@ function options() {
 
 function update() {
   const chosen = options();
-  for (const name of FIELDS) figure[name] = chosen[name];
+  for (const name of FIELDS) /** @type {Record<typeof name, unknown>} */ (figure)[name] = chosen[name];
   const { instructions, text } = PLATFORMS[find("#places").elements.place.value];
   find("#how").textContent = instructions;
   find("#snippet").value = text(chosen, figure.offsetHeight);
@@ -44,9 +75,9 @@ async function loadFromUrl() {
   const isFigure = !APP_FIELDS.some((name) => given.has(name));
   form.hidden = find("#exports").parentElement.hidden = !isFigure;
   if (!isFigure) form.elements.scenario.value = "";
-  for (const field of [...form.elements].filter(({ name }) => given.has(name))) {
+  for (const field of /** @type {HTMLInputElement[]} */ ([...form.elements]).filter(({ name }) => given.has(name))) {
     if (field.type === "checkbox") field.checked = (given.get(field.name) || "true").split(" ").includes(field.value);
-    else field.value = given.get(field.name);
+    else field.value = /** @type {string} */ (given.get(field.name));
   }
   update();
   if (!given.has("at")) return;
@@ -61,6 +92,7 @@ async function loadFromUrl() {
   await figure.seek(at);
 }
 
+/** @param {Format} format */
 async function save(format) {
   if (exporting) return;
   exporting = new AbortController();
@@ -73,14 +105,14 @@ async function save(format) {
       signal: exporting.signal,
       onProgress: (done) => (progress.value = done),
     });
-    const extension = /\/(\w+)/.exec(file.type)[1];
+    const extension = /** @type {RegExpExecArray} */ (/\/(\w+)/.exec(file.type))[1];
     const download = `quorumscope${format === extension ? "" : `-${format}`}.${extension}`;
     const href = URL.createObjectURL(file);
     Object.assign(document.createElement("a"), { href, download }).click();
     URL.revokeObjectURL(href);
     find("#saved").textContent = `Saved ${download} (${Math.ceil(file.size / 1000)} KB).`;
   } catch (error) {
-    find("#saved").textContent = exporting.signal.aborted ? "Cancelled." : error.message;
+    find("#saved").textContent = exporting.signal.aborted ? "Cancelled." : /** @type {Error} */ (error).message;
   }
   progress.hidden = find("#cancel").hidden = true;
   exporting = undefined;
@@ -108,7 +140,7 @@ for (const [index, value] of Object.keys(PLATFORMS).entries()) {
 find("#places").onchange = update;
 find("#places").onsubmit = (event) => event.preventDefault();
 find("#copy").onclick = copy;
-find("#cancel").onclick = () => exporting.abort();
+find("#cancel").onclick = () => /** @type {AbortController} */ (exporting).abort();
 for (const button of find("#exports").children) button.onclick = () => save(button.value);
 form.onchange = () => {
   update();
@@ -116,8 +148,10 @@ form.onchange = () => {
 };
 figure.addEventListener("qs-ready", ({ detail }) => {
   if (detail.end === undefined) return;
-  for (const name of ["start", "end"]) form.elements[name].placeholder = `${Math.round(detail[name])}ms`;
+  for (const name of /** @type {const} */ (["start", "end"]))
+    form.elements[name].placeholder = `${Math.round(/** @type {number} */ (detail[name]))}ms`;
 });
-const onHashChange = () => loadFromUrl().catch((error) => (find("#saved").textContent = error.message));
+const onHashChange = () =>
+  loadFromUrl().catch((/** @type {Error} */ error) => (find("#saved").textContent = error.message));
 addEventListener("hashchange", onHashChange);
 onHashChange();

@@ -4,13 +4,25 @@
 //     marks      one line for each rule of the step: its name, "passed", "failed", "waived" or "unreached", and its values
 //     selected   the rule to scroll to; optional
 
+/** @import * as Listing from "./code/listing.js" */
+
+/** @param {string} name */
 const url = (name) => new URL(`code/${name}`, import.meta.url).href;
 
-/** The pending and the successful downloads, by file name. */
+/**
+ * The pending and the successful downloads, by file name.
+ *
+ * @type {Map<string, Promise<unknown>>}
+ */
 const downloads = new Map();
 let failures = 0;
 
-/** Calls `load` once for a file, and again after a failure. A retry needs a new URL, because browsers cache a failure. */
+/**
+ * Calls `load` once for a file, and again after a failure. A retry needs a new URL, because browsers cache a failure.
+ *
+ * @param {string} name
+ * @param {(address: string) => Promise<unknown>} load
+ */
 async function download(name, load) {
   if (!downloads.has(name)) downloads.set(name, load(`${url(name)}?${failures}`));
   try {
@@ -22,12 +34,20 @@ async function download(name, load) {
   }
 }
 
+/**
+ * @param {string} address
+ * @returns {Promise<unknown>}
+ */
 async function loadJson(address) {
   const response = await fetch(address);
   if (!response.ok) throw new Error(`status ${response.status}`);
   return response.json();
 }
 
+/**
+ * @param {string} href
+ * @returns {Promise<Event>}
+ */
 function loadStyle(href) {
   const link = Object.assign(document.createElement("link"), { rel: "stylesheet", href });
   return new Promise((resolve, reject) => {
@@ -70,14 +90,14 @@ class HandlerCode extends HTMLElement {
     if (render !== this.#renders) return;
     const loaded = files.filter((file) => file.status === "fulfilled");
     if (loaded.length < files.length) return this.#showError();
-    const [listing, code] = loaded.map(({ value }) => value);
+    const [listing, code] = /** @type {[typeof Listing, Listing.Code, Event]} */ (loaded.map(({ value }) => value));
     listing.showStep(this, code, this.getAttribute("marks") ?? "", this.getAttribute("selected"));
   }
 
   #showError() {
     this.innerHTML =
       '<p role="alert">The code failed to load. Check your connection to the server.</p><button>Try again</button>';
-    this.querySelector("button").onclick = () => {
+    /** @type {HTMLElement} */ (this.querySelector("button")).onclick = () => {
       this.focus();
       this.#load();
     };

@@ -6,18 +6,35 @@
 // The element sends the shell commands "scenario-typed", with the new text, and "scenario-idle". It starts as a
 // textarea, which CodeMirror replaces once it has loaded. A build without Node has no CodeMirror and keeps the textarea.
 
+/**
+ * @typedef {object} Field A textarea or CodeMirror. Lines count from 1.
+ * @property {(text: string) => void} setText
+ * @property {(line: number, message: string | null) => void} setError
+ * @property {(line: number) => void} goToLine
+ * @property {() => void} destroy
+ */
+
+/** @typedef {{ label: string, onType: (text: string) => void }} FieldOptions */
+
 /** The pause in typing after which the page checks the text, in milliseconds. */
 const IDLE_MS = 400;
 
+/** @param {string} name */
 const send = (name, value = "") =>
   document.dispatchEvent(new CustomEvent("shell-command", { detail: { name, value } }));
 
-/** Resolves to the TOML tokens that the page's parser accepts between two texts. */
+/**
+ * Resolves to the TOML tokens that the page's parser accepts between two texts.
+ *
+ * @param {string} before
+ * @param {string} after
+ */
 async function complete(before, after) {
   const { completions } = await import("./quorumscope_web.js");
   return completions(before, after).split("\n").filter(Boolean);
 }
 
+/** @type {Promise<typeof import("../../editor/codemirror.js")> | undefined} */
 let codeMirror;
 let attempts = 0;
 
@@ -27,7 +44,13 @@ async function loadCodeMirror() {
   return codeMirror.catch(() => (codeMirror = undefined));
 }
 
-/** Creates a textarea with the interface of the field in `web/editor/codemirror.js`. */
+/**
+ * Creates a textarea. Its `caret` is undefined unless it has the focus.
+ *
+ * @param {HTMLElement} parent
+ * @param {FieldOptions} options
+ * @returns {Field & { text(): string, caret(): number | undefined }}
+ */
 function plainField(parent, { label, onType }) {
   const area = Object.assign(document.createElement("textarea"), { spellcheck: false, wrap: "off" });
   area.setAttribute("aria-label", label);
@@ -54,11 +77,14 @@ function plainField(parent, { label, onType }) {
 
 class ScenarioEditor extends HTMLElement {
   static observedAttributes = ["text", "line", "error"];
+  /** @type {Field | undefined} */
   #field;
+  /** @type {number | undefined} */
   #idle;
 
   async connectedCallback() {
-    const options = { label: this.getAttribute("label"), onType: (text) => this.#typed(text) };
+    /** @type {FieldOptions} */
+    const options = { label: /** @type {string} */ (this.getAttribute("label")), onType: (text) => this.#typed(text) };
     const plain = plainField(this, options);
     this.#field = plain;
     this.attributeChangedCallback("text");
@@ -73,19 +99,21 @@ class ScenarioEditor extends HTMLElement {
   }
 
   disconnectedCallback() {
-    this.#field.destroy();
+    /** @type {Field} */ (this.#field).destroy();
     this.#field = undefined;
   }
 
+  /** @param {string} name */
   attributeChangedCallback(name) {
-    if (name === "text") this.#field?.setText(this.getAttribute("text"));
+    if (name === "text") this.#field?.setText(/** @type {string} */ (this.getAttribute("text")));
     this.#field?.setError(Number(this.getAttribute("line")), this.getAttribute("error"));
   }
 
   showError() {
-    this.#field.goToLine(Number(this.getAttribute("line")));
+    /** @type {Field} */ (this.#field).goToLine(Number(this.getAttribute("line")));
   }
 
+  /** @param {string} text */
   #typed(text) {
     send("scenario-typed", text);
     clearTimeout(this.#idle);
@@ -96,5 +124,5 @@ class ScenarioEditor extends HTMLElement {
 customElements.define("scenario-editor", ScenarioEditor);
 document.addEventListener("shell-command", ({ detail }) => {
   if (detail.name === "show-error")
-    /** @type {ScenarioEditor} */ (document.querySelector("scenario-editor"))?.showError();
+    /** @type {ScenarioEditor | null} */ (document.querySelector("scenario-editor"))?.showError();
 });

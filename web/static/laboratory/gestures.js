@@ -1,20 +1,31 @@
 // Wheel and two-finger gestures on a time axis. An element's `data-gesture` names the shell command to send, and its
 // `.gesture-axis` spans the time window. `web/src/model/zoom.rs` applies the gesture.
 
+/** @typedef {GlobalEventHandlers & HTMLOrSVGElement & Element} Surface An element with `data-gesture`. */
+
 /** The wheel distance that doubles the window, in pixels. A touchpad reports a pinch as a much slower Ctrl-wheel. */
 const WHEEL_DOUBLING = 300;
 const PINCH_DOUBLING = 100;
 const LINE_PIXELS = 30;
 
-const surfaceOf = ({ target }) => target.closest?.("[data-gesture]");
+/** @type {(event: Event) => Surface | null | undefined} */
+const surfaceOf = ({ target }) => /** @type {Partial<Element>} */ (target).closest?.("[data-gesture]");
 
-/** Scales the window by `factor` around the client coordinate `x`, and moves it `pixels` towards later times. */
+/**
+ * Scales the window by `factor` around the client coordinate `x`, and moves it `pixels` towards later times.
+ *
+ * @param {Surface} surface
+ * @param {number} factor
+ * @param {number} x
+ * @param {number} pixels
+ */
 function send(surface, factor, x, pixels) {
-  const { left, width } = surface.querySelector(".gesture-axis").getBoundingClientRect();
+  const { left, width } = /** @type {Element} */ (surface.querySelector(".gesture-axis")).getBoundingClientRect();
   const value = [factor, (x - left) / width, pixels / width].map((share) => Math.round(share * 1e6)).join(" ");
   document.dispatchEvent(new CustomEvent("shell-command", { detail: { name: surface.dataset.gesture, value } }));
 }
 
+/** @param {WheelEvent} event */
 function onWheel(event) {
   const surface = surfaceOf(event);
   if (!surface) return;
@@ -25,7 +36,11 @@ function onWheel(event) {
   else send(surface, 2 ** ((deltaY * unit) / (ctrlKey ? PINCH_DOUBLING : WHEEL_DOUBLING)), clientX, 0);
 }
 
-/** The latest event of each finger on a surface, by pointer id. */
+/**
+ * The latest event of each finger on a surface, by pointer id.
+ *
+ * @type {Map<number, PointerEvent>}
+ */
 const fingers = new Map();
 
 /** The midpoint and the distance of the two fingers. */
@@ -34,6 +49,7 @@ function pinch() {
   return { x: (a.clientX + b.clientX) / 2, distance: Math.hypot(a.clientX - b.clientX, a.clientY - b.clientY) || 1 };
 }
 
+/** @param {PointerEvent} event */
 function onDown(event) {
   const surface = surfaceOf(event);
   if (event.isPrimary) fingers.clear();
@@ -45,6 +61,7 @@ function onDown(event) {
   surface.dispatchEvent(new PointerEvent("pointercancel", { bubbles: true, pointerId: -1 }));
 }
 
+/** @param {PointerEvent} event */
 function onMove(event) {
   const surface = surfaceOf(event);
   if (!surface || !fingers.has(event.pointerId)) return;

@@ -3,6 +3,67 @@
 // Connects to the host at `/desk` with the live view's token and renders each `<tab-room>`. Class mode adds one as a
 // sidebar that stays visible during lessons. Names are always set as text.
 
+/**
+ * @typedef {object} Room `Overview` in `core/live/src/host/presenter.rs`, which documents the fields, and four more.
+ * @property {number | null} seats
+ * @property {boolean} isFounding
+ * @property {number} voters
+ * @property {number} places
+ * @property {Tab[]} tabs
+ * @property {number | null} leader
+ * @property {boolean} isCut
+ * @property {keyof typeof PACES} pace
+ * @property {boolean} hasRelay
+ * @property {number} minutesLeft
+ * @property {Slide | null} slide
+ * @property {number[]} tally
+ * @property {Pbft | null} pbft
+ * @property {string} link The invitation.
+ * @property {string[]} code The rows of the invitation's QR code, with "1" for a dark module.
+ * @property {string} round The cluster's ID.
+ * @property {string | null} trouble The error that prevents tabs from joining.
+ */
+
+/**
+ * @typedef {object} Tab
+ * @property {number} node
+ * @property {string} name
+ * @property {"voter" | "learner" | "client" | "joining"} part
+ * @property {boolean} isAwake
+ * @property {boolean} isChanging
+ */
+
+/**
+ * @typedef {object} Pbft
+ * @property {number} tolerated
+ * @property {number} quorum
+ * @property {[node: number, attack: keyof typeof ATTACKS][]} attacks
+ * @property {number[]} convicted
+ * @property {Fork | null} fork
+ */
+
+/** @typedef {{ sequence: number, branches: { text: string, nodes: number[] }[], signedBoth: number[] }} Fork */
+/** @typedef {{ link: string, question: string, choices: string[], asks: boolean, answer: number | null }} Slide */
+/** @typedef {Room & { seats: number }} ClassRoom */
+/** @typedef {Room & { pbft: Pbft }} PbftRoom */
+/** @typedef {Room & { slide: Slide }} RoomWithSlide */
+/** @typedef {(Room & { rejected?: undefined }) | { rejected: string, tabs?: undefined }} HostMessage */
+
+/**
+ * @typedef {"start" | "invite" | "cut" | "heal" | "new-round"
+ *   | { seat: number } | { unseat: number } | { remove: number } | { show: Slide | null } | { pace: string }
+ * } PresenterCommand
+ */
+
+/** @typedef {Node | string | false | 0 | null} Child A falsy child is left out. */
+
+/**
+ * The properties of an element. The setters of `style` and `href` accept more than their getters return.
+ *
+ * @template E
+ * @typedef {Partial<Omit<E, "style" | "href">> & { style?: string, href?: string | URL }} Properties
+ */
+
 /** How long the reason for a rejected command is shown. */
 const REJECTION_MS = 8_000;
 /** A QR code's quiet zone, in modules. */
@@ -18,26 +79,56 @@ const ATTACKS = {
   collude: "colludes",
 };
 
+/**
+ * @template {keyof HTMLElementTagNameMap} Tag
+ * @param {Tag} tag
+ * @param {Properties<HTMLElementTagNameMap[Tag]>} properties
+ * @param {...Child} children
+ * @returns {HTMLElementTagNameMap[Tag]}
+ */
 const make = (tag, properties, ...children) => {
   const element = Object.assign(document.createElement(tag), properties);
-  element.append(...children.filter((child) => child));
+  element.append(.../** @type {(Node | string)[]} */ (children.filter((child) => child)));
   return element;
 };
+/** @type {(name: string, value: string) => boolean} */
 const command = (name, value) => document.dispatchEvent(new CustomEvent("shell-command", { detail: { name, value } }));
+/** @type {(number: number, thing: string) => string} */
 const count = (number, thing) => `${number} ${thing}${number === 1 ? "" : "s"}`;
 
 /** @type {WebSocket} */
 let socket;
-let room, rejection, shownSlide;
-/** The sections that the presenter has opened or closed. */
+/**
+ * Unset until the first message. `draw` renders nothing before then.
+ *
+ * @type {Room}
+ */
+let room;
+/** @type {string | undefined} */
+let rejection;
+/** @type {string | undefined} */
+let shownSlide;
+/**
+ * The sections that the presenter has opened or closed.
+ *
+ * @type {Set<string>}
+ */
 const toggled = new Set();
 
+/** @param {PresenterCommand} request */
 const send = (request) => socket.readyState === WebSocket.OPEN && socket.send(JSON.stringify(request));
 
-/** `name` is used to restore focus after a redraw. */
+/**
+ * `name` is used to restore focus after a redraw.
+ *
+ * @param {string} text
+ * @param {PresenterCommand} request
+ * @param {Properties<HTMLButtonElement>} [properties]
+ */
 const button = (text, request, properties) =>
   make("button", { name: JSON.stringify(request), onclick: () => send(request), ...properties }, text);
 
+/** @param {string[]} rows */
 function qrCode(rows) {
   const size = rows.length + 2 * MARGIN;
   const path = rows
@@ -49,6 +140,7 @@ function qrCode(rows) {
   return box.firstChild;
 }
 
+/** @param {Room} room */
 function invitation({ link, code: rows, minutesLeft, seats, tabs, places }) {
   if (minutesLeft === 0)
     return [
@@ -77,6 +169,10 @@ function invitation({ link, code: rows, minutesLeft, seats, tabs, places }) {
   ];
 }
 
+/**
+ * @param {Tab} tab
+ * @param {...Child} actions
+ */
 function row({ node, name, part, isAwake, isChanging }, ...actions) {
   const state = !isAwake
     ? "silent"
@@ -95,11 +191,13 @@ function row({ node, name, part, isAwake, isChanging }, ...actions) {
     make("small", {}, state),
     ...actions,
   );
-  line.dataset.tab = node;
+  /** @type {{ tab?: string | number }} */ (line.dataset).tab = node;
   return line;
 }
 
+/** @param {Room} room */
 function tabList({ tabs }) {
+  /** @param {Tab} tab */
   const actions = ({ node, part, isChanging }) =>
     part === "voter" || isChanging
       ? [button("Demote", { unseat: node }, { name: `vote-${node}` })]
@@ -114,6 +212,7 @@ function tabList({ tabs }) {
   ];
 }
 
+/** @param {ClassRoom} room */
 function status({ seats, voters, tabs, isFounding, leader, isCut, pbft }) {
   const awake = tabs.filter(({ part, isAwake }) => isAwake && (isFounding || part === "voter")).length;
   if (isFounding)
@@ -125,7 +224,14 @@ function status({ seats, voters, tabs, isFounding, leader, isCut, pbft }) {
   return leader === null ? "The host has not heard from a leader yet." : isCut ? "The room is partitioned." : "";
 }
 
-/** A section that is open if `isUsuallyOpen`, until the presenter toggles it. */
+/**
+ * A section that is open if `isUsuallyOpen`, until the presenter toggles it.
+ *
+ * @param {string} name
+ * @param {string} title
+ * @param {boolean} isUsuallyOpen
+ * @param {Child[]} parts
+ */
 function folded(name, title, isUsuallyOpen, parts) {
   const key = `${name} ${isUsuallyOpen}`;
   const open = toggled.has(key) !== isUsuallyOpen;
@@ -134,7 +240,9 @@ function folded(name, title, isUsuallyOpen, parts) {
   return make("details", { open }, summary, make("div", {}, ...parts));
 }
 
+/** @param {Room} room */
 function paces({ pace }) {
+  /** @param {[string, string]} entry */
   const choice = ([value, text]) => button(text, { pace: value }, { ariaPressed: String(value === pace) });
   return make(
     "div",
@@ -144,6 +252,7 @@ function paces({ pace }) {
   );
 }
 
+/** @param {Room} room */
 function controls({ isFounding, isCut }) {
   const first = isFounding
     ? button("Start with fewer", "start")
@@ -153,12 +262,14 @@ function controls({ isFounding, isCut }) {
   return [
     !isFounding && paces(room),
     make("div", { className: "wishes" }, first, button("New round", "new-round")),
-    status(room) && make("p", { role: "status" }, status(room)),
+    status(/** @type {ClassRoom} */ (room)) && make("p", { role: "status" }, status(/** @type {ClassRoom} */ (room))),
   ];
 }
 
+/** @param {Room} room */
 function seats({ tabs }) {
   const [voters, learners] = [true, false].map((votes) => tabs.filter(({ part }) => (part === "voter") === votes));
+  /** @param {Tab} tab */
   const learner = ({ node, name, isAwake }) => {
     const properties = {
       className: isAwake ? "" : "asleep",
@@ -184,14 +295,20 @@ function seats({ tabs }) {
   ];
 }
 
+/** @param {number} id */
 const nameOf = (id) => room.tabs.find(({ node }) => node === id)?.name || `n${id}`;
 
-/** The announced attacks, against the number that the cluster tolerates. */
+/**
+ * The announced attacks, against the number that the cluster tolerates.
+ *
+ * @param {PbftRoom} room
+ */
 function attackers({ voters, pbft: { attacks, convicted, tolerated } }) {
   const cells = Array.from({ length: voters }, (_, seat) =>
     make("i", { className: seat < attacks.length ? "attacks" : "" }),
   );
   cells.splice(tolerated, 0, make("b", {}));
+  /** @param {Pbft["attacks"][number]} attack */
   const attacker = ([node, attack]) =>
     make("li", {}, make("span", {}, nameOf(node)), make("small", {}, ATTACKS[attack]));
   return [
@@ -202,7 +319,11 @@ function attackers({ voters, pbft: { attacks, convicted, tolerated } }) {
   ];
 }
 
-/** The two committed values, each with the replicas that executed it and did not sign both. */
+/**
+ * The two committed values, each with the replicas that executed it and did not sign both.
+ *
+ * @param {Fork} fork
+ */
 function fork({ sequence, branches, signedBoth }) {
   const sides = branches.map(({ text, nodes }) => ({
     text,
@@ -210,15 +331,21 @@ function fork({ sequence, branches, signedBoth }) {
   }));
   // The picture assigns the two colours in this order.
   sides.sort((one, other) => Math.min(...one.honest) - Math.min(...other.honest));
+  /** @param {{ text: string, honest: number[] }} side */
   const branch = ({ text, honest }) =>
     make("p", { className: "branch" }, make("code", {}, text), honest.map(nameOf).join(", "));
   const cause = make("p", {}, `${signedBoth.map(nameOf).join(", ")} signed both at sequence number ${sequence}.`);
   return make("div", { className: "fork" }, make("strong", {}, "Agreement is broken"), ...sides.map(branch), cause);
 }
 
-/** While the question is open, only the number of predictions shows, so that nobody copies the majority. */
+/**
+ * While the question is open, only the number of predictions shows, so that nobody copies the majority.
+ *
+ * @param {RoomWithSlide} room
+ */
 function tally({ slide, tally }) {
   const all = tally.reduce((sum, each) => sum + each, 0);
+  /** @type {(text: string, choice: number) => HTMLElement} */
   const bar = (text, choice) => {
     const isRight = choice === slide.answer;
     const length = make("i", { style: `width:${(100 * tally[choice]) / (all || 1)}%` });
@@ -246,8 +373,11 @@ function draw() {
     const note = problem && make("p", { className: "trouble", role: "alert" }, problem);
     if (room.seats === null) return [...tabList(room), note];
     const code = folded("invitation", "Invitation", room.isFounding, invitation(room));
-    if (room.slide) return [note, ...tally(room), code];
-    const byzantine = room.pbft && !room.isFounding ? [...attackers(room), room.pbft.fork && fork(room.pbft.fork)] : [];
+    if (room.slide) return [note, ...tally(/** @type {RoomWithSlide} */ (room)), code];
+    const byzantine =
+      room.pbft && !room.isFounding
+        ? [...attackers(/** @type {PbftRoom} */ (room)), room.pbft.fork && fork(room.pbft.fork)]
+        : [];
     return [
       ...controls(room),
       note,
@@ -257,20 +387,26 @@ function draw() {
     ];
   };
   for (const element of room ? document.querySelectorAll("tab-room") : []) {
-    const focused = element.contains(document.activeElement) && document.activeElement.getAttribute("name");
-    element.replaceChildren(...parts().filter((part) => part));
+    const focused =
+      element.contains(document.activeElement) && /** @type {Element} */ (document.activeElement).getAttribute("name");
+    element.replaceChildren(.../** @type {(Node | string)[]} */ (parts().filter((part) => part)));
     const named = /** @type {HTMLElement[]} */ ([...element.querySelectorAll("[name]")]);
     named.find((control) => control.getAttribute("name") === focused)?.focus();
   }
 }
 
-/** @param {HTMLElement} page */
+/**
+ * @param {HTMLElement} page
+ * @returns {Slide}
+ */
 function slideOf(page) {
   const buttons = [...page.querySelectorAll(".choices button")];
   const answer = buttons.findIndex((choice) => choice.classList.contains("ok"));
   return {
-    link: page.dataset.link,
-    question: page.querySelector(".choices").getAttribute("aria-label"),
+    link: /** @type {string} */ (page.dataset.link),
+    question: /** @type {string} */ (
+      /** @type {Element} */ (page.querySelector(".choices")).getAttribute("aria-label")
+    ),
     choices: buttons.map((choice) => choice.textContent),
     asks: page.dataset.phase === "asked",
     answer: answer < 0 ? null : answer,
@@ -279,7 +415,7 @@ function slideOf(page) {
 
 /** Sends the current lesson page to the class. */
 function present() {
-  const page = /** @type {HTMLElement} */ (document.querySelector(".page[data-link]"));
+  const page = /** @type {HTMLElement | null} */ (document.querySelector(".page[data-link]"));
   const slide = page && slideOf(page);
   if (JSON.stringify(slide) === shownSlide || socket.readyState !== WebSocket.OPEN || !document.querySelector(".app"))
     return;
@@ -299,6 +435,7 @@ function openClass() {
   });
 }
 
+/** @param {HostMessage} message */
 function onMessage(message) {
   if (message.rejected) {
     rejection = message.rejected;
@@ -317,14 +454,20 @@ function onMessage(message) {
   draw();
 }
 
+/** @param {string} token */
 function connect(token) {
   socket = new WebSocket(`${location.origin.replace(/^http/, "ws")}/desk`);
   socket.onopen = () => socket.send(token);
+  /** @param {MessageEvent<string>} event */
   socket.onmessage = ({ data }) => onMessage(JSON.parse(data));
   socket.onclose = draw;
 }
 
-/** Shows the room if the token's server accepts tab nodes. */
+/**
+ * Shows the room if the token's server accepts tab nodes.
+ *
+ * @param {string} token
+ */
 export function open(token) {
   document.head.append(make("link", { rel: "stylesheet", href: new URL("presenter.css", import.meta.url) }));
   connect(token);

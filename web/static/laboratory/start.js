@@ -1,6 +1,7 @@
 // Starts the page and its worker.
 import init, { start } from "./quorumscope_web.js";
 
+/** @param {string} name */
 const sibling = (name) => new URL(name, import.meta.url).href;
 
 /** Downloads and compiles the module. Some servers omit the MIME type that streaming needs. */
@@ -21,14 +22,17 @@ function startWorker() {
 
 /** Forwards files to analysis.html, except one trace, lesson or scenario. Off in live mode, to keep the recording. */
 function watchFiles() {
+  /** @type {DragEvent | undefined} */
   let redispatched;
+  /** @param {Blob} file */
   const openTrace = (file) => {
     redispatched = new DragEvent("drop", { dataTransfer: new DataTransfer() });
-    redispatched.dataTransfer.items.add(file);
+    /** @type {DataTransfer} */ (redispatched.dataTransfer).items.add(/** @type {File} */ (file));
     dispatchEvent(redispatched);
   };
+  /** @param {Event & Partial<DragEvent>} event */
   const divert = (event) => {
-    const source = event.dataTransfer ?? event.target;
+    const source = /** @type {Partial<DataTransfer & HTMLInputElement>} */ (event.dataTransfer ?? event.target);
     const files = [...(source.files ?? [])];
     const isOurs = files.length === 1 && /\.(qs-trace|toml)$/.test(files[0].name);
     if (files.length === 0 || isOurs || event === redispatched || document.querySelector(".bar .live")) return;
@@ -51,7 +55,9 @@ function openPresenter() {
   try {
     stored = sessionStorage.getItem("quorumscope.live");
   } catch {}
-  const token = [location.hash, stored].map((fragment) => /^#live=.*&token=([^&]+)/.exec(fragment)?.[1]).find(Boolean);
+  const token = [location.hash, stored]
+    .map((fragment) => /^#live=.*&token=([^&]+)/.exec(/** @type {string} */ (fragment))?.[1])
+    .find(Boolean);
   // If presenter.js fails to load, the page still works.
   if (token && window === top)
     import("./presenter.js").then(
@@ -60,7 +66,11 @@ function openPresenter() {
     );
 }
 
-/** Starting the page clears the body. Puts the still image back until the worker has opened the first screen's run. */
+/**
+ * Starting the page clears the body. Puts the still image back until the worker has opened the first screen's run.
+ *
+ * @param {HTMLElement} still
+ */
 function keepUntilRunning(still) {
   const observer = new MutationObserver(() => {
     if (!document.querySelector(".app:not(.starting)")) return;
@@ -71,7 +81,12 @@ function keepUntilRunning(still) {
   document.body.append(still);
 }
 
-/** Runs the module that `compiled` resolves to. `host` is set in the frame of a `<quorum-scope>` element. */
+/**
+ * Runs the module that `compiled` resolves to.
+ *
+ * @param {Promise<WebAssembly.Module>} compiled
+ * @param {object} [host] The `Host` of `web/src/js/embed.rs`, in the frame of a `<quorum-scope>` element.
+ */
 export async function startApp(compiled, host) {
   let worker = startWorker();
   worker?.addEventListener("error", () => (worker = undefined));
@@ -92,7 +107,7 @@ function embeddedUrl() {
 
 /** Starts the page. Rejects if the browser cannot load or run it. */
 export default async function () {
-  if (embeddedUrl()) return location.replace(embeddedUrl());
+  if (embeddedUrl()) return location.replace(/** @type {string} */ (embeddedUrl()));
   const still = document.getElementById("still");
   // The placeholder only matches the first screen.
   if (location.hash.length > 1) still?.classList.add("elsewhere");

@@ -3,7 +3,13 @@
 //
 // Any site may be the parent. It sends only data, and learns only about the run that it has requested.
 
+/** @import { Cluster } from "../api.js" */
 import { compileApp, startApp } from "./laboratory/start.js";
+
+/** @typedef {Record<string, unknown>} Options The options that `web/src/app/embed.rs` reads. */
+/** @typedef {{ type: "quorum-scope:open", options: Options }} OpenMessage */
+/** @typedef {{ type: "call", method: string }} CallMessage */
+/** @typedef {{ type: "display", theme: string, visible: boolean }} DisplayMessage */
 
 /** The shell's commands that make no sense without its header. */
 const DISABLED_COMMANDS = ["share", "help", "theme", "lecture", "blank"];
@@ -12,6 +18,7 @@ const DISABLED_COMMANDS = ["share", "help", "theme", "lecture", "blank"];
 const CLOSABLE =
   "dialog[open], :popover-open, .tip, .action-menu, .app:not(.challenges) .choosing, .learning .side-panel";
 
+/** @param {string} name */
 const send = (name, value = "") =>
   document.dispatchEvent(new CustomEvent("shell-command", { detail: { name, value } }));
 
@@ -20,19 +27,26 @@ class Host {
   #options;
   #port;
 
+  /**
+   * @param {Options} options
+   * @param {MessagePort} port
+   */
   constructor(options, port) {
     this.#options = options;
     this.#port = port;
+    /** @param {MessageEvent<CallMessage | DisplayMessage>} event */
     port.onmessage = ({ data }) => (data.type === "call" ? send("host-call", data.method) : this.#display(data));
     addEventListener("keydown", (event) => this.#onKey(event), { capture: true });
   }
 
+  /** @param {KeyboardEvent} event */
   #onKey(event) {
     if (event.key !== "Escape" || document.querySelector(CLOSABLE)) return;
     event.stopPropagation();
     this.#post("leave");
   }
 
+  /** @param {DisplayMessage} message */
   #display({ theme, visible }) {
     document.documentElement.dataset.theme = theme;
     this.isHidden = !visible;
@@ -40,41 +54,69 @@ class Host {
     send("host-display");
   }
 
+  /**
+   * @param {"ready" | "error" | "playback" | "response" | "answer" | "solved" | "leave"} type
+   * @param {object} [detail]
+   */
   #post(type, detail) {
     this.#port.postMessage({ type, detail });
   }
 
+  /** @param {string} name */
   option(name) {
     return String(this.#options[name] ?? "");
   }
 
+  /**
+   * @param {string} name
+   * @param {string} cluster A `Cluster` as JSON.
+   */
   ready(name, cluster) {
+    /** @type {Cluster} */
     const { protocol, nodes } = JSON.parse(cluster);
     this.#post("ready", { name, protocol, nodes: nodes.map(({ id }) => id) });
   }
 
+  /** @param {string} message */
   fail(message) {
     this.#post("error", { message });
   }
 
+  /**
+   * @param {boolean} isPlaying
+   * @param {number} at In milliseconds.
+   */
   playback(isPlaying, at) {
     this.#post("playback", { isPlaying, at });
   }
 
+  /** @param {string} cluster A `Cluster` as JSON. */
   respond(cluster) {
     this.#post("response", JSON.parse(cluster));
   }
 
+  /**
+   * @param {string} name
+   * @param {number} page
+   * @param {number} pages
+   * @param {number} choice
+   * @param {boolean} correct
+   */
   answered(name, page, pages, choice, correct) {
     this.#post("answer", { name, page, pages, choice, correct });
   }
 
+  /**
+   * @param {string} name
+   * @param {number} moves
+   * @param {string} link
+   */
   solved(name, moves, link) {
     this.#post("solved", { name, moves, link });
   }
 }
 
-/** @param {MessageEvent} event */
+/** @param {MessageEvent<OpenMessage | null>} event */
 async function onMessage({ source, data, ports: [port] }) {
   if (source !== parent || data?.type !== "quorum-scope:open" || !port) return;
   removeEventListener("message", onMessage);
@@ -82,10 +124,10 @@ async function onMessage({ source, data, ports: [port] }) {
   port.postMessage({ type: "connected" });
   try {
     // `frameElement` is null under a parent of another origin, which therefore cannot supply code.
-    const shared = /** @type {{ appModule?: Promise<WebAssembly.Module> }} */ (frameElement)?.appModule;
+    const shared = /** @type {{ appModule?: Promise<WebAssembly.Module> } | null} */ (frameElement)?.appModule;
     await startApp(shared ?? compileApp(), host);
   } catch (error) {
-    host.fail(error.message);
+    host.fail(/** @type {Error} */ (error).message);
   }
 }
 
@@ -110,6 +152,7 @@ for (const { prototype } of [HTMLElement, SVGElement]) {
   };
 }
 
+/** @param {WindowEventMap["shell-command"]} event */
 function filterCommand(event) {
   if (DISABLED_COMMANDS.includes(event.detail.name)) event.stopPropagation();
 }
