@@ -239,9 +239,6 @@ export interface UndoEntry {
 export type AgentState = State<AgentFrame>;
 export type ShardState = State<ShardFrame>;
 
-/** An event whose target is known to be a `Target`. */
-export type Targeted<Base extends Event, Target extends Element = HTMLElement> = Base & { target: Target };
-
 /** An element whose attributes are set to booleans or numbers, which the DOM converts to strings. */
 export type Coercing<Base extends Element = HTMLElement> = Base & {
   setAttribute(name: string, value: boolean | number | string): void;

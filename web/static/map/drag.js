@@ -1,7 +1,7 @@
 // Drags an agent to another node with a mouse, a finger or a pen.
 
-/** @import { Targeted } from "../../map" */
 /** @import { Picture } from "./picture.js" */
+/** @typedef {"pointermove" | "pointerup" | "lostpointercapture"} PointerEventName */
 
 /**
  * Starts a drag if the `pointerdown` event `down` is on an agent. Calls `onDrop` with the agent's and the node's name.
@@ -15,7 +15,7 @@ export function dragAgent(down, picture, onDrop) {
   const chip = down.target.closest('#picture [data-role="holder"]');
   if (!chip || down.button !== 0) return;
   const ended = new AbortController();
-  /** @type {(type: `pointer${"move" | "up"}` | "lostpointercapture", listener: (event: PointerEvent) => void) => void} */
+  /** @type {(type: PointerEventName, listener: (event: PointerEvent) => void) => void} */
   const listen = (type, listener) => chip.addEventListener(type, listener, { signal: ended.signal });
   /** @type {number | undefined} */
   let target;

@@ -42,8 +42,8 @@ export function draw(count) {
   const list = $("entries");
   for (const next of backlog.splice(0, count)) {
     // Without a block the count is `undefined`, and the comparison is false.
-    if (!(/** @type {number} */ ((list.firstElementChild?.childElementCount) < BLOCK_ENTRIES)))
-      list.prepend(document.createElement("ol"));
+    const filled = /** @type {number} */ (list.firstElementChild?.childElementCount);
+    if (!(filled < BLOCK_ENTRIES)) list.prepend(document.createElement("ol"));
     /** @type {Element} */ (list.firstElementChild).insertAdjacentHTML("afterbegin", String(entry(next)));
   }
   while (list.childElementCount > MAX_ENTRIES / BLOCK_ENTRIES + 1) /** @type {Element} */ (list.lastChild).remove();

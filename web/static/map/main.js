@@ -13,7 +13,7 @@ import { barrier, isLesson, isRunning, passQuestion, state } from "./state.js";
 import * as timeline from "./timeline.js";
 
 /** @import { AgentFrame, AgentState, CallArguments, CallName, CallResult, Catalogue, Entry, Frame } from "../../map" */
-/** @import { Lesson, Setup, ShardState, State, Targeted, UndoEntry, Why } from "../../map" */
+/** @import { Lesson, Setup, ShardState, State, UndoEntry, Why } from "../../map" */
 /** @import { InspectorParts, SafeMarkup } from "./panels.js" */
 /** @typedef {{ at?: number, playing?: boolean, keep?: boolean, errorPrefix?: string }} LoadOptions */
 /** @typedef {Record<string, string>} Choices The value of each dropdown, by its id. */
@@ -655,11 +655,12 @@ async function start() {
   $("not-started").remove();
   $("map").hidden = false;
   $("slow").before(timeline.buttons());
-  /** @type {Element} */ for (const [name, value] of [
+  for (const [name, value] of [
     ["link", "run"],
     ["offers", "save-scenario"],
-  ])
-    (document.querySelector("shell-header")).setAttribute(name, value);
+  ]) {
+    /** @type {Element} */ (document.querySelector("shell-header")).setAttribute(name, value);
+  }
   draw();
 
   /**
