@@ -1,10 +1,29 @@
 // Ambient declarations for `tsc --checkJs` (web/tsconfig.json). This file is not shipped.
 
 declare module "*/laboratory/start.js";
-declare module "*/packed.js";
-declare module "*/quorum-scope.inline.js";
-declare module "*.wasm";
-declare module "*.wasm?module";
+
+/** The package's wasm module, gzipped, in base64. Written by `wasm/package/build.mjs`. */
+declare module "*/packed.js" {
+  const base64: string;
+  export default base64;
+}
+
+/** `wasm/package/element/build.mjs` bundles this file from `entries/inline.js`. */
+declare module "*/quorum-scope.inline.js" {
+  export const open: typeof import("../wasm/package/element/entries/inline.js").open;
+}
+
+/** workerd imports a wasm file as a compiled module. */
+declare module "*.wasm" {
+  const compiled: WebAssembly.Module;
+  export default compiled;
+}
+
+/** The Next.js edge runtime does the same with this suffix. */
+declare module "*.wasm?module" {
+  const compiled: WebAssembly.Module;
+  export default compiled;
+}
 
 /** `wasm/package/element/build.mjs` bundles style sheets and scenarios as text. */
 declare module "*.css" {

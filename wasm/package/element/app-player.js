@@ -5,12 +5,22 @@ import { download, exerciseIn, foreignOption, isBlank } from "./content.js";
 import { make } from "./dom.js";
 import { milliseconds } from "./options.js";
 
+/** @import { Cluster } from "./api.js" */
+/** @import { AppKind, EventDetail, EventName, Fail, FrameMessage, Host, Method } from "./types.js" */
+
+/** @typedef {{ method: Method, resolve: (cluster: Cluster) => void, reject: (reason: unknown) => void }} PendingCall */
+/** @typedef {(detail: EventDetail<"ready">) => void} OnReady */
+
 /** A frame that has loaded responds at once. After this time, it is taken to be an error page. */
 const CONNECT_TIMEOUT_MS = 20_000;
 
-/** The compiled app. All frames of the page's own origin share it, whatever the server says about caching. */
+/**
+ * The compiled app. All frames of the page's own origin share it, whatever the server says about caching.
+ * @type {Promise<WebAssembly.Module> | undefined}
+ */
 let appModule;
 
+/** @param {URL} appUrl */
 function sharedModule(appUrl) {
   appModule ??= download(new URL("laboratory/quorumscope_web_bg.wasm", appUrl))
     .then((response) => response.arrayBuffer())
@@ -19,8 +29,13 @@ function sharedModule(appUrl) {
   return appModule;
 }
 
+/** @param {AppKind} kind */
 const isExercise = (kind) => kind === "lesson" || kind === "challenge";
 
+/**
+ * @param {Method} method
+ * @param {AppKind} kind
+ */
 function checkMethod(method, kind) {
   // Only the reader advances a lesson or a challenge.
   const methods = ["cluster", "reset", ...(isExercise(kind) ? [] : ["play", "pause"])];
@@ -29,7 +44,12 @@ function checkMethod(method, kind) {
   throw new Error(`A ${kind} has no ${method}(), only ${methods.join("(), ")}().${remedy}`);
 }
 
-/** Validates and returns the options that web/src/app/embed.rs reads. */
+/**
+ * Validates and returns the options that web/src/app/embed.rs reads.
+ * @param {Host} host
+ * @param {AppKind} kind
+ * @param {string} source
+ */
 function optionsOf(host, kind, source) {
   const foreign = foreignOption(host, kind);
   if (foreign) throw new Error(`The option ${foreign} does not apply to a ${kind}. Remove it.`);
@@ -38,8 +58,8 @@ function optionsOf(host, kind, source) {
     throw new Error(`This file is a ${exercise}. Use the option ${exercise} instead of ${kind}.`);
   if (isExercise(kind) && isBlank(source))
     throw new Error(`The option ${kind} needs a built-in name or the URL of a file.`);
-  for (const name of ["nodes", "seed"]) {
-    if (!/^\d+$/.test(host[name] ?? 0)) throw new Error(`${name} must be a whole number.`);
+  for (const name of /** @type {const} */ (["nodes", "seed"])) {
+    if (!/^\d+$/.test(/** @type {string} */ (host[name] ?? 0))) throw new Error(`${name} must be a whole number.`);
   }
   return {
     kind,
@@ -53,22 +73,37 @@ function optionsOf(host, kind, source) {
 }
 
 export class AppPlayer {
+  /** @type {"paused" | "playing"} */
   state = "paused";
   time = 0;
   #host;
   #frame;
   #kind;
+  /** @type {HTMLIFrameElement & { appModule?: Promise<WebAssembly.Module> }} */
   #iframe = make("iframe", { inert: "" });
+  /** @type {MessagePort | undefined} */
   #port;
+  /** @type {number | undefined} */
   #timer;
   #visible = false;
-  /** The detail of `qs-ready`. */
+  /** @type {EventDetail<"ready"> | undefined} */
   #info;
+  /** @type {AbortSignal | undefined} */
   #signal;
+  /** @type {Promise<unknown>} */
   #queue = Promise.resolve();
-  /** The `{ method, resolve, reject }` of the call that awaits its response. A frame that loads again receives it again. */
+  /**
+   * The call that awaits its response. A frame that loads again receives it again.
+   * @type {PendingCall | undefined}
+   */
   #pending;
 
+  /**
+   * @param {Host} host
+   * @param {HTMLElement} frame
+   * @param {AppKind} kind
+   * @param {string} source
+   */
   constructor(host, frame, kind, source) {
     this.source = source;
     this.#host = host;
@@ -76,7 +111,12 @@ export class AppPlayer {
     this.#kind = kind;
   }
 
-  /** Loads the app from the directory `appUrl`, and resolves to this player once its run has opened. */
+  /**
+   * Loads the app from the directory `appUrl`, and resolves to this player once its run has opened.
+   * @param {URL} appUrl
+   * @param {AbortSignal} signal
+   * @param {Fail} fail
+   */
   async open(appUrl, signal, fail) {
     const options = optionsOf(this.#host, this.#kind, this.source);
     this.#signal = signal;
@@ -85,7 +125,7 @@ export class AppPlayer {
       this.#iframe.appModule = sharedModule(appUrl);
       this.#iframe.appModule.catch(fail);
     }
-    this.#iframe.src = url;
+    this.#iframe.src = /** @type {string} */ (/** @type {string | URL} */ (url));
     this.refresh();
     this.#frame.append(this.#iframe);
     this.#info = await new Promise((resolve, reject) => {
@@ -101,6 +141,12 @@ export class AppPlayer {
     return this;
   }
 
+  /**
+   * @param {URL} url
+   * @param {ReturnType<typeof optionsOf>} options
+   * @param {OnReady} onReady
+   * @param {Fail} fail
+   */
   #connect(url, options, onReady, fail) {
     this.#disconnect();
     const { port1, port2 } = new MessageChannel();
@@ -109,19 +155,26 @@ export class AppPlayer {
       () => fail(new Error(`${url} did not start. The site must serve it and allow it in a frame.`)),
       CONNECT_TIMEOUT_MS,
     );
+    /** @param {MessageEvent<FrameMessage>} event */
     port1.onmessage = ({ data: { type, detail } }) => {
       if (type === "connected") clearTimeout(this.#timer);
       else if (type === "ready") this.#onReady(detail, onReady);
       else if (type === "error") fail(new Error(detail.message));
-      else if (type === "response") this.#pending.resolve(detail);
+      else if (type === "response") /** @type {PendingCall} */ (this.#pending).resolve(detail);
       else if (type === "leave") this.#releaseFocus();
       else if (type === "playback") this.#onPlayback(detail);
       else this.#emit(type, detail);
     };
-    this.#iframe.contentWindow.postMessage({ type: "quorum-scope:open", options }, url.origin, [port2]);
+    /** @type {Window} */ (this.#iframe.contentWindow).postMessage({ type: "quorum-scope:open", options }, url.origin, [
+      port2,
+    ]);
     this.refresh();
   }
 
+  /**
+   * @param {EventDetail<"ready">} detail
+   * @param {OnReady} resolve
+   */
   #onReady(detail, resolve) {
     this.#iframe.inert = false;
     this.#sendPending();
@@ -129,7 +182,8 @@ export class AppPlayer {
   }
 
   #sendPending() {
-    if (this.#pending && !this.#iframe.inert) this.#port.postMessage({ type: "call", method: this.#pending.method });
+    if (this.#pending && !this.#iframe.inert)
+      /** @type {MessagePort} */ (this.#port).postMessage({ type: "call", method: this.#pending.method });
   }
 
   #releaseFocus() {
@@ -143,6 +197,7 @@ export class AppPlayer {
     this.#iframe.inert = true;
   }
 
+  /** @param {{ isPlaying: boolean, at: number }} playback */
   #onPlayback({ isPlaying, at }) {
     const before = this.state;
     this.state = isPlaying ? "playing" : "paused";
@@ -150,14 +205,20 @@ export class AppPlayer {
     if (this.#info && this.state !== before) this.#emit(isPlaying ? "play" : "pause", { at });
   }
 
+  /**
+   * @template {EventName} Name
+   * @param {Name} type
+   * @param {EventDetail<Name>} detail
+   */
   #emit(type, detail) {
     this.#host.dispatchEvent(new CustomEvent(`qs-${type}`, { detail, bubbles: true, composed: true }));
   }
 
   begin() {
-    this.#emit("ready", this.#info);
+    this.#emit("ready", /** @type {EventDetail<"ready">} */ (this.#info));
   }
 
+  /** @param {boolean} visible */
   setVisible(visible) {
     this.#visible = visible;
     this.refresh();
@@ -168,7 +229,10 @@ export class AppPlayer {
     this.#port?.postMessage({ type: "display", theme: this.#frame.style.colorScheme, visible: this.#visible });
   }
 
-  /** Queues a method call after all earlier ones. */
+  /**
+   * Queues a method call after all earlier ones.
+   * @param {Method} method
+   */
   call(method) {
     checkMethod(method, this.#kind);
     const result = this.#queue.then(() => this.#execute(method));
@@ -176,13 +240,15 @@ export class AppPlayer {
     return result;
   }
 
+  /** @param {Method} method */
   async #execute(method) {
-    this.#signal.throwIfAborted();
+    /** @type {AbortSignal} */ (this.#signal).throwIfAborted();
     if (method === "reset") {
       this.#disconnect();
       // Inserting the frame again reloads it, without an entry in the page's history.
       this.#frame.append(this.#iframe);
     }
+    /** @type {Cluster} */
     const cluster = await new Promise((resolve, reject) => {
       this.#pending = { method, resolve, reject };
       this.#sendPending();

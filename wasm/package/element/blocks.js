@@ -7,6 +7,10 @@ import { make } from "./dom.js";
 import { TAG } from "./element.js";
 import { OPTIONS } from "./options.js";
 
+/** @import { Host } from "./types.js" */
+
+/** @typedef {Node & Partial<Element>} MaybeElement A text node lacks the methods of an element. */
+
 const FIRST_LINE = /^\s*#: *quorum-scope(?!\S)(.*)/;
 const PAIR = /([^\s=]+)(?:=(?:"([^"]*)"|(\S*)))?/g;
 
@@ -14,10 +18,13 @@ const PAIR = /([^\s=]+)(?:=(?:"([^"]*)"|(\S*)))?/g;
 const WRAPPERS = `.highlight, div[class^="highlight-"], div[class*="language-"], div.sourceCode, .theme-code-block,
   .expressive-code, .listingblock, .example-wrap`;
 
-/** Maps each block to `{ text, figure, hidden }`. */
+/** @type {Map<HTMLElement, { text: string, figure: Host, hidden: HTMLElement | null }>} */
 const drawnBlocks = new Map();
 
-/** Returns a block's text. Docusaurus and Starlight wrap each line in an element and omit the line breaks. */
+/**
+ * Returns a block's text. Docusaurus and Starlight wrap each line in an element and omit the line breaks.
+ * @param {HTMLElement} block
+ */
 function textOf(block) {
   const code = block.querySelector("code") ?? block;
   const lines = [...code.querySelectorAll(".token-line, .ec-line, .line")];
@@ -25,11 +32,17 @@ function textOf(block) {
   return lines.map((line) => line.textContent.replace(/\n$/, "")).join("\n");
 }
 
+/**
+ * @param {HTMLElement} block
+ * @returns {HTMLElement}
+ */
 function outermost(block) {
+  /** @type {HTMLElement | null | undefined} */
   const wrapper = block.parentElement?.closest(WRAPPERS);
   return wrapper && !wrapper.querySelector("p, h1, h2") ? outermost(wrapper) : block;
 }
 
+/** @param {HTMLElement} block */
 function drawBlock(block) {
   const text = block.isConnected ? textOf(block) : "";
   const drawn = drawnBlocks.get(block);
@@ -39,7 +52,7 @@ function drawBlock(block) {
   drawnBlocks.delete(block);
   const header = FIRST_LINE.exec(text);
   if (!header) return;
-  const figure = make(TAG, { scenario: text });
+  const figure = /** @type {Host} */ (make(TAG, { scenario: text }));
   for (const [, name, quoted, bare] of header[1].matchAll(PAIR)) {
     // A block may be untrusted input such as a visitor's comment, so it must not set attributes like onclick.
     if (OPTIONS.includes(name)) figure.setAttribute(name, quoted ?? bare ?? "");
@@ -58,15 +71,18 @@ function drawBlock(block) {
   box.before(figure);
 }
 
+/** @param {MutationRecord[]} records */
 function onMutations(records) {
+  /** @type {Set<HTMLElement | null | undefined>} */
   const blocks = new Set([...drawnBlocks.keys()].filter((block) => !block.isConnected));
   for (const { target, addedNodes } of records) {
-    for (const node of [target.parentElement, target, ...addedNodes]) blocks.add(node?.closest?.("pre"));
+    for (const node of [target.parentElement, target, ...addedNodes])
+      blocks.add(/** @type {MaybeElement | null} */ (node)?.closest?.("pre"));
     for (const node of addedNodes) {
-      for (const block of node.querySelectorAll?.("pre") ?? []) blocks.add(block);
+      for (const block of /** @type {MaybeElement} */ (node).querySelectorAll?.("pre") ?? []) blocks.add(block);
     }
   }
-  [...blocks].filter(Boolean).forEach(drawBlock);
+  /** @type {HTMLElement[]} */ ([...blocks].filter(Boolean)).forEach(drawBlock);
 }
 
 /** Whether Docusaurus or VitePress is still hydrating. Inserting an element now would cause a hydration mismatch. */

@@ -2,16 +2,27 @@
 
 import { make } from "./dom.js";
 
+/** @import { Control } from "./control.js" */
+
 export class ControlView {
   element;
   #control;
   #select;
-  #inputs;
+  /** @type {HTMLInputElement[]} */
+  #inputs = [];
+  /** @type {HTMLElement[]} */
   #ticks = [];
-  /** The position that the user chose and the player has not reached yet. */
+  /**
+   * The position that the user chose and the player has not reached yet.
+   * @type {number | undefined}
+   */
   #wanted;
 
-  /** `select` runs the scenario for a value, and resolves when the figure shows it. */
+  /**
+   * `select` runs the scenario for a value, and resolves when the figure shows it.
+   * @param {Control} control
+   * @param {(value: string) => Promise<void>} select
+   */
   constructor(control, select) {
     const { kind, label, values } = control;
     this.#control = control;
@@ -33,6 +44,7 @@ export class ControlView {
     for (const [index, tick] of this.#ticks.entries()) tick.classList.toggle("selected", index === position);
   }
 
+  /** @param {string[]} values */
   #slider(values) {
     const input = make("input", { type: "range", max: values.length - 1, "aria-labelledby": "label" });
     input.oninput = () => this.#choose(Number(input.value));
@@ -40,10 +52,11 @@ export class ControlView {
     this.#ticks = values.map((value) => make("span", {}, value));
     const scale = make("div", { id: "scale", "aria-hidden": "true" }, ...this.#ticks);
     const widget = make("div", { id: "range" }, scale, input);
-    widget.style.setProperty("--count", values.length);
+    widget.style.setProperty("--count", /** @type {string} */ (/** @type {unknown} */ (values.length)));
     return widget;
   }
 
+  /** @param {string[]} values */
   #switch(values) {
     this.#inputs = values.map((_, position) => {
       const input = make("input", { type: "radio", name: "value" });
@@ -54,7 +67,10 @@ export class ControlView {
     return make("div", { id: "switch", role: "radiogroup", "aria-labelledby": "label" }, ...labels);
   }
 
-  /** Runs one value at a time, and skips those that a drag passes meanwhile. */
+  /**
+   * Runs one value at a time, and skips those that a drag passes meanwhile.
+   * @param {number} position
+   */
   async #choose(position) {
     const isBusy = this.#wanted !== undefined;
     this.#wanted = position;

@@ -8,10 +8,15 @@
 //
 // Rewriting preserves line numbers, so the engine's errors point at the author's lines. Read next: outcome.js.
 
+/** @import { Fact } from "./outcome.js" */
+
+/** @typedef {keyof typeof VALUES_MAX} ControlKind */
+
 /** The largest number of values of each kind of control. More labels do not fit on a phone. */
 const VALUES_MAX = { slider: 9, switch: 3 };
 /** The facts that an `#: outcome` line can name. outcome.js describes them. */
 const FACTS = ["leader", "commit", "responses", "values", "protocol", "safety"];
+/** @type {Fact[]} */
 const DEFAULT_FACTS = ["commit", "safety"];
 
 const DECLARATION = /^\s*#: *(slider|switch)(?!\S)(.*)/;
@@ -21,23 +26,42 @@ const VARIATION = /(?<=\S)\s+#: /;
 /** Comments out a line that the initial value does not use. A caption, which starts with `#:`, is a comment anyway. */
 const COMMENTED_OUT = /^(\s*)#(?!:) ?/;
 
+/**
+ * @param {number} index
+ * @param {string} message
+ */
 const lineError = (index, message) => new Error(`line ${index + 1}: ${message}`);
+/** @param {string} text */
 const alternatives = (text) => text.split("|").map((part) => part.trim());
 
 export class Control {
-  /** "slider" or "switch". */
-  kind;
-  label;
-  /** The names of the values, in display order. */
-  values;
-  /** The current value. */
-  selected;
+  // The constructor sets the first four fields with `Object.assign`, which the type checker does not follow.
+  /** @type {ControlKind} */
+  kind = /** @type {never} */ (undefined);
+  /** @type {string} */
+  label = /** @type {never} */ (undefined);
+  /**
+   * The names of the values, in display order.
+   * @type {string[]}
+   */
+  values = /** @type {never} */ (undefined);
+  /**
+   * The current value.
+   * @type {string}
+   */
+  selected = /** @type {never} */ (undefined);
   /** The facts that the outcome reports. */
   facts;
-  /** For each line of the source, its text for each value. */
+  /**
+   * For each line of the source, its text for each value.
+   * @type {string[][]}
+   */
   #lines;
 
-  /** Returns the control that `source` declares, or null. Throws an error with the line number if it is invalid. */
+  /**
+   * Returns the control that `source` declares, or null. Throws an error with the line number if it is invalid.
+   * @param {string} source
+   */
   static parse(source) {
     const lines = source.split(/\r?\n/);
     const declaration = onlyLine(lines, DECLARATION, "a figure can have only one slider or switch");
@@ -47,6 +71,11 @@ export class Control {
     return null;
   }
 
+  /**
+   * @param {string[]} lines
+   * @param {number} declaration The index of the line that declares the control.
+   * @param {number} outcome The index of the outcome line, or -1.
+   */
   constructor(lines, declaration, outcome) {
     Object.assign(this, parseDeclaration(lines[declaration], declaration));
     this.facts = outcome < 0 ? DEFAULT_FACTS : parseFacts(lines[outcome], outcome);
@@ -60,7 +89,10 @@ export class Control {
     }
   }
 
-  /** Changes the current value. Throws if the control has no such value. */
+  /**
+   * Changes the current value. Throws if the control has no such value.
+   * @param {string | number} value
+   */
   select(value) {
     if (!this.values.includes(String(value))) throw new Error(this.#notAValue(value));
     this.selected = String(value);
@@ -72,10 +104,15 @@ export class Control {
     return this.#lines.map((texts) => texts[position]).join("\n");
   }
 
+  /** @param {string | number} value */
   #notAValue(value) {
     return `"${value}" is not a value of ${this.label}. Choose from ${this.values.join(", ")}.`;
   }
 
+  /**
+   * @param {string} line
+   * @param {number} index
+   */
   #vary(line, index) {
     const [text, variation, surplus] = line.split(VARIATION);
     if (variation === undefined) return this.values.map(() => line);
@@ -84,7 +121,12 @@ export class Control {
     return this.#substitute(text, alternatives(variation), index);
   }
 
-  /** `TEXT #: if a | b` keeps the line only for the listed values. */
+  /**
+   * `TEXT #: if a | b` keeps the line only for the listed values.
+   * @param {string} text
+   * @param {string[]} listed
+   * @param {number} index
+   */
   #include(text, listed, index) {
     const unknown = listed.find((value) => !this.values.includes(value));
     if (unknown !== undefined) throw lineError(index, this.#notAValue(unknown));
@@ -97,7 +139,12 @@ export class Control {
     return this.values.map((value) => (listed.includes(value) ? text.replace(COMMENTED_OUT, "$1") : ""));
   }
 
-  /** `TEXT #: a | b | c` replaces the initial value's alternative in the line with that of each value. */
+  /**
+   * `TEXT #: a | b | c` replaces the initial value's alternative in the line with that of each value.
+   * @param {string} text
+   * @param {string[]} replacements
+   * @param {number} index
+   */
   #substitute(text, replacements, index) {
     if (replacements.length !== this.values.length) {
       throw lineError(
@@ -117,15 +164,24 @@ export class Control {
   }
 }
 
-/** Returns the index of the line that matches `pattern`, or -1. Throws `message` at a second such line. */
+/**
+ * Returns the index of the line that matches `pattern`, or -1. Throws `message` at a second such line.
+ * @param {string[]} lines
+ * @param {RegExp} pattern
+ * @param {string} message
+ */
 function onlyLine(lines, pattern, message) {
   const [first = -1, second] = [...lines.keys()].filter((index) => pattern.test(lines[index]));
   if (second !== undefined) throw lineError(second, message);
   return first;
 }
 
+/**
+ * @param {string} line A line that matches `DECLARATION`.
+ * @param {number} index
+ */
 function parseDeclaration(line, index) {
-  const [, kind, rest] = DECLARATION.exec(line);
+  const [, kind, rest] = /** @type {RegExpExecArray & [string, ControlKind, string]} */ (DECLARATION.exec(line));
   const [, label, list] = /^\s*([^:\s][^:]*):(.*)/.exec(rest) ?? [];
   if (!label) throw lineError(index, `a ${kind} needs a label and values, such as #: ${kind} Nodes: 3 | [5] | 7`);
   const written = alternatives(list);
@@ -144,10 +200,14 @@ function parseDeclaration(line, index) {
   return { kind, label: label.trim(), values, selected: initial[0] };
 }
 
+/**
+ * @param {string} line A line that matches `OUTCOME`.
+ * @param {number} index
+ */
 function parseFacts(line, index) {
-  const facts = OUTCOME.exec(line)[1].match(/\S+/g) ?? [""];
+  const facts = /** @type {RegExpExecArray} */ (OUTCOME.exec(line))[1].match(/\S+/g) ?? [""];
   const unknown = facts.find((fact) => !FACTS.includes(fact));
   if (unknown !== undefined)
     throw lineError(index, `an outcome cannot report "${unknown}". Choose from ${FACTS.join(", ")}.`);
-  return facts;
+  return /** @type {Fact[]} */ (facts);
 }

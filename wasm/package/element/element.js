@@ -15,7 +15,23 @@ import {
   propertyOf,
 } from "./options.js";
 
+/** @import { Caption, Options, QuorumScopeElement } from "./api.js" */
+/** @import { AppKind, ContentPlayer, Kind, Method, Open, ReflectedOptions } from "./types.js" */
+
+/**
+ * @typedef {object} LoadAttempt
+ * @property {AbortController} stop
+ * @property {Promise<void> | undefined} ready Resolves once `player` or `error` is set, or the attempt has been stopped.
+ * @property {Kind} [kind]
+ * @property {boolean} [isFramed] Whether the content runs in a frame of the app.
+ * @property {ContentPlayer} [player]
+ * @property {Error} [error]
+ */
+
+/** @typedef {Record<string, unknown>} Properties An element whose properties are accessed by name. */
+
 export const TAG = "quorum-scope";
+/** @type {Method[]} */
 const METHODS = [
   "play",
   "pause",
@@ -31,11 +47,17 @@ const METHODS = [
   "cluster",
 ];
 
-/** Resolves to a module that exports `open(host, source, frame, signal, fail)`. Each entry point provides its own loader. */
+/**
+ * Each entry point provides its own loader.
+ * @type {() => Promise<{ open: Open }>}
+ */
 let loadPlayer;
-/** Resolves to a module that exports `AppPlayer`. */
+/** @type {() => Promise<typeof import("./app-player.js")>} */
 let loadAppPlayer;
-/** Resolves to the URL of a file next to `quorum-scope.app`. Undefined if the script is bundled or standalone. */
+/**
+ * Resolves to the URL of a file next to `quorum-scope.app`. Undefined if the script is bundled or standalone.
+ * @type {(() => Promise<string>) | undefined}
+ */
 let locateFiles;
 
 /** Resolves to the URL of the app's directory, if it is known. */
@@ -45,11 +67,15 @@ async function locateApp() {
   return locateFiles && new URL("quorum-scope.app/", await locateFiles());
 }
 
-/** @typedef {Record<"label" | "poster" | "theme" | "scenario", string | null>} ReflectedOptions */
+/**
+ * The members that the static block of `QuorumScope` defines, and the shadow root that its constructor attaches.
+ * @typedef {ReflectedOptions & Pick<QuorumScopeElement, Method> & { shadowRoot: ShadowRoot }} AddedMembers
+ */
 
 // HTMLElement is undefined during server-side rendering, but importing this file must still work.
-const Base = /** @type {new () => HTMLElement & ReflectedOptions} */ (globalThis.HTMLElement ?? Object);
+const Base = /** @type {new () => HTMLElement & AddedMembers} */ (globalThis.HTMLElement ?? Object);
 
+/** @implements {QuorumScopeElement} */
 class QuorumScope extends Base {
   static observedAttributes = OPTIONS;
 
@@ -59,10 +85,12 @@ class QuorumScope extends Base {
   #status = make("p", { class: "status", role: "status" });
   #frame = make("div", { class: "frame", part: "frame", role: "figure" }, this.#poster, this.#status);
   #size = sheetOf("");
+  /** @type {Caption[]} */
   #captions = [];
+  /** @type {IntersectionObserver | undefined} */
   #observer;
   #visible = false;
-  /** The current load attempt: `{ stop, ready, kind?, isFramed?, player?, error? }`. */
+  /** @type {LoadAttempt | undefined} */
   #run;
 
   constructor() {
@@ -82,15 +110,15 @@ class QuorumScope extends Base {
   connectedCallback() {
     // A framework may have set properties before the element was upgraded. They would shadow the accessors.
     for (const name of [...OPTIONS.map(propertyOf), "captions"].filter((name) => Object.hasOwn(this, name))) {
-      const value = this[name];
-      delete this[name];
+      const value = /** @type {Properties} */ (this)[name];
+      delete (/** @type {Properties} */ (this)[name]);
       // Instant navigation in MkDocs Material assigns `src` to itself, which must not remove the attribute.
-      if (value !== undefined) this[name] = value;
+      if (value !== undefined) /** @type {Properties} */ (this)[name] = value;
     }
     this.#showFrame();
     if (!globalThis.IntersectionObserver) return;
     this.#observer ??= new IntersectionObserver((entries) => {
-      this.#visible = entries.at(-1).isIntersecting;
+      this.#visible = /** @type {IntersectionObserverEntry} */ (entries.at(-1)).isIntersecting;
       this.#followTheme();
       this.#wake();
     });
@@ -107,6 +135,11 @@ class QuorumScope extends Base {
     });
   }
 
+  /**
+   * @param {string} name
+   * @param {string | null} before
+   * @param {string | null} after
+   */
   attributeChangedCallback(name, before, after) {
     if (before === after || !this.isConnected) return;
     this.#showFrame();
@@ -116,7 +149,7 @@ class QuorumScope extends Base {
       if (this.#run) checkOptions(this);
       this.#run?.player?.refresh();
     } catch (error) {
-      this.#fail(this.#run, error);
+      this.#fail(/** @type {LoadAttempt} */ (this.#run), /** @type {Error} */ (error));
     }
   }
 
@@ -164,16 +197,19 @@ class QuorumScope extends Base {
   #followTheme() {
     // color-mix() converts any colour to sRGB. Chromium does not update a mix of `currentColor`, so pass the value.
     const { color } = getComputedStyle(this);
-    this.#probe.firstChild.style.color = `color-mix(in srgb, ${color}, ${color})`;
+    /** @type {HTMLElement} */ (this.#probe.firstChild).style.color = `color-mix(in srgb, ${color}, ${color})`;
     const [red, green, blue] =
-      getComputedStyle(this.#probe.firstChild)
+      getComputedStyle(/** @type {HTMLElement} */ (this.#probe.firstChild))
         .color.match(/[\d.]+(e-\d+)?/g)
         ?.map(Number) ?? [];
     const pageTheme = 0.3 * red + 0.6 * green + 0.1 * blue > 0.55 ? "dark" : "light";
-    this.#frame.style.colorScheme = ["light", "dark"].includes(this.theme) ? this.theme : pageTheme;
+    this.#frame.style.colorScheme = ["light", "dark"].includes(/** @type {string} */ (this.theme))
+      ? /** @type {string} */ (this.theme)
+      : pageTheme;
     if (this.#run?.isFramed) this.#run.player?.refresh();
   }
 
+  /** @param {string} text */
   #showStatus(text) {
     this.#status.textContent = text;
     this.#status.hidden = this.#poster.hidden = Boolean(this.#run?.player);
@@ -187,6 +223,7 @@ class QuorumScope extends Base {
 
   #start() {
     if (!this.#run) {
+      /** @type {LoadAttempt} */
       const run = { stop: new AbortController(), ready: undefined };
       this.#run = run;
       run.ready = this.#load(run).catch((error) => this.#fail(run, error));
@@ -194,6 +231,7 @@ class QuorumScope extends Base {
     return this.#run;
   }
 
+  /** @param {LoadAttempt} run */
   async #load(run) {
     this.#showStatus("Loading the figure…");
     run.player = await this.#open(run);
@@ -203,9 +241,14 @@ class QuorumScope extends Base {
     run.player.begin();
   }
 
-  /** Resolves to the player for the element's content. */
+  /**
+   * Resolves to the player for the element's content.
+   * @param {LoadAttempt} run
+   * @returns {Promise<ContentPlayer>}
+   */
   async #open(run) {
     const { signal } = run.stop;
+    /** @param {Error} error */
     const fail = (error) => this.#fail(run, error);
     checkOptions(this);
     const source = await sourceOf(this, signal);
@@ -217,7 +260,7 @@ class QuorumScope extends Base {
       run.isFramed = true;
       const { AppPlayer } = await loadAppPlayer();
       signal.throwIfAborted();
-      return new AppPlayer(this, this.#frame, run.kind, source).open(appUrl, signal, fail);
+      return new AppPlayer(this, this.#frame, /** @type {AppKind} */ (run.kind), source).open(appUrl, signal, fail);
     }
     // Without the app, a figure shows the default cluster.
     if (run.kind !== "figure" && run.kind !== "cluster") {
@@ -230,15 +273,20 @@ class QuorumScope extends Base {
     return open(this, source, this.#frame, signal, fail);
   }
 
+  /** @returns {Promise<ContentPlayer>} */
   async #player() {
     if (!this.isConnected) throw new Error("Add the figure to the document first.");
     const run = this.#start();
     await run.ready;
     if (run !== this.#run) return this.#player();
     if (run.error) throw run.error;
-    return run.player;
+    return /** @type {ContentPlayer} */ (run.player);
   }
 
+  /**
+   * @param {LoadAttempt} run
+   * @param {Error} error
+   */
   #fail(run, error) {
     if (run.stop.signal.aborted) return;
     run.stop.abort();
@@ -258,25 +306,37 @@ class QuorumScope extends Base {
 
   static {
     for (const name of METHODS) {
-      QuorumScope.prototype[name] = async function (...values) {
+      /** @type {Record<Method, (this: QuorumScope, ...values: unknown[]) => Promise<unknown>>} */ (
+        QuorumScope.prototype
+      )[name] = async function (...values) {
         return (await this.#player()).call(name, ...values);
       };
     }
     for (const name of OPTIONS) {
       Object.defineProperty(QuorumScope.prototype, propertyOf(name), {
+        /** @this {QuorumScope} */
         get() {
           return FLAGS.includes(name) ? isSet(this, name) : this.getAttribute(name);
         },
+        /**
+         * @this {QuorumScope}
+         * @param {Options[keyof Options]} value
+         */
         set(value) {
           if ((value ?? false) === false) this.removeAttribute(name);
-          else this.setAttribute(name, value === true ? "" : value);
+          else this.setAttribute(name, value === true ? "" : /** @type {string} */ (value));
         },
       });
     }
   }
 }
 
-/** Registers the element. Returns false on a server, or if another copy of this script has already registered it. */
+/**
+ * Registers the element. Returns false on a server, or if another copy of this script has already registered it.
+ * @param {typeof loadPlayer} load
+ * @param {typeof loadAppPlayer} loadApp
+ * @param {typeof locateFiles} [locate]
+ */
 export function register(load, loadApp, locate) {
   if (!globalThis.customElements || customElements.get(TAG)) return false;
   loadPlayer = load;
@@ -286,7 +346,12 @@ export function register(load, loadApp, locate) {
   return true;
 }
 
-/** Appends a new figure to `parent` and returns it. */
+/**
+ * Appends a new figure to `parent` and returns it.
+ * @param {Element | ShadowRoot} parent
+ * @param {Options} options
+ * @returns {QuorumScopeElement}
+ */
 export function create(parent, options = {}) {
   if (!parent?.appendChild) throw new TypeError("create() needs an element to put the figure in.");
   const known = [...OPTIONS.map(propertyOf), "captions"];

@@ -15,43 +15,65 @@ import { Run, isTrap } from "./run.js";
 import { nextTask } from "./slices.js";
 import { STRINGS } from "./strings.js";
 
+/** @import { Time } from "./api.js" */
+/** @import { Figure as TypedFigure, Host, Open } from "./types.js" */
+
 /** The smallest valid module: the magic number and the version. */
 const EMPTY_WASM = [0, 97, 115, 109, 1, 0, 0, 0];
 
 /** The scenarios of the first screen. A figure without a scenario plays the one of its protocol. */
 const DEFAULT_SCENARIOS = new Map(Object.entries({ raft, paxos, pbft, hotstuff, hybrid }));
 
+/**
+ * @param {string} source
+ * @param {Host} host
+ * @returns {TypedFigure}
+ */
 function newFigure(source, { protocol, nodes, seed, start, end, captions }) {
+  /** @param {Time | null} time */
   const exact = (time) => (time === null ? null : `${Math.round(milliseconds(time) * 1000)}us`);
-  const marks = captions.map(({ at, text }) => [exact(at), String(text)]);
+  const marks = captions.map(({ at, text }) => [/** @type {string} */ (exact(at)), String(text)]);
   const scenario = isBlank(source) ? (DEFAULT_SCENARIOS.get(protocol ?? "raft") ?? "") : source;
   const figure = new Figure(scenario, { protocol, nodes, seed, start: exact(start), end: exact(end) });
   for (const [at, text] of marks) figure.mark(at, text);
   return figure;
 }
 
-/** Like `newFigure`, for the current value of a control. An error names the value, since others may be valid. */
+/**
+ * Like `newFigure`, for the current value of a control. An error names the value, since others may be valid.
+ * @param {Control} control
+ * @param {Host} host
+ */
 function newControlledFigure(control, host) {
   try {
     return newFigure(control.scenario, host);
   } catch (error) {
-    throw isTrap(error) ? error : new Error(STRINGS.withValue(control, error.message));
+    throw isTrap(error) ? error : new Error(STRINGS.withValue(control, /** @type {Error} */ (error).message));
   }
 }
 
-/** Like `newFigure`. An unknown name may be that of a lesson or a challenge, so its error shows how to embed those. */
+/**
+ * Like `newFigure`. An unknown name may be that of a lesson or a challenge, so its error shows how to embed those.
+ * @param {string} source
+ * @param {Host} host
+ */
 function newPlainFigure(source, host) {
   try {
     return newFigure(source, host);
   } catch (error) {
-    throw error.message.includes("no scenario is named")
-      ? new Error(STRINGS.notAScenario(error.message, source))
+    throw /** @type {Error} */ (error).message.includes("no scenario is named")
+      ? new Error(STRINGS.notAScenario(/** @type {Error} */ (error).message, source))
       : error;
   }
 }
 
-/** Memoizes an async job. After a failure, the next call retries. */
+/**
+ * Memoizes an async job. After a failure, the next call retries.
+ * @template T
+ * @param {() => Promise<T>} job
+ */
 function once(job) {
+  /** @type {Promise<T> | undefined} */
   let result;
   return () => {
     result ??= job();
@@ -63,6 +85,10 @@ function once(job) {
 /**
  * Creates the element's `open` function. `start` instantiates the engine. `loadPart` takes the result of `start` and
  * the name of a later part, and links that part. An engine that is not split has no `loadPart`.
+ * @template Engine
+ * @param {() => Promise<Engine>} start
+ * @param {(engine: Engine, name: string) => Promise<void>} [loadPart]
+ * @returns {Open}
  */
 export function opener(start, loadPart) {
   const started = once(async () => {

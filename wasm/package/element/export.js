@@ -5,14 +5,21 @@ import { listOf, milliseconds } from "./options.js";
 import { inSlices, nextTask } from "./slices.js";
 import { STRINGS } from "./strings.js";
 
+/** @import { Format } from "./api.js" */
+/** @import { ExportSettings, Figure, FrameOptions } from "./types.js" */
+
+/** @typedef {ExportSettings & { at: number, from: number, to: number, style: FrameOptions }} ExportJob */
+
 const PIXEL_RATIO = 2;
 const VIDEO_TYPES = ["video/mp4;codecs=avc1", "video/webm;codecs=vp9", "video/webm", "video/mp4"];
 const VIDEO_FRAME_MS = 1000 / 30;
 /** Two minutes at 30 fps. Limited because the recorder buffers the whole video in memory. */
 const VIDEO_FRAMES_MAX = 3600;
 
+/** @param {string} svg */
 const svgFile = (svg) => new Blob([svg], { type: "image/svg+xml" });
 
+/** @type {Record<Format, (figure: Figure, job: ExportJob, signal: AbortSignal) => Blob | Promise<Blob | null>>} */
 const FORMATS = {
   svg: (figure, { at, style }) => svgFile(figure.frame(at, style)),
   lanes: (figure, { from, to, style }) => svgFile(figure.frame(to, { ...style, panels: "lanes", from, to })),
@@ -27,7 +34,13 @@ const FORMATS = {
   toml: (figure) => new Blob([figure.toml()], { type: "application/toml" }),
 };
 
-/** Resolves to a Blob. api.d.ts describes the formats and the options. */
+/**
+ * Resolves to a Blob. api.d.ts describes the formats and the options.
+ * @param {Figure} figure
+ * @param {Format} format
+ * @param {ExportSettings} options
+ * @param {AbortSignal} removed
+ */
 export async function exportFigure(figure, format, options, removed) {
   if (!Object.hasOwn(FORMATS, format)) throw new Error(STRINGS.noFormat(format, Object.keys(FORMATS)));
   const signal = AbortSignal.any([removed, options.signal ?? removed]);
@@ -41,28 +54,39 @@ export async function exportFigure(figure, format, options, removed) {
   return FORMATS[format](figure, { ...options, at, from, to, style }, signal);
 }
 
-/** Draws an SVG on `canvas`, or on a new canvas sized to fit it. */
+/**
+ * Draws an SVG on `canvas`, or on a new canvas sized to fit it.
+ * @param {string} svg
+ * @param {HTMLCanvasElement} [canvas]
+ */
 async function paint(svg, canvas) {
   const image = make("img", { src: `data:image/svg+xml,${encodeURIComponent(svg)}` });
   await image.decode();
   canvas ??= make("canvas", { width: image.width * PIXEL_RATIO, height: image.height * PIXEL_RATIO });
-  canvas.getContext("2d").drawImage(image, 0, 0, canvas.width, canvas.height);
+  /** @type {CanvasRenderingContext2D} */ (canvas.getContext("2d")).drawImage(image, 0, 0, canvas.width, canvas.height);
   return canvas;
 }
 
-/** Records a video. MediaRecorder timestamps frames with the wall clock, so recording happens in real time. */
+/**
+ * Records a video. MediaRecorder timestamps frames with the wall clock, so recording happens in real time.
+ * @param {Figure} figure
+ * @param {ExportJob} job
+ * @param {AbortSignal} signal
+ */
 async function recordVideo(figure, { from, to, style, speed, onProgress }, signal) {
   const mimeType = VIDEO_TYPES.find((type) => globalThis.MediaRecorder?.isTypeSupported(type));
   if (!mimeType) throw new Error(STRINGS.noVideo);
   const times = [from];
   await inSlices(signal, () => {
-    times.push(Math.min(figure.advance(times.at(-1), VIDEO_FRAME_MS * speed), to));
+    times.push(Math.min(figure.advance(/** @type {number} */ (times.at(-1)), VIDEO_FRAME_MS * speed), to));
     if (times.length > VIDEO_FRAMES_MAX) throw new Error(STRINGS.longVideo);
-    return times.at(-1) >= to;
+    return /** @type {number} */ (times.at(-1)) >= to;
   });
   const canvas = await paint(figure.frame(from, style));
   const recorder = new MediaRecorder(canvas.captureStream(), { mimeType, videoBitsPerSecond: 4e6 });
+  /** @type {Promise<Blob>} */
   const recorded = new Promise((resolve) => (recorder.ondataavailable = ({ data }) => resolve(data)));
+  /** @param {number} time */
   const show = (time) =>
     Promise.all([paint(figure.frame(time, { ...style, playing: true }), canvas), nextTask(signal, VIDEO_FRAME_MS)]);
   // Hold the last frame for a second, because the encoder drops unfinished frames when it stops.

@@ -1,5 +1,8 @@
 // Figure options. Each is available as an attribute, a property, an option of `create` and a key in a code block.
 
+/** @import { Time } from "./api.js" */
+/** @import { Host, Kind } from "./types.js" */
+
 /** Changing one of these options starts a new run. */
 export const RUN_OPTIONS = [
   "scenario",
@@ -21,7 +24,10 @@ export const OPTIONS = [...RUN_OPTIONS, ...FLAGS, "speed", "pause-at", "panels",
 /** Attributes of HTML and of frameworks that are not named after a property of `HTMLElement`. */
 const OTHER_ATTRIBUTES = /^(on|item|(data|aria|x|v|ng|hx)-)|^_|[^\w-]|^(class|is|exportparts|markdown|captions)$/;
 
-/** Heights in CSS pixels. They are independent of the scenario, so a figure can reserve space before it loads. */
+/**
+ * Heights in CSS pixels. They are independent of the scenario, so a figure can reserve space before it loads.
+ * @type {Record<string, number>}
+ */
 const PANEL_HEIGHTS = {
   ring: 340,
   log: 150,
@@ -47,13 +53,25 @@ const CHOICES = {
 };
 const RANGES = { speed: [0.01, 1000], height: [300, 4000] };
 
+/** @param {string} attribute */
 export const propertyOf = (attribute) => attribute.replace(/-(.)/, (_, letter) => letter.toUpperCase());
+/**
+ * @param {string | null} text
+ * @returns {string[]}
+ */
 export const listOf = (text) => text?.match(/[^\s,]+/g) ?? [];
 
-/** Whether an option is set. Frameworks write `autoplay={false}` as autoplay="false". */
+/**
+ * Whether an option is set. Frameworks write `autoplay={false}` as autoplay="false".
+ * @param {Element} element
+ * @param {string} name
+ */
 export const isSet = (element, name) => ![null, "false"].includes(element.getAttribute(name));
 
-/** The height of a whole figure, in CSS pixels. */
+/**
+ * The height of a whole figure, in CSS pixels.
+ * @param {Host} element
+ */
 function heightOf({ height, panels }) {
   const [min, max] = RANGES.height;
   const pictures = listOf(panels).reduce((sum, panel) => sum + (PANEL_HEIGHTS[panel] ?? 0), 0);
@@ -61,27 +79,39 @@ function heightOf({ height, panels }) {
   return Math.min(Math.max(wanted, min), max);
 }
 
-/** The style rules that reserve the height of an element with this kind of content. */
+/**
+ * The style rules that reserve the height of an element with this kind of content.
+ * @param {Host} element
+ * @param {Kind} kind
+ */
 export function heightRules(element, kind) {
+  /** @param {number} height */
   const rule = (height) => `:host { height: ${height}px }`;
   if (element.height || kind === "figure" || kind === "cluster") return rule(heightOf(element));
   return `${rule(APP_HEIGHTS.wide)} @media (max-width: 640px) { :host { height: ${PHONE_HEIGHT} } }`;
 }
 
-/** Parses `1500`, `"1500ms"` or `"1.5s"` into milliseconds. */
+/**
+ * Parses `1500`, `"1500ms"` or `"1.5s"` into milliseconds.
+ * @param {Time} time
+ */
 export function milliseconds(time) {
-  const [, number, unit] = /^(\d*\.?\d+)\s*(ms|s)?$/.exec(time) ?? [];
+  const [, number, unit] = /^(\d*\.?\d+)\s*(ms|s)?$/.exec(/** @type {string} */ (time)) ?? [];
   if (!number) throw new Error(`"${time}" is not a time. Write it like 600ms or 1.5s.`);
   return Number(number) * (unit === "s" ? 1000 : 1);
 }
 
+/** @param {string} attribute */
 function isKnown(attribute) {
   if (OPTIONS.includes(attribute) || OTHER_ATTRIBUTES.test(attribute)) return true;
   const properties = [HTMLElement, Element].flatMap(({ prototype }) => Object.keys(prototype));
   return properties.some((property) => property.toLowerCase() === attribute);
 }
 
-/** Validates the options that the engine does not check itself. Throws on an unknown option or invalid value. */
+/**
+ * Validates the options that the engine does not check itself. Throws on an unknown option or invalid value.
+ * @param {Element} element
+ */
 export function checkOptions(element) {
   const unknown = element.getAttribute("data-unknown") ?? element.getAttributeNames().find((name) => !isKnown(name));
   if (unknown) throw new Error(`Unknown option "${unknown}". The options are ${OPTIONS.join(", ")}.`);

@@ -1,14 +1,30 @@
 // Describes how a run ended. Every sentence is built from the engine's events and its final state, never from text that
 // the figure's author wrote. No DOM.
 
-/** The names under which the picture draws the first clients. */
+/** @import { ClientRequest, FigureEvent, FigureState, Outcome } from "./types.js" */
+
+/** @typedef {FigureState & { protocol: string, end: number, events: FigureEvent[] }} FinishedRun */
+/** @typedef {Extract<FigureEvent, { type: "commit" }>} Commit */
+/** @typedef {keyof typeof FACTS} Fact */
+
+/**
+ * The names under which the picture draws the first clients.
+ * @type {Record<string, string>}
+ */
 const CLIENT_NAMES = { c1: "Ann", c2: "Bob", c3: "Cat", c4: "Dan", c5: "Eli", c6: "Fay" };
 
-/** A no-break space keeps the number with its unit. */
+/**
+ * A no-break space keeps the number with its unit.
+ * @param {number} time
+ */
 const ms = (time) => `${Math.round(time)}\u00a0ms`;
+/** @param {string[]} words */
 const listOf = (words) => new Intl.ListFormat("en-GB").format(words);
 
-/** Each fact takes the run, as `describeOutcome` does, and returns its sentences. */
+/**
+ * Each fact takes the run, as `describeOutcome` does, and returns its sentences.
+ * @satisfies {Record<string, (run: FinishedRun) => string>}
+ */
 const FACTS = {
   leader({ events, end }) {
     const election = events.findLast(({ type }) => type === "election");
@@ -16,7 +32,7 @@ const FACTS = {
   },
   commit({ events, end, protocol }) {
     const [noun, verb] = protocol === "paxos" ? ["Instance", "chosen"] : ["Entry", "committed"];
-    const commit = events.findLast(({ type }) => type === "commit");
+    const commit = /** @type {Commit | undefined} */ (events.findLast(({ type }) => type === "commit"));
     return commit ? `${noun} ${commit.index} is ${verb} at ${ms(commit.at)}.` : `Nothing new is ${verb} by ${ms(end)}.`;
   },
   responses({ requests }) {
@@ -24,6 +40,7 @@ const FACTS = {
     return [...latest.values()].map(describeRequest).join(" ");
   },
   values({ values }) {
+    /** @type {Map<string, string[]>} */
     const holders = new Map();
     for (const { node, key, value } of values) {
       const pair = `${key} = ${value}`;
@@ -39,6 +56,7 @@ const FACTS = {
   safety: ({ violation }) => (violation ? "" : "No safety violation."),
 };
 
+/** @param {ClientRequest} request */
 function describeRequest({ client, operation, sent, completed, verdict, result }) {
   const name = CLIENT_NAMES[client] ?? client;
   if (completed === undefined) return `${name} is still waiting.`;
@@ -49,8 +67,10 @@ function describeRequest({ client, operation, sent, completed, verdict, result }
 }
 
 /**
- * Returns `{ text, violated }` for the named `facts`. A violation always comes first, whichever facts are named.
- * `run` is `{ protocol, end, events }` plus the result of the engine's `state`. Times are in milliseconds.
+ * Describes the named `facts`. A violation always comes first, whichever facts are named.
+ * @param {Fact[]} facts
+ * @param {FinishedRun} run Times are in milliseconds.
+ * @returns {Outcome}
  */
 export function describeOutcome(facts, run) {
   const sentences = [run.violation && "Safety is violated.", ...facts.map((fact) => FACTS[fact](run))];

@@ -9,6 +9,13 @@ import { cancelFrame, nextTask, requestFrame } from "./slices.js";
 import { View } from "./view.js";
 import { STRINGS } from "./strings.js";
 
+/** @import { Cluster, ExportOptions, Format, NodeName, Time } from "./api.js" */
+/** @import { Control } from "./control.js" */
+/** @import { Run } from "./run.js" */
+/** @import { EventName, Fail, Figure, FigureInfo, FrameOptions, Host, Mark, Method } from "./types.js" */
+
+/** @typedef {Method | "mount" | "restore" | "toggle" | "jump" | "link"} PlayerMethod A method that `call` can queue. */
+
 /** The maximum real time that one frame can advance playback by, so that a slow frame skips nothing. */
 const FRAME_MS_MAX = 100;
 /** Determines how long a caption is shown if playback does not pause for it. */
@@ -16,31 +23,48 @@ const READING_MS_PER_LETTER = 60;
 /** Below this width in CSS pixels, a figure shows its `narrow-panels`. */
 const NARROW_WIDTH = 480;
 
+/** @param {NodeName} node */
 const nodeName = (node) => (typeof node === "number" ? `n${node}` : node);
 const quote = JSON.stringify;
 
 export class Player {
+  /** @type {"paused" | "playing"} */
   state = "paused";
   time = 0;
   #host;
   #run;
   #signal;
   #fail;
-  #view;
-  #info;
+  /**
+   * Set by `mount`.
+   * @type {View}
+   */
+  #view = /** @type {never} */ (undefined);
+  /**
+   * Set by `mount`.
+   * @type {FigureInfo}
+   */
+  #info = /** @type {never} */ (undefined);
+  /** @type {Mark[]} */
   #marks = [];
   /** Whether the run has been simulated to its end. */
   #complete = false;
   /** Whether the figure still shows its initial preview frame. If so, `play` first seeks to the start. */
   #opening = false;
-  /** The caption that replaces the narration: `{ text, remaining }`. `remaining` is in real milliseconds. */
+  /**
+   * The caption that replaces the narration. `remaining` is in real milliseconds.
+   * @type {{ text: string, remaining: number } | undefined}
+   */
   #caption;
   #visible = false;
+  /** @type {number | undefined} */
   #lastFrame;
+  /** @type {Promise<unknown>} */
   #queue = Promise.resolve();
   #pending = 0;
   #reducedMotion = matchMedia("(prefers-reduced-motion: reduce)");
 
+  /** @param {{ host: Host, source: string, control: Control | null, run: Run, signal: AbortSignal, fail: Fail }} parts */
   constructor({ host, source, control, run, signal, fail }) {
     this.source = source;
     this.control = control;
@@ -54,13 +78,15 @@ export class Player {
     });
   }
 
+  /** Undefined while the run has no figure. Only `call` and `restore` can observe that. */
   get #figure() {
-    return this.#run.figure;
+    return /** @type {Figure} */ (this.#run.figure);
   }
 
   /**
    * Simulates up to the first frame and shows it. The browser compiles each wasm function lazily on its first call,
    * so each stage runs in a separate task.
+   * @param {HTMLElement} frame
    */
   async mount(frame) {
     const pause = () => nextTask(this.#signal);
@@ -84,6 +110,7 @@ export class Player {
     this.#emit("ready", { name, protocol, nodes, start, end });
   }
 
+  /** @param {boolean} visible */
   setVisible(visible) {
     this.#visible = visible;
     this.#lastFrame = undefined;
@@ -96,16 +123,22 @@ export class Player {
     else requestFrame(this.#tick);
   }
 
+  /** @param {number} now */
   #tick = (now) => {
     try {
       this.#onFrame(now);
     } catch (error) {
       if (this.#run.canRecover(error)) this.call("restore", this.#figure).catch(this.#fail);
-      else this.#fail(error);
+      else this.#fail(/** @type {Error} */ (error));
     }
   };
 
-  /** Queues a method call after all earlier ones. Playback is suspended meanwhile, as a call may span several tasks. */
+  /**
+   * Queues a method call after all earlier ones. Playback is suspended meanwhile, as a call may span several tasks.
+   * @template {PlayerMethod} Name
+   * @param {Name} method
+   * @param {Parameters<Player[Name]>} values
+   */
   call(method, ...values) {
     this.#pending++;
     this.refresh();
@@ -113,11 +146,13 @@ export class Player {
       const before = this.#figure;
       try {
         this.#signal.throwIfAborted();
-        const value = await this.#run.attempt(this.time, () => this[method](...values));
+        const value = await this.#run.attempt(this.time, () =>
+          /** @type {(...values: Parameters<Player[Name]>) => ReturnType<Player[Name]>} */ (this[method])(...values),
+        );
         await this.#run.attempt(this.time, () => this.#draw());
         return value;
       } catch (error) {
-        if (isTrap(error) || !this.#figure) this.#fail(error);
+        if (isTrap(error) || !this.#figure) this.#fail(/** @type {Error} */ (error));
         throw error;
       } finally {
         // A rebuilt figure has been simulated only up to the current time.
@@ -127,10 +162,13 @@ export class Player {
       }
     });
     this.#queue = result.catch(() => {});
-    return result;
+    return /** @type {Promise<Awaited<ReturnType<Player[Name]>>>} */ (result);
   }
 
-  /** Rebuilds the `corrupt` figure, unless a retry has done so already. */
+  /**
+   * Rebuilds the `corrupt` figure, unless a retry has done so already.
+   * @param {Figure} corrupt
+   */
   async restore(corrupt) {
     if (this.#figure === corrupt) await this.#run.restore(this.time);
   }
@@ -149,12 +187,16 @@ export class Player {
     return this.state === "playing" ? this.pause() : this.play();
   }
 
+  /** @param {Time} time */
   async seek(time) {
     await this.#moveTo(milliseconds(time));
     this.#opening = false;
   }
 
-  /** Pauses at the next mark (+1) or the previous one (-1). */
+  /**
+   * Pauses at the next mark (+1) or the previous one (-1).
+   * @param {number} direction
+   */
   async jump(direction) {
     await this.#run.prepare(this.#info.end);
     const times = this.#figure.marks().map(({ at }) => at);
@@ -171,6 +213,7 @@ export class Player {
     this.pause();
   }
 
+  /** @param {string | number} value */
   async select(value) {
     if (!this.control) throw new Error(STRINGS.noControl);
     this.control.select(value);
@@ -181,22 +224,29 @@ export class Player {
     await this.#moveToPreview();
   }
 
+  /**
+   * @param {string} key
+   * @param {string | number} value
+   */
   propose(key, value) {
     const set = `{ key = ${quote(String(key))}, value = ${quote(String(value))} }`;
     return this.#command(`propose = { to = "leader", set = ${set} }`);
   }
 
+  /** @param {NodeName} node */
   crash(node) {
     return this.#command(`crash = ${quote(nodeName(node))}`);
   }
 
+  /** @param {NodeName} node */
   restart(node) {
     return this.#command(`restart = ${quote(nodeName(node))}`);
   }
 
+  /** @param {NodeName[][] | [NodeName[][]]} groups */
   partition(...groups) {
     // Also accept a single array of groups, as `Simulation.partition` does.
-    const lists = Array.isArray(groups[0]?.[0]) ? groups[0] : groups;
+    const lists = /** @type {NodeName[][]} */ (Array.isArray(groups[0]?.[0]) ? groups[0] : groups);
     return this.#command(`partition = ${quote(lists.map((group) => [group].flat().map(nodeName)))}`);
   }
 
@@ -204,17 +254,25 @@ export class Player {
     return this.#command("heal = true");
   }
 
+  /** @returns {Cluster} */
   cluster() {
     return JSON.parse(this.#figure.cluster(this.time));
   }
 
+  /**
+   * @param {Format} format
+   * @param {ExportOptions} options
+   */
   export(format = "svg", options = {}) {
     const { start: from, end: to } = this.#info;
     const defaults = { at: this.time, from, to, speed: this.#speed(), panels: this.#panels(), theme: this.#view.theme };
     return exportFigure(this.#figure, format, { ...defaults, ...options }, this.#signal);
   }
 
-  /** Shows `text` in place of the narration. */
+  /**
+   * Shows `text` in place of the narration.
+   * @param {string} text
+   */
   showMessage(text) {
     this.#caption = { text, remaining: text.length * READING_MS_PER_LETTER };
   }
@@ -224,6 +282,7 @@ export class Player {
     return this.#figure.link(this.time);
   }
 
+  /** @param {string} step */
   async #command(step) {
     await this.#run.command(this.time, step);
     const known = new Set(this.#marks.map((mark) => quote(mark)));
@@ -247,6 +306,7 @@ export class Player {
     await this.#moveTo(this.#figure.opening());
   }
 
+  /** @param {number} wanted */
   async #moveTo(wanted) {
     const time = Math.min(Math.max(wanted, this.#info.start), this.#info.end);
     await this.#run.prepare(time);
@@ -257,6 +317,7 @@ export class Player {
     if (mark) this.showMessage(mark.caption);
   }
 
+  /** @param {number} now */
   #onFrame(now) {
     const elapsed = Math.min(now - (this.#lastFrame ?? now), FRAME_MS_MAX);
     this.#lastFrame = now;
@@ -272,9 +333,14 @@ export class Player {
     if (this.state === "playing" || !this.#complete) this.refresh();
   }
 
+  /**
+   * @param {number} next
+   * @param {number} elapsed
+   */
   #advance(next, elapsed) {
     if (this.#caption) this.#caption.remaining -= elapsed;
-    if (this.#caption?.remaining < 0) this.#caption = undefined;
+    // Without a caption, this compares undefined, which is false.
+    if (/** @type {number} */ (this.#caption?.remaining) < 0) this.#caption = undefined;
     const events = this.#eventsUpTo(next);
     const stops = listOf(this.#host.pauseAt ?? "caption");
     const stop = events.find(({ type }) => stops.includes(type));
@@ -290,6 +356,7 @@ export class Player {
     if (ended) this.#emit("end", { at: this.time });
   }
 
+  /** @param {number} next */
   #eventsUpTo(next) {
     const marks = this.#marks
       .filter(({ at, kind }) => at > this.time && at <= next && kind === "caption")
@@ -297,6 +364,7 @@ export class Player {
     return [...this.#figure.events(this.time, next), ...marks].sort((first, second) => first.at - second.at);
   }
 
+  /** @param {Player["state"]} state */
   #setState(state) {
     if (state === this.state) return;
     this.state = state;
@@ -307,6 +375,7 @@ export class Player {
   #draw() {
     // An event listener may have changed the scenario, which frees this run.
     if (this.#signal.aborted) return;
+    /** @type {FrameOptions} */
     const style = {
       ...this.#view.size,
       panels: this.#visiblePanels(),
@@ -367,6 +436,10 @@ export class Player {
     return narrow || this.#panels();
   }
 
+  /**
+   * @param {EventName | "change"} type
+   * @param {object} detail
+   */
   #emit(type, detail) {
     if (this.#signal.aborted) return;
     this.#host.dispatchEvent(new CustomEvent(`qs-${type}`, { detail, bubbles: true, composed: true }));

@@ -9,6 +9,13 @@ import { ControlView } from "./control-view.js";
 import { make, sheetOf } from "./dom.js";
 import { STRINGS } from "./strings.js";
 
+/** @import { Theme } from "./api.js" */
+/** @import { Control } from "./control.js" */
+/** @import { Player, PlayerMethod } from "./player.js" */
+/** @import { Host, Scene, ViewParts } from "./types.js" */
+
+/** @typedef {{ [Name in PlayerMethod]: [Name, ...Parameters<Player[Name]>] }[PlayerMethod]} PlayerCall */
+
 /** The URL at which `./run` serves Quorumscope. */
 const LOCAL_PAGE = "http://127.0.0.1:8080/";
 /** Only a page on one of these hosts links to `LOCAL_PAGE` by default. */
@@ -23,8 +30,14 @@ const ICONS = {
   reset: "M2.7 9a5.4 5.4 0 1 0 .8-4M3 2v3.4h3.4",
   open: "M9.5 2.5h4v4M13.5 2.5l-6 6M11.5 10v3.5h-9v-9H6",
 };
+/** @param {keyof typeof ICONS} name */
 const icon = (name) => `<svg class="icon" viewBox="0 0 16 16" aria-hidden="true"><path d="${ICONS[name]}"/></svg>`;
+/** @param {"write" | "partition" | "heal"} name */
 const tool = (name) => `<button id="${name}" title="${STRINGS[name][1]}">${STRINGS[name][0]}</button>`;
+/**
+ * @param {string} id
+ * @param {keyof typeof TRANSPORT} name
+ */
 const jump = (id, name) =>
   `<button id="${id}" title="${TRANSPORT[name]}" aria-label="${TRANSPORT[name]}">${icon(name)}</button>`;
 
@@ -49,23 +62,40 @@ const MARKUP = `
   </div>
   <div id="announcer" aria-live="polite"></div>`;
 
+/** @type {CSSStyleSheet | undefined} */
 let viewSheet;
 
 export class View {
-  /** The size of the picture in CSS pixels. */
-  size;
+  /**
+   * The size of the picture in CSS pixels. The constructor measures it.
+   * @type {{ width: number, height: number }}
+   */
+  size = /** @type {never} */ (undefined);
   #root = make("div", { id: "player", tabindex: -1, lang: "en" });
-  #parts = {};
+  #parts = /** @type {ViewParts} */ ({});
+  /** @type {Record<string, unknown>} */
   #shown = {};
   #resizes = new ResizeObserver(() => this.#measure());
   #announcedAt = -Infinity;
   #writes = 0;
   #host;
   #player;
-  #scene;
-  /** The slider or switch, if the figure has a control. */
+  /**
+   * Set by `show`. The view is hidden until then.
+   * @type {Scene}
+   */
+  #scene = /** @type {never} */ (undefined);
+  /**
+   * The slider or switch, if the figure has a control.
+   * @type {ControlView | undefined}
+   */
   #control;
 
+  /**
+   * @param {Host} host
+   * @param {HTMLElement} frame
+   * @param {Player} player
+   */
   constructor(host, frame, player) {
     this.#host = host;
     this.#player = player;
@@ -73,7 +103,9 @@ export class View {
     host.shadowRoot.adoptedStyleSheets = [...new Set([...host.shadowRoot.adoptedStyleSheets, viewSheet])];
     this.#root.innerHTML = MARKUP;
     this.#root.style.visibility = "hidden";
-    for (const part of this.#root.querySelectorAll("[id]")) this.#parts[part.id] = part;
+    for (const part of this.#root.querySelectorAll("[id]")) {
+      /** @type {ViewParts & Record<string, Element>} */ (this.#parts)[part.id] = part;
+    }
     if (player.control) this.#addControl(player.control);
     frame.append(this.#root);
     this.#listen();
@@ -82,7 +114,7 @@ export class View {
   }
 
   get theme() {
-    return this.#root.parentElement.style.colorScheme;
+    return /** @type {Theme} */ (/** @type {HTMLElement} */ (this.#root.parentElement).style.colorScheme);
   }
 
   remove() {
@@ -90,6 +122,7 @@ export class View {
     this.#root.remove();
   }
 
+  /** @param {Scene} scene */
   show(scene) {
     if (!this.#scene) this.#root.style.visibility = "";
     this.#scene = scene;
@@ -110,6 +143,7 @@ export class View {
     clock.textContent = slider.ariaValueText = `${(time / 1000).toFixed(3)} s`;
   }
 
+  /** @param {Control} control */
   #addControl(control) {
     const { head, bar, open } = this.#parts;
     this.#control = new ControlView(control, (value) => this.#act(["select", value]));
@@ -124,12 +158,19 @@ export class View {
     return this.#control && this.#scene.offer === STRINGS.resume ? STRINGS.resume : STRINGS.play;
   }
 
-  /** Calls `apply` if `value` has changed since the last call with this `name`. */
+  /**
+   * Calls `apply` if `value` has changed since the last call with this `name`.
+   * @template T
+   * @param {string} name
+   * @param {T} value
+   * @param {(value: T) => void} apply
+   */
   #update(name, value, apply) {
     if (this.#shown[name] !== value) apply(value);
     this.#shown[name] = value;
   }
 
+  /** @param {number} time */
   #fraction(time) {
     const { start, end } = this.#scene.info;
     return (time - start) / (end - start || 1);
@@ -140,7 +181,7 @@ export class View {
     this.size = { width: Math.min(Math.max(clientWidth, 280), 4000), height: Math.max(clientHeight, 120) };
     // The engine has a minimum render size. A smaller stage scales the picture down.
     const scale = Math.min(clientWidth / this.size.width, clientHeight / this.size.height);
-    this.#parts.stage.style.setProperty("--scale", scale);
+    this.#parts.stage.style.setProperty("--scale", /** @type {string} */ (/** @type {unknown} */ (scale)));
     this.#player.refresh();
   }
 
@@ -167,9 +208,10 @@ export class View {
 
   #showNodes() {
     const { nodes } = this.#parts;
-    while (nodes.children.length > this.#scene.nodes.length) nodes.lastChild.remove();
+    while (nodes.children.length > this.#scene.nodes.length) /** @type {ChildNode} */ (nodes.lastChild).remove();
     this.#scene.nodes.forEach(({ id, x, y, r, up, label }, index) => {
-      const button = nodes.children[index] ?? nodes.appendChild(make("button"));
+      const button =
+        /** @type {HTMLButtonElement | undefined} */ (nodes.children[index]) ?? nodes.appendChild(make("button"));
       const verb = up ? STRINGS.crash : STRINGS.restart;
       button.dataset.tip = `${verb} ${id}`;
       button.ariaLabel = `${verb} ${label}`;
@@ -189,6 +231,7 @@ export class View {
     this.#parts.ticks.replaceChildren(...ticks);
   }
 
+  /** @param {string} fragment */
   #showLink(fragment) {
     const { open } = this.#parts;
     const page = this.#host.page ?? document.querySelector('meta[name="quorum-scope-page"]')?.getAttribute("content");
@@ -199,12 +242,17 @@ export class View {
     if (open.hidden) open.removeAttribute("href");
   }
 
-  /** Calls player methods in sequence. If one fails, shows the error in the caption. */
+  /**
+   * Calls player methods in sequence. If one fails, shows the error in the caption.
+   * @param {PlayerCall[]} calls
+   */
   async #act(...calls) {
     try {
-      for (const call of calls) await this.#player.call(...call);
+      for (const call of calls) {
+        await /** @type {(...call: PlayerCall) => Promise<unknown>} */ (this.#player.call)(...call);
+      }
     } catch (error) {
-      this.#player.showMessage(error.message);
+      this.#player.showMessage(/** @type {Error} */ (error).message);
       this.#player.refresh();
     }
   }
@@ -220,7 +268,7 @@ export class View {
     heal.onclick = () => this.#act(["heal"], ["play"]);
     slider.oninput = () => {
       const { start, end } = this.#scene.info;
-      this.#act(["seek", start + ((end - start) * slider.value) / SLIDER_STEPS], ["pause"]);
+      this.#act(["seek", start + ((end - start) * Number(slider.value)) / SLIDER_STEPS], ["pause"]);
     };
     // A slide deck would interpret dragging a slider as a swipe.
     for (const type of ["pointerdown", "pointermove", "touchstart", "touchmove"]) {
@@ -241,8 +289,9 @@ export class View {
     this.#root.onkeydown = (event) => this.#onKey(event);
   }
 
+  /** @param {KeyboardEvent} event */
   #onKey(event) {
-    const { key, target } = event;
+    const { key, target } = /** @type {KeyboardEvent & { target: HTMLElement }} */ (event);
     if (event.altKey || event.ctrlKey || event.metaKey) return;
     const direction = { ArrowLeft: -1, ArrowRight: 1 }[key];
     if (key === "Escape") target.blur();

@@ -1,10 +1,14 @@
 // Initialization shared by all entry points, which differ only in how they obtain the WebAssembly module.
 import instantiate, { Simulation as Bound } from "./glue.js";
 
+/** @type {Promise<{ memory: WebAssembly.Memory }> | undefined} */
 let starting;
 let started = false;
 
-/** Instantiates the module that `load` returns, once. After a failure, the next call retries. */
+/**
+ * Instantiates the module that `load` returns, once. After a failure, the next call retries.
+ * @param {() => WebAssembly.Module | Promise<ArrayBuffer>} load
+ */
 export function start(load) {
   starting ??= instantiate({ module_or_path: load() }).then(
     ({ memory }) => {

@@ -5,15 +5,23 @@ import { download } from "../content.js";
 import { opener } from "../engine.js";
 import { buildOf, compile, link } from "../parts.js";
 
+/** @import { InitOutput } from "engine" */
+/** @import { LinkedExports } from "../parts.js" */
+
+/** @param {string} name */
 const load = async (name) => compile(await download(new URL(name, import.meta.url)));
 
 async function start() {
   const first = await load("quorum-scope.wasm");
-  const exports = await init({ module_or_path: first });
+  const exports = /** @type {InitOutput & LinkedExports} */ (await init({ module_or_path: first }));
   const globals = Object.values(exports).filter((item) => item instanceof WebAssembly.Global);
-  return { first, exports, idle: globals.map((global) => [global, global.value]) };
+  return { first, exports, idle: globals.map((global) => /** @type {const} */ ([global, global.value])) };
 }
 
+/**
+ * @param {Awaited<ReturnType<typeof start>>} engine
+ * @param {string} name
+ */
 async function loadPart({ first, exports, idle }, name) {
   try {
     link(first, exports, await load(`quorum-scope.${name}.wasm?${buildOf(first)}`));

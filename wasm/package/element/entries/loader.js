@@ -8,6 +8,7 @@ const PLAYER_FILE = "./quorum-scope.figure.js";
 // `currentScript` is null in an ES module, where a relative import already resolves against the module's URL.
 const scriptUrl = /** @type {HTMLScriptElement} */ (globalThis.document?.currentScript)?.src;
 
+/** @returns {Promise<typeof import("./figure.js")>} */
 async function fetchPlayer() {
   if (scriptUrl?.startsWith("file:")) {
     throw new Error("A page opened from disk needs quorum-scope.standalone.js instead of quorum-scope.js.");
