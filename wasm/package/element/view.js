@@ -25,12 +25,13 @@ const ANNOUNCE_MS = 3000;
 const SLIDER_STEPS = 500;
 const TICKS_MAX = 100;
 
+/** @type {Record<string, string>} */
 const ICONS = {
   ...TRANSPORT_ICONS,
   reset: "M2.7 9a5.4 5.4 0 1 0 .8-4M3 2v3.4h3.4",
   open: "M9.5 2.5h4v4M13.5 2.5l-6 6M11.5 10v3.5h-9v-9H6",
 };
-/** @param {keyof typeof ICONS} name */
+/** @param {keyof typeof TRANSPORT | "pause" | "reset" | "open"} name */
 const icon = (name) => `<svg class="icon" viewBox="0 0 16 16" aria-hidden="true"><path d="${ICONS[name]}"/></svg>`;
 /** @param {"write" | "partition" | "heal"} name */
 const tool = (name) => `<button id="${name}" title="${STRINGS[name][1]}">${STRINGS[name][0]}</button>`;
