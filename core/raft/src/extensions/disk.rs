@@ -10,7 +10,8 @@
 //! * If a voter has been ahead of the leader's disk for that long, but nothing commits, the leader *pauses*: it sends no
 //!   heartbeats and no entries for another timeout, and until a write completes. It cannot tell whether the missing
 //!   voters are down or only cut off from it, but the followers' Pre-Vote can. They elect another leader if they have a
-//!   quorum, and otherwise the term continues.
+//!   quorum, and otherwise the term continues. Without CheckQuorum, a leader with a stalled write also pauses if no
+//!   quorum responds, because it cannot see the other logs.
 //! * A node whose disk has stalled for the minimum election timeout neither campaigns nor grants pre-votes, because it
 //!   could not persist a vote.
 //!
@@ -36,7 +37,8 @@ use crate::state::Role;
 use crate::{Effects, Event, FollowerReason, Raft, TimerReason};
 
 /// A leader interrupts its pause after this many maximum election timeouts, so that the replies show any newer term.
-const MAX_PAUSE_TIMEOUTS: u64 = 10;
+/// Each interruption restarts the followers' timers, which may be longer than the leader's. So the limit then doubles.
+const FIRST_PAUSE_TIMEOUTS: u64 = 10;
 
 /// A leader's comparison of its own disk with those of the other voters.
 #[derive(Clone, Copy, Debug)]
@@ -49,6 +51,8 @@ pub(crate) struct DiskWatch {
     behind_voter_since: MonoTime,
     /// Whether the leader sends no heartbeats and no entries.
     pub(crate) is_paused: bool,
+    /// The number of maximum election timeouts after which the pause is interrupted.
+    pause_timeouts: u64,
     /// The earliest end of the pause. By then the followers have timed out.
     paused_until: MonoTime,
     /// The end of the last pause, or the start of this leadership.
@@ -62,6 +66,7 @@ impl DiskWatch {
             behind_commit_since: now,
             behind_voter_since: now,
             is_paused: false,
+            pause_timeouts: FIRST_PAUSE_TIMEOUTS,
             paused_until: now,
             resumed_at: now,
         }
@@ -82,9 +87,8 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         }
         let durable = self.persist.durable();
         let timeout = self.config.election_timeout.1;
-        let max_pause = self.timeouts(MAX_PAUSE_TIMEOUTS);
         let is_behind_commit = durable < self.commit_index;
-        let is_behind_voter = self.is_behind_replacement();
+        let is_behind_voter = self.is_behind_replacement(now);
         let Role::Leader(leader) = &mut self.role else { return false };
         let watch = &mut leader.extensions.disk;
         let has_advanced = watch.durable != durable;
@@ -92,8 +96,15 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         if has_advanced || !is_behind_commit {
             watch.behind_commit_since = now.mono;
         }
-        if has_advanced || !is_behind_voter || now.mono - watch.behind_voter_since > max_pause {
+        let max_pause = TimeDelta(timeout.0.saturating_mul(watch.pause_timeouts));
+        if has_advanced {
+            watch.pause_timeouts = FIRST_PAUSE_TIMEOUTS;
+        }
+        if has_advanced || !is_behind_voter {
             watch.behind_voter_since = now.mono;
+        } else if now.mono - watch.behind_voter_since > max_pause {
+            watch.behind_voter_since = now.mono;
+            watch.pause_timeouts = watch.pause_timeouts.saturating_mul(2);
         }
         let behind_commit = now.mono - watch.behind_commit_since;
         let behind_voter = now.mono - watch.behind_voter_since;
@@ -135,14 +146,20 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         false
     }
 
-    /// Whether a voter has stored more than this leader, and the other voters are a quorum without the leader.
-    fn is_behind_replacement(&self) -> bool {
+    /// Whether a voter has or may have stored more than this leader, and the other voters are a quorum without it.
+    fn is_behind_replacement(&self, now: Now) -> bool {
         let Role::Leader(leader) = &self.role else { return false };
         let durable = self.persist.durable();
         let mut followers = leader.progress.iter().take(leader.followers());
         let is_behind =
             followers.any(|progress| progress.match_index > durable && self.membership().is_voter(progress.node));
-        is_behind && self.quorum.is_quorum(|voter| voter != self.id)
+        let is_heard = |voter| {
+            voter == self.id
+                || now.mono - leader.extensions.rounds.last_contact(voter) <= self.config.election_timeout.1
+        };
+        let may_be_behind =
+            !self.config.check_quorum && durable < self.log.last_index() && !self.quorum.is_quorum(is_heard);
+        (is_behind || may_be_behind) && self.quorum.is_quorum(|voter| voter != self.id)
     }
 
     /// Returns the responsive voter with the highest `matchIndex`. Ties go to the most preferred zone.

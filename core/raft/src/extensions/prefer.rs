@@ -80,15 +80,19 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         self.record_transfer_attempt(now, to, self.hard.current_term.next());
     }
 
-    /// Starts or doubles the backoff of `to`, if it is a preferred node. An attempt during a backoff does not extend it.
+    /// Starts or extends the backoff of `to`, if it is a preferred node. An attempt during a backoff does not extend it.
+    ///
+    /// A repeated attempt doubles the longest backoff of any node, so that several faulty nodes cause no more elections
+    /// in the long run than one.
     pub(crate) fn record_transfer_attempt(&mut self, now: Now, to: NodeId, term: Term) {
         if self.zone_of(to).is_none() || self.is_backing_off(now, to) {
             return;
         }
         let backoff = match self.attempt_position(to) {
             Some(position) => {
-                let previous = self.extensions.transfer_attempts.swap_remove(position);
-                TimeDelta(previous.backoff.0.saturating_mul(2))
+                let longest = self.extensions.transfer_attempts.iter().map(|attempt| attempt.backoff).max();
+                self.extensions.transfer_attempts.swap_remove(position);
+                TimeDelta(longest.unwrap_or_default().0.saturating_mul(2))
             }
             None => self.timeouts(FIRST_BACKOFF_TIMEOUTS),
         };
