@@ -238,10 +238,12 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
     let linearizability_unchecked =
         if undecided { Some(UNDECIDED) } else { run.simulation().why_unchecked(property::LINEARIZABILITY) };
     let expects_violation = original.expect.iter().flat_map(|expect| &expect.facts).any(is_violation);
+    let expects_live = scenario.expect.iter().flat_map(|expect| &expect.facts).any(|fact| *fact == Fact::Live);
+    let requires_progress = expects_live || run.expectations().is_empty();
     let failed = run.error().is_some()
         || run.expectations().iter().any(|result| result.held == Some(false))
         || !violations.is_empty() && !expects_violation
-        || !progress.violations.is_empty() && run.expectations().is_empty();
+        || !progress.violations.is_empty() && requires_progress;
     let undecided = undecided || run.expectations().iter().any(ExpectationResult::is_undecided);
     let voters = voters::changes(&collector.voters);
     let responses = responses(&collector.responses, scenario.protocol);

@@ -76,6 +76,30 @@ fn client_that_gives_up_is_not_a_liveness_failure() {
     assert!(printed.contains("progress not checked: every client has a limit"), "{printed}");
 }
 
+/// The first request succeeds, so the expectation itself holds. The elections begin later.
+#[test]
+fn expecting_liveness_requires_recovery() {
+    let toml = r#"
+        protocol = "raft"
+        nodes = 4
+        voters = ["n1", "n2", "n3"]
+        until = "30s"
+        protocol-config = { leader_zones = [["n4"]] }
+        rules = { "raft.hand-over-in-calm" = false }
+        step = [
+          { at = "0s", disk = { node = "n4", latency = "400ms" } },
+          { at = "1s", propose = { command = "set x = 1" } },
+          { at = "4s", members = { add = "n4" } },
+          { at = "8s", members = { promote = "n4" } },
+        ]
+        expect = [{ at = "4s", live = true }]
+    "#;
+    let output = quorumscope(&["run", &scenario_file("expects-live", toml)]);
+    let printed = text(&output.stdout);
+    assert!(printed.contains("FAILED  The property “Terms settle”"), "{printed}");
+    assert_eq!(output.status.code(), Some(1), "{printed}");
+}
+
 #[test]
 fn trace_with_a_skipped_step_replays() {
     let trace = test_dir("skipped").join("run.qs-trace").display().to_string();

@@ -154,6 +154,28 @@ impl RecoveryChecks {
         found
     }
 
+    /// The properties that had something to check between the previous sample and `sample`.
+    pub(crate) fn exercised_by(&self, sample: &Sample) -> Vec<&'static str> {
+        let time = sample.time.lower_bound(self.min_time, sample.at - self.previous.at).max(sample.wall);
+        let mut expiries = self.previous.voters.iter().filter_map(|voter| voter.next_expiry);
+        let has_change =
+            !sample.changes.is_empty() || sample.members.is_joint() || sample.members != self.previous.members;
+        let mut properties = vec![REQUESTS_COMPLETE];
+        if expiries.any(|expiry| expiry <= time) {
+            properties.push(KEYS_EXPIRE);
+        }
+        if sample.committed > self.previous.committed {
+            properties.push(VOTERS_VOTE);
+        }
+        if has_change {
+            properties.push(CHANGES_FINISH);
+        }
+        if sample.term.is_some() {
+            properties.push(TERMS_SETTLE);
+        }
+        properties
+    }
+
     /// The extra time that a request may spend behind a backlog, as of the last sample.
     ///
     /// If leaders rotate, each of f Byzantine voters costs two timeouts in a rotation with 2f+1 honest blocks. So a block

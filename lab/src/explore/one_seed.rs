@@ -73,7 +73,9 @@ impl Outcome {
 /// # Errors
 /// Fails if the scenario's settings are invalid.
 pub fn explore(scenario: &Scenario) -> Result<Outcome, ScenarioError> {
-    Ok(check_run(&mut Run::new(scenario)?))
+    let mut run = Run::new(scenario)?;
+    let progress = run_monitored(&mut run);
+    Ok(outcome(&run, progress))
 }
 
 /// Like [`explore`], and also returns whether the run has checked `property`.
@@ -82,23 +84,31 @@ pub fn explore(scenario: &Scenario) -> Result<Outcome, ScenarioError> {
 /// Fails if the scenario's settings are invalid.
 pub fn explore_property(scenario: &Scenario, property: &str) -> Result<(Outcome, bool), ScenarioError> {
     let mut run = Run::new(scenario)?;
-    let outcome = check_run(&mut run);
-    let is_monitored =
-        [property::LIVENESS, property::CLIENT_REQUEST].contains(&property) || property::RECOVERY.contains(&property);
-    let has_run =
-        if is_monitored { outcome.unchecked.is_none() } else { run.simulation().why_unchecked(property).is_none() };
+    let progress = run_monitored(&mut run);
+    let has_run = if property::RECOVERY.contains(&property) {
+        progress.unchecked.is_none() && progress.exercised.contains(&property)
+    } else if [property::LIVENESS, property::CLIENT_REQUEST].contains(&property) {
+        progress.unchecked.is_none()
+    } else {
+        run.simulation().why_unchecked(property).is_none()
+    };
+    let outcome = outcome(&run, progress);
     let is_checked = has_run || outcome.violates(property);
     Ok((outcome, is_checked))
 }
 
-fn check_run(run: &mut Run) -> Outcome {
+fn run_monitored(run: &mut Run) -> ProgressResult {
     run.set_recording(false);
     let mut monitor = ProgressMonitor::new(run);
     while monitor.next_at().is_some() {
         monitor.advance(run);
     }
     run.run_to_end();
-    let ProgressResult { violations: mut at_the_end, unchecked, remaining_faults } = monitor.finish(run);
+    monitor.finish(run)
+}
+
+fn outcome(run: &Run, progress: ProgressResult) -> Outcome {
+    let ProgressResult { violations: mut at_the_end, unchecked, remaining_faults, .. } = progress;
     let simulation = run.simulation();
     let now = simulation.now();
     let mut undecided = false;

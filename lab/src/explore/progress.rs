@@ -9,7 +9,7 @@ use quorumscope_core::types::{Time, TimeDelta};
 use crate::check::liveness::{FaultFreePeriod, Unchecked};
 use crate::check::property::{CLIENT_REQUEST, COMMITS_UNDER_LOAD};
 use crate::check::recovery::{Guarantees, RecoveryChecks};
-use crate::scenario::{Run, Scenario, StepCommand};
+use crate::scenario::{Run, StepCommand, after_idle_time};
 use crate::sim::ActiveFaults;
 use crate::view::Violation;
 
@@ -29,6 +29,8 @@ pub struct ProgressResult {
     pub violations: Vec<Violation>,
     /// The reason why at least one of the checks could not run.
     pub unchecked: Option<Unchecked>,
+    /// The properties of `check::recovery` that had something to check.
+    pub(crate) exercised: Vec<&'static str>,
     /// The faults still active at the liveness deadline; `None` if the run did not reach it.
     pub remaining_faults: Option<ActiveFaults>,
 }
@@ -151,21 +153,17 @@ impl ProgressMonitor {
             }
         };
         let checks = self.recovery.get_or_insert_with(|| RecoveryChecks::new(guarantees(run), &sample));
+        for property in checks.exercised_by(&sample) {
+            if !self.result.exercised.contains(&property) {
+                self.result.exercised.push(property);
+            }
+        }
         for found in checks.observe(sample) {
             if self.result.violations.iter().all(|known| known.property != found.property) {
                 self.result.violations.push(found);
             }
         }
     }
-}
-
-/// Moves the start of `period` to the first request step, if that comes too late to be sure of a timely response.
-fn after_idle_time(scenario: &Scenario, period: FaultFreePeriod) -> FaultFreePeriod {
-    let mut requests = scenario.steps.iter().filter(|step| matches!(step.command, Some(StepCommand::Propose { .. })));
-    let Some(first) = requests.find(|step| step.at >= period.begins) else { return period };
-    let later = FaultFreePeriod { begins: first.at, ..period };
-    let is_late = (first.at - period.begins).0 > period.within.0 / 2;
-    if is_late && later.deadline() < scenario.until { later } else { period }
 }
 
 fn guarantees(run: &Run) -> Guarantees {

@@ -1,8 +1,8 @@
 //! Tests of the progress checks on whole runs.
 
-use super::{Outcome, explore};
+use super::{Outcome, explore, explore_property};
 use crate::check::liveness::Unchecked;
-use crate::check::property::{CHANGES_FINISH, KEYS_EXPIRE, REQUESTS_COMPLETE};
+use crate::check::property::{CHANGES_FINISH, KEYS_EXPIRE, REQUESTS_COMPLETE, TERMS_SETTLE};
 use crate::scenario::{ProtocolName, Run, Scenario};
 
 const WRITE: &str = "{ at = '2s', propose = { set = { key = 'x', value = '1' } } }";
@@ -176,4 +176,67 @@ fn preferred_leader_backs_off_and_returns() {
         let healed = format!("{start}, {{ at = '20s', {remedy} }}]\nexpect = [{{ at = '40s', leader = 'n1' }}]");
         assert_expectations(&Scenario::from_toml(&healed).expect("a scenario"));
     }
+}
+
+/// The followers time out only if the leader is silent for longer than ten of its own timeouts.
+#[test]
+fn quorum_with_longer_timeouts_replaces_hung_leader() {
+    assert_progress(&format!(
+        "protocol = 'raft'
+        nodes = 3
+        until = '60s'
+        node = {{ n2 = {{ election_timeout = ['3s', '4s'] }} }}
+        step = [
+            {{ at = '0s', timeout = 'n1' }},
+            {{ at = '1s', disk = {{ node = 'n1', latency = '3600s' }} }},
+            {{ at = '1s', cut = {{ between = 'n1', and = 'n3' }} }},
+            {WRITE},
+        ]"
+    ));
+}
+
+#[test]
+fn hung_leader_that_hears_nobody_yields() {
+    for check_quorum in [false, true] {
+        assert_progress(&format!(
+            "protocol = 'raft'
+            nodes = 3
+            until = '9s'
+            protocol-config = {{ check_quorum = {check_quorum} }}
+            step = [
+                {{ at = '0s', timeout = 'n1' }},
+                {{ at = '1s', disk = {{ node = 'n1', latency = '3600s' }} }},
+                {{ at = '1s', cut = {{ from = ['n2', 'n3'], to = 'n1' }} }},
+                {WRITE},
+            ]"
+        ));
+    }
+}
+
+#[test]
+fn terms_settle_with_several_slow_preferred_nodes() {
+    assert_progress(&format!(
+        "protocol = 'raft'
+        nodes = 7
+        until = '300s'
+        protocol-config = {{ leader_zones = [['n1', 'n2', 'n3']] }}
+        step = [
+            {{ at = '0s', timeout = 'n7' }},
+            {{ at = '1s', disk = {{ node = ['n1', 'n2', 'n3'], latency = '400ms' }} }},
+            {WRITE},
+        ]"
+    ));
+}
+
+#[test]
+fn recovery_property_without_obligation_is_unchecked() {
+    let is_checked = |scenario: &Scenario, property| explore_property(scenario, property).expect("valid scenario").1;
+    let plain = raft(WRITE);
+    assert!(is_checked(&plain, TERMS_SETTLE) && is_checked(&plain, REQUESTS_COMPLETE));
+    assert!(!is_checked(&plain, KEYS_EXPIRE) && !is_checked(&plain, CHANGES_FINISH));
+    assert!(is_checked(&raft("{ at = '1s', propose = { command = 'set x = 1 for 2000 ms' } }"), KEYS_EXPIRE));
+
+    let text = format!("protocol = 'hotstuff'\nnodes = 4\nsigner = 'cheap'\nuntil = '99s'\nstep = [{WRITE}]");
+    let rotating = Scenario::from_toml(&text).expect("a scenario");
+    assert!(is_checked(&rotating, REQUESTS_COMPLETE) && !is_checked(&rotating, TERMS_SETTLE));
 }

@@ -164,6 +164,9 @@ impl Evaluator {
                     settle(result, now, None, detail)
                 }
                 (When::Always, Ok(()) | Err(Unmet::NoMatch(_))) => settle(result, now, Some(true), String::new()),
+                (When::By(until), Ok(())) if now < until && !self.is_exercised[index] && is_watched(expect) => {
+                    settle(result, now, None, format!("the run ends earlier, at {end}"))
+                }
                 (When::By(until), Ok(())) if now <= until => settle(result, now, Some(true), format!("since {end}")),
                 (When::At(_), _) => settle(result, now, Some(false), format!("the run ends earlier, at {end}")),
                 (When::By(_), Ok(())) => {

@@ -10,7 +10,7 @@ use quorumscope_core::machine::session::Payload;
 use quorumscope_core::record::{EarlyAckOutcome, Verdict as Belief};
 use quorumscope_core::types::{LogIndex, NodeId, Term, Time};
 
-use super::document::{Bound, CommitTarget, Comparison, ExpectedResponse, Fact, Selector};
+use super::document::{Bound, CommitTarget, Comparison, ExpectedResponse, Fact, Scenario, Selector, StepCommand};
 use super::properties;
 use super::select::{self, Bindings};
 use super::sentence::fate_name;
@@ -33,6 +33,8 @@ const STILL_WAITING: &str = "the client is still waiting for a response";
 
 /// The state that facts are evaluated against.
 pub(super) struct FactContext<'a> {
+    /// The scenario, including interactive commands.
+    pub(super) scenario: &'a Scenario,
     /// The simulation.
     pub(super) simulation: &'a Simulation,
     /// The targets of bound names.
@@ -308,13 +310,20 @@ impl FactContext<'_> {
 
     fn all_completed(&self) -> Result<(), Unmet> {
         let open = self.simulation.history().completed_since(Time(0)).find(|(_, answered)| answered.is_none());
-        match open {
-            // The history lacks stale reads, and requests whose session is not open yet.
-            None if self.simulation.is_honest_client_waiting() => Err(STILL_WAITING.to_owned().into()),
-            None if self.simulation.coverage().operations_ok == 0 => Err(Unmet::unchecked("no request has succeeded")),
-            None => Ok(()),
-            Some((operation, _)) => Err(format!("\"{operation}\" got no response").into()),
+        if let Some((operation, _)) = open {
+            return Err(format!("\"{operation}\" got no response").into());
         }
+        // The history lacks stale reads, and requests whose session is not open yet.
+        if self.simulation.is_honest_client_waiting() {
+            return Err(STILL_WAITING.to_owned().into());
+        }
+        if self.simulation.coverage().operations_unknown > 0 {
+            return Err("a request has an unknown outcome".to_owned().into());
+        }
+        if self.simulation.coverage().operations_ok == 0 {
+            return Err(Unmet::unchecked("no request has succeeded"));
+        }
+        Ok(())
     }
 
     /// The latest operation with this text.
@@ -365,7 +374,7 @@ impl FactContext<'_> {
 
     fn live(&self) -> Result<(), Unmet> {
         if self.progress().is_none() {
-            let (now, deadline) = (self.simulation.now(), self.fault_free.deadline());
+            let (now, deadline) = (self.simulation.now(), self.liveness_period().deadline());
             return Err(format!(
                 "it is {}, but the liveness deadline is {}: check at a later time",
                 format_instant(now),
@@ -381,10 +390,28 @@ impl FactContext<'_> {
 
     /// The liveness violation, if any; `None` before the deadline.
     fn progress(&self) -> Option<Option<Violation>> {
-        let is_time = self.simulation.now() >= self.fault_free.deadline();
-        let leader = select::leader(self.simulation);
-        is_time.then(|| self.fault_free.check(leader, self.simulation.history(), self.simulation.waiting()))
+        let period = self.liveness_period();
+        (self.simulation.now() >= period.deadline()).then(|| self.check_liveness(period))
     }
+
+    /// The fault-free period. If that shows no progress, it begins at a late first request instead.
+    fn liveness_period(&self) -> FaultFreePeriod {
+        let later = after_idle_time(self.scenario, self.fault_free);
+        if later != self.fault_free && self.check_liveness(self.fault_free).is_some() { later } else { self.fault_free }
+    }
+
+    fn check_liveness(&self, period: FaultFreePeriod) -> Option<Violation> {
+        period.check(select::leader(self.simulation), self.simulation.history(), self.simulation.waiting())
+    }
+}
+
+/// Moves the start of `period` to the first request step, if that comes too late to be sure of a timely response.
+pub(crate) fn after_idle_time(scenario: &Scenario, period: FaultFreePeriod) -> FaultFreePeriod {
+    let mut requests = scenario.steps.iter().filter(|step| matches!(step.command, Some(StepCommand::Propose { .. })));
+    let Some(first) = requests.find(|step| step.at >= period.begins) else { return period };
+    let later = FaultFreePeriod { begins: first.at, ..period };
+    let is_late = (first.at - period.begins).0 > period.within.0 / 2;
+    if is_late && later.deadline() < scenario.until { later } else { period }
 }
 
 /// Appends a note to `detail` if the node has lost its disk, which may explain the failure.

@@ -59,6 +59,7 @@ pub use document::{
 };
 pub use error::{ScenarioError, nearest, unknown};
 pub use evaluate::ExpectationResult;
+pub(crate) use facts::after_idle_time;
 pub use facts::{LINEARIZABILITY_BUDGET, UNDECIDED};
 pub use file::MAX_DOCUMENT_BYTES;
 pub(crate) use file::{read_document, value};

@@ -354,11 +354,21 @@ impl Run {
     }
 
     fn fact_context(&self) -> FactContext<'_> {
-        FactContext { simulation: &self.simulation, bindings: &self.bindings, fault_free: self.fault_free }
+        FactContext {
+            scenario: &self.scenario,
+            simulation: &self.simulation,
+            bindings: &self.bindings,
+            fault_free: self.fault_free,
+        }
     }
 
     fn judged(&mut self, judge: impl FnOnce(&mut Evaluator, &[super::Expect], &FactContext<'_>)) {
-        let scene = FactContext { simulation: &self.simulation, bindings: &self.bindings, fault_free: self.fault_free };
+        let scene = FactContext {
+            scenario: &self.scenario,
+            simulation: &self.simulation,
+            bindings: &self.bindings,
+            fault_free: self.fault_free,
+        };
         judge(&mut self.evaluator, &self.scenario.expect, &scene);
     }
 
@@ -413,8 +423,12 @@ impl Run {
             self.executed.push(ExecutedStep::new(index, &self.simulation, &self.bindings));
         }
         if !step.expect.is_empty() {
-            let scene =
-                FactContext { simulation: &self.simulation, bindings: &self.bindings, fault_free: self.fault_free };
+            let scene = FactContext {
+                scenario: &self.scenario,
+                simulation: &self.simulation,
+                bindings: &self.bindings,
+                fault_free: self.fault_free,
+            };
             self.evaluator.step(&self.scenario, index, &step.expect, &scene);
         }
         let Some(written) = &step.command else { return Ok(()) };

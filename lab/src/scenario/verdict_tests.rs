@@ -88,3 +88,31 @@ fn progress_holds_only_while_it_is_checked() {
     ];
     assert_verdicts(ProtocolName::Raft, setup, &cases);
 }
+
+#[test]
+fn deadline_after_the_end_is_undecided() {
+    let cases = [("by = '20s', state = { key = 'x', absent = true }", UNDECIDED), ("by = '20s', leaders = 1", HELD)];
+    assert_verdicts(ProtocolName::Raft, "until = '2s'", &cases);
+}
+
+#[test]
+fn abandoned_stale_read_is_not_answered() {
+    let setup = "until = '2s'\nclient = [{ attempts = 1 }]\nstep = [
+        { at = '500ms', propose = { to = 'leader', command = 'set x = 1' } },
+        { at = '1s', crash = 'all' },
+        { at = '1100ms', read = { to = 'n1', key = 'x', how = 'stale' } },
+    ]";
+    let cases = [("at = '1s', all_answered = true", HELD), ("at = '2s', all_answered = true", FAILED)];
+    assert_verdicts(ProtocolName::Raft, setup, &cases);
+}
+
+#[test]
+fn late_first_request_postpones_liveness_deadline() {
+    let setup = "until = '20s'\nstep = [{ at = '10s', propose = { command = 'set x = 1' } }]";
+    let cases = [
+        ("at = '11s', invariant = 'liveness-after-calm'", UNDECIDED),
+        ("at = '20s', invariant = 'liveness-after-calm'", HELD),
+        ("at = '20s', live = true", HELD),
+    ];
+    assert_verdicts(ProtocolName::Raft, setup, &cases);
+}

@@ -133,8 +133,12 @@ impl Run {
                 return;
             }
             let now = self.simulation.now();
-            let scene =
-                FactContext { simulation: &self.simulation, bindings: &self.bindings, fault_free: self.fault_free };
+            let scene = FactContext {
+                scenario: &self.scenario,
+                simulation: &self.simulation,
+                bindings: &self.bindings,
+                fault_free: self.fault_free,
+            };
             let steps = &self.scenario.steps;
             let wait_of = |waiting: &WaitingStep| steps.get(waiting.index).and_then(|step| step.wait.as_ref());
             for waiting in self.waiting.iter_mut().filter(|waiting| waiting.fired.is_none()) {
