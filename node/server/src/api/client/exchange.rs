@@ -11,10 +11,10 @@ use bytes::Bytes;
 use hyper::header::{AUTHORIZATION, HeaderName};
 use hyper::{Method, Request, Response, StatusCode};
 use tokio::sync::Mutex;
-use tokio::time::{Instant, sleep_until};
+use tokio::time::{Instant, sleep, sleep_until};
 
 use super::pool::within;
-use super::retry::{ATTEMPT_TIMEOUT, Attempts, GRACE_PERIOD, Schedule};
+use super::retry::{ATTEMPT_TIMEOUT, Attempts, GRACE_PERIOD, Schedule, late_after};
 use super::{Client, ClientError, MAX_RESPONSE_BYTES, Problem};
 
 /// Timeout for downloading a backup.
@@ -147,6 +147,11 @@ impl Exchange<'_> {
         }
         if let Err(error) = self.client.pool.probe(&url, ATTEMPT_TIMEOUT).await {
             return AttemptOutcome::NoResponse(format!("{url}: {error}"));
+        }
+        // A node with a hung disk or a cut link responds to the probe, but would hold the request until it times out.
+        // So the other nodes get their turn first.
+        if self.client.endpoints.len() > 1 && self.client.pool.is_unready(&url, ATTEMPT_TIMEOUT).await {
+            sleep(2 * late_after(self.timeout)).await;
         }
         // After a final outcome, `run` returns without polling the attempts that wait here.
         let _turn = self.turn.lock().await;

@@ -6,7 +6,7 @@ use std::sync::Mutex;
 use std::time::Duration;
 
 use bytes::Bytes;
-use hyper::{Request, Response};
+use hyper::{Request, Response, StatusCode};
 use quorumscope_node::os::lock;
 use quorumscope_node::setup::tls::TlsConnector;
 use tokio::time::{sleep, timeout};
@@ -60,6 +60,14 @@ impl ConnectionPool {
     /// Succeeds if the node sends any response within `limit`. The request passes through the node's event loop.
     pub(super) async fn probe(&self, url: &str, limit: Duration) -> io::Result<()> {
         within(limit, self.get(url, "/raft/status", MAX_RESPONSE_BYTES)).await.map(drop)
+    }
+
+    /// Whether the node reports that it is not ready, or fails to respond within `limit`.
+    pub(super) async fn is_unready(&self, url: &str, limit: Duration) -> bool {
+        match within(limit, self.get(url, "/ready", MAX_RESPONSE_BYTES)).await {
+            Ok(response) => response.status() == StatusCode::SERVICE_UNAVAILABLE,
+            Err(_) => true,
+        }
     }
 
     /// Probes the node periodically, until a probe takes longer than `limit`.

@@ -19,7 +19,8 @@ use crate::api::client::{ClientError, Condition};
 const HUNG_NODES: usize = 8;
 const CLIENT_TIMEOUT: Duration = Duration::from_secs(40);
 
-const PROBE: &str = "GET /raft/status";
+const READINESS: &str = "GET /ready";
+const PROBES: [&str; 2] = ["GET /raft/status", READINESS];
 
 /// Maps a request line to a delay in milliseconds and a raw response. `None` never responds.
 type Script = fn(&str) -> Option<(u64, String)>;
@@ -48,7 +49,7 @@ impl FakeNode {
         let mut lines = BufReader::new(reader).lines();
         while let Ok(Some(line)) = lines.next_line().await {
             let Some(request) = line.strip_suffix(" HTTP/1.1") else { continue };
-            if request != PROBE {
+            if !PROBES.contains(&request) {
                 requests.lock().unwrap().push(request.into());
             }
             if let Some((delay_ms, response)) = script(request) {
@@ -69,7 +70,7 @@ fn response(status: u16) -> String {
 
 /// Responds to a probe at once, and to any other request after it has become late.
 fn slowly(request: &str, status: u16) -> (u64, String) {
-    if request == PROBE { (0, response(200)) } else { (1_500, response(status)) }
+    if PROBES.contains(&request) { (0, response(200)) } else { (1_500, response(status)) }
 }
 
 async fn fake_cluster(scripts: &[Script]) -> (Vec<FakeNode>, Client) {
@@ -126,6 +127,24 @@ async fn request_without_session_reaches_one_node() {
     );
     assert_eq!(nodes[0].request_count(), 0);
     assert_eq!(nodes[1].request_count() + nodes[2].request_count(), 3);
+}
+
+/// Like a node with a hung disk or a cut link, the first two respond to probes and to nothing else.
+#[tokio::test]
+async fn request_without_session_prefers_ready_node() {
+    let stalled: Script =
+        |request| PROBES.contains(&request).then(|| (0, response(if request == READINESS { 503 } else { 200 })));
+    let (nodes, mut client) = fake_cluster(&[stalled, stalled, |_| Some((0, response(200)))]).await;
+    client.clone().post("/raft/transfer", &json!({})).await.unwrap();
+    client.backup().await.unwrap();
+    assert_eq!(nodes.iter().map(FakeNode::request_count).collect::<Vec<_>>(), [0, 0, 2]);
+}
+
+#[tokio::test]
+async fn request_reaches_cluster_without_ready_node() {
+    let unready: Script = |request| Some((0, response(if request == READINESS { 503 } else { 200 })));
+    let (_, mut client) = fake_cluster(&[unready; 2]).await;
+    client.post("/raft/transfer", &json!({})).await.unwrap();
 }
 
 #[tokio::test]
