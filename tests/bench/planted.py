@@ -45,7 +45,7 @@ FAULTS = [
     ("pending writes have no bound", "paxos pbft", f"{EXECUTOR}/mod.rs",
      "if self.is_backlogged()", "if !ON && self.is_backlogged()"),
     ("messages do not wait for writes", "raft pbft", f"{EXECUTOR}/mod.rs",
-     "if message.after <= self.durable", "if ON || message.after <= self.durable"),
+     "-> Option<Outgoing<P::Message>> {\n        if ", "-> Option<Outgoing<P::Message>> {\n        if ON || "),
     ("retried command is reported as rejected", "raft", RETRY,
      "|= !error.is_rejection()", "|= !ON && !error.is_rejection()"),
     ("overtaken requests are not resubmitted", "pbft", RETRY,
