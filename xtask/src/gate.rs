@@ -23,7 +23,7 @@ use std::{env, fs, thread};
 /// A sequence of steps. `Native` and `Wasm` run in parallel, and then `RealTime` and `Background`.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Lane {
-    /// Short checks and native builds.
+    /// Short checks, native builds and their lints. They share a build directory, which cargo locks.
     Native,
     /// The wasm builds, which often use only one core.
     Wasm,
@@ -53,6 +53,8 @@ const STEPS: &[Step] = &[
     step("quick", Lane::Native, "native tests pass with short sweeps", native::quick_tier),
     step("build", Lane::Native, "the native tests build", native::build_full_tier),
     step("doctests", Lane::Native, "the examples in the API documentation work", native::doctests),
+    step("clippy", Lane::Native, "clippy passes for the native target", clippy),
+    step("docs", Lane::Native, "the documentation builds without warnings", docs),
     step("page", Lane::Wasm, "the page builds within its size budget", page_in_budget),
     step("package", Lane::Wasm, "the npm package builds and works in Node", package::test),
     step("js", Lane::Wasm, "the JavaScript passes Biome and tsc", javascript),
@@ -61,9 +63,7 @@ const STEPS: &[Step] = &[
     step("template", Lane::Wasm, "a copy of the template crate passes, and finds planted bugs", template::test),
     step("simulation", Lane::Background, "the native tests in virtual time pass", || native::group(Group::Simulated)),
     step("long", Lane::Background, "the long sweeps pass with all seeds", native::long_sweeps),
-    step("clippy", Lane::Background, "clippy passes for the native target", clippy),
     step("clippy-wasm", Lane::Background, "clippy passes for wasm", clippy_wasm),
-    step("docs", Lane::Background, "the documentation builds without warnings", docs),
     step("nodes", Lane::RealTime, "nodes, relays and the command line work", || native::group(Group::RealTime)),
     step("browser", Lane::RealTime, "the main page works in Chromium", page_works),
     step("element", Lane::RealTime, "figures, log analysis and the map work in Chromium", element::test),

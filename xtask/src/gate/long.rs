@@ -7,9 +7,9 @@ use std::path::Path;
 
 /// The directory of a crate, and a prefix of test names. Each must match a test.
 pub const SWEEPS: &[(&str, &str)] = &[
+    ("core", "tests::checkpoints::deferred_snapshots_survive"),
     ("core", "tests::epochs::runs::"),
     ("core", "tests::epochs::under_threat::commits_survive"),
-    ("core", "tests::checkpoints::deferred_snapshots_survive"),
     ("core/hotstuff", "tests::byzantine::f_byzantine"),
     ("core/hotstuff", "tests::epochs::membership_changes_are_safe"),
     ("core/hotstuff", "tests::evidence::honest_statements"),
@@ -24,9 +24,20 @@ pub const SWEEPS: &[(&str, &str)] = &[
     ("core/pbft", "tests::runs::seven_replicas"),
     ("lab", "adversary::tests::byzantine_run_is_deterministic"),
     ("lab", "adversary::tests::f_byzantine_nodes_break_nothing"),
+    ("lab", "application::tests::correct_bank_passes"),
+    ("lab", "application::tests::traces::trace_of_failed_replay"),
+    ("lab", "application::tests::upgrade::correct_upgrade_passes_under"),
+    ("lab", "explore::one_seed::tests::heavy_cas_runs"),
     ("lab", "explore::one_seed::tests::honest_runs"),
     ("lab", "explore::sustained_tests::"),
     ("lab", "explore::targeted_search::tests::targeted_plans_pass"),
+    ("lab", "protocols::pbft::paper_tests::evaluations_agree"),
+    ("lab", "protocols::raft::paper_tests::verdicts_agree"),
+    ("lab", "scenario::generate::swarm::tests::swarm_runs_pass"),
+    ("lab", "scenario::generate::tests::generated_steps_resolve"),
+    ("lab", "scenario::vocabulary::tests::runs_increment"),
+    ("lab", "sim::tests::folded_records_match"),
+    ("lab", "twins::tests::twins_preserve_agreement"),
     ("lab/analysis", "clusters::partial_logs"),
     ("lab/analysis", "excerpts::damaged_excerpt"),
     ("lab/analysis", "omissions::fault_series"),
@@ -35,6 +46,7 @@ pub const SWEEPS: &[(&str, &str)] = &[
     ("tests", "classes::simulated_classrooms"),
     ("tests", "fold::"),
     ("tests", "fuzz::"),
+    ("web", "model::breaking::tests::search_finds_counterexample"),
     ("web", "model::tests::built_in_scenarios_survive_reseeding"),
 ];
 
