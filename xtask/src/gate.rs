@@ -8,6 +8,7 @@ mod native;
 mod quick;
 mod report;
 
+use crate::template::Targets;
 use crate::{
     architecture, declarations, element, features, licences, package, page, paths, site, size, template, tools,
 };
@@ -60,7 +61,10 @@ const STEPS: &[Step] = &[
     step("js", Lane::Wasm, "the JavaScript passes Biome and tsc", javascript),
     step("wasm-node", Lane::Wasm, "the wasm tests pass in Node", wasm_in_node),
     step("wasm-browser", Lane::Wasm, "the wasm tests pass in headless Chromium", wasm_in_browser),
-    step("template", Lane::Wasm, "a copy of the template crate passes, and finds planted bugs", template::test),
+    step("template", Lane::Wasm, "a copy of the template crate passes, and finds planted bugs", || {
+        template::test(Targets::Wasm)
+    }),
+    step("template-all", Lane::Wasm, "that copy also passes natively", || template::test(Targets::All)),
     step("simulation", Lane::Background, "the native tests in virtual time pass", || native::group(Group::Simulated)),
     step("long", Lane::Background, "the long sweeps pass with all seeds", native::long_sweeps),
     step("clippy-wasm", Lane::Background, "clippy passes for wasm", clippy_wasm),
@@ -76,7 +80,10 @@ const STEPS: &[Step] = &[
 const QUICK: [&str; 3] = ["architecture", "format", "quick"];
 
 /// The steps that `all` omits, because other steps run the same tests.
-const REPEATED: [&str; 2] = ["quick", "long"];
+const REPEATED: [&str; 3] = ["quick", "long", "template-all"];
+
+/// The lint that `all` omits to save time. The scheduled workflow runs it.
+const SCHEDULED_LINT: &str = "docs";
 
 /// Runs the quick tier, `all`, or the named steps, and prints the failures and the time of each step.
 ///
@@ -94,9 +101,10 @@ fn run_steps(names: &[String]) -> Result<ExitCode> {
     for name in names.iter().filter(|name| *name != "all") {
         find(name)?;
     }
+    let is_in_all = |step: &Step| !REPEATED.contains(&step.name) && step.name != SCHEDULED_LINT;
     let is_chosen = |step: &Step| match names {
         [] => QUICK.contains(&step.name),
-        _ => names.iter().any(|name| name == step.name || (name == "all" && !REPEATED.contains(&step.name))),
+        _ => names.iter().any(|name| name == step.name || (name == "all" && is_in_all(step))),
     };
     let program = env::current_exe()?;
     let logs = paths::target().join("test-logs");
@@ -125,9 +133,10 @@ fn run_steps(names: &[String]) -> Result<ExitCode> {
             .map(|step| step.name)
             .collect();
         println!("\nThis was the quick tier. Skipped steps: {}.", others.join(", "));
-        println!("`./test all` runs them, and `./test STEP` runs one.");
+        println!("`./test all` runs all but `{SCHEDULED_LINT}`, and `./test STEP` runs one.");
     } else if names == ["all"] {
         println!("\nThe long sweeps ran a part of their seeds. `./test long` runs all of them.");
+        println!("`./test {SCHEDULED_LINT}` checks the API documentation's links.");
     }
     Ok(if results.iter().all(|result| result.has_passed) { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }

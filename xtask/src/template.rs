@@ -12,8 +12,17 @@ use std::process::Command;
 
 const GUIDE: &str = "docs/how-to/headless.md";
 
+/// The commands of the guide that a run follows. Each target compiles the simulator once more.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Targets {
+    /// The commands that use wasm-pack.
+    Wasm,
+    /// These, and `cargo test`.
+    All,
+}
+
 /// Follows the guide: copies the template, runs its tests, and plants bugs that the tests must report.
-pub fn test() -> Result<()> {
+pub fn test(targets: Targets) -> Result<()> {
     tools::require("node")?;
     tools::require("chromedriver")?;
     let guide = fs::read_to_string(paths::root().join(GUIDE))?;
@@ -26,6 +35,9 @@ pub fn test() -> Result<()> {
     let copy = parent.path().join("my-cluster");
     shell.run(parent.path(), setup, Outcome::Success)?;
     for command in test_commands.lines() {
+        if targets == Targets::Wasm && !command.starts_with("wasm-pack") {
+            continue;
+        }
         let output = shell.run(&copy, command, Outcome::Success)?;
         // The runner also succeeds if it skips all tests.
         expect_text(&output, "test result: ok. 2 passed")?;
