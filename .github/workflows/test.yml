@@ -33,3 +33,12 @@ jobs:
           name: failed-browser-tests
           path: target/browser-tests
           if-no-files-found: ignore
+
+  lints:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v7
+        with:
+          persist-credentials: false
+      - run: ./test clippy docs

@@ -82,8 +82,8 @@ const QUICK: [&str; 3] = ["architecture", "format", "quick"];
 /// The steps that `all` omits, because other steps run the same tests.
 const REPEATED: [&str; 3] = ["quick", "long", "template-all"];
 
-/// The lint that `all` omits to save time. The scheduled workflow runs it.
-const SCHEDULED_LINT: &str = "docs";
+/// The lints that `all` omits, because each checks the whole workspace again. The workflow runs them in a parallel job.
+const SEPARATE_LINTS: [&str; 2] = ["clippy", "docs"];
 
 /// Runs the quick tier, `all`, or the named steps, and prints the failures and the time of each step.
 ///
@@ -101,7 +101,7 @@ fn run_steps(names: &[String]) -> Result<ExitCode> {
     for name in names.iter().filter(|name| *name != "all") {
         find(name)?;
     }
-    let is_in_all = |step: &Step| !REPEATED.contains(&step.name) && step.name != SCHEDULED_LINT;
+    let is_in_all = |step: &Step| !REPEATED.contains(&step.name) && !SEPARATE_LINTS.contains(&step.name);
     let is_chosen = |step: &Step| match names {
         [] => QUICK.contains(&step.name),
         _ => names.iter().any(|name| name == step.name || (name == "all" && is_in_all(step))),
@@ -133,10 +133,10 @@ fn run_steps(names: &[String]) -> Result<ExitCode> {
             .map(|step| step.name)
             .collect();
         println!("\nThis was the quick tier. Skipped steps: {}.", others.join(", "));
-        println!("`./test all` runs all but `{SCHEDULED_LINT}`, and `./test STEP` runs one.");
+        println!("`./test all` runs all but {}, and `./test STEP` runs one.", SEPARATE_LINTS.join(" and "));
     } else if names == ["all"] {
         println!("\nThe long sweeps ran a part of their seeds. `./test long` runs all of them.");
-        println!("`./test {SCHEDULED_LINT}` checks the API documentation's links.");
+        println!("The native lints did not run. `./test {}` runs them.", SEPARATE_LINTS.join(" "));
     }
     Ok(if results.iter().all(|result| result.has_passed) { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
