@@ -1,14 +1,11 @@
 //! Checks the repository's architecture rules.
 //!
 //! Covers only what the compiler and lints cannot: allowed dependencies between crates and modules, and the
-//! existence of STATUS.md. Long files only get a note. Clocks, hash maps and printing in core and lab are banned by
-//! their `clippy.toml`.
+//! existence of STATUS.md. Clocks, hash maps and printing in core and lab are banned by their `clippy.toml`.
 
 use crate::{cycles, paths};
 use anyhow::{Context as _, Result, bail};
 use serde_json::Value;
-use std::fs;
-use std::path::Path;
 
 /// The workspace crates that each crate may depend on. Unlisted crates are unrestricted.
 const ALLOWED_DEPENDENCIES: [(&str, &[&str]); 24] = [
@@ -64,16 +61,12 @@ const ALLOWED_DEPENDENCIES: [(&str, &[&str]); 24] = [
     ("xtask", &[]),
 ];
 
-/// The advised maximum number of lines in a Rust file. A longer file usually has more than one responsibility.
-const LINES_MAX: usize = 500;
-
 /// Reports all rule violations at once.
 pub fn check() -> Result<()> {
     let metadata = paths::output(&mut paths::cargo(&["metadata", "--locked", "--no-deps", "--format-version", "1"]))?;
     let metadata: Value = serde_json::from_slice(&metadata)?;
     let mut broken = forbidden_dependencies(&metadata)?;
     broken.extend(cycles::find(&paths::root())?);
-    note_long_files(&paths::root())?;
     if !paths::root().join("STATUS.md").exists() {
         broken.push("STATUS.md is missing: it lists what exists and what does not".into());
     }
@@ -98,25 +91,6 @@ fn forbidden_dependencies(metadata: &Value) -> Result<Vec<String>> {
         }
     }
     Ok(broken)
-}
-
-fn note_long_files(dir: &Path) -> Result<()> {
-    for entry in fs::read_dir(dir)? {
-        let path = entry?.path();
-        let name = path.file_name().unwrap_or_default();
-        if path.is_dir() {
-            if name != "target" && name != "node_modules" && name != ".git" {
-                note_long_files(&path)?;
-            }
-        } else if path.extension().is_some_and(|end| end == "rs") {
-            let lines = fs::read_to_string(&path)?.lines().count();
-            let file = path.strip_prefix(paths::root())?.to_string_lossy();
-            if lines > LINES_MAX {
-                println!("note: {file} has {lines} lines; consider splitting it by responsibility");
-            }
-        }
-    }
-    Ok(())
 }
 
 #[cfg(test)]
