@@ -78,7 +78,7 @@ export const scenarios = () =>
     return page(`scenarios/${id}.html`, undefined, `# ${plain(title)}`, plain(about), figure, fence("toml", toml));
   });
 
-const witnessFiles = list("tests/scenarios/witness", ".toml");
+const witnessFiles = list("scenarios/witness", ".toml");
 
 /** Returns every rule with its doc comment and its witness file, if it has one. */
 function definedRules() {
@@ -106,7 +106,7 @@ export function rules() {
     table(["rule", "what it says", "protects"], all.filter((rule) => groupOf(rule) === group).map(row)),
   ]);
   const intro = "A scenario can switch each rule off. Follow a link to watch a run that fails without the rule.";
-  return page("rules/index.html", "tests/scenarios/witness", "# List of rules", intro, groups);
+  return page("rules/index.html", "scenarios/witness", "# List of rules", intro, groups);
 }
 
 export function witnesses() {

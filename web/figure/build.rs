@@ -9,7 +9,7 @@ use std::{env, fs};
 use quorumscope_lesson::Lesson;
 
 /// The directories of the built-in scenarios. A scenario's id is its file stem.
-const SCENARIOS: [&str; 2] = ["scenarios", "../../tests/scenarios"];
+const SCENARIOS: [&str; 2] = ["scenarios", "../../scenarios"];
 
 fn main() -> Result<(), Box<dyn Error>> {
     println!("cargo::rerun-if-changed=build.rs");

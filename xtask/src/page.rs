@@ -157,7 +157,7 @@ fn stage_laboratory(modules: &Path, build: Build, out: &Path) -> Result<PathBuf>
     }
     fs::write(staging.join("index.html"), index)?;
     // The page fetches a rule's witness scenario if its own search finds no failing run.
-    paths::copy_files(&paths::root().join("tests/scenarios/witness"), &staging.join("laboratory/witness"), |_| true)?;
+    paths::copy_files(&paths::root().join("scenarios/witness"), &staging.join("laboratory/witness"), |_| true)?;
     handlers::extract(&staging.join(CODE))?;
     bind(&modules.join("quorumscope-web.wasm"), PAGE, build, &staging.join("laboratory"))?;
     Ok(staging)

@@ -41,7 +41,7 @@ fn test_dir(name: &str) -> PathBuf {
 }
 
 fn scenarios() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/scenarios")
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../scenarios")
 }
 
 fn shipped(name: &str) -> String {

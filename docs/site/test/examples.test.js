@@ -13,7 +13,7 @@ test.beforeAll(() => {
   rmSync(cwd, { recursive: true, force: true });
   mkdirSync(join(cwd, "node_modules"), { recursive: true });
   symlinkSync(join(root, "target/package"), join(cwd, "node_modules/quorumscope"));
-  symlinkSync(join(root, "tests"), join(cwd, "tests"));
+  for (const dir of ["scenarios", "tests"]) symlinkSync(join(root, dir), join(cwd, dir));
 });
 
 const MATRIX = read("wasm/package/matrix/generators.mjs") + read("wasm/package/matrix/runtimes.mjs");

@@ -75,9 +75,9 @@ fn checker_detects_framing_without_signature_checks() {
 #[test]
 fn folded_convictions_match_simulator_state() {
     let scenarios = [
-        include_str!("../../../tests/scenarios/pbft-convicted.toml"),
-        include_str!("../../../tests/scenarios/hotstuff-convicted.toml"),
-        include_str!("../../../tests/scenarios/hybrid-convicted.toml"),
+        include_str!("../../../scenarios/pbft-convicted.toml"),
+        include_str!("../../../scenarios/hotstuff-convicted.toml"),
+        include_str!("../../../scenarios/hybrid-convicted.toml"),
     ];
     for text in scenarios {
         let mut run = Run::new(&Scenario::from_toml(text).expect("valid scenario")).expect("valid scenario");

@@ -222,7 +222,7 @@ mod tests {
 
     #[test]
     fn compare_and_swap_acquires_lock() {
-        let text = include_str!("../../../tests/scenarios/compare-and-swap.toml");
+        let text = include_str!("../../../scenarios/compare-and-swap.toml");
         let scenario = Scenario::from_toml(text).expect("it is a scenario");
         let mut run = Run::new(&scenario).expect("it can run");
         run.run_to_end();
@@ -236,7 +236,7 @@ mod tests {
 
     #[test]
     fn overlapping_reads_stay_within_search_budget() {
-        let text = include_str!("../../../tests/scenarios/overlapping-reads.toml");
+        let text = include_str!("../../../scenarios/overlapping-reads.toml");
         let scenario = Scenario::from_toml(text).expect("it is a scenario");
         for seed in sweep::seeds(0..40) {
             let outcome = explore(&Scenario { seed, ..scenario.clone() }).expect("it can run");

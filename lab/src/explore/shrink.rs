@@ -342,7 +342,7 @@ mod tests {
 
     #[test]
     fn shrunk_run_ends_at_non_linearizable_response() {
-        let witness = include_str!("../../../tests/scenarios/witness/exactly-once.toml");
+        let witness = include_str!("../../../scenarios/witness/exactly-once.toml");
         let scenario = Scenario::from_toml(witness).expect("a scenario");
         let mut shrunk = shrink(&scenario, property::LINEARIZABILITY).scenario;
         assert!(shrunk.until < scenario.until);
@@ -368,7 +368,7 @@ mod tests {
     /// Without the step that heals the client's links, progress would also fail, but not because of the rule.
     #[test]
     fn shrunk_liveness_failure_leaves_no_new_faults() {
-        let witness = include_str!("../../../tests/scenarios/witness/hotstuff-timeout-certificates.toml");
+        let witness = include_str!("../../../scenarios/witness/hotstuff-timeout-certificates.toml");
         let noise = "[[step]]\nat = \"2s\"\nduplication = 0.1\n[[step]]\nat = \"3s\"\nduplication = 0\n\n[[expect]]";
         let text = witness.replace("[[expect]]", noise);
         let scenario =

@@ -170,7 +170,7 @@ fn bft_clients_must_read_through_log() {
 /// checker compares by index across all phases, whichever node decided first, so a run without violations shows this.
 #[test]
 fn hybrid_commits_survive_switch_to_pbft() {
-    let text = include_str!("../../../tests/scenarios/hybrid-under-attack.toml");
+    let text = include_str!("../../../scenarios/hybrid-under-attack.toml");
     let mut run = Run::new(&Scenario::from_toml(text).expect("a scenario")).expect("valid scenario");
     let decided = |run: &Run| {
         let entries = (1..).map_while(|index| run.simulation().decided_entry(LogIndex(index)).cloned());
@@ -197,7 +197,7 @@ fn hybrid_commits_survive_switch_to_pbft() {
 /// PBFT with four nodes tolerates one Byzantine node. Two can violate agreement.
 #[test]
 fn two_byzantine_nodes_of_four_violate_agreement() {
-    let two = include_str!("../../../tests/scenarios/pbft-two-liars.toml");
+    let two = include_str!("../../../scenarios/pbft-two-liars.toml");
     let run = played(two);
     assert!(run.succeeded(), "{:?}", run.expectations());
     assert!(run.simulation().violations().iter().any(|violation| violation.property == AGREEMENT));

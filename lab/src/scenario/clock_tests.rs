@@ -4,7 +4,7 @@ use quorumscope_core::rules::Rule;
 
 use super::{ProtocolName, Run, Scenario};
 
-const WRONG_CLOCK: &str = include_str!("../../../tests/scenarios/wrong-clock.toml");
+const WRONG_CLOCK: &str = include_str!("../../../scenarios/wrong-clock.toml");
 
 fn run(text: &str, protocol: ProtocolName, rules_off: &[Rule]) -> Run {
     let nodes = if protocol.signs() { "nodes = 4" } else { "nodes = 3" };
@@ -33,17 +33,17 @@ fn one_wrong_clock_is_outvoted() {
 
 #[test]
 fn first_session_survives_three_idle_days() {
-    holds_under_every_protocol(include_str!("../../../tests/scenarios/weekend.toml"));
+    holds_under_every_protocol(include_str!("../../../scenarios/weekend.toml"));
 }
 
 #[test]
 fn keys_expire_after_clocks_jump_back() {
-    holds_under_every_protocol(include_str!("../../../tests/scenarios/clocks-jump-back.toml"));
+    holds_under_every_protocol(include_str!("../../../scenarios/clocks-jump-back.toml"));
 }
 
 #[test]
 fn idle_cluster_expires_keys_after_clocks_jump_ahead() {
-    holds_under_every_protocol(include_str!("../../../tests/scenarios/clocks-jump-ahead.toml"));
+    holds_under_every_protocol(include_str!("../../../scenarios/clocks-jump-ahead.toml"));
 }
 
 #[test]
@@ -73,7 +73,7 @@ fn failing_byzantine_protocols(text: &str) -> Vec<ProtocolName> {
 /// A proposal that was in flight for longer than the clock tolerance is not a lie about the time.
 #[test]
 fn byzantine_protocols_commit_despite_long_delays() {
-    assert_eq!(failing_byzantine_protocols(include_str!("../../../tests/scenarios/late-messages.toml")), []);
+    assert_eq!(failing_byzantine_protocols(include_str!("../../../scenarios/late-messages.toml")), []);
 }
 
 #[test]

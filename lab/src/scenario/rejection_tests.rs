@@ -114,7 +114,7 @@ fn protocol_role_names_match_honest_run() {
 
 #[test]
 fn convicted_nobody_fails_after_conviction() {
-    let text = include_str!("../../../tests/scenarios/pbft-convicted.toml");
+    let text = include_str!("../../../scenarios/pbft-convicted.toml");
     let scenario = Scenario::from_toml(text).expect("a scenario");
     let end = scenario.until.0;
     let expect = format!("\n[[expect]]\nat = \"{end}us\"\nconvicted = \"nobody\"\n");

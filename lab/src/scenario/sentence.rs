@@ -196,7 +196,7 @@ mod tests {
 
     #[test]
     fn expectations_format_as_sentences() {
-        let told = sentences(include_str!("../../../tests/scenarios/pbft-members.toml"));
+        let told = sentences(include_str!("../../../scenarios/pbft-members.toml"));
         assert_eq!(told[0], "At 1900 ms: according to n1, n2, n3, the voters are n1, n2, n3, n4.");
         assert!(told[1].starts_with("By 4 s: ") && told[1].contains("x is “1” on n5"), "{}", told[1]);
         assert!(
@@ -205,20 +205,20 @@ mod tests {
             told[2]
         );
         assert_eq!(told.last().expect("the list is not empty"), "At all times: no invariant is violated.");
-        let broken = sentences(include_str!("../../../tests/scenarios/pbft-two-liars.toml"));
+        let broken = sentences(include_str!("../../../scenarios/pbft-two-liars.toml"));
         assert!(broken.iter().any(|text| text == "At 6 s: “agreement” is violated."), "{broken:?}");
     }
 
     #[test]
     fn sentences_contain_no_toml_syntax() {
         for scenario in [
-            include_str!("../../../tests/scenarios/members.toml"),
-            include_str!("../../../tests/scenarios/fast-path.toml"),
-            include_str!("../../../tests/scenarios/unknown-outcome.toml"),
-            include_str!("../../../tests/scenarios/snapshot.toml"),
-            include_str!("../../../tests/scenarios/reads.toml"),
-            include_str!("../../../tests/scenarios/leader-lost.toml"),
-            include_str!("../../../tests/scenarios/hybrid-convicted.toml"),
+            include_str!("../../../scenarios/members.toml"),
+            include_str!("../../../scenarios/fast-path.toml"),
+            include_str!("../../../scenarios/unknown-outcome.toml"),
+            include_str!("../../../scenarios/snapshot.toml"),
+            include_str!("../../../scenarios/reads.toml"),
+            include_str!("../../../scenarios/leader-lost.toml"),
+            include_str!("../../../scenarios/hybrid-convicted.toml"),
         ] {
             for told in sentences(scenario) {
                 let of_a_file = ['{', '}', '[', ']', '"', '_'].iter().any(|sign| told.contains(*sign));

@@ -210,7 +210,7 @@ mod tests {
     use crate::scenario::{Run, Scenario};
     use quorumscope_core::types::Time;
 
-    const MEMBERS: &str = include_str!("../../../tests/scenarios/members.toml");
+    const MEMBERS: &str = include_str!("../../../scenarios/members.toml");
 
     fn view_at(milliseconds: u64) -> View {
         let scenario = Scenario::from_toml(MEMBERS).expect("it is a scenario");

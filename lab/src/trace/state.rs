@@ -99,20 +99,20 @@ mod tests {
 
     #[test]
     fn state_shows_keys_until_they_expire() {
-        let ttl = include_str!("../../../tests/scenarios/ttl.toml");
+        let ttl = include_str!("../../../scenarios/ttl.toml");
         assert_eq!(rows(ttl, 1_500), vec![vec![row("x", "1"), row("y", "2")]; 3]);
         assert_eq!(rows(ttl, 2_900), vec![vec![row("y", "2")]; 3]);
     }
 
     #[test]
     fn state_replays_with_preopened_sessions() {
-        let paxos = include_str!("../../../tests/scenarios/paxos-single-decree.toml");
+        let paxos = include_str!("../../../scenarios/paxos-single-decree.toml");
         assert_eq!(rows(paxos, 200), vec![vec![row("x", "1")]; 3]);
     }
 
     #[test]
     fn state_includes_entries_compacted_into_snapshot() {
-        let snapshot = include_str!("../../../tests/scenarios/snapshot.toml");
+        let snapshot = include_str!("../../../scenarios/snapshot.toml");
         let all = rows(snapshot, 7_900);
         assert_eq!(all.len(), 3);
         assert!(all.iter().all(|rows| rows.contains(&row("z", "while n3 was down"))));
@@ -120,7 +120,7 @@ mod tests {
 
     #[test]
     fn edge_shows_only_subscribed_keys() {
-        let edge = include_str!("../../../tests/scenarios/edge.toml");
+        let edge = include_str!("../../../scenarios/edge.toml");
         let cart = [row("cart/1", "apple"), row("cart/2", "pear")];
         let whole = [cart.as_slice(), &[row("user", "bob")]].concat();
         assert_eq!(rows(edge, 2_900), [whole.clone(), whole.clone(), whole, cart.to_vec()]);
@@ -130,10 +130,10 @@ mod tests {
 
     #[test]
     fn workflow_and_cluster_states_list_named_rows() {
-        let workflow = rows(include_str!("../../../tests/scenarios/workflow.toml"), 4_900);
+        let workflow = rows(include_str!("../../../scenarios/workflow.toml"), 4_900);
         let case = ["c1", "c1/policies", "c1/overlays", "c1/owner"].map(String::from);
         assert_eq!(workflow[0].iter().map(|(name, _)| name.clone()).collect::<Vec<_>>(), case);
-        let cluster = rows(include_str!("../../../tests/scenarios/cluster-state.toml"), 4_900);
+        let cluster = rows(include_str!("../../../scenarios/cluster-state.toml"), 4_900);
         assert!(cluster[0].contains(&row("epoch", "2")) && cluster[0].contains(&row("setting/size", "big v1")));
         assert!(cluster[0].contains(&row("node/b", "zone-2 0/8 slashed 3 quarantined lied")));
     }

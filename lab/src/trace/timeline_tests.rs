@@ -124,7 +124,7 @@ fn drop_oldest_adds_gap_and_preserves_views() {
 
 #[test]
 fn hybrid_switch_mark_follows_its_record() {
-    let timeline = played(include_str!("../../../tests/scenarios/hybrid-under-attack.toml"), 5_000_000);
+    let timeline = played(include_str!("../../../scenarios/hybrid-under-attack.toml"), 5_000_000);
     let switches: Vec<_> = timeline.marks().iter().filter(|mark| mark.kind == MarkKind::Switch).collect();
     assert!(switches.len() >= 3, "{switches:?}");
     for mark in switches {
@@ -147,10 +147,10 @@ fn played(toml: &str, until: u64) -> Timeline {
 #[test]
 fn new_epoch_gets_exactly_one_mark() {
     for (toml, until) in [
-        (include_str!("../../../tests/scenarios/pbft-members.toml"), 9_000_000),
-        (include_str!("../../../tests/scenarios/hotstuff-members.toml"), 9_000_000),
-        (include_str!("../../../tests/scenarios/pbft-replaces-convicted.toml"), 9_000_000),
-        (include_str!("../../../tests/scenarios/hybrid-members.toml"), 18_000_000),
+        (include_str!("../../../scenarios/pbft-members.toml"), 9_000_000),
+        (include_str!("../../../scenarios/hotstuff-members.toml"), 9_000_000),
+        (include_str!("../../../scenarios/pbft-replaces-convicted.toml"), 9_000_000),
+        (include_str!("../../../scenarios/hybrid-members.toml"), 18_000_000),
     ] {
         let mut timeline = played(toml, until);
         let marks: Vec<_> = timeline.marks().iter().copied().filter(|mark| mark.kind == MarkKind::Epoch).collect();
@@ -176,7 +176,7 @@ fn new_epoch_gets_exactly_one_mark() {
 
 #[test]
 fn restarted_primary_of_past_view_is_not_leader() {
-    let mut timeline = played(include_str!("../../../tests/scenarios/pbft-silent-primary.toml"), 4_200_000);
+    let mut timeline = played(include_str!("../../../scenarios/pbft-silent-primary.toml"), 4_200_000);
     let restarts: Vec<_> = timeline.marks().iter().copied().filter(|mark| mark.kind == MarkKind::Restart).collect();
     let [restart] = restarts.as_slice() else { panic!("{restarts:?}") };
     let crash = timeline.marks().iter().find(|mark| mark.kind == MarkKind::Crash).expect("n1 crashes");

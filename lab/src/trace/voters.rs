@@ -110,14 +110,14 @@ mod tests {
     #[test]
     fn warning_appears_only_above_f() {
         for toml in [
-            include_str!("../../../tests/scenarios/hybrid-members.toml"),
-            include_str!("../../../tests/scenarios/pbft-replaces-convicted.toml"),
+            include_str!("../../../scenarios/hybrid-members.toml"),
+            include_str!("../../../scenarios/pbft-replaces-convicted.toml"),
         ] {
             let told = told(toml);
             let [(_, false, begun)] = told.as_slice() else { panic!("{told:?}") };
             assert!(begun.ends_with("; up to 1 may be faulty"), "{begun}");
         }
-        let many = told(include_str!("../../../tests/scenarios/pbft-two-liars.toml"));
+        let many = told(include_str!("../../../scenarios/pbft-two-liars.toml"));
         assert_eq!(many.iter().filter(|(_, too_many, _)| *too_many).count(), 1, "{many:?}");
     }
 }

@@ -1,6 +1,6 @@
 //! Regression tests for bugs that explorations found.
 //!
-//! Each file in `scenarios/found` is a run that failed before its bug was fixed.
+//! Each file in `tests/scenarios/found` is a run that failed before its bug was fixed.
 //! Unlike a seed, a file stays valid when the order of random choices changes.
 
 use std::path::PathBuf;

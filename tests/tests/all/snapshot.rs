@@ -7,7 +7,7 @@ use quorumscope_lab::scenario::{Run, Scenario, StepCommand};
 use quorumscope_lab::view::View;
 
 fn scenario() -> Scenario {
-    let path = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("scenarios/snapshot.toml");
+    let path = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../scenarios/snapshot.toml");
     let text = std::fs::read_to_string(&path).expect("the scenario exists");
     Scenario::from_toml(&text).expect("the input is readable")
 }

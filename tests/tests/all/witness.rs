@@ -12,7 +12,7 @@ use quorumscope_lab::check::property;
 use quorumscope_lab::scenario::{Fact, LINEARIZABILITY_BUDGET, ProtocolName, Run, Scenario};
 
 fn witness_dir() -> PathBuf {
-    PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("scenarios/witness")
+    PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../scenarios/witness")
 }
 
 /// The witness's file name. Rules of protocols other than Raft are prefixed with the protocol's name.

@@ -71,7 +71,7 @@ pub static CLASSICS: [BuiltInScenario; 8] = [
         "A split vote|tie|random timeout|livelock",
         0,
         &["Two nodes request votes at once. What breaks the tie?", "Try other seeds: who wins the next term?"],
-        include_str!("../../../tests/scenarios/split-vote.toml"),
+        include_str!("../../../scenarios/split-vote.toml"),
     ),
     shown(
         "cut-off-leader",
@@ -100,7 +100,7 @@ pub static CLASSICS: [BuiltInScenario; 8] = [
         "A node comes back after the log is gone|log compaction|InstallSnapshot",
         4_000,
         &["n3 is about to restart, but the entries that it needs have been compacted. What does the leader send?"],
-        include_str!("../../../tests/scenarios/snapshot.toml"),
+        include_str!("../../../scenarios/snapshot.toml"),
     ),
     shown(
         "pbft-two-faced-primary",
@@ -111,7 +111,7 @@ pub static CLASSICS: [BuiltInScenario; 8] = [
             "The primary is about to propose Ann's booking to n2 and n3, and Bob's to n4. Which one gets a quorum?",
             "Select n1 later: what evidence is there against it?",
         ],
-        include_str!("../../../tests/scenarios/pbft-two-faced-primary.toml"),
+        include_str!("../../../scenarios/pbft-two-faced-primary.toml"),
     ),
     shown(
         "paxos-single-decree",
@@ -122,7 +122,7 @@ pub static CLASSICS: [BuiltInScenario; 8] = [
             "A client is about to send x = 1 to n1. What does each acceptor store in each phase?",
             "Crash n1 before the value is chosen, then make n2 time out. What do the promises report?",
         ],
-        include_str!("../../../tests/scenarios/paxos-single-decree.toml"),
+        include_str!("../../../scenarios/paxos-single-decree.toml"),
     ),
 ];
 

@@ -29,7 +29,7 @@ const HURRIED: World = World { slices: 1, fetch: from_disk };
 const PATIENT: World = World { slices: 6, fetch: from_disk };
 
 fn from_disk(address: &str) -> Option<String> {
-    std::fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/scenarios").join(address)).ok()
+    std::fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("../scenarios").join(address)).ok()
 }
 
 /// Opens the laboratory with a `#without=` link, as the documentation does.

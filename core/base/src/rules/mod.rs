@@ -2,7 +2,7 @@
 //!
 //! Every rule is a named switch that is on by default. The web page and the lessons use the switches to break a
 //! protocol on purpose, and tests use them to show that the checkers detect the result. The native node uses [`AllOn`],
-//! whose checks are constants and cost nothing. Witness scenarios are in `tests/scenarios/witness/<rule>.toml`.
+//! whose checks are constants and cost nothing. Witness scenarios are in `scenarios/witness/<rule>.toml`.
 
 mod clocks;
 mod epoch;

@@ -1,6 +1,6 @@
 //! The safety and liveness rules of Multi-Paxos, which the laboratory can disable individually.
 //!
-//! Each has a witness in `tests/scenarios/witness`.
+//! Each has a witness in `scenarios/witness`.
 
 super::rules! {
     /// An acceptor stores its promise before it sends Promise (§2.5).

@@ -30,7 +30,7 @@ fn boards(scenario: &Scenario) -> Vec<Table> {
 
 #[test]
 fn instance_is_chosen_before_any_node_learns() {
-    let text = include_str!("../../../../tests/scenarios/paxos-chosen-unknown.toml");
+    let text = include_str!("../../../../scenarios/paxos-chosen-unknown.toml");
     let boards = boards(&Scenario::from_toml(text).expect("a scenario"));
     let mut states: Vec<_> = boards.iter().map(|table| table.columns[0].state.as_str()).collect();
     states.dedup();
@@ -39,7 +39,7 @@ fn instance_is_chosen_before_any_node_learns() {
 
 #[test]
 fn equal_values_in_different_ballots_stay_unchosen() {
-    let text = include_str!("../../../../tests/scenarios/witness/paxos-count-one-ballot.toml");
+    let text = include_str!("../../../../scenarios/witness/paxos-count-one-ballot.toml");
     let scenario = Scenario::from_toml(text).expect("a scenario");
     let table = boards(&Scenario { rules_off: vec![], until: Time(390_000), ..scenario }).pop().expect("a board");
     let cells: Vec<_> = table.rows.iter().map(|row| row.cells[0].text.as_str()).collect();
@@ -63,8 +63,7 @@ fn explanations_are_complete_and_never_cite_raft() {
 #[test]
 fn event_list_says_chosen_not_committed() {
     let records = records(
-        &Scenario::from_toml(include_str!("../../../../tests/scenarios/paxos-chosen-unknown.toml"))
-            .expect("a scenario"),
+        &Scenario::from_toml(include_str!("../../../../scenarios/paxos-chosen-unknown.toml")).expect("a scenario"),
     );
     let lines = records.iter().filter_map(|record| narrate::line(record, ProtocolName::Paxos, |_| None));
     let lines: Vec<String> = lines.map(|line| line.text).collect();

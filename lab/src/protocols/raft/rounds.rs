@@ -82,7 +82,7 @@ mod tests {
     use crate::scenario::{Run, Scenario};
     use crate::trace::timeline::Timeline;
 
-    const CHECK_QUORUM: &str = include_str!("../../../../tests/scenarios/check-quorum.toml");
+    const CHECK_QUORUM: &str = include_str!("../../../../scenarios/check-quorum.toml");
 
     fn rounds_at(milliseconds: u64) -> (LeaderRounds, View) {
         let scenario = Scenario::from_toml(CHECK_QUORUM).expect("it is a scenario");

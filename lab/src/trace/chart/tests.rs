@@ -8,11 +8,11 @@ use crate::trace::lanes::FlightEnd;
 use crate::trace::timeline::{MarkKind, Timeline};
 use crate::trace::view_model::Glyph;
 
-const PBFT: &str = include_str!("../../../../tests/scenarios/pbft-silent-primary.toml");
-const DUEL: &str = include_str!("../../../../tests/scenarios/paxos-duelling-proposers.toml");
-const HYBRID: &str = include_str!("../../../../tests/scenarios/hybrid-calm.toml");
-const HOTSTUFF: &str = include_str!("../../../../tests/scenarios/hotstuff-silent-leader.toml");
-const RAFT: &str = include_str!("../../../../tests/scenarios/leader-lost.toml");
+const PBFT: &str = include_str!("../../../../scenarios/pbft-silent-primary.toml");
+const DUEL: &str = include_str!("../../../../scenarios/paxos-duelling-proposers.toml");
+const HYBRID: &str = include_str!("../../../../scenarios/hybrid-calm.toml");
+const HOTSTUFF: &str = include_str!("../../../../scenarios/hotstuff-silent-leader.toml");
+const RAFT: &str = include_str!("../../../../scenarios/leader-lost.toml");
 
 fn timeline(toml: &str, until_ms: u64) -> Timeline {
     let mut run = Run::new(&Scenario::from_toml(toml).expect("it can be read")).expect("it can run");

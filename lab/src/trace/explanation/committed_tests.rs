@@ -40,7 +40,7 @@ fn support_is_bare_majority_at_commit_time() {
 
 #[test]
 fn pbft_explanation_names_commit_quorum() {
-    let run = run(include_str!("../../../../tests/scenarios/pbft-silent-primary.toml"));
+    let run = run(include_str!("../../../../scenarios/pbft-silent-primary.toml"));
     let sentence = told(&run, 2, 1);
     let start = "Entry 1 (view 0) is committed: n2 has commits for sequence number 1 in view 0 from ";
     assert!(sentence.starts_with(start) && sentence.ends_with("; a quorum is 3."), "{sentence}");

@@ -10,7 +10,7 @@ use crate::scenario::{ProtocolName, Run, Scenario};
 use crate::trace::narrate;
 use crate::trace::timeline::Timeline;
 
-const SCENARIO: &str = include_str!("../../../../tests/scenarios/hybrid-convicted.toml");
+const SCENARIO: &str = include_str!("../../../../scenarios/hybrid-convicted.toml");
 
 /// Whether the text contains a number so large that it must be a later instance's raw term. Sentences never contain log
 /// times.

@@ -51,7 +51,7 @@ fn raft_change_explains_fault_timeout_and_votes() {
 
 #[test]
 fn pbft_change_explains_view_change_reason() {
-    let sentence = told(include_str!("../../../../tests/scenarios/pbft-silent-primary.toml"), 1);
+    let sentence = told(include_str!("../../../../scenarios/pbft-silent-primary.toml"), 1);
     assert!(sentence.starts_with("n1 crashed. "), "{sentence}");
     assert!(sentence.contains(" left view 0 for view 1: a request timed out after "), "{sentence}");
 }

@@ -154,14 +154,14 @@ fn told(records: &[Record], view: &View, node: u32) -> ExplainedRecord {
     explain_role(records.iter().rev(), lookup, view, NodeId(node)).expect("it is told")
 }
 
-const PBFT: &str = include_str!("../../../../tests/scenarios/pbft-members.toml");
-const HOTSTUFF: &str = include_str!("../../../../tests/scenarios/hotstuff-members.toml");
-const HYBRID: &str = include_str!("../../../../tests/scenarios/hybrid-members.toml");
+const PBFT: &str = include_str!("../../../../scenarios/pbft-members.toml");
+const HOTSTUFF: &str = include_str!("../../../../scenarios/hotstuff-members.toml");
+const HYBRID: &str = include_str!("../../../../scenarios/hybrid-members.toml");
 
 /// PBFT §4.4: the view change explains why n2 is primary, not n2's start.
 #[test]
 fn primary_role_cites_view_change() {
-    let (records, view) = until(include_str!("../../../../tests/scenarios/pbft-silent-primary.toml"), 10_000);
+    let (records, view) = until(include_str!("../../../../scenarios/pbft-silent-primary.toml"), 10_000);
     let sentence = told(&records, &view, 2).explanation.sentence;
     assert!(sentence.contains("view 1 with primary n2"), "{sentence}");
 }

@@ -8,10 +8,10 @@ use crate::scenario::{Run, Scenario};
 use crate::trace::timeline::Timeline;
 use crate::view::Liveness;
 
-const PBFT: &str = include_str!("../../../../tests/scenarios/pbft-silent-primary.toml");
-const HYBRID: &str = include_str!("../../../../tests/scenarios/hybrid-calm.toml");
-const HOTSTUFF: &str = include_str!("../../../../tests/scenarios/hotstuff-silent-leader.toml");
-const RAFT: &str = include_str!("../../../../tests/scenarios/leader-lost.toml");
+const PBFT: &str = include_str!("../../../../scenarios/pbft-silent-primary.toml");
+const HYBRID: &str = include_str!("../../../../scenarios/hybrid-calm.toml");
+const HOTSTUFF: &str = include_str!("../../../../scenarios/hotstuff-silent-leader.toml");
+const RAFT: &str = include_str!("../../../../scenarios/leader-lost.toml");
 
 fn timeline(toml: &str, until_ms: u64) -> Timeline {
     let scenario = Scenario::from_toml(toml).expect("the scenario can be read");

@@ -8,11 +8,11 @@ use super::{Board, Grid, Tree, VoteColumn, VoteMark, VoteProgress, board, board_
 use crate::scenario::{Run, Scenario};
 use crate::view::{Liveness, View};
 
-const PBFT: &str = include_str!("../../../../tests/scenarios/pbft-silent-primary.toml");
-const HOTSTUFF: &str = include_str!("../../../../tests/scenarios/hotstuff-silent-leader.toml");
-const CALM: &str = include_str!("../../../../tests/scenarios/hybrid-calm.toml");
-const ATTACK: &str = include_str!("../../../../tests/scenarios/hybrid-under-attack.toml");
-const RAFT: &str = include_str!("../../../../tests/scenarios/reads.toml");
+const PBFT: &str = include_str!("../../../../scenarios/pbft-silent-primary.toml");
+const HOTSTUFF: &str = include_str!("../../../../scenarios/hotstuff-silent-leader.toml");
+const CALM: &str = include_str!("../../../../scenarios/hybrid-calm.toml");
+const ATTACK: &str = include_str!("../../../../scenarios/hybrid-under-attack.toml");
+const RAFT: &str = include_str!("../../../../scenarios/reads.toml");
 
 /// Runs a scenario until `until_ms` and calls `look` with the view after each event.
 fn watch(toml: &str, until_ms: u64, mut look: impl FnMut(&View)) -> View {
@@ -203,8 +203,8 @@ fn raft_has_no_vote_board() {
     assert!(board_kind(&watch(PBFT, 1, |_| {})).is_some());
 }
 
-const LIARS: &str = include_str!("../../../../tests/scenarios/pbft-two-liars.toml");
-const STANDBY: &str = include_str!("../../../../tests/scenarios/hotstuff-members.toml");
+const LIARS: &str = include_str!("../../../../scenarios/pbft-two-liars.toml");
+const STANDBY: &str = include_str!("../../../../scenarios/hotstuff-members.toml");
 
 /// The position, replica, digest and letter of every batch on the board.
 fn letters(view: &View) -> Vec<(String, NodeId, Hash256, Option<char>)> {

@@ -108,7 +108,7 @@ mod tests {
 
     #[test]
     fn conflict_reports_diverging_honest_replicas() {
-        let scenario = include_str!("../../../../tests/scenarios/pbft-two-liars.toml");
+        let scenario = include_str!("../../../../scenarios/pbft-two-liars.toml");
         assert_eq!(conflict(&view(scenario, 900)), None, "nobody lies yet");
         let found = conflict(&view(scenario, 3_000)).expect("they disagree");
         let at = |node| found.at(NodeId(node)).expect("it holds something").text.clone();
@@ -120,7 +120,7 @@ mod tests {
 
     #[test]
     fn agreeing_replicas_have_no_conflict() {
-        let scenario = include_str!("../../../../tests/scenarios/pbft-members.toml");
+        let scenario = include_str!("../../../../scenarios/pbft-members.toml");
         assert_eq!(conflict(&view(scenario, 11_000)), None);
     }
 }

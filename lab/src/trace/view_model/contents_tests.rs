@@ -80,7 +80,7 @@ fn holders_overlap_voters_of_next_leader() {
 
 #[test]
 fn rival_pbft_quorums_share_only_byzantine_nodes() {
-    let views = views(include_str!("../../../../tests/scenarios/pbft-two-liars.toml"));
+    let views = views(include_str!("../../../../scenarios/pbft-two-liars.toml"));
     let violated = views.iter().find(|view| !view.violations.is_empty()).expect("two of four are too many");
     let [one, other] = &node_sets(violated)[..] else { panic!("{:?}", node_sets(violated)) };
     let shared: Vec<_> = one.nodes.iter().filter(|node| other.nodes.contains(node)).collect();

@@ -274,7 +274,7 @@ fn latency_matches_papers_with_fixed_delays() {
 
 #[test]
 fn disabled_rule_diverges_before_violation() {
-    let witness = include_str!("../../../../tests/scenarios/witness/up-to-date-check.toml");
+    let witness = include_str!("../../../../scenarios/witness/up-to-date-check.toml");
     let mut page = at(witness, 0.0);
     let rule = quorumscope_lab::scenario::rule("raft.up-to-date-check").expect("a rule");
     does(&mut page, PairAction::Open(CompareWith::Rule(rule)));

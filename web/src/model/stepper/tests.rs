@@ -28,7 +28,7 @@ fn switch() -> Rule {
 
 /// Stops where n3, whose log conflicts, is about to reject an `AppendEntries` from n2.
 fn at_rejection() -> Page {
-    let witness = Document::from(include_str!("../../../../tests/scenarios/witness/consistency-check.toml"));
+    let witness = Document::from(include_str!("../../../../scenarios/witness/consistency-check.toml"));
     let mut page = Page::open();
     page.run(Action::Open { scenario: witness.with_rule(switch(), true).unwrap(), at: Some(0.0) });
     page.run(Action::Step(StepAction::RunUntil(CHECK)));

@@ -6,7 +6,7 @@ use super::*;
 use crate::source::targeted_search::{SearchProgress, SearchRequest, Searcher, WITH_SHORT_WITNESS, witness_address};
 
 fn witness(rule: Rule) -> Counterexample {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/scenarios");
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../scenarios");
     let scenario = std::fs::read_to_string(path.join(witness_address(rule).expect("a witness"))).expect("a file");
     match Searcher::default().handle(SearchRequest::Witness { rule: rule.name().into(), scenario }).progress {
         SearchProgress::Found(found) => found,

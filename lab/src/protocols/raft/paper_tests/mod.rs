@@ -99,8 +99,8 @@ fn generated(seed: u64) -> Scenario {
 /// A conflict with a committed entry, a snapshot that the log already covers, and a hung disk without a successor or
 /// without a commit.
 fn rare_cases() -> [Scenario; 4] {
-    let conflict = include_str!("../../../../../tests/scenarios/witness/commit-verified-prefix.toml");
-    let snapshot = include_str!("../../../../../tests/scenarios/witness/snapshot-keeps-newer-log.toml");
+    let conflict = include_str!("../../../../../scenarios/witness/commit-verified-prefix.toml");
+    let snapshot = include_str!("../../../../../scenarios/witness/snapshot-keeps-newer-log.toml");
     let hung_disk = r#"
         protocol = "raft"
         nodes = 3

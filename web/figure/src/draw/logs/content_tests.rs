@@ -97,7 +97,7 @@ fn unverified_snapshot_shows_no_state() {
 
 #[test]
 fn edge_snapshot_shows_only_subscribed_keys() {
-    let mut timeline = played(include_str!("../../../../../tests/scenarios/edge.toml"), 6_000);
+    let mut timeline = played(include_str!("../../../../../scenarios/edge.toml"), 6_000);
     for (ms, value) in [(1_900, "cart/1=apple"), (6_000, "user=bob")] {
         let view = timeline.view_at(timeline.position_at(Time(ms * 1_000)));
         assert_eq!(view.snapshots.of_node(&view.nodes[&NodeId(4)]).expect(value).values, [value]);
