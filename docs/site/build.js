@@ -27,7 +27,7 @@ const files = `${reference.repository}/blob/main/`;
 const APPLICATIONS = {
   "web/index.html": "",
   "web/static/analysis.html": "analysis.html",
-  "web/static/map.html": "map.html",
+  "federation/map/static/map.html": "map.html",
 };
 
 /** Converts a link between repository files into a relative link within the site. "/" is the site's root. */

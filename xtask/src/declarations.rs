@@ -1,7 +1,7 @@
 //! Generates the TypeScript declarations of the wasm modules, against which `tsc` checks the scripts.
 //!
-//! `target/declarations` mirrors the source tree, so a script's import of its bindings resolves to their declarations
-//! (`rootDirs` in `web/tsconfig.json`).
+//! `target/declarations` mirrors the built page and, for the package, the source tree. So a script's import of its
+//! bindings resolves to their declarations (`rootDirs` in `web/tsconfig.json`).
 
 use crate::{package, page, paths, tools};
 use anyhow::Result;
@@ -10,12 +10,12 @@ use std::path::Path;
 
 /// The file name of each module of the page, and the path under which the scripts import its bindings.
 const PAGE_MODULES: [(&str, &str); 7] = [
-    ("quorumscope-web", "web/static/laboratory/quorumscope_web"),
-    ("quorumscope_traces", "web/static/laboratory/quorumscope_traces"),
-    ("quorumscope_analysis", "web/static/analysis/quorumscope_analysis"),
-    ("map_engine", "web/static/map/map_engine"),
-    ("quorumscope_tab", "web/static/tab/quorumscope_tab"),
-    ("quorumscope_tab_pbft", "web/static/tab/quorumscope_tab_pbft"),
+    ("quorumscope-web", "laboratory/quorumscope_web"),
+    ("quorumscope_traces", "laboratory/quorumscope_traces"),
+    ("quorumscope_analysis", "analysis/quorumscope_analysis"),
+    ("map_engine", "map/map_engine"),
+    ("quorumscope_tab", "tab/quorumscope_tab"),
+    ("quorumscope_tab_pbft", "tab/quorumscope_tab_pbft"),
     ("quorumscope_engine", "engine"),
 ];
 

@@ -5,13 +5,17 @@
 //! assembles the page in a staging directory, so an interrupted build leaves the old page. Read next: `run/`, which
 //! serves each part as soon as it is built.
 //!
-//! The output mirrors `web/static`. Each wasm module and its bindings go into the directory of its page's scripts.
+//! The output merges the directories in [`STATIC_DIRS`]. Each wasm module and its bindings go into the directory of its
+//! page's scripts.
 
 use crate::{element, features, handlers, paths, size, tools};
 use anyhow::{Context as _, Result};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+
+/// The directories whose files the page serves under the same relative paths.
+const STATIC_DIRS: [&str; 2] = ["web/static", "federation/map/static"];
 
 /// The wasm module of the main page.
 const PAGE: &str = "quorumscope_web";
@@ -173,7 +177,10 @@ fn is_page(file: &Path) -> bool {
 }
 
 fn copy_static(to: &Path, is_wanted: fn(&Path) -> bool) -> Result<()> {
-    paths::copy_files(&paths::root().join("web/static"), to, is_wanted)
+    for dir in STATIC_DIRS {
+        paths::copy_files(&paths::root().join(dir), to, is_wanted)?;
+    }
+    Ok(())
 }
 
 /// Whether Node 20 or newer and npm are installed.

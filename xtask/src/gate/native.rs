@@ -70,11 +70,8 @@ impl Group {
                 _ => Self::RealTime,
             };
         }
-        if ["core", "lab", "wasm", "web"].iter().any(|top| dir.starts_with(top)) {
-            Self::Simulated
-        } else {
-            Self::RealTime
-        }
+        let simulated = ["core", "federation/core", "federation/lab", "lab", "wasm", "web"];
+        if simulated.iter().any(|parent| dir.starts_with(parent)) { Self::Simulated } else { Self::RealTime }
     }
 }
 
@@ -390,6 +387,8 @@ mod tests {
         assert_eq!(Group::of(Path::new("core/raft"), "tests::paper::a"), Group::Simulated);
         assert_eq!(Group::of(Path::new("tests"), "parity::a_in_chromium"), Group::RealTime);
         assert_eq!(Group::of(Path::new("tests"), "new::a"), Group::RealTime);
+        assert_eq!(Group::of(Path::new("federation/lab"), "a"), Group::Simulated);
+        assert_eq!(Group::of(Path::new("federation/new"), "a"), Group::RealTime);
         assert_eq!(Group::of(Path::new("webhooks"), "a"), Group::RealTime);
     }
 

@@ -26,7 +26,7 @@ fn count(cluster: &Cluster, name: &str) -> Value {
 #[test]
 fn effects_run_exactly_once_despite_host_crashes() {
     let mut cluster = launch(3);
-    fs::write(cluster.sandbox.dir.join("own.wat"), include_str!("../../../../core/federation/agents/relay.wat"))
+    fs::write(cluster.sandbox.dir.join("own.wat"), include_str!("../../../../federation/core/agents/relay.wat"))
         .unwrap();
     retry(&cluster, "agent run own.wat");
     retry(&cluster, "agent run counter");

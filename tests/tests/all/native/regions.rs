@@ -42,7 +42,7 @@ fn move_to(cluster: &Cluster, global: &mut AgentClient, region: &str) {
 fn agents_survive_outage_of_other_level() {
     let plan = federation::regions(&binary(), "--latency 5ms").with("NODE_SEGMENT_BYTES", 1 << 20);
     let mut cluster = Cluster::launch(plan.with("CONSENSUS_SNAPSHOT_THRESHOLD", 16));
-    fs::write(cluster.sandbox.dir.join("visits.wat"), include_str!("../../../../core/federation/agents/counter.wat"))
+    fs::write(cluster.sandbox.dir.join("visits.wat"), include_str!("../../../../federation/core/agents/counter.wat"))
         .unwrap();
 
     // The voter of us is full, so a global agent runs there on a node that no gateway's configuration lists.

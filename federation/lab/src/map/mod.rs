@@ -2,8 +2,8 @@
 //!
 //! A [`Run`] is either a [`Map`] of agents or a run of [`shards`]. Each user action appends a step to the scenario's
 //! text, so the text always reproduces the run. [`scene`] describes one instant, and [`history`] explains how it came
-//! about. Neither deals with pixels; `web/static/map/` does the drawing. All times returned by this module are in
-//! milliseconds.
+//! about. Neither deals with pixels; `federation/map/static/map/` does the drawing. All times returned by this
+//! module are in milliseconds.
 
 pub mod examples;
 pub mod history;

@@ -1,4 +1,4 @@
-// Runs agents on the browser's wasm engine. The imports are those of core/federation/src/agent/wasm.rs, except `send`.
+// Runs agents on the browser's wasm engine. The imports are those of federation/core/src/agent/wasm.rs, except `send`.
 //
 // Instantiation is slow, so each program has one instance, whose memory is reset before each request.
 

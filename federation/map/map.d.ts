@@ -4,7 +4,7 @@
 
 import type { Calls } from "./static/map/worker.js";
 
-// The engine's JSON. lab/federation/src/map/scene.rs documents the fields.
+// The engine's JSON. federation/lab/src/map/scene.rs documents the fields.
 
 export interface Setup {
   name: string;

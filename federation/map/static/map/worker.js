@@ -1,4 +1,4 @@
-// Runs the map's engine (lab/federation) in a worker, so that simulation never delays a frame.
+// Runs the map's engine (federation/lab) in a worker, so that simulation never delays a frame.
 //
 // A request is `[name, agent, ...values]`: a key of `CALLS`, the selected agent's ID, and the arguments. The response
 // has the call's `result` and the run's current state, or an `error`. Only one request is in flight at a time.

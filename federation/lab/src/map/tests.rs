@@ -184,7 +184,8 @@ fn shard_witnesses_violate_their_invariants_on_map() {
 #[expect(clippy::disallowed_methods, reason = "no run reads this file")]
 fn bundled_counter_wasm_matches_source() {
     let root = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
-    let (source, copy) = (root.join("core/federation/agents/counter.wat"), root.join("web/static/map/counter.wasm"));
+    let (source, copy) =
+        (root.join("federation/core/agents/counter.wat"), root.join("federation/map/static/map/counter.wasm"));
     let program = wat::parse_file(source).unwrap();
     if std::env::var_os("BLESS").is_some() {
         std::fs::write(&copy, &program).unwrap();
