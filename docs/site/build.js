@@ -26,7 +26,7 @@ const files = `${reference.repository}/blob/main/`;
 /** Maps an application's source file to its URL, so that a link to the source opens the application. */
 const APPLICATIONS = {
   "web/index.html": "",
-  "web/static/analysis.html": "analysis.html",
+  "analyzer/page/static/analysis.html": "analysis.html",
   "federation/map/static/map.html": "map.html",
 };
 

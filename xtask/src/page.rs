@@ -15,7 +15,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 /// The directories whose files the page serves under the same relative paths.
-const STATIC_DIRS: [&str; 2] = ["web/static", "federation/map/static"];
+const STATIC_DIRS: [&str; 3] = ["web/static", "analyzer/page/static", "federation/map/static"];
 
 /// The wasm module of the main page.
 const PAGE: &str = "quorumscope_web";

@@ -70,7 +70,7 @@ impl Group {
                 _ => Self::RealTime,
             };
         }
-        let simulated = ["core", "federation/core", "federation/lab", "lab", "wasm", "web"];
+        let simulated = ["analyzer", "core", "federation/core", "federation/lab", "lab", "wasm", "web"];
         if simulated.iter().any(|parent| dir.starts_with(parent)) { Self::Simulated } else { Self::RealTime }
     }
 }
@@ -395,7 +395,7 @@ mod tests {
     #[test]
     fn crate_is_found_by_directory_or_package() {
         let members = members().unwrap();
-        for name in ["lab/analysis", "./lab/analysis/", "quorumscope-analysis"] {
+        for name in ["analyzer/core", "./analyzer/core/", "quorumscope-analysis"] {
             assert_eq!(find(&members, name).unwrap().package, "quorumscope-analysis");
         }
     }

@@ -9,11 +9,12 @@ use anyhow::Result;
 use walkdir::{DirEntry, WalkDir};
 
 /// The inputs of the pages and their modules.
-const PAGE: [&str; 17] = [
+const PAGE: [&str; 18] = [
     ".cargo",
     "Cargo.lock",
     "Cargo.toml",
     "rust-toolchain.toml",
+    "analyzer",
     "core",
     "federation/core",
     "federation/lab",

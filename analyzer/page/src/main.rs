@@ -4,7 +4,7 @@
 //! `model` next for the state, `scene` for the geometry, and `parts` for the markup.
 
 mod app;
-#[path = "../../src/parts/icons.rs"]
+#[path = "../../../web/src/parts/icons.rs"]
 #[allow(dead_code, reason = "the laboratory uses the other icons")]
 mod icons;
 mod index;

@@ -149,7 +149,7 @@ impl Action {
     pub const ZOOM_IN: Self = Self::Zoom(0.5, None);
     pub const ZOOM_OUT: Self = Self::Zoom(2.0, None);
 
-    /// Maps a shell command to an action. `static/shell/keys.js` lists the keys.
+    /// Maps a shell command to an action. `web/static/shell/keys.js` lists the keys.
     pub fn of_command(name: &str, value: &str) -> Option<Self> {
         Some(match name {
             "step-back" => Self::Back,

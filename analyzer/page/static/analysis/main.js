@@ -1,4 +1,4 @@
-// Starts analysis.html. The app is in web/analysis.
+// Starts analysis.html. The app is in analyzer/page.
 import init, { start } from "./quorumscope_analysis.js";
 import { connect } from "./browser.js";
 
