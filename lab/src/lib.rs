@@ -35,7 +35,6 @@ mod application;
 pub mod check;
 pub mod explore;
 pub mod keys;
-pub mod maelstrom;
 pub mod model_check;
 pub mod protocols;
 pub mod scenario;

@@ -8,7 +8,7 @@ use anyhow::{Context as _, Result, bail};
 use serde_json::Value;
 
 /// The workspace crates that each crate may depend on. Unlisted crates are unrestricted.
-const ALLOWED_DEPENDENCIES: [(&str, &[&str]); 24] = [
+const ALLOWED_DEPENDENCIES: [(&str, &[&str]); 25] = [
     ("quorumscope-base", &[]),
     ("quorumscope-raft", &["quorumscope-base"]),
     ("quorumscope-paxos", &["quorumscope-base"]),
@@ -28,7 +28,8 @@ const ALLOWED_DEPENDENCIES: [(&str, &[&str]); 24] = [
     ),
     ("quorumscope-lab", &["quorumscope-core"]),
     ("quorumscope-lesson", &[]),
-    ("quorumscope-analysis", &["quorumscope-core", "quorumscope-lab"]),
+    ("quorumscope-maelstrom", &["quorumscope-core", "quorumscope-lab"]),
+    ("quorumscope-analysis", &["quorumscope-core", "quorumscope-lab", "quorumscope-maelstrom"]),
     ("quorumscope-federation", &["quorumscope-core"]),
     ("quorumscope-federation-lab", &["quorumscope-core", "quorumscope-federation", "quorumscope-lesson"]),
     ("quorumscope-wasm", &["quorumscope-core", "quorumscope-lab"]),
@@ -54,6 +55,7 @@ const ALLOWED_DEPENDENCIES: [(&str, &[&str]); 24] = [
             "quorumscope-server",
             "quorumscope-relay",
             "quorumscope-analysis",
+            "quorumscope-maelstrom",
             "quorumscope-federation",
             "quorumscope-federation-lab",
         ],

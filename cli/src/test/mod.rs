@@ -19,8 +19,8 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use quorumscope_core::types::{Time, TimeDelta};
-use quorumscope_lab::maelstrom::{CrashMode, FaultLevel, FaultSource, FieldMap, MAX_NODES, MAX_UNTIL, Scenario};
 use quorumscope_lab::scenario::{ScenarioError, format_duration, parse_duration};
+use quorumscope_maelstrom::{CrashMode, FaultLevel, FaultSource, FieldMap, MAX_NODES, MAX_UNTIL, Scenario};
 
 use crate::failure::Failure;
 use crate::number::integer;

@@ -9,7 +9,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use quorumscope_core::types::{Time, TimeDelta};
-use quorumscope_lab::maelstrom::{Input, NodeFailure, NodeUnderTest, Output};
+use quorumscope_maelstrom::{Input, NodeFailure, NodeUnderTest, Output};
 use rustix::process::{Pid, Signal, kill_process_group};
 
 /// How often a node's output is polled.

@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::path::Path;
 
 use quorumscope_analysis::journal::{Coverage, Failure as Finding};
-use quorumscope_lab::maelstrom::Scenario;
+use quorumscope_maelstrom::Scenario;
 use serde::Serialize;
 
 use super::runner::CheckedRun;

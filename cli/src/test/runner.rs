@@ -8,10 +8,9 @@ use std::time::{Duration, Instant};
 
 use quorumscope_analysis::journal::{self, Verdict};
 use quorumscope_core::rng::Rng;
-use quorumscope_lab::maelstrom::journal::{Header, NodeIndex};
-use quorumscope_lab::maelstrom::{
-    self, CrashMode, FaultSource, FieldMap, FinishedRun, HostError, Hosts, NodeUnderTest, PowerLoss, RunOptions,
-    Scenario,
+use quorumscope_maelstrom::journal::{Header, NodeIndex};
+use quorumscope_maelstrom::{
+    CrashMode, FaultSource, FieldMap, FinishedRun, HostError, Hosts, NodeUnderTest, PowerLoss, RunOptions, Scenario,
 };
 use tempfile::TempDir;
 
@@ -115,7 +114,7 @@ impl<'a> Runner<'a> {
         let recognize = |body: &str| journal::recognize(body, &self.fields);
         let options = RunOptions { faults, max_messages: self.arguments.max_messages, recognize: &recognize };
         let files_before = shared_files(&self.arguments.command);
-        let result = maelstrom::run(header, scenario, options, &mut self.cluster(nodes, seed, crashes)?);
+        let result = quorumscope_maelstrom::run(header, scenario, options, &mut self.cluster(nodes, seed, crashes)?);
         if let Some((file, _)) = shared_files(&self.arguments.command).iter().find(|it| !files_before.contains(it)) {
             return Err(Failure::input(format!(
                 "{file} changed during the run; all nodes share an argument that names an existing file, so remove it \

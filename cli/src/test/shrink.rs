@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use indicatif::ProgressBar;
 use quorumscope_analysis::journal::Failure as Finding;
 use quorumscope_core::types::Time;
-use quorumscope_lab::maelstrom::{self, FaultSource, FinishedRun, Scenario, Trial};
+use quorumscope_maelstrom::{FaultSource, FinishedRun, Scenario, Trial};
 
 use super::Arguments;
 use super::runner::{CheckedRun, Runner};
@@ -36,7 +36,7 @@ pub fn shrink(arguments: &Arguments, runner: &Runner<'_>, run: &FinishedRun, fin
     let (failed_at, run) = isolated.as_ref().map_or((finding.at, run), |(at, run)| (*at, run));
 
     let mut last_digest = run.digest();
-    let scenario = maelstrom::shrink(&run.scenario, failed_at, |candidate| {
+    let scenario = quorumscope_maelstrom::shrink(&run.scenario, failed_at, |candidate| {
         if started.elapsed() >= timeout {
             return Trial::Stop;
         }

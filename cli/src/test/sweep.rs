@@ -5,7 +5,7 @@ use std::ops::Range;
 
 use quorumscope_analysis::journal::Coverage;
 use quorumscope_core::types::Time;
-use quorumscope_lab::maelstrom::journal::Event;
+use quorumscope_maelstrom::journal::Event;
 
 use super::runner::{CheckedRun, Runner};
 use super::symptoms::{self, Traceback};

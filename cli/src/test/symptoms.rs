@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use quorumscope_lab::maelstrom::journal::{Entry, Event, Journal, Operation, Response};
+use quorumscope_maelstrom::journal::{Entry, Event, Journal, Operation, Response};
 use serde::Serialize;
 
 use crate::report::millis;

@@ -4,20 +4,21 @@ use core::ops::Range;
 
 /// Walks over a list in halves, then in quarters, and so on down to single items.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Bisection {
+pub struct Bisection {
     start: usize,
     length: usize,
 }
 
 impl Bisection {
     /// Starts with the whole list as the first part.
-    pub(crate) fn of(items: usize) -> Self {
+    #[must_use]
+    pub fn of(items: usize) -> Self {
         Self { start: 0, length: items }
     }
 
     /// Returns the next part, given the current length of the list. The caller either removes that part or calls
     /// [`keep`](Self::keep).
-    pub(crate) fn next(&mut self, items: usize) -> Option<Range<usize>> {
+    pub fn next(&mut self, items: usize) -> Option<Range<usize>> {
         while self.length > 0 && self.start >= items {
             *self = Self { start: 0, length: self.length / 2 };
         }
@@ -25,7 +26,7 @@ impl Bisection {
     }
 
     /// Skips the current part, which cannot be removed.
-    pub(crate) fn keep(&mut self) {
+    pub fn keep(&mut self) {
         self.start += self.length;
     }
 }

@@ -14,7 +14,7 @@ mod shrink;
 mod sustained_tests;
 pub mod targeted_search;
 
-pub(crate) use halves::Bisection;
+pub use halves::Bisection;
 pub use one_seed::{Finding, Outcome, UNPLAYABLE, explore, explore_property, violation_of};
 pub use progress::{ProgressMonitor, ProgressResult};
 pub use shrink::{ShrinkResult, Shrinker, shrink};

@@ -13,7 +13,7 @@ use std::ops::Range;
 use std::os::unix::fs::{FileExt as _, MetadataExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
 
-use quorumscope_lab::maelstrom::{CrashMode, PowerLoss};
+use quorumscope_maelstrom::{CrashMode, PowerLoss};
 use rustix::fs::{SeekFrom, seek};
 use rustix::io::Errno;
 use walkdir::WalkDir;

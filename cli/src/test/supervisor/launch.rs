@@ -12,7 +12,7 @@ use std::process::{ChildStderr, ChildStdin, ChildStdout, Command, Stdio};
 use nix::sys::personality::{self, Persona};
 use nix::sys::ptrace::{self, Options};
 use nix::unistd::Pid;
-use quorumscope_lab::maelstrom::CrashMode;
+use quorumscope_maelstrom::CrashMode;
 use rustix::process::{TimeStampCounterReadability, set_time_stamp_counter_readability};
 use rustix::thread::{CpuSet, sched_getaffinity, sched_getcpu, sched_setaffinity};
 use seccompiler::{

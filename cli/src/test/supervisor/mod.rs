@@ -22,7 +22,7 @@ use std::io::{self, Write as _};
 use std::process::ChildStdin;
 
 use quorumscope_core::types::Time;
-use quorumscope_lab::maelstrom::{Input, NodeFailure, NodeUnderTest, Output};
+use quorumscope_maelstrom::{Input, NodeFailure, NodeUnderTest, Output};
 
 use super::runner::Environment;
 pub use disk::Disk;

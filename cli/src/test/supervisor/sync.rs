@@ -11,7 +11,7 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
 use nix::libc;
-use quorumscope_lab::maelstrom::{CrashMode, NodeFailure, SYNC_TIME};
+use quorumscope_maelstrom::{CrashMode, NodeFailure, SYNC_TIME};
 use rustix::fs::{OFlags, fcntl_getfl, fstat, tell};
 
 use super::syscalls::Reply;

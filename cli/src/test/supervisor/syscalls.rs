@@ -5,7 +5,7 @@ use std::os::fd::OwnedFd;
 use nix::errno::Errno;
 use nix::libc;
 use nix::sys::ptrace;
-use quorumscope_lab::maelstrom::NodeFailure;
+use quorumscope_maelstrom::NodeFailure;
 use rustix::event::{PollFd, PollFlags, poll};
 use rustix::fs::{FileType, OFlags, fcntl_getfl, fstat, major, minor};
 use rustix::time::{Itimerspec, TimerfdTimerFlags, Timespec, timerfd_settime};

@@ -18,7 +18,7 @@ use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
 use nix::unistd::Pid;
 use quorumscope_core::rng::Rng;
 use quorumscope_core::types::Time;
-use quorumscope_lab::maelstrom::NodeFailure;
+use quorumscope_maelstrom::NodeFailure;
 use rustix::process::{PidfdFlags, PidfdGetfdFlags, pidfd_getfd, pidfd_open};
 
 use super::Disk;

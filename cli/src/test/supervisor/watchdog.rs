@@ -16,7 +16,7 @@ use std::time::Duration;
 
 use nix::sys::signal::{Signal, killpg};
 use nix::unistd::Pid;
-use quorumscope_lab::maelstrom::{FLOOD_BYTES, NodeFailure};
+use quorumscope_maelstrom::{FLOOD_BYTES, NodeFailure};
 
 const TICKS_PER_SECOND: u64 = 100;
 

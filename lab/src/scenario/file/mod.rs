@@ -19,7 +19,7 @@ mod names;
 mod ser;
 pub(super) mod setup;
 pub(super) mod steps;
-pub(crate) mod value;
+pub mod value;
 pub(super) mod write;
 
 use toml::Spanned;
@@ -50,10 +50,10 @@ pub(super) fn read(text: &str) -> Result<Scenario, ScenarioError> {
 }
 
 /// Parses TOML, passes the root table to `read`, and adds line numbers to errors.
-pub(crate) fn read_document<T>(
-    text: &str,
-    read: impl FnOnce(Value<'_>) -> value::Result<T>,
-) -> Result<T, ScenarioError> {
+///
+/// # Errors
+/// Fails if the text is too long or is not TOML, or if `read` fails.
+pub fn read_document<T>(text: &str, read: impl FnOnce(Value<'_>) -> value::Result<T>) -> Result<T, ScenarioError> {
     if text.len() > MAX_DOCUMENT_BYTES {
         return Err(ScenarioError::new(format!("a scenario must not exceed {MAX_DOCUMENT_BYTES} bytes")));
     }

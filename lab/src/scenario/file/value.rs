@@ -17,16 +17,17 @@ use crate::suggest::{unknown, unknown_key};
 /// An error message, with its byte offset in the text.
 #[derive(Debug, thiserror::Error)]
 #[error("{message}")]
-pub(crate) struct Error {
+pub struct Error {
     pub(super) at: Option<usize>,
     pub(super) message: String,
 }
 
-pub(crate) type Result<T> = core::result::Result<T, Error>;
+/// The result of reading a [`Value`].
+pub type Result<T> = core::result::Result<T, Error>;
 
 /// A value in a scenario file.
 #[derive(Clone, Copy)]
-pub(crate) struct Value<'a> {
+pub struct Value<'a> {
     pub(super) tree: &'a Spanned<DeValue<'a>>,
     /// The name to use in errors: the value's key, or a description of a table.
     pub(super) name: &'a str,
@@ -41,7 +42,7 @@ impl<'a> Value<'a> {
     }
 
     /// Builds an error at this value. The message is prefixed with the key unless it already mentions it.
-    pub(crate) fn error(self, message: &str) -> Error {
+    pub fn error(self, message: &str) -> Error {
         let key = self.name;
         let has_key = message.contains(&format!("\"{key}\"")) || message.contains(&format!("unknown {key} "));
         let message = if has_key || self.toml().is_table() { message.into() } else { format!("{key}: {message}") };
@@ -72,7 +73,7 @@ impl<'a> Value<'a> {
     }
 
     /// Checks that this value is a table with no keys other than `keys` and those in `outer`.
-    pub(crate) fn table(self, name: &'a str, keys: &[&str]) -> Result<Self> {
+    pub fn table(self, name: &'a str, keys: &[&str]) -> Result<Self> {
         let known: Vec<&str> = self.outer.iter().chain(keys).copied().filter(|key| *key != super::INLINE).collect();
         match self.entries()?.iter().find(|entry| !known.contains(&entry.name)) {
             Some(entry) => Err(self.error_at(entry.name, &format!("{} (in {name})", unknown_key(entry.name, known)))),
@@ -89,7 +90,7 @@ impl<'a> Value<'a> {
     }
 
     /// The elements of a list. Any other value counts as a list of one.
-    pub(crate) fn items(self) -> Vec<Self> {
+    pub fn items(self) -> Vec<Self> {
         self.toml()
             .as_array()
             .map_or_else(|| vec![self], |list| list.iter().map(|tree| Self { tree, ..self }).collect())
@@ -101,16 +102,18 @@ impl<'a> Value<'a> {
     }
 
     /// The tables written as `[[key]]`.
-    pub(crate) fn tables(self, key: &str) -> Result<Vec<Self>> {
+    pub fn tables(self, key: &str) -> Result<Vec<Self>> {
         self.get(key).map_or(Ok(Vec::new()), |value| value.list(&format!("a list, written as [[{key}]]")))
     }
 
-    pub(crate) fn get(self, key: &str) -> Option<Self> {
+    /// The value of `key`, if this is a table that has it.
+    pub fn get(self, key: &str) -> Option<Self> {
         let (name, tree) = self.toml().as_table()?.get_key_value(key)?;
         Some(Self { tree, name: name.get_ref(), outer: &[], ..self })
     }
 
-    pub(crate) fn require(self, key: &str) -> Result<Self> {
+    /// The value of `key`, or an error if it is missing.
+    pub fn require(self, key: &str) -> Result<Self> {
         self.get(key).ok_or_else(|| self.error(&format!("{} needs \"{key}\"", self.name)))
     }
 
@@ -120,25 +123,27 @@ impl<'a> Value<'a> {
     }
 
     /// Reads an optional key.
-    pub(crate) fn read<T>(self, key: &str, read: fn(Self) -> Result<T>) -> Result<Option<T>> {
+    pub fn read<T>(self, key: &str, read: fn(Self) -> Result<T>) -> Result<Option<T>> {
         self.get(key).map(read).transpose()
     }
 
-    pub(crate) fn text(self) -> Result<&'a str> {
+    /// Reads a string.
+    pub fn text(self) -> Result<&'a str> {
         self.toml().as_str().ok_or_else(|| self.expected("a quoted string"))
     }
 
     /// Parses a string value.
-    pub(crate) fn parse<T>(self, parse: impl FnOnce(&str) -> core::result::Result<T, String>) -> Result<T> {
+    pub fn parse<T>(self, parse: impl FnOnce(&str) -> core::result::Result<T, String>) -> Result<T> {
         parse(self.text()?).map_err(|message| self.error(&message))
     }
 
     /// Returns the index of this string in `known`, or an error if it is not listed.
-    pub(crate) fn one_of(self, what: &str, known: Vec<&str>) -> Result<usize> {
+    pub fn one_of(self, what: &str, known: Vec<&str>) -> Result<usize> {
         self.parse(|word| known.iter().position(|name| *name == word).ok_or_else(|| unknown(what, word, known)))
     }
 
-    pub(crate) fn flag(self) -> Result<bool> {
+    /// Reads a boolean.
+    pub fn flag(self) -> Result<bool> {
         self.toml().as_bool().ok_or_else(|| self.expected("true or false"))
     }
 
@@ -146,17 +151,20 @@ impl<'a> Value<'a> {
         if self.flag()? { Ok(()) } else { Err(self.error("only true is allowed here; omit the line instead")) }
     }
 
-    pub(crate) fn integer(self, most: u64) -> Result<u64> {
+    /// Reads a whole number from 0 to `most`.
+    pub fn integer(self, most: u64) -> Result<u64> {
         let number = self.toml().as_integer().ok_or_else(|| self.expected("a whole number"))?;
         let number = u64::from_str_radix(number.as_str(), number.radix()).ok().filter(|number| *number <= most);
         number.ok_or_else(|| self.error(&format!("expected a whole number from 0 to {most}")))
     }
 
-    pub(crate) fn count(self) -> Result<u32> {
+    /// Reads a whole number that fits in 32 bits.
+    pub fn count(self) -> Result<u32> {
         self.integer(u32::MAX.into()).map(|number| number as u32)
     }
 
-    pub(crate) fn duration(self) -> Result<TimeDelta> {
+    /// Reads a duration such as `"150ms"`.
+    pub fn duration(self) -> Result<TimeDelta> {
         if self.toml().is_str() {
             self.parse(units::parse_duration)
         } else {

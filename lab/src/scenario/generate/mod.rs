@@ -151,7 +151,8 @@ fn schedule(mut scenario: Scenario, plan: &FaultPlan) -> Scenario {
 
 /// Generates only the plan's partitions, one-way cuts and pauses, between `from` and `fault_free_at`. Each step that
 /// starts a fault is followed by the step that ends it.
-pub(crate) fn cuts_and_pauses(nodes: u32, seed: u64, plan: &FaultPlan, from: Time, fault_free_at: Time) -> Vec<Step> {
+#[must_use]
+pub fn cuts_and_pauses(nodes: u32, seed: u64, plan: &FaultPlan, from: Time, fault_free_at: Time) -> Vec<Step> {
     let (rng, nodes) = (Rng::new(seed, RNG_STREAM), (1..=nodes).map(NodeId).collect());
     let mut draw = FaultGenerator {
         rng,

@@ -4,8 +4,8 @@
 
 use std::collections::BTreeMap;
 
-use quorumscope_lab::maelstrom::journal::{Entry, Event, Message, NodeIndex};
-use quorumscope_lab::maelstrom::{Field, FieldMap};
+use quorumscope_maelstrom::journal::{Entry, Event, Message, NodeIndex};
+use quorumscope_maelstrom::{Field, FieldMap};
 
 use super::fields::Fields;
 use crate::import::slices::Notation::Json;

@@ -1,6 +1,6 @@
 //! Converts a journal file into an analysis: clients, faults, messages, and the roles inferred from the messages.
 
-use quorumscope_lab::maelstrom::journal::{Entry, Event, Fate, Fault, NodeIndex};
+use quorumscope_maelstrom::journal::{Entry, Event, Fate, Fault, NodeIndex};
 
 use crate::import::draft::{Draft, cut};
 use crate::import::reader::Document;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use quorumscope_lab::maelstrom::journal::{Entry, Event, NodeIndex, Operation as Request, Response};
+use quorumscope_maelstrom::journal::{Entry, Event, NodeIndex, Operation as Request, Response};
 
 use crate::import::history::{Action, NIL, Operation, Outcome, Point};
 use crate::import::linearizability;

@@ -1,6 +1,6 @@
 //! States how much each check has compared, or why it could not run.
 
-use quorumscope_lab::maelstrom::Field;
+use quorumscope_maelstrom::Field;
 
 use crate::Check;
 use crate::time::count;

@@ -1,7 +1,7 @@
 //! Formats a journal's messages and requests for display.
 
-use quorumscope_lab::maelstrom::FieldMap;
-use quorumscope_lab::maelstrom::journal::{Entry, Event, Fate, Fault, Message, NodeIndex, Operation, Response};
+use quorumscope_maelstrom::FieldMap;
+use quorumscope_maelstrom::journal::{Entry, Event, Fate, Fault, Message, NodeIndex, Operation, Response};
 
 use crate::Axis;
 use crate::import::slices::Notation::Json;

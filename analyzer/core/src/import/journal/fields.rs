@@ -2,7 +2,7 @@
 //!
 //! Names are compared ignoring case, `_` and `-`. An envelope around the Raft message is skipped.
 
-use quorumscope_lab::maelstrom::{Field, FieldMap};
+use quorumscope_maelstrom::{Field, FieldMap};
 
 use crate::import::slices::Notation::Json;
 use crate::import::slices::bare;

@@ -18,8 +18,8 @@ use std::fmt;
 
 use quorumscope_core::small_sort;
 use quorumscope_core::types::Time;
-use quorumscope_lab::maelstrom::journal::{Entry, Event, Fault, Journal};
-use quorumscope_lab::maelstrom::{Field, FieldMap, RaftRequest};
+use quorumscope_maelstrom::journal::{Entry, Event, Fault, Journal};
+use quorumscope_maelstrom::{Field, FieldMap, RaftRequest};
 
 use crate::{Axis, Check, LineId, Timestamp, time};
 

@@ -6,8 +6,8 @@
 use std::str::FromStr;
 
 use quorumscope_core::types::Time;
-use quorumscope_lab::maelstrom::FieldMap;
-use quorumscope_lab::maelstrom::journal::{
+use quorumscope_maelstrom::FieldMap;
+use quorumscope_maelstrom::journal::{
     ClientIndex, Entry, Event, Fate, Fault, Message, NodeIndex, Operation, Response, VERSION,
 };
 

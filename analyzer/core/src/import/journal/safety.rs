@@ -6,8 +6,8 @@
 
 use std::collections::BTreeMap;
 
-use quorumscope_lab::maelstrom::journal::{Entry, Event, Fault, NodeIndex};
-use quorumscope_lab::maelstrom::{Field, FieldMap};
+use quorumscope_maelstrom::journal::{Entry, Event, Fault, NodeIndex};
+use quorumscope_maelstrom::{Field, FieldMap};
 
 use crate::import::draft::cut;
 use crate::{Check, LineId};

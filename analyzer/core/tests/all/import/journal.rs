@@ -2,8 +2,8 @@
 
 use quorumscope_analysis::journal::{PROTOCOL, verdict};
 use quorumscope_core::types::Time;
-use quorumscope_lab::maelstrom::FieldMap;
-use quorumscope_lab::maelstrom::journal::{
+use quorumscope_maelstrom::FieldMap;
+use quorumscope_maelstrom::journal::{
     ClientIndex, Event, Fate, Fault, Header, Journal, Message, NodeIndex, Operation, Response,
 };
 use serde_json::{Value, json};

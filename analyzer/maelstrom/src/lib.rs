@@ -1,6 +1,6 @@
 //! Runs a user's program as the nodes of a cluster.
 //!
-//! The program speaks Maelstrom's JSON-lines protocol. This module does no I/O and accesses each process through
+//! The program speaks Maelstrom's JSON-lines protocol. This crate does no I/O and accesses each process through
 //! [`NodeUnderTest`]. [`run()`] simulates the network and the clients and writes a [`journal`]. It only checks that the
 //! output is well-formed. A run records its requests and faults as a [`Scenario`], which [`shrink()`] minimizes.
 //!

@@ -5,14 +5,14 @@
 
 use quorumscope_core::rng::Rng;
 use quorumscope_core::types::{Time, TimeDelta};
+use quorumscope_lab::scenario::profile::FaultPlan;
+use quorumscope_lab::scenario::{self as laboratory, Groups, Selector, StepCommand, cuts_and_pauses};
 use strum::IntoStaticStr;
 
 use super::journal::{NodeIndex, Operation};
 use super::network::partition;
 use super::scenario::{Action, CrashMode, Scenario, Step};
 use super::schedules::{Cluster, Instruction};
-use crate::scenario::profile::FaultPlan;
-use crate::scenario::{self as laboratory, Groups, Selector, StepCommand, cuts_and_pauses};
 
 /// The RNG stream for requests.
 const RNG_STREAM: u64 = 0x_6E57;

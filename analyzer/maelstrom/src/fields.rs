@@ -2,9 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use quorumscope_lab::scenario::{ScenarioError, read_document};
 use strum::{EnumIter, EnumString, IntoEnumIterator as _, IntoStaticStr};
-
-use crate::scenario::{ScenarioError, read_document};
 
 /// A message field that the Raft checks read (Raft paper, Figure 2).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, EnumIter, EnumString, IntoStaticStr)]

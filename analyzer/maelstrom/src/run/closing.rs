@@ -8,9 +8,9 @@ use std::collections::VecDeque;
 use quorumscope_core::types::{Time, TimeDelta};
 
 use super::{Due, Phase, Run, Stop};
-use crate::maelstrom::clients::closing_requests;
-use crate::maelstrom::journal::{Event, NodeIndex, Operation};
-use crate::maelstrom::network::partition;
+use crate::clients::closing_requests;
+use crate::journal::{Event, NodeIndex, Operation};
+use crate::network::partition;
 
 /// How long a request is retried. It allows many elections, even with election timeouts of several seconds.
 const TIMEOUT: TimeDelta = TimeDelta::from_secs(60);

@@ -3,11 +3,11 @@
 use quorumscope_core::rng::Rng;
 
 use super::{Run, Stop};
-use crate::maelstrom::PowerLoss;
-use crate::maelstrom::agenda::StepId;
-use crate::maelstrom::journal::{Event, Fate, Fault, NodeIndex};
-use crate::maelstrom::network::Link;
-use crate::maelstrom::scenario::{Action, CrashMode};
+use crate::PowerLoss;
+use crate::agenda::StepId;
+use crate::journal::{Event, Fate, Fault, NodeIndex};
+use crate::network::Link;
+use crate::scenario::{Action, CrashMode};
 
 /// The base of the RNG streams for power losses. Each crash step has its own, so that the shrinker can remove others.
 const RNG_STREAM: u64 = 0x_70E2 << 48;

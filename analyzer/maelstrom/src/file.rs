@@ -1,11 +1,11 @@
 //! The TOML form of a [`Scenario`]. The parser for simulator scenarios validates keys and adds line numbers to errors.
 
 use quorumscope_core::types::{Time, TimeDelta};
+use quorumscope_lab::scenario::value::{Result, Value};
+use quorumscope_lab::scenario::{ScenarioError, format_duration, read_document};
 
 use super::journal::{NodeIndex, Operation};
 use super::scenario::{Action, CrashMode, MAX_NODES, MAX_UNTIL, MessageFault, Scenario, Step};
-use crate::scenario::value::{Result, Value};
-use crate::scenario::{ScenarioError, format_duration, read_document};
 
 /// The only supported workload. The `workload` key distinguishes this format from a simulator scenario.
 const WORKLOAD: &str = "lin-kv";

@@ -3,9 +3,9 @@
 //! The caller runs and checks each candidate, and decides when to stop the search.
 
 use quorumscope_core::types::{Time, TimeDelta};
+use quorumscope_lab::explore::Bisection;
 
 use super::scenario::{Action, Scenario, Step};
-use crate::explore::Bisection;
 
 /// The result of one candidate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
