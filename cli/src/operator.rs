@@ -6,9 +6,9 @@
 
 use quorumscope_core::record::{Body, Record};
 use quorumscope_core::types::{NodeId, Time};
+use quorumscope_lab::presentation::explanation;
+use quorumscope_lab::presentation::operator::OperatorOutcome;
 use quorumscope_lab::scenario::ProtocolName;
-use quorumscope_lab::trace::explanation;
-use quorumscope_lab::trace::operator::OperatorOutcome;
 use serde::Serialize;
 
 use crate::report;

@@ -9,9 +9,9 @@ use std::path::PathBuf;
 
 use quorumscope_core::record::{Body, Endpoint, Record};
 use quorumscope_core::types::{NodeId, RecordId, Time};
+use quorumscope_lab::presentation::explanation::{self, Explanation};
+use quorumscope_lab::presentation::narrate;
 use quorumscope_lab::scenario::{ProtocolName, is_kind, parse_duration, unknown};
-use quorumscope_lab::trace::explanation::{self, Explanation};
-use quorumscope_lab::trace::narrate;
 use quorumscope_lab::view::Content;
 use serde_json::json;
 

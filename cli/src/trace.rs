@@ -10,7 +10,7 @@ use std::process::ExitCode;
 use quorumscope_core::record::{Body, Record};
 use quorumscope_core::types::RecordId;
 use quorumscope_lab::scenario::{ProtocolName, Run, Scenario};
-use quorumscope_lab::trace::file::{MAX_LINE_BYTES, Reader, Summary};
+use quorumscope_lab::trace::{MAX_LINE_BYTES, Reader, Summary};
 use serde_json::json;
 
 use crate::analysis::convert;
@@ -63,8 +63,7 @@ fn read(path: &Path, mut take: impl FnMut(Record)) -> Result<Summary, Failure> {
         let file = path.display();
         return Err(Failure::input(format!("{file} is a scenario: quorumscope run {file} --trace OUT makes a trace")));
     }
-    let reject =
-        |error: quorumscope_lab::trace::file::FileError| Failure::input(format!("{}: {error}", path.display()));
+    let reject = |error: quorumscope_lab::trace::FileError| Failure::input(format!("{}: {error}", path.display()));
     let mut reader = Reader::new();
     let mut line = String::new();
     loop {

@@ -36,6 +36,7 @@ pub mod check;
 pub mod explore;
 pub mod keys;
 pub mod model_check;
+pub mod presentation;
 pub mod protocols;
 pub mod scenario;
 mod session_ids;

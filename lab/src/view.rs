@@ -20,7 +20,7 @@ use quorumscope_core::types::{
 };
 use strum::IntoStaticStr;
 
-use crate::trace::snapshots::SnapshotCache;
+use crate::presentation::snapshots::SnapshotCache;
 
 /// The cluster state after all records up to the cursor.
 #[derive(Clone, Debug, Default, PartialEq)]

@@ -6,10 +6,11 @@
 
 use quorumscope_core::record::{Endpoint, Record};
 use quorumscope_core::types::{MonoTime, RecordId, Time};
+use quorumscope_lab::presentation::narrate::{self, Importance};
+use quorumscope_lab::presentation::view_model;
 use quorumscope_lab::protocols::ProtocolName;
 use quorumscope_lab::scenario::ExpectationResult;
-use quorumscope_lab::trace::narrate::{self, Importance};
-use quorumscope_lab::trace::{file, view_model};
+use quorumscope_lab::trace;
 use quorumscope_lab::view::{MessageView, NodeView, OperationView, View, Violation};
 use serde::Serialize;
 
@@ -156,7 +157,7 @@ impl RecordShape {
             node: record.node.map(|node| node.to_string()),
             headline: words.as_ref().is_some_and(|words| words.importance == Importance::Headline),
             text: words.map(|words| words.text),
-            line: line.then(|| file::record_line(record)),
+            line: line.then(|| trace::record_line(record)),
         }
     }
 }

@@ -8,7 +8,7 @@ use std::path::Path;
 use std::{fs, io};
 
 /// The modules of `lab` that must not be part of a cycle. In `core` and `core/base`, this applies to all modules.
-const LAB_LAYERS: [&str; 4] = ["check", "scenario", "sim", "trace"];
+const LAB_LAYERS: [&str; 5] = ["check", "presentation", "scenario", "sim", "trace"];
 
 /// The top-level modules of the node. Each may import only those before it.
 const NODE_LAYERS: [&str; 6] = ["os", "storage", "setup", "net", "runtime", "node"];

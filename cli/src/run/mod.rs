@@ -15,12 +15,12 @@ use quorumscope_figure::scenarios;
 use quorumscope_lab::check::linearizable::{self, Verdict};
 use quorumscope_lab::check::property;
 use quorumscope_lab::explore::{ProgressMonitor, ProgressResult};
+use quorumscope_lab::presentation::summary::{self, Summary, SummaryEvent};
+use quorumscope_lab::presentation::voters::{self, VoterEvent};
 use quorumscope_lab::scenario::{
     ExpectationResult, Fact, LINEARIZABILITY_BUDGET, MAX_DOCUMENT_BYTES, Run, Scenario, UNDECIDED,
 };
 use quorumscope_lab::sim::RecordingLevel;
-use quorumscope_lab::trace::summary::{self, Summary, SummaryEvent};
-use quorumscope_lab::trace::voters::{self, VoterEvent};
 use quorumscope_lab::view::Violation;
 use serde::Serialize;
 

@@ -1,7 +1,7 @@
 //! The text that `run` prints: the failures, the main events, and what was checked.
 
+use quorumscope_lab::presentation::summary::{self, SummaryEvent};
 use quorumscope_lab::scenario::UNDECIDED;
-use quorumscope_lab::trace::summary::{self, SummaryEvent};
 
 use super::Report;
 use crate::report::{self, counted};

@@ -2,8 +2,8 @@
 
 use std::fs;
 
+use quorumscope_lab::presentation::view_model;
 use quorumscope_lab::scenario::{Run, share};
-use quorumscope_lab::trace::view_model;
 use serde_json::Value;
 
 use super::{expect_error, quorumscope, test_dir, text};

@@ -5,7 +5,7 @@ use std::fs;
 use quorumscope_core::record::{Body, Command, Record};
 use quorumscope_core::types::{NodeId, Time};
 use quorumscope_lab::scenario::{Run, Scenario};
-use quorumscope_lab::trace::file::{self, Header};
+use quorumscope_lab::trace::{self, Header};
 
 use super::{expect_error, quorumscope, shipped, test_dir, text};
 
@@ -59,7 +59,7 @@ fn verify_compares_records_without_digest() {
     let path = test_dir("saved").join("saved.qs-trace");
     let verified = |scenario: String, records: &[Record]| {
         let header = Header { scenario: Some(scenario), ..Header::recording("raft", "A run") };
-        fs::write(&path, file::write(header, records)).expect("the file is writable");
+        fs::write(&path, trace::write(header, records)).expect("the file is writable");
         let output = quorumscope(&["trace", "verify", &path.display().to_string()]);
         (output.status.code(), text(&output.stdout))
     };

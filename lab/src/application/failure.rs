@@ -7,7 +7,7 @@ use quorumscope_core::record::Record;
 use quorumscope_core::types::NodeId;
 
 use crate::scenario::Scenario;
-use crate::trace::file::{self, Header};
+use crate::trace::{self, Header};
 
 /// The check that failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -128,7 +128,7 @@ impl TestFailure {
     /// The page and `quorumscope trace` open the file. It shows commands and outputs as their `Debug` text.
     #[must_use]
     pub fn trace(&self) -> Option<String> {
-        self.run.as_ref().map(|run| file::write(run.header.clone(), &run.records))
+        self.run.as_ref().map(|run| trace::write(run.header.clone(), &run.records))
     }
 }
 

@@ -171,7 +171,7 @@ mod tests {
     #[test]
     fn ui_and_protocol_texts_reference_known_terms() {
         let mut found = Vec::new();
-        for dir in ["../src/words", "../../lab/src/protocols", "../../lab/src/trace"] {
+        for dir in ["../src/words", "../../lab/src/presentation", "../../lab/src/protocols", "../../lab/src/trace"] {
             unknown_in(&Path::new(env!("CARGO_MANIFEST_DIR")).join(dir), &mut found);
         }
         assert_eq!(found, [""; 0]);

@@ -7,11 +7,11 @@
 use quorumscope_core::record::Body;
 use quorumscope_core::small_sort;
 use quorumscope_core::types::Time;
+use quorumscope_lab::presentation::chart::{Chart, Charts};
+use quorumscope_lab::presentation::lanes::Lanes;
+use quorumscope_lab::presentation::timeline::MarkKind;
 use quorumscope_lab::scenario::share::{self, ShareLink};
 use quorumscope_lab::scenario::{RunError, Scenario};
-use quorumscope_lab::trace::chart::{Chart, Charts};
-use quorumscope_lab::trace::lanes::Lanes;
-use quorumscope_lab::trace::timeline::MarkKind;
 use quorumscope_lab::view::View;
 
 use crate::Error;

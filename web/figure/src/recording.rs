@@ -2,10 +2,10 @@
 
 use quorumscope_core::record::Body;
 use quorumscope_core::types::{LogIndex, NodeId, Term, Time};
+use quorumscope_lab::presentation::narrate::{self, Importance};
+use quorumscope_lab::presentation::timeline::{Mark, MarkKind, Timeline};
 use quorumscope_lab::scenario::{Run, RunError, Scenario, ScenarioError};
 use quorumscope_lab::sim::RecordingLevel;
-use quorumscope_lab::trace::narrate::{self, Importance};
-use quorumscope_lab::trace::timeline::{Mark, MarkKind, Timeline};
 
 /// The number of records after which a figure stops simulating.
 pub const MAX_RECORDS: u64 = 100_000;
@@ -134,7 +134,8 @@ impl Recording {
         let kind = match (kind, &self.timeline.record(position)?.body) {
             (MarkKind::Leader, _) => {
                 let band = self.timeline.terms().iter().rfind(|band| band.from == at && Some(band.leader) == node)?;
-                let term = quorumscope_lab::trace::view_model::term(self.scenario().protocol, band.epoch, band.term);
+                let term =
+                    quorumscope_lab::presentation::view_model::term(self.scenario().protocol, band.epoch, band.term);
                 text = format!("{} leads in {term}", band.leader);
                 EventKind::Election(band.term)
             }

@@ -1,8 +1,8 @@
 //! Checks that figures match the simulator's run and produce valid SVG for arbitrary input.
 
 use quorumscope_core::types::{NodeId, Time};
+use quorumscope_lab::presentation::timeline::Timeline;
 use quorumscope_lab::scenario::{ProtocolName, Run, Scenario, share};
-use quorumscope_lab::trace::timeline::Timeline;
 use quorumscope_lab::view::{Liveness, View};
 use roxmltree::{Document, Node};
 

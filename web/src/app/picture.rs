@@ -3,7 +3,7 @@
 use quorumscope_figure::draw::cluster::Details;
 use quorumscope_figure::draw::logs;
 use quorumscope_figure::scene::board::width_of_row;
-use quorumscope_lab::trace::view_model;
+use quorumscope_lab::presentation::view_model;
 use yew::prelude::*;
 
 use super::App;

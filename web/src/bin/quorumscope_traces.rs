@@ -5,7 +5,7 @@
 //! between the page and its worker.
 
 use quorumscope_core::record::Record;
-use quorumscope_lab::trace::file::{self, Header};
+use quorumscope_lab::trace::{self, Header};
 use wasm_bindgen::prelude::*;
 
 /// Faster and smaller than the default allocator.
@@ -21,7 +21,7 @@ fn main() {}
 /// The file is malformed. The message gives the first error and its line number.
 #[wasm_bindgen]
 pub fn read(text: &str) -> Result<Vec<u8>, String> {
-    let (summary, records) = file::read(text).map_err(|error| error.to_string())?;
+    let (summary, records) = trace::read(text).map_err(|error| error.to_string())?;
     let scenario = summary.header.scenario.unwrap_or_default();
     postcard::to_allocvec(&(scenario, records)).map_err(|error| error.to_string())
 }
@@ -34,7 +34,7 @@ pub fn read(text: &str) -> Result<Vec<u8>, String> {
 pub fn write(protocol: &str, name: &str, scenario: &str, records: &[u8]) -> Result<String, String> {
     let records: Vec<Record> = postcard::from_bytes(records).map_err(|error| error.to_string())?;
     let scenario = (!scenario.is_empty()).then(|| scenario.to_owned());
-    Ok(file::write(Header { scenario, ..Header::recording(protocol, name) }, &records))
+    Ok(trace::write(Header { scenario, ..Header::recording(protocol, name) }, &records))
 }
 
 #[cfg(test)]

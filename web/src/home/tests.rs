@@ -8,8 +8,8 @@ use quorumscope_figure::draw::cluster::{ClusterPicture, Highlights};
 use quorumscope_figure::draw::still_image;
 use quorumscope_figure::shape::{Shape, faults};
 use quorumscope_figure::{FrameOptions, Theme};
+use quorumscope_lab::presentation::view_model::{self, LogSlot};
 use quorumscope_lab::scenario::Scenario;
-use quorumscope_lab::trace::view_model::{self, LogSlot};
 use quorumscope_lab::view::View;
 
 use super::{details, space};

@@ -3,8 +3,8 @@
 use std::collections::VecDeque;
 use std::path::Path;
 
+use quorumscope_lab::presentation::view_model;
 use quorumscope_lab::scenario::{ProtocolName, Run};
-use quorumscope_lab::trace::view_model;
 
 use super::*;
 use crate::link;

@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use quorumscope_core::types::{NodeId, Time};
 use quorumscope_figure::challenges::{Attempt, Challenge, Move, Status, Turn, link};
-use quorumscope_lab::trace::timeline::{Mark, MarkKind};
+use quorumscope_lab::presentation::timeline::{Mark, MarkKind};
 use quorumscope_lab::view::View;
 
 use super::cursor::{Cursor, CursorPosition};

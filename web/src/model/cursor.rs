@@ -8,12 +8,12 @@ use std::sync::Arc;
 use quorumscope_core::entry::{Entry, EntryKind};
 use quorumscope_core::record::{Body, Record, StreamStart};
 use quorumscope_core::types::{LogIndex, NodeId, Term, Time};
+use quorumscope_lab::presentation::chart::{Chart, Charts};
+use quorumscope_lab::presentation::explanation::committed::{CommitSupport, support};
+use quorumscope_lab::presentation::lanes::Lanes;
+use quorumscope_lab::presentation::timeline::{Mark, MarkKind, TermBand, Timeline};
+use quorumscope_lab::presentation::view_model::RingStyle;
 use quorumscope_lab::protocols::ProtocolName;
-use quorumscope_lab::trace::chart::{Chart, Charts};
-use quorumscope_lab::trace::explanation::committed::{CommitSupport, support};
-use quorumscope_lab::trace::lanes::Lanes;
-use quorumscope_lab::trace::timeline::{Mark, MarkKind, TermBand, Timeline};
-use quorumscope_lab::trace::view_model::RingStyle;
 use quorumscope_lab::view::View;
 
 use super::insight::{self, Insight, LatestEvents, WrittenEntries};

@@ -4,8 +4,8 @@
 
 use quorumscope_core::record::Body;
 use quorumscope_core::types::{NodeId, Time};
+use quorumscope_lab::presentation::view_model;
 use quorumscope_lab::protocols::Feature;
-use quorumscope_lab::trace::view_model;
 use quorumscope_lab::view::{Liveness, NodeView, View};
 
 pub use super::event_list::EventList;

@@ -5,9 +5,9 @@
 
 use quorumscope_core::record::Body;
 use quorumscope_core::types::{RecordId, Time};
-use quorumscope_lab::trace::search::Query;
-use quorumscope_lab::trace::timeline::Timeline;
-use quorumscope_lab::trace::view_model;
+use quorumscope_lab::presentation::search::Query;
+use quorumscope_lab::presentation::timeline::Timeline;
+use quorumscope_lab::presentation::view_model;
 
 use super::insight::line;
 use crate::shared::Shared;

@@ -10,8 +10,8 @@ use quorumscope_core::protocols::{hotstuff, paxos, pbft, raft};
 use quorumscope_core::quorum::ByzantineQuorum;
 use quorumscope_core::record::{Body, Detail, Endpoint, Record, Role};
 use quorumscope_core::types::{NodeId, Time};
-use quorumscope_lab::trace::timeline::Timeline;
-use quorumscope_lab::trace::view_model;
+use quorumscope_lab::presentation::timeline::Timeline;
+use quorumscope_lab::presentation::view_model;
 use quorumscope_lab::view::{Failure, Liveness, MessageView, OperationView, View};
 
 use crate::scene::{ring, sides};

@@ -4,9 +4,9 @@
 
 use quorumscope_core::record::Role;
 use quorumscope_core::types::NodeId;
+use quorumscope_lab::presentation::members::MemberStatus;
+use quorumscope_lab::presentation::view_model;
 use quorumscope_lab::protocols::ProtocolName;
-use quorumscope_lab::trace::members::MemberStatus;
-use quorumscope_lab::trace::view_model;
 use quorumscope_lab::view::{Liveness, NodeView, View};
 
 use crate::scene::ring;

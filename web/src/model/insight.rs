@@ -1,7 +1,7 @@
 //! Explanations of the selection, and the list of recent events.
 //!
-//! The texts come from the lab crate (`trace::explanation`, `trace::narrate`); this module finds the relevant records
-//! before the cursor. Searches are bounded, so a long run costs no more than a short one.
+//! The texts come from the lab crate (`presentation::explanation`, `presentation::narrate`); this module finds the
+//! relevant records before the cursor. Searches are bounded, so a long run costs no more than a short one.
 
 use std::sync::Arc;
 
@@ -9,13 +9,13 @@ use litemap::LiteMap;
 use quorumscope_core::entry::Entry;
 use quorumscope_core::record::{Body, Endpoint, Record};
 use quorumscope_core::types::{LogIndex, NodeId, RecordId, Term, Time};
-use quorumscope_lab::trace::explanation::committed::{CommitSupport, explain_commit, support};
-use quorumscope_lab::trace::explanation::role::explain_role;
-use quorumscope_lab::trace::explanation::{self, CausalLink, Explanation, LeaderRounds, leader};
-use quorumscope_lab::trace::narrate::{self, Importance};
-use quorumscope_lab::trace::state::state_of;
-use quorumscope_lab::trace::step::{StepInput, find};
-use quorumscope_lab::trace::timeline::{Mark, MarkKind, Timeline};
+use quorumscope_lab::presentation::explanation::committed::{CommitSupport, explain_commit, support};
+use quorumscope_lab::presentation::explanation::role::explain_role;
+use quorumscope_lab::presentation::explanation::{self, CausalLink, Explanation, LeaderRounds, leader};
+use quorumscope_lab::presentation::narrate::{self, Importance};
+use quorumscope_lab::presentation::state::state_of;
+use quorumscope_lab::presentation::step::{StepInput, find};
+use quorumscope_lab::presentation::timeline::{Mark, MarkKind, Timeline};
 use quorumscope_lab::view::View;
 
 use super::selection::Selection;

@@ -1,6 +1,6 @@
 //! Checks that the stage follows a lesson, and that playback has a pace that people can follow.
 
-use quorumscope_lab::trace::timeline::MarkKind;
+use quorumscope_lab::presentation::timeline::MarkKind;
 
 use super::lesson::LessonAction;
 use super::lesson::Phase;

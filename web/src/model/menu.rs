@@ -7,8 +7,8 @@ use quorumscope_core::record::{Command, Direction, Endpoint};
 use quorumscope_core::small_sort;
 use quorumscope_core::types::{NodeId, RecordId, TimeDelta};
 use quorumscope_figure::challenges::Move;
+use quorumscope_lab::presentation::view_model;
 use quorumscope_lab::sim::HUNG_LATENCY;
-use quorumscope_lab::trace::view_model;
 use quorumscope_lab::view::{Liveness, MessageView, NodeView};
 
 use super::challenge::{ChallengeAction, Game};

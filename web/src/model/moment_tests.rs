@@ -6,9 +6,9 @@ use quorumscope_core::protocols::raft::HardState;
 use quorumscope_core::record::{AnyHard, Body, NodeState, NodeStatus, Record};
 use quorumscope_core::snapshot::LogBase;
 use quorumscope_core::types::{Incarnation, NodeId, Term};
+use quorumscope_lab::presentation::lanes::Flight;
+use quorumscope_lab::presentation::timeline::MarkKind;
 use quorumscope_lab::scenario::Scenario;
-use quorumscope_lab::trace::lanes::Flight;
-use quorumscope_lab::trace::timeline::MarkKind;
 
 use super::tests::{Page, opened};
 use super::*;

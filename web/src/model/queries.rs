@@ -3,8 +3,8 @@
 //! They derive their results from the model and change nothing.
 
 use quorumscope_core::types::Time;
+use quorumscope_lab::presentation::view_model;
 use quorumscope_lab::protocols::ProtocolName;
-use quorumscope_lab::trace::view_model;
 
 use super::selection::Views;
 use super::{Computing, Model};

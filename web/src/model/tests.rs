@@ -350,8 +350,8 @@ fn pbft_has_own_capabilities_and_checks() {
 /// The jump lands after the event, so the node's state matches the event's description.
 #[test]
 fn hybrid_board_matches_event_at_marks() {
-    use quorumscope_lab::trace::timeline::MarkKind;
-    use quorumscope_lab::trace::view_model::{Board, board};
+    use quorumscope_lab::presentation::timeline::MarkKind;
+    use quorumscope_lab::presentation::view_model::{Board, board};
     let mut page = opened("hybrid-members", 20_000_000.0);
     page.seek(20_000_000.0);
     let marks = page.model.cursor.marks.marks.clone();

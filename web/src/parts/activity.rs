@@ -2,7 +2,7 @@
 
 use quorumscope_core::record::Endpoint;
 use quorumscope_core::types::{ClientId, TimeDelta};
-use quorumscope_lab::trace::view_model;
+use quorumscope_lab::presentation::view_model;
 use quorumscope_lab::view::{OperationView, Rejection, View};
 use yew::prelude::*;
 

@@ -2,8 +2,8 @@
 
 use quorumscope_core::record::{Command, Endpoint};
 use quorumscope_core::types::NodeId;
-use quorumscope_lab::trace::members::MemberStatus;
-use quorumscope_lab::trace::view_model;
+use quorumscope_lab::presentation::members::MemberStatus;
+use quorumscope_lab::presentation::view_model;
 use quorumscope_lab::view::View;
 use yew::prelude::*;
 

@@ -1,7 +1,7 @@
 //! Shows the votes or blocks that the replicas hold. `quorumscope_figure::draw::board` draws them.
 
 use quorumscope_figure::draw;
-use quorumscope_lab::trace::step::Compared;
+use quorumscope_lab::presentation::step::Compared;
 use quorumscope_lab::view::View;
 use yew::prelude::*;
 

@@ -10,8 +10,8 @@ use quorumscope_core::record::{Command, EarlyAckOutcome, Endpoint, Verdict};
 use quorumscope_core::small_sort;
 use quorumscope_core::types::{ClientId, NodeId, TimeDelta};
 use quorumscope_lab::check::property::EDGE_STATE;
+use quorumscope_lab::presentation::view_model::{self, Glyph};
 use quorumscope_lab::scenario::ProtocolName;
-use quorumscope_lab::trace::view_model::{self, Glyph};
 use quorumscope_lab::view::{OperationView, View, Violation};
 use yew::prelude::*;
 

@@ -1,7 +1,7 @@
 //! The laboratory's section of the help dialog: the symbol legend. The shell lists the keyboard shortcuts above it.
 
 use quorumscope_figure::draw::message::sample;
-use quorumscope_lab::trace::view_model::MessageKind;
+use quorumscope_lab::presentation::view_model::MessageKind;
 use yew::prelude::*;
 
 use super::canvas::legend_icon;

@@ -8,9 +8,9 @@ use quorumscope_core::machine::any::MachineKind;
 use quorumscope_core::machine::range_of;
 use quorumscope_core::record::Progress;
 use quorumscope_core::types::{LogIndex, NodeId, RecordId, Time};
+use quorumscope_lab::presentation::members::ChangeMechanism;
+use quorumscope_lab::presentation::view_model;
 use quorumscope_lab::protocols::Feature;
-use quorumscope_lab::trace::members::ChangeMechanism;
-use quorumscope_lab::trace::view_model;
 use quorumscope_lab::view::{Liveness, NodeView, View};
 use yew::prelude::*;
 

@@ -3,9 +3,9 @@
 //! Only the cursor layer is rebuilt on every frame. The arrow keys move between messages.
 
 use quorumscope_figure::draw::{lanes as in_time, names, round, wording};
-use quorumscope_lab::trace::chart::Chart;
-use quorumscope_lab::trace::lanes::{Flight, Lanes};
-use quorumscope_lab::trace::step::Compared;
+use quorumscope_lab::presentation::chart::Chart;
+use quorumscope_lab::presentation::lanes::{Flight, Lanes};
+use quorumscope_lab::presentation::step::Compared;
 use quorumscope_lab::view::View;
 use yew::prelude::*;
 

@@ -13,8 +13,8 @@ use quorumscope_figure::draw::traffic::TrafficFrame;
 use quorumscope_figure::draw::{message, node, wording};
 use quorumscope_figure::shape::colour::{BAD, FOREGROUND, MUTED};
 use quorumscope_figure::shape::{Bounds, Shape, extent, stroke};
-use quorumscope_lab::trace::step::Compared;
-use quorumscope_lab::trace::view_model::{self, MessageKind};
+use quorumscope_lab::presentation::step::Compared;
+use quorumscope_lab::presentation::view_model::{self, MessageKind};
 use quorumscope_lab::view::View;
 use yew::prelude::*;
 

@@ -2,7 +2,7 @@
 
 use quorumscope_core::types::LogIndex;
 use quorumscope_figure::draw::logs;
-use quorumscope_lab::trace::step::Compared;
+use quorumscope_lab::presentation::step::Compared;
 use quorumscope_lab::view::View;
 use web_sys::HtmlElement;
 use yew::prelude::*;

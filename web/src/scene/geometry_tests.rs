@@ -14,10 +14,10 @@ use quorumscope_figure::lessons::{self, PageDisplay, Panels};
 use quorumscope_figure::scene::route::route;
 use quorumscope_figure::shape::{Bounds, Geometry, Selection, Shape, coverage, faults};
 use quorumscope_figure::{Figure, Overrides, Script, names, pages};
+use quorumscope_lab::presentation::chart::{Chart, Charts};
+use quorumscope_lab::presentation::lanes::Lanes;
+use quorumscope_lab::presentation::timeline::Timeline;
 use quorumscope_lab::scenario::Run;
-use quorumscope_lab::trace::chart::{Chart, Charts};
-use quorumscope_lab::trace::lanes::Lanes;
-use quorumscope_lab::trace::timeline::Timeline;
 use quorumscope_lab::view::{ClientView, Liveness, NodeView, View};
 
 use super::geometry::Point;

@@ -7,8 +7,8 @@ use quorumscope_figure::Panel;
 use quorumscope_figure::draw::cluster::Details;
 use quorumscope_figure::draw::{board, logs};
 use quorumscope_figure::lessons::{PageDisplay, Panels};
+use quorumscope_lab::presentation::view_model::{self, Board};
 use quorumscope_lab::protocols::ProtocolName;
-use quorumscope_lab::trace::view_model::{self, Board};
 use quorumscope_lab::view::View;
 
 use super::layout::{Size, Space};

@@ -1,6 +1,6 @@
 //! Trace files: saving a run and opening it again.
 //!
-//! The format is that of `quorumscope run --trace` (`lab::trace::file`). The page shows a file as it was recorded, and
+//! The format is that of `quorumscope run --trace` (`lab::trace`). The page shows a file as it was recorded, and
 //! can run its scenario again if it has one. The first use fetches the module that reads and writes the format
 //! (`src/bin/quorumscope_traces.rs`).
 

@@ -4,7 +4,7 @@
 pub mod act {
     use quorumscope_core::types::NodeId;
     use quorumscope_figure::shape::Selection;
-    use quorumscope_lab::trace::view_model;
+    use quorumscope_lab::presentation::view_model;
     use quorumscope_lab::view::MessageView;
 
     /// Opens the rare actions of a node.

@@ -234,7 +234,7 @@ pub mod help {
 
     #[cfg(test)]
     mod tests {
-        use quorumscope_lab::trace::view_model::MessageKind;
+        use quorumscope_lab::presentation::view_model::MessageKind;
 
         #[test]
         fn message_kinds_have_help_and_manual_entry() {

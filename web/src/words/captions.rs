@@ -3,8 +3,8 @@
 use quorumscope_core::entry::{Entry, EntryKind};
 use quorumscope_core::protocols::paxos::Vote;
 use quorumscope_core::types::{ClientId, LogIndex, NodeId, Sequence, Term, Time};
+use quorumscope_lab::presentation::view_model::{self, EntryClass};
 use quorumscope_lab::scenario::ProtocolName;
-use quorumscope_lab::trace::view_model::{self, EntryClass};
 
 use super::{joined, marks};
 use crate::source::captions::CaptionKind;

@@ -9,7 +9,7 @@ use quorumscope_core::protocols::paxos::Ballot;
 use quorumscope_core::protocols::pbft::{NewViewRejection, PrePrepareRejection};
 use quorumscope_core::types::{LogIndex, NodeId, Term};
 use quorumscope_figure::draw::failure::title;
-use quorumscope_lab::trace::view_model::{self, EntryClass};
+use quorumscope_lab::presentation::view_model::{self, EntryClass};
 use quorumscope_lab::view::Failure;
 
 /// Predicate of voters that rejected a candidate.

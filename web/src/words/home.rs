@@ -3,8 +3,8 @@
 use quorumscope_core::quorum::{ByzantineQuorum, majority};
 use quorumscope_core::record::Role;
 use quorumscope_core::types::{NodeId, Term};
+use quorumscope_lab::presentation::view_model;
 use quorumscope_lab::protocols::ProtocolName;
-use quorumscope_lab::trace::view_model;
 use quorumscope_lab::view::{Liveness, View};
 
 pub const CLICK: &str = "Click any server to crash or restart it.";

@@ -88,7 +88,7 @@ pub mod inspect {
 pub mod inspector {
     use quorumscope_core::record::{Endpoint, Progress, Timer};
     use quorumscope_core::types::{ClientId, LogIndex, NodeId, Time, TimeDelta};
-    use quorumscope_lab::trace::explanation::LeaderRounds;
+    use quorumscope_lab::presentation::explanation::LeaderRounds;
 
     /// Title for a selected message.
     pub const MESSAGE: &str = "Message";
@@ -281,8 +281,8 @@ pub mod inspector {
 pub mod insight {
     use quorumscope_core::record::Role;
     use quorumscope_core::types::{LogIndex, NodeId};
-    use quorumscope_lab::trace::members::MemberStatus;
-    use quorumscope_lab::trace::view_model::{self, RingStyle};
+    use quorumscope_lab::presentation::members::MemberStatus;
+    use quorumscope_lab::presentation::view_model::{self, RingStyle};
     use quorumscope_lab::view::View;
 
     /// The question about a selected event.

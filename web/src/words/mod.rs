@@ -1,8 +1,8 @@
 //! The page's user-facing text.
 //!
 //! This directory holds all text that is not specific to a protocol, so that it can be translated in one place. Each
-//! area of the page has a file. The names of messages, roles and events come from the lab crate (`trace::view_model`,
-//! `trace::explanation`). A lesson's text is in its own file (`lessons`).
+//! area of the page has a file. The names of messages, roles and events come from the lab crate
+//! (`presentation::view_model`, `presentation::explanation`). A lesson's text is in its own file (`lessons`).
 
 mod actions;
 mod bar_and_help;

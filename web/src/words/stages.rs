@@ -5,7 +5,7 @@ pub mod stage {
     use std::collections::BTreeSet;
 
     use quorumscope_core::types::{NodeId, Term};
-    use quorumscope_lab::trace::view_model;
+    use quorumscope_lab::presentation::view_model;
     use quorumscope_lab::view::View;
 
     /// Accessible name of the legend.
@@ -49,7 +49,7 @@ pub mod hints {
     use quorumscope_core::membership::Membership;
     use quorumscope_core::types::NodeId;
     use quorumscope_figure::glossary::literal;
-    use quorumscope_lab::trace::view_model::{Conflict, ConflictSide};
+    use quorumscope_lab::presentation::view_model::{Conflict, ConflictSide};
 
     /// The input device, which determines whether hints mention keyboard shortcuts.
     #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -2,8 +2,8 @@
 
 use quorumscope_core::protocol::RuleOutcome;
 use quorumscope_core::types::{NodeId, Time};
-use quorumscope_lab::trace::paper::{PaperRule, PaperRuleKind};
-use quorumscope_lab::trace::step::{RuleRow, SentMessage, Step};
+use quorumscope_lab::presentation::paper::{PaperRule, PaperRuleKind};
+use quorumscope_lab::presentation::step::{RuleRow, SentMessage, Step};
 
 use super::inspector::at;
 use crate::model::stepper::{Moment, Tab};

@@ -31,9 +31,9 @@ pub mod time {
 /// The timeline's texts.
 pub mod marks {
     use quorumscope_core::types::Term;
+    use quorumscope_lab::presentation::timeline::TermBand;
+    use quorumscope_lab::presentation::view_model;
     use quorumscope_lab::scenario::ProtocolName;
-    use quorumscope_lab::trace::timeline::TermBand;
-    use quorumscope_lab::trace::view_model;
 
     /// Formats a time in milliseconds, or in seconds from 10 s on.
     #[must_use]

@@ -102,7 +102,7 @@ const SKIPPED: [Skipped; 7] = [
             "storage::disk::tests::repair::truncating_at_hole",
             "storage::disk::tests::shared::power_loss_keeps_acknowledged",
             "systems::excerpt_agrees",
-            "trace::run_tests::trace_round_trips_with_complete",
+            "presentation::run_tests::trace_round_trips_with_complete",
             "twins::tests::enumeration_is_deterministic",
             "twins::tests::twins_",
             "undecided_run_exits_with_4",

@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use crate::{Analysis, Axis, LaneKind, Timestamp};
-use quorumscope_lab::trace::file::{Problem, VERSION};
+use quorumscope_lab::trace::{Problem, VERSION};
 use serde_json::Value;
 
 use super::draft::{Draft, number, plain};

@@ -7,16 +7,17 @@ use quorumscope_core::record::{Body, Record, Verdict};
 
 use super::banks::{Bank, ClockInState, Panicking, SECOND_NS};
 use super::{fails, test};
-use crate::trace::state::state_of;
-use crate::trace::timeline::Timeline;
-use crate::trace::view_model::{self, Glyph};
-use crate::trace::{explanation, file};
+use crate::presentation::explanation;
+use crate::presentation::state::state_of;
+use crate::presentation::timeline::Timeline;
+use crate::presentation::view_model::{self, Glyph};
+use crate::trace;
 use crate::view::{Content, Liveness, OPEN_SESSION, View};
 use crate::{FailureKind, ProtocolName};
 
 /// Loads a trace as the page does: the file's reader, then postcard between its two modules, then a timeline.
 fn load(trace: &str) -> (Vec<Record>, Timeline) {
-    let (summary, records) = file::read(trace).unwrap();
+    let (summary, records) = trace::read(trace).unwrap();
     assert!(summary.sealed);
     assert_eq!(summary.header.scenario, None, "a replay would run the key-value store");
     let records: Vec<Record> = postcard::from_bytes(&postcard::to_allocvec(&records).unwrap()).unwrap();

@@ -9,9 +9,9 @@ use quorumscope_core::record::{AnyHard, Detail};
 use quorumscope_core::small_sort;
 use quorumscope_core::types::{LogIndex, NodeId, Term};
 
+use crate::presentation::view_model::{self, Block, Board, CommitChain, Tree, is_running};
 use crate::protocols::replica::board::requests;
 use crate::text::{list, text};
-use crate::trace::view_model::{self, Block, Board, CommitChain, Tree, is_running};
 use crate::view::{NodeView, View};
 
 pub(super) fn tree(view: &View, most: usize) -> Board {

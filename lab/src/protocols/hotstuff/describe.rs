@@ -4,11 +4,11 @@ use quorumscope_core::protocols::hotstuff::{Event, IgnoreReason, ViewReason, Vot
 use quorumscope_core::rules::Rule;
 
 use super::present::PRESENTATION;
+use crate::presentation::describe::{CommitProof, Description, Rationale, RoleCause, Succession, with};
+use crate::presentation::lanes::Track;
+use crate::presentation::timeline::MarkKind;
 use crate::protocols::replica::describe::{CHECKPOINT, bad_state, forged};
 use crate::text::Count::{Blocks, Bytes, Requests};
-use crate::trace::describe::{CommitProof, Description, Rationale, RoleCause, Succession, with};
-use crate::trace::lanes::Track;
-use crate::trace::timeline::MarkKind;
 
 const ROTATE: Rationale =
     Rationale("Each [[view]] has a different leader, so a faulty leader costs only one view.", "DiemBFT v4 §3.3");

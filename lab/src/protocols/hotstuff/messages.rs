@@ -2,9 +2,9 @@
 
 use quorumscope_core::protocols::hotstuff::Message;
 
+use crate::presentation::view_model::{MessageDisplay, MessageKind, VoteTag};
 use crate::protocols::replica::messages as shared;
 use crate::text::{Count, Value as _, values};
-use crate::trace::view_model::{MessageDisplay, MessageKind, VoteTag};
 
 pub(crate) fn display(message: &Message) -> MessageDisplay {
     match message {

@@ -3,8 +3,8 @@
 use quorumscope_core::protocols::hotstuff::Message;
 use quorumscope_core::types::{NodeId, Term};
 
+use crate::presentation::chart::{MessageRole, Route};
 use crate::protocols::replica::messages::requests;
-use crate::trace::chart::{MessageRole, Route};
 
 const VIEW: Route = Route {
     title: "View {term}",

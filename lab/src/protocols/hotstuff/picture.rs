@@ -4,9 +4,9 @@ use quorumscope_core::entry::Entry;
 use quorumscope_core::protocols::hotstuff::Message;
 use quorumscope_core::record::{AnyHard, AnyMessage, Detail};
 
+use crate::presentation::view_model::{Delivery, MessageLabel};
 use crate::protocols::pbft::picture::{appended, with_batch};
 use crate::text::text;
-use crate::trace::view_model::{Delivery, MessageLabel};
 use crate::view::NodeView;
 
 pub(super) fn message_label(message: &AnyMessage, _: Delivery<'_>) -> Option<MessageLabel> {

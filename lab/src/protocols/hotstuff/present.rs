@@ -3,9 +3,9 @@
 use quorumscope_core::rules::Rule;
 
 use super::{board, describe, picture};
+use crate::presentation::describe::Rationale;
+use crate::presentation::present::Presentation;
 use crate::protocols::replica::present as shared;
-use crate::trace::describe::Rationale;
-use crate::trace::present::Presentation;
 
 pub(crate) static PRESENTATION: Presentation = Presentation {
     title: "HotStuff",

@@ -11,10 +11,10 @@ use quorumscope_core::quorum::ByzantineQuorum;
 use quorumscope_core::record::Detail;
 use quorumscope_core::types::NodeId;
 
+use crate::presentation::view_model::{Board, VoteColumn, VoteGroup, VoteMark, VoteProgress};
 use crate::protocols::pbft;
 use crate::protocols::replica::board;
 use crate::text::text;
-use crate::trace::view_model::{Board, VoteColumn, VoteGroup, VoteMark, VoteProgress};
 use crate::view::View;
 
 pub(super) fn grids(view: &View, most: usize) -> Board {

@@ -8,13 +8,13 @@ use quorumscope_core::rules::Rule;
 use quorumscope_core::types::{Sequence, Term};
 
 use super::present::PRESENTATION;
+use crate::presentation::describe::{CommitProof, Description, Rationale, RoleCause, Succession, with};
+use crate::presentation::lanes::Track;
+use crate::presentation::timeline::MarkKind;
 use crate::protocols::pbft::describe as pbft;
 use crate::protocols::replica::describe::{self as shared, RETRY, bad_state, forged};
 use crate::text::Count::Requests;
 use crate::text::text;
-use crate::trace::describe::{CommitProof, Description, Rationale, RoleCause, Succession, with};
-use crate::trace::lanes::Track;
-use crate::trace::timeline::MarkKind;
 
 const ONE_HISTORY: Rationale =
     Rationale("A follower accepts one history per term, whatever a Byzantine leader sends later.", "Hybrid, 1");

@@ -6,10 +6,10 @@ use quorumscope_core::protocols::hybrid::rounds::{Mark, Message as Round, Prepar
 use quorumscope_core::protocols::hybrid::{Message, Phase};
 use quorumscope_core::types::NodeId;
 
+use crate::presentation::view_model::{MessageDisplay, MessageKind};
 use crate::protocols::pbft::messages as pbft;
 use crate::protocols::replica::messages as shared;
 use crate::text::{Value, text, values};
-use crate::trace::view_model::{MessageDisplay, MessageKind};
 
 /// Each era has three instances: the two-round mode, the opening that decides the switch, and PBFT.
 pub(super) const INSTANCES: u64 = 3;

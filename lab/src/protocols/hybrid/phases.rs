@@ -5,9 +5,9 @@ use quorumscope_core::protocols::hybrid::rounds::{Append, Mark, Message as Round
 use quorumscope_core::types::{NodeId, Term};
 
 use super::messages::{BFT, INSTANCES, OPENING};
+use crate::presentation::chart::{MessageRole, Route};
 use crate::protocols::pbft::phases as pbft;
 use crate::protocols::replica::messages::requests;
-use crate::trace::chart::{MessageRole, Route};
 
 const BATCH: Route = Route {
     title: "Term {term}, sequence number {number}",

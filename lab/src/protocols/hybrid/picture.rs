@@ -4,8 +4,8 @@ use quorumscope_core::protocols::hybrid::Message;
 use quorumscope_core::protocols::hybrid::rounds::Message as Round;
 use quorumscope_core::record::AnyMessage;
 
+use crate::presentation::view_model::{Delivery, MessageLabel};
 use crate::protocols::pbft::picture as pbft;
-use crate::trace::view_model::{Delivery, MessageLabel};
 
 pub(super) fn message_label(message: &AnyMessage, delivery: Delivery<'_>) -> Option<MessageLabel> {
     let AnyMessage::Hybrid(message) = message else { return None };

@@ -9,12 +9,12 @@ use quorumscope_core::small_sort;
 
 use super::messages::{BFT, INSTANCES, OPENING};
 use super::{board, picture};
+use crate::presentation::describe::Rationale;
+use crate::presentation::explanation::{Records, role};
+use crate::presentation::present::Presentation;
+use crate::presentation::view_model::{STEPS, ThreatDisplay};
 use crate::protocols::replica::present as shared;
 use crate::text::text;
-use crate::trace::describe::Rationale;
-use crate::trace::explanation::{Records, role};
-use crate::trace::present::Presentation;
-use crate::trace::view_model::{STEPS, ThreatDisplay};
 use crate::view::{NodeView, View};
 
 pub(crate) static PRESENTATION: Presentation = Presentation {

@@ -9,9 +9,9 @@ use quorumscope_core::record::AnyHard;
 use quorumscope_core::types::{LogIndex, NodeId};
 
 use super::present::replica;
+use crate::presentation::explanation::committed::CommitSupport;
+use crate::presentation::view_model::{self, Board, Cell, Heading, Row, Table, VoteProgress, is_running};
 use crate::text::text;
-use crate::trace::explanation::committed::CommitSupport;
-use crate::trace::view_model::{self, Board, Cell, Heading, Row, Table, VoteProgress, is_running};
 use crate::view::{NodeView, View};
 
 const KEY: &str = "A cell shows an accepted value and its ballot. Dashed: not on disk yet. Filled: the node knows \

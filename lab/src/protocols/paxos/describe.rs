@@ -4,11 +4,11 @@ use quorumscope_core::protocol::ChangeRejection;
 use quorumscope_core::protocols::paxos::{Ballot, ChangeStage, Event, StepDownReason, ValueOrigin};
 use quorumscope_core::rules::Rule;
 
+use crate::presentation::describe::{Description, Rationale, RoleCause, Succession, with};
+use crate::presentation::lanes::Track;
+use crate::presentation::operator::OperatorOutcome;
+use crate::presentation::timeline::MarkKind;
 use crate::text::{Count, Value};
-use crate::trace::describe::{Description, Rationale, RoleCause, Succession, with};
-use crate::trace::lanes::Track;
-use crate::trace::operator::OperatorOutcome;
-use crate::trace::timeline::MarkKind;
 
 const PREPARE: Rationale =
     Rationale("A [[proposer]] first asks a [[majority]] which values may already be [[chosen]].", "Paxos §2.2");

@@ -2,9 +2,9 @@
 
 use quorumscope_core::protocols::paxos::{Body, Message, Vote};
 
+use crate::presentation::view_model::kinds::FillStyle;
+use crate::presentation::view_model::{self, MessageDisplay, MessageKind, MessageStyle, Shape};
 use crate::text::{Count, text, values};
-use crate::trace::view_model::kinds::FillStyle;
-use crate::trace::view_model::{self, MessageDisplay, MessageKind, MessageStyle, Shape};
 
 const fn look(
     shape: Shape,

@@ -3,7 +3,7 @@
 use quorumscope_core::protocols::paxos::{Body, Message};
 use quorumscope_core::types::NodeId;
 
-use crate::trace::chart::{MessageRole, Route, request_of};
+use crate::presentation::chart::{MessageRole, Route, request_of};
 
 /// Both routes have all phases, so that each phase keeps its colour.
 pub(super) const PHASES: &[&str] = &["prepare", "promise", "accept", "accepted", "chosen"];

@@ -5,8 +5,8 @@ use quorumscope_core::protocols::paxos::{Body, HardState, Message, Vote};
 use quorumscope_core::record::{AnyHard, AnyMessage};
 use quorumscope_core::types::NodeId;
 
+use crate::presentation::view_model::{Delivery, MessageLabel, NodeSet, holders};
 use crate::text::text;
-use crate::trace::view_model::{Delivery, MessageLabel, NodeSet, holders};
 use crate::view::{NodeView, View};
 
 pub(super) fn message_label(message: &AnyMessage, delivery: Delivery<'_>) -> Option<MessageLabel> {

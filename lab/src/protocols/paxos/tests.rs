@@ -3,12 +3,12 @@
 use quorumscope_core::record::Record;
 use quorumscope_core::types::Time;
 
+use crate::presentation::explanation::explain;
+use crate::presentation::narrate;
+use crate::presentation::view_model::{self, Board, Table};
 use crate::protocols::ProtocolName;
 use crate::scenario::profile::{Profile, SHORTEST_RUN, generate};
 use crate::scenario::{Run, Scenario};
-use crate::trace::explanation::explain;
-use crate::trace::narrate;
-use crate::trace::view_model::{self, Board, Table};
 use crate::view::View;
 
 fn records(scenario: &Scenario) -> Vec<Record> {

@@ -9,9 +9,9 @@ use quorumscope_core::record::Detail;
 use quorumscope_core::types::NodeId;
 
 use super::certificates;
+use crate::presentation::view_model::{Board, VoteColumn, VoteGroup, VoteMark, VoteProgress, received_from};
 use crate::protocols::replica::board;
 use crate::text::text;
-use crate::trace::view_model::{Board, VoteColumn, VoteGroup, VoteMark, VoteProgress, received_from};
 use crate::view::View;
 
 pub(crate) fn grids(view: &View, most: usize) -> Board {

@@ -8,7 +8,7 @@ use quorumscope_core::protocols::pbft::{HardState, NewView, Prepared, ViewChange
 use quorumscope_core::record::AnyHard;
 use quorumscope_core::types::{LogIndex, Term};
 
-use crate::trace::view_model::{self, Grid, NewViewDisplay, PreparedCertificate};
+use crate::presentation::view_model::{self, Grid, NewViewDisplay, PreparedCertificate};
 use crate::view::{NodeView, View};
 
 /// The number of new batches for which a new-view message stays on the board.

@@ -6,11 +6,11 @@ use quorumscope_core::rules::Rule;
 use quorumscope_core::types::{LogIndex, NodeId, Sequence};
 
 use super::present::PRESENTATION;
+use crate::presentation::describe::{CommitProof, Description, Rationale, RoleCause, Succession, with};
+use crate::presentation::lanes::Track;
+use crate::presentation::timeline::MarkKind;
 use crate::protocols::replica::describe::{CHECKPOINT, RETRY, bad_state, forged};
 use crate::text::Count::{Bytes, Entries, Requests};
-use crate::trace::describe::{CommitProof, Description, Rationale, RoleCause, Succession, with};
-use crate::trace::lanes::Track;
-use crate::trace::timeline::MarkKind;
 
 const RELAY: Rationale =
     Rationale("A replica that holds a request makes the [[primary]] order it, or replaces the primary.", "PBFT §4.1");

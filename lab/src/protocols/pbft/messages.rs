@@ -4,9 +4,9 @@ use quorumscope_core::crypto::Hash256;
 use quorumscope_core::protocols::pbft::{self, Message};
 use quorumscope_core::types::Sequence;
 
+use crate::presentation::view_model::{MessageDisplay, MessageKind, VoteTag};
 use crate::protocols::replica::messages as shared;
 use crate::text::{Count, Value as _, values};
-use crate::trace::view_model::{MessageDisplay, MessageKind, VoteTag};
 
 pub(crate) fn display(message: &Message) -> MessageDisplay {
     match message {

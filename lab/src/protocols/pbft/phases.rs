@@ -3,8 +3,8 @@
 use quorumscope_core::protocols::pbft::{Message, VoteTarget};
 use quorumscope_core::types::NodeId;
 
+use crate::presentation::chart::{MessageRole, RoundKey, Route};
 use crate::protocols::replica::messages::requests;
-use crate::trace::chart::{MessageRole, RoundKey, Route};
 
 const NORMAL: Route = Route {
     title: "View {term}, sequence number {number}",

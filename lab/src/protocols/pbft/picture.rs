@@ -8,8 +8,8 @@ use quorumscope_core::replica::Batch;
 use quorumscope_core::small_sort;
 use quorumscope_core::types::{LogIndex, NodeId, Sequence, Term};
 
+use crate::presentation::view_model::{Delivery, MessageLabel, NodeSet, ShownValue, is_running};
 use crate::text::text;
-use crate::trace::view_model::{Delivery, MessageLabel, NodeSet, ShownValue, is_running};
 use crate::view::{NodeView, View};
 
 pub(super) fn message_label(message: &AnyMessage, delivery: Delivery<'_>) -> Option<MessageLabel> {

@@ -4,10 +4,10 @@ use quorumscope_core::record::{Detail, Role};
 use quorumscope_core::rules::Rule;
 
 use super::{board, describe, messages, picture};
+use crate::presentation::describe::Rationale;
+use crate::presentation::present::Presentation;
+use crate::presentation::view_model::VoteTag;
 use crate::protocols::replica::present as shared;
-use crate::trace::describe::Rationale;
-use crate::trace::present::Presentation;
-use crate::trace::view_model::VoteTag;
 use crate::view::NodeView;
 
 pub(crate) static PRESENTATION: Presentation = Presentation {

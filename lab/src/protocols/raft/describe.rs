@@ -10,13 +10,13 @@ use quorumscope_core::rules::Rule;
 use quorumscope_core::types::Term;
 
 use super::{rationale, reasons};
+use crate::presentation::describe::{Description, RoleCause, Succession, with};
+use crate::presentation::lanes::Track;
+use crate::presentation::operator::OperatorOutcome;
+use crate::presentation::record::EARLY;
+use crate::presentation::timeline::MarkKind;
 use crate::text::Count::{Bytes, Entries, Reads, Votes};
 use crate::text::{entries, list, of_term, pair, text};
-use crate::trace::describe::{Description, RoleCause, Succession, with};
-use crate::trace::lanes::Track;
-use crate::trace::operator::OperatorOutcome;
-use crate::trace::record::EARLY;
-use crate::trace::timeline::MarkKind;
 
 const LAST_INCLUDED: &str = "last included index";
 

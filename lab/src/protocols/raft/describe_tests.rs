@@ -1,7 +1,7 @@
 //! Tests of the sentences for Raft's events.
 
 use super::*;
-use crate::trace::explanation::Explanation;
+use crate::presentation::explanation::Explanation;
 use quorumscope_core::event::{ChangeOutcome, ChangeRejection, Limit, SnapshotReason, TransferRejection};
 use quorumscope_core::event::{FollowerReason, IgnoreReason, TimerReason, VoteRejection};
 use quorumscope_core::membership::InvalidMembershipChange;

@@ -10,10 +10,10 @@ use quorumscope_core::rules::Rule;
 use quorumscope_core::types::{LogIndex, NodeId, RecordId, Term};
 
 use super::rationale;
+use crate::presentation::describe::{Description, with};
+use crate::presentation::explanation::Records;
+use crate::presentation::explanation::committed::CommitSupport;
 use crate::text::{of_term, text};
-use crate::trace::describe::{Description, with};
-use crate::trace::explanation::Records;
-use crate::trace::explanation::committed::CommitSupport;
 use crate::view::View;
 
 /// The members that hold an entry.

@@ -6,9 +6,9 @@ use quorumscope_core::protocols::raft::{
 };
 use quorumscope_core::types::LogIndex;
 
+use crate::presentation::view_model::{MessageDisplay, MessageKind, entry};
 use crate::text::Count::Bytes;
 use crate::text::{entries, pair, text, values};
-use crate::trace::view_model::{MessageDisplay, MessageKind, entry};
 
 const HEARTBEAT: &str = "{from} tells {to} that it still leads term {term}";
 const NEWER_TERM: &str = "{from} tells {to} that term {term} has begun";

@@ -3,7 +3,7 @@
 use quorumscope_core::protocols::raft::{AppendEntries, Message};
 use quorumscope_core::types::NodeId;
 
-use crate::trace::chart::{MessageRole, Route, request_of};
+use crate::presentation::chart::{MessageRole, Route, request_of};
 
 const ELECTION: Route = Route {
     title: "{owner} campaigns in term {term}",

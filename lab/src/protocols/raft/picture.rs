@@ -4,8 +4,8 @@ use quorumscope_core::protocols::raft::{AppendEntries, AppendOutcome, HardState,
 use quorumscope_core::record::{AnyHard, AnyMessage, Endpoint, Progress};
 use quorumscope_core::types::{LogIndex, NodeId};
 
+use crate::presentation::view_model::{Delivery, MessageLabel, NodeSet, holders};
 use crate::text::text;
-use crate::trace::view_model::{Delivery, MessageLabel, NodeSet, holders};
 use crate::view::{Content, MessageView, NodeView, View};
 
 pub(super) fn message_label(message: &AnyMessage, delivery: Delivery<'_>) -> Option<MessageLabel> {

@@ -3,8 +3,8 @@
 use quorumscope_core::rules::Rule;
 
 use super::{explanation, picture, rationale, rounds};
-use crate::trace::describe::Rationale;
-use crate::trace::present::{Presentation, Sections};
+use crate::presentation::describe::Rationale;
+use crate::presentation::present::{Presentation, Sections};
 use crate::view::NodeView;
 
 pub(crate) static PRESENTATION: Presentation = Presentation {

@@ -1,7 +1,7 @@
 //! The purpose of each Raft rule, and the section that states it.
 
-use crate::trace::describe::Rationale;
-use crate::trace::record;
+use crate::presentation::describe::Rationale;
+use crate::presentation::record;
 
 pub(super) const STORE_LOST: Rationale = Rationale(record::STORE_LOST, PERSISTENT.1);
 pub(super) const SNAPSHOT: Rationale = Rationale(record::SNAPSHOT, "Raft §7; thesis §5.1");

@@ -10,9 +10,9 @@ use quorumscope_core::rules::Rule;
 use quorumscope_core::types::{LogIndex, NodeId, Term};
 
 use super::rationale;
+use crate::presentation::describe::{Description, Succession, with};
+use crate::presentation::members::MemberStatus;
 use crate::text::{Count, Value, list, of_term, pair, text};
-use crate::trace::describe::{Description, Succession, with};
-use crate::trace::members::MemberStatus;
 
 impl Value for Limit {
     fn text(&self) -> String {

@@ -10,7 +10,7 @@ use quorumscope_core::record::{AnyMessage, Body, Record, Role};
 use quorumscope_core::small_sort;
 use quorumscope_core::types::{NodeId, RecordId, Term, Time};
 
-use crate::trace::explanation::LeaderRounds;
+use crate::presentation::explanation::LeaderRounds;
 use crate::view::View;
 
 /// A leader's rounds, from the records before the cursor; `None` if the node is not a leader.
@@ -79,8 +79,8 @@ fn round_of(message: &AnyMessage, of: Term) -> Option<(u64, bool)> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::presentation::timeline::Timeline;
     use crate::scenario::{Run, Scenario};
-    use crate::trace::timeline::Timeline;
 
     const CHECK_QUORUM: &str = include_str!("../../../../scenarios/check-quorum.toml");
 

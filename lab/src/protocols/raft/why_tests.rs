@@ -9,9 +9,9 @@ use quorumscope_core::record::{DropReason, Role};
 use quorumscope_core::types::{ClientId, MonoTime, RequestNumber, Time, WallTime};
 
 use super::*;
+use crate::presentation::explanation::committed::explain_commit;
+use crate::presentation::explanation::explain;
 use crate::protocols::ProtocolName;
-use crate::trace::explanation::committed::explain_commit;
-use crate::trace::explanation::explain;
 use crate::view::{Liveness, NodeView};
 
 fn record(sequence: u64, node: u32, body: Body) -> Record {

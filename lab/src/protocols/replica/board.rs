@@ -6,9 +6,11 @@ use quorumscope_core::record::Detail;
 use quorumscope_core::small_sort;
 use quorumscope_core::types::{NodeId, Sequence, Term};
 
+use crate::presentation::members::MemberStatus;
+use crate::presentation::view_model::{
+    Board, Grid, VoteColumn, VoteGroup, VoteProgress, is_running, member_status_label,
+};
 use crate::text::{Count, Value as _, text};
-use crate::trace::members::MemberStatus;
-use crate::trace::view_model::{Board, Grid, VoteColumn, VoteGroup, VoteProgress, is_running, member_status_label};
 use crate::view::{NodeView, View};
 
 /// Builds a replica's heading and groups from its status.

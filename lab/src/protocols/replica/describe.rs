@@ -7,9 +7,9 @@ use quorumscope_core::replica::{epoch, evidence};
 use quorumscope_core::rules::Rule;
 use quorumscope_core::types::{NodeId, Term};
 
-use crate::trace::describe::{Description, Rationale, RoleCause, with};
-use crate::trace::lanes::Track;
-use crate::trace::operator::OperatorOutcome;
+use crate::presentation::describe::{Description, Rationale, RoleCause, with};
+use crate::presentation::lanes::Track;
+use crate::presentation::operator::OperatorOutcome;
 
 pub(crate) const MANUAL: &str = "docs/reference/byzantine.md";
 pub(crate) const CHECKPOINT: Rationale = Rationale(

@@ -7,9 +7,9 @@ use quorumscope_core::replica::evidence::{Evidence, Offence};
 use quorumscope_core::replica::{Bundle, Checkpoint, Chunk, FetchChunk, Probe};
 use quorumscope_core::types::Digest;
 
+use crate::presentation::chart::RequestKey;
+use crate::presentation::view_model::{MessageDisplay, MessageKind};
 use crate::text::{Count, text, values};
-use crate::trace::chart::RequestKey;
-use crate::trace::view_model::{MessageDisplay, MessageKind};
 
 pub(crate) fn epoch(message: &Message) -> MessageDisplay {
     match message {

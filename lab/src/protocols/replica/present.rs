@@ -8,11 +8,11 @@ use quorumscope_core::quorum::ByzantineQuorum;
 use quorumscope_core::record::{Body, Record, Role};
 use quorumscope_core::types::{LogIndex, NodeId, Term};
 
+use crate::presentation::describe::{CommitProof, Description, Rationale, describe, with};
+use crate::presentation::explanation::Records;
+use crate::presentation::explanation::committed::{CommitSupport, known_to};
+use crate::presentation::present::{Presentation, Sections};
 use crate::text::text;
-use crate::trace::describe::{CommitProof, Description, Rationale, describe, with};
-use crate::trace::explanation::Records;
-use crate::trace::explanation::committed::{CommitSupport, known_to};
-use crate::trace::present::{Presentation, Sections};
 use crate::view::View;
 
 const CERTIFIED: Rationale = Rationale(

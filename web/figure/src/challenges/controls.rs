@@ -5,8 +5,8 @@
 
 use quorumscope_core::record::Endpoint;
 use quorumscope_core::types::{NodeId, RecordId};
+use quorumscope_lab::presentation::view_model;
 use quorumscope_lab::scenario::{Groups, Links, MessageTarget, Scenario, Selector, StepCommand};
-use quorumscope_lab::trace::view_model;
 use quorumscope_lab::view::{Liveness, MessageView, View};
 
 use super::{Challenge, Control, Move};

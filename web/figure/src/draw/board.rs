@@ -5,8 +5,8 @@
 //! in a figure or a lesson, `vote_rows` replaces the grids.
 
 use quorumscope_core::types::NodeId;
-use quorumscope_lab::trace::step::Compared;
-use quorumscope_lab::trace::view_model::{
+use quorumscope_lab::presentation::step::Compared;
+use quorumscope_lab::presentation::view_model::{
     self, Board, Cell, Grid, Table, VoteColumn, VoteGroup, VoteMark, VoteProgress,
 };
 use quorumscope_lab::view::View;

@@ -6,7 +6,7 @@
 
 use quorumscope_core::record::Endpoint;
 use quorumscope_core::types::RecordId;
-use quorumscope_lab::trace::view_model::{
+use quorumscope_lab::presentation::view_model::{
     self, Glyph, MessageDisplay, MessageKind, MessageLabel, ShownValue, VoteTags,
 };
 use quorumscope_lab::view::{MessageView, View};

@@ -4,8 +4,8 @@
 //! committed, and then solid. A cell that is high enough has two lines.
 
 use quorumscope_core::record::Endpoint;
-use quorumscope_lab::trace::snapshots::SnapshotContents;
-use quorumscope_lab::trace::view_model::{MessageDisplay, ShownValue};
+use quorumscope_lab::presentation::snapshots::SnapshotContents;
+use quorumscope_lab::presentation::view_model::{MessageDisplay, ShownValue};
 use quorumscope_lab::view::{MessageView, View};
 
 use super::text_fit::{TINY, first_fit, shrunk};

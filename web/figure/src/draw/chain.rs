@@ -3,7 +3,7 @@
 //! Each block has the colour of its view, and fills as it advances from proposed to committed. An arrow points to its
 //! parent, whose quorum certificate (QC) it carries. A bracket spans the chain of blocks that caused the latest commit.
 
-use quorumscope_lab::trace::view_model::{self, Block, Board, Tree};
+use quorumscope_lab::presentation::view_model::{self, Block, Board, Tree};
 use quorumscope_lab::view::View;
 
 use super::text_fit::{LEADING, MARGIN, SMALL, first_fit, label, legend, small};

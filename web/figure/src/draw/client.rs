@@ -1,7 +1,7 @@
 //! Draws a client: a person with a name, and a bubble with the latest request and its outcome.
 
 use quorumscope_core::types::ClientId;
-use quorumscope_lab::trace::view_model::{self, Glyph, RequestStatus};
+use quorumscope_lab::presentation::view_model::{self, Glyph, RequestStatus};
 use quorumscope_lab::view::{ClientView, View};
 
 use super::cluster::Details;

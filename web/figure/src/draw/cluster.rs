@@ -6,7 +6,7 @@
 
 use quorumscope_core::record::Endpoint;
 use quorumscope_core::types::{LogIndex, NodeId};
-use quorumscope_lab::trace::explanation::committed::CommitSupport;
+use quorumscope_lab::presentation::explanation::committed::CommitSupport;
 use quorumscope_lab::view::View;
 
 use super::card::Card;

@@ -1,7 +1,7 @@
 //! Marks the node that evaluates a rule, and the nodes whose entries or votes the rule reads.
 
 use quorumscope_core::types::NodeId;
-use quorumscope_lab::trace::step::{Compared, ComparedEntries};
+use quorumscope_lab::presentation::step::{Compared, ComparedEntries};
 use quorumscope_lab::view::View;
 
 use super::cluster::ClusterPicture;

@@ -3,8 +3,8 @@
 //! A label takes the first free position outside the ring. If there is none, it wraps, and then it shrinks. If it still
 //! does not fit, its last lines are omitted; the node's outline and accessible name carry the same information.
 
-use quorumscope_lab::trace::state::state_of;
-use quorumscope_lab::trace::view_model::RingStyle;
+use quorumscope_lab::presentation::state::state_of;
+use quorumscope_lab::presentation::view_model::RingStyle;
 use quorumscope_lab::view::View;
 
 use super::cluster::Details;

@@ -5,8 +5,8 @@
 
 use quorumscope_core::record::Endpoint;
 use quorumscope_core::types::{Term, Time};
-use quorumscope_lab::trace::lanes::{Flight, FlightEnd, Lanes, Round, StateInterval};
-use quorumscope_lab::trace::view_model::{Glyph, MessageDisplay, MessageKind, VoteTags};
+use quorumscope_lab::presentation::lanes::{Flight, FlightEnd, Lanes, Round, StateInterval};
+use quorumscope_lab::presentation::view_model::{Glyph, MessageDisplay, MessageKind, VoteTags};
 use quorumscope_lab::view::{Liveness, View};
 
 use super::text_fit::{SMALL, label, shrunk, small};

@@ -3,8 +3,8 @@
 //! A row always has its node's last entry. Empty cells after it show that another log is longer.
 
 use quorumscope_core::types::NodeId;
-use quorumscope_lab::trace::snapshots::SnapshotContents;
-use quorumscope_lab::trace::view_model::{self, ConflictSide, LogSlot, ShownValue};
+use quorumscope_lab::presentation::snapshots::SnapshotContents;
+use quorumscope_lab::presentation::view_model::{self, ConflictSide, LogSlot, ShownValue};
 use quorumscope_lab::view::View;
 
 use super::cell::{CELL_HEIGHT, CellStyle, Stage, plate, term_colour};

@@ -18,8 +18,8 @@ mod snapshot;
 mod tests;
 
 use quorumscope_core::types::{LogIndex, NodeId};
-use quorumscope_lab::trace::members::MemberStatus;
-use quorumscope_lab::trace::view_model;
+use quorumscope_lab::presentation::members::MemberStatus;
+use quorumscope_lab::presentation::view_model;
 use quorumscope_lab::view::{NodeView, View};
 
 pub use compared::frames;

@@ -1,6 +1,6 @@
 //! Draws message symbols. The message kind determines the outline and letter, and the term determines the colour.
 
-use quorumscope_lab::trace::view_model::{self, MessageDisplay, MessageKind};
+use quorumscope_lab::presentation::view_model::{self, MessageDisplay, MessageKind};
 
 use crate::scene::geometry::Point;
 use crate::scene::glyph;

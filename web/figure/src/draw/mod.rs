@@ -40,9 +40,9 @@ mod vote_rows;
 pub mod wording;
 
 use quorumscope_core::types::{NodeId, Time};
+use quorumscope_lab::presentation::chart::Chart;
+use quorumscope_lab::presentation::lanes::Lanes;
 use quorumscope_lab::scenario::unknown;
-use quorumscope_lab::trace::chart::Chart;
-use quorumscope_lab::trace::lanes::Lanes;
 use quorumscope_lab::view::View;
 use strum::EnumString;
 

@@ -2,7 +2,7 @@
 
 use quorumscope_core::record::Endpoint;
 use quorumscope_core::types::NodeId;
-use quorumscope_lab::trace::view_model;
+use quorumscope_lab::presentation::view_model;
 use quorumscope_lab::view::{NodeView, View};
 
 use super::text_fit::{SMALL, label, shrunk};

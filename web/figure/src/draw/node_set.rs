@@ -2,7 +2,7 @@
 
 use quorumscope_core::small_sort;
 use quorumscope_core::types::NodeId;
-use quorumscope_lab::trace::view_model::{self, NodeSet};
+use quorumscope_lab::presentation::view_model::{self, NodeSet};
 use quorumscope_lab::view::View;
 
 use super::cluster::{Details, Layers};

@@ -1,7 +1,7 @@
 //! The cluster panel of a figure: the cluster with a legend and a clock.
 
 use quorumscope_core::types::NodeId;
-use quorumscope_lab::trace::view_model;
+use quorumscope_lab::presentation::view_model;
 use quorumscope_lab::view::View;
 
 use super::cluster::{ClusterPicture, Details, Highlights};

@@ -6,10 +6,10 @@
 
 use quorumscope_core::record::{DropReason, Endpoint};
 use quorumscope_core::types::NodeId;
-use quorumscope_lab::trace::chart::{Chart, PhaseColumn};
-use quorumscope_lab::trace::lanes::{Flight, FlightEnd};
-use quorumscope_lab::trace::step::Compared;
-use quorumscope_lab::trace::view_model::{Glyph, VoteTags};
+use quorumscope_lab::presentation::chart::{Chart, PhaseColumn};
+use quorumscope_lab::presentation::lanes::{Flight, FlightEnd};
+use quorumscope_lab::presentation::step::Compared;
+use quorumscope_lab::presentation::view_model::{Glyph, VoteTags};
 use quorumscope_lab::view::View;
 
 use super::lanes::{colour as term_colour, selectable};

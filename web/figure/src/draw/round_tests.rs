@@ -1,9 +1,9 @@
 //! Checks the contents and label legibility of the round, board and log panels.
 
 use quorumscope_core::types::{Term, Time};
+use quorumscope_lab::presentation::chart::Charts;
+use quorumscope_lab::presentation::timeline::Timeline;
 use quorumscope_lab::scenario::Run;
-use quorumscope_lab::trace::chart::Charts;
-use quorumscope_lab::trace::timeline::Timeline;
 
 use super::{board, lanes, logs, round};
 use crate::scene::lanes::{LanesLayout, window};
@@ -137,7 +137,8 @@ fn duelling_proposers_show_promises_and_rejections() {
     // Without space for the names, the legend explains the symbols.
     for (ms, legend) in [(115, "promise"), (134, "+ promise, − rejection"), (139, "rejection")] {
         let view = figure.view(Time(ms * 1_000));
-        let mut kinds = view.messages.values().map(|it| quorumscope_lab::trace::view_model::message(&it.content).kind);
+        let mut kinds =
+            view.messages.values().map(|it| quorumscope_lab::presentation::view_model::message(&it.content).kind);
         assert!(kinds.any(|kind| super::wording::kind(view, kind) == legend), "{legend} at {ms} ms");
     }
 }

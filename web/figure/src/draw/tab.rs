@@ -9,9 +9,9 @@ use core::f64::consts::TAU;
 
 use quorumscope_core::record::Role;
 use quorumscope_core::types::{NodeId, Term};
-use quorumscope_lab::trace::members::MemberStatus;
-pub use quorumscope_lab::trace::view_model::RingStyle;
-use quorumscope_lab::trace::view_model::{RoleDisplay, ShownValue};
+use quorumscope_lab::presentation::members::MemberStatus;
+pub use quorumscope_lab::presentation::view_model::RingStyle;
+use quorumscope_lab::presentation::view_model::{RoleDisplay, ShownValue};
 use quorumscope_lab::view::Liveness;
 
 use super::cell::{CELL_HEIGHT, CellStyle, Stage};

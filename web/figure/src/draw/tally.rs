@@ -4,8 +4,8 @@
 
 use quorumscope_core::record::Endpoint;
 use quorumscope_core::types::NodeId;
-use quorumscope_lab::trace::chart::{Chart, VoteLocation};
-use quorumscope_lab::trace::view_model::{self, Board, Grid, Row, VoteColumn, VoteMark, VoteProgress};
+use quorumscope_lab::presentation::chart::{Chart, VoteLocation};
+use quorumscope_lab::presentation::view_model::{self, Board, Grid, Row, VoteColumn, VoteMark, VoteProgress};
 use quorumscope_lab::view::View;
 
 use super::text_fit::{MARGIN, SMALL, first_fit, label, lines, scaled, small};

@@ -1,6 +1,6 @@
 //! Draws each node's timer as a bar. All bars have one scale, so that their timeouts can be compared.
 
-use quorumscope_lab::trace::view_model;
+use quorumscope_lab::presentation::view_model;
 use quorumscope_lab::view::View;
 
 use super::cluster::Details;

@@ -2,7 +2,7 @@
 
 use quorumscope_core::record::{DropReason, Endpoint};
 use quorumscope_core::small_sort;
-use quorumscope_lab::trace::view_model::MessageKind;
+use quorumscope_lab::presentation::view_model::MessageKind;
 use quorumscope_lab::view::{MessageView, View};
 
 use super::cluster::ClusterPicture;

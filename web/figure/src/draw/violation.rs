@@ -3,7 +3,7 @@
 
 use quorumscope_core::record::Endpoint;
 use quorumscope_core::types::NodeId;
-use quorumscope_lab::trace::view_model::{self, Conflict, ConflictSide};
+use quorumscope_lab::presentation::view_model::{self, Conflict, ConflictSide};
 use quorumscope_lab::view::View;
 
 use super::cluster::{Details, Layers};

@@ -4,8 +4,8 @@
 //! certificate or a commit. Below the rows, a recent new-view message shows which certificates the view change carried
 //! (PBFT paper, §4.2 and §4.4). The rows stay legible on a phone, where the grids of `board` would have to shrink.
 
-use quorumscope_lab::trace::step::Compared;
-use quorumscope_lab::trace::view_model::{
+use quorumscope_lab::presentation::step::Compared;
+use quorumscope_lab::presentation::view_model::{
     self, Grid, NewViewDisplay, PreparedCertificate, VoteGroup, VoteMark, VoteProgress,
 };
 use quorumscope_lab::view::View;

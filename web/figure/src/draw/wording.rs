@@ -2,10 +2,10 @@
 
 use quorumscope_core::record::Endpoint;
 use quorumscope_core::types::{LogIndex, NodeId, Term, Time};
-use quorumscope_lab::trace::lanes::{Flight, FlightEnd};
-use quorumscope_lab::trace::members::MemberStatus;
-use quorumscope_lab::trace::snapshots::SnapshotContents;
-use quorumscope_lab::trace::view_model::{self, Glyph, MessageKind, ShownValue, Tally, VoteColumn};
+use quorumscope_lab::presentation::lanes::{Flight, FlightEnd};
+use quorumscope_lab::presentation::members::MemberStatus;
+use quorumscope_lab::presentation::snapshots::SnapshotContents;
+use quorumscope_lab::presentation::view_model::{self, Glyph, MessageKind, ShownValue, Tally, VoteColumn};
 use quorumscope_lab::view::View;
 
 use crate::scene::geometry::FixedDecimal;

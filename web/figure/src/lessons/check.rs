@@ -7,8 +7,8 @@
 
 use quorumscope_core::record::{Body, Record};
 use quorumscope_core::types::{Time, TimeDelta};
+use quorumscope_lab::presentation::{explanation, narrate};
 use quorumscope_lab::scenario::{Expect, ExpectationResult, ProtocolName, Run, Scenario, When};
-use quorumscope_lab::trace::{explanation, narrate};
 
 use super::{Error, Lesson, Page, Slide, time};
 use crate::MAX_RECORDS;

@@ -3,7 +3,7 @@
 //! Each view has a column, in order. The chain to the newest certified block takes the first lane, and forks take the
 //! lanes below. This module also computes how many vote grids fit side by side.
 
-use quorumscope_lab::trace::view_model::{Block, Tree};
+use quorumscope_lab::presentation::view_model::{Block, Tree};
 
 /// The width of a vote grid cell, in pixels.
 pub const CELL: f64 = 21.0;

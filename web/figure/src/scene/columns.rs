@@ -5,7 +5,7 @@
 
 use quorumscope_core::entry::{Entry, EntryKind};
 use quorumscope_core::types::LogIndex;
-use quorumscope_lab::trace::members::MemberStatus;
+use quorumscope_lab::presentation::members::MemberStatus;
 use quorumscope_lab::view::{NodeView, View};
 
 use super::ring::find_conflict;

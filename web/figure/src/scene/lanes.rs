@@ -5,7 +5,7 @@
 
 use quorumscope_core::record::Endpoint;
 use quorumscope_core::types::RecordId;
-use quorumscope_lab::trace::lanes::{Flight, FlightEnd, Round};
+use quorumscope_lab::presentation::lanes::{Flight, FlightEnd, Round};
 use quorumscope_lab::view::View;
 
 use super::geometry::Point;
@@ -206,8 +206,8 @@ pub fn neighbour(
 mod tests {
     use quorumscope_core::record::DropReason;
     use quorumscope_core::types::{ClientId, NodeId, RequestNumber, Time};
-    use quorumscope_lab::trace::lanes::Phase;
-    use quorumscope_lab::trace::view_model;
+    use quorumscope_lab::presentation::lanes::Phase;
+    use quorumscope_lab::presentation::view_model;
     use quorumscope_lab::view::{Content, NodeView};
 
     use super::*;

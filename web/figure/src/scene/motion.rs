@@ -5,7 +5,7 @@
 
 use quorumscope_core::record::{Body, DropReason, Endpoint, Record};
 use quorumscope_core::types::{NodeId, RecordId};
-use quorumscope_lab::trace::timeline::Timeline;
+use quorumscope_lab::presentation::timeline::Timeline;
 use quorumscope_lab::view::{ClockView, Liveness, MessageView, View};
 
 use super::arrange::GAP;

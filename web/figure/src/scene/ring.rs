@@ -14,9 +14,11 @@ use quorumscope_core::types::{NodeId, Term};
 use quorumscope_lab::check::property::{
     AGREEMENT, ELECTION_SAFETY, LEADER_COMPLETENESS, LOG_MATCHING, STATE_MACHINE_SAFETY,
 };
+use quorumscope_lab::presentation::members::MemberStatus;
+use quorumscope_lab::presentation::view_model::{
+    self, Conflict, Glyph, MessageKind, RingStyle, RoleDisplay, ThreatDisplay,
+};
 use quorumscope_lab::protocols::ProtocolName;
-use quorumscope_lab::trace::members::MemberStatus;
-use quorumscope_lab::trace::view_model::{self, Conflict, Glyph, MessageKind, RingStyle, RoleDisplay, ThreatDisplay};
 use quorumscope_lab::view::{Content, Liveness, NodeView, View, Violation};
 
 use super::geometry::{Lane, Point};

@@ -5,7 +5,7 @@
 
 use quorumscope_core::record::Verdict;
 use quorumscope_core::types::{ClientId, Time};
-use quorumscope_lab::trace::view_model::is_rejection;
+use quorumscope_lab::presentation::view_model::is_rejection;
 use quorumscope_lab::view::{OperationView, View};
 
 /// A longer history is not searched, because the view may have dropped its oldest writes.

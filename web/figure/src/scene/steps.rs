@@ -4,8 +4,8 @@
 
 use core::ops::Range;
 
-use quorumscope_lab::trace::chart::{Chart, PhaseColumn};
-use quorumscope_lab::trace::view_model::{self, Board};
+use quorumscope_lab::presentation::chart::{Chart, PhaseColumn};
+use quorumscope_lab::presentation::view_model::{self, Board};
 use quorumscope_lab::view::View;
 
 use super::geometry::Point;

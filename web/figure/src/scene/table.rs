@@ -10,9 +10,9 @@ use quorumscope_core::entry::Entry;
 use quorumscope_core::record::TransferProgress;
 use quorumscope_core::small_sort;
 use quorumscope_core::types::{LogIndex, NodeId, Term};
-use quorumscope_lab::trace::members::MemberStatus;
-use quorumscope_lab::trace::snapshots::SnapshotContents;
-use quorumscope_lab::trace::view_model::{NodeLog, RingStyle, ShownValue};
+use quorumscope_lab::presentation::members::MemberStatus;
+use quorumscope_lab::presentation::snapshots::SnapshotContents;
+use quorumscope_lab::presentation::view_model::{NodeLog, RingStyle, ShownValue};
 use quorumscope_lab::view::{Liveness, NodeView, View};
 
 use super::columns::{Column, Divergence, Extent};

@@ -9,9 +9,9 @@ mod narration;
 
 use quorumscope_core::record::{Command, Endpoint};
 use quorumscope_core::types::NodeId;
+use quorumscope_lab::presentation::view_model;
 use quorumscope_lab::protocols::ProtocolName;
 use quorumscope_lab::scenario::{Scenario, Step, StepCommand};
-use quorumscope_lab::trace::view_model;
 use quorumscope_lab::view::{Liveness, MessageView, View};
 
 use super::cursor::Recent;

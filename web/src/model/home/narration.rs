@@ -2,8 +2,8 @@
 
 use quorumscope_core::record::{Command, Endpoint, Role};
 use quorumscope_core::types::{ClientId, LogIndex};
+use quorumscope_lab::presentation::view_model;
 use quorumscope_lab::protocols::ProtocolName;
-use quorumscope_lab::trace::view_model;
 use quorumscope_lab::view::{Liveness, NodeView, OperationView, View};
 
 use crate::scene::{ring, sides};

@@ -10,8 +10,8 @@ use quorumscope_core::machine::session::Payload;
 use quorumscope_core::protocol::Outcome;
 use quorumscope_core::record::{Body, NodeStatus, Record, Verdict};
 use quorumscope_core::types::{ClientId, LogIndex, NodeId, RecordId, RequestNumber, Term, Time, TimeDelta};
+use quorumscope_lab::presentation::milestone::Milestone;
 use quorumscope_lab::protocols::ProtocolName;
-use quorumscope_lab::trace::milestone::Milestone;
 
 use crate::words::live::OPENS_SESSION;
 

@@ -6,8 +6,8 @@
 use quorumscope_core::record::{Body, Record};
 use quorumscope_core::sim::TRUE_RATE_PPM;
 use quorumscope_core::types::Time;
+use quorumscope_lab::presentation::timeline::{Mark, MarkKind, Timeline};
 use quorumscope_lab::protocols::ProtocolName;
-use quorumscope_lab::trace::timeline::{Mark, MarkKind, Timeline};
 
 use super::cursor::instant;
 use super::{Effect, Model, Notice};

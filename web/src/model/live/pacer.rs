@@ -6,7 +6,7 @@
 
 use std::collections::VecDeque;
 
-use quorumscope_lab::trace::timeline::Timeline;
+use quorumscope_lab::presentation::timeline::Timeline;
 
 use super::demo_client;
 use super::episodes::{Episode, EpisodeKind};

@@ -6,9 +6,9 @@ use quorumscope_core::entry::Entry;
 use quorumscope_core::machine::kv::Operation;
 use quorumscope_core::record::{Command, NodeState};
 use quorumscope_core::types::NodeId;
+use quorumscope_lab::presentation::view_model::{self, MessageKind};
 use quorumscope_lab::scenario::Scenario;
 use quorumscope_lab::sim::Simulation;
-use quorumscope_lab::trace::view_model::{self, MessageKind};
 use quorumscope_lab::view::Liveness;
 
 use super::*;

@@ -7,8 +7,8 @@ use litemap::LiteMap;
 use quorumscope_core::record::{Body, Record};
 use quorumscope_core::small_sort;
 use quorumscope_core::types::{RecordId, Time};
-use quorumscope_lab::trace::timeline::Timeline;
-use quorumscope_lab::trace::view_model::{self, MessageKind};
+use quorumscope_lab::presentation::timeline::Timeline;
+use quorumscope_lab::presentation::view_model::{self, MessageKind};
 
 use super::episodes::EpisodeKind;
 use crate::scene::motion::Micros;

@@ -5,8 +5,8 @@
 
 use quorumscope_core::record::{Body, Record};
 use quorumscope_core::types::{RecordId, Time};
-use quorumscope_lab::trace::explanation;
-use quorumscope_lab::trace::timeline::Timeline;
+use quorumscope_lab::presentation::explanation;
+use quorumscope_lab::presentation::timeline::Timeline;
 
 use super::ledger::{Ledger, Reply};
 use super::moving::after_event;

@@ -7,7 +7,7 @@ use std::collections::{BinaryHeap, VecDeque};
 use quorumscope_core::record::{Body, Verdict};
 use quorumscope_core::types::{ClientId, RequestNumber, Time, TimeDelta};
 use quorumscope_core::wire::encode_message;
-use quorumscope_lab::trace::timeline::Timeline;
+use quorumscope_lab::presentation::timeline::Timeline;
 
 use super::Traffic;
 use crate::words::live::OPENS_SESSION;

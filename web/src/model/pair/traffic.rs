@@ -3,8 +3,8 @@
 use quorumscope_core::entry::EntryKind;
 use quorumscope_core::protocols::{paxos, raft};
 use quorumscope_core::record::{AnyMessage, Body, Record};
-use quorumscope_lab::trace::timeline::Timeline;
-use quorumscope_lab::trace::view_model::{self, MessageKind};
+use quorumscope_lab::presentation::timeline::Timeline;
+use quorumscope_lab::presentation::view_model::{self, MessageKind};
 
 /// The purpose of a message between nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

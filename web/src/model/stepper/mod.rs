@@ -11,8 +11,8 @@ mod tests;
 
 use quorumscope_core::record::Body;
 use quorumscope_core::types::{NodeId, RecordId};
-use quorumscope_lab::trace::paper::Paper;
-use quorumscope_lab::trace::step::{Compared, ComparedEntries, RuleRow, Step, find};
+use quorumscope_lab::presentation::paper::Paper;
+use quorumscope_lab::presentation::step::{Compared, ComparedEntries, RuleRow, Step, find};
 use strum::{EnumString, IntoStaticStr};
 
 use super::cursor::{CursorPosition, Marks};

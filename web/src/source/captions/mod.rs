@@ -9,9 +9,9 @@ use quorumscope_core::rules::Rule;
 use quorumscope_core::small_sort;
 use quorumscope_core::types::{RecordId, Time, TimeDelta};
 use quorumscope_lab::check::property;
+use quorumscope_lab::presentation::explanation;
+use quorumscope_lab::presentation::timeline::Timeline;
 use quorumscope_lab::scenario::{ProtocolName, Run, Scenario};
-use quorumscope_lab::trace::explanation;
-use quorumscope_lab::trace::timeline::Timeline;
 use quorumscope_lab::view::View;
 use serde::{Deserialize, Serialize};
 

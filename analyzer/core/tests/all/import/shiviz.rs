@@ -2,7 +2,7 @@
 
 use quorumscope_analysis::import::Target;
 use quorumscope_lab::scenario::{ProtocolName, Run, Scenario};
-use quorumscope_lab::trace::file;
+use quorumscope_lab::trace;
 
 use super::{ETCD_TRACE, alarms, arrows, converted, lanes, numbers, open, reader, sample};
 
@@ -69,7 +69,7 @@ fn native_trace_converts_but_does_not_open() {
     let mut run = Run::new(&Scenario::new(ProtocolName::Raft, 3, 1)).expect("valid scenario");
     run.set_recording(true);
     run.run_until(quorumscope_core::types::Time(500_000));
-    let trace = file::write(file::Header::recording("raft", "a run"), &run.take_records());
+    let trace = trace::write(trace::Header::recording("raft", "a run"), &run.take_records());
     let analysis = open(&converted(&trace, Target::ShiViz).expect("the input converts").text);
     assert_eq!((lanes(&analysis), alarms(&analysis)), (vec!["n1", "n2", "n3"], vec![]));
     assert!(analysis.arrows.iter().any(|arrow| arrow.text.contains("send AppendEntries to")));
@@ -79,11 +79,11 @@ fn native_trace_converts_but_does_not_open() {
 #[test]
 fn own_trace_of_other_version_or_truncated_is_rejected() {
     let error = |trace: String| converted(&trace, Target::ShiViz).expect_err("the input is rejected").to_string();
-    let version = file::VERSION;
+    let version = trace::VERSION;
     let old = error(format!("{{\"quorumscope_trace\":{}}}\n", version - 1));
     assert!(old.contains(&format!("this program reads version {version}")), "{old}");
     let truncated = error(format!("{{\"quorumscope_trace\":{version},\"records\":7}}\n"));
-    assert!(truncated.ends_with(&file::Problem::Count { promised: 7, found: 0 }.to_string()), "{truncated}");
+    assert!(truncated.ends_with(&trace::Problem::Count { promised: 7, found: 0 }.to_string()), "{truncated}");
 }
 
 #[test]

@@ -7,8 +7,8 @@ use js_sys::{Array, Object, Reflect};
 use quorumscope_core::types::{ClientId, NodeId, Time};
 use quorumscope_figure::scene::{motion::Pace, ring};
 use quorumscope_figure::{Error, Event, EventKind, FrameOptions, Overrides, Panel, Script, Theme, read_time};
-use quorumscope_lab::trace::state::state_of;
-use quorumscope_lab::trace::view_model::RingStyle;
+use quorumscope_lab::presentation::state::state_of;
+use quorumscope_lab::presentation::view_model::RingStyle;
 use quorumscope_lab::view::OperationView;
 use wasm_bindgen::prelude::*;
 

@@ -1,7 +1,7 @@
 //! Frames the log entries that a rule reads.
 
 use quorumscope_core::types::LogIndex;
-use quorumscope_lab::trace::step::Compared;
+use quorumscope_lab::presentation::step::Compared;
 use quorumscope_lab::view::View;
 
 use super::sheet::Sheet;

@@ -2,8 +2,8 @@
 
 use quorumscope_core::record::Body;
 use quorumscope_core::types::{NodeId, Time};
-use quorumscope_lab::trace::timeline::Timeline;
-use quorumscope_lab::trace::view_model::{self, LogSlot};
+use quorumscope_lab::presentation::timeline::Timeline;
+use quorumscope_lab::presentation::view_model::{self, LogSlot};
 use quorumscope_lab::view::View;
 
 use super::draw;

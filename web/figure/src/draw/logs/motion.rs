@@ -6,7 +6,7 @@ use std::sync::Arc;
 use quorumscope_core::entry::Entry;
 use quorumscope_core::record::Endpoint;
 use quorumscope_core::types::LogIndex;
-use quorumscope_lab::trace::view_model::{self, NodeLog, ShownValue};
+use quorumscope_lab::presentation::view_model::{self, NodeLog, ShownValue};
 use quorumscope_lab::view::{MessageView, NodeView, View};
 
 use super::sheet::{self, Sheet};

@@ -1,7 +1,7 @@
 //! Annotates a row of the log table with the node's tallies, or with the leader's search for a matching entry.
 
 use quorumscope_core::types::LogIndex;
-use quorumscope_lab::trace::view_model::{self, Tally};
+use quorumscope_lab::presentation::view_model::{self, Tally};
 use quorumscope_lab::view::View;
 
 use super::sheet::{MIN_STRIP, Sheet};

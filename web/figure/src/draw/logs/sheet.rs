@@ -4,7 +4,7 @@ use core::ops::RangeInclusive;
 
 use quorumscope_core::entry::EntryKind;
 use quorumscope_core::types::LogIndex;
-use quorumscope_lab::trace::view_model;
+use quorumscope_lab::presentation::view_model;
 use quorumscope_lab::view::View;
 
 use crate::draw::cell::{self, CellStyle};

@@ -1,7 +1,7 @@
 //! Draws one column of one log: an entry with its markers and click target, or a folded range.
 
 use quorumscope_core::entry::EntryKind;
-use quorumscope_lab::trace::view_model;
+use quorumscope_lab::presentation::view_model;
 
 use super::sheet::Sheet;
 use crate::draw::cell::{Block, Stage, plate};

@@ -4,8 +4,8 @@
 //! not, to keep its download small.
 
 use quorumscope_core::types::NodeId;
+use quorumscope_lab::presentation::paper::PaperRule;
 use quorumscope_lab::protocols::ProtocolName;
-use quorumscope_lab::trace::paper::PaperRule;
 
 use super::BuiltInScenario;
 use crate::scene::motion::Micros;

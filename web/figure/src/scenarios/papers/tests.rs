@@ -2,8 +2,8 @@
 
 use quorumscope_core::record::Command;
 use quorumscope_core::types::Time;
+use quorumscope_lab::presentation::view_model;
 use quorumscope_lab::scenario::{Run, Scenario};
-use quorumscope_lab::trace::view_model;
 use quorumscope_lab::view::NodeView;
 
 use super::*;

@@ -12,8 +12,8 @@ use quorumscope_core::snapshot::SnapshotMeta;
 use quorumscope_core::types::{Digest, LogIndex, MonoTime, Term, Time, WallTime};
 
 use super::*;
+use crate::presentation::explanation::Explanation;
 use crate::scenario::{Run as ScenarioRun, Scenario};
-use crate::trace::explanation::Explanation;
 use crate::view::NodeView;
 
 fn phase(node: &NodeView) -> Option<Phase> {
@@ -283,7 +283,7 @@ fn view_based_protocols_never_say_term() {
         let by_id: BTreeMap<RecordId, &Record> = records.iter().map(|record| (record.id, record)).collect();
         let lookup = |id| by_id.get(&id).copied();
         for record in &records {
-            let line = crate::trace::narrate::line(record, view.protocol_name(), lookup)
+            let line = crate::presentation::narrate::line(record, view.protocol_name(), lookup)
                 .map(|line| line.text)
                 .unwrap_or_default();
             for said in [explain(record, view.protocol_name(), lookup).sentence, line] {

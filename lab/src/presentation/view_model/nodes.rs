@@ -8,9 +8,9 @@ use quorumscope_core::record::{Endpoint, Role, TimerKind};
 use quorumscope_core::types::{NodeId, Term};
 
 use crate::adversary::Attack;
+use crate::presentation::members::MemberStatus;
 use crate::protocols::ProtocolName;
 use crate::text::text;
-use crate::trace::members::MemberStatus;
 use crate::view::{Liveness, NodeView, View};
 
 /// The outline style of a node.

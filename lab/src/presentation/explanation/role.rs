@@ -7,9 +7,9 @@ use quorumscope_core::record::{Body, Record, Role};
 use quorumscope_core::types::{NodeId, RecordId};
 
 use super::{ExplainedRecord, Records, explain};
+use crate::presentation::describe::{Description, RoleCause, with};
+use crate::presentation::members::MemberStatus;
 use crate::protocols::replica::describe::OPERATOR;
-use crate::trace::describe::{Description, RoleCause, with};
-use crate::trace::members::MemberStatus;
 use crate::view::{Liveness, View};
 
 /// Explains the role of `node` in `view`. `newest_first` are the records that produced this view.

@@ -6,9 +6,9 @@ use quorumscope_core::record::Record;
 use quorumscope_core::types::{LogIndex, NodeId, Term};
 
 use super::Explanation;
+use crate::presentation::describe::{Description, Rationale, with};
+use crate::presentation::{record, view_model};
 use crate::text::text;
-use crate::trace::describe::{Description, Rationale, with};
-use crate::trace::{record, view_model};
 use crate::view::View;
 
 /// The nodes whose copies or votes committed an entry.

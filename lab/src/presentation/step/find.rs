@@ -3,7 +3,7 @@
 use quorumscope_core::record::{Body, Record};
 use quorumscope_core::types::{NodeId, RecordId};
 
-use crate::trace::timeline::Timeline;
+use crate::presentation::timeline::Timeline;
 
 /// The most records that are searched for the end of a message's flight.
 const MAX_FLIGHT_RECORDS: u64 = 100_000;

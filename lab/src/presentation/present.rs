@@ -190,8 +190,8 @@ quorumscope_core::with_protocols!(dispatch);
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::presentation::{explanation, narrate};
     use crate::scenario::{Run, Scenario};
-    use crate::trace::{explanation, narrate};
 
     #[test]
     fn texts_have_no_unfilled_placeholders() {

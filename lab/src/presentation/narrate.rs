@@ -107,7 +107,7 @@ mod tests {
                 evaluations: Vec::new(),
             };
             assert_eq!(line(&again, ProtocolName::Raft, |_| None), None);
-            let mut timeline = crate::trace::timeline::Timeline::new();
+            let mut timeline = crate::presentation::timeline::Timeline::new();
             timeline.push(vec![again]);
             assert_eq!(timeline.marks(), []);
         }

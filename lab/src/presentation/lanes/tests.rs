@@ -4,8 +4,8 @@ use quorumscope_core::record::Body;
 use quorumscope_core::types::{NodeId, Time};
 
 use super::{FlightEnd, Lanes};
+use crate::presentation::timeline::Timeline;
 use crate::scenario::{Run, Scenario};
-use crate::trace::timeline::Timeline;
 use crate::view::Liveness;
 
 const PBFT: &str = include_str!("../../../../scenarios/pbft-silent-primary.toml");

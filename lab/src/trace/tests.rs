@@ -229,7 +229,7 @@ fn bodies() -> Vec<Body> {
 }
 
 /// A record of every kind.
-pub(in crate::trace) fn records() -> Vec<Record> {
+pub(crate) fn records() -> Vec<Record> {
     let record = |(sequence, body)| Record {
         id: id(sequence),
         cause: (sequence > 1).then(|| id(sequence - 1)),

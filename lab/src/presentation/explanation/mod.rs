@@ -212,7 +212,7 @@ mod tests {
 
     #[test]
     fn every_record_kind_has_complete_sentence() {
-        let records = crate::trace::file::tests::records();
+        let records = crate::trace::tests::records();
         for record in &records {
             let sentence = explain(record, ProtocolName::Raft, find(&records)).sentence;
             assert!(!sentence.is_empty() && !sentence.contains(['{', '}']), "{:?}: {sentence}", record.body);

@@ -6,9 +6,9 @@
 use quorumscope_core::types::Term;
 
 use super::{committed, explain};
+use crate::presentation::narrate;
+use crate::presentation::timeline::Timeline;
 use crate::scenario::{ProtocolName, Run, Scenario};
-use crate::trace::narrate;
-use crate::trace::timeline::Timeline;
 
 const SCENARIO: &str = include_str!("../../../../scenarios/hybrid-convicted.toml");
 

@@ -6,7 +6,7 @@ use quorumscope_core::wire::{Frame, RecordBatch};
 
 use super::*;
 use crate::scenario::{Run, Scenario};
-use crate::trace::file::{self, Header};
+use crate::trace::{self, Header};
 
 fn start(protocol: &str, settings: &str) -> Run {
     let text = format!(
@@ -83,8 +83,8 @@ fn every_message_leads_to_its_step() {
 fn evaluations_survive_trace_file_and_wire() {
     let records = records("pbft", "");
     assert!(records.iter().any(|record| !record.evaluations.is_empty()));
-    let text = file::write(Header::recording("pbft", "run"), &records);
-    assert!(file::read(&text).unwrap().1 == records);
+    let text = trace::write(Header::recording("pbft", "run"), &records);
+    assert!(trace::read(&text).unwrap().1 == records);
     let frames = RecordBatch::frames(records.clone(), Time(0));
     assert!(matches!(Frame::decode(&frames[0]), Ok(Frame::Records(decoded)) if decoded.records == records));
 }

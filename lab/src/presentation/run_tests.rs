@@ -6,9 +6,10 @@ use quorumscope_core::protocols::raft::Switches;
 use quorumscope_core::record::{Command, Record};
 use quorumscope_core::types::{ClientId, LogIndex, NodeId, RecordId, Time, TimeDelta};
 
-use super::{explanation, file, narrate};
+use super::{explanation, narrate};
 use crate::protocols::ProtocolName;
 use crate::sim::{ClientSetup, MachineSetup, Network, Setup, Simulation, Workload};
+use crate::trace;
 
 /// Five nodes, one client and message loss. n1 crashes, the network splits, and both recover.
 fn a_run() -> Vec<Record> {
@@ -58,7 +59,8 @@ fn a_run() -> Vec<Record> {
 fn trace_round_trips_with_complete_causal_chains() {
     let records = a_run();
     assert!(records.len() > 1_000, "{} records", records.len());
-    let (summary, back) = file::read(&file::write(file::Header::recording("raft", "a run"), &records)).expect("whole");
+    let (summary, back) =
+        trace::read(&trace::write(trace::Header::recording("raft", "a run"), &records)).expect("whole");
     assert!(summary.sealed && back == records);
 
     let by_id: BTreeMap<RecordId, &Record> = records.iter().map(|record| (record.id, record)).collect();

@@ -7,10 +7,10 @@ use quorumscope_core::record::{Body, Endpoint, Record};
 use quorumscope_core::types::{NodeId, RecordId, Time, TimeDelta};
 
 use super::{CausalLink, Explanation, chain, explain};
+use crate::presentation::describe::{Description, Succession};
+use crate::presentation::record::{describe, is_lost_contact, restates};
 use crate::protocols::ProtocolName;
 use crate::text::text;
-use crate::trace::describe::{Description, Succession};
-use crate::trace::record::{describe, is_lost_contact, restates};
 
 /// How far before the last contact to search for the old leader's failure.
 const IN_FLIGHT: TimeDelta = TimeDelta(1_000_000);

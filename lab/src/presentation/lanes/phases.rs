@@ -6,8 +6,8 @@
 use quorumscope_core::record::{Body, Record};
 use quorumscope_core::types::{Term, Time};
 
+use crate::presentation::describe::Description;
 use crate::text::text;
-use crate::trace::describe::Description;
 
 /// The phases of one sequence number, block or entry.
 #[derive(Clone, Debug, PartialEq, Eq)]

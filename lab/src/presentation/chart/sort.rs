@@ -9,8 +9,8 @@ use quorumscope_core::small_sort;
 use quorumscope_core::types::{RecordId, Time};
 
 use super::{MessageRole, RequestKey, RoundKey, leg};
-use crate::trace::lanes::FlightEnd;
-use crate::trace::timeline::Timeline;
+use crate::presentation::lanes::FlightEnd;
+use crate::presentation::timeline::Timeline;
 
 /// A column of a round.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -3,10 +3,10 @@
 use quorumscope_core::types::{NodeId, Term, Time};
 
 use super::{Chart, Charts};
+use crate::presentation::lanes::FlightEnd;
+use crate::presentation::timeline::{MarkKind, Timeline};
+use crate::presentation::view_model::Glyph;
 use crate::scenario::{Run, Scenario};
-use crate::trace::lanes::FlightEnd;
-use crate::trace::timeline::{MarkKind, Timeline};
-use crate::trace::view_model::Glyph;
 
 const PBFT: &str = include_str!("../../../../scenarios/pbft-silent-primary.toml");
 const DUEL: &str = include_str!("../../../../scenarios/paxos-duelling-proposers.toml");

@@ -5,7 +5,7 @@ use quorumscope_core::record::Endpoint;
 use quorumscope_core::types::{LogIndex, NodeId, Term};
 
 use super::Step;
-use crate::trace::paper::{Handler, Paper, PaperRule, PaperRuleKind};
+use crate::presentation::paper::{Handler, Paper, PaperRule, PaperRuleKind};
 use crate::view::View;
 
 /// The most rows of one rule with the same outcome. A new view evaluates some rules for every sequence number.

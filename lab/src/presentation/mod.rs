@@ -1,0 +1,32 @@
+//! Presents records to the user: views, timelines, descriptions, explanations, charts and the debugger's steps.
+
+pub mod chart;
+pub(crate) mod describe;
+pub mod explanation;
+mod fold;
+pub mod lanes;
+pub mod members;
+pub mod milestone;
+pub mod narrate;
+pub mod operator;
+pub mod paper;
+pub mod present;
+pub(crate) mod record;
+#[cfg(test)]
+mod run_tests;
+pub mod search;
+pub mod snapshots;
+mod stall;
+pub mod state;
+#[cfg(test)]
+mod status_tests;
+pub mod step;
+pub mod summary;
+mod tabs;
+pub mod timeline;
+#[cfg(test)]
+mod timeline_tests;
+#[cfg(test)]
+mod told_tests;
+pub mod view_model;
+pub mod voters;
