@@ -8,8 +8,18 @@ use std::{fs, io};
 use siphasher::sip::SipHasher13;
 use walkdir::WalkDir;
 
-const ENGINE_CRATES: [&str; 8] =
-    ["core", "core/base", "core/hotstuff", "core/hybrid", "core/paxos", "core/pbft", "core/raft", "lab"];
+const ENGINE_CRATES: [&str; 10] = [
+    "core",
+    "core/base",
+    "core/bft",
+    "core/hotstuff",
+    "core/hybrid",
+    "core/machine",
+    "core/paxos",
+    "core/pbft",
+    "core/raft",
+    "lab",
+];
 
 fn main() -> io::Result<()> {
     let mut digest = SipHasher13::new();

@@ -46,8 +46,8 @@
 //!
 //! # Layers
 //!
-//! Each layer imports only the layers before it. Layers 1 to 4 are re-exported from `quorumscope-base`, and each protocol
-//! from its own crate.
+//! Each layer imports only the layers before it. Layers 1 and 2 are re-exported from `quorumscope-base`, layer 3 from
+//! `quorumscope-bft`, layer 4 from `quorumscope-machine`, and each protocol from its own crate.
 //!
 //! 1. Data: [`types`], [`entry`], [`log`], [`membership`], [`storage`], [`crypto`], [`tree`], [`rules`].
 //!    [`clocks`] computes the time that a majority confirms. [`sim`] has simulated clocks, disks and an event
@@ -77,6 +77,25 @@ pub mod wire;
 
 #[doc(inline)]
 pub use quorumscope_base::{
-    clocks, conviction, crypto, digest, edge, entry, log, machine, membership, paged, protocol, quorum, readable,
-    replica, rng, rules, sim, small_sort, snapshot, storage, tree, types, usage,
+    clocks, conviction, crypto, digest, entry, log, membership, protocol, quorum, readable, rng, rules, sim, snapshot,
+    storage, tree, types, usage,
 };
+#[doc(inline)]
+pub use quorumscope_machine::{edge, machine};
+
+/// Building blocks shared by the Byzantine fault-tolerant protocols. [`quorumscope_bft`] has an overview.
+pub mod replica {
+    #[doc(inline)]
+    pub use quorumscope_bft::{
+        Batch, Bundle, Certificate, Checkpoint, CheckpointVotes, Chunk, FetchChunk, KernelEvent, Pool, Probe,
+        ReplicaEvent, Reply, ReplyQuorum, Signers, StableCheckpoint, Tolerance, batch, bundle_claims, certificate,
+        checkpoint, epoch, evidence, log_time, pool, probe, receipt, reply, request, session, signed, transfer,
+    };
+}
+
+/// Utilities for the other crates of this workspace. They are not part of the API, and may change in any release.
+#[doc(hidden)]
+pub mod internal {
+    pub use quorumscope_base::small_sort;
+    pub use quorumscope_machine::paged;
+}

@@ -24,7 +24,7 @@ pub mod pbft {
         Assigned, CommitCertificate, Committed, Config, ConfigError, EndPredicate, Epoch, Event, HardSlot, HardState,
         IgnoreReason, Message, NewView, NewViewPlan, NewViewRejection, Pbft, Phase, PrePrepare, PrePrepareRejection,
         Prepared, Relayed, ReplicaStatus, Settings, SlotStatus, Stable, Stage, StatusReport, Value, ViewChange,
-        ViewChangeReason, Vote, VoteTarget, event, follows,
+        ViewChangeReason, Vote, VoteTarget, event, plan_new_view,
     };
 }
 

@@ -18,7 +18,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-pub use quorumscope_base::executor::ClientResponse;
+pub use quorumscope_machine::executor::ClientResponse;
 use serde::{Deserialize, Serialize};
 use strum::IntoStaticStr;
 

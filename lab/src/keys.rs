@@ -87,7 +87,7 @@ impl Keys {
             }
             Scheme::Cheap => {
                 let secrets = identities.map(|identity| (identity, self.cheap(identity)));
-                Arc::new(CheapVerifier { secrets: quorumscope_core::small_sort::map(secrets) })
+                Arc::new(CheapVerifier { secrets: quorumscope_core::internal::small_sort::map(secrets) })
             }
         }
     }

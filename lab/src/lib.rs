@@ -58,4 +58,4 @@ pub use quorumscope_core::types::{TimeDelta, WallTime};
 extern crate self as quorumscope_lab;
 
 #[cfg(test)]
-use quorumscope_base::testing::sweep;
+use quorumscope_testing::sweep;

@@ -62,7 +62,7 @@ pub mod runtime;
 
 mod node;
 #[cfg(test)]
-use quorumscope_base::testing::sweep;
+use quorumscope_testing::sweep;
 
 pub use node::backup::Retired;
 pub use node::error::{Rejection, RequestError, UnknownOutcome};

@@ -12,7 +12,7 @@ import subprocess
 import sys
 from pathlib import Path
 
-EXECUTOR = "core/base/src/executor/durable"
+EXECUTOR = "core/machine/src/executor/durable"
 RETRY = "core/src/driver/gateway/retry.rs"
 
 # The name, the protocols, the file, the correct code, and its replacement, in which ON is true if the fault is selected.
@@ -32,13 +32,13 @@ FAULTS = [
     ("commits do not wait for the disk", "pbft", "core/pbft/src/normal_case.rs",
      "self.barrier(Rule::PbftPersistBeforeCommit)",
      "if ON { None } else { self.barrier(Rule::PbftPersistBeforeCommit) }"),
-    ("backups ignore overdue expiries", "pbft hybrid", "core/base/src/replica/kernel/timers.rs",
+    ("backups ignore overdue expiries", "pbft hybrid", "core/bft/src/kernel/timers.rs",
      "self.overdue_expiry = Some(expiry);", "self.overdue_expiry = (!ON).then_some(expiry);"),
     ("PBFT mode orders no membership change", "hybrid", "core/hybrid/src/config.rs",
      "config.epoch = Some(", "config.epoch = (!ON).then_some("),
-    ("reply cache has no byte limit", "pbft hotstuff hybrid", "core/base/src/replica/pool.rs",
+    ("reply cache has no byte limit", "pbft hotstuff hybrid", "core/bft/src/pool.rs",
      "self.reply_bytes > max_bytes", "!ON && self.reply_bytes > max_bytes"),
-    ("one-off writes ignore their deadline", "raft pbft", "core/base/src/machine/session/one_off.rs",
+    ("one-off writes ignore their deadline", "raft pbft", "core/machine/src/machine/session/one_off.rs",
      "let is_late = deadline", "let is_late = !ON && deadline"),
     ("time ignores committed timestamps", "raft pbft", "core/base/src/clocks/mod.rs",
      "if log_time > self.committed.1", "if !ON && log_time > self.committed.1"),

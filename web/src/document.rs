@@ -5,9 +5,9 @@
 
 use std::rc::Rc;
 
+use quorumscope_core::internal::small_sort;
 use quorumscope_core::machine::any::MachineKind;
 use quorumscope_core::rules::Rule;
-use quorumscope_core::small_sort;
 use quorumscope_core::types::Time;
 use quorumscope_lab::scenario::{Fact, Scenario, Step, StepCommand};
 

@@ -45,4 +45,4 @@ pub fn completions(before: &str, after: &str) -> String {
 }
 
 #[cfg(test)]
-use quorumscope_base::testing::sweep;
+use quorumscope_testing::sweep;

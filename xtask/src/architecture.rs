@@ -11,17 +11,22 @@ use std::fs;
 use std::path::Path;
 
 /// The workspace crates that each crate may depend on. Unlisted crates are unrestricted.
-const ALLOWED_DEPENDENCIES: [(&str, &[&str]); 24] = [
+const ALLOWED_DEPENDENCIES: [(&str, &[&str]); 27] = [
     ("quorumscope-base", &[]),
+    ("quorumscope-bft", &["quorumscope-base"]),
+    ("quorumscope-machine", &["quorumscope-base", "quorumscope-bft"]),
+    ("quorumscope-testing", &["quorumscope-base", "quorumscope-bft", "quorumscope-machine"]),
     ("quorumscope-raft", &["quorumscope-base"]),
     ("quorumscope-paxos", &["quorumscope-base"]),
-    ("quorumscope-pbft", &["quorumscope-base"]),
-    ("quorumscope-hotstuff", &["quorumscope-base"]),
-    ("quorumscope-hybrid", &["quorumscope-base", "quorumscope-pbft"]),
+    ("quorumscope-pbft", &["quorumscope-base", "quorumscope-bft"]),
+    ("quorumscope-hotstuff", &["quorumscope-base", "quorumscope-bft"]),
+    ("quorumscope-hybrid", &["quorumscope-base", "quorumscope-bft", "quorumscope-pbft"]),
     (
         "quorumscope-core",
         &[
             "quorumscope-base",
+            "quorumscope-bft",
+            "quorumscope-machine",
             "quorumscope-raft",
             "quorumscope-paxos",
             "quorumscope-pbft",

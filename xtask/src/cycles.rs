@@ -7,7 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::{fs, io};
 
-/// The modules of `lab` that must not be part of a cycle. In `core` and `core/base`, this applies to all modules.
+/// The modules of `lab` that must not be part of a cycle. In `core`, `core/base` and `core/machine`, this applies to
+/// all modules.
 const LAB_LAYERS: [&str; 4] = ["check", "scenario", "sim", "trace"];
 
 /// The top-level modules of the node. Each may import only those before it.
@@ -20,12 +21,14 @@ type Imports = BTreeMap<(String, String), String>;
 pub fn find(root: &Path) -> io::Result<Vec<String>> {
     let (mut core, mut lab, mut node) = (Imports::new(), Imports::new(), Imports::new());
     let mut base = Imports::new();
+    let mut machine = Imports::new();
     read(root, "core/base/src", &mut base)?;
+    read(root, "core/machine/src", &mut machine)?;
     read(root, "core/src", &mut core)?;
     read(root, "lab/src", &mut lab)?;
     read(root, "node/src", &mut node)?;
     lab.retain(|(from, _), _| LAB_LAYERS.contains(&from.as_str()));
-    Ok([cycles(&base), cycles(&core), cycles(&lab), layer_violations(&node, &NODE_LAYERS)].concat())
+    Ok([cycles(&base), cycles(&machine), cycles(&core), cycles(&lab), layer_violations(&node, &NODE_LAYERS)].concat())
 }
 
 fn read(root: &Path, path: &str, imports: &mut Imports) -> io::Result<()> {

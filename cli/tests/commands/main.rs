@@ -19,7 +19,7 @@ mod json;
 mod maelstrom;
 mod properties;
 mod retire;
-use quorumscope_base::testing::sweep;
+use quorumscope_testing::sweep;
 mod summaries;
 mod traces;
 mod verdicts;

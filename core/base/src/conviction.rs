@@ -1,7 +1,7 @@
 //! The offences for which a cluster can convict a node.
 //!
 //! The state machine records convictions, and the executor passes them to the protocol.
-//! [`evidence`](crate::replica::evidence) has the proofs.
+//! `evidence` has the proofs.
 
 use serde::{Deserialize, Serialize};
 use strum::{IntoStaticStr, VariantArray};

@@ -125,7 +125,7 @@ pub struct Proposal {
 
 impl Proposal {
     /// Creates a proposal that is acknowledged once it is committed and applied. For a state machine wrapped in
-    /// [`Sessions`](crate::machine::session::Sessions), use [`Proposal::open_session`] and [`Proposal::operation`].
+    /// `Sessions`, use [`Proposal::open_session`] and [`Proposal::operation`].
     #[must_use]
     pub fn new(client: ClientId, number: RequestNumber, payload: impl Into<Bytes>) -> Self {
         Self { client, number, class: DurabilityClass::Critical, tags: Tags::new(), payload: payload.into() }

@@ -1,7 +1,6 @@
-//! The data types, the protocol interface, the state machines and the executors that all protocols share.
+//! The data types, the log, quorums, snapshots and the protocol interface, which all protocols share.
 //!
-//! Applications depend on `quorumscope-core`, which re-exports every module but [`internal`] and `testing`. Start with
-//! [`protocol`].
+//! Applications depend on `quorumscope-core`, which re-exports the public parts of this crate. Start with [`protocol`].
 
 // Tests may use `unwrap`. Protocol code must use `expect` and state why the value is present.
 #![warn(clippy::unwrap_used)]
@@ -13,19 +12,18 @@ pub mod crypto;
 pub mod digest;
 pub mod edge;
 pub mod entry;
-pub mod executor;
 pub mod internal;
 mod invariant;
 pub mod log;
-pub mod machine;
 pub mod membership;
-pub mod paged;
+#[allow(missing_docs, reason = "exported only as part of `internal`")]
+mod persist;
 pub mod protocol;
 pub mod quorum;
 pub mod readable;
-pub mod replica;
 pub mod rng;
 pub mod rules;
+pub mod session;
 pub mod sim;
 mod sink;
 pub mod small_sort;

@@ -50,7 +50,7 @@ pub type EffectsOf<P> = Effects<<P as Protocol>::Message, <P as Protocol>::Hard,
 ///
 /// An *executor* runs the protocol: it starts a node with [`recover`](Self::recover), calls [`step`](Self::step) for
 /// each input in turn, and executes the resulting effects in order. A step may produce no effects.
-/// [`DurableExecutor`](crate::executor::DurableExecutor) is that executor in nodes, tabs and the simulator.
+/// `DurableExecutor` is that executor in nodes, tabs and the simulator.
 ///
 /// # Storage
 /// - Give a new node [`DiskImage::formatted`] with the cluster's initial members, even if it joins later. It then waits
@@ -80,11 +80,11 @@ pub type EffectsOf<P> = Effects<<P as Protocol>::Message, <P as Protocol>::Hard,
 /// 8. After [`Effect::Fatal`] or [`Effect::Diverged`] the node is stopped and not stepped again.
 /// 9. Entries of every kind advance the state machine's log time. A change of its next expiry time is reported with
 ///    [`Input::ExpiryAt`], which produces no effects by itself.
-/// 10. If the cluster has edges, the executor calls [`edge::tagged`](crate::edge::tagged) on each proposal before
+/// 10. If the cluster has edges, the executor calls `edge::tagged` on each proposal before
 ///     delivering it. This overwrites any tags that the client has set.
 /// 11. A message or request is delivered only if all signatures listed by [`claims`](Self::claims) and
 ///     [`request_claims`](Self::request_claims) at the time of delivery are valid. An executor that verifies signatures
-///     in advance must call these methods again after a membership change ([`epoch`](crate::replica::epoch)). If
+///     in advance must call these methods again after a membership change (`epoch`). If
 ///     verification fails, the executor delivers [`Input::Forged`] with the peer from which the input arrived.
 pub trait Protocol: Clone {
     /// The messages between nodes.
@@ -219,7 +219,7 @@ pub enum Input<M> {
         results: Vec<ApplyResult>,
     },
     /// An operator requests a membership change. Raft responds with [`Effect::RespondToOperator`]. Byzantine protocols
-    /// ignore this input and use ordered requests ([`epoch`](crate::replica::epoch)).
+    /// ignore this input and use ordered requests (`epoch`).
     Reconfigure(Box<MembershipChange>),
     /// The snapshot requested by [`Effect::Snapshot`] or [`Effect::Checkpoint`] is complete.
     SnapshotTaken(Box<TakenSnapshot>),

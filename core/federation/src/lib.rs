@@ -64,4 +64,4 @@ pub mod topology;
 pub mod types;
 
 #[cfg(test)]
-use quorumscope_base::testing::sweep;
+use quorumscope_testing::sweep;

@@ -1,13 +1,13 @@
 //! Detection and reporting of Byzantine replicas.
 //!
-//! A replica checks verified messages for [`evidence`](quorumscope_base::replica::evidence) of misbehaviour. It broadcasts any
+//! A replica checks verified messages for [`evidence`](quorumscope_bft::evidence) of misbehaviour. It broadcasts any
 //! evidence that it finds, and proposes the evidence when it is the leader. A convicted replica still votes and leads,
 //! because membership is fixed within an instance.
 
-use quorumscope_base::internal::Accuser;
-use quorumscope_base::replica::evidence::{Attestation, SignedAttestation};
 use quorumscope_base::rules::Rules;
 use quorumscope_base::types::{NodeId, Now};
+use quorumscope_bft::evidence::{Attestation, SignedAttestation};
+use quorumscope_bft::internal::Accuser;
 
 use super::{BlockId, Config, Effects, HotStuff, Message, QuorumCertificate, Timeout, TimeoutCertificate, Vote};
 

@@ -9,9 +9,9 @@
 use std::sync::Arc;
 
 use quorumscope_base::crypto::Hash256;
-use quorumscope_base::replica::Batch;
-use quorumscope_base::replica::signed::hotstuff::{Header, hash};
 use quorumscope_base::types::Term;
+use quorumscope_bft::Batch;
+use quorumscope_bft::signed::hotstuff::{Header, hash};
 use serde::{Deserialize, Serialize};
 
 use super::message::QuorumCertificate;

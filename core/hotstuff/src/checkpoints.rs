@@ -17,11 +17,11 @@
 use std::sync::Arc;
 
 use quorumscope_base::crypto::Hash256;
-use quorumscope_base::internal::{Checkpointed, Execution};
-use quorumscope_base::replica::{Checkpoint, StableCheckpoint};
 use quorumscope_base::rules::Rules;
 use quorumscope_base::snapshot::{Snapshot, TakenSnapshot};
 use quorumscope_base::types::{MonoTime, NodeId, Now, Sequence};
+use quorumscope_bft::internal::{Checkpointed, Execution};
+use quorumscope_bft::{Checkpoint, StableCheckpoint};
 
 use super::message::{Message, SignedCheckpoint};
 use super::persist::PersistExt as _;

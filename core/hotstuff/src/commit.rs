@@ -9,9 +9,9 @@
 
 use std::sync::Arc;
 
-use quorumscope_base::internal::Execution;
 use quorumscope_base::rules::{Rule, Rules};
 use quorumscope_base::types::{LogIndex, Term};
+use quorumscope_bft::internal::Execution;
 
 use super::message::QuorumCertificate;
 use super::persist::PersistExt as _;

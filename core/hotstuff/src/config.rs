@@ -7,12 +7,12 @@ use std::sync::Arc;
 
 use quorumscope_base::clocks;
 use quorumscope_base::crypto::{Domain, Family};
-use quorumscope_base::internal::{CheckpointSettings, TransferSettings};
-use quorumscope_base::replica::epoch::Root;
-use quorumscope_base::replica::{Signers, Tolerance, pool};
 use quorumscope_base::rules::AllOn;
 use quorumscope_base::small_sort;
 use quorumscope_base::types::{NodeId, TimeDelta};
+use quorumscope_bft::epoch::Root;
+use quorumscope_bft::internal::{CheckpointSettings, TransferSettings};
+use quorumscope_bft::{Signers, Tolerance, pool};
 use serde::{Deserialize, Serialize};
 
 /// Serializable protocol settings. Must be the same on all replicas.

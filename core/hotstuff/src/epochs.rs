@@ -3,13 +3,14 @@
 use std::sync::Arc;
 
 use quorumscope_base::membership::Membership;
-use quorumscope_base::replica::epoch::{EpochSettings, Instance, Root};
-use quorumscope_base::replica::{Bundle, Checkpoint, Chunk, FetchChunk};
 use quorumscope_base::rules::{Rule, Rules};
+use quorumscope_base::small_sort;
 use quorumscope_base::snapshot::Snapshot;
 use quorumscope_base::storage::DiskImage;
 use quorumscope_base::types::{LogIndex, NodeId, Sequence, WriteId};
-use quorumscope_base::{in_epochs, small_sort};
+use quorumscope_bft::epoch::{EpochSettings, Instance, Root};
+use quorumscope_bft::in_epochs;
+use quorumscope_bft::{Bundle, Checkpoint, Chunk, FetchChunk};
 
 use super::{Config, HardState, HotStuff, Message};
 

@@ -7,9 +7,9 @@
 use std::sync::Arc;
 
 use quorumscope_base::crypto::{Domain, Hash256};
-use quorumscope_base::replica::{Checkpoint, StableCheckpoint, epoch};
 use quorumscope_base::storage::{Hard, PayloadVisitor};
 use quorumscope_base::types::{LogIndex, Sequence, Term, WallTime};
+use quorumscope_bft::{Checkpoint, StableCheckpoint, epoch};
 use serde::{Deserialize, Serialize};
 
 use super::block::Block;

@@ -8,11 +8,11 @@
 
 use std::sync::Arc;
 
-use quorumscope_base::internal::{Checkpointed, ChunkOutcome, Snapshots, Target};
 use quorumscope_base::log::Log;
-use quorumscope_base::replica::{Checkpoint, Chunk, FetchChunk, StableCheckpoint};
 use quorumscope_base::rules::Rules;
 use quorumscope_base::types::{NodeId, Now};
+use quorumscope_bft::internal::{Checkpointed, ChunkOutcome, Snapshots, Target};
+use quorumscope_bft::{Checkpoint, Chunk, FetchChunk, StableCheckpoint};
 
 use super::message::Message;
 use super::persist::PersistExt as _;

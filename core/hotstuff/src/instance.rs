@@ -19,10 +19,10 @@
 use std::sync::Arc;
 
 use quorumscope_base::membership::Membership;
-use quorumscope_base::replica::epoch::change::InvalidChange;
-use quorumscope_base::replica::{StableCheckpoint, epoch};
 use quorumscope_base::rules::{Rule, Rules};
 use quorumscope_base::types::{MonoTime, NodeId, Now, Sequence, Term, TimeDelta};
+use quorumscope_bft::epoch::change::InvalidChange;
+use quorumscope_bft::{StableCheckpoint, epoch};
 
 use super::block::Block;
 use super::message::Message;

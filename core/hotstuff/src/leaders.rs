@@ -9,16 +9,16 @@
 //!
 //! * A leader is *silent* if its last view ended with a TC, and nothing has arrived from it since that view began. Any
 //!   message ends this, and a running replica sends a vote or a timeout to every other in each rotation.
-//! * A leader is *slow* if several rounds of [probes](quorumscope_base::replica::probe) in a row say so. Probing starts only after
+//! * A leader is *slow* if several rounds of [probes](quorumscope_bft::probe) in a row say so. Probing starts only after
 //!   some views have taken much longer than usual, so a healthy cluster keeps linear message complexity.
 //!
 //! Large blocks also delay replies and views. A reply that follows a large block does not count against its sender. If
 //! the timer expires while blocks are large, a padded round tells the pacemaker how long such a block may take.
 
-use quorumscope_base::internal::{NEGLIGIBLE_BYTES, ProbeRound, Prober, negligible};
-use quorumscope_base::replica::Probe;
 use quorumscope_base::rules::{Rule, Rules};
 use quorumscope_base::types::{NodeId, Now, Term, TimeDelta};
+use quorumscope_bft::Probe;
+use quorumscope_bft::internal::{NEGLIGIBLE_BYTES, ProbeRound, Prober, negligible};
 
 use super::{Block, Effects, HotStuff, Message};
 

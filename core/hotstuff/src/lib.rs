@@ -26,7 +26,7 @@
 //! Two rules extend the papers: a replica keeps a timeout that worked (`pacemaker`), and does not wait for a leader that
 //! is silent or slow (`leaders`).
 //!
-//! The voter set changes only between instances ([`epoch`](quorumscope_base::replica::epoch)). Read `message` and `block` next,
+//! The voter set changes only between instances ([`epoch`](quorumscope_bft::epoch)). Read `message` and `block` next,
 //! then `safety`, `proposals`, `votes`, `pacemaker` and `commit`; then `sync`, `instance` and `accuse`.
 
 #![warn(clippy::unwrap_used)]
@@ -74,19 +74,20 @@ pub use message::{
 };
 use pacemaker::Pacemaker;
 use quorumscope_base::crypto::{Hash256, SignatureCheck};
-use quorumscope_base::internal::{Accuser, Execution, Kernel, Snapshots, reject_unsigned, require};
+use quorumscope_base::internal::require;
 use quorumscope_base::log::Log;
 use quorumscope_base::membership::Membership;
 use quorumscope_base::protocol::{self, Input, Outcome, Protocol, ReadConsistency};
 use quorumscope_base::quorum::ByzantineQuorum;
-pub use quorumscope_base::replica::signed::hotstuff::{BlockId, Header};
-use quorumscope_base::replica::{Bundle, ReplicaEvent, StableCheckpoint};
 use quorumscope_base::rules::{AllOn, Rule, Rules};
 use quorumscope_base::small_sort;
 use quorumscope_base::snapshot::LogBase;
 use quorumscope_base::storage::DiskImage;
 use quorumscope_base::types::{LogIndex, MonoTime, NodeId, Now, Term, WriteId};
 use quorumscope_base::usage::BufferUsage;
+use quorumscope_bft::internal::{Accuser, Execution, Kernel, Snapshots, reject_unsigned};
+pub use quorumscope_bft::signed::hotstuff::{BlockId, Header};
+use quorumscope_bft::{Bundle, ReplicaEvent, StableCheckpoint, bundle_claims};
 pub use safety::VotingState;
 pub use status::{BlockStatus, ReplicaStatus};
 use sync::SyncState;
@@ -332,7 +333,7 @@ impl<R: Rules> Protocol for HotStuff<R> {
     }
 
     fn request_claims(&self, bundle: &Bundle, claims: &mut Vec<SignatureCheck>) {
-        bundle.claims(self.config.cluster, claims);
+        bundle_claims(bundle, self.config.cluster, claims);
     }
 }
 

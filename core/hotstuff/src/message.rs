@@ -9,12 +9,10 @@ use std::sync::Arc;
 
 use quorumscope_base::crypto::{Hash256, Signature};
 use quorumscope_base::quorum::ByzantineQuorum;
-use quorumscope_base::replica::evidence::Evidence;
-pub use quorumscope_base::replica::signed::hotstuff::{
-    QuorumCertificate, proposal_statement, timeout_statement, vote_statement,
-};
-use quorumscope_base::replica::{Certificate, Checkpoint, Chunk, FetchChunk, Probe, StableCheckpoint, epoch};
 use quorumscope_base::types::{NodeId, Term};
+use quorumscope_bft::evidence::Evidence;
+pub use quorumscope_bft::signed::hotstuff::{QuorumCertificate, proposal_statement, timeout_statement, vote_statement};
+use quorumscope_bft::{Certificate, Checkpoint, Chunk, FetchChunk, Probe, StableCheckpoint, epoch};
 use serde::{Deserialize, Deserializer, Serialize};
 
 use super::block::Block;

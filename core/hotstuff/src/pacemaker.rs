@@ -19,11 +19,11 @@ use std::sync::Arc;
 
 use litemap::LiteMap;
 use quorumscope_base::crypto::Signature;
-use quorumscope_base::internal::AdaptiveTimeout;
 use quorumscope_base::protocol::{Timer, TimerKind};
-use quorumscope_base::replica::Certificate;
 use quorumscope_base::rules::{Rule, Rules};
 use quorumscope_base::types::{MonoTime, NodeId, Now, Term, TimeDelta};
+use quorumscope_bft::Certificate;
+use quorumscope_bft::internal::AdaptiveTimeout;
 
 use super::message::{self, Message, QuorumCertificate, Timeout, TimeoutCertificate, Vote};
 use super::persist::PersistExt as _;

@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use quorumscope_base::crypto::Hash256;
-use quorumscope_base::replica::StableCheckpoint;
 use quorumscope_base::rules::{Rule, Rules};
 use quorumscope_base::types::{Now, Term, WriteId};
+use quorumscope_bft::StableCheckpoint;
 
 use super::block::Block;
 use super::hard::HardState;

@@ -6,9 +6,9 @@
 
 use std::sync::Arc;
 
-use quorumscope_base::replica::Batch;
 use quorumscope_base::rules::{Rule, Rules};
 use quorumscope_base::types::{MonoTime, NodeId, Now, Term, WallTime};
+use quorumscope_bft::Batch;
 
 use super::message::{self, Message, Proposal};
 use super::persist::PersistExt as _;

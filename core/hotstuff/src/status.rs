@@ -2,10 +2,10 @@
 
 use quorumscope_base::crypto::Hash256;
 use quorumscope_base::protocol::{Role, Status, TransferProgress};
-use quorumscope_base::replica::evidence::Conviction;
 use quorumscope_base::rules::Rules;
 use quorumscope_base::small_sort;
 use quorumscope_base::types::Term;
+use quorumscope_bft::evidence::Conviction;
 use serde::{Deserialize, Serialize};
 
 use super::{Block, BlockId, HotStuff};

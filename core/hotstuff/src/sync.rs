@@ -12,10 +12,10 @@
 use std::sync::Arc;
 
 use quorumscope_base::crypto::Hash256;
-use quorumscope_base::internal::Retransmission;
-use quorumscope_base::replica::probe::Stream;
 use quorumscope_base::rules::Rules;
 use quorumscope_base::types::{LogIndex, MonoTime, NodeId, Now, WriteId};
+use quorumscope_bft::internal::Retransmission;
+use quorumscope_bft::probe::Stream;
 
 use super::message::{Fetch, Message, Proposal, QuorumCertificate};
 use super::{Block, Effects, Event, HotStuff, IgnoreReason};

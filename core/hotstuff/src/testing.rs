@@ -3,9 +3,8 @@
 use std::sync::Arc;
 
 use quorumscope_base::rules::Switches;
-use quorumscope_base::testing::adapters::{Promise, TestProtocol, TestSettings};
-use quorumscope_base::testing::epochs::EpochProtocol;
-use quorumscope_base::testing::{CLUSTER, TestKeys};
+use quorumscope_base::testing::CLUSTER;
+use quorumscope_bft::testing::{EpochProtocol, Promise, TestKeys, TestProtocol, TestSettings};
 
 use super::{Config, Event, HotStuff, Message};
 

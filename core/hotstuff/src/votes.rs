@@ -7,9 +7,9 @@
 use std::sync::Arc;
 
 use quorumscope_base::crypto::Hash256;
-use quorumscope_base::replica::Certificate;
 use quorumscope_base::rules::{Rule, Rules};
 use quorumscope_base::types::{NodeId, Now, Term};
+use quorumscope_bft::Certificate;
 
 use super::message::{self, Message, QuorumCertificate, Vote};
 use super::persist::PersistExt as _;

@@ -15,11 +15,11 @@
 use std::sync::Arc;
 
 use quorumscope_base::crypto::{Domain, Family};
-use quorumscope_base::internal::Accuser;
 use quorumscope_base::protocol::Input;
-use quorumscope_base::replica::evidence::{Attestation, Conviction, Evidence, SignedAttestation};
 use quorumscope_base::rules::Rules;
 use quorumscope_base::types::{NodeId, Now};
+use quorumscope_bft::evidence::{Attestation, Conviction, Evidence, SignedAttestation};
+use quorumscope_bft::internal::Accuser;
 use quorumscope_pbft::internal::attestations_in_pbft;
 
 use super::history::Stop;

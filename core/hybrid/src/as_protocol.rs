@@ -4,11 +4,11 @@
 
 use quorumscope_base::crypto::SignatureCheck;
 use quorumscope_base::protocol::{self, Input, Protocol, TableExtent};
-use quorumscope_base::replica::{Bundle, ReplicaEvent};
 use quorumscope_base::rules::Rules;
 use quorumscope_base::storage::DiskImage;
 use quorumscope_base::types::{LogIndex, MonoTime, NodeId, Now};
 use quorumscope_base::usage::BufferUsage;
+use quorumscope_bft::{Bundle, ReplicaEvent};
 use quorumscope_pbft::Pbft;
 
 use super::relay::Part;

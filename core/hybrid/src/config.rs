@@ -12,9 +12,9 @@
 use std::sync::Arc;
 
 use quorumscope_base::crypto::{Domain, Family};
-use quorumscope_base::replica::Signers;
-use quorumscope_base::replica::pool::Limits;
 use quorumscope_base::rules::{AllOn, Rules};
+use quorumscope_bft::Signers;
+use quorumscope_bft::pool::Limits;
 use quorumscope_pbft as pbft;
 
 use super::threat;

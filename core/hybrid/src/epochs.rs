@@ -1,4 +1,4 @@
-//! The hybrid protocol's interface to [`Epochs`](quorumscope_base::replica::epoch::Epochs).
+//! The hybrid protocol's interface to [`Epochs`](quorumscope_bft::epoch::Epochs).
 //!
 //! An epoch ends at the first executed membership change, in the two-round protocol (`rounds/change`) or in PBFT. This
 //! also applies while a stopped replica executes the start history; in that case PBFT does not start. The next epoch
@@ -12,12 +12,12 @@ use std::sync::Arc;
 use quorumscope_base::crypto::{Domain, Family, Hash256};
 use quorumscope_base::membership::Membership;
 use quorumscope_base::protocol::Input;
-use quorumscope_base::replica::epoch::{EpochSettings, Instance, Root};
-use quorumscope_base::replica::{Bundle, Checkpoint, Chunk, FetchChunk};
 use quorumscope_base::rules::{Rule, Rules};
 use quorumscope_base::snapshot::Snapshot;
 use quorumscope_base::storage::DiskImage;
 use quorumscope_base::types::{LogIndex, NodeId, Sequence, WriteId};
+use quorumscope_bft::epoch::{EpochSettings, Instance, Root};
+use quorumscope_bft::{Bundle, Checkpoint, Chunk, FetchChunk};
 use quorumscope_pbft as pbft;
 
 use super::config::era_of;

@@ -17,11 +17,11 @@ use std::sync::Arc;
 
 use quorumscope_base::crypto::{Family, Hash256};
 use quorumscope_base::protocol::Input;
-use quorumscope_base::replica::Bundle;
 use quorumscope_base::rules::Rules;
 use quorumscope_base::snapshot::Snapshot;
 use quorumscope_base::storage::{DiskImage, Write};
 use quorumscope_base::types::{LogIndex, NodeId, Now, Sequence, TimeDelta};
+use quorumscope_bft::Bundle;
 use quorumscope_pbft as pbft;
 
 use super::message::Message;

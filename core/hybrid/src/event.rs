@@ -3,9 +3,9 @@
 //! These events describe phase changes; each inner protocol emits its own events. The replica derives them after each
 //! step by comparing its state with the state at the last report. Events never affect protocol decisions.
 
-use quorumscope_base::replica::ReplicaEvent;
 use quorumscope_base::rules::Rules;
 use quorumscope_base::types::{LogIndex, NodeId, Now, Sequence, Term};
+use quorumscope_bft::ReplicaEvent;
 use quorumscope_pbft as pbft;
 use serde::{Deserialize, Serialize};
 

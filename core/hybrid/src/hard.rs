@@ -6,10 +6,10 @@
 use std::sync::Arc;
 
 use quorumscope_base::crypto::Signature;
-use quorumscope_base::replica::epoch;
-use quorumscope_base::replica::evidence::Evidence;
 use quorumscope_base::storage::{Hard, PayloadVisitor};
 use quorumscope_base::types::{NodeId, Sequence};
+use quorumscope_bft::epoch;
+use quorumscope_bft::evidence::Evidence;
 use quorumscope_pbft as pbft;
 use serde::{Deserialize, Serialize};
 

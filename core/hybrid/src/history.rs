@@ -13,8 +13,8 @@ use std::sync::Arc;
 
 use quorumscope_base::crypto::{Domain, Hash256, Identity, Signature, SignatureCheck, Statement};
 use quorumscope_base::quorum::ByzantineQuorum;
-pub use quorumscope_base::replica::signed::hybrid::stop_statement;
 use quorumscope_base::types::{NodeId, Sequence};
+pub use quorumscope_bft::signed::hybrid::stop_statement;
 use serde::{Deserialize, Serialize};
 
 use super::rounds::{Prepared, Stable};

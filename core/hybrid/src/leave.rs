@@ -23,11 +23,11 @@ use quorumscope_base::crypto::{Domain, Family, Hash256, Identity, Signature, Sig
 use quorumscope_base::entry::{DurabilityClass, Proposal, Tags};
 use quorumscope_base::protocol::{Input, Protocol as _};
 use quorumscope_base::quorum::ByzantineQuorum;
-use quorumscope_base::replica::epoch::Instance as _;
-use quorumscope_base::replica::evidence::submission;
-use quorumscope_base::replica::{Batch, Bundle, Certificate, Checkpoint, StableCheckpoint, request};
 use quorumscope_base::rules::{Rule, Rules};
 use quorumscope_base::types::{LogIndex, MonoTime, NodeId, Now, RequestNumber};
+use quorumscope_bft::epoch::Instance as _;
+use quorumscope_bft::evidence::submission;
+use quorumscope_bft::{Batch, Bundle, Certificate, Checkpoint, StableCheckpoint, request};
 use quorumscope_pbft::{self as pbft, Value};
 
 use super::config::MAX_ERA;

@@ -7,10 +7,10 @@
 use std::sync::Arc;
 
 use quorumscope_base::crypto::{Domain, Signature, Statement};
-use quorumscope_base::in_epochs;
-use quorumscope_base::replica::epoch::{self};
-use quorumscope_base::replica::evidence::Evidence;
 use quorumscope_base::types::NodeId;
+use quorumscope_bft::epoch::{self};
+use quorumscope_bft::evidence::Evidence;
+use quorumscope_bft::in_epochs;
 use quorumscope_pbft as pbft;
 use serde::{Deserialize, Deserializer, Serialize};
 

@@ -5,9 +5,9 @@
 use std::cmp::Ordering;
 
 use quorumscope_base::protocol::Input;
-use quorumscope_base::replica::Probe;
 use quorumscope_base::rules::Rules;
 use quorumscope_base::types::{NodeId, Now};
+use quorumscope_bft::Probe;
 use quorumscope_pbft as pbft;
 
 use super::config::MAX_ERA;

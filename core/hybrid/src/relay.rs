@@ -6,10 +6,10 @@
 use std::collections::VecDeque;
 
 use quorumscope_base::protocol::{self, Effect};
-use quorumscope_base::replica::ReplicaEvent;
 use quorumscope_base::rules::Rules;
 use quorumscope_base::storage::Write;
 use quorumscope_base::types::{Incarnation, WriteId};
+use quorumscope_bft::ReplicaEvent;
 
 use super::hard::HardState;
 use super::message::Message;

@@ -6,9 +6,9 @@
 //! Terms are ordered by instance first, so they increase across phases: the two-round protocol, the opening, then PBFT.
 
 use quorumscope_base::protocol::{Role, Status};
-use quorumscope_base::replica::evidence::Conviction;
 use quorumscope_base::rules::Rules;
 use quorumscope_base::types::{NodeId, Term};
+use quorumscope_bft::evidence::Conviction;
 use quorumscope_pbft as pbft;
 use serde::{Deserialize, Serialize};
 

@@ -14,11 +14,11 @@ use quorumscope_base::crypto::Signature;
 use quorumscope_base::entry::{DurabilityClass, Proposal, Tags};
 use quorumscope_base::protocol::{Input, Protocol as _};
 use quorumscope_base::quorum::ByzantineQuorum;
-use quorumscope_base::replica::evidence::submission;
-use quorumscope_base::replica::{Bundle, request};
 use quorumscope_base::rules::{Rule, Rules};
 use quorumscope_base::storage::DiskImage;
 use quorumscope_base::types::{NodeId, Now, RequestNumber, Sequence, TimeDelta, WriteId};
+use quorumscope_bft::evidence::submission;
+use quorumscope_bft::{Bundle, request};
 use quorumscope_pbft::{self as pbft, Pbft};
 
 use super::era::client_requests;

@@ -4,10 +4,8 @@ use std::sync::Arc;
 
 use quorumscope_base::crypto::Hash256;
 use quorumscope_base::rules::Switches;
-use quorumscope_base::testing::TestKeys;
-use quorumscope_base::testing::adapters::{Promise, TestProtocol, TestSettings, hash_of, within};
-use quorumscope_base::testing::epochs::EpochProtocol;
 use quorumscope_base::types::TimeDelta;
+use quorumscope_bft::testing::{EpochProtocol, Promise, TestKeys, TestProtocol, TestSettings, hash_of, within};
 use quorumscope_pbft::Pbft;
 use quorumscope_pbft::testing::pbft_settings;
 

@@ -7,9 +7,9 @@
 use std::sync::Arc;
 
 use quorumscope_base::crypto::{Family, Identity, SignatureCheck};
-use quorumscope_base::replica::Bundle;
 use quorumscope_base::rules::Rules;
 use quorumscope_base::types::NodeId;
+use quorumscope_bft::{Bundle, bundle_claims};
 use quorumscope_pbft as pbft;
 
 use super::message::{self, Message};
@@ -72,7 +72,7 @@ impl<R: Rules> Hybrid<R> {
 
     /// Lists the signatures to verify in a bundle of requests.
     pub fn request_claims(&self, bundle: &Bundle, claims: &mut Vec<SignatureCheck>) {
-        bundle.claims(self.config.settings.bft.cluster, claims);
+        bundle_claims(bundle, self.config.settings.bft.cluster, claims);
         self.calm_claims(self.era, bundle, claims);
     }
 }

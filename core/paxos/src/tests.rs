@@ -12,8 +12,8 @@ use quorumscope_base::membership::{Membership, MembershipChange};
 use quorumscope_base::protocol::{Input, Outcome, Protocol, ReadRequest, Role};
 use quorumscope_base::rules::AllOn;
 use quorumscope_base::storage::DiskImage;
-use quorumscope_base::testing::executor::{RecordingMachine, TestNode};
 use quorumscope_base::types::{ClientId, LogIndex, NodeId, Now, RequestNumber, Term, TimeDelta};
+use quorumscope_testing::executor::{RecordingMachine, TestNode};
 
 use super::{Ballot, Body, Config, Message, Paxos, Settings};
 

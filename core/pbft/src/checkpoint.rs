@@ -7,12 +7,12 @@ use std::sync::Arc;
 
 use quorumscope_base::crypto::Signature;
 use quorumscope_base::explain;
-use quorumscope_base::internal::Watermarks;
 use quorumscope_base::protocol::RuleOutcome;
-use quorumscope_base::replica::{Checkpoint, StableCheckpoint};
 use quorumscope_base::rules::Rules;
 use quorumscope_base::snapshot::TakenSnapshot;
 use quorumscope_base::types::{NodeId, Now, Sequence};
+use quorumscope_bft::internal::Watermarks;
+use quorumscope_bft::{Checkpoint, StableCheckpoint};
 
 use super::event::IgnoreReason;
 use super::message::Message;

@@ -6,11 +6,11 @@ use std::sync::Arc;
 
 use quorumscope_base::clocks;
 use quorumscope_base::crypto::{Domain, Family};
-use quorumscope_base::replica::epoch::Root;
-use quorumscope_base::replica::pool::Limits;
-use quorumscope_base::replica::{Signers, Tolerance};
 use quorumscope_base::rules::{AllOn, Rules};
 use quorumscope_base::types::{NodeId, TimeDelta};
+use quorumscope_bft::epoch::Root;
+use quorumscope_bft::pool::Limits;
+use quorumscope_bft::{Signers, Tolerance};
 
 /// Cluster-wide settings. All replicas must use the same values.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -155,7 +155,7 @@ pub struct Config<R = AllOn> {
     pub epoch: Option<Epoch>,
 }
 
-/// Marks an instance as one [`epoch`](quorumscope_base::replica::epoch), which starts from a root and ends at a membership change.
+/// Marks an instance as one [`epoch`](quorumscope_bft::epoch), which starts from a root and ends at a membership change.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Epoch {
     /// The epoch's initial state; `None` for the first epoch.

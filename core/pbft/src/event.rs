@@ -4,8 +4,8 @@
 //! discarding them does not affect the protocol.
 
 use quorumscope_base::crypto::Hash256;
-use quorumscope_base::replica::KernelEvent;
 use quorumscope_base::types::{LogIndex, NodeId, Sequence, Term, TimeDelta};
+use quorumscope_bft::KernelEvent;
 use serde::{Deserialize, Serialize};
 
 /// An event emitted by a PBFT replica.

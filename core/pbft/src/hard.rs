@@ -8,9 +8,9 @@
 use std::sync::Arc;
 
 use quorumscope_base::crypto::{Hash256, Signature};
-use quorumscope_base::replica::{StableCheckpoint, epoch};
 use quorumscope_base::storage::{Hard, PayloadVisitor};
 use quorumscope_base::types::{LogIndex, Sequence, Term};
+use quorumscope_bft::{StableCheckpoint, epoch};
 use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
 
@@ -141,8 +141,8 @@ impl Hard for HardState {
 
 #[cfg(test)]
 mod tests {
-    use quorumscope_base::replica::Batch;
     use quorumscope_base::types::WallTime;
+    use quorumscope_bft::Batch;
 
     use super::*;
 

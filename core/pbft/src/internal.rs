@@ -5,11 +5,11 @@
 use std::sync::Arc;
 
 use quorumscope_base::crypto::Domain;
-use quorumscope_base::internal::{AdaptiveTimeout, CheckpointSettings, ResponseBudget, TransferSettings};
 use quorumscope_base::protocol::{Status, TableExtent};
-use quorumscope_base::replica::Signers;
-use quorumscope_base::replica::epoch::EpochSettings;
 use quorumscope_base::rules::Rules;
+use quorumscope_bft::Signers;
+use quorumscope_bft::epoch::EpochSettings;
+use quorumscope_bft::internal::{AdaptiveTimeout, CheckpointSettings, ResponseBudget, TransferSettings};
 
 pub use crate::extensions::accuse::attestations_in_pbft;
 use crate::{Pbft, ReplicaStatus, Settings};

@@ -5,8 +5,8 @@
 //!
 //! # From the paper to the code
 //!
-//! Each row names the file that decides. Those in `core/base` are shared with other protocols or with the checks of
-//! evidence.
+//! Each row names the file that decides. Those in `core/base` and `core/bft` are shared with other protocols or with
+//! the checks of evidence.
 //!
 //! | paper | rule | file | function |
 //! | --- | --- | --- | --- |
@@ -20,19 +20,19 @@
 //! | §4.2 | COMMIT | `normal_case.rs` | `send_commit`, `on_commit` |
 //! | §4.2 | *committed-local*: 2f+1 matching commits | `normal_case.rs` | `check_committed_local` |
 //! | §4.2 | execution, in order and once; REPLY | `normal_case.rs` | `execute_in_order`, `on_applied` |
-//! | §4.3 | when a checkpoint is due | `core/base/src/replica/kernel/schedule.rs` | `is_checkpoint` |
+//! | §4.3 | when a checkpoint is due | `core/bft/src/kernel/schedule.rs` | `is_checkpoint` |
 //! | §4.3 | CHECKPOINT | `checkpoint.rs` | `on_snapshot_taken`, `on_checkpoint` |
 //! | §4.3 | stable at 2f+1; discarding the log | `checkpoint.rs` | `count_checkpoint`, `adopt_stable` |
 //! | §4.3 | how much of the log stays for lagging peers | `extensions/state_transfer.rs` | `free_slots` |
 //! | §4.3 | the values of h and H = h + k | `checkpoint.rs` | `watermarks` |
 //! | §4.4 | the timer starts, stops and expires | `view_change.rs` | `update_request_timer`, `check_timeout` |
 //! | §4.4 | VIEW-CHANGE with C and P | `view_change.rs` | `send_view_change`, `on_view_change` |
-//! | §4.4 | whether C and P are valid | `core/base/src/replica/signed/pbft.rs` | [`ViewChange::is_well_formed`] |
+//! | §4.4 | whether C and P are valid | `core/bft/src/signed/pbft.rs` | [`ViewChange::is_well_formed`] |
 //! | §4.4 | sending and checking NEW-VIEW | `view_change.rs` | `send_new_view`, `on_new_view` |
-//! | §4.4 | computing O: min-s, max-s, highest view, null requests | `core/base/src/replica/signed/pbft.rs` | [`follows`] |
+//! | §4.4 | computing O: min-s, max-s, highest view, null requests | `core/bft/src/signed/pbft.rs` | [`plan_new_view`] |
 //! | §4.4 | entering the view; the phases again for O | `view_change.rs` | `enter_view`, `redo_pre_prepare` |
 //! | §4.5.2 | a timer after 2f+1 view changes | `view_change.rs` | `count_view_changes` |
-//! | §4.5.2 | doubling the timeout | `core/base/src/replica/kernel/timers.rs` | `left_view`, `request_timeout` |
+//! | §4.5.2 | doubling the timeout | `core/bft/src/kernel/timers.rs` | `left_view`, `request_timeout` |
 //! | §4.5.2 | joining f+1 view changes | `view_change.rs` | `join_view_change` |
 //! | §4.2–§4.4 | the signatures that each message needs | `message.rs` | [`Message::claims`] |
 //! | §4.2–§4.4 | the executor's verdict on them | `receive.rs` | `on_signatures_checked` |
@@ -82,21 +82,20 @@ use extensions::{accuse, timers};
 pub use hard::{HardSlot, HardState};
 pub use message::{CommitCertificate, Committed, Message, PrePrepare, Relayed, Stable, Stage, StatusReport, Vote};
 use quorumscope_base::crypto::SignatureCheck;
-use quorumscope_base::internal::{
-    Accuser, Kernel, LeaderMonitor, RateLimiter, Snapshots, Timers, reject_unsigned, require,
-};
+use quorumscope_base::internal::require;
 use quorumscope_base::log::Log;
 use quorumscope_base::membership::Membership;
 use quorumscope_base::protocol::{self, Input, Protocol, RuleOutcome};
 use quorumscope_base::quorum::{ByzantineQuorum, byzantine_quorum};
-pub use quorumscope_base::replica::signed::pbft::{
-    Assigned, NewView, NewViewPlan, Prepared, Value, ViewChange, VoteTarget, follows,
-};
-use quorumscope_base::replica::{Bundle, ReplicaEvent, StableCheckpoint};
 use quorumscope_base::rules::{AllOn, Rule, Rules};
 use quorumscope_base::storage::DiskImage;
 use quorumscope_base::types::{LogIndex, MonoTime, NodeId, Now, Sequence, Term, WriteId};
 use quorumscope_base::usage::BufferUsage;
+use quorumscope_bft::internal::{Accuser, Kernel, LeaderMonitor, RateLimiter, Snapshots, Timers, reject_unsigned};
+pub use quorumscope_bft::signed::pbft::{
+    Assigned, NewView, NewViewPlan, Prepared, Value, ViewChange, VoteTarget, plan_new_view,
+};
+use quorumscope_bft::{Bundle, ReplicaEvent, StableCheckpoint, bundle_claims};
 use slots::{Slots, ViewChanges};
 pub use status::{Phase, ReplicaStatus, SlotStatus};
 
@@ -371,7 +370,7 @@ impl<R: Rules> Protocol for Pbft<R> {
     }
 
     fn request_claims(&self, bundle: &Bundle, claims: &mut Vec<SignatureCheck>) {
-        bundle.claims(self.kernel.domain.cluster, claims);
+        bundle_claims(bundle, self.kernel.domain.cluster, claims);
     }
 }
 

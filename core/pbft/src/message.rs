@@ -10,10 +10,10 @@ use std::sync::Arc;
 
 use quorumscope_base::crypto::{Domain, Hash256, Identity, Signature, SignatureCheck, Statement};
 use quorumscope_base::quorum::ByzantineQuorum;
-use quorumscope_base::replica::epoch::{self};
-use quorumscope_base::replica::evidence::Evidence;
-use quorumscope_base::replica::{Bundle, Certificate, Checkpoint, Chunk, FetchChunk, Probe, StableCheckpoint};
 use quorumscope_base::types::{NodeId, Sequence, Term};
+use quorumscope_bft::epoch::{self};
+use quorumscope_bft::evidence::Evidence;
+use quorumscope_bft::{Bundle, Certificate, Checkpoint, Chunk, FetchChunk, Probe, StableCheckpoint, bundle_claims};
 use serde::{Deserialize, Deserializer, Serialize};
 
 use super::{NewView, Value, ViewChange, VoteTarget};
@@ -157,7 +157,7 @@ pub enum Message {
     /// The sender wants the primary of this view replaced, but still votes in the view.
     Complaint(Term),
     /// An envelope for a message from an epoch after the first. Envelopes cannot be nested.
-    /// [`epoch`](quorumscope_base::replica::epoch) handles this variant and `Epoch`.
+    /// [`epoch`](quorumscope_bft::epoch) handles this variant and `Epoch`.
     Later {
         /// The epoch of the wrapped message.
         epoch: u64,
@@ -261,7 +261,7 @@ impl Message {
         match self {
             Self::Requests(relayed) => {
                 for bundle in &relayed.bundles {
-                    bundle.claims(domain.cluster, claims);
+                    bundle_claims(bundle, domain.cluster, claims);
                 }
             }
             Self::PrePrepare(pre_prepare) => {

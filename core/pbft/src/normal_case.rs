@@ -10,12 +10,12 @@ use std::sync::Arc;
 
 use quorumscope_base::crypto::Signature;
 use quorumscope_base::explain;
-use quorumscope_base::internal::{Execution, Watermarks};
 use quorumscope_base::protocol::{ApplyResult, Outcome, RuleOutcome};
-use quorumscope_base::replica::pool::Admission;
-use quorumscope_base::replica::{Bundle, Certificate};
 use quorumscope_base::rules::{Rule, Rules};
 use quorumscope_base::types::{LogIndex, NodeId, Now, Sequence};
+use quorumscope_bft::internal::{Execution, Watermarks};
+use quorumscope_bft::pool::Admission;
+use quorumscope_bft::{Bundle, Certificate};
 
 use super::event::{Event, IgnoreReason, PrePrepareRejection};
 use super::message::{CommitCertificate, Message, PrePrepare, Relayed, Vote};

@@ -4,8 +4,8 @@
 
 use std::sync::Arc;
 
-use quorumscope_base::replica::StableCheckpoint;
 use quorumscope_base::types::Sequence;
+use quorumscope_bft::StableCheckpoint;
 
 use super::NewView;
 use super::hard::{HardSlot, HardState};

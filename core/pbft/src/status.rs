@@ -5,10 +5,10 @@
 
 use quorumscope_base::crypto::Hash256;
 use quorumscope_base::protocol::{Role, Status, TableExtent, TransferProgress};
-use quorumscope_base::replica::Checkpoint;
-use quorumscope_base::replica::evidence::Conviction;
 use quorumscope_base::rules::Rules;
 use quorumscope_base::types::{NodeId, Sequence, Term};
+use quorumscope_bft::Checkpoint;
+use quorumscope_bft::evidence::Conviction;
 use serde::{Deserialize, Serialize};
 
 use super::Pbft;

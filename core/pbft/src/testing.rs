@@ -3,10 +3,9 @@
 use std::sync::Arc;
 
 use quorumscope_base::rules::Switches;
-use quorumscope_base::testing::adapters::{Promise, TestProtocol, TestSettings};
-use quorumscope_base::testing::epochs::EpochProtocol;
-use quorumscope_base::testing::{CLUSTER, TestKeys};
+use quorumscope_base::testing::CLUSTER;
 use quorumscope_base::types::{NodeId, TimeDelta};
+use quorumscope_bft::testing::{EpochProtocol, Promise, TestKeys, TestProtocol, TestSettings};
 
 use super::{Config, Event, Message, Pbft, Settings};
 

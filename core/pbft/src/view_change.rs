@@ -10,17 +10,18 @@ use std::sync::Arc;
 
 use quorumscope_base::crypto::Signature;
 use quorumscope_base::explain;
-use quorumscope_base::internal::{PendingWork, Watermarks};
 use quorumscope_base::protocol::RuleOutcome;
 use quorumscope_base::rules::{Rule, Rules};
 use quorumscope_base::small_sort;
 use quorumscope_base::types::{NodeId, Now, Sequence, Term, TimeDelta};
+use quorumscope_bft::internal::{PendingWork, Watermarks};
 
 use super::event::{Event, IgnoreReason, NewViewRejection, ViewChangeReason};
 use super::message::Message;
 use super::persist::PersistExt as _;
 use super::{
-    Assigned, Effects, HAS_PRIMARY, HAS_SLOT, NewView, NewViewPlan, ONLY_VOTERS, Pbft, ViewChange, VoteTarget, follows,
+    Assigned, Effects, HAS_PRIMARY, HAS_SLOT, NewView, NewViewPlan, ONLY_VOTERS, Pbft, ViewChange, VoteTarget,
+    plan_new_view,
 };
 
 // The timer.
@@ -279,13 +280,13 @@ impl<R: Rules> Pbft<R> {
 
     /// Computes O from V (§4.4), and reports each choice.
     ///
-    /// The primary, the backups and anyone who checks evidence against a primary use the same function, [`follows`],
-    /// in `core/base/src/replica/signed/pbft.rs`.
+    /// The primary, the backups and anyone who checks evidence against a primary use the same function, [`plan_new_view`],
+    /// in `core/bft/src/signed/pbft.rs`.
     fn plan_new_view(&self, view_changes: &[Arc<ViewChange>], out: &mut Effects) -> NewViewPlan {
-        // `follows` makes all choices. min-s is the latest stable checkpoint in V, and max-s the highest sequence
+        // `plan_new_view` makes all choices. min-s is the latest stable checkpoint in V, and max-s the highest sequence
         // number that is prepared in V.
         let fills_gaps = self.on(Rule::PbftNullRequests);
-        let plan = follows(view_changes, self.null.hash(), fills_gaps);
+        let plan = plan_new_view(view_changes, self.null.hash(), fills_gaps);
         explain!(out, "plan.range", true, [min_s(&plan), max_s(&plan)]);
 
         if !out.is_explaining() {
@@ -293,13 +294,13 @@ impl<R: Rules> Pbft<R> {
         }
         let mut certificates = plan.values.iter().filter_map(|(_, _, prepared)| prepared.as_ref()).peekable();
         for sequence in min_s(&plan).next().0..=max_s(&plan).0 {
-            // Report only: among the certificates for n in V, `follows` has chosen the one with the highest view.
+            // Report only: among the certificates for n in V, `plan_new_view` has chosen the one with the highest view.
             if let Some(prepared) = certificates.next_if(|prepared| prepared.subject.sequence.0 == sequence) {
                 explain!(out, "plan.prepared", true, [sequence, prepared.subject.hash, prepared.subject.view]);
                 continue;
             }
 
-            // Report only: V has no certificate for n, so `follows` fills the gap with the null request.
+            // Report only: V has no certificate for n, so `plan_new_view` fills the gap with the null request.
             explain!(out, "plan.null", RuleOutcome::of(fills_gaps, false), [sequence]);
         }
         plan

@@ -22,7 +22,7 @@
 //! | §7 | `catch_up.rs` | sending the chunks of InstallSnapshot, and handling the replies |
 //! | §8 | `leader.rs` | redirecting clients; a new leader's no-op |
 //! | §8 | `extensions/reads.rs` | read-only requests |
-//! | §8 | `core/base/src/machine/session.rs` | executing a retried command once |
+//! | §8 | `core/machine/src/machine/session.rs` | executing a retried command once |
 //!
 //! This file passes each input to its handler. On a first reading of a handler, skip these calls:
 //! * `self.extensions_…` runs what Figure 2 lacks, such as Pre-Vote and flow control. See `extensions/mod.rs`.

@@ -213,7 +213,7 @@ fn empty_write(incarnation: Incarnation) -> Write<HardState> {
 #[cfg(test)]
 mod tests {
     use quorumscope_base::protocol::Effect;
-    use quorumscope_base::testing::entries::entry;
+    use quorumscope_testing::entries::entry;
 
     use super::*;
 

@@ -8,9 +8,10 @@ use litemap::LiteMap;
 use serde::{Deserialize, Serialize};
 
 use super::tracker::{LogLoss, ProgressTracker, ResponseOrder};
+use crate::internal::small_sort;
+use crate::quorum;
 use crate::record::NodeStatus;
 use crate::types::{Incarnation, LogIndex, MonoTime, NodeId, TimeDelta};
-use crate::{quorum, small_sort};
 
 /// The interval between two reports. A replica is behind if it lacks what f+1 voters had one interval ago.
 const REPORT_INTERVAL: TimeDelta = TimeDelta::from_millis(300);

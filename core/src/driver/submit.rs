@@ -13,8 +13,8 @@ use super::request::{Command, Request, RequestId};
 use super::response::{ProposeError, ProposeResponse, Response, to_response};
 use crate::client::request::MAX_REQUESTS;
 use crate::entry::Proposal;
+use crate::internal::small_sort;
 use crate::protocol::{Outcome, ReadConsistency, ReadRequest};
-use crate::small_sort;
 
 /// Maximum payload bytes in a bundle of several commands.
 const BUNDLE_BYTES: usize = 1 << 20;

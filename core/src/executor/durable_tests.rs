@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use quorumscope_base::testing::entries::entry;
+use quorumscope_testing::entries::entry;
 
 use super::*;
 use crate::entry::{Entry, EntryKind, Proposal};

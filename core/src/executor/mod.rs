@@ -13,5 +13,5 @@ mod snapshot_tests;
 #[cfg(test)]
 mod tests;
 
-pub use quorumscope_base::executor::*;
+pub use quorumscope_machine::executor::*;
 pub use recording::{Clock, LiveApplier, NodeReport, Recorder, RecordingExecutor};

@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use quorumscope_base::testing::adapters::{TestProtocol, settings};
-use quorumscope_base::testing::executor::RecordingMachine;
-use quorumscope_base::testing::{CLUSTER, TestKeys, bundle, request};
+use quorumscope_testing::adapters::{TestProtocol, settings};
+use quorumscope_testing::executor::RecordingMachine;
+use quorumscope_testing::{CLUSTER, TestKeys, bundle, request};
 
 use super::{Executor, MemoryCluster, Output, StopReason};
 use crate::machine::kv::KeyValue;
@@ -35,7 +35,7 @@ fn runs<P: Protocol>(config: &P::Config, signed: bool) {
             _ => None,
         });
         let expected = if signed { VOTERS.map(|id| (number, Some(id))).to_vec() } else { vec![(number, None)] };
-        assert_eq!(crate::small_sort::distinct(responses), expected);
+        assert_eq!(crate::internal::small_sort::distinct(responses), expected);
     }
     cluster.tick().unwrap();
     cluster.step(VOTERS[0], Input::TakeSnapshot).unwrap();

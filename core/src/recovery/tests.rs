@@ -1,9 +1,10 @@
 //! Tests that a salvage contains what its node has voted for.
 
-use quorumscope_base::testing::cluster::{Cluster, n};
-use quorumscope_base::testing::entries::entry;
-use quorumscope_base::testing::epochs::{EpochProtocol, change_by, swap};
-use quorumscope_base::testing::sweep;
+use quorumscope_testing::adapters::EpochProtocol;
+use quorumscope_testing::cluster::{Cluster, n};
+use quorumscope_testing::entries::entry;
+use quorumscope_testing::epochs::{change_by, swap};
+use quorumscope_testing::sweep;
 
 use super::*;
 use crate::protocol::Input;

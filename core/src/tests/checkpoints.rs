@@ -3,10 +3,11 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use quorumscope_base::testing::adapters::{TestProtocol, TestSettings};
-use quorumscope_base::testing::cluster::{Cluster, MachineFaults, n, settings};
-use quorumscope_base::testing::epochs::{EpochProtocol, change_by, swap};
-use quorumscope_base::testing::{CLUSTER, TestSigner, costly_seeds};
+use quorumscope_testing::adapters::EpochProtocol;
+use quorumscope_testing::adapters::{TestProtocol, TestSettings};
+use quorumscope_testing::cluster::{Cluster, MachineFaults, n, settings};
+use quorumscope_testing::epochs::{change_by, swap};
+use quorumscope_testing::{CLUSTER, TestSigner, costly_seeds};
 
 use crate::crypto::Identity;
 use crate::entry::Proposal;

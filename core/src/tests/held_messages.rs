@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use quorumscope_base::testing::bundle;
-use quorumscope_base::testing::cluster::{Cluster, n};
-use quorumscope_base::testing::entries::entry;
-use quorumscope_base::testing::epochs::EpochProtocol;
+use quorumscope_testing::adapters::EpochProtocol;
+use quorumscope_testing::bundle;
+use quorumscope_testing::cluster::{Cluster, n};
+use quorumscope_testing::entries::entry;
 
 use crate::entry::Entry;
 use crate::executor::DurableExecutor;

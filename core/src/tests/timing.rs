@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use quorumscope_base::testing::adapters::TestProtocol;
-use quorumscope_base::testing::cluster::{Cluster, FAULT_FREE, n, switched};
-use quorumscope_base::testing::{bundle, sign};
+use quorumscope_testing::adapters::TestProtocol;
+use quorumscope_testing::cluster::{Cluster, FAULT_FREE, n, switched};
+use quorumscope_testing::{bundle, sign};
 
 use crate::crypto::Family;
 use crate::protocol::Input;

@@ -190,7 +190,7 @@ fn decode_rejects_trailing_bytes() {
 fn random_bytes_round_trip_or_fail() {
     let mut rng = Rng::new(1, 1);
     let mut understood = 0;
-    for _ in quorumscope_base::testing::sweep::seeds(0..200_000) {
+    for _ in quorumscope_testing::sweep::seeds(0..200_000) {
         let mut bytes: Vec<u8> = (0..1 + rng.below(48)).map(|_| rng.bits() as u8).collect();
         bytes[0] = VERSION;
         if let Ok(frame) = Frame::decode(&bytes) {
@@ -206,7 +206,7 @@ fn corrupted_frames_round_trip_or_fail() {
     let mut rng = Rng::new(2, 1);
     for frame in frames() {
         let whole = frame.encode();
-        for _ in quorumscope_base::testing::sweep::seeds(0..5_000) {
+        for _ in quorumscope_testing::sweep::seeds(0..5_000) {
             let mut bytes = whole.to_vec();
             for _ in 0..=rng.below(3) {
                 let position = rng.below(bytes.len() as u64) as usize;

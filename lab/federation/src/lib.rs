@@ -35,4 +35,4 @@ pub mod sim;
 #[cfg(test)]
 mod golden;
 #[cfg(test)]
-use quorumscope_base::testing::sweep;
+use quorumscope_testing::sweep;

@@ -27,12 +27,12 @@ use std::sync::Arc;
 
 use quorumscope_core::adversary::Forger;
 use quorumscope_core::crypto::{Signature, SignatureCheck, Signer, Statement};
+use quorumscope_core::internal::small_sort;
 use quorumscope_core::protocol::Protocol;
 use quorumscope_core::quorum::ByzantineQuorum;
 use quorumscope_core::record::{Endpoint, Recordable};
 use quorumscope_core::replica::Certificate;
 use quorumscope_core::rng::Rng;
-use quorumscope_core::small_sort;
 use quorumscope_core::types::{ClientId, NodeId, TimeDelta};
 
 pub use attack::Attack;

@@ -23,9 +23,9 @@
 
 use std::collections::BTreeMap;
 
+use quorumscope_core::internal::small_sort;
 use quorumscope_core::machine::any::AnyCommand;
 use quorumscope_core::machine::kv::Operation;
-use quorumscope_core::small_sort;
 use quorumscope_core::types::{TimeDelta, WallTime};
 
 use super::block::{self, Block, NEVER, NOTHING, Value, ValueId};

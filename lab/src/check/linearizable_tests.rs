@@ -409,7 +409,7 @@ fn agrees(history: &History, has_log_time: bool) -> Result<(), TestCaseError> {
 }
 
 proptest! {
-    #![proptest_config(quorumscope_base::property_config!(crate::sweep::cases(4_000)))]
+    #![proptest_config(quorumscope_testing::property_config!(crate::sweep::cases(4_000)))]
 
     #[test]
     fn search_matches_brute_force(moves in moves(4, 3)) {

@@ -6,8 +6,8 @@
 
 use quorumscope_core::clocks::TOLERANCE;
 use quorumscope_core::entry::Entry;
+use quorumscope_core::internal::small_sort;
 use quorumscope_core::sim::TRUE_RATE_PPM;
-use quorumscope_core::small_sort;
 use quorumscope_core::types::{TimeDelta, WallTime};
 
 /// An upper bound on log time, derived from the nodes' clocks.

@@ -9,8 +9,8 @@
 
 use std::collections::BTreeSet;
 
+use quorumscope_core::internal::small_sort;
 use quorumscope_core::rng::Rng;
-use quorumscope_core::small_sort;
 use quorumscope_core::types::WallTime;
 
 use super::block::{Block, NEVER, NOTHING, UNSEEN, Value, to_index};

@@ -169,7 +169,7 @@ impl<'a> Search<'a> {
         // A read-only call that is valid now can always go first.
         let is_forced = |(call, after): &&(usize, Register<'_>)| *after == register && self.calls[*call].is_read_only();
         let forced = moves.iter().find(is_forced).copied();
-        quorumscope_core::small_sort::sort(&mut moves, |a, b| a.1.highest > b.1.highest);
+        quorumscope_core::internal::small_sort::sort(&mut moves, |a, b| a.1.highest > b.1.highest);
         let (moves, has_tried_open) = (forced.map_or(moves, |forced| vec![forced]), forced.is_some() || is_too_late);
         Frame { call, register, before_open, first, deadline, taken, moves, has_tried_open }
     }

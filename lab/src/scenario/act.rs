@@ -3,9 +3,9 @@
 //! A step names its targets with selectors, while the simulator takes IDs. The reverse translation lets an interactive
 //! command be recorded as a step.
 
+use quorumscope_core::internal::small_sort;
 use quorumscope_core::membership::MembershipChange;
 use quorumscope_core::record::{Command, Direction, Endpoint, Ids, Translate};
-use quorumscope_core::small_sort;
 use quorumscope_core::types::{NodeId, RecordId};
 
 use super::document::{Groups, Links, MemberChange, MessageTarget, Pattern, Selector, Selectors, StepCommand, Targets};

@@ -5,8 +5,8 @@
 //! learners and observers of the leader's active configuration. Without a leader, the node with the most up-to-date log
 //! supplies the configuration. Spare, retired and removed nodes do not count.
 
+use quorumscope_core::internal::small_sort;
 use quorumscope_core::membership::Membership;
-use quorumscope_core::small_sort;
 use quorumscope_core::types::{LogIndex, NodeId};
 
 use super::document::Selector;

@@ -46,8 +46,8 @@ mod wait_tests;
 #[cfg(test)]
 mod workload_tests;
 
+use quorumscope_core::internal::small_sort;
 use quorumscope_core::rules::Switches;
-use quorumscope_core::small_sort;
 use quorumscope_core::types::{ClientId, LogIndex, NodeId, Time, TimeDelta};
 
 pub use complete::completions;

@@ -9,8 +9,8 @@ mod waiting;
 
 use std::sync::Arc;
 
+use quorumscope_core::internal::small_sort;
 use quorumscope_core::record::{Command, Record};
-use quorumscope_core::small_sort;
 use quorumscope_core::types::{NodeId, Time};
 
 use super::act::{self, Filter};

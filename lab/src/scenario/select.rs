@@ -4,7 +4,7 @@
 //! run with an error.
 
 use litemap::LiteMap;
-use quorumscope_core::small_sort;
+use quorumscope_core::internal::small_sort;
 
 use quorumscope_core::record::{Endpoint, Role};
 use quorumscope_core::types::NodeId;

@@ -2,9 +2,9 @@
 //!
 //! Tests compare the cluster's view with the one folded from the records. The web UI never shows it.
 
+use quorumscope_core::internal::small_sort;
 use quorumscope_core::record::AnyMessage;
 use quorumscope_core::sim::lowest_changed;
-use quorumscope_core::small_sort;
 use quorumscope_core::types::{LogIndex, NodeId, RequestNumber};
 
 use super::NodeRef;

@@ -7,8 +7,8 @@
 use quorumscope_core::clocks::Clocks;
 use quorumscope_core::entry::Entry;
 use quorumscope_core::executor::Outgoing;
+use quorumscope_core::internal::small_sort;
 use quorumscope_core::sim::{Clock, Disk};
-use quorumscope_core::small_sort;
 use std::collections::VecDeque;
 use std::hash::{Hash, Hasher as _};
 use std::sync::Arc;

@@ -3,9 +3,9 @@
 //! The fold accepts any stream, because a file may be corrupt and a live source may lose records. A record that refers
 //! to something unknown has no effect, and memory use is bounded. Read `timeline` next.
 
+use quorumscope_core::internal::small_sort;
 use quorumscope_core::replica::epoch;
 use quorumscope_core::sim::lowest_changed;
-use quorumscope_core::small_sort;
 use std::sync::Arc;
 
 use quorumscope_core::entry::Entry;

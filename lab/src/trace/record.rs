@@ -2,10 +2,10 @@
 //!
 //! One arm for each kind of [`Body`] gives its sentence, line and principle. Events go to their protocol's `describe`.
 
+use quorumscope_core::internal::small_sort;
 use quorumscope_core::record::{
     AnyHard, AnyMessage, Body, DropReason, EarlyAckOutcome, Endpoint, Record, StatusChange, Verdict,
 };
-use quorumscope_core::small_sort;
 use quorumscope_core::storage::Write;
 use quorumscope_core::types::{LogIndex, NodeId, RecordId, WriteId};
 use quorumscope_core::wire::RELAY;

@@ -3,9 +3,9 @@
 //! A decision needs a quorum of connected voters. If there is none, this module lists the voters that cannot take part,
 //! with the reason. `members` determines the voters.
 
+use quorumscope_core::internal::small_sort;
 use quorumscope_core::quorum::{ByzantineQuorum, Majority, QuorumSystem as _};
 use quorumscope_core::record::Endpoint;
-use quorumscope_core::small_sort;
 use quorumscope_core::types::{NodeId, TimeDelta};
 
 use crate::text::text;

@@ -11,5 +11,5 @@ mod parity;
 mod readme;
 mod regressions;
 mod snapshot;
-use quorumscope_base::testing::sweep;
+use quorumscope_testing::sweep;
 mod witness;

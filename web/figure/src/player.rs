@@ -4,8 +4,8 @@
 //! finished; if not, the caller repeats it. This lets a figure run on the main thread of a host page without blocking
 //! it.
 
+use quorumscope_core::internal::small_sort;
 use quorumscope_core::record::Body;
-use quorumscope_core::small_sort;
 use quorumscope_core::types::Time;
 use quorumscope_lab::scenario::share::{self, ShareLink};
 use quorumscope_lab::scenario::{RunError, Scenario};

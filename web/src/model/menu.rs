@@ -3,8 +3,8 @@
 //! The menu and the shortcuts both read this list, which has only what the source and the protocol support. In a
 //! challenge it has the permitted moves. `scene::menu` places the menu, and `parts::menu` renders it.
 
+use quorumscope_core::internal::small_sort;
 use quorumscope_core::record::{Command, Direction, Endpoint};
-use quorumscope_core::small_sort;
 use quorumscope_core::types::{NodeId, RecordId, TimeDelta};
 use quorumscope_figure::challenges::Move;
 use quorumscope_lab::sim::HUNG_LATENCY;

@@ -3,11 +3,11 @@
 //! This is the lower part of the inspector: the operations with their results, the form for a new one, and the
 //! checks.
 
+use quorumscope_core::internal::small_sort;
 use quorumscope_core::machine::any::{AnyCommand, MachineKind};
 use quorumscope_core::machine::kv::Operation;
 use quorumscope_core::protocol::ReadConsistency;
 use quorumscope_core::record::{Command, EarlyAckOutcome, Endpoint, Verdict};
-use quorumscope_core::small_sort;
 use quorumscope_core::types::{ClientId, NodeId, TimeDelta};
 use quorumscope_lab::check::property::EDGE_STATE;
 use quorumscope_lab::scenario::ProtocolName;

@@ -4,9 +4,9 @@
 //! Byzantine protocol the operator signs it, and an honest node forwards it. The run shows the outcome and its reason.
 
 use litemap::LiteMap;
+use quorumscope_core::internal::small_sort;
 use quorumscope_core::membership::MembershipChange;
 use quorumscope_core::record::Command;
-use quorumscope_core::small_sort;
 use quorumscope_core::types::NodeId;
 use quorumscope_lab::protocols::{Feature, ProtocolName};
 use quorumscope_lab::trace::members::{ChangeMechanism, MemberStatus};

@@ -1,8 +1,8 @@
 //! Components of a side-by-side comparison: the menu that opens it, each side's title, the first divergence, and
 //! the list of differences between the scenarios. `metrics` has the table below the runs.
 
+use quorumscope_core::internal::small_sort;
 use quorumscope_core::rules::{Rule, RuleKind};
-use quorumscope_core::small_sort;
 use quorumscope_core::types::Time;
 use quorumscope_lab::scenario::ProtocolName;
 use yew::prelude::*;

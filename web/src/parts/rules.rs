@@ -64,7 +64,10 @@ impl Switches {
     /// The switches of the rules that an explanation names.
     pub fn beside(&self, names: &[&str]) -> Html {
         let rules = names.iter().filter_map(|name| Rule::named(name)).filter(|rule| self.movable && self.has(*rule));
-        quorumscope_core::small_sort::distinct(rules).into_iter().map(|rule| self.switch(rule, false)).collect()
+        quorumscope_core::internal::small_sort::distinct(rules)
+            .into_iter()
+            .map(|rule| self.switch(rule, false))
+            .collect()
     }
 }
 

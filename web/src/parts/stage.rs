@@ -5,8 +5,8 @@
 
 use std::collections::BTreeSet;
 
+use quorumscope_core::internal::small_sort;
 use quorumscope_core::record::Command;
-use quorumscope_core::small_sort;
 use quorumscope_core::types::{LogIndex, NodeId};
 use quorumscope_figure::draw::cluster::{ClusterPicture, Details, Highlights};
 use quorumscope_figure::draw::traffic::TrafficFrame;

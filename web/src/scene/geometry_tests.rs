@@ -370,7 +370,7 @@ fn broadcast_messages_do_not_overlap_at_departure() {
 }
 
 proptest! {
-    #![proptest_config(quorumscope_base::property_config!(1_000 / sweep::stride() as u32))]
+    #![proptest_config(quorumscope_testing::property_config!(1_000 / sweep::stride() as u32))]
 
     /// Panels can leave the picture any part of the window.
     #[test]

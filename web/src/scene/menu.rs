@@ -162,7 +162,7 @@ mod tests {
     use crate::scene::layout::{Participants, Space};
 
     proptest! {
-        #![proptest_config(quorumscope_base::property_config!(256))]
+        #![proptest_config(quorumscope_testing::property_config!(256))]
 
         #[test]
         fn menu_stays_in_view_and_off_its_subject(

@@ -1,6 +1,6 @@
 //! Lists the native tests that the quick tier skips.
 //!
-//! A sweep selects its short variant through `quorumscope_base::testing::sweep`. Slow tests without one are listed in
+//! A sweep selects its short variant through `quorumscope_testing::sweep`. Slow tests without one are listed in
 //! [`SKIPPED`]. Every quick run ends with a report of what it left out.
 
 /// Tests that only `./test all` runs.

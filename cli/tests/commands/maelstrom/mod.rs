@@ -25,7 +25,7 @@ fn has_virtual_time() -> bool {
         test("own-probe", "--nodes 1 --seed 0 --shrink-timeout 0s", &["false"]).1["time"] == "virtual"
     });
     if !*IS_VIRTUAL {
-        quorumscope_base::testing::skip("this system forbids virtual time");
+        quorumscope_testing::skip("this system forbids virtual time");
     }
     *IS_VIRTUAL
 }
@@ -65,7 +65,7 @@ fn correct_raft_passes_and_bug_is_shrunk() {
     let (code, sound) = test("own-sound", "--until 5s --seeds 0..2", &[PYTHON.as_str(), &raft]);
     assert_eq!((code, &sound["runs"]), (Some(0), &2.into()), "{sound}");
     if sound["time"] == "real" {
-        return quorumscope_base::testing::skip("this system forbids virtual time, so no failure can be shrunk");
+        return quorumscope_testing::skip("this system forbids virtual time, so no failure can be shrunk");
     }
     let buggy = [PYTHON.as_str(), &raft, "answer-early"];
     let (code, report) = test("own-bug", "--until 10s --shrink-timeout 2s", &buggy);

@@ -13,10 +13,10 @@ use crate::types::{ClientId, LogIndex, NodeId, RequestNumber, Term};
 /// The statement tag of a reply in the session domain.
 const REPLY: u8 = 2;
 
-/// The encoding of [`SessionResponse::Closed`](crate::machine::session::SessionResponse::Closed).
+/// The encoding of `SessionResponse::Closed`.
 const SESSION_CLOSED: &[u8] = &[1];
 
-/// The encoding of [`TooManyOutstanding`](crate::machine::session::SessionResponse::TooManyOutstanding).
+/// The encoding of `TooManyOutstanding`.
 const TOO_MANY_OUTSTANDING: &[u8] = &[5];
 
 /// A replica's signed reply to one request.
@@ -74,12 +74,14 @@ impl Reply {
     }
 
     /// Whether the request closed its client's session, so that the client needs no earlier reply.
-    pub(crate) fn closes_session(&self) -> bool {
+    #[doc(hidden)]
+    pub fn closes_session(&self) -> bool {
         self.result == SESSION_CLOSED
     }
 
     /// Whether the result also holds for a retry. A full session accepts the request after an acknowledgement.
-    pub(crate) fn is_final(&self) -> bool {
+    #[doc(hidden)]
+    pub fn is_final(&self) -> bool {
         self.result != TOO_MANY_OUTSTANDING
     }
 }

@@ -21,7 +21,7 @@ const REQUESTS: u8 = 1;
 /// Client ids from this value up denote nodes, which submit requests about the cluster itself.
 const NODES: u64 = ClientId::NODES;
 
-/// The client that requests membership changes ([`epoch`](crate::replica::epoch)). Its id is just below those of the
+/// The client that requests membership changes (`epoch`). Its id is just below those of the
 /// nodes.
 pub const OPERATOR: ClientId = ClientId::OPERATOR;
 

@@ -124,7 +124,7 @@ impl Clocks {
     /// Creates the state of a node that has no peer readings yet.
     ///
     /// Under a Byzantine protocol, `stamp_tolerance` is how far ahead of its own time a replica accepts a timestamp
-    /// ([`Tolerance::clocks`](crate::replica::Tolerance::clocks)). Otherwise it is `None`.
+    /// (`Tolerance::clocks`). Otherwise it is `None`.
     #[must_use]
     pub fn new(node: NodeId, stamp_tolerance: Option<TimeDelta>, rules: &impl Rules, now: Now) -> Self {
         Self {

@@ -126,7 +126,8 @@ impl EntryRun {
 
     /// Calls `visit` for each entry in `positions`. Matches on the run's form once instead of once per entry.
     #[inline]
-    pub(crate) fn visit(&self, positions: Range<usize>, mut visit: impl FnMut(EntryRef<'_>)) {
+    #[doc(hidden)]
+    pub fn visit(&self, positions: Range<usize>, mut visit: impl FnMut(EntryRef<'_>)) {
         match &self.0 {
             Repr::Single(entry) => positions.for_each(|_| visit(entry.borrowed())),
             Repr::Part { start, pack, .. } => positions.for_each(|at| visit(pack.entry(usize::from(*start) + at))),

@@ -14,7 +14,7 @@ pub const MAX_RANGES: usize = 256;
 pub struct Edge {
     /// The edge's node id.
     pub node: NodeId,
-    /// The subscribed ranges, as computed by [`range_of`](crate::machine::range_of). Sorted and free of duplicates.
+    /// The subscribed ranges, as computed by `range_of`. Sorted and free of duplicates.
     pub ranges: Vec<u64>,
 }
 

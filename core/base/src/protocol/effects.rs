@@ -184,7 +184,8 @@ impl<M, H, E> Effects<M, H, E> {
     }
 
     /// The effects in order, for a protocol that wraps another one.
-    pub(crate) fn iter_mut(&mut self) -> impl Iterator<Item = &mut Effect<M, H, E>> {
+    #[doc(hidden)]
+    pub fn iter_mut(&mut self) -> impl Iterator<Item = &mut Effect<M, H, E>> {
         self.list.iter_mut()
     }
 

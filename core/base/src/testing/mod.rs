@@ -1,16 +1,11 @@
-//! Test support for the protocol crates: keys, requests and a simulated cluster. Requires the feature `testing`.
+//! Test support that needs only this crate: signatures, requests, entries and sweeps. Requires the feature `testing`.
+//! Crates above `quorumscope-machine` import it through `quorumscope-testing`.
 //!
 //! Most tests use a plain hash as the signature. This is fast but insecure, so it is only suitable for tests.
 
 #![allow(missing_docs, clippy::unwrap_used, reason = "test code")]
 
-pub mod adapters;
-pub mod cluster;
 pub mod entries;
-pub mod epochs;
-pub mod evidence;
-pub mod executor;
-pub mod properties;
 pub mod spool;
 pub mod sweep;
 
@@ -18,12 +13,9 @@ use std::io::Write as _;
 use std::ops::Range;
 use std::sync::Arc;
 
-use crate::crypto::{
-    Ed25519Ring, Ed25519Signer, Hash256, Hasher256, Identity, InvalidSignature, Signature, SignatureCheck, Signer,
-    Statement, Verifier,
-};
+use crate::client::request::Bundle;
+use crate::crypto::{Hasher256, Identity, InvalidSignature, Signature, SignatureCheck, Signer, Statement, Verifier};
 use crate::entry::Proposal;
-use crate::replica::{Bundle, Signers};
 use crate::types::{ClientId, NodeId, RequestNumber};
 
 /// An insecure signer whose signatures are plain hashes.
@@ -61,41 +53,6 @@ impl Verifier for TestRing {
     fn verify(&self, claims: &[SignatureCheck]) -> Result<(), InvalidSignature> {
         let forged = claims.iter().find(|claim| claim.signature != signature(claim.by, &claim.statement));
         forged.map_or(Ok(()), |claim| Err(InvalidSignature { by: claim.by }))
-    }
-}
-
-/// Provides a `TestSigner` for every node.
-#[derive(Debug)]
-pub struct TestKeys;
-
-impl Signers for TestKeys {
-    fn signer(&self, node: NodeId) -> Option<Arc<dyn Signer>> {
-        Some(Arc::new(TestSigner(Identity::Node(node))))
-    }
-}
-
-/// Ed25519 keys, derived from the identities.
-#[derive(Debug)]
-pub struct RealKeys;
-
-impl RealKeys {
-    fn secret(identity: Identity) -> Ed25519Signer {
-        Ed25519Signer::new(identity, Hash256::of(&identity.bytes()).0)
-    }
-
-    /// The public keys of the first seven nodes and clients.
-    fn ring() -> Ed25519Ring {
-        let mut ring = Ed25519Ring::default();
-        for identity in (1..=7).flat_map(|id| [Identity::Node(NodeId(id)), Identity::Client(ClientId(id.into()))]) {
-            ring.register(identity, Self::secret(identity).public_key()).expect("a fresh key");
-        }
-        ring
-    }
-}
-
-impl Signers for RealKeys {
-    fn signer(&self, node: NodeId) -> Option<Arc<dyn Signer>> {
-        Some(Arc::new(Self::secret(Identity::Node(node))))
     }
 }
 

@@ -13,6 +13,7 @@
 mod encoding;
 mod flat;
 mod node;
+#[allow(missing_docs, reason = "exported only as part of `internal`")]
 pub(crate) mod sync;
 #[cfg(test)]
 mod tests;

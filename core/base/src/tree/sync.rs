@@ -42,13 +42,13 @@ const HASH: u8 = 2;
 
 /// A subtree or an item of the peer's tree.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Part {
+pub struct Part {
     /// The part holds the items whose paths start with the first `depth` bits of `path`. The other bits are 0.
     path: Hash256,
     depth: u16,
     hash: Hash256,
     /// An upper bound on the size of the part's description.
-    pub(crate) bytes: u64,
+    pub bytes: u64,
 }
 
 impl Part {
@@ -69,7 +69,7 @@ impl Part {
 }
 
 /// Encodes the request for these parts.
-pub(crate) fn request(parts: &[Part]) -> Vec<u8> {
+pub fn request(parts: &[Part]) -> Vec<u8> {
     let mut request = Vec::with_capacity(parts.len() * POSITION_BYTES);
     for part in parts {
         request.extend_from_slice(&part.depth.to_le_bytes());
@@ -79,14 +79,15 @@ pub(crate) fn request(parts: &[Part]) -> Vec<u8> {
 }
 
 /// The number of parts in a request.
-pub(crate) fn requested_parts(request: &[u8]) -> usize {
+pub fn requested_parts(request: &[u8]) -> usize {
     request.len() / POSITION_BYTES
 }
 
 impl StateTree {
     /// Responds to a [`request`]. Returns `None` if the request is malformed, names a part that the tree lacks, or
     /// continues after the response has exceeded `limit` bytes.
-    pub(crate) fn describe(&self, mut request: &[u8], limit: u32) -> Option<Vec<u8>> {
+    #[doc(hidden)]
+    pub fn describe(&self, mut request: &[u8], limit: u32) -> Option<Vec<u8>> {
         if requested_parts(request) > MAX_PARTS {
             return None;
         }
@@ -131,7 +132,7 @@ fn write_child(node: &Node, levels: u16, out: &mut Vec<u8>) {
 
 /// A decoded description of one part.
 #[derive(Debug)]
-pub(crate) enum Description {
+pub enum Description {
     /// The subtrees below a fork.
     Fork(Vec<Part>),
     /// A page and its items.
@@ -141,7 +142,7 @@ pub(crate) enum Description {
 
 /// Decodes the response to the [`request`] for `parts`. Returns `None` if it is malformed or, if `verifies` is set, if
 /// any description does not have its part's hash.
-pub(crate) fn read_response(parts: &[Part], mut response: &[u8], verifies: bool) -> Option<Vec<Description>> {
+pub fn read_response(parts: &[Part], mut response: &[u8], verifies: bool) -> Option<Vec<Description>> {
     let mut descriptions = Vec::with_capacity(parts.len());
     for part in parts {
         let (description, hash) = read_description(*part, &mut response)?;
@@ -194,33 +195,33 @@ fn read_child(part: Part, levels: u16, bytes: &mut &[u8], below: &mut Vec<Part>)
 
 /// A local tree that is being changed into a peer's.
 #[derive(Clone, Debug)]
-pub(crate) struct TreeSync {
-    pub(crate) tree: StateTree,
+pub struct TreeSync {
+    pub tree: StateTree,
     /// The differing parts that have not been requested. A stack, so that the walk reaches items early.
     differing: Vec<Part>,
     /// The size of the items that the current walk has found to be equal, or has fetched.
-    pub(crate) verified_bytes: u64,
+    pub verified_bytes: u64,
 }
 
 impl TreeSync {
-    pub(crate) fn new(tree: StateTree) -> Self {
+    pub fn new(tree: StateTree) -> Self {
         Self { tree, differing: Vec::new(), verified_bytes: 0 }
     }
 
     /// Starts a walk from `root`. Responses to the requests of earlier walks must no longer be applied.
-    pub(crate) fn start(&mut self, root: Hash256) {
+    pub fn start(&mut self, root: Hash256) {
         self.differing.clear();
         self.verified_bytes = 0;
         self.compare(Part::root(root));
     }
 
     /// Whether some differing parts have not been requested.
-    pub(crate) fn has_parts(&self) -> bool {
+    pub fn has_parts(&self) -> bool {
         !self.differing.is_empty()
     }
 
     /// Takes the next parts to request. Their descriptions fit in `limit` bytes, unless there is only one.
-    pub(crate) fn take_parts(&mut self, limit: u32) -> Vec<Part> {
+    pub fn take_parts(&mut self, limit: u32) -> Vec<Part> {
         let (mut parts, mut bytes) = (Vec::new(), 0);
         while parts.len() < MAX_PARTS
             && let Some(part) = self.differing.pop_if(|next| bytes == 0 || bytes + next.bytes <= u64::from(limit))
@@ -232,7 +233,7 @@ impl TreeSync {
     }
 
     /// Applies the description of a part that [`Self::take_parts`] has returned.
-    pub(crate) fn apply(&mut self, description: Description) {
+    pub fn apply(&mut self, description: Description) {
         let below = match description {
             Description::Item(item) => {
                 self.verified_bytes += item.bytes();

@@ -11,8 +11,8 @@ mod recent;
 
 use core::ops::Bound;
 
+use quorumscope_core::internal::paged::PagedMap;
 use quorumscope_core::machine::kv::Update;
-use quorumscope_core::paged::PagedMap;
 use quorumscope_core::types::{Digest, RequestNumber};
 use serde::{Deserialize, Serialize};
 

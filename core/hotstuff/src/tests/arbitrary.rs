@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use quorumscope_base::crypto::{Hash256, Signature};
 use quorumscope_base::protocol::{Input, Protocol as _};
-use quorumscope_base::replica::{Batch, Certificate, Checkpoint, Chunk, FetchChunk, StableCheckpoint};
 use quorumscope_base::rng::Rng;
-use quorumscope_base::testing::{costly_seeds, sweep};
 use quorumscope_base::types::{Digest, LogIndex, NodeId, Sequence, Term, WallTime};
+use quorumscope_bft::{Batch, Certificate, Checkpoint, Chunk, FetchChunk, StableCheckpoint};
+use quorumscope_testing::{costly_seeds, sweep};
 
 use super::super::message::SignedCheckpoint;
 use super::super::{Block, Fetch, Message, Proposal, QuorumCertificate, Timeout, TimeoutCertificate, Vote};

@@ -10,13 +10,13 @@ use std::sync::Arc;
 use quorumscope_base::crypto::{Domain, Hash256};
 use quorumscope_base::membership::Membership;
 use quorumscope_base::protocol::Protocol as _;
-use quorumscope_base::replica::epoch::{self, EpochProof, proof};
-use quorumscope_base::replica::{Batch, Certificate, Checkpoint, Chunk};
 use quorumscope_base::rng::Rng;
 use quorumscope_base::rules::Rule;
-use quorumscope_base::testing::cluster::{Network, pick_byzantine};
-use quorumscope_base::testing::{bundle, costly_seeds, sign, sweep};
 use quorumscope_base::types::{Digest, NodeId, Term, WallTime};
+use quorumscope_bft::epoch::{self, EpochProof, proof};
+use quorumscope_bft::{Batch, Certificate, Checkpoint, Chunk};
+use quorumscope_testing::cluster::{Network, pick_byzantine};
+use quorumscope_testing::{bundle, costly_seeds, sign, sweep};
 
 use super::super::message::{SignedCheckpoint, proposal_statement, timeout_statement, vote_statement};
 use super::super::{Block, Message, Proposal, Timeout, Vote};

@@ -4,11 +4,11 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use quorumscope_base::membership::Membership;
-use quorumscope_base::replica::{Certificate, Checkpoint, StableCheckpoint};
 use quorumscope_base::snapshot::{Snapshot, SnapshotMeta};
-use quorumscope_base::testing::sign;
 use quorumscope_base::tree::StateTree;
 use quorumscope_base::types::{LogIndex, Sequence, Term};
+use quorumscope_bft::{Certificate, Checkpoint, StableCheckpoint};
+use quorumscope_testing::sign;
 
 use super::super::message::Fetch;
 use super::super::{Block, Event, Message, VoteRejection};

@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use quorumscope_base::replica::epoch::{ClassifiedRef, Envelope as _, Epochs};
 use quorumscope_base::rules::Switches;
-use quorumscope_base::testing::cluster::{self, Network};
-pub(super) use quorumscope_base::testing::cluster::{n, switched};
-use quorumscope_base::testing::{CLUSTER, TestKeys};
 use quorumscope_base::types::{Term, TimeDelta};
+use quorumscope_bft::epoch::{ClassifiedRef, Envelope as _, Epochs};
+use quorumscope_testing::cluster::{self, Network};
+pub(super) use quorumscope_testing::cluster::{n, switched};
+use quorumscope_testing::{CLUSTER, TestKeys};
 
 use super::super::{Config, Event, HotStuff, Message};
 

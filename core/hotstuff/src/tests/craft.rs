@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use quorumscope_base::crypto::{Domain, Hash256, Signature};
-use quorumscope_base::replica::{Batch, Certificate};
 use quorumscope_base::rules::Switches;
-use quorumscope_base::testing::{bundle, sign};
 use quorumscope_base::types::{NodeId, Term, WallTime};
+use quorumscope_bft::{Batch, Certificate};
+use quorumscope_testing::{bundle, sign};
 
 use super::super::message::{proposal_statement, timeout_statement, vote_statement};
 use super::super::{Block, Config, Message, Proposal, QuorumCertificate, Timeout, TimeoutCertificate, Vote};

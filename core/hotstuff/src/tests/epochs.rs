@@ -4,12 +4,12 @@
 
 use std::collections::BTreeMap;
 
-use quorumscope_base::replica::epoch::{self, InvalidChange};
-use quorumscope_base::replica::request::OPERATOR;
 use quorumscope_base::rules::Rule;
-use quorumscope_base::testing::epochs::{change_by, ids, swap};
-use quorumscope_base::testing::{costly_seeds, sample, sweep};
 use quorumscope_base::types::{ClientId, LogIndex, Term};
+use quorumscope_bft::epoch::{self, InvalidChange};
+use quorumscope_bft::request::OPERATOR;
+use quorumscope_testing::epochs::{change_by, ids, swap};
+use quorumscope_testing::{costly_seeds, sample, sweep};
 
 use super::super::{Event, Message};
 use super::byzantine::ByzantineCluster as _;

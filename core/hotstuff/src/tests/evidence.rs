@@ -1,10 +1,10 @@
 //! Byzantine nodes are convicted. Honest replicas never are, even after crashes and restarts.
 
 use proptest::prelude::*;
-use quorumscope_base::replica::evidence::Offence;
-use quorumscope_base::testing::cluster::pick_byzantine;
-use quorumscope_base::testing::evidence::{Gathered, Tally};
-use quorumscope_base::testing::{costly_seeds, sweep};
+use quorumscope_bft::evidence::Offence;
+use quorumscope_testing::cluster::pick_byzantine;
+use quorumscope_testing::evidence::{Gathered, Tally};
+use quorumscope_testing::{costly_seeds, sweep};
 
 use super::super::Message;
 use super::cluster::{Cluster, ClusterExt as _};
@@ -49,7 +49,7 @@ fn only_byzantine_replicas_are_convicted() {
 }
 
 proptest! {
-    #![proptest_config(quorumscope_base::property_config!(costly_seeds(0..256).count() as u32))]
+    #![proptest_config(quorumscope_testing::property_config!(costly_seeds(0..256).count() as u32))]
     #[test]
     fn honest_statements_never_form_evidence(seed in any::<u64>(), seven in 0..4u32, lying in any::<bool>()) {
         let nodes = if seven == 0 { 7 } else { 4 };

@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use quorumscope_base::replica::Batch;
-use quorumscope_base::replica::epoch::Instance as _;
-use quorumscope_base::replica::request::OPERATOR;
-use quorumscope_base::testing::epochs::{change_by, swap};
+use quorumscope_bft::Batch;
+use quorumscope_bft::epoch::Instance as _;
+use quorumscope_bft::request::OPERATOR;
+use quorumscope_testing::epochs::{change_by, swap};
 
 use super::super::{Block, Message};
 use super::cluster::{Cluster, ClusterExt as _, n};

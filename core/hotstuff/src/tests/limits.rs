@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
-use quorumscope_base::replica::Batch;
-use quorumscope_base::replica::request::OPERATOR;
 use quorumscope_base::storage::Hard as _;
-use quorumscope_base::testing::bundle;
-use quorumscope_base::testing::epochs::{change_by, swap};
+use quorumscope_bft::Batch;
+use quorumscope_bft::request::OPERATOR;
+use quorumscope_testing::bundle;
+use quorumscope_testing::epochs::{change_by, swap};
 
 use super::super::sync::{KeepLimits, SyncState};
 use super::super::{Block, Message, QuorumCertificate};

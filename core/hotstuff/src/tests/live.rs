@@ -4,11 +4,11 @@
 use std::collections::BTreeSet;
 
 use quorumscope_base::entry::EntryKind;
-use quorumscope_base::executor::{self, Output};
 use quorumscope_base::protocol::{Input, Outcome};
-use quorumscope_base::testing::executor::RecordingMachine;
-use quorumscope_base::testing::{bundle, sample, sweep};
 use quorumscope_base::types::WallTime;
+use quorumscope_machine::executor::{self, Output};
+use quorumscope_testing::executor::RecordingMachine;
+use quorumscope_testing::{bundle, sample, sweep};
 
 use super::super::{Event, HotStuff, Message};
 use super::cluster::{Cluster, ClusterExt as _, STORM, n, start, start_with};

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use quorumscope_base::crypto::Signature;
 use quorumscope_base::rules::Rule;
-use quorumscope_base::testing::{bundle, sample};
 use quorumscope_base::types::{Term, TimeDelta, WallTime};
+use quorumscope_testing::{bundle, sample};
 
 use super::super::{Event, IgnoreReason, Message, QuorumCertificate, VoteRejection};
 use super::cluster::{Cluster, ClusterExt as _, n, start, start_with, switched};

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use quorumscope_base::testing::{RealKeys, costly_seeds, sample, sweep};
 use quorumscope_base::types::NodeId;
+use quorumscope_testing::{RealKeys, costly_seeds, sample, sweep};
 
 use super::super::Event;
 use super::cluster::{Cluster, ClusterExt as _, STORM, n, small, start, start_with};

@@ -8,11 +8,11 @@
 use std::sync::Arc;
 
 use quorumscope_base::crypto::Hash256;
-use quorumscope_base::internal::Retransmission;
-use quorumscope_base::replica::Bundle;
-use quorumscope_base::replica::probe::Stream;
 use quorumscope_base::rules::Rules;
 use quorumscope_base::types::{NodeId, Now, Sequence, TimeDelta};
+use quorumscope_bft::Bundle;
+use quorumscope_bft::internal::Retransmission;
+use quorumscope_bft::probe::Stream;
 
 use super::event::{Event, IgnoreReason};
 use super::link::{ChainLink, wire_bytes};

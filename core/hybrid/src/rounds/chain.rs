@@ -142,8 +142,8 @@ impl Chain {
 
 #[cfg(test)]
 mod tests {
-    use quorumscope_base::replica::Batch;
     use quorumscope_base::types::{Term, WallTime};
+    use quorumscope_bft::Batch;
 
     use super::*;
 

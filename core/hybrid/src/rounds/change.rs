@@ -12,14 +12,14 @@
 
 use std::sync::Arc;
 
-use quorumscope_base::internal::Target;
 use quorumscope_base::membership::Membership;
-use quorumscope_base::replica::epoch::change::InvalidChange;
-use quorumscope_base::replica::epoch::{self};
-use quorumscope_base::replica::{Bundle, Checkpoint};
 use quorumscope_base::rules::{Rule, Rules};
 use quorumscope_base::snapshot::Snapshot;
 use quorumscope_base::types::{NodeId, Sequence, WallTime};
+use quorumscope_bft::epoch::change::InvalidChange;
+use quorumscope_bft::epoch::{self};
+use quorumscope_bft::internal::Target;
+use quorumscope_bft::{Bundle, Checkpoint};
 
 use super::link::ChainLink;
 use super::message::Stable;

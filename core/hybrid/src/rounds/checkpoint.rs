@@ -8,11 +8,11 @@
 use std::sync::Arc;
 
 use quorumscope_base::crypto::{Hash256, Signature};
-use quorumscope_base::internal::Checkpointed;
-use quorumscope_base::replica::{Chunk, FetchChunk};
 use quorumscope_base::rules::Rules;
 use quorumscope_base::snapshot::TakenSnapshot;
 use quorumscope_base::types::{LogIndex, NodeId, Now, Sequence};
+use quorumscope_bft::internal::Checkpointed;
+use quorumscope_bft::{Chunk, FetchChunk};
 
 use super::event::IgnoreReason;
 use super::message::{ChainCheckpoint, Message, Stable};

@@ -5,10 +5,10 @@
 
 use std::sync::Arc;
 
-use quorumscope_base::replica::Bundle;
 use quorumscope_base::rules::Rules;
 use quorumscope_base::snapshot::Snapshot;
 use quorumscope_base::types::{LogIndex, Now, Sequence};
+use quorumscope_bft::Bundle;
 
 use super::link::Mark;
 use super::{Effects, Rounds};

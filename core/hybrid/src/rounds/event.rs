@@ -4,8 +4,8 @@
 //! behaviour.
 
 use quorumscope_base::crypto::Hash256;
-use quorumscope_base::replica::KernelEvent;
 use quorumscope_base::types::{LogIndex, NodeId, Sequence, Term, TimeDelta};
+use quorumscope_bft::KernelEvent;
 use serde::{Deserialize, Serialize};
 
 /// An observable action or state change of a replica in the two-round protocol.

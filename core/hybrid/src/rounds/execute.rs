@@ -4,10 +4,10 @@
 //! checkpoint. The replica signs each reply, which includes the chain hash of the request's link. A client waits for
 //! f+1 matching replies; an honest replica replies only after applying a committed batch.
 
-use quorumscope_base::internal::Execution;
 use quorumscope_base::protocol::ApplyResult;
 use quorumscope_base::rules::Rules;
 use quorumscope_base::types::{LogIndex, Sequence};
+use quorumscope_bft::internal::Execution;
 
 use super::event::Event;
 use super::persist::PersistExt as _;

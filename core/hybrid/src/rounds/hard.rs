@@ -92,7 +92,7 @@ impl Hard for HardState {
 
 #[cfg(test)]
 mod tests {
-    use quorumscope_base::replica::Batch;
+    use quorumscope_bft::Batch;
 
     use super::*;
 

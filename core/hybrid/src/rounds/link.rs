@@ -8,9 +8,9 @@
 use std::sync::Arc;
 
 use quorumscope_base::crypto::{Hash256, Hasher256};
-use quorumscope_base::replica::Batch;
-pub use quorumscope_base::replica::signed::hybrid::Mark;
 use quorumscope_base::types::{Sequence, Term};
+use quorumscope_bft::Batch;
+pub use quorumscope_bft::signed::hybrid::Mark;
 use serde::{Deserialize, Serialize};
 
 /// One batch in the hash chain.
@@ -100,8 +100,8 @@ impl ChainLink {
 #[cfg(test)]
 mod tests {
     use quorumscope_base::crypto::{Domain, Family};
-    use quorumscope_base::testing::CLUSTER;
     use quorumscope_base::types::WallTime;
+    use quorumscope_testing::CLUSTER;
 
     use super::*;
 

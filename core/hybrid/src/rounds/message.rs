@@ -12,11 +12,11 @@ use std::sync::Arc;
 
 use quorumscope_base::crypto::{Domain, Hash256, Identity, Signature, SignatureCheck, Statement};
 use quorumscope_base::quorum::ByzantineQuorum;
-use quorumscope_base::replica::epoch::Root;
-use quorumscope_base::replica::signed::hybrid::WISH;
-pub use quorumscope_base::replica::signed::hybrid::vote_statement;
-use quorumscope_base::replica::{Bundle, Checkpoint, Chunk, FetchChunk, Probe, StableCheckpoint};
 use quorumscope_base::types::{NodeId, Sequence, Term};
+use quorumscope_bft::epoch::Root;
+use quorumscope_bft::signed::hybrid::WISH;
+pub use quorumscope_bft::signed::hybrid::vote_statement;
+use quorumscope_bft::{Bundle, Checkpoint, Chunk, FetchChunk, Probe, StableCheckpoint, bundle_claims};
 use serde::{Deserialize, Serialize};
 
 use super::link::{ChainLink, Mark};
@@ -341,7 +341,9 @@ impl Message {
     /// Lists the signatures to verify.
     pub fn claims(&self, domain: &Domain, from: NodeId, claims: &mut Vec<SignatureCheck>) {
         match self {
-            Self::Requests(bundles, _) => bundles.iter().for_each(|bundle| bundle.claims(domain.cluster, claims)),
+            Self::Requests(bundles, _) => {
+                bundles.iter().for_each(|bundle| bundle_claims(bundle, domain.cluster, claims))
+            }
             Self::Append(append) => {
                 claims.push(append.ack.claim(domain, from));
                 if let Some(prepared) = &append.prepared {

@@ -54,16 +54,15 @@ pub use message::{
     vote_statement,
 };
 use quorumscope_base::crypto::{Domain, Family, Hash256, Signature, SignatureCheck};
-use quorumscope_base::internal::{
-    Kernel, LeaderMonitor, RateLimiter, Snapshots, Timers, Watermarks, reject_unsigned, require,
-};
+use quorumscope_base::internal::require;
 use quorumscope_base::log::Log;
 use quorumscope_base::membership::Membership;
 use quorumscope_base::protocol::{self, Input};
 use quorumscope_base::quorum::ByzantineQuorum;
-use quorumscope_base::replica::{Bundle, ReplicaEvent, batch};
 use quorumscope_base::rules::{AllOn, Rule, Rules};
 use quorumscope_base::types::{LogIndex, MonoTime, NodeId, Now, Sequence, Term, WriteId};
+use quorumscope_bft::internal::{Kernel, LeaderMonitor, RateLimiter, Snapshots, Timers, Watermarks, reject_unsigned};
+use quorumscope_bft::{Bundle, ReplicaEvent, batch, bundle_claims};
 use quorumscope_pbft::Config;
 use replicate::Tally;
 pub use status::{LinkStatus, ReplicaStatus};
@@ -210,7 +209,7 @@ impl<R: Rules> Rounds<R> {
 
     /// Lists the signatures to verify in a bundle of requests.
     pub fn request_claims(&self, bundle: &Bundle, claims: &mut Vec<SignatureCheck>) {
-        bundle.claims(self.kernel.domain.cluster, claims);
+        bundle_claims(bundle, self.kernel.domain.cluster, claims);
     }
 
     /// Returns the current term.

@@ -6,12 +6,12 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use quorumscope_base::internal::{Checkpointed, Execution, Kernel, RateLimiter, Snapshots, Timers};
 use quorumscope_base::membership::Membership;
 use quorumscope_base::quorum::ByzantineQuorum;
 use quorumscope_base::rules::{Rule, Rules};
 use quorumscope_base::storage::DiskImage;
 use quorumscope_base::types::{LogIndex, NodeId, Now, Term};
+use quorumscope_bft::internal::{Checkpointed, Execution, Kernel, RateLimiter, Snapshots, Timers};
 use quorumscope_pbft::Config;
 use quorumscope_pbft::internal::checkpoint_settings;
 

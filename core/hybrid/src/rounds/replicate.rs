@@ -16,11 +16,11 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use quorumscope_base::internal::Retransmission;
-use quorumscope_base::replica::probe::Stream;
-use quorumscope_base::replica::{Batch, Bundle};
 use quorumscope_base::rules::{Rule, Rules};
 use quorumscope_base::types::{NodeId, Now, Sequence, WallTime};
+use quorumscope_bft::internal::Retransmission;
+use quorumscope_bft::probe::Stream;
+use quorumscope_bft::{Batch, Bundle};
 
 use super::event::{Event, IgnoreReason, LinkRejection};
 use super::link::{ChainLink, Mark, wire_bytes};

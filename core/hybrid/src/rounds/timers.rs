@@ -11,9 +11,9 @@
 //! overloaded machines are not an attack. So a term does not count if its leader's messages arrive after it has ended,
 //! as long as the timeout can still grow.
 
-use quorumscope_base::internal::AdaptiveTimeout;
 use quorumscope_base::rules::{Rule, Rules};
 use quorumscope_base::types::{NodeId, Now, Sequence, Term, WallTime};
+use quorumscope_bft::internal::AdaptiveTimeout;
 
 use super::event::WishReason;
 use super::{Effects, Rounds};

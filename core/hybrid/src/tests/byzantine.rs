@@ -4,14 +4,14 @@
 use std::sync::Arc;
 
 use quorumscope_base::crypto::{Domain, Family, Hash256};
-use quorumscope_base::replica::{Batch, Checkpoint};
 use quorumscope_base::rng::Rng;
 use quorumscope_base::rules::Switches;
-use quorumscope_base::testing::cluster::{self, Falsifiable, n, settings};
-use quorumscope_base::testing::{costly_seeds, sign};
 use quorumscope_base::types::{NodeId, Sequence, Term, WallTime};
+use quorumscope_bft::{Batch, Checkpoint};
 use quorumscope_pbft::testing::pbft_settings;
 use quorumscope_pbft::{self as pbft, PrePrepare, Value, Vote, VoteTarget};
+use quorumscope_testing::cluster::{self, Falsifiable, n, settings};
+use quorumscope_testing::{costly_seeds, sign};
 
 use super::switching::run_with_switch;
 use super::{Cluster, Hybrid, Message};

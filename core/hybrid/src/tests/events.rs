@@ -1,9 +1,9 @@
 //! Tests of the observable effects of a switch: terms, statuses and events. Honest replicas never appear suspicious.
 
 use quorumscope_base::protocol::{Protocol as _, Role};
-use quorumscope_base::testing::cluster::{FAULT_FREE, FAULTY, n};
-use quorumscope_base::testing::sweep;
 use quorumscope_base::types::{MonoTime, NodeId, Term};
+use quorumscope_testing::cluster::{FAULT_FREE, FAULTY, n};
+use quorumscope_testing::sweep;
 
 use super::Cluster;
 use super::switching::{all_in_bft, convict};

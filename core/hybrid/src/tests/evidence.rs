@@ -4,12 +4,12 @@ use std::sync::Arc;
 
 use quorumscope_base::crypto::{Domain, Family, Hash256};
 use quorumscope_base::protocol::{Input, Protocol as _};
-use quorumscope_base::replica::evidence::{Attestation, Evidence, Offence, SignedAttestation};
-use quorumscope_base::testing::cluster::{n, settings};
-use quorumscope_base::testing::evidence::{Gathered, Tally};
-use quorumscope_base::testing::{costly_seeds, sign, sweep};
 use quorumscope_base::types::{NodeId, Sequence, Term};
+use quorumscope_bft::evidence::{Attestation, Evidence, Offence, SignedAttestation};
 use quorumscope_pbft::testing::pbft_settings;
+use quorumscope_testing::cluster::{n, settings};
+use quorumscope_testing::evidence::{Gathered, Tally};
+use quorumscope_testing::{costly_seeds, sign, sweep};
 
 use super::returning::{all_in, calm};
 use super::switching::run_with_switch;

@@ -1,9 +1,9 @@
 //! Tests that due keys expire, and that every healthy replica votes again after faults.
 
 use quorumscope_base::protocol::Input;
-use quorumscope_base::testing::cluster::n;
-use quorumscope_base::testing::properties;
 use quorumscope_base::types::Term;
+use quorumscope_testing::cluster::n;
+use quorumscope_testing::properties;
 
 use super::Cluster;
 use crate::{Message, Phase, rounds};

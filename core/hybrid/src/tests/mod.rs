@@ -10,7 +10,7 @@ mod rules;
 mod switching;
 
 use quorumscope_base::rules::Switches;
-use quorumscope_base::testing::cluster;
+use quorumscope_testing::cluster;
 
 use crate::{Hybrid, Message};
 

@@ -1,7 +1,7 @@
 //! Randomized tests that switch to PBFT and back, with faults and up to f Byzantine replicas.
 
-use quorumscope_base::testing::cluster::{FAULT_FREE, FAULTY};
-use quorumscope_base::testing::{costly_seeds, sweep};
+use quorumscope_testing::cluster::{FAULT_FREE, FAULTY};
+use quorumscope_testing::{costly_seeds, sweep};
 
 use super::Cluster;
 use super::returning::{alarm, all_in, calm, instances};

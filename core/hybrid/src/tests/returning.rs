@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 
 use quorumscope_base::protocol::Input;
 use quorumscope_base::rules::Switches;
-use quorumscope_base::testing::adapters::{TestProtocol as _, settings};
-use quorumscope_base::testing::cluster::n;
-use quorumscope_base::testing::{sample, sweep};
+use quorumscope_testing::adapters::{TestProtocol as _, settings};
+use quorumscope_testing::cluster::n;
+use quorumscope_testing::{sample, sweep};
 
 use super::Cluster;
 use super::switching::convict_one;

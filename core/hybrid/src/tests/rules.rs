@@ -2,9 +2,9 @@
 
 use quorumscope_base::protocol::Input;
 use quorumscope_base::rules::{Rule, Switches};
-use quorumscope_base::testing::cluster::n;
-use quorumscope_base::testing::sweep;
 use quorumscope_base::types::Sequence;
+use quorumscope_testing::cluster::n;
+use quorumscope_testing::sweep;
 
 use super::byzantine::root_of_nothing;
 use super::returning::{alarm, all_in, forgetful, instances, switch};
@@ -96,10 +96,8 @@ fn one_replica_cannot_start_era() {
     let believes = |rules| {
         let mut cluster = in_pbft(rules, 1);
         let proof = cluster.replica(2).rounds.stable().cloned();
-        let checkpoint = quorumscope_base::replica::Checkpoint {
-            sequence: Sequence(3),
-            ..proof.expect("a checkpoint").proof.checkpoint
-        };
+        let checkpoint =
+            quorumscope_bft::Checkpoint { sequence: Sequence(3), ..proof.expect("a checkpoint").proof.checkpoint };
         let message = root_of_nothing(n(4), 0, checkpoint);
         cluster.step(n(2), Input::Receive { from: n(4), message });
         cluster.run(200);

@@ -2,9 +2,9 @@
 
 use quorumscope_base::protocol::Input;
 use quorumscope_base::rules::Rule;
-use quorumscope_base::testing::cluster::{FAULT_FREE, FAULTY, n};
-use quorumscope_base::testing::{costly_seeds, sample};
 use quorumscope_base::types::NodeId;
+use quorumscope_testing::cluster::{FAULT_FREE, FAULTY, n};
+use quorumscope_testing::{costly_seeds, sample};
 
 use super::{Cluster, Message};
 use crate::Phase;

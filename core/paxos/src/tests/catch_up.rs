@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use quorumscope_base::protocol::Input;
 use quorumscope_base::rng::Rng;
-use quorumscope_base::testing::spool::{OnDiskSpool, TestSpool};
 use quorumscope_base::types::{LogIndex, NodeId};
+use quorumscope_testing::spool::{OnDiskSpool, TestSpool};
 
 use super::{ALL, Cluster};
 use crate::{Body, Message, Settings};

@@ -1,19 +1,19 @@
 //! Detection and reporting of Byzantine replicas.
 //!
-//! A replica scans verified messages for [`evidence`](quorumscope_base::replica::evidence) of misbehaviour. It broadcasts any
+//! A replica scans verified messages for [`evidence`](quorumscope_bft::evidence) of misbehaviour. It broadcasts any
 //! evidence that it finds, and the cluster orders the evidence like a client request. A convicted replica still votes
 //! and still becomes primary in turn, because the membership of an instance is fixed.
 
 use std::sync::Arc;
 
 use quorumscope_base::explain;
-use quorumscope_base::internal::Accuser;
 use quorumscope_base::quorum::ByzantineQuorum;
-use quorumscope_base::replica::evidence::{
-    Attestation, Evidence, NewViewSummary, PreparedState, SignedAttestation, ViewChangeSummary,
-};
 use quorumscope_base::rules::Rules;
 use quorumscope_base::types::{NodeId, Now};
+use quorumscope_bft::evidence::{
+    Attestation, Evidence, NewViewSummary, PreparedState, SignedAttestation, ViewChangeSummary,
+};
+use quorumscope_bft::internal::Accuser;
 
 use crate::{Assigned, Config, Effects, Message, NewView, Pbft, ViewChange, VoteTarget};
 

@@ -7,10 +7,10 @@ use std::sync::Arc;
 
 use quorumscope_base::crypto::Hash256;
 use quorumscope_base::explain;
-use quorumscope_base::internal::Execution;
-use quorumscope_base::replica::{Batch, Bundle, batch};
 use quorumscope_base::rules::{Rule, Rules};
 use quorumscope_base::types::{LogIndex, NodeId, Now, Sequence, WallTime};
+use quorumscope_bft::internal::Execution;
+use quorumscope_bft::{Batch, Bundle, batch};
 
 use crate::{Effects, Event, Pbft, PrePrepare, PrePrepareRejection, Value, VoteTarget};
 

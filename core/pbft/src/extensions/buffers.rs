@@ -9,10 +9,10 @@
 //! limits the bytes of the later ones. A dropped pre-prepare is retransmitted like a lost one.
 
 use quorumscope_base::explain;
-use quorumscope_base::internal::Watermarks;
 use quorumscope_base::rules::Rules;
 use quorumscope_base::types::{NodeId, Now, Sequence, Term, WallTime};
 use quorumscope_base::usage::BufferUsage;
+use quorumscope_bft::internal::Watermarks;
 
 use crate::{Effects, IgnoreReason, Pbft, PrePrepare, VoteTarget};
 

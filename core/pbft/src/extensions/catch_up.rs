@@ -13,12 +13,12 @@ use std::sync::Arc;
 
 use quorumscope_base::crypto::Hash256;
 use quorumscope_base::explain;
-use quorumscope_base::internal::Retransmission;
-use quorumscope_base::replica::Bundle;
-use quorumscope_base::replica::batch::SIGNED_BYTES;
-use quorumscope_base::replica::probe::Stream;
 use quorumscope_base::rules::Rules;
 use quorumscope_base::types::{NodeId, Now, Sequence, Term, TimeDelta};
+use quorumscope_bft::Bundle;
+use quorumscope_bft::batch::SIGNED_BYTES;
+use quorumscope_bft::internal::Retransmission;
+use quorumscope_bft::probe::Stream;
 
 use crate::event::Event;
 use crate::message::{Committed, Message, PrePrepare, Relayed, Stable, Stage, StatusReport, Vote};

@@ -12,9 +12,9 @@
 //! complained in a view, and renews its complaint once a peer has left that view. At least f+1 honest replicas do so.
 
 use quorumscope_base::explain;
-use quorumscope_base::replica::Probe;
 use quorumscope_base::rules::{Rule, Rules};
 use quorumscope_base::types::{NodeId, Now, Term, TimeDelta};
+use quorumscope_bft::Probe;
 
 use crate::event::{Event, ViewChangeReason};
 use crate::message::Message;

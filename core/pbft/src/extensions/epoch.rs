@@ -2,19 +2,19 @@
 //!
 //! An instance ends with the batch that contains the first valid membership change, and executes that whole batch. The
 //! next instance uses the final state, called its *root*, as its stable checkpoint. A replica that lacks this state
-//! fetches it. [`epoch`](quorumscope_base::replica::epoch) handles the transition between instances.
+//! fetches it. [`epoch`](quorumscope_bft::epoch) handles the transition between instances.
 
 use std::sync::Arc;
 
-use quorumscope_base::in_epochs;
 use quorumscope_base::membership::Membership;
 use quorumscope_base::protocol::Input;
-use quorumscope_base::replica::epoch::{EpochSettings, Event, Instance, Root};
-use quorumscope_base::replica::{Bundle, Checkpoint, Chunk, FetchChunk};
 use quorumscope_base::rules::{Rule, Rules};
 use quorumscope_base::snapshot::Snapshot;
 use quorumscope_base::storage::DiskImage;
 use quorumscope_base::types::{Incarnation, LogIndex, NodeId, Sequence, WriteId};
+use quorumscope_bft::epoch::{EpochSettings, Event, Instance, Root};
+use quorumscope_bft::in_epochs;
+use quorumscope_bft::{Bundle, Checkpoint, Chunk, FetchChunk};
 
 use crate::config::{Config, Epoch, Settings};
 use crate::hard::HardState;

@@ -7,9 +7,9 @@
 
 use std::sync::Arc;
 
-use quorumscope_base::replica::Certificate;
 use quorumscope_base::rules::Rules;
 use quorumscope_base::types::Term;
+use quorumscope_bft::Certificate;
 
 use crate::event::Event;
 use crate::message::{CommitCertificate, PrePrepare};

@@ -7,10 +7,10 @@
 use std::sync::Arc;
 
 use quorumscope_base::quorum::ByzantineQuorum;
-use quorumscope_base::replica::{Bundle, Checkpoint, StableCheckpoint};
 use quorumscope_base::rules::{Rule, Rules};
 use quorumscope_base::snapshot::Snapshot;
 use quorumscope_base::types::{LogIndex, Sequence};
+use quorumscope_bft::{Bundle, Checkpoint, StableCheckpoint};
 
 use crate::message::Committed;
 use crate::{Effects, Pbft, Value};

@@ -7,10 +7,10 @@
 use std::sync::Arc;
 
 use quorumscope_base::crypto::Hash256;
-use quorumscope_base::internal::{Checkpointed, Execution};
 use quorumscope_base::rules::{Rule, Rules};
 use quorumscope_base::storage::DiskImage;
 use quorumscope_base::types::{LogIndex, Sequence, WriteId};
+use quorumscope_bft::internal::{Checkpointed, Execution};
 
 use crate::hard::HardState;
 use crate::persist::PersistExt as _;

@@ -2,15 +2,15 @@
 //!
 //! A replica needs a snapshot when its peers have discarded the batches that it lacks (PBFT §5.3.2). It fetches the
 //! parts in which a stable checkpoint differs from its own state, stores the result, and replaces its log and state.
-//! [`transfer`](quorumscope_base::replica::transfer) makes the requests and verifies the responses.
+//! [`transfer`](quorumscope_bft::transfer) makes the requests and verifies the responses.
 
 use std::sync::Arc;
 
-use quorumscope_base::internal::Target;
-use quorumscope_base::replica::{Checkpoint, Chunk, FetchChunk, StableCheckpoint};
 use quorumscope_base::rules::Rules;
 use quorumscope_base::snapshot::Snapshot;
 use quorumscope_base::types::{NodeId, Now};
+use quorumscope_bft::internal::Target;
+use quorumscope_bft::{Checkpoint, Chunk, FetchChunk, StableCheckpoint};
 
 use crate::message::{Message, Stable};
 use crate::{Effects, Pbft};

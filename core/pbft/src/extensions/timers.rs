@@ -10,9 +10,9 @@
 //!
 //! A second, much shorter timer polls the peers for missing data. See `catch_up`.
 
-use quorumscope_base::internal::PendingWork;
 use quorumscope_base::rules::{Rule, Rules};
 use quorumscope_base::types::{Now, Sequence, Term, TimeDelta};
+use quorumscope_bft::internal::PendingWork;
 
 use crate::{Effects, Pbft};
 

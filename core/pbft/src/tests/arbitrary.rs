@@ -4,13 +4,13 @@ use std::sync::Arc;
 
 use quorumscope_base::crypto::{Hash256, Signature};
 use quorumscope_base::protocol::{ApplyResult, Effect, Input, Protocol as _};
-use quorumscope_base::replica::probe::{Marker, Probe, Stream};
-use quorumscope_base::replica::{Batch, Certificate, Checkpoint, Chunk, FetchChunk, ReplicaEvent, StableCheckpoint};
 use quorumscope_base::rng::Rng;
-use quorumscope_base::testing::{bundle, costly_seeds};
 use quorumscope_base::types::{
     ClientId, Digest, Incarnation, LogIndex, MonoTime, NodeId, RequestNumber, Sequence, Term, WallTime, WriteId,
 };
+use quorumscope_bft::probe::{Marker, Probe, Stream};
+use quorumscope_bft::{Batch, Certificate, Checkpoint, Chunk, FetchChunk, ReplicaEvent, StableCheckpoint};
+use quorumscope_testing::{bundle, costly_seeds};
 
 use super::cluster::{LoneReplica, n};
 use super::messages;

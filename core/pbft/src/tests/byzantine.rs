@@ -6,9 +6,9 @@ use std::sync::Arc;
 use quorumscope_base::crypto::{Domain, Hash256, Statement};
 use quorumscope_base::rng::Rng;
 use quorumscope_base::rules::Switches;
-use quorumscope_base::testing::cluster::Falsifiable;
-use quorumscope_base::testing::{properties, sign};
 use quorumscope_base::types::{NodeId, Sequence, Term};
+use quorumscope_testing::cluster::Falsifiable;
+use quorumscope_testing::{properties, sign};
 
 use super::cluster::Cluster;
 use super::safety::{domain, other};

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use quorumscope_base::protocol::Input;
-use quorumscope_base::testing::bundle;
 use quorumscope_base::types::{Sequence, Term, TimeDelta};
+use quorumscope_testing::bundle;
 
 use super::cluster::{LoneReplica, n, settings};
 use super::messages::{change, committed, hash, new_view, ordered, ordered_at, prepared, vote};

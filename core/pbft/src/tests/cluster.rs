@@ -2,13 +2,13 @@
 
 use quorumscope_base::membership::Membership;
 use quorumscope_base::protocol::{Effect, Effects, EffectsOf, Input, Protocol as _};
-use quorumscope_base::replica::ReplicaEvent;
 use quorumscope_base::rules::Switches;
 use quorumscope_base::storage::DiskImage;
-use quorumscope_base::testing::adapters::TestProtocol as _;
-pub(super) use quorumscope_base::testing::cluster::{n, settings, switched};
-use quorumscope_base::testing::{CLUSTER, cluster};
 use quorumscope_base::types::{MonoTime, Now, WallTime};
+use quorumscope_bft::ReplicaEvent;
+use quorumscope_testing::adapters::TestProtocol as _;
+pub(super) use quorumscope_testing::cluster::{n, settings, switched};
+use quorumscope_testing::{CLUSTER, cluster};
 
 use crate::{Event, Message, Pbft};
 

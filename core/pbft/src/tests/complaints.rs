@@ -1,8 +1,8 @@
 //! Tests of `Settings::complain_on_timeout`: no healthy replica stays outside the others' view.
 
 use quorumscope_base::rules::Switches;
-use quorumscope_base::testing::adapters::TestProtocol as _;
-use quorumscope_base::testing::{costly_seeds, properties};
+use quorumscope_testing::adapters::TestProtocol as _;
+use quorumscope_testing::{costly_seeds, properties};
 
 use super::cluster::{Cluster, ClusterExt as _, n, settings};
 use crate::{Message, Pbft};

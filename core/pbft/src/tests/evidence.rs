@@ -2,12 +2,12 @@
 
 use proptest::prelude::*;
 use quorumscope_base::quorum::ByzantineQuorum;
-use quorumscope_base::replica::evidence::Offence;
 use quorumscope_base::rules::Rule;
-use quorumscope_base::testing::cluster::{FAULTY, Network, pick_byzantine};
-use quorumscope_base::testing::evidence::{Gathered, Tally};
-use quorumscope_base::testing::{costly_seeds, sweep};
 use quorumscope_base::types::NodeId;
+use quorumscope_bft::evidence::Offence;
+use quorumscope_testing::cluster::{FAULTY, Network, pick_byzantine};
+use quorumscope_testing::evidence::{Gathered, Tally};
+use quorumscope_testing::{costly_seeds, sweep};
 
 use super::cluster::{Cluster, n, settings};
 use crate::extensions::accuse::attestations_in_pbft;
@@ -88,7 +88,7 @@ fn replica_losing_unpersisted_votes_is_convicted() {
 }
 
 proptest! {
-    #![proptest_config(quorumscope_base::property_config!(costly_seeds(0..256).count() as u32))]
+    #![proptest_config(quorumscope_testing::property_config!(costly_seeds(0..256).count() as u32))]
     #[test]
     fn honest_statements_never_form_evidence(seed in any::<u64>(), seven in 0..4u32, lying in any::<bool>()) {
         let nodes = if seven == 0 { 7 } else { 4 };

@@ -2,8 +2,8 @@
 
 use quorumscope_base::protocol::Input;
 use quorumscope_base::rules::{Rule, Switches};
-use quorumscope_base::testing::properties::{self, stops_without};
 use quorumscope_base::types::{ClientId, Sequence, Term, WallTime};
+use quorumscope_testing::properties::{self, stops_without};
 
 use super::cluster::{Cluster, ClusterExt as _, LoneReplica, n};
 use super::messages::{committed, ordered_at};

@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use quorumscope_base::crypto::{Hash256, Signature};
-use quorumscope_base::replica::{Batch, Certificate, Checkpoint, StableCheckpoint};
-use quorumscope_base::testing::sign;
 use quorumscope_base::types::{Digest, LogIndex, Sequence, Term, WallTime};
+use quorumscope_bft::{Batch, Certificate, Checkpoint, StableCheckpoint};
+use quorumscope_testing::sign;
 
 use super::cluster::{n, settings};
 use crate::testing::pbft_settings;

@@ -4,12 +4,12 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use quorumscope_base::crypto::{Identity, Signature, Signer, Statement};
-use quorumscope_base::executor::{Executor, Output};
 use quorumscope_base::protocol::{Input, Outcome, Protocol as _};
-use quorumscope_base::replica::{KernelEvent, Signers};
-use quorumscope_base::testing::executor::RecordingMachine;
-use quorumscope_base::testing::{TestSigner, bundle};
 use quorumscope_base::types::{LogIndex, NodeId};
+use quorumscope_bft::{KernelEvent, Signers};
+use quorumscope_machine::executor::{Executor, Output};
+use quorumscope_testing::executor::RecordingMachine;
+use quorumscope_testing::{TestSigner, bundle};
 
 use super::cluster::{Cluster, ClusterExt as _, n};
 use crate::{Event, Pbft, Phase};

@@ -2,8 +2,8 @@
 
 use quorumscope_base::protocol::Input;
 use quorumscope_base::rules::Rule;
-use quorumscope_base::testing::sweep;
 use quorumscope_base::types::LogIndex;
+use quorumscope_testing::sweep;
 
 use super::cluster::{Cluster, ClusterExt as _, n, switched};
 use crate::{Message, Stable};

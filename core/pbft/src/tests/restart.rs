@@ -1,6 +1,6 @@
 //! Tests that a replica never equivocates after a restart, whenever it crashes.
 
-use quorumscope_base::testing::{properties, sweep};
+use quorumscope_testing::{properties, sweep};
 
 use super::cluster::Cluster;
 use crate::Pbft;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use quorumscope_base::rules::Switches;
-use quorumscope_base::testing::{RealKeys, properties};
+use quorumscope_testing::{RealKeys, properties};
 
 use super::cluster::{Cluster, settings};
 use crate::Config;

@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use quorumscope_base::crypto::{Domain, Hash256};
-use quorumscope_base::replica::{Batch, KernelEvent};
 use quorumscope_base::rules::Rule;
-use quorumscope_base::testing::{properties, sign};
 use quorumscope_base::types::{NodeId, Sequence, Term, TimeDelta, WallTime};
+use quorumscope_bft::{Batch, KernelEvent};
+use quorumscope_testing::{properties, sign};
 
 use super::cluster::{Cluster, ClusterExt as _, Tamper, n, settings, switched};
 use crate::testing::pbft_settings;

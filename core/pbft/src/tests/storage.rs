@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use quorumscope_base::storage::Hard as _;
-use quorumscope_base::testing::bundle;
+use quorumscope_testing::bundle;
 
 use super::cluster::{Cluster, ClusterExt as _, n};
 use crate::Message;

@@ -5,12 +5,12 @@ use std::sync::Arc;
 
 use quorumscope_base::crypto::Hash256;
 use quorumscope_base::quorum::ByzantineQuorum;
-use quorumscope_base::replica::StableCheckpoint;
 use quorumscope_base::types::{NodeId, Sequence, Term};
+use quorumscope_bft::StableCheckpoint;
 
 use super::cluster::{Cluster, ClusterExt as _, LoneReplica, n};
 use super::messages::{certificate, change, hash, ordered, ordered_at, prepared, stable, vote};
-use crate::{Event, Message, PrePrepare, Stable, ViewChange, VoteTarget, follows};
+use crate::{Event, Message, PrePrepare, Stable, ViewChange, VoteTarget, plan_new_view};
 
 fn quorum() -> ByzantineQuorum {
     ByzantineQuorum::of(&[1, 2, 3, 4].map(NodeId), false)
@@ -26,12 +26,12 @@ fn new_view_starts_at_highest_checkpoint_and_fills_gaps() {
         change(3, 0, &[prepared(0, 3, 3, all), prepared(4, 9, 4, all), prepared(1, 11, 5, all)]),
     ];
     let null = hash(0);
-    let leads_to = follows(&changes, null, true);
+    let leads_to = plan_new_view(&changes, null, true);
     assert_eq!(leads_to.stable.expect("proven").checkpoint.sequence, Sequence(8));
     let values: Vec<_> = leads_to.values.iter().map(|(sequence, hash, _)| (sequence.0, *hash)).collect();
     assert_eq!(values, [(9, hash(4)), (10, null), (11, hash(2))], "the highest view wins, and a gap is null");
-    assert_eq!(follows(&changes[1..2], null, true).values.len(), 3, "9 and 10 are null");
-    assert_eq!(follows(&[change(1, 8, &[])], null, true).values, []);
+    assert_eq!(plan_new_view(&changes[1..2], null, true).values.len(), 3, "9 and 10 are null");
+    assert_eq!(plan_new_view(&[change(1, 8, &[])], null, true).values, []);
 }
 
 /// An invalid certificate invalidates its own view-change message, but no other.

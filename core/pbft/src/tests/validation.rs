@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use quorumscope_base::crypto::Identity;
 use quorumscope_base::protocol::Protocol as _;
-use quorumscope_base::testing::bundle;
 use quorumscope_base::types::{ClientId, Term};
+use quorumscope_testing::bundle;
 
 use super::cluster::{LoneReplica, n};
 use super::messages::{change, committed, new_view, ordered, prepared, stable, vote};

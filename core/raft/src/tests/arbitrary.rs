@@ -8,9 +8,9 @@ use quorumscope_base::membership::{Membership, MembershipChange};
 use quorumscope_base::protocol::{Input, Protocol as _, ReadConsistency};
 use quorumscope_base::rng::Rng;
 use quorumscope_base::snapshot::{LogBase, SnapshotMeta};
-use quorumscope_base::testing::entries::entry;
-use quorumscope_base::testing::sweep;
 use quorumscope_base::types::{Digest, Incarnation, LogIndex, Term, TimeDelta, WallTime, WriteId};
+use quorumscope_testing::entries::entry;
+use quorumscope_testing::sweep;
 
 use super::cluster::{Cluster, n};
 use crate::{

@@ -4,8 +4,8 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use quorumscope_base::protocol::{Input, Protocol as _};
-use quorumscope_base::testing::spool::{OnDiskSpool, TestSpool};
 use quorumscope_base::types::{LogIndex, TimeDelta};
+use quorumscope_testing::spool::{OnDiskSpool, TestSpool};
 
 use super::cluster::{Cluster, Envelope, n};
 use crate::{Config, Event, InstallSnapshot, Message, Rule, Switches};

@@ -5,12 +5,12 @@ use std::collections::{BTreeMap, VecDeque};
 use bytes::Bytes;
 use quorumscope_base::edge::Edge;
 use quorumscope_base::entry::{DurabilityClass, Proposal};
-use quorumscope_base::machine::session::Payload;
 use quorumscope_base::membership::{Membership, MembershipChange};
 use quorumscope_base::protocol::{Input, Outcome, Protocol, ReadConsistency, ReadRequest, Role};
 use quorumscope_base::storage::DiskImage;
-use quorumscope_base::testing::executor::{RecordingMachine, TestNode};
 use quorumscope_base::types::{ClientId, LogIndex, MonoTime, NodeId, Now, RequestNumber, Term, TimeDelta, WallTime};
+use quorumscope_machine::machine::session::Payload;
+use quorumscope_testing::executor::{RecordingMachine, TestNode};
 
 use crate::{Config, Event, HardState, Message, Raft, Rule, Switches};
 
@@ -76,7 +76,7 @@ impl Cluster {
             let mut image = DiskImage::<HardState>::formatted(1, *node, first.clone());
             image.hard.current_term = Term(term);
             image.hard.promise = config.promise();
-            image.log = quorumscope_base::testing::entries::log_of_terms(terms).shared();
+            image.log = quorumscope_testing::entries::log_of_terms(terms).shared();
             (*node, image)
         };
         let images = config.voters.iter().zip(logs).map(image).collect();

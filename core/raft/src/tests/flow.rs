@@ -3,8 +3,8 @@
 
 use proptest::prelude::*;
 use quorumscope_base::protocol::{Input, Outcome, Protocol as _, ReadConsistency, Role};
-use quorumscope_base::testing::sweep;
 use quorumscope_base::types::{NodeId, RequestNumber};
+use quorumscope_testing::sweep;
 
 use super::cluster::{Cluster, n};
 use crate::{AppendEntries, Event, Limit, Message};
@@ -269,7 +269,7 @@ fn alone(leader: &crate::Raft<crate::Switches>, out: std::ops::Range<u64>) -> bo
 }
 
 proptest! {
-    #![proptest_config(quorumscope_base::property_config!(sweep::cases(400)))]
+    #![proptest_config(quorumscope_testing::property_config!(sweep::cases(400)))]
 
     /// Limits hold under message loss, duplication and delay, compaction and restarts. Once the network recovers, every
     /// follower catches up.

@@ -296,7 +296,7 @@ fn node_unaware_of_promotion_still_votes() {
 #[test]
 fn append_rejects_malformed_config_entry() {
     let mut cluster = Cluster::new(2);
-    let mut entry = quorumscope_base::testing::entries::entry(1, 1);
+    let mut entry = quorumscope_testing::entries::entry(1, 1);
     entry.kind = quorumscope_base::entry::EntryKind::Configuration;
     let append = crate::AppendEntries {
         term: quorumscope_base::types::Term(1),

@@ -4,8 +4,8 @@
 use std::sync::Arc;
 
 use quorumscope_base::protocol::{Protocol as _, Role};
-use quorumscope_base::testing::entries::entry;
 use quorumscope_base::types::{LogIndex, Term, TimeDelta};
+use quorumscope_testing::entries::entry;
 
 use super::cluster::{Cluster, PROMISE};
 use crate::{

@@ -8,9 +8,9 @@ use quorumscope_base::entry::{Entries, Entry, EntryKind};
 use quorumscope_base::membership::{Edge, Membership, MembershipChange};
 use quorumscope_base::quorum::{Majority, QuorumSystem as _};
 use quorumscope_base::snapshot::LogBase;
-use quorumscope_base::testing::entries::entry;
-use quorumscope_base::testing::sweep;
 use quorumscope_base::types::{LogIndex, NodeId, Term};
+use quorumscope_testing::entries::entry;
+use quorumscope_testing::sweep;
 
 use super::super::extensions::flow_control::Mode;
 use super::super::state::Progress;
@@ -219,7 +219,7 @@ fn more_than_half(of: &[NodeId], has: impl Fn(NodeId) -> bool) -> bool {
 }
 
 proptest! {
-    #![proptest_config(quorumscope_base::property_config!(sweep::cases(400)))]
+    #![proptest_config(quorumscope_testing::property_config!(sweep::cases(400)))]
 
     #[test]
     fn log_matches_reference_model(changes in prop::collection::vec(change(), 0..40)) {

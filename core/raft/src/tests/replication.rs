@@ -4,8 +4,8 @@ use std::cell::RefCell;
 use std::sync::Arc;
 
 use quorumscope_base::protocol::{Outcome, Role};
-use quorumscope_base::testing::entries::entry;
 use quorumscope_base::types::{LogIndex, RequestNumber, Term};
+use quorumscope_testing::entries::entry;
 
 use super::cluster::{Cluster, PROMISE, n};
 use crate::{AppendEntries, AppendEntriesReply, AppendOutcome, Event, Message, Rule};

@@ -5,8 +5,8 @@ use quorumscope_base::membership::Membership;
 use quorumscope_base::protocol::{Input, Protocol as _, Role};
 use quorumscope_base::rng::Rng;
 use quorumscope_base::snapshot::{LogBase, SnapshotMeta};
-use quorumscope_base::testing::sweep;
 use quorumscope_base::types::{Digest, LogIndex, NodeId, Term, TimeDelta, WallTime};
+use quorumscope_testing::sweep;
 
 use super::cluster::{Cluster, PROMISE, n};
 use crate::{
@@ -158,7 +158,7 @@ fn recovery_discards_log_superseded_by_snapshot() {
     for left in [&[1u64, 1][..], &[1, 1, 1, 1, 9, 9]] {
         let node = cluster.nodes.get_mut(&n(3)).expect("a member");
         node.hook.disk.base = LogBase::NONE;
-        node.hook.disk.log = quorumscope_base::testing::entries::log_of_terms(left).shared();
+        node.hook.disk.log = quorumscope_testing::entries::log_of_terms(left).shared();
         node.hook.disk.snapshot.clone_from(&snapshot);
         cluster.restart(n(3));
         assert_eq!((cluster.commit(3), cluster.extent(3)), (5, (5, 5)));

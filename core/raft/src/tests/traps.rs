@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
-use quorumscope_base::executor::StopReason;
 use quorumscope_base::protocol::{Protocol as _, Role};
 use quorumscope_base::rng::Rng;
-use quorumscope_base::testing::entries::entry;
 use quorumscope_base::types::{LogIndex, Term};
+use quorumscope_machine::executor::StopReason;
+use quorumscope_testing::entries::entry;
 
 use super::cluster::{Cluster, n};
 use crate::{AppendEntries, Event, Message, RequestVote, Rule, VoteRejection};
@@ -191,7 +191,7 @@ fn carries_no_entries(message: &Message) -> bool {
 /// A follower eventually catches up despite random loss of entries, heartbeats and replies.
 #[test]
 fn follower_catches_up_under_random_message_loss() {
-    for seed in quorumscope_base::testing::sweep::seeds(0..100) {
+    for seed in quorumscope_testing::sweep::seeds(0..100) {
         let chance = std::cell::RefCell::new(Rng::new(seed, 0));
         let mut cluster = Cluster::with_logs(3, &[&[1, 1, 1], &[1, 1, 1], &[1, 2, 2, 2]], |_| {});
         cluster.time_out(1);

@@ -1,6 +1,6 @@
 //! Tests of the limits in bytes: checkpoints, the reply cache and the responses to one peer.
 
-use quorumscope_base::testing::{bundle, sign};
+use quorumscope_testing::{bundle, sign};
 
 use super::*;
 use crate::machine::session::Payload;

@@ -13,9 +13,10 @@ mod under_threat;
 
 use std::sync::Arc;
 
-use quorumscope_base::testing::cluster::{self, n, settings};
-use quorumscope_base::testing::epochs::{EpochProtocol, change_by, ids, swap};
-use quorumscope_base::testing::{CLUSTER, TestSigner, costly_seeds, sample, sign, sweep};
+use quorumscope_testing::adapters::EpochProtocol;
+use quorumscope_testing::cluster::{self, n, settings};
+use quorumscope_testing::epochs::{change_by, ids, swap};
+use quorumscope_testing::{CLUSTER, TestSigner, costly_seeds, sample, sign, sweep};
 
 use crate::crypto::{Domain, Hash256, Identity};
 use crate::membership::{Membership, MembershipChange};

@@ -128,7 +128,7 @@ fn mutate(bytes: &mut Vec<u8>, (_, at, from, byte): Mutation) {
 #[test]
 fn mutated_logs_keep_ids_in_range() {
     let samples = [etcd(), hashicorp(), fault("etcd-3.4-text-slow-disk"), fault("nomad-json-killed")];
-    let config = quorumscope_base::property_config!(crate::sweep::cases(96));
+    let config = quorumscope_testing::property_config!(crate::sweep::cases(96));
     proptest!(config, |(sample in 0..samples.len(), mutations in prop::collection::vec(any::<Mutation>(), 1..200))| {
         let mut files = Vec::from_iter(samples[sample].iter().cloned().map(|(name, text)| (name, text.into_bytes())));
         mutations.into_iter().for_each(|mutation| mutate(&mut files[mutation.0.index(3)].1, mutation));

@@ -152,7 +152,7 @@ impl Sample {
 #[test]
 fn damaged_excerpt_agrees_with_full_logs() {
     let samples = samples();
-    let config = quorumscope_base::property_config!(sweep::cases(2000));
+    let config = quorumscope_testing::property_config!(sweep::cases(2000));
     let damages = 0..HARMLESS.len() + LOSSY.len();
     proptest!(config, |((sample, file, start) in any::<(Index, Index, Index)>(), (length, damage) in (5..=40_usize, damages))| {
         let sample = sample.get(&samples);

@@ -15,7 +15,7 @@ mod persistence;
 mod reports;
 mod samples;
 mod servers;
-use quorumscope_base::testing::sweep;
+use quorumscope_testing::sweep;
 mod systems;
 mod systems_pasted;
 mod unknown_lines;

@@ -3,8 +3,8 @@
 //! Two reductions merge equivalent states: the search drops messages that can have no effect, and it ignores node names
 //! (symmetry reduction). Each function explains why it is sound, and `tests` checks both.
 
+use quorumscope_core::internal::small_sort;
 use quorumscope_core::protocols::raft::{AppendOutcome, Message};
-use quorumscope_core::small_sort;
 
 use super::{Model, NodeSummary};
 use crate::model_check::hash::Hash128;

@@ -4,9 +4,9 @@
 //! their highest QC for it, or have committed it. Two blocks in one view show that the view's leader equivocated.
 
 use quorumscope_core::crypto::Hash256;
+use quorumscope_core::internal::small_sort;
 use quorumscope_core::protocols::hotstuff::{BlockStatus, ReplicaStatus};
 use quorumscope_core::record::{AnyHard, Detail};
-use quorumscope_core::small_sort;
 use quorumscope_core::types::{LogIndex, NodeId, Term};
 
 use crate::protocols::replica::board::requests;

@@ -1,11 +1,11 @@
 //! Display settings for the hybrid protocol.
 
 use quorumscope_core::event::Event;
+use quorumscope_core::internal::small_sort;
 use quorumscope_core::protocols::hybrid::threat::Level;
 use quorumscope_core::protocols::hybrid::{self, Phase, ReplicaStatus, rounds};
 use quorumscope_core::record::{Body, Detail, Record};
 use quorumscope_core::rules::Rule;
-use quorumscope_core::small_sort;
 
 use super::messages::{BFT, INSTANCES, OPENING};
 use super::{board, picture};

@@ -2,10 +2,10 @@
 
 use quorumscope_core::crypto::Hash256;
 use quorumscope_core::entry::Entry;
+use quorumscope_core::internal::small_sort;
 use quorumscope_core::protocols::pbft::{HardState, Message, ReplicaStatus};
 use quorumscope_core::record::{AnyHard, AnyMessage, Detail};
 use quorumscope_core::replica::Batch;
-use quorumscope_core::small_sort;
 use quorumscope_core::types::{LogIndex, NodeId, Sequence, Term};
 
 use crate::text::text;

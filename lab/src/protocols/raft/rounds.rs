@@ -4,10 +4,10 @@
 //! that the node was leader when it sent the round (thesis §6.4). The lease and check-quorum are measured from that
 //! time. The lease duration is a setting, which this module does not report.
 
+use quorumscope_core::internal::small_sort;
 use quorumscope_core::protocols::raft::Message;
 use quorumscope_core::quorum::{Majority, QuorumSystem as _};
 use quorumscope_core::record::{AnyMessage, Body, Record, Role};
-use quorumscope_core::small_sort;
 use quorumscope_core::types::{NodeId, RecordId, Term, Time};
 
 use crate::trace::explanation::LeaderRounds;

@@ -1,9 +1,9 @@
 //! Builds the vote grids that PBFT and the hybrid share.
 
 use quorumscope_core::crypto::Hash256;
+use quorumscope_core::internal::small_sort;
 use quorumscope_core::quorum::ByzantineQuorum;
 use quorumscope_core::record::Detail;
-use quorumscope_core::small_sort;
 use quorumscope_core::types::{NodeId, Sequence, Term};
 
 use crate::text::{Count, Value as _, text};

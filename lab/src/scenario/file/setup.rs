@@ -3,10 +3,10 @@
 use std::num::NonZeroU32;
 
 use quorumscope_core::entry::DurabilityClass;
+use quorumscope_core::internal::small_sort;
 use quorumscope_core::machine::any::MachineKind;
 use quorumscope_core::protocol::ReadConsistency;
 use quorumscope_core::rules::Rule;
-use quorumscope_core::small_sort;
 use quorumscope_core::types::{ClientId, LogIndex, NodeId, Term, Time, TimeDelta};
 use serde::Deserialize;
 

@@ -88,7 +88,7 @@ fn timing(table: Value<'_>, at: Time) -> Result<Step> {
         }
         bind.push((entry.name.to_owned(), entry.parse(|word| table.names.selector(word))?));
     }
-    quorumscope_core::small_sort::sort(&mut bind, |a, b| a.0 < b.0);
+    quorumscope_core::internal::small_sort::sort(&mut bind, |a, b| a.0 < b.0);
     Ok(Step { at, after, wait, bind, command: None, expect: Vec::new() })
 }
 

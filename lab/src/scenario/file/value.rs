@@ -3,7 +3,7 @@
 //! The `toml` crate parses the text into a tree with positions. A [`Value`] is a node of that tree, with its key and
 //! the names that are valid there.
 
-use quorumscope_core::small_sort;
+use quorumscope_core::internal::small_sort;
 use quorumscope_core::types::{NodeId, TimeDelta};
 use toml::Spanned;
 use toml::de::DeValue;

@@ -15,12 +15,12 @@ mod swarm;
 mod tests;
 pub(super) mod variation;
 
+use quorumscope_core::internal::small_sort;
 use quorumscope_core::machine::any::{AnyCommand, MachineKind};
 use quorumscope_core::machine::kv::Operation;
 use quorumscope_core::protocol::ReadConsistency;
 use quorumscope_core::protocols::raft::Rule;
 use quorumscope_core::rng::Rng;
-use quorumscope_core::small_sort;
 use quorumscope_core::types::{ClientId, NodeId, Time, TimeDelta};
 
 use self::variation::Variation;

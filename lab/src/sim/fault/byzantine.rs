@@ -5,10 +5,10 @@
 
 use std::sync::Arc;
 
+use quorumscope_core::internal::small_sort;
 use quorumscope_core::quorum::ByzantineQuorum;
 use quorumscope_core::record::{Body, Command, Endpoint};
 use quorumscope_core::rng::Rng;
-use quorumscope_core::small_sort;
 use quorumscope_core::types::{ClientId, NodeId, TimeDelta};
 
 use super::CommandError;

@@ -13,11 +13,11 @@ mod saturation_tests;
 #[cfg(test)]
 mod tests;
 
+use quorumscope_core::internal::small_sort;
 use quorumscope_core::membership::Membership;
 use quorumscope_core::quorum::max_faulty;
 use quorumscope_core::record::{AnyHard, Command, Endpoint};
 use quorumscope_core::sim::{HUNG_LATENCY, TRUE_RATE_PPM};
-use quorumscope_core::small_sort;
 use quorumscope_core::types::{LogIndex, Term, Time, TimeDelta};
 
 use super::client::SimClient;

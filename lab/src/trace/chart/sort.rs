@@ -3,9 +3,9 @@
 use core::ops::Range;
 
 use litemap::LiteMap;
+use quorumscope_core::internal::small_sort;
 use quorumscope_core::protocol::Outcome;
 use quorumscope_core::record::{Body, DropReason, Endpoint, Record};
-use quorumscope_core::small_sort;
 use quorumscope_core::types::{RecordId, Time};
 
 use super::{MessageRole, RequestKey, RoundKey, leg};

@@ -4,10 +4,10 @@
 
 use quorumscope_core::client::request;
 use quorumscope_core::entry::{Entry, EntryKind, EntryRef};
+use quorumscope_core::internal::small_sort;
 use quorumscope_core::machine::session::Payload;
 use quorumscope_core::protocol::Outcome;
 use quorumscope_core::record::{Endpoint, Verdict};
-use quorumscope_core::small_sort;
 use quorumscope_core::types::{ClientId, LogIndex, NodeId, Term};
 
 use super::{EntryClass, Glyph, MessageDisplay, is_rejection, is_running};

@@ -4,11 +4,11 @@ use std::fmt::Debug;
 use std::time::Duration;
 
 use futures_util::future::try_join_all;
-use quorumscope_base::testing::entries::entry;
 use quorumscope_core::entry::Entry;
 use quorumscope_core::protocols::paxos;
 use quorumscope_core::storage::DiskImage;
 use quorumscope_core::types::Term;
+use quorumscope_testing::entries::entry;
 
 use super::{Bank, Deposit, banks, deposit, size_of, total, under_each_protocol};
 use crate::ProtocolKind::{Paxos, Pbft, Raft};

@@ -17,7 +17,7 @@ mod tests;
 
 use std::sync::{Arc, OnceLock};
 
-use quorumscope_core::small_sort;
+use quorumscope_core::internal::small_sort;
 use quorumscope_core::types::{NodeId, Time, TimeDelta};
 use quorumscope_lab::scenario::{Fact, Scenario, Step, format_duration, parse_duration, unknown};
 pub use quorumscope_lesson::challenge::{Challenge as File, Condition, Control, MoveKind};

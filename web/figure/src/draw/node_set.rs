@@ -1,6 +1,6 @@
 //! Draws sets of nodes, such as two quorums, and marks the nodes that they share.
 
-use quorumscope_core::small_sort;
+use quorumscope_core::internal::small_sort;
 use quorumscope_core::types::NodeId;
 use quorumscope_lab::trace::view_model::{self, NodeSet};
 use quorumscope_lab::view::View;

@@ -1,7 +1,7 @@
 //! Draws the parts of the cluster that change every frame: timers, messages and the markers of dropped messages.
 
+use quorumscope_core::internal::small_sort;
 use quorumscope_core::record::{DropReason, Endpoint};
-use quorumscope_core::small_sort;
 use quorumscope_lab::trace::view_model::MessageKind;
 use quorumscope_lab::view::{MessageView, View};
 

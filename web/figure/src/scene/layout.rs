@@ -5,7 +5,7 @@
 //! places the labels.
 
 use litemap::LiteMap;
-use quorumscope_core::small_sort;
+use quorumscope_core::internal::small_sort;
 
 use quorumscope_core::record::Endpoint;
 use quorumscope_core::types::{ClientId, NodeId};

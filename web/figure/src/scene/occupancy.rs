@@ -2,7 +2,7 @@
 
 use core::f64::consts::FRAC_1_SQRT_2;
 
-use quorumscope_core::small_sort;
+use quorumscope_core::internal::small_sort;
 
 use super::geometry::Point;
 use crate::shape::Bounds;

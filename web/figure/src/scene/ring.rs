@@ -3,7 +3,7 @@
 //! These are the nodes, with their votes and disks, and the links between them. They change per event, not per frame;
 //! `motion` has the moving shapes.
 
-use quorumscope_core::small_sort;
+use quorumscope_core::internal::small_sort;
 use std::collections::BTreeSet;
 
 use litemap::LiteMap;

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeSet;
 
+use quorumscope_core::internal::small_sort;
 use quorumscope_core::quorum::{ByzantineQuorum, majority};
 use quorumscope_core::record::Endpoint;
 use quorumscope_core::rules::Rule;
-use quorumscope_core::small_sort;
 use quorumscope_core::types::NodeId;
 use quorumscope_lab::scenario::Scenario;
 use quorumscope_lab::view::{Liveness, NodeView, View};

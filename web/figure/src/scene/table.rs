@@ -7,8 +7,8 @@
 use std::sync::Arc;
 
 use quorumscope_core::entry::Entry;
+use quorumscope_core::internal::small_sort;
 use quorumscope_core::record::TransferProgress;
-use quorumscope_core::small_sort;
 use quorumscope_core::types::{LogIndex, NodeId, Term};
 use quorumscope_lab::trace::members::MemberStatus;
 use quorumscope_lab::trace::snapshots::SnapshotContents;

@@ -4,8 +4,8 @@
 //! So every message gets at least one *hop* of screen time, and all waiting shares one more.
 
 use litemap::LiteMap;
+use quorumscope_core::internal::small_sort;
 use quorumscope_core::record::{Body, Record};
-use quorumscope_core::small_sort;
 use quorumscope_core::types::{RecordId, Time};
 use quorumscope_lab::trace::timeline::Timeline;
 use quorumscope_lab::trace::view_model::{self, MessageKind};

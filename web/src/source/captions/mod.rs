@@ -4,9 +4,9 @@
 //! acted, and `values` finds the conflicting commits and the write that a client lost. The remaining captions go to the
 //! last leader change and the last fault before the violation.
 
+use quorumscope_core::internal::small_sort;
 use quorumscope_core::record::{Body, Record, Role, StatusChange};
 use quorumscope_core::rules::Rule;
-use quorumscope_core::small_sort;
 use quorumscope_core::types::{RecordId, Time, TimeDelta};
 use quorumscope_lab::check::property;
 use quorumscope_lab::scenario::{ProtocolName, Run, Scenario};

@@ -4,11 +4,11 @@ use std::sync::Arc;
 
 use litemap::LiteMap;
 use quorumscope_core::entry::{Entry, EntryKind};
+use quorumscope_core::internal::small_sort;
 use quorumscope_core::machine::any::AnyCommand;
 use quorumscope_core::machine::kv::Operation;
 use quorumscope_core::machine::session::Payload;
 use quorumscope_core::record::{Body, Record, Verdict};
-use quorumscope_core::small_sort;
 use quorumscope_core::types::{ClientId, LogIndex, NodeId, RequestNumber, Time};
 
 use super::{Caption, CaptionKind, History};

@@ -9,11 +9,11 @@ use core::ops::Bound;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::OnceLock;
 
+use quorumscope_core::internal::paged::PagedMap;
 use quorumscope_core::machine::kv::{
     Action, HISTORY_BYTES, History, HistoryEvent, HistoryEventKind, Item, ListRequest, RESTORE_REVISION_GAP,
     SAVED_HISTORY_BYTES, SavedHistory, Update,
 };
-use quorumscope_core::paged::PagedMap;
 use quorumscope_core::types::{TimeDelta, WallTime};
 use serde::{Deserialize, Serialize};
 

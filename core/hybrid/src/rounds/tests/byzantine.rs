@@ -4,12 +4,12 @@
 use std::sync::Arc;
 
 use quorumscope_base::crypto::{Domain, Hash256};
-use quorumscope_base::replica::Batch;
 use quorumscope_base::rng::Rng;
 use quorumscope_base::rules::Switches;
-use quorumscope_base::testing::cluster::Falsifiable;
-use quorumscope_base::testing::{properties, sign};
 use quorumscope_base::types::{NodeId, Sequence, Term, WallTime};
+use quorumscope_bft::Batch;
+use quorumscope_testing::cluster::Falsifiable;
+use quorumscope_testing::{properties, sign};
 
 use super::safety::domain;
 use super::{Cluster, Message, Rounds};

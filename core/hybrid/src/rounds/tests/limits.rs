@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
-use quorumscope_base::replica::Batch;
 use quorumscope_base::rules::Switches;
-use quorumscope_base::testing::adapters::TestProtocol as _;
-use quorumscope_base::testing::cluster::{n, settings};
-use quorumscope_base::testing::{bundle, sign};
 use quorumscope_base::types::{Sequence, Term};
+use quorumscope_bft::Batch;
+use quorumscope_testing::adapters::TestProtocol as _;
+use quorumscope_testing::cluster::{n, settings};
+use quorumscope_testing::{bundle, sign};
 
 use super::Cluster;
 use crate::rounds::link::{ChainLink, Mark};

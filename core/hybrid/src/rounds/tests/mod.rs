@@ -9,13 +9,13 @@ mod stopping;
 pub(crate) use byzantine::lie;
 use quorumscope_base::crypto::SignatureCheck;
 use quorumscope_base::protocol::{Effects, Input, Protocol, Status};
-use quorumscope_base::replica::Bundle;
 use quorumscope_base::rules::Switches;
 use quorumscope_base::storage::DiskImage;
-use quorumscope_base::testing::adapters::{Promise, TestProtocol, TestSettings};
-use quorumscope_base::testing::cluster;
 use quorumscope_base::types::{MonoTime, NodeId, Now};
+use quorumscope_bft::Bundle;
 use quorumscope_pbft::{Config, Pbft};
+use quorumscope_testing::adapters::{Promise, TestProtocol, TestSettings};
+use quorumscope_testing::cluster;
 
 use crate::rounds::{HardState, Message, Rounds};
 use crate::testing::rounds_promise;
@@ -26,7 +26,7 @@ impl Protocol for Rounds<Switches> {
     type Detail = ();
     type Message = Message;
     type Hard = HardState;
-    type Event = quorumscope_base::replica::ReplicaEvent<super::Event>;
+    type Event = quorumscope_bft::ReplicaEvent<super::Event>;
     type Config = Config<Switches>;
 
     fn recover(config: &Self::Config, node: NodeId, image: &DiskImage<HardState>, _seed: u64, now: Now) -> Self {

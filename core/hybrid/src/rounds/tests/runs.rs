@@ -1,7 +1,7 @@
 //! Replicas agree despite network, disk and process faults, and make progress once the faults end.
 
-use quorumscope_base::testing::cluster::n;
-use quorumscope_base::testing::properties;
+use quorumscope_testing::cluster::n;
+use quorumscope_testing::properties;
 
 use super::{Cluster, Message, Rounds};
 

@@ -5,13 +5,13 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use quorumscope_base::crypto::{Domain, Hash256, Signature};
-use quorumscope_base::replica::Batch;
 use quorumscope_base::rules::{Rule, Switches};
-use quorumscope_base::testing::adapters::{TestProtocol as _, settings};
-use quorumscope_base::testing::cluster::{Tamper, n};
-use quorumscope_base::testing::properties::{breaks_without, stops_without};
-use quorumscope_base::testing::sign;
 use quorumscope_base::types::{ClientId, NodeId, Sequence, Term, WallTime};
+use quorumscope_bft::Batch;
+use quorumscope_testing::adapters::{TestProtocol as _, settings};
+use quorumscope_testing::cluster::{Tamper, n};
+use quorumscope_testing::properties::{breaks_without, stops_without};
+use quorumscope_testing::sign;
 
 use super::{Cluster, Message, Rounds};
 use crate::rounds::{Ack, Append, ChainLink, Committed, Decided, Mark, Prepared, TermProof, Vote, Wish};

@@ -6,9 +6,9 @@ use std::sync::Arc;
 use quorumscope_base::crypto::Hash256;
 use quorumscope_base::quorum::ByzantineQuorum;
 use quorumscope_base::rules::Rule;
-use quorumscope_base::testing::cluster::{FAULTY, n};
-use quorumscope_base::testing::{costly_seeds, sign, sweep};
 use quorumscope_base::types::{NodeId, Sequence};
+use quorumscope_testing::cluster::{FAULTY, n};
+use quorumscope_testing::{costly_seeds, sign, sweep};
 
 use super::Cluster;
 use super::safety::domain;

@@ -16,7 +16,7 @@ mod safety;
 
 use std::fmt;
 
-use quorumscope_core::small_sort;
+use quorumscope_core::internal::small_sort;
 use quorumscope_core::types::Time;
 use quorumscope_lab::maelstrom::journal::{Entry, Event, Fault, Journal};
 use quorumscope_lab::maelstrom::{Field, FieldMap, RaftRequest};

@@ -4,7 +4,6 @@ mod judge;
 
 use std::sync::Arc;
 
-use quorumscope_base::testing::{CLUSTER, TestKeys, bundle, sweep};
 use quorumscope_core::membership::Membership;
 use quorumscope_core::protocol::{Effect, Effects, Input, Protocol as _};
 use quorumscope_core::protocols::pbft::{Config, Message, Pbft, Settings, StatusReport};
@@ -12,6 +11,7 @@ use quorumscope_core::rng::Rng;
 use quorumscope_core::rules::Switches;
 use quorumscope_core::storage::DiskImage;
 use quorumscope_core::types::{MonoTime, NodeId, Now, Sequence, WallTime};
+use quorumscope_testing::{CLUSTER, TestKeys, bundle, sweep};
 
 use crate::protocols::paper_tests::Harness;
 use crate::scenario::Scenario;

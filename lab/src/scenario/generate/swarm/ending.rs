@@ -4,10 +4,10 @@
 //! to expire. Requests then arrive for longer than the liveness bound, and the operator may replace a voter. The run
 //! ends idle, with another expiry pending.
 
+use quorumscope_core::internal::small_sort;
 use quorumscope_core::machine::any::{AnyCommand, MachineKind};
 use quorumscope_core::machine::kv::Operation;
 use quorumscope_core::rng::Rng;
-use quorumscope_core::small_sort;
 use quorumscope_core::types::{NodeId, Time, TimeDelta};
 
 use super::{any_voter, one_in, one_of};

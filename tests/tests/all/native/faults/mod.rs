@@ -115,7 +115,7 @@ fn raft_survives_full_filesystem() {
     if full_disk::can_mount() {
         full_disk::survive("raft", 24);
     } else {
-        quorumscope_base::testing::skip("`unshare -rm` cannot mount a tmpfs on this machine");
+        quorumscope_testing::skip("`unshare -rm` cannot mount a tmpfs on this machine");
     }
 }
 

@@ -56,7 +56,7 @@ fn held_indexes(view: &View) -> BTreeSet<LogIndex> {
 }
 
 proptest! {
-    #![proptest_config(quorumscope_base::property_config!(48))]
+    #![proptest_config(quorumscope_testing::property_config!(48))]
 
     #[test]
     fn folding_keeps_first_divergence(

@@ -1,0 +1,207 @@
+//! Catch-up across epochs.
+//!
+//! A node that receives a message from an older epoch responds with the missing epoch proofs. A node that receives a
+//! message from a later epoch responds with its own epoch number. A node that starts an epoch sends the proof to that
+//! epoch's voters, and retries with backoff until it hears from them. Former voters do this too, because all voters may
+//! have been replaced. They are *retired*: they only serve the proofs and their last snapshot.
+//!
+//! A replica responds to each peer at most twice per `EpochSettings::pause`, with a bounded number of proofs.
+
+use std::sync::Arc;
+
+use quorumscope_base::crypto::SignatureCheck;
+use quorumscope_base::membership::{MAX_MEMBERS, Membership};
+use quorumscope_base::protocol::EffectsOf;
+use quorumscope_base::quorum::ByzantineQuorum;
+use quorumscope_base::rules::Rule;
+use quorumscope_base::types::{MonoTime, NodeId, Now, TimeDelta};
+
+use super::message::{MAX_PROOFS, Message};
+use super::{EpochProof, EpochSettings, Epochs, Event, Instance, MAX_EPOCH};
+use crate::FetchChunk;
+
+/// Maximum exponent of the backoff between announcements. `EpochSettings::idle` also caps the delay.
+const MAX_BACKOFF_EXPONENT: u32 = 16;
+
+/// A per-peer rate limiter that stores the time of the last response. The list is short, because peers must have a
+/// registered key.
+#[derive(Clone, Debug, Default)]
+pub(super) struct RateLimiter(Vec<(NodeId, MonoTime)>);
+
+impl RateLimiter {
+    /// Returns whether a response to `node` is allowed now, and if so records it.
+    fn allow(&mut self, node: NodeId, now: Now, pause: TimeDelta) -> bool {
+        match self.0.iter_mut().find(|(known, _)| *known == node) {
+            Some((_, last)) if now.mono - *last < pause => return false,
+            Some((_, last)) => *last = now.mono,
+            None => {
+                if self.0.len() >= 2 * MAX_MEMBERS {
+                    self.0.remove(0);
+                }
+                self.0.push((node, now.mono));
+            }
+        }
+        true
+    }
+}
+
+/// Schedules the announcements of an epoch's start or end.
+#[derive(Clone, Debug)]
+pub(super) struct Announcer {
+    /// Voters that are not known to have reached the epoch.
+    unconfirmed: Vec<NodeId>,
+    /// Whether this replica has voted for the epoch's end and waits for a quorum.
+    has_vote: bool,
+    at: Option<MonoTime>,
+    times: u32,
+}
+
+impl Announcer {
+    /// Creates an announcer that has not heard from any voter. If `tells` is true, announcements start at `at`.
+    pub(super) fn new(members: &Membership, own: NodeId, tells: bool, at: MonoTime) -> Self {
+        let unheard: Vec<NodeId> = match tells {
+            true => members.voters.iter().copied().filter(|voter| *voter != own).collect(),
+            false => Vec::new(),
+        };
+        let at = (!unheard.is_empty()).then_some(at);
+        Self { unconfirmed: unheard, has_vote: false, at, times: 0 }
+    }
+
+    pub(super) fn deadline(&self) -> Option<MonoTime> {
+        self.at
+    }
+
+    /// Records that `node` has reached this epoch or a later one.
+    pub(super) fn confirm(&mut self, node: NodeId) {
+        if !self.unconfirmed.is_empty() {
+            self.unconfirmed.retain(|unheard| *unheard != node);
+            if self.unconfirmed.is_empty() && !self.has_vote {
+                self.at = None;
+            }
+        }
+    }
+
+    /// Records that this replica has sent its vote.
+    pub(super) fn vote(&mut self, now: Now, setting: &EpochSettings) {
+        (self.has_vote, self.times) = (true, 0);
+        self.at = Some(now.mono + setting.pause);
+    }
+
+    fn later(&mut self, now: Now, setting: &EpochSettings) {
+        let pause =
+            TimeDelta(setting.pause.0.saturating_mul(1 << self.times.min(MAX_BACKOFF_EXPONENT)).min(setting.idle.0));
+        self.times = self.times.saturating_add(1);
+        self.at = Some(now.mono + pause.max(setting.pause));
+    }
+}
+
+impl<P: Instance> Epochs<P> {
+    /// Appends the signatures to verify in an epoch control message. Proofs of known epochs are skipped, which is safe
+    /// because they are never used again. Nothing else depends on the replica's state.
+    pub(super) fn claims_of(&self, from: NodeId, message: &Message, claims: &mut Vec<SignatureCheck>) {
+        match message {
+            Message::EndVote(vote) => claims.push(vote.claim(&self.settings.domain_of(vote.epoch), from)),
+            Message::Proofs(proofs) => {
+                for proof in proofs.iter().take(MAX_PROOFS).filter(|proof| proof.epoch > self.epoch()) {
+                    proof.claims(&self.settings.domain_of(proof.epoch), claims);
+                }
+            }
+            Message::Here { .. } => {}
+        }
+    }
+
+    pub(super) fn on_epoch(&mut self, now: Now, from: NodeId, message: Message, out: &mut EffectsOf<P>) {
+        match message {
+            Message::EndVote(vote) => self.on_vote(now, from, *vote, out),
+            Message::Proofs(proofs) => self.on_proofs(now, from, proofs, out),
+            Message::Here { epoch } if epoch < self.epoch() => self.send_missing_proofs(now, from, epoch, out),
+            Message::Here { epoch } if epoch > self.epoch() => self.request_proofs(now, from, epoch, out),
+            Message::Here { .. } => self.announcer.confirm(from),
+        }
+    }
+
+    /// Sends a peer in the older `epoch` the proofs that it lacks.
+    pub(super) fn send_missing_proofs(&mut self, now: Now, to: NodeId, epoch: u64, out: &mut EffectsOf<P>) {
+        if self.proof_limiter.allow(to, now, TimeDelta(self.settings.pause.0 / 2)) {
+            let first = usize::try_from(epoch).unwrap_or(usize::MAX);
+            let proofs: Vec<Arc<EpochProof>> = self.proofs.iter().skip(first).take(MAX_PROOFS).cloned().collect();
+            out.send(to, P::about_epochs(Message::Proofs(proofs)), None);
+        }
+    }
+
+    /// Reports this replica's epoch to a peer that seems to be ahead.
+    pub(super) fn request_proofs(&mut self, now: Now, from: NodeId, epoch: u64, out: &mut EffectsOf<P>) {
+        if epoch <= MAX_EPOCH && self.send_epoch(now, from, out) {
+            out.note(|| Event::Behind { from, epoch }.into());
+        }
+    }
+
+    /// Sends this replica's epoch number to `to`, subject to the rate limit. Returns whether it was sent.
+    fn send_epoch(&mut self, now: Now, to: NodeId, out: &mut EffectsOf<P>) -> bool {
+        let may = self.request_limiter.allow(to, now, TimeDelta(self.settings.pause.0 / 2));
+        if may {
+            out.send(to, P::about_epochs(Message::Here { epoch: self.epoch() }), self.epoch_write);
+        }
+        may
+    }
+
+    /// Handles a chain of epoch proofs. A voter that is one epoch behind waits briefly, because it may reach the final
+    /// state through normal execution. Any other lagging node starts the latest proven epoch immediately.
+    fn on_proofs(&mut self, now: Now, from: NodeId, proofs: Vec<Arc<EpochProof>>, out: &mut EffectsOf<P>) {
+        let of_quorum = self.on(Rule::EpochLinkOfQuorum);
+        let newest = proofs.iter().take(MAX_PROOFS).map(|proof| proof.epoch).max().unwrap_or(0);
+        let (mut taken, mut quorum, mut epoch) = (Vec::new(), self.quorum.clone(), self.epoch());
+        for proof in proofs.into_iter().take(MAX_PROOFS).filter(|proof| proof.epoch > self.epoch()) {
+            if !proof.follows(epoch, &quorum, of_quorum) {
+                break;
+            }
+            quorum = ByzantineQuorum::of(&proof.members.voters, false);
+            epoch = proof.epoch;
+            taken.push(proof);
+        }
+        match taken.len() {
+            0 if newest > self.epoch() + 1 => self.request_proofs(now, from, newest, out),
+            0 if newest == self.epoch() + 1 => out.note(|| Event::ProofRejected { from }.into()),
+            0 => _ = self.send_epoch(now, from, out),
+            1 if self.signer.is_some() => {
+                let proof = taken.remove(0);
+                self.next.get_or_insert((proof, now.mono + self.settings.pause));
+            }
+            _ => {
+                self.begin(now, taken, None, out);
+                out.send(from, P::about_epochs(Message::Here { epoch: self.epoch() }), self.epoch_write);
+            }
+        }
+    }
+
+    /// Sends these nodes the proof of the current epoch.
+    pub(super) fn announce<'a>(&self, whom: impl Iterator<Item = &'a NodeId>, out: &mut EffectsOf<P>) {
+        let Some(proof) = self.proofs.last() else { return };
+        for to in quorumscope_base::small_sort::distinct(whom.copied()).into_iter().filter(|node| *node != self.id) {
+            out.send(to, P::about_epochs(Message::Proofs(vec![Arc::clone(proof)])), None);
+        }
+    }
+
+    /// Retransmits this replica's vote, and the epoch proof to voters that may lack it, if the timer has expired.
+    pub(super) fn announce_if_due(&mut self, now: Now, out: &mut EffectsOf<P>) {
+        if self.announcer.at.is_none_or(|at| at > now.mono) {
+            return;
+        }
+        if self.announcer.has_vote {
+            self.resend_vote(out);
+        }
+        let unheard = self.announcer.unconfirmed.clone();
+        self.announce(unheard.iter(), out);
+        self.announcer.later(now, &self.settings);
+    }
+
+    /// Serves a snapshot chunk from a retired replica.
+    pub(super) fn serve(&mut self, now: Now, to: NodeId, fetch: &FetchChunk, out: &mut EffectsOf<P>) {
+        if !self.budget.admit(now.mono, to) {
+            return;
+        }
+        let tree = self.instance.newest_state().and_then(|state| state.data.tree().ok());
+        let chunk = self.budget.serve_chunk(to, fetch, tree.as_ref(), self.settings.chunk_bytes);
+        out.send(to, P::later(self.epoch(), self.instance.chunk(chunk)), None);
+    }
+}

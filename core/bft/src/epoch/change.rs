@@ -1,0 +1,315 @@
+//! Membership change requests.
+//!
+//! The [`OPERATOR`] is a client that signs requests with its own key; a replica's signature is never sufficient. A
+//! request lists the nodes to add to or remove from the voters. It also specifies its epoch, so a delayed or replayed
+//! copy has no effect. Replicas order it like any other request, and the first valid one ends the epoch (see
+//! BFT-SMaRt's trusted operator and Lamport's stoppable state machine). The state machine ignores the request.
+//!
+//! Learners, observers and edges are not supported. A new voter fetches a certified snapshot, so it does not have to
+//! catch up in advance, and the other voters do not wait for it.
+
+use quorumscope_base::crypto::Signer;
+use quorumscope_base::entry::{DurabilityClass, Entry, Proposal, Tags};
+use quorumscope_base::membership::{MAX_MEMBERS, Membership, MembershipChange};
+use quorumscope_base::small_sort;
+use quorumscope_base::types::{ClientId, NodeId, RequestNumber};
+use serde::{Deserialize, Serialize};
+
+use crate::Bundle;
+use crate::request::OPERATOR;
+
+/// The payload's prefix. No session payload starts with it.
+const MARK: [u8; 8] = *b"members\0";
+
+/// The operator's request for a membership change.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct ChangeRequest {
+    /// The epoch to which the request applies.
+    pub epoch: u64,
+    /// The nodes to add to or remove from the voters.
+    #[serde(with = "ordered")]
+    pub change: MembershipChange,
+}
+
+/// The signed encoding of a change. It must never change: replicas of all versions must decode it alike.
+mod ordered {
+    use serde::{Deserialize, Deserializer, Serialize as _, Serializer};
+
+    use super::MembershipChange;
+
+    pub(super) fn serialize<S: Serializer>(change: &MembershipChange, serializer: S) -> Result<S::Ok, S::Error> {
+        let MembershipChange { add, promote, remove, observe, edge, demote } = change;
+        // A demotion is encoded as adding a learner, so replicas reject both in the same way.
+        let add = [&add[..], demote].concat();
+        (add, promote, remove, observe, edge).serialize(serializer)
+    }
+
+    pub(super) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<MembershipChange, D::Error> {
+        let (add, promote, remove, observe, edge) = Deserialize::deserialize(deserializer)?;
+        Ok(MembershipChange { add, promote, remove, observe, edge, demote: Vec::new() })
+    }
+}
+
+impl ChangeRequest {
+    /// Wraps this request in a bundle signed by the operator.
+    #[must_use]
+    pub fn signed(&self, cluster: u64, number: RequestNumber, operator: &dyn Signer) -> Bundle {
+        self.signed_as(OPERATOR, cluster, number, operator)
+    }
+
+    /// Wraps this request in a bundle signed by `client`. Replicas reject it unless `client` is the operator.
+    #[must_use]
+    pub fn signed_as(&self, client: ClientId, cluster: u64, number: RequestNumber, signer: &dyn Signer) -> Bundle {
+        let encoded = postcard::to_allocvec(self).unwrap_or_default();
+        let payload = [&MARK[..], &encoded].concat().into();
+        let proposal = Proposal { client, number, class: DurabilityClass::Critical, tags: Tags::new(), payload };
+        Bundle::signed(cluster, core::iter::once(proposal).collect(), signer)
+    }
+
+    /// The reason for rejecting this request after another change has ended `epoch`.
+    #[must_use]
+    pub fn late_rejection(&self, epoch: u64) -> InvalidChange {
+        let now = if self.epoch > epoch { epoch } else { epoch.saturating_add(1) };
+        InvalidChange::OtherEpoch { meant: self.epoch, now }
+    }
+
+    /// Decodes the request from a bundle. Returns `None` unless the bundle consists of exactly one membership change.
+    #[must_use]
+    pub fn in_bundle(bundle: &Bundle) -> Option<Self> {
+        let [proposal] = bundle.proposals() else { return None };
+        Self::in_payload(&proposal.payload)
+    }
+
+    /// Decodes the request from a log entry's payload.
+    #[must_use]
+    pub fn in_payload(payload: &[u8]) -> Option<Self> {
+        let (request, rest) = postcard::take_from_bytes(payload.strip_prefix(&MARK)?).ok()?;
+        rest.is_empty().then_some(request)
+    }
+}
+
+/// Whether a payload is marked as a membership change. The state machine ignores such payloads.
+#[must_use]
+pub fn is_marked(payload: &[u8]) -> bool {
+    payload.starts_with(&MARK)
+}
+
+/// Whether a client other than the operator requests a change. Replicas drop such a bundle.
+#[must_use]
+pub fn is_unauthorized(bundle: &Bundle) -> bool {
+    bundle.client() != OPERATOR && bundle.proposals().iter().any(|proposal| is_marked(&proposal.payload))
+}
+
+/// Whether a bundle contains a payload that is marked as a membership change.
+#[must_use]
+pub fn has_change(bundle: &Bundle) -> bool {
+    bundle.proposals().iter().any(|proposal| is_marked(&proposal.payload))
+}
+
+/// The reason why a membership change is invalid.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, thiserror::Error)]
+pub enum InvalidChange {
+    /// The request is for another epoch, usually one that an earlier change has already ended.
+    #[error("the change is for epoch {meant}, but the current epoch is {now}")]
+    OtherEpoch {
+        /// The request's epoch.
+        meant: u64,
+        /// The current epoch.
+        now: u64,
+    },
+    /// The change involves learners, observers or edges, which are not supported.
+    #[error("this protocol can change only voters: use promote and remove")]
+    VotersOnly,
+    /// The node to promote is already a voter.
+    #[error("{0} is already a voter")]
+    IsVoter(NodeId),
+    /// The node to remove is not a voter.
+    #[error("{0} is not a voter")]
+    IsNoVoter(NodeId),
+    /// The change would remove all voters.
+    #[error("no voters would remain")]
+    NobodyVotes,
+    /// The change would result in more than `MAX_MEMBERS` voters.
+    #[error("a cluster can have at most {MAX_MEMBERS} voters")]
+    TooMany,
+    /// The change would leave the voters unchanged.
+    #[error("the change would have no effect")]
+    Nothing,
+    /// The cluster has reached `MAX_EPOCH`.
+    #[error("the maximum number of epochs has been reached")]
+    LastEpoch,
+}
+
+/// Returns the membership that results from applying `change` to `members`.
+///
+/// # Errors
+/// Returns the first reason why the change is invalid.
+pub fn after(members: &Membership, change: &MembershipChange) -> Result<Membership, InvalidChange> {
+    let MembershipChange { add, promote, remove, observe, edge, demote } = change;
+    if !add.is_empty() || !observe.is_empty() || !edge.is_empty() || !demote.is_empty() {
+        return Err(InvalidChange::VotersOnly);
+    }
+    if let Some(node) = promote.iter().find(|node| members.is_voter(**node)) {
+        return Err(InvalidChange::IsVoter(*node));
+    }
+    if let Some(node) = remove.iter().find(|node| !members.is_voter(**node)) {
+        return Err(InvalidChange::IsNoVoter(*node));
+    }
+    let stays = members.voters.iter().filter(|node| !remove.contains(node));
+    let voters = small_sort::distinct(stays.chain(promote).copied());
+    match voters.len() {
+        0 => Err(InvalidChange::NobodyVotes),
+        count if count > MAX_MEMBERS => Err(InvalidChange::TooMany),
+        _ if voters == members.voters => Err(InvalidChange::Nothing),
+        _ => Ok(Membership::of(voters)),
+    }
+}
+
+/// Validates `request` against the current `epoch` and `members`, and returns the resulting membership.
+///
+/// # Errors
+/// Returns the reason why the request is invalid.
+pub fn validate(request: &ChangeRequest, epoch: u64, members: &Membership) -> Result<Membership, InvalidChange> {
+    if request.epoch != epoch {
+        return Err(InvalidChange::OtherEpoch { meant: request.epoch, now: epoch });
+    }
+    if epoch >= super::MAX_EPOCH {
+        return Err(InvalidChange::LastEpoch);
+    }
+    after(members, &request.change)
+}
+
+/// Whether `entry` is a valid change by the operator. If it was ordered in `epoch`, no later batch of that epoch executes.
+#[must_use]
+pub fn ends_epoch(entry: &Entry, epoch: u64, members: &Membership) -> bool {
+    entry.client == OPERATOR
+        && ChangeRequest::in_payload(&entry.payload).is_some_and(|request| validate(&request, epoch, members).is_ok())
+}
+
+/// Returns the membership after the first valid change in `bundles`. All replicas compute the same result.
+///
+/// `void` is called for each invalid change before that one and for every change after it. If `by_anybody` is true,
+/// changes from any client are accepted; the simulator uses this to disable the operator check.
+pub fn first<'a>(
+    bundles: impl IntoIterator<Item = &'a Bundle>,
+    epoch: u64,
+    members: &Membership,
+    by_anybody: bool,
+    mut void: impl FnMut(InvalidChange),
+) -> Option<Membership> {
+    let is_heard = |bundle: &&Bundle| by_anybody || bundle.client() == OPERATOR;
+    let requests = bundles.into_iter().filter(is_heard).filter_map(ChangeRequest::in_bundle);
+    let mut next = None;
+    for request in requests {
+        match validate(&request, epoch, members) {
+            _ if next.is_some() => void(request.late_rejection(epoch)),
+            Ok(members) => next = Some(members),
+            Err(invalid) => void(invalid),
+        }
+    }
+    next
+}
+
+#[cfg(test)]
+mod tests {
+    use quorumscope_base::crypto::{Ed25519Signer, Identity};
+    use quorumscope_base::membership::Edge;
+
+    use super::*;
+
+    fn voters(ids: &[u32]) -> Membership {
+        Membership::of(ids.iter().map(|id| NodeId(*id)).collect())
+    }
+
+    fn swap(promote: &[u32], remove: &[u32]) -> MembershipChange {
+        let ids = |ids: &[u32]| ids.iter().map(|id| NodeId(*id)).collect();
+        MembershipChange { promote: ids(promote), remove: ids(remove), ..MembershipChange::default() }
+    }
+
+    fn bundle(by: ClientId, epoch: u64, change: MembershipChange) -> Bundle {
+        let signer = Ed25519Signer::new(Identity::Client(by), [7; 32]);
+        ChangeRequest { epoch, change }.signed_as(by, 1, RequestNumber(1), &signer)
+    }
+
+    #[test]
+    fn change_promotes_and_removes_voters() {
+        let four = voters(&[1, 2, 3, 4]);
+        let after = |promote: &[u32], remove: &[u32]| after(&four, &swap(promote, remove));
+        assert_eq!(after(&[5, 5], &[1]), Ok(voters(&[2, 3, 4, 5])));
+        assert_eq!(after(&[5, 6, 7, 8], &[1, 2, 3, 4]), Ok(voters(&[5, 6, 7, 8])));
+        assert_eq!(after(&[4], &[]), Err(InvalidChange::IsVoter(NodeId(4))));
+        assert_eq!(after(&[4], &[4]), Err(InvalidChange::IsVoter(NodeId(4))), "the change is ambiguous");
+        assert_eq!(after(&[], &[5]), Err(InvalidChange::IsNoVoter(NodeId(5))));
+        assert_eq!(after(&[5], &[5]), Err(InvalidChange::IsNoVoter(NodeId(5))));
+        assert_eq!(after(&[], &[1, 2, 3, 4]), Err(InvalidChange::NobodyVotes));
+        assert_eq!(after(&[], &[]), Err(InvalidChange::Nothing));
+        let many: Vec<u32> = (5..5 + MAX_MEMBERS as u32).collect();
+        assert_eq!(after(&many, &[]), Err(InvalidChange::TooMany));
+    }
+
+    #[test]
+    fn change_rejects_non_voter_roles() {
+        let four = voters(&[1, 2, 3, 4]);
+        let node = NodeId(5);
+        for change in [
+            MembershipChange { add: vec![node], ..swap(&[6], &[1]) },
+            MembershipChange { observe: vec![node], ..swap(&[6], &[1]) },
+            MembershipChange { demote: vec![node], ..swap(&[6], &[1]) },
+            MembershipChange { edge: vec![Edge::new(node, [1])], ..swap(&[6], &[1]) },
+        ] {
+            assert_eq!(after(&four, &change), Err(InvalidChange::VotersOnly));
+        }
+    }
+
+    #[test]
+    fn only_first_valid_change_takes_effect() {
+        let four = voters(&[1, 2, 3, 4]);
+        let asked = [
+            bundle(ClientId(7), 3, swap(&[9], &[1])),
+            bundle(OPERATOR, 2, swap(&[8], &[1])),
+            bundle(OPERATOR, 3, swap(&[], &[9])),
+            bundle(OPERATOR, 3, swap(&[5], &[1])),
+            bundle(OPERATOR, 3, swap(&[6], &[2])),
+        ];
+        let mut void = Vec::new();
+        let next = first(&asked, 3, &four, false, |invalid| void.push(invalid));
+        assert_eq!(next, Some(voters(&[2, 3, 4, 5])));
+        let late = InvalidChange::OtherEpoch { meant: 3, now: 4 };
+        assert_eq!(void, [InvalidChange::OtherEpoch { meant: 2, now: 3 }, InvalidChange::IsNoVoter(NodeId(9)), late]);
+        assert_eq!(first(&asked, 3, &four, true, |_| ()), Some(voters(&[2, 3, 4, 9])), "any signer");
+        assert!(is_unauthorized(&asked[0]) && !is_unauthorized(&asked[1]) && has_change(&asked[1]));
+    }
+
+    #[test]
+    fn change_encoding_is_stable() {
+        let request =
+            |change| postcard::to_allocvec(&ChangeRequest { epoch: 3, change }).expect("numbers always encode");
+        assert_eq!(request(swap(&[5], &[1])), [3, 0, 1, 5, 1, 1, 0, 0]);
+        let demoted = bundle(OPERATOR, 3, MembershipChange { demote: vec![NodeId(1)], ..swap(&[5], &[]) });
+        let read = ChangeRequest::in_bundle(&demoted).expect("the bundle holds a change");
+        assert_eq!(validate(&read, 3, &voters(&[1, 2, 3, 4])), Err(InvalidChange::VotersOnly));
+    }
+
+    #[test]
+    fn change_is_rejected_in_last_epoch() {
+        let request = ChangeRequest { epoch: super::super::MAX_EPOCH, change: swap(&[5], &[1]) };
+        assert_eq!(validate(&request, request.epoch, &voters(&[1, 2, 3, 4])), Err(InvalidChange::LastEpoch));
+    }
+
+    #[test]
+    fn decode_rejects_malformed_change() {
+        let sound = bundle(OPERATOR, 3, swap(&[5], &[1]));
+        assert!(ChangeRequest::in_bundle(&sound).is_some());
+        let changed = |change: fn(&mut Vec<u8>)| {
+            let mut proposal = sound.proposals()[0].clone();
+            let mut payload = proposal.payload.to_vec();
+            change(&mut payload);
+            proposal.payload = payload.into();
+            let signer = Ed25519Signer::new(Identity::Client(OPERATOR), [7; 32]);
+            ChangeRequest::in_bundle(&Bundle::signed(1, core::iter::once(proposal).collect(), &signer))
+        };
+        assert_eq!(changed(|payload| payload.push(0)), None);
+        assert_eq!(changed(|payload| payload.truncate(9)), None);
+        assert_eq!(changed(|payload| payload[0] ^= 1), None);
+    }
+}

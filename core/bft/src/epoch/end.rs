@@ -1,0 +1,181 @@
+//! The transition from one epoch to the next.
+//!
+//! Once the instance has ended and its final snapshot is taken, each voter signs the final state and broadcasts its
+//! vote. A quorum of matching votes forms the epoch proof. A replica that has the final state starts the next epoch
+//! immediately. A replica that receives the proof first waits briefly to reach that state through normal execution,
+//! which avoids a state transfer. Once it has stored the last batch, it waits for as long as its state machine needs.
+//!
+//! The write that starts the new epoch **discards the old epoch's protocol state**, except for pending requests. This
+//! is safe, because a quorum has left the old epoch and executes nothing after its end.
+
+use std::sync::Arc;
+
+use quorumscope_base::protocol::{EffectsOf, Input};
+use quorumscope_base::quorum::ByzantineQuorum;
+use quorumscope_base::rules::Rule;
+use quorumscope_base::snapshot::Snapshot;
+use quorumscope_base::storage::Write;
+use quorumscope_base::types::{LogIndex, NodeId, Now};
+
+use super::catch_up::Announcer;
+use super::message::Message;
+use super::{EndVote, EpochProof, EpochStorage as _, Epochs, Event, HardState, Instance, change, format_of};
+use crate::{Certificate, Checkpoint};
+
+impl<P: Instance> Epochs<P> {
+    /// Advances the transition if the epoch has ended locally or a proof of its end has arrived.
+    pub(super) fn check_end(&mut self, now: Now, out: &mut EffectsOf<P>) {
+        if self.instance.ended().is_some() && self.next.is_none() {
+            self.send_vote(now, out);
+            self.count_votes(now);
+        }
+        if self.next.is_some() {
+            self.enter_next_epoch(now, out);
+        }
+    }
+
+    /// Signs and broadcasts the final state, once.
+    fn send_vote(&mut self, now: Now, out: &mut EffectsOf<P>) {
+        let (Some(signer), Some(index)) = (self.signer.clone(), self.index_of(self.id)) else { return };
+        if self.votes.get(index).is_none_or(Option::is_some) {
+            return;
+        }
+        let Some((checkpoint, _)) = self.instance.final_state() else { return };
+        let epoch = self.epoch() + 1;
+        let signature = signer.sign(&super::proof::statement(&checkpoint, &self.settings.domain_of(epoch)));
+        self.votes[index] = Some(EndVote { epoch, checkpoint, signature });
+        out.note(|| Event::ProofSigned { epoch, sequence: checkpoint.sequence }.into());
+        self.announcer.vote(now, &self.settings);
+        self.resend_vote(out);
+    }
+
+    /// Sends this replica's vote to the other voters.
+    pub(super) fn resend_vote(&self, out: &mut EffectsOf<P>) {
+        let Some(vote) = self.index_of(self.id).and_then(|index| *self.votes.get(index)?) else { return };
+        for to in self.quorum.voters().iter().filter(|voter| **voter != self.id) {
+            out.send(*to, P::about_epochs(Message::EndVote(Box::new(vote))), None);
+        }
+    }
+
+    /// Handles a vote for the end of the epoch. It replaces the voter's earlier one, which may be from before a
+    /// restart with a corrected state machine.
+    pub(super) fn on_vote(&mut self, now: Now, from: NodeId, vote: EndVote, out: &mut EffectsOf<P>) {
+        if vote.epoch <= self.epoch() {
+            return self.send_missing_proofs(now, from, vote.epoch.saturating_sub(1), out);
+        }
+        if vote.epoch > self.epoch() + 1 {
+            return self.request_proofs(now, from, vote.epoch - 1, out);
+        }
+        if let Some(index) = self.index_of(from)
+            && let Some(known) = self.votes.get_mut(index)
+        {
+            *known = Some(vote);
+        }
+    }
+
+    /// Builds the proof once a quorum has signed the same final state.
+    fn count_votes(&mut self, now: Now) {
+        let Some(members) = self.instance.ended().map(|(_, members)| members.clone()) else { return };
+        let named = Checkpoint::membership_hash(&members);
+        let known = || {
+            let votes = self.quorum.voters().iter().zip(&self.votes);
+            votes.filter_map(|(voter, vote)| Some((*voter, (*vote)?)))
+        };
+        let same = |checkpoint: Checkpoint| known().filter(move |(_, vote)| vote.checkpoint == checkpoint);
+        let of_quorum = self.on(Rule::EpochLinkOfQuorum);
+        let is_enough = |checkpoint: &Checkpoint| {
+            let quorum = self.quorum.is_quorum(same(*checkpoint).map(|(voter, _)| voter));
+            checkpoint.membership == named && (quorum || !of_quorum)
+        };
+        let Some(checkpoint) = known().map(|(_, vote)| vote.checkpoint).find(is_enough) else { return };
+        let signatures = same(checkpoint).map(|(voter, vote)| (voter, vote.signature));
+        let certificate = Certificate::of(signatures, self.quorum.needed());
+        let proof = EpochProof { epoch: self.epoch() + 1, checkpoint, members, certificate };
+        self.next = Some((Arc::new(proof), now.mono + self.settings.pause));
+    }
+
+    /// The index of the final state, if the voters have signed different ones.
+    pub(super) fn disputed_end(&self) -> Option<LogIndex> {
+        let (own, _) = self.instance.final_state()?;
+        let votes = self.votes.iter().flatten().map(|vote| vote.checkpoint);
+        own.is_disputed(votes, &self.quorum, true).then_some(own.index)
+    }
+
+    /// Whether the epoch's whole log is durable, so that the final state waits only for the state machine.
+    fn is_computing_final_state(&self) -> bool {
+        let has_ended = self.instance.ended().is_some() && self.on(Rule::EpochEndsAtChange);
+        has_ended && self.instance.status_summary().durable >= self.instance.last_index()
+    }
+
+    /// Starts the proven epoch with the final state, or without it after a timeout.
+    fn enter_next_epoch(&mut self, now: Now, out: &mut EffectsOf<P>) {
+        let Some((proof, until)) = self.next.clone() else { return };
+        let state = self.instance.final_state();
+        if let Some((checkpoint, snapshot)) = state {
+            if checkpoint != proof.checkpoint {
+                return out.diverged(checkpoint.index);
+            }
+            self.begin(now, vec![proof], Some(snapshot), out);
+        } else if until <= now.mono && self.is_computing_final_state() {
+            self.next = Some((proof, now.mono + self.settings.pause));
+        } else if until <= now.mono || self.signer.is_none() {
+            self.begin(now, vec![proof], None, out);
+        }
+    }
+
+    /// Starts the last epoch of this chain of proofs, which continues from the current epoch. `state` is its initial
+    /// state, if this replica has it.
+    pub(super) fn begin(
+        &mut self,
+        now: Now,
+        proofs: Vec<Arc<EpochProof>>,
+        state: Option<Arc<Snapshot>>,
+        out: &mut EffectsOf<P>,
+    ) {
+        let Some(proof) = proofs.last().cloned() else { return };
+        let (root, waiting, end) = (proof.root(), self.instance.waiting(), self.instance.last_index());
+        let old = std::mem::replace(&mut self.members, proof.members.clone());
+        let config = P::in_epoch(&self.config, proof.epoch, &self.members.voters, Some(Arc::clone(&root)));
+        let mut image = P::begin(&config, &root, state.as_ref(), &self.instance);
+        image.format = format_of(self.format.as_ref(), &self.members);
+        image.incarnation = self.incarnation;
+        let mut instance = P::recover(&config, self.id, &image, self.seed.wrapping_add(proof.epoch), now);
+        instance.succeed(&self.instance);
+        self.instance = instance;
+        self.quorum = ByzantineQuorum::of(&self.members.voters, false);
+        let votes = self.quorum.is_voter(self.id);
+        self.signer = if votes { self.settings.signers.signer(self.id) } else { None };
+        (self.votes, self.next) = (vec![None; self.members.voters.len()], None);
+        let with_state = state.is_some();
+        out.note(|| {
+            let (epoch, sequence) = (proof.epoch, proof.checkpoint.sequence);
+            let (voters, by) = (proof.members.voters.clone(), proof.certificate.voters().collect());
+            Event::Begun { epoch, sequence, voters, by, with_state, votes }.into()
+        });
+
+        *image.hard.epoch_mut() = HardState { number: proof.epoch, proofs: proofs.clone(), ended: None };
+        self.proofs.extend(proofs);
+        let write_id = self.instance.issue();
+        // A single write switches epochs. The old log extends beyond the final state only if the simulator has disabled
+        // `EpochEndsAtChange`.
+        let compact = state.as_ref().map(|state| state.meta.base());
+        let truncate = compact.filter(|base| base.index < end).map(|base| base.index.next());
+        let (hard, append) = (Some(image.hard), Default::default());
+        out.write(|| Write { write_id, hard, truncate, append, snapshot: state, compact });
+        self.epoch_write = Some(write_id);
+        self.announcer = Announcer::new(&self.members, self.id, true, now.mono + self.settings.pause);
+        self.announce(proof.members.voters.iter().filter(|voter| !old.is_voter(**voter)), out);
+        let (changes, waiting): (Vec<_>, Vec<_>) = waiting.into_iter().partition(|bundle| change::has_change(bundle));
+        // Report pending changes as void only if this replica has the final state. Otherwise one of them may be the
+        // change that ended the epoch.
+        for request in
+            changes.iter().filter(|_| with_state).filter_map(|bundle| change::ChangeRequest::in_bundle(bundle))
+        {
+            let reason = request.late_rejection(proof.epoch.saturating_sub(1));
+            out.note(|| Event::ChangeVoid { reason }.into());
+        }
+        if votes && !waiting.is_empty() {
+            self.step_instance(now, Input::Requests(waiting), out);
+        }
+    }
+}

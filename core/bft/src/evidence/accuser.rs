@@ -1,0 +1,239 @@
+//! Collects evidence, broadcasts it and submits it for ordering.
+//!
+//! A replica passes every verified statement to a [`Watch`], and accepts verified evidence from peers. It keeps one
+//! piece of evidence per culprit. It periodically broadcasts that evidence and submits it as a request until the
+//! conviction is committed. After that, it ignores further evidence against the culprit.
+//!
+//! **Bounds.** There is one watch per domain, with [`WATCH_CAPACITY`] attestations per peer. There is at most one piece
+//! of evidence per voter, which must fit in a request. Each piece is sent to each peer once per `pause`. Duplicate
+//! evidence is not verified again.
+//!
+//! **Obsolete messages are not scanned for evidence**, because a flood of them would waste time on signature
+//! verification. Such a message could conflict with an earlier one. However, a node that equivocates leaves both
+//! statements in certificates, and replicas verify those wherever they matter (view changes, commit certificates, stop
+//! statements). One honest replica with both attestations is enough, because it broadcasts the evidence.
+//!
+//! The consequences of a conviction are handled elsewhere: in `machine`, and by the hybrid protocol's switch.
+
+use std::sync::Arc;
+
+use quorumscope_base::crypto::{Domain, Hash256, Signer};
+use quorumscope_base::protocol::Effects;
+use quorumscope_base::types::{MonoTime, NodeId, TimeDelta};
+use quorumscope_base::usage::BufferUsage;
+
+use super::attestation::SignedAttestation;
+use super::event::Event;
+use super::{Conviction, Evidence, Watch, submission};
+use crate::Bundle;
+use crate::signed::hotstuff::Header;
+
+/// The number of attestations that a watch keeps per peer, enough for several full pipelines.
+const WATCH_CAPACITY: usize = 256;
+
+/// Evidence whose conviction is not committed yet.
+#[derive(Clone, Debug)]
+struct PendingEvidence {
+    evidence: Arc<Evidence>,
+    conviction: Conviction,
+    /// The peer that sent it; `None` if this replica found it.
+    from: Option<NodeId>,
+    request: Option<Arc<Bundle>>,
+    is_reported: bool,
+}
+
+/// A replica's evidence and the known convictions.
+#[derive(Clone, Debug)]
+pub struct Accuser {
+    is_on: bool,
+    cluster: u64,
+    me: NodeId,
+    /// The size limit of a request, in bytes. Longer evidence cannot be submitted.
+    max_request_bytes: u32,
+    pause: TimeDelta,
+    watches: Vec<Watch>,
+    held: Vec<PendingEvidence>,
+    convicted: Vec<Conviction>,
+    broadcast_at: Option<MonoTime>,
+}
+
+impl Accuser {
+    /// An accuser that watches these domains if `is_on`.
+    pub fn new(is_on: bool, me: NodeId, domains: &[Domain], longest: u32, pause: TimeDelta) -> Self {
+        let cluster = domains.first().map_or(0, |domain| domain.cluster);
+        let (watches, held, convicted) = (Vec::new(), Vec::new(), Vec::new());
+        let mut accuser = Self {
+            is_on,
+            cluster,
+            me,
+            max_request_bytes: longest,
+            pause,
+            watches,
+            held,
+            convicted,
+            broadcast_at: None,
+        };
+        accuser.watch_domains(domains);
+        accuser
+    }
+
+    /// Watches these domains from now on, and forgets all earlier attestations.
+    pub fn watch_domains(&mut self, domains: &[Domain]) {
+        let watch = |domain: &Domain| Watch::new(*domain, WATCH_CAPACITY);
+        self.watches = if self.is_on { domains.iter().map(watch).collect() } else { Vec::new() };
+    }
+
+    /// Takes over the evidence and convictions of the previous instance.
+    pub fn succeed(&mut self, before: &Self) {
+        self.held.clone_from(&before.held);
+        self.convicted.clone_from(&before.convicted);
+        self.broadcast_at = before.broadcast_at;
+    }
+
+    /// Whether evidence is collected.
+    pub fn is_on(&self) -> bool {
+        self.is_on
+    }
+
+    /// Scans the verified attestations that `attestations` yields. `index` is the position of their domain in
+    /// `watches`.
+    pub fn scan(&mut self, index: usize, attestations: impl FnOnce(&mut dyn FnMut(NodeId, SignedAttestation))) {
+        let Some(watch) = self.watches.get_mut(index) else { return };
+        let mut found = Vec::new();
+        attestations(&mut |by, signed| found.extend(watch.record(by, signed)));
+        for evidence in found {
+            self.hold(Arc::new(evidence), None);
+        }
+    }
+
+    /// Records a proposed block's header. Call it before the block's votes.
+    pub fn record_header(&mut self, index: usize, hash: Hash256, header: Header) {
+        if let Some(watch) = self.watches.get_mut(index) {
+            watch.record_hashed_header(hash, header);
+        }
+    }
+
+    /// Whether this evidence would be ignored, so that its signatures need not be verified. Once true, this stays true.
+    pub fn is_obsolete(&self, evidence: &Evidence) -> bool {
+        let culprit = evidence.culprit();
+        let is_held = || self.held.iter().any(|held| held.conviction.culprit == culprit);
+        !self.is_on || culprit == self.me || is_held() || self.has_convicted(culprit)
+    }
+
+    /// Handles evidence from a peer. The caller must have verified its signatures, unless `is_obsolete` is true.
+    /// Returns false if the evidence proves no offence, which means that the sender is Byzantine.
+    pub fn on_evidence<M, H, E: From<Event>>(
+        &mut self,
+        from: NodeId,
+        evidence: Arc<Evidence>,
+        out: &mut Effects<M, H, E>,
+    ) -> bool {
+        if self.is_obsolete(&evidence) {
+            return true;
+        }
+        let convicts = evidence.verified().is_ok();
+        if convicts {
+            self.hold(evidence, Some(from));
+        } else {
+            out.note(|| Event::Unfounded { from }.into());
+        }
+        convicts
+    }
+
+    fn hold(&mut self, evidence: Arc<Evidence>, from: Option<NodeId>) {
+        let is_short = evidence.encode().len() + 64 <= self.max_request_bytes as usize;
+        if let Ok(conviction) = evidence.verified()
+            && is_short
+            && !self.is_obsolete(&evidence)
+        {
+            self.held.push(PendingEvidence { evidence, conviction, from, request: None, is_reported: false });
+            self.broadcast_at = Some(MonoTime(0));
+        }
+    }
+
+    /// The evidence that is due for broadcast, each piece with the request that submits it.
+    pub fn due<M, H, E: From<Event>>(
+        &mut self,
+        now: MonoTime,
+        signer: Option<&dyn Signer>,
+        out: &mut Effects<M, H, E>,
+    ) -> Vec<(Arc<Evidence>, Arc<Bundle>)> {
+        if self.broadcast_at.is_none_or(|at| at > now) {
+            return Vec::new();
+        }
+        self.broadcast_at = (!self.held.is_empty()).then(|| now + self.pause);
+        let Some(signer) = signer else { return Vec::new() };
+        let mut attestations = Vec::new();
+        for held in &mut self.held {
+            let PendingEvidence { evidence, conviction, from, request, is_reported: is_noted } = held;
+            if !std::mem::replace(is_noted, true) {
+                let conviction = *conviction;
+                out.note(|| match *from {
+                    None => Event::Found(conviction).into(),
+                    Some(from) => Event::Received { from, conviction }.into(),
+                });
+            }
+            let ask = || Arc::new(submission::request(self.cluster, self.me, evidence, signer));
+            attestations.push((Arc::clone(evidence), Arc::clone(request.get_or_insert_with(ask))));
+        }
+        attestations
+    }
+
+    /// Makes the pending evidence due at once.
+    pub fn expedite(&mut self, now: MonoTime) {
+        if !self.held.is_empty() {
+            self.broadcast_at = Some(now);
+        }
+    }
+
+    /// The time of the next broadcast.
+    pub fn deadline(&self) -> Option<MonoTime> {
+        self.broadcast_at
+    }
+
+    /// The size of the largest pending piece of evidence. There is one piece per voter at most.
+    pub fn usage(&self) -> BufferUsage {
+        let bytes = self.held.iter().map(|held| held.evidence.encode().len() as u64).max().unwrap_or(0);
+        BufferUsage { name: "evidence against one voter", bytes, limit_bytes: self.max_request_bytes.into() }
+    }
+
+    /// The convictions that the pending evidence would produce.
+    pub fn open(&self) -> impl Iterator<Item = &Conviction> {
+        self.held.iter().map(|held| &held.conviction)
+    }
+
+    /// The evidence of an offence in `instance` or a later one whose conviction is not committed yet, if any.
+    pub fn evidence_since(&self, instance: u64) -> Option<&Arc<Evidence>> {
+        self.held.iter().find(|held| held.conviction.instance >= instance).map(|held| &held.evidence)
+    }
+
+    /// Records the state machine's list of convictions. Returns the new ones.
+    pub fn on_convicted<M, H, E: From<Event>>(
+        &mut self,
+        convictions: &[Conviction],
+        out: &mut Effects<M, H, E>,
+    ) -> Vec<Conviction> {
+        let is_new = |conviction: &&Conviction| !self.has_convicted(conviction.culprit);
+        let new: Vec<Conviction> = convictions.iter().filter(is_new).copied().collect();
+        for conviction in &new {
+            out.note(|| Event::Convicted(*conviction).into());
+        }
+        self.convicted.extend(&new);
+        let convicted = &self.convicted;
+        let is_open = |held: &PendingEvidence| convicted.iter().all(|known| known.culprit != held.conviction.culprit);
+        self.held.retain(is_open);
+        if self.held.is_empty() {
+            self.broadcast_at = None;
+        }
+        new
+    }
+
+    fn has_convicted(&self, node: NodeId) -> bool {
+        self.convicted.iter().any(|known| known.culprit == node)
+    }
+
+    /// The convictions, in log order.
+    pub fn convictions(&self) -> &[Conviction] {
+        &self.convicted
+    }
+}

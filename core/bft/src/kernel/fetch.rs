@@ -1,0 +1,153 @@
+//! Both sides of state transfer: fetching a checkpoint, and serving one.
+//!
+//! [`transfer`](crate::transfer) makes the requests and verifies the responses. It starts from the replica's
+//! current state, which the executor supplies like a checkpoint.
+//!
+//! A peer's request *pins* the checkpoint: the replica keeps it, and the batches after it, although newer checkpoints
+//! become stable. Otherwise a transfer that takes longer than a checkpoint interval could never lead to the present.
+
+use std::sync::Arc;
+
+use quorumscope_base::crypto::Hash256;
+use quorumscope_base::membership::Membership;
+use quorumscope_base::protocol::{Effects, TransferProgress};
+use quorumscope_base::snapshot::Snapshot;
+use quorumscope_base::types::{MonoTime, NodeId, Now, Sequence};
+
+use super::{Checkpointed, Kernel, ResponseBudget, Snapshots};
+use crate::epoch::Root;
+use crate::transfer::{ChunkOutcome, SnapshotTransfer, Target};
+use crate::{Checkpoint, Chunk, FetchChunk, StableCheckpoint};
+
+/// A pin ends after this many stable checkpoints without a request. It retains at most this many intervals of batches.
+pub(super) const PIN_INTERVALS: u64 = 8;
+
+/// The checkpoint that a peer is fetching. There is one pin per peer at most.
+#[derive(Clone, Debug)]
+pub(super) struct Pin {
+    peer: NodeId,
+    state: Checkpointed,
+    /// The number of checkpoints that have become stable since the peer's last request.
+    age: u64,
+}
+
+impl Target {
+    /// A checkpoint to fetch from the other `voters`, and also from its signers if it is the epoch's `root`.
+    pub fn new(proof: Arc<StableCheckpoint>, root: Option<&Arc<Root>>, voters: &[NodeId], me: NodeId) -> Self {
+        let mut sources = Root::sources(root.map(|root| &**root), Some(&proof.checkpoint), voters);
+        sources.retain(|source| *source != me);
+        Self { proof, chain: Hash256::ZERO, sources }
+    }
+}
+
+impl Snapshots {
+    /// The sequence number of the newest checkpoint that the current transfer knows.
+    pub fn fetching(&self) -> Option<Sequence> {
+        self.transfer.as_ref().map(|transfer| transfer.newest().proof.checkpoint.sequence)
+    }
+
+    /// The number of bytes received in the current transfer, or 0 if there is none.
+    pub fn received(&self) -> u64 {
+        self.transfer.as_ref().map_or(0, SnapshotTransfer::received)
+    }
+
+    pub fn progress(&self) -> Option<TransferProgress> {
+        self.transfer.as_ref().map(SnapshotTransfer::progress)
+    }
+
+    /// When [`Self::poll_transfer`] must be called at the latest.
+    pub fn deadline(&self) -> Option<MonoTime> {
+        self.transfer.as_ref()?.deadline()
+    }
+
+    /// A signer of an epoch's root; `None` while another snapshot is being fetched or installed.
+    pub fn root_source(&self, root: &Root, me: NodeId) -> Option<NodeId> {
+        let idle = self.transfer.is_none() && self.arrived.is_none() && self.installing.is_none();
+        root.sources.iter().copied().find(|source| idle && *source != me)
+    }
+
+    /// Starts a transfer, or tells the current one about a newer checkpoint. Returns whether a transfer has started.
+    /// Ignores a checkpoint that exceeds the size limit or has other `members`.
+    pub fn fetch(&mut self, target: Target, members: &Membership) -> bool {
+        let Checkpoint { sequence, bytes, membership, .. } = target.proof.checkpoint;
+        let is_possible = bytes <= self.settings.max_bytes.into() && membership == Checkpoint::membership_hash(members);
+        if !is_possible || self.fetching() >= Some(sequence) || self.arrived.is_some() || self.installing.is_some() {
+            return false;
+        }
+        if let Some(transfer) = &mut self.transfer {
+            transfer.set_newer(target);
+            return false;
+        }
+        self.transfer = Some(SnapshotTransfer::new(self.settings.transfer, target));
+        self.has_requested_local_tree = false;
+        true
+    }
+
+    /// Ends the transfer if its checkpoint is not ahead of `executed`.
+    pub fn cancel_transfer_through(&mut self, executed: Sequence) {
+        self.transfer.take_if(|transfer| transfer.target().proof.checkpoint.sequence <= executed);
+    }
+
+    /// Advances the transfer at the end of a step. `wrap` makes the protocol's message. A complete snapshot is held in
+    /// `arrived`.
+    pub fn poll_transfer<M, H, E>(
+        &mut self,
+        now: Now,
+        kernel: &Kernel<H>,
+        wrap: fn(FetchChunk) -> M,
+        out: &mut Effects<M, H, E>,
+    ) {
+        let Some(transfer) = &mut self.transfer else { return };
+        // A checkpoint that is being taken supplies the local tree too. After a restart, the log is replayed first.
+        let is_settled = self.taking.is_none() && kernel.apply_requested == kernel.applied;
+        if transfer.lacks_local_tree() && is_settled && !core::mem::replace(&mut self.has_requested_local_tree, true) {
+            out.checkpoint(kernel.applied, false);
+        }
+        for (to, request) in transfer.poll(now.mono) {
+            out.send(to, wrap(request), None);
+        }
+        self.finish_transfer(&kernel.members);
+    }
+
+    fn finish_transfer(&mut self, members: &Membership) {
+        let Some(transfer) = &self.transfer else { return };
+        let Some(tree) = transfer.finished() else { return };
+        let Target { proof, chain, .. } = transfer.target();
+        let snapshot = Arc::new(Snapshot { meta: proof.checkpoint.meta(members.clone()), data: tree.clone().into() });
+        self.arrived =
+            Some((Checkpointed { checkpoint: proof.checkpoint, chain: *chain, snapshot }, Arc::clone(proof)));
+        self.transfer = None;
+    }
+
+    pub fn on_chunk(&mut self, now: Now, from: NodeId, chunk: &Chunk) -> ChunkOutcome {
+        self.transfer.as_mut().map_or(ChunkOutcome::Ignored, |transfer| transfer.on_chunk(now.mono, from, chunk))
+    }
+
+    /// Responds to a peer's request, and pins the checkpoint for it. Returns `None` if the peer has used up its budget.
+    pub fn chunk(&mut self, now: Now, peer: NodeId, fetch: &FetchChunk, budget: &mut ResponseBudget) -> Option<Chunk> {
+        if !budget.admit(now.mono, peer) {
+            return None;
+        }
+        let mut states = self.served.iter().chain(&self.pending).chain(self.pins.iter().map(|pin| &pin.state));
+        let state = states.rfind(|state| state.checkpoint.snapshot == fetch.snapshot).cloned();
+        let tree = state.as_ref().and_then(|state| state.snapshot.data.tree().ok());
+        if let Some(state) = state {
+            self.pins.retain(|pin| pin.peer != peer);
+            self.pins.push(Pin { peer, state, age: 0 });
+        }
+        Some(budget.serve_chunk(peer, fetch, tree.as_ref(), self.settings.transfer.chunk_bytes))
+    }
+
+    /// Called for each new stable checkpoint.
+    pub(super) fn age_pins(&mut self) {
+        self.pins.retain_mut(|pin| {
+            pin.age += 1;
+            pin.age <= PIN_INTERVALS
+        });
+    }
+
+    /// The oldest checkpoint that a peer is fetching.
+    pub(super) fn oldest_pin(&self) -> Option<&Checkpoint> {
+        self.pins.iter().map(|pin| &pin.state.checkpoint).min_by_key(|checkpoint| checkpoint.sequence)
+    }
+}

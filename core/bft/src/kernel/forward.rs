@@ -1,0 +1,60 @@
+//! Forwarding of client requests from a backup to the leader (PBFT §4.1).
+
+use std::sync::Arc;
+
+use quorumscope_base::protocol::Effects;
+use quorumscope_base::types::{NodeId, Now};
+
+use super::{Kernel, Retransmission};
+use crate::batch::wire_bytes;
+use crate::probe::Stream;
+use crate::{Bundle, KernelEvent, Probe};
+
+impl<H> Kernel<H> {
+    /// Admits clients' bundles to the pool, and returns those that have become pending.
+    pub fn admit_new<M, E>(
+        &mut self,
+        now: Now,
+        bundles: Vec<Arc<Bundle>>,
+        out: &mut Effects<M, H, E>,
+    ) -> Vec<Arc<Bundle>> {
+        let mut new = bundles.clone();
+        new.retain(|bundle| self.pool.get(&bundle.hash()).is_none());
+        self.pool.admit_requests(now.mono, bundles, out);
+        new.retain(|bundle| self.pool.get(&bundle.hash()).is_some());
+        new
+    }
+
+    /// Forwards new `bundles` to `leader`. `wrap` makes the protocol's message.
+    pub fn forward<M, E: From<KernelEvent>>(
+        &self,
+        leader: NodeId,
+        bundles: Vec<Arc<Bundle>>,
+        wrap: impl FnOnce(Vec<Arc<Bundle>>) -> M,
+        out: &mut Effects<M, H, E>,
+    ) {
+        if !bundles.is_empty() {
+            out.note(|| KernelEvent::RequestsRelayed { leader, bundles: bundles.len() as u64 }.into());
+            out.send(leader, wrap(bundles), None);
+        }
+    }
+
+    /// Forwards the oldest pending bundles again, unless earlier copies may still be in flight.
+    pub fn forward_again<M: From<Probe>, E: From<KernelEvent>>(
+        &mut self,
+        leader: NodeId,
+        includes_proposed: bool,
+        wrap: impl FnOnce(Vec<Arc<Bundle>>) -> M,
+        out: &mut Effects<M, H, E>,
+    ) {
+        let bundles = self.pool.to_forward(includes_proposed);
+        if bundles.is_empty() {
+            return;
+        }
+        let event = KernelEvent::RequestsRelayed { leader, bundles: bundles.len() as u64 };
+        let bytes = bundles.iter().map(|bundle| wire_bytes(bundle)).sum();
+        if self.retransmitter.send(leader, Retransmission::of(Stream::Requests, 0, bytes, wrap(bundles)), None, out) {
+            out.note(|| event.into());
+        }
+    }
+}

@@ -1,0 +1,174 @@
+//! Detection of a persistently slow leader, for PBFT and the hybrid's two-round protocol.
+//!
+//! While proposals arrive, a backup [probes](crate::probe) the leader, at most once per request timeout. If
+//! the leader's delay is not negligible, the backup probes all peers to compare. The delay is the leader's round trip
+//! or, if longer, the mean time for which the backup had a forwarded request and no proposal to work on. The second
+//! measure exposes a Byzantine leader that replies to probes quickly and holds back requests.
+//!
+//! A leader whose links are saturated is not slow, so the comparison allows for the bytes that were queued ahead of its
+//! reply. The load can also saturate its processor or disk, and then its successor is no better. So after f slow
+//! leaders in a row, a backup objects only to one that is twice as slow as the last.
+//!
+//! Limitation: a backup cannot time a request that only the leader has received. A Byzantine leader can hold such a
+//! request until its client retries at all replicas. It can also avoid the second measure by proposing only large
+//! batches. The request timeout still bounds its delay.
+
+use quorumscope_base::protocol::Effects;
+use quorumscope_base::quorum::ByzantineQuorum;
+use quorumscope_base::types::{MonoTime, NodeId, Now, TimeDelta};
+
+use super::AdaptiveTimeout;
+use super::prober::{ProbeRound, Prober, negligible};
+use crate::{Batch, Pool, Probe};
+
+/// The number of proposals between probes of a healthy leader. Bounds the overhead under light load.
+const PROPOSALS_PER_PROBE: u32 = 8;
+
+/// A leader is persistently slow after this many consecutive slow rounds.
+const SLOW_ROUNDS: u32 = 4;
+
+/// After this many consecutive healthy rounds, earlier slow leaders are forgotten.
+const HEALTHY_ROUNDS: u32 = 8;
+
+/// The largest payload for which a wait is sampled. A wait includes sending and syncing the payload, but is compared
+/// with empty probes. This size takes about 1 ms per peer at 100 Mbit/s.
+const MAX_SAMPLED_BYTES: u64 = 16 << 10;
+
+/// A backup's measurements of its leader.
+#[derive(Clone, Debug, Default)]
+pub struct LeaderMonitor {
+    pub prober: Prober,
+    /// The proposals accepted since the last probe.
+    proposals: u32,
+    /// The bytes of the proposals that arrived ahead of the leader's reply in this round.
+    ahead_bytes: u64,
+    /// The most bytes of a proposal and the pending requests since the last round. Such a proposal may still be in
+    /// transit, and forwarded requests delay the probe.
+    peak_bytes: u64,
+    /// A decaying maximum of the bytes that delayed the leader's replies.
+    recent_bytes: u64,
+    /// When the backup forwarded a request while it had no proposal to work on.
+    waiting_since: Option<MonoTime>,
+    /// The sum, in microseconds, and the number of the waits that have ended since the last round.
+    waited_us: u64,
+    waits: u64,
+    /// Consecutive rounds in which the leader was slow. All peers are probed while this is positive.
+    slow_rounds: u32,
+    healthy_rounds: u32,
+    /// The leader's delay in the last round, if that was slow compared with the other peers.
+    delay: Option<TimeDelta>,
+    /// The number of consecutive earlier leaders that were slow, and the delay of the last one.
+    slow_leaders: u32,
+    tolerated: TimeDelta,
+}
+
+impl LeaderMonitor {
+    /// Records that the backup forwarded a new request while no batch was in progress.
+    pub fn on_forwarded(&mut self, now: Now) {
+        self.waiting_since.get_or_insert(now.mono);
+    }
+
+    /// Discards the current wait, because the leader may not propose until a checkpoint is stable.
+    pub fn cancel_wait(&mut self) {
+        self.waiting_since = None;
+    }
+
+    /// Records that the backup accepted a new proposal of `leader`, while it had `pending_bytes` of requests.
+    pub fn on_proposal(&mut self, now: Now, leader: Option<NodeId>, batch: &Batch, pending_bytes: u64) {
+        self.proposals = self.proposals.saturating_add(1);
+        let bytes = batch.wire_bytes();
+        self.peak_bytes = self.peak_bytes.max(bytes + pending_bytes);
+        if leader.is_some_and(|leader| self.prober.awaits(leader)) {
+            self.ahead_bytes += bytes;
+        }
+        if let Some(since) = self.waiting_since.take()
+            && batch.bytes().max(pending_bytes) <= MAX_SAMPLED_BYTES
+        {
+            self.waited_us = self.waited_us.saturating_add((now.mono - since).0);
+            self.waits += 1;
+        }
+    }
+
+    /// Discards the measurements of the previous leader.
+    pub fn on_view_change(&mut self) {
+        if let Some(delay) = self.delay {
+            self.slow_leaders = self.slow_leaders.saturating_add(1);
+            self.tolerated = TimeDelta(delay.0.saturating_mul(2));
+        }
+        self.prober.cancel();
+        let prober = std::mem::take(&mut self.prober);
+        *self = Self { prober, slow_leaders: self.slow_leaders, tolerated: self.tolerated, ..Self::default() };
+    }
+
+    /// Evaluates the round once it has lasted for one request timeout. Returns the leader's delay if the leader should
+    /// be replaced.
+    pub fn evaluate(
+        &mut self,
+        now: Now,
+        leader: NodeId,
+        quorum: &ByzantineQuorum,
+        pool: &Pool,
+        request_timeout: &AdaptiveTimeout,
+    ) -> Option<TimeDelta> {
+        if pool.is_empty() {
+            // Without a pending request, the backup waits for no proposal.
+            self.waiting_since = None;
+        }
+        let timeout = request_timeout.initial();
+        let period = request_timeout.after(0);
+        let round = self.prober.finish(now, period, timeout)?;
+        let delay = self.take_delay(&round, leader, now);
+        // The leader's links may share one uplink. The factor for a slow peer covers three of its 3f copies.
+        let copies = u64::from(quorum.max_faulty().max(1));
+        let queued_bytes = copies * std::mem::take(&mut self.ahead_bytes).max(std::mem::take(&mut self.peak_bytes));
+        self.recent_bytes = queued_bytes.max(self.recent_bytes - self.recent_bytes / 4);
+        if self.slow_rounds == 0 && delay > negligible(timeout) {
+            // Only the leader was probed, so there is nothing to compare with yet.
+            self.slow_rounds = 1;
+            return None;
+        }
+        let has_slow_disk = round.is_padded() && round.has_slow_disk(leader, timeout);
+        self.delay = (has_slow_disk || round.is_slow(delay, queued_bytes, timeout)).then_some(delay);
+        if self.delay.is_none() {
+            self.slow_rounds = 0;
+            self.healthy_rounds = self.healthy_rounds.saturating_add(1);
+            if self.healthy_rounds >= HEALTHY_ROUNDS {
+                self.slow_leaders = 0;
+            }
+            return None;
+        }
+        self.healthy_rounds = 0;
+        self.slow_rounds = self.slow_rounds.saturating_add(1);
+        let may_improve = self.slow_leaders < quorum.max_faulty() || delay > self.tolerated;
+        (self.slow_rounds >= SLOW_ROUNDS && may_improve).then_some(delay)
+    }
+
+    fn take_delay(&mut self, round: &ProbeRound, leader: NodeId, now: Now) -> TimeDelta {
+        let mean_wait = std::mem::take(&mut self.waited_us) / std::mem::take(&mut self.waits).max(1);
+        round.round_trip(leader, now).max(TimeDelta(mean_wait))
+    }
+
+    /// Starts a round if one is due. It includes the other peers of the backup `me` only if the leader seems slow.
+    pub fn probe_if_due<M: From<Probe>, H, E>(
+        &mut self,
+        now: Now,
+        me: NodeId,
+        leader: NodeId,
+        quorum: &ByzantineQuorum,
+        out: &mut Effects<M, H, E>,
+    ) {
+        let to_all = self.slow_rounds > 0;
+        if !self.prober.is_idle() || self.proposals < if to_all { 1 } else { PROPOSALS_PER_PROBE } {
+            return;
+        }
+        self.proposals = 0;
+        let padded = self.prober.start(now, if to_all { self.recent_bytes } else { 0 });
+        for peer in quorum.voters().iter().copied() {
+            if peer == leader {
+                out.send(peer, Probe::Request { sent: now.mono, padding: 0 }.into(), None);
+            } else if to_all && peer != me {
+                out.send(peer, padded.clone().into(), None);
+            }
+        }
+    }
+}

@@ -1,0 +1,210 @@
+//! Execution of committed batches, shared by all Byzantine fault-tolerant protocols.
+//!
+//! The protocol decides the order of batches, and its [`Kernel`] does the rest. The kernel appends the entries to the
+//! log, applies them, signs a reply for each request, and caches the replies for retries (PBFT §4.1, §4.2).
+//!
+//! All protocols keep, store and transfer their checkpoints in [`Snapshots`]. PBFT and the hybrid's two-round protocol
+//! also share [`Timers`]. HotStuff uses a pacemaker instead, and skips a checkpoint if a later one is already due.
+
+mod fetch;
+mod forward;
+mod handlers;
+mod leader_monitor;
+mod prober;
+mod retransmit;
+mod schedule;
+mod snapshots;
+mod store;
+mod timeout;
+mod timers;
+mod watermarks;
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+pub use leader_monitor::LeaderMonitor;
+pub use prober::{NEGLIGIBLE_BYTES, ProbeRound, Prober, negligible};
+use quorumscope_base::crypto::{Domain, Hash256, Signature, Signer};
+use quorumscope_base::entry::EntryKind;
+use quorumscope_base::internal::Persist;
+use quorumscope_base::internal::require;
+use quorumscope_base::log::Log;
+use quorumscope_base::membership::Membership;
+use quorumscope_base::protocol::{ApplyResult, Effects, Input, Outcome};
+use quorumscope_base::storage::DiskImage;
+use quorumscope_base::types::{LogIndex, NodeId, Sequence, Term, TimeDelta, WallTime, WriteId};
+pub use retransmit::{Retransmission, Retransmitter};
+pub use snapshots::{CheckpointSettings, Checkpointed, Snapshots};
+pub use timeout::AdaptiveTimeout;
+pub use timers::{PendingWork, RateLimiter, Timers};
+pub use watermarks::Watermarks;
+
+use super::budget::ResponseBudget;
+use super::epoch::change::{self, InvalidChange};
+use super::pool::Limits;
+use super::{Batch, Pool, Probe, Reply};
+
+/// A batch whose entries are in the log.
+#[derive(Clone, Copy, Debug)]
+pub struct Execution {
+    pub sequence: Sequence,
+    /// The last index of the log after the batch.
+    pub last: LogIndex,
+    /// The batch hash that is included in replies.
+    pub hash: Hash256,
+}
+
+/// A replica's log, pending writes and client requests. `H` is the protocol's hard state.
+#[derive(Clone, Debug)]
+pub struct Kernel<H> {
+    pub id: NodeId,
+    pub domain: Domain,
+    pub members: Membership,
+    /// `None` if the replica is not a voter, or has no key or no store. Such a replica sends no messages.
+    pub signer: Option<Arc<dyn Signer>>,
+    pub log: Log,
+    /// The log time of the last entry; `None` before the first.
+    pub log_time: Option<WallTime>,
+    pub persist: Persist<H>,
+    /// Pending requests, and the latest replies to each client.
+    pub pool: Pool,
+    pub retransmitter: Retransmitter,
+    pub budget: ResponseBudget,
+    /// The last index that the executor was asked to apply.
+    pub apply_requested: LogIndex,
+    pub applied: LogIndex,
+    /// Nothing in the state machine expires before this log time.
+    pub expiry: Option<WallTime>,
+    /// Batches whose replies are still outstanding, in order, each with the log index that precedes its first entry.
+    pub awaiting_reply: VecDeque<(LogIndex, Execution)>,
+}
+
+impl<H: Default> Kernel<H> {
+    /// Recovers from a disk image. The state machine starts from the image's snapshot.
+    pub fn recover(
+        id: NodeId,
+        domain: Domain,
+        members: Membership,
+        signer: Option<Arc<dyn Signer>>,
+        limits: Limits,
+        image: &DiskImage<H>,
+    ) -> Self {
+        let snapshot = image.snapshot.as_ref().map(|snapshot| &snapshot.meta);
+        let applied = snapshot.map_or(LogIndex::ZERO, |meta| meta.index);
+        let log = Log::after(image.base, &image.log);
+        Self {
+            id,
+            domain,
+            members,
+            signer,
+            log_time: log.last().map(|last| last.log_time).or_else(|| Some(snapshot?.log_time)),
+            persist: Persist::new(image.incarnation, log.last_index()),
+            log,
+            pool: Pool::new(limits),
+            retransmitter: Retransmitter::default(),
+            budget: ResponseBudget::new(limits.response_bytes),
+            apply_requested: applied,
+            applied,
+            expiry: None,
+            awaiting_reply: VecDeque::new(),
+        }
+    }
+
+    /// Checks the order of the log indexes, and returns the first invariant that does not hold.
+    pub fn check_invariants(&self) -> Result<(), &'static str> {
+        require(self.applied <= self.apply_requested, "only requested entries are applied")?;
+        require(self.apply_requested <= self.log.last_index(), "only executed entries are applied")
+    }
+
+    /// Appends a committed batch that was first proposed in `view`. No entry gets a log time below `floor`. Returns the
+    /// number of entries.
+    pub fn append(&mut self, batch: &Batch, view: Term, floor: Option<WallTime>) -> u64 {
+        let before = self.log.last_index();
+        let entries = batch.entries_after(before, view.in_instance(self.domain.instance), floor.unwrap_or_default());
+        self.log.extend(&entries);
+        self.log_time = entries.last().map(|last| last.log_time).or(self.log_time);
+        self.persist.append(entries);
+        for bundle in batch.bundles() {
+            self.pool.executed(&bundle.hash());
+        }
+        self.log.last_index().0 - before.0
+    }
+
+    /// Returns the next epoch's members if the batch contains a valid membership change. `void` is called for each
+    /// change that has no effect.
+    pub fn successors(&self, batch: &Batch, by_anybody: bool, void: impl FnMut(InvalidChange)) -> Option<Membership> {
+        let bundles = batch.bundles().iter().map(|bundle| &**bundle);
+        change::first(bundles, self.domain.configuration, &self.members, by_anybody, void)
+    }
+
+    /// Asks the executor to apply the log up to `through`.
+    pub fn apply_through<M, E>(&mut self, through: LogIndex, out: &mut Effects<M, H, E>) {
+        if through > self.apply_requested {
+            out.apply(self.apply_requested.next(), through);
+            self.apply_requested = through;
+        }
+    }
+
+    /// Retransmits `messages` as [`Retransmitter::send`] does, and counts them against the budget of the peer `to`.
+    pub fn respond<M: From<Probe>, E>(
+        &mut self,
+        to: NodeId,
+        messages: Retransmission<M>,
+        after: Option<WriteId>,
+        out: &mut Effects<M, H, E>,
+    ) {
+        let before = self.retransmitter.sent_bytes(to);
+        self.retransmitter.send(to, messages, after, out);
+        self.budget.charge(to, self.retransmitter.sent_bytes(to) - before);
+    }
+
+    /// Signs and sends a reply for each applied request. A client waits for f+1 matching replies.
+    pub fn on_applied<M, E>(
+        &mut self,
+        view: Term,
+        through: LogIndex,
+        results: Vec<ApplyResult>,
+        out: &mut Effects<M, H, E>,
+    ) {
+        self.applied = self.applied.max(through);
+        for ApplyResult { index, client, number, result } in results {
+            while self.awaiting_reply.pop_front_if(|(_, execution)| execution.last < index).is_some() {}
+            let batch = self.awaiting_reply.front().filter(|(after, _)| *after < index);
+            let (Some((_, execution)), Some(signer)) = (batch, &self.signer) else { continue };
+            let signature = Signature([0; 64]);
+            let reply = Reply { by: self.id, view, client, number, index, batch: execution.hash, result, signature };
+            let reply = if signer.signs_replies() { reply.signed(self.domain.cluster, &**signer) } else { reply };
+            self.pool.cache_reply(reply.clone());
+            out.respond(client, number, Outcome::Replied(Box::new(reply)));
+        }
+        while self.awaiting_reply.pop_front_if(|(_, execution)| execution.last <= through).is_some() {}
+    }
+
+    /// The next expiry in the state machine, unless an executed entry has already reached its time.
+    pub fn pending_expiry(&self) -> Option<WallTime> {
+        let log_time = self.log_time?;
+        self.expiry.filter(|expiry| *expiry > log_time)
+    }
+
+    /// Whether the unapplied entries may change the next expiry. Ticks do so only if they reach it.
+    fn may_expiry_change(&self) -> bool {
+        let is_reached = self.expiry.is_some() && self.pending_expiry().is_none();
+        let mut unapplied = self.log.between(self.applied.next(), self.log.last_index());
+        is_reached || unapplied.any(|entry| entry.kind == EntryKind::Command)
+    }
+
+    /// Returns when a leader must next advance log time from `time`: at the next expiry, or after `jump` at the latest.
+    pub fn tick_due(&self, time: WallTime, jump: TimeDelta) -> WallTime {
+        self.expiry.filter(|expiry| *expiry > time).map_or(time + jump, |expiry| expiry.min(time + jump))
+    }
+}
+
+/// Rejects unsigned commands and reads that bypass the log, because no single replica can be trusted with either.
+pub fn reject_unsigned<M, H, E>(input: &Input<M>, out: &mut Effects<M, H, E>) {
+    let mut reject = |client, number| out.respond(client, number, Outcome::NotLeader { leader: None });
+    if let Input::Propose(proposals) = input {
+        proposals.iter().for_each(|proposal| reject(proposal.client, proposal.number));
+    } else if let Input::Read(reads) = input {
+        reads.iter().for_each(|read| reject(read.client, read.number));
+    }
+}

@@ -1,0 +1,253 @@
+//! The request timer, which detects a faulty leader, and the timer for polling peers.
+//!
+//! The request timeout doubles with each consecutive view that fails to execute the awaited request (PBFT §4.5.2).
+//! [`AdaptiveTimeout`] decides how much of that to keep. A second, shorter timer polls the peers for missing messages,
+//! and backs off while there is no progress.
+//!
+//! A slow state machine is not the leader's fault. The request timer pauses while the window is used up, and a replica
+//! whose state machine lags does not rely on its next expiry.
+
+use quorumscope_base::clocks;
+use quorumscope_base::crypto::Hash256;
+use quorumscope_base::protocol::{Timer, TimerKind};
+use quorumscope_base::types::{MonoTime, Now, Sequence, TimeDelta, WallTime};
+
+use super::{AdaptiveTimeout, Kernel};
+use crate::Pool;
+use crate::log_time::Tolerance;
+
+/// The polling interval doubles after this many polls without progress.
+const ROUNDS_PER_DOUBLING: u64 = 4;
+
+/// A state machine lags once it has had entries to apply for this long. Half of the grace period of an expiry leaves a
+/// lagging leader the time for a tick.
+const MACHINE_LAG: TimeDelta = TimeDelta(clocks::TOLERANCE.0 / 2);
+
+/// The work whose duration a replica is measuring, with its start.
+#[derive(Clone, Copy, Debug)]
+enum Sample {
+    /// The oldest pending bundle.
+    Request(Hash256, MonoTime),
+    /// An accepted batch. A backup that gets no requests from clients has nothing else to measure.
+    Batch(Sequence, MonoTime),
+}
+
+/// Work that the leader must complete before the request timer expires.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum PendingWork {
+    /// Executing the bundle with this hash.
+    Request(Hash256),
+    /// Advancing log time to this overdue expiry.
+    Expiry(WallTime),
+    /// Executing the batch at this sequence number, which the replica had prepared before its restart.
+    RecoveredBatch(Sequence),
+}
+
+/// All timers of one replica.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Timers {
+    pub timeout: AdaptiveTimeout,
+    sample: Option<Sample>,
+    /// When the replica last entered a view.
+    entered_at: MonoTime,
+    /// The polling intervals while waiting for messages and while idle, respectively.
+    polling: (TimeDelta, TimeDelta),
+    pub request: Option<Timer>,
+    /// When the request timer was paused.
+    paused_since: Option<MonoTime>,
+    /// Since when the state machine has had entries to apply, without a break.
+    applying_since: Option<MonoTime>,
+    /// The work that the request timer is tracking.
+    pub awaited: Option<PendingWork>,
+    /// The expiry that log time should have reached by now, if any.
+    overdue_expiry: Option<WallTime>,
+    /// When the next expiry becomes overdue.
+    overdue_at: Option<MonoTime>,
+    /// The number of consecutive views that failed to execute the awaited bundle.
+    pub attempts: u32,
+    pub poll_at: MonoTime,
+    polled_at: Option<MonoTime>,
+    /// Polls since the last progress.
+    pub rounds: u64,
+    was_waiting: bool,
+    tick_at: Option<MonoTime>,
+}
+
+impl Timers {
+    /// Creates the timers. The first poll is due immediately, unless the store is empty (`is_blank`).
+    pub fn new(now: Now, timeout: (TimeDelta, TimeDelta), polling: (TimeDelta, TimeDelta), is_blank: bool) -> Self {
+        let timeout = AdaptiveTimeout::new(timeout);
+        Self { timeout, polling, poll_at: if is_blank { now.mono + polling.1 } else { now.mono }, ..Self::default() }
+    }
+
+    /// The current request timeout, whether or not the timer runs.
+    pub fn request_timeout(&self, grows: bool) -> TimeDelta {
+        self.timeout.after(if grows { self.attempts.saturating_sub(1) } else { 0 })
+    }
+
+    /// Measures one request or batch at a time, and adapts the timeout when it is executed. `executed` and `accepted`
+    /// are the replica's last executed and last accepted sequence numbers.
+    ///
+    /// A measurement continues during a view change. Work that then completes in the old view shows that the timeout
+    /// was too short.
+    pub fn adapt(&mut self, now: Now, pool: &Pool, executed: Sequence, accepted: Sequence) {
+        let needed = match self.sample {
+            Some(Sample::Request(hash, _)) if pool.get(&hash).is_some() => return,
+            Some(Sample::Request(_, since)) => Some(now.mono - since),
+            // Other batches must not end the backoff while a request is pending: the leader may be censoring it.
+            Some(Sample::Batch(..)) if !pool.is_empty() => None,
+            Some(Sample::Batch(sequence, _)) if executed < sequence => return,
+            // A request also travels to the leader and back, which can take as long as the voting.
+            Some(Sample::Batch(_, since)) => Some(TimeDelta((now.mono - since).0.saturating_mul(2))),
+            None => None,
+        };
+        if let Some(needed) = needed {
+            self.timeout.record(std::mem::take(&mut self.attempts), needed);
+        }
+        self.sample = match pool.waiting().next().zip(pool.oldest()) {
+            Some((bundle, arrived)) => Some(Sample::Request(bundle.hash(), arrived.max(self.entered_at))),
+            None => (accepted > executed).then_some(Sample::Batch(accepted, now.mono)),
+        };
+    }
+
+    /// Starts the request timer and returns its length.
+    pub fn arm(&mut self, now: Now, grows: bool) -> TimeDelta {
+        let timeout = self.request_timeout(grows);
+        self.request = Some(Timer { kind: TimerKind::Request, armed: now.mono, deadline: now.mono + timeout });
+        timeout
+    }
+
+    /// Pauses or resumes the request timer. It resumes with its remaining time: if each checkpoint restarted it, a
+    /// leader could starve one client forever.
+    pub fn set_paused(&mut self, now: Now, is_paused: bool) {
+        if is_paused {
+            self.paused_since.get_or_insert(now.mono);
+        } else if let Some(since) = self.paused_since.take()
+            && let Some(timer) = &mut self.request
+        {
+            let pause = now.mono - since.max(timer.armed);
+            timer.armed = timer.armed + pause;
+            timer.deadline = timer.deadline + pause;
+        }
+    }
+
+    /// The request timer, unless it is paused.
+    pub fn running(&self) -> Option<Timer> {
+        if self.paused_since.is_some() { None } else { self.request }
+    }
+
+    pub fn left_view(&mut self) {
+        self.request = None;
+        self.attempts = self.attempts.saturating_add(1);
+    }
+
+    pub fn entered_view(&mut self, now: Now) {
+        self.request = None;
+        self.sample = None;
+        self.entered_at = now.mono;
+    }
+
+    /// Schedules the next poll as early as the minimum interval allows. Called when a peer appears to be ahead.
+    pub fn poll_soon(&mut self, now: Now) {
+        let soon = self.polled_at.map_or(now.mono, |polled| now.mono.max(polled + self.polling.0));
+        self.poll_at = self.poll_at.min(soon);
+    }
+
+    /// Records a poll and schedules the next one.
+    pub fn polled(&mut self, now: Now, waits: bool) {
+        self.polled_at = Some(now.mono);
+        self.rounds += 1;
+        self.poll_at = now.mono + self.interval(waits);
+    }
+
+    /// Resets the backoff if the replica made progress, or started or stopped waiting. In that case, returns the time
+    /// of the next poll.
+    pub fn reset_polling(&mut self, now: Now, progressed: bool, waits: bool) -> Option<MonoTime> {
+        let changed = std::mem::replace(&mut self.was_waiting, waits) != waits;
+        let first_is_due = self.polled_at.is_none() && self.poll_at <= now.mono;
+        ((progressed || changed) && !first_is_due).then(|| {
+            self.rounds = 0;
+            now.mono + self.interval(waits)
+        })
+    }
+
+    fn interval(&self, waits: bool) -> TimeDelta {
+        if waits { backed_off(self.polling, (self.rounds / ROUNDS_PER_DOUBLING).min(16)) } else { self.polling.1 }
+    }
+
+    /// Schedules a wake-up for when log time must advance.
+    pub fn schedule_tick(&mut self, now: Now, due: Option<WallTime>) {
+        self.tick_at = due.filter(|due| *due > now.wall).map(|due| now.mono + (due - now.wall));
+    }
+
+    fn is_machine_lagging(&self, now: Now) -> bool {
+        self.applying_since.is_some_and(|since| now.mono - since >= MACHINE_LAG)
+    }
+
+    /// Whether an idle leader should advance log time, because its unapplied entries may have set an expiry. This
+    /// needs no wake-up: a backup that waits for the tick polls the leader.
+    pub fn may_miss_expiry<H: Default>(&self, now: Now, kernel: &Kernel<H>) -> bool {
+        let is_log_time_old = kernel.log_time.is_some_and(|time| time + MACHINE_LAG <= now.wall);
+        self.is_machine_lagging(now) && is_log_time_old && kernel.may_expiry_change()
+    }
+
+    /// Tracks the next expiry that log time has not reached. Without this, no timer would run in an idle cluster, and a
+    /// dead leader would keep every key alive.
+    ///
+    /// The expiry becomes overdue after a grace period, because the clock of an honest leader may be behind.
+    pub fn track_expiry<H: Default>(&mut self, now: Now, kernel: &Kernel<H>, tolerance: &Tolerance) {
+        let is_applying = kernel.applied < kernel.persist.durable().max(kernel.apply_requested);
+        self.applying_since = is_applying.then(|| self.applying_since.unwrap_or(now.mono));
+        self.overdue_expiry = None;
+        self.overdue_at = None;
+        if self.is_machine_lagging(now) {
+            // An unapplied entry may have postponed the expiry.
+            return;
+        }
+        let Some(expiry) = kernel.pending_expiry() else { return };
+        let grace_end = expiry + tolerance.clocks.min(clocks::TOLERANCE);
+        if grace_end <= now.wall {
+            self.overdue_expiry = Some(expiry);
+        } else {
+            self.overdue_at = Some(now.mono + (grace_end - now.wall));
+        }
+    }
+
+    /// The oldest request in `pool`, or else an overdue expiry. Executing a request advances log time too.
+    pub fn pending_work(&self, pool: &Pool) -> Option<PendingWork> {
+        // An arriving request must not restart the timer of an expiry that is still overdue.
+        if self.awaited.is_some() && self.awaited == self.overdue_expiry.map(PendingWork::Expiry) {
+            return self.awaited;
+        }
+        match pool.waiting().next() {
+            Some(bundle) => Some(PendingWork::Request(bundle.hash())),
+            None => self.overdue_expiry.map(PendingWork::Expiry),
+        }
+    }
+
+    pub fn next(&self) -> MonoTime {
+        let request = self.running().map(|timer| timer.deadline);
+        request.into_iter().chain(self.tick_at).chain(self.overdue_at).fold(self.poll_at, MonoTime::min)
+    }
+}
+
+fn backed_off((base, cap): (TimeDelta, TimeDelta), doublings: u64) -> TimeDelta {
+    TimeDelta(base.0.saturating_mul(1 << doublings).min(cap.0))
+}
+
+/// A per-peer rate limiter that stores the time of the last response to each voter.
+#[derive(Clone, Debug, Default)]
+pub struct RateLimiter(Vec<Option<MonoTime>>);
+
+impl RateLimiter {
+    /// Returns whether a response to the voter at `index` is allowed now, and if so records it.
+    pub fn allow(&mut self, index: usize, voters: usize, now: Now, pause: TimeDelta) -> bool {
+        self.0.resize(voters, None);
+        let Some(last) = self.0.get_mut(index) else { return false };
+        let may = last.is_none_or(|last| now.mono - last >= pause);
+        if may {
+            *last = Some(now.mono);
+        }
+        may
+    }
+}

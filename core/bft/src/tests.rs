@@ -1,0 +1,246 @@
+//! Tests of requests, batches, timestamps, replies and certificates.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use proptest::prelude::*;
+use quorumscope_base::crypto::{
+    Domain, Ed25519Ring, Ed25519Signer, Family, Hash256, Identity, Signature, Signer, Statement, Verifier,
+};
+use quorumscope_base::entry::{DurabilityClass, EntryKind, Proposal, Tags};
+use quorumscope_base::quorum::ByzantineQuorum;
+use quorumscope_base::types::{ClientId, LogIndex, NodeId, RequestNumber, Term, TimeDelta, WallTime};
+
+use super::{Batch, Bundle, Certificate, Reply, ReplyQuorum, Tolerance};
+
+const CLUSTER: u64 = 5;
+
+fn proposal(client: u64, number: u64, payload: &'static [u8]) -> Proposal {
+    let (client, number) = (ClientId(client), RequestNumber(number));
+    Proposal {
+        client,
+        number,
+        class: DurabilityClass::Critical,
+        tags: Tags::new(),
+        payload: Bytes::from_static(payload),
+    }
+}
+
+fn client(id: u64) -> Ed25519Signer {
+    Ed25519Signer::new(Identity::Client(ClientId(id)), [u8::try_from(id).unwrap_or(0); 32])
+}
+
+fn bundle(proposals: impl IntoIterator<Item = Proposal>) -> Bundle {
+    Bundle::signed(CLUSTER, proposals.into_iter().collect(), &client(1))
+}
+
+fn ring(identities: impl IntoIterator<Item = Ed25519Signer>) -> Ed25519Ring {
+    let mut ring = Ed25519Ring::default();
+    for signer in identities {
+        ring.register(signer.identity(), signer.public_key()).expect("a derived key is valid");
+    }
+    ring
+}
+
+#[test]
+fn bundle_signature_binds_client_and_cluster() {
+    let bundle = bundle([proposal(1, 1, b"a"), proposal(1, 2, b"b")]);
+    let ring = ring([client(1), client(2)]);
+    assert!(ring.verify(&[bundle.claim(CLUSTER)]).is_ok());
+    assert!(ring.verify(&[bundle.claim(CLUSTER + 1)]).is_err(), "another cluster");
+    let framed = Bundle::signed(CLUSTER, [proposal(2, 1, b"a")].into_iter().collect(), &client(1));
+    assert!(ring.verify(&[framed.claim(CLUSTER)]).is_err(), "one client impersonates another");
+}
+
+/// The receiver computes the hash, so a sender cannot attach the hash of other requests.
+#[test]
+fn bundle_round_trips_and_hash_covers_content() {
+    let sent = bundle([proposal(1, 1, b"a"), proposal(1, 2, b"b")]);
+    let bytes = postcard::to_allocvec(&sent).expect("a bundle encodes");
+    let arrived: Bundle = postcard::from_bytes(&bytes).expect("a bundle decodes");
+    assert_eq!(arrived, sent);
+    let others = [
+        bundle([proposal(1, 1, b"a"), proposal(1, 2, b"c")]),
+        bundle([proposal(1, 1, b"a"), proposal(1, 3, b"b")]),
+        bundle([proposal(1, 2, b"b"), proposal(1, 1, b"a")]),
+        bundle([proposal(1, 1, b"ab")]),
+    ];
+    assert!(others.iter().all(|other| other.hash() != sent.hash()));
+}
+
+#[test]
+fn bundle_requires_one_client_and_increasing_numbers() {
+    assert!(bundle([proposal(1, 1, b"a"), proposal(1, 5, b"b")]).is_well_formed());
+    for wrong in [
+        bundle([]),
+        bundle([proposal(0, 1, b"a")]),
+        bundle([proposal(1, 1, b"a"), proposal(2, 2, b"b")]),
+        bundle([proposal(1, 2, b"a"), proposal(1, 2, b"b")]),
+        bundle([proposal(1, 2, b"a"), proposal(1, 1, b"b")]),
+    ] {
+        assert!(!wrong.is_well_formed(), "{wrong:?}");
+    }
+}
+
+#[test]
+fn batch_expands_to_commands_tick_or_nothing() {
+    let two = Arc::new(bundle([proposal(1, 1, b"a"), proposal(1, 2, b"b")]));
+    let batch = Batch::new(Some(WallTime(9)), vec![two, Arc::new(bundle([proposal(1, 3, b"c")]))]);
+    let entries = batch.entries(LogIndex(4), Term(2));
+    let told: Vec<_> = entries.iter().map(|entry| (entry.index.0, entry.number.0, entry.log_time.0)).collect();
+    assert_eq!((batch.len(), told), (3, vec![(5, 1, 9), (6, 2, 9), (7, 3, 9)]));
+    let tick = Batch::new(Some(WallTime(9)), Vec::new()).entries(LogIndex(4), Term(2));
+    assert_eq!(tick.iter().map(|entry| (entry.index.0, entry.kind)).collect::<Vec<_>>(), [(5, EntryKind::Tick)]);
+    assert!(Batch::null().is_null() && Batch::null().entries(LogIndex(4), Term(2)).is_empty());
+}
+
+#[test]
+fn batch_hash_covers_requests_order_and_time() {
+    let one = || Arc::new(bundle([proposal(1, 1, b"a")]));
+    let two = || Arc::new(bundle([proposal(1, 2, b"b")]));
+    let batches = [
+        Batch::null(),
+        Batch::new(Some(WallTime(0)), Vec::new()),
+        Batch::new(Some(WallTime(1)), Vec::new()),
+        Batch::new(Some(WallTime(1)), vec![one(), two()]),
+        Batch::new(Some(WallTime(1)), vec![two(), one()]),
+        Batch::new(Some(WallTime(2)), vec![one(), two()]),
+        Batch::new(Some(WallTime(1)), vec![one()]),
+    ];
+    let mut hashes: Vec<Hash256> = batches.iter().map(Batch::hash).collect();
+    hashes.sort();
+    hashes.dedup();
+    assert_eq!(hashes.len(), batches.len());
+    assert!(!Batch::new(None, vec![one()]).is_well_formed(), "a batch without a timestamp");
+}
+
+const TOLERANCE: Tolerance = Tolerance { clocks: TimeDelta(100), jump: TimeDelta(1_000) };
+
+#[test]
+fn timestamp_must_be_near_clock_and_monotonic() {
+    let believes = |clock, previous, stamp| {
+        TOLERANCE.accepts(WallTime(clock), TimeDelta(0), Some(WallTime(previous)), WallTime(stamp))
+    };
+    assert!(believes(5_000, 4_950, 5_100) && believes(5_000, 4_950, 4_950));
+    assert!(!believes(5_000, 4_950, 5_101) && !believes(5_000, 4_950, 4_949) && !believes(5_000, 4_000, 4_899));
+}
+
+#[test]
+fn log_time_waits_if_ahead_and_jumps_if_behind() {
+    let believes = |clock, previous, stamp| {
+        TOLERANCE.accepts(WallTime(clock), TimeDelta(0), Some(WallTime(previous)), WallTime(stamp))
+    };
+    assert!(believes(5_000, 5_101, 5_101) && !believes(5_000, 5_101, 5_102));
+    assert!(believes(5_000, 3_000, 4_000) && believes(5_000, 3_000, 4_950) && !believes(5_000, 3_000, 3_999));
+    assert_eq!(TOLERANCE.stamp(WallTime(5_000), WallTime(3_000)), WallTime(5_000));
+}
+
+#[test]
+fn timeout_extends_tolerance_only_into_the_past() {
+    for previous in [None, Some(WallTime(1_000))] {
+        let believes = |stamp| TOLERANCE.accepts(WallTime(5_000), TimeDelta(500), previous, WallTime(stamp));
+        assert_eq!([4_399, 4_400, 5_100, 5_101].map(believes), [false, true, true, false]);
+    }
+}
+
+proptest! {
+    #![proptest_config(quorumscope_base::property_config!(256))]
+
+    #[test]
+    fn honest_node_accepts_its_own_timestamp(clock in 10_000u64..20_000, previous in 0u64..30_000) {
+        let stamp = TOLERANCE.stamp(WallTime(clock), WallTime(previous));
+        prop_assert!(TOLERANCE.accepts(WallTime(clock), TimeDelta(0), Some(WallTime(previous)), stamp));
+    }
+
+    /// If clocks are within Δ of each other, honest nodes accept each other's timestamps. Log time is more than Δ old,
+    /// because near that edge one of two clocks may see it as ahead and the other not yet.
+    #[test]
+    fn honest_nodes_accept_each_others_timestamps(clock in 10_000u64..20_000, off in 0u64..=100, age in 101u64..3_000) {
+        let previous = WallTime(clock - age);
+        let stamp = TOLERANCE.stamp(WallTime(clock), previous);
+        for other in [clock - off, clock + off] {
+            prop_assert!(TOLERANCE.accepts(WallTime(other), TimeDelta(0), Some(previous), stamp));
+        }
+    }
+
+    /// Log time never decreases and never advances more than Δ beyond the clock.
+    #[test]
+    fn timestamps_out_of_bounds_are_rejected(
+        clock in 10_000u64..12_000, previous in 10_000u64..12_000, excess in 1u64..2_000, timeout in 0u64..4_000,
+    ) {
+        let latest = previous.max(clock + TOLERANCE.clocks.0);
+        for stamp in [previous - excess, previous - 1, latest + 1, latest + excess].map(WallTime) {
+            prop_assert!(!TOLERANCE.accepts(WallTime(clock), TimeDelta(timeout), Some(WallTime(previous)), stamp));
+        }
+    }
+}
+
+fn reply(by: u32, index: u64, result: &'static [u8]) -> Reply {
+    Reply {
+        by: NodeId(by),
+        view: Term(3),
+        client: ClientId(1),
+        number: RequestNumber(1),
+        index: LogIndex(index),
+        batch: Hash256::ZERO,
+        result: Bytes::from_static(result),
+        signature: Signature([0; 64]),
+    }
+}
+
+/// PBFT §4.1: the client waits for f+1 replies with valid signatures from different replicas and the same result.
+#[test]
+fn client_requires_matching_replies_from_distinct_replicas() {
+    let mut replies = ReplyQuorum::default();
+    assert_eq!(replies.add(reply(1, 4, b"x"), 2), None);
+    assert_eq!(replies.add(reply(1, 4, b"x"), 2), None, "the same replica again");
+    assert_eq!(replies.add(reply(2, 4, b"y"), 2), None, "another result");
+    assert_eq!(replies.add(reply(3, 5, b"x"), 2), None, "another sequence number");
+    assert_eq!(replies.add(reply(4, 4, b"x"), 2).map(|told| told.result.clone()), Some(Bytes::from_static(b"x")));
+}
+
+#[test]
+fn reply_signature_covers_all_fields() {
+    let replica = Ed25519Signer::new(Identity::Node(NodeId(1)), [7; 32]);
+    let ring = ring([Ed25519Signer::new(Identity::Node(NodeId(1)), [7; 32])]);
+    let signed = reply(1, 4, b"x").signed(CLUSTER, &replica);
+    assert!(ring.verify(&[signed.claim(CLUSTER)]).is_ok());
+    for changed in [
+        Reply { view: Term(4), ..signed.clone() },
+        Reply { client: ClientId(2), ..signed.clone() },
+        Reply { number: RequestNumber(2), ..signed.clone() },
+        Reply { index: LogIndex(5), ..signed.clone() },
+        Reply { batch: Hash256::of(b"other"), ..signed.clone() },
+        Reply { result: Bytes::from_static(b"y"), ..signed.clone() },
+    ] {
+        assert!(ring.verify(&[changed.claim(CLUSTER)]).is_err(), "{changed:?}");
+    }
+    assert!(ring.verify(&[signed.claim(CLUSTER + 1)]).is_err(), "another cluster");
+}
+
+fn signatures(voters: &[u32]) -> impl Iterator<Item = (NodeId, Signature)> {
+    voters.iter().map(|voter| (NodeId(*voter), Signature([0; 64])))
+}
+
+/// A duplicate signer counts only once.
+#[test]
+fn certificate_ignores_duplicates_and_non_members() {
+    let quorum = ByzantineQuorum::of(&[1, 2, 3, 4].map(NodeId), false);
+    assert!(Certificate::of(signatures(&[4, 2, 2, 1]), 3).is_quorum(&quorum));
+    assert!(!Certificate::of(signatures(&[2, 2, 1]), 3).is_quorum(&quorum), "two voters");
+    assert!(!Certificate::of(signatures(&[1, 2, 9]), 3).is_quorum(&quorum), "a non-member");
+    let parts: Vec<(NodeId, Signature)> = signatures(&[1, 2, 2]).collect();
+    let doubled: Certificate = postcard::from_bytes(&postcard::to_allocvec(&parts).expect("written")).expect("read");
+    assert!(!doubled.is_quorum(&quorum), "a certificate with a duplicate signer");
+}
+
+#[test]
+fn certificate_yields_one_signature_check_per_voter() {
+    let domain = Domain { cluster: CLUSTER, configuration: 0, instance: 0, family: Family::Pbft };
+    let mut claims = Vec::new();
+    let statement = |voter: NodeId| Statement::new(&domain, 9).number(u64::from(voter.0));
+    Certificate::of(signatures(&[3, 1, 2]), 3).claims(statement, &mut claims);
+    let told: Vec<_> = claims.iter().map(|claim| (claim.by, claim.statement.clone())).collect();
+    let expected = [1, 2, 3].map(|id| (Identity::Node(NodeId(id)), statement(NodeId(id))));
+    assert_eq!(told, expected);
+}

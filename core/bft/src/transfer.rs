@@ -1,0 +1,304 @@
+//! State transfer (PBFT §5.3.2).
+//!
+//! A replica with a checkpoint certificate changes its own [state tree](quorumscope_base::tree) into the certified one. It
+//! requests only the parts whose hashes differ, from all peers in parallel, and verifies each response by itself. A
+//! Byzantine peer can therefore delay a few responses and nothing else. `sources` decides which peer gets a request,
+//! and when the request times out.
+//!
+//! A peer keeps a checkpoint while it is being fetched, so a transfer normally ends at the checkpoint that it started
+//! with. If the peers no longer serve that one, the transfer continues with a newer one and keeps all verified items.
+//!
+//! The caller supplies the local tree, sends the requests and installs the result.
+
+mod sources;
+#[cfg(test)]
+mod tests;
+#[allow(missing_docs, reason = "exported only as part of `internal`")]
+pub(crate) mod types;
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+use sources::Sources;
+pub(crate) use types::{ChunkOutcome, Target, TransferSettings};
+
+use quorumscope_base::crypto::Hash256;
+use quorumscope_base::internal::sync::{self, Part, TreeSync};
+use quorumscope_base::protocol::TransferProgress;
+use quorumscope_base::tree::StateTree;
+use quorumscope_base::types::{MonoTime, NodeId};
+
+/// The number of finished jobs, and of attempts per job, that are remembered. A late response still measures its
+/// sender's latency, which is how the timeout adapts to a slow link.
+const MAX_REMEMBERED: usize = 16;
+
+/// A request for parts of a checkpoint's state tree.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct FetchChunk {
+    /// The tree's root hash.
+    pub snapshot: Hash256,
+    /// A number that the response repeats.
+    pub request: u64,
+    /// The encoded positions of the parts in the tree.
+    #[serde(with = "quorumscope_base::readable")]
+    pub parts: Bytes,
+}
+
+/// The response to `FetchChunk`.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct Chunk {
+    /// The tree's root hash.
+    pub snapshot: Hash256,
+    /// The number of the request.
+    pub request: u64,
+    /// The hashes below each requested subtree, and the content of each requested item. Empty if the sender does not
+    /// have this tree.
+    #[serde(with = "quorumscope_base::readable")]
+    pub data: Bytes,
+}
+
+impl FetchChunk {
+    /// The number of requested subtrees and items.
+    #[must_use]
+    pub fn part_count(&self) -> usize {
+        sync::requested_parts(&self.parts)
+    }
+
+    /// Returns the response from `tree`. It exceeds `chunk_bytes` by one part at most. It is empty if the request is
+    /// malformed, too large, or for another tree.
+    #[must_use]
+    pub fn respond(&self, tree: Option<&StateTree>, chunk_bytes: u32) -> Chunk {
+        let tree = tree.filter(|tree| tree.root() == self.snapshot);
+        let data = tree.and_then(|tree| tree.describe(&self.parts, chunk_bytes)).unwrap_or_default();
+        Chunk { snapshot: self.snapshot, request: self.request, data: data.into() }
+    }
+}
+
+/// The parts that fit in one response. The first valid response to any attempt finishes the job.
+#[derive(Clone, Debug)]
+struct Job {
+    root: Hash256,
+    parts: Vec<Part>,
+    attempts: Vec<Attempt>,
+    is_finished: bool,
+}
+
+/// A request that has no response yet.
+#[derive(Clone, Copy, Debug)]
+struct Attempt {
+    request: u64,
+    source: NodeId,
+    sent: MonoTime,
+    /// `None` once the request has timed out.
+    deadline: Option<MonoTime>,
+}
+
+impl Job {
+    fn in_flight(&self) -> impl Iterator<Item = &Attempt> {
+        self.attempts.iter().filter(|attempt| attempt.deadline.is_some())
+    }
+
+    fn needs_source(&self) -> bool {
+        !self.is_finished && self.in_flight().next().is_none()
+    }
+}
+
+/// An incoming state transfer.
+#[derive(Clone, Debug)]
+pub(crate) struct SnapshotTransfer {
+    settings: TransferSettings,
+    target: Target,
+    /// The newest checkpoint after `target`.
+    newer: Option<Target>,
+    /// `None` until the local tree has arrived.
+    sync: Option<TreeSync>,
+    /// Whether the walk to `target` has started.
+    is_walking: bool,
+    jobs: Vec<Job>,
+    sources: Sources,
+    last_request: u64,
+    received: u64,
+    deadline: Option<MonoTime>,
+}
+
+impl SnapshotTransfer {
+    /// Creates a transfer that waits for [`Self::set_local_tree`].
+    pub(crate) fn new(settings: TransferSettings, target: Target) -> Self {
+        let sources = Sources::new(settings.retry);
+        Self {
+            settings,
+            target,
+            newer: None,
+            sync: None,
+            is_walking: false,
+            jobs: Vec::new(),
+            sources,
+            last_request: 0,
+            received: 0,
+            deadline: None,
+        }
+    }
+
+    /// The checkpoint that is being fetched.
+    pub(crate) fn target(&self) -> &Target {
+        &self.target
+    }
+
+    /// The newest checkpoint that the transfer knows.
+    pub(crate) fn newest(&self) -> &Target {
+        self.newer.as_ref().unwrap_or(&self.target)
+    }
+
+    /// Records a checkpoint that is newer than [`Self::newest`].
+    pub(crate) fn set_newer(&mut self, newer: Target) {
+        self.newer = Some(newer);
+    }
+
+    pub(crate) fn lacks_local_tree(&self) -> bool {
+        self.sync.is_none()
+    }
+
+    /// Sets the tree to start from, unless there is one. Any tree is correct, but a similar one saves work.
+    pub(crate) fn set_local_tree(&mut self, tree: StateTree) {
+        self.sync.get_or_insert_with(|| TreeSync::new(tree));
+    }
+
+    /// The total size of the responses that were used, in bytes.
+    pub(crate) fn received(&self) -> u64 {
+        self.received
+    }
+
+    /// How much of the target's state the replica is known to have.
+    pub(crate) fn progress(&self) -> TransferProgress {
+        let checkpoint = &self.target.proof.checkpoint;
+        let offset = self.sync.as_ref().map_or(0, |sync| sync.verified_bytes);
+        TransferProgress { index: checkpoint.index, offset, total: checkpoint.bytes }
+    }
+
+    /// When [`Self::poll`] must be called at the latest.
+    pub(crate) fn deadline(&self) -> Option<MonoTime> {
+        self.deadline
+    }
+
+    /// The target's tree, once it is complete.
+    pub(crate) fn finished(&self) -> Option<&StateTree> {
+        let tree = &self.sync.as_ref().filter(|_| self.is_walk_over())?.tree;
+        (!self.settings.verifies || tree.root() == self.target.proof.checkpoint.snapshot).then_some(tree)
+    }
+
+    fn is_walk_over(&self) -> bool {
+        self.is_walking && !self.has_parts() && self.jobs.iter().all(|job| job.is_finished)
+    }
+
+    fn has_parts(&self) -> bool {
+        self.sync.as_ref().is_some_and(TreeSync::has_parts)
+    }
+
+    /// Handles timeouts, and returns the requests to send. Call it after every input.
+    pub(crate) fn poll(&mut self, now: MonoTime) -> Vec<(NodeId, FetchChunk)> {
+        let mut requests = Vec::new();
+        if self.lacks_local_tree() || self.finished().is_some() {
+            return requests;
+        }
+        self.expire(now);
+        if !self.is_walking || self.is_walk_over() || self.newer.is_some() && self.sources.are_exhausted() {
+            self.start_walk(now, &mut requests);
+        }
+        while let Some(source) = self.sources.choose(now, &|source| self.in_flight(source))
+            && let Some(job) = self.jobs.iter().position(Job::needs_source).or_else(|| self.add_job())
+        {
+            requests.push(self.send(now, job, source));
+        }
+        let has_work = self.has_parts() || self.jobs.iter().any(Job::needs_source);
+        let timeouts = self.jobs.iter().flat_map(|job| &job.attempts).filter_map(|attempt| attempt.deadline);
+        self.deadline = timeouts.chain(self.sources.next_resume(now).filter(|_| has_work)).min();
+        requests
+    }
+
+    /// Starts from the root of the newest checkpoint. All peers get the first request, which makes them keep the
+    /// checkpoint and measures their latency.
+    fn start_walk(&mut self, now: MonoTime, requests: &mut Vec<(NodeId, FetchChunk)>) {
+        if let Some(newer) = self.newer.take() {
+            self.target = newer;
+        }
+        for job in &mut self.jobs {
+            job.is_finished = true;
+        }
+        self.is_walking = true;
+        self.sources.reset(&self.target.sources);
+        if let Some(sync) = &mut self.sync {
+            sync.start(self.target.proof.checkpoint.snapshot);
+        }
+        if let Some(job) = self.add_job() {
+            for source in self.target.sources.clone() {
+                requests.push(self.send(now, job, source));
+            }
+        }
+    }
+
+    fn expire(&mut self, now: MonoTime) {
+        for attempt in self.jobs.iter_mut().flat_map(|job| &mut job.attempts) {
+            if attempt.deadline.take_if(|deadline| *deadline <= now).is_some() {
+                self.sources.on_timeout(now, attempt.source, now - attempt.sent);
+            }
+        }
+        self.jobs.retain(|job| !job.is_finished || !job.attempts.is_empty());
+        let is_over = |job: &Job| job.is_finished && job.in_flight().next().is_none();
+        let mut excess = self.jobs.iter().filter(|job| is_over(job)).count().saturating_sub(MAX_REMEMBERED);
+        self.jobs.retain(|job| {
+            let is_forgotten = excess > 0 && is_over(job);
+            excess -= usize::from(is_forgotten);
+            !is_forgotten
+        });
+    }
+
+    fn in_flight(&self, source: NodeId) -> usize {
+        self.jobs.iter().flat_map(Job::in_flight).filter(|attempt| attempt.source == source).count()
+    }
+
+    /// Makes a job of the next differing parts, and returns its position.
+    fn add_job(&mut self) -> Option<usize> {
+        let parts = self.sync.as_mut().filter(|sync| sync.has_parts())?.take_parts(self.settings.chunk_bytes);
+        let root = self.target.proof.checkpoint.snapshot;
+        self.jobs.push(Job { root, parts, attempts: Vec::new(), is_finished: false });
+        Some(self.jobs.len() - 1)
+    }
+
+    fn send(&mut self, now: MonoTime, job: usize, source: NodeId) -> (NodeId, FetchChunk) {
+        // The time makes the number differ from those of earlier transfers, whose responses may still arrive.
+        self.last_request = self.last_request.saturating_add(1).max(now.0);
+        let (request, job) = (self.last_request, &mut self.jobs[job]);
+        let timeout = self.sources.timeout(job.parts.iter().map(|part| part.bytes).sum());
+        if job.attempts.len() >= MAX_REMEMBERED && job.needs_source() {
+            job.attempts.remove(0);
+        }
+        job.attempts.push(Attempt { request, source, sent: now, deadline: Some(now + timeout) });
+        (source, FetchChunk { snapshot: job.root, request, parts: sync::request(&job.parts).into() })
+    }
+
+    /// Handles a chunk received from `from`.
+    pub(crate) fn on_chunk(&mut self, now: MonoTime, from: NodeId, chunk: &Chunk) -> ChunkOutcome {
+        let is_answered = |attempt: &Attempt| (attempt.request, attempt.source) == (chunk.request, from);
+        let mut jobs = self.jobs.iter_mut().filter(|job| job.root == chunk.snapshot);
+        let found = jobs.find_map(|job| Some((job.attempts.iter().position(is_answered)?, job)));
+        let (Some((attempt, job)), Some(sync)) = (found, &mut self.sync) else { return ChunkOutcome::Ignored };
+        let latency = now - job.attempts.remove(attempt).sent;
+        if chunk.data.is_empty() {
+            if job.root == self.target.proof.checkpoint.snapshot {
+                self.sources.on_missing(now, from);
+            }
+            return ChunkOutcome::Accepted;
+        }
+        let Some(descriptions) = sync::read_response(&job.parts, &chunk.data, self.settings.verifies) else {
+            self.sources.on_forged(now, from);
+            return ChunkOutcome::Forged;
+        };
+        self.sources.on_response(from, latency);
+        if !core::mem::replace(&mut job.is_finished, true) {
+            self.received += chunk.data.len() as u64;
+            for description in descriptions {
+                sync.apply(description);
+            }
+        }
+        ChunkOutcome::Accepted
+    }
+}

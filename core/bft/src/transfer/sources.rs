@@ -1,0 +1,136 @@
+//! The choice of a peer for each request of a state transfer, and the request's timeout.
+//!
+//! The fastest peer gets requests until its window is full, then the next one. A peer that fails to respond, lacks the
+//! state or forges it gets a pause, and afterwards one request at a time until it has responded.
+
+use quorumscope_base::types::{MonoTime, NodeId, TimeDelta};
+use quorumscope_base::{quorum, small_sort};
+
+/// The maximum number of requests in flight to one peer.
+const WINDOW: usize = 4;
+
+/// A request times out after this multiple of the usual latency.
+const TIMEOUT_FACTOR: u64 = 4;
+
+/// The timeout also allows for the response to arrive at this many bytes per microsecond (MB/s).
+const SLOW_RATE: u64 = 4;
+
+/// A peer's pause doubles with each consecutive failure, up to this many times.
+const MAX_DOUBLINGS: u32 = 3;
+
+/// Ranks a peer behind all that have responded correctly, in microseconds.
+const LAST_RANK: u64 = 1 << 40;
+
+#[derive(Clone, Copy, Debug, Default)]
+struct Source {
+    node: NodeId,
+    /// The latency of the last valid response.
+    latency: Option<TimeDelta>,
+    /// Microseconds that are added to the latency for ranking. Decays with each valid response, so one quick response
+    /// does not make a peer the first choice again.
+    penalty: u64,
+    /// The number of consecutive failures.
+    failures: u32,
+    paused_until: MonoTime,
+    /// Whether the peer has responded that it lacks the checkpoint.
+    lacks_state: bool,
+}
+
+/// The peers of one transfer.
+#[derive(Clone, Debug)]
+pub(super) struct Sources {
+    /// The shortest timeout and the shortest pause.
+    retry: TimeDelta,
+    list: Vec<Source>,
+}
+
+impl Sources {
+    pub(super) fn new(retry: TimeDelta) -> Self {
+        Self { retry, list: Vec::new() }
+    }
+
+    /// Sets the peers for another checkpoint. Keeps their ranks, and forgets their failures.
+    pub(super) fn reset(&mut self, nodes: &[NodeId]) {
+        let fresh = |node: &NodeId| {
+            let known = self.list.iter().find(|source| source.node == *node).copied().unwrap_or_default();
+            Source { node: *node, latency: known.latency, penalty: known.penalty, ..Source::default() }
+        };
+        self.list = nodes.iter().map(fresh).collect();
+    }
+
+    /// The best peer that can take another request.
+    pub(super) fn choose(&self, now: MonoTime, in_flight: &dyn Fn(NodeId) -> usize) -> Option<NodeId> {
+        let is_free = |source: &&Source| {
+            let window = if source.failures == 0 && source.latency.is_some() { WINDOW } else { 1 };
+            source.paused_until <= now && in_flight(source.node) < window
+        };
+        let rank = |source: &&Source| source.latency.map_or(LAST_RANK, |it| it.0).saturating_add(source.penalty);
+        self.list.iter().filter(is_free).min_by_key(rank).map(|source| source.node)
+    }
+
+    /// The timeout for a response of `bytes`. The usual latency is that of the (f+1)-th fastest peer, so f Byzantine
+    /// peers can neither shorten the timeout nor stretch it. If at most 2f peers have responded, the f slowest are still
+    /// left out: a timeout that is too short only repeats requests, because late responses are used.
+    pub(super) fn timeout(&self, bytes: u64) -> TimeDelta {
+        let mut latencies: Vec<u64> = self.list.iter().filter_map(|source| Some(source.latency?.0)).collect();
+        small_sort::sort(&mut latencies, |a, b| a < b);
+        let position = self.faulty().min(latencies.len().saturating_sub(self.faulty() + 1));
+        let usual = latencies.get(position).copied().unwrap_or(0);
+        TimeDelta(usual.saturating_mul(TIMEOUT_FACTOR).max(self.retry.0).saturating_add(bytes / SLOW_RATE))
+    }
+
+    /// The next end of a pause.
+    pub(super) fn next_resume(&self, now: MonoTime) -> Option<MonoTime> {
+        self.list.iter().map(|source| source.paused_until).filter(|until| *until > now).min()
+    }
+
+    /// Whether the checkpoint should be given up for a newer one: more than f peers lack it or keep failing, and one
+    /// of them lacks it. f Byzantine peers alone cannot make a transfer start over. Neither can timeouts alone: on a
+    /// slow link, each restart would discard the responses in flight.
+    pub(super) fn are_exhausted(&self) -> bool {
+        let gone = self.list.iter().filter(|source| source.lacks_state || source.failures > MAX_DOUBLINGS).count();
+        gone > self.faulty() && self.list.iter().any(|source| source.lacks_state)
+    }
+
+    /// The number of peers that may be Byzantine.
+    fn faulty(&self) -> usize {
+        quorum::max_faulty(self.list.len() as u32 + 1) as usize
+    }
+
+    pub(super) fn on_response(&mut self, node: NodeId, latency: TimeDelta) {
+        if let Some(source) = self.get_mut(node) {
+            let penalty = source.penalty - source.penalty / 4;
+            *source = Source { node, latency: Some(latency), penalty, ..Source::default() };
+        }
+    }
+
+    pub(super) fn on_timeout(&mut self, now: MonoTime, node: NodeId, waited: TimeDelta) {
+        self.on_failure(now, node, waited.0);
+    }
+
+    pub(super) fn on_forged(&mut self, now: MonoTime, node: NodeId) {
+        self.on_failure(now, node, LAST_RANK);
+    }
+
+    pub(super) fn on_missing(&mut self, now: MonoTime, node: NodeId) {
+        self.on_failure(now, node, self.retry.0);
+        if let Some(source) = self.get_mut(node) {
+            source.lacks_state = true;
+        }
+    }
+
+    /// The failures of requests that were in flight together cause one pause.
+    fn on_failure(&mut self, now: MonoTime, node: NodeId, penalty: u64) {
+        let retry = self.retry;
+        let Some(source) = self.get_mut(node) else { return };
+        source.penalty = source.penalty.saturating_add(penalty);
+        if source.paused_until <= now {
+            source.paused_until = now + TimeDelta(retry.0.saturating_mul(1 << source.failures.min(MAX_DOUBLINGS)));
+            source.failures = source.failures.saturating_add(1);
+        }
+    }
+
+    fn get_mut(&mut self, node: NodeId) -> Option<&mut Source> {
+        self.list.iter_mut().find(|source| source.node == node)
+    }
+}

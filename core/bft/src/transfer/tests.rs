@@ -1,0 +1,233 @@
+//! Tests of one transfer from three scripted peers, in virtual time.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use quorumscope_base::membership::Membership;
+use quorumscope_base::snapshot::{Snapshot, SnapshotMeta};
+use quorumscope_base::tree::TreeItem;
+use quorumscope_base::types::{LogIndex, Sequence, Term, TimeDelta, WallTime};
+
+use super::*;
+use crate::kernel::{CheckpointSettings, Snapshots};
+use crate::{Certificate, Checkpoint, StableCheckpoint};
+
+const SETTINGS: TransferSettings =
+    TransferSettings { chunk_bytes: 2_000, retry: TimeDelta::from_millis(100), verifies: true };
+
+/// The round-trip time of an honest peer, in milliseconds.
+const NEAR: u64 = 10;
+
+fn state(version: u8) -> StateTree {
+    let mut tree = StateTree::default();
+    for key in 0..500u16 {
+        tree.insert(TreeItem::new(&key.to_le_bytes(), &[], vec![if key == 0 { version } else { 0 }; 200].into()));
+    }
+    tree
+}
+
+fn members() -> Membership {
+    Membership::of((1..=4).map(NodeId).collect())
+}
+
+fn target(sequence: u64, tree: &StateTree) -> Target {
+    let (index, term, log_time, digest) = (LogIndex(sequence), Term(1), WallTime(5), tree.digest());
+    let meta = SnapshotMeta { index, term, log_time, membership: members(), digest, subscription: None };
+    let checkpoint = Checkpoint::of(Sequence(sequence), &Snapshot { meta, data: tree.clone().into() });
+    let proof = Arc::new(StableCheckpoint { checkpoint, certificate: Certificate::default() });
+    Target { proof, chain: Hash256::ZERO, sources: (1..=3).map(NodeId).collect() }
+}
+
+fn honest(fetch: &FetchChunk, tree: &StateTree) -> Chunk {
+    fetch.respond(Some(tree), SETTINGS.chunk_bytes)
+}
+
+/// What a finished transfer took.
+struct Run {
+    root: Hash256,
+    millis: u64,
+    /// The total size of the responses that arrived.
+    bytes: usize,
+    forgers: Vec<NodeId>,
+}
+
+/// Fetches `state(1)` from nothing. Once requests are under way, `state(2)` is always newer. `peer` is called with the
+/// peer's number, and returns the response and its delay in milliseconds, or `None` to lose it.
+fn run(mut peer: impl FnMut(u32, &FetchChunk) -> Option<(Chunk, u64)>) -> Run {
+    let mut transfer = SnapshotTransfer::new(SETTINGS, target(1, &state(1)));
+    transfer.set_local_tree(StateTree::default());
+    let (mut now, mut bytes, mut forgers, mut arrivals) = (MonoTime(1), 0, Vec::new(), BTreeMap::new());
+    let newer = target(2, &state(2));
+    loop {
+        for (to, fetch) in transfer.poll(now) {
+            if let Some((chunk, delay)) = peer(to.0, &fetch) {
+                arrivals.insert((now + TimeDelta::from_millis(delay), fetch.request), (to, chunk));
+            }
+        }
+        if let Some(tree) = transfer.finished() {
+            assert_eq!(transfer.progress().offset, transfer.progress().total);
+            return Run {
+                root: tree.root(),
+                millis: now.0 / 1_000,
+                bytes,
+                forgers: quorumscope_base::small_sort::distinct(forgers),
+            };
+        }
+        transfer.set_newer(newer.clone());
+        let deadline = transfer.deadline().filter(|deadline| *deadline > now).expect("an unfinished transfer waits");
+        now = deadline;
+        assert!(now < MonoTime(600_000_000), "the transfer makes no progress");
+        if let Some(arrival) = arrivals.first_entry().filter(|arrival| arrival.key().0 <= deadline) {
+            now = arrival.key().0;
+            let (from, chunk) = arrival.remove();
+            bytes += chunk.data.len();
+            forgers.extend((transfer.on_chunk(now, from, &chunk) == ChunkOutcome::Forged).then_some(from));
+        }
+    }
+}
+
+/// A run in which the first peer is the nearest, and responds as `first` says.
+fn run_against(mut first: impl FnMut(Chunk) -> Option<(Chunk, u64)>) -> Run {
+    let tree = state(1);
+    let run = run(|peer, fetch| match peer {
+        1 => first(honest(fetch, &tree)),
+        _ => Some((honest(fetch, &tree), NEAR)),
+    });
+    assert_eq!(run.root, tree.root(), "one peer cannot make the transfer change its checkpoint");
+    run
+}
+
+/// The bound on a transfer that one peer disturbs: that of two honest peers, and three timeouts.
+fn bound_millis() -> u64 {
+    run_against(|_| None).millis + 300
+}
+
+#[test]
+fn requests_are_pipelined_over_all_peers() {
+    let run = run_against(|chunk| Some((chunk, NEAR)));
+    let chunks = state(1).bytes() / u64::from(SETTINGS.chunk_bytes);
+    assert!(run.millis < chunks * NEAR / 2, "{} ms", run.millis);
+}
+
+#[test]
+fn chunked_transfer_resumes_from_another_source() {
+    let mut responses = 0..20;
+    let run = run_against(|chunk| responses.next().map(|_| (chunk, 1)));
+    assert!(run.millis < bound_millis(), "{} ms", run.millis);
+    assert!((run.bytes as u64) < state(1).bytes() * 3 / 2, "{} bytes", run.bytes);
+}
+
+#[test]
+fn forged_chunks_are_discarded_and_retry_succeeds() {
+    let mut responses = 0..;
+    let run = run_against(|chunk| {
+        let mut data = chunk.data.to_vec();
+        *data.last_mut()? ^= u8::from(responses.next()? > 20);
+        Some((Chunk { data: data.into(), ..chunk }, 1))
+    });
+    assert_eq!(run.forgers, [NodeId(1)]);
+    assert!(run.millis < bound_millis(), "{} ms", run.millis);
+}
+
+/// The peer earns the first rank, and then responds just before the timeout, or ever more slowly.
+#[test]
+fn slow_source_is_left() {
+    for growth in [0, 30] {
+        let mut delays = [1, 1].into_iter().chain((0..).map(|step| 95 + step * growth));
+        let run = run_against(|chunk| Some((chunk, delays.next()?)));
+        assert!(run.millis < bound_millis(), "{} ms", run.millis);
+    }
+}
+
+#[test]
+fn peer_that_denies_the_state_causes_no_restart() {
+    let run = run_against(|chunk| Some((Chunk { data: Bytes::new(), ..chunk }, 1)));
+    assert!(run.millis < bound_millis(), "{} ms", run.millis);
+}
+
+#[test]
+fn timeout_adapts_to_slow_links() {
+    let trees = [state(1), state(2)];
+    let run = run(|_, fetch| Some((honest(fetch, trees.iter().find(|tree| tree.root() == fetch.snapshot)?), 3_000)));
+    assert!((run.bytes as u64) < state(1).bytes() * 3 / 2, "{} bytes", run.bytes);
+}
+
+/// Under load there is always a newer checkpoint, and each restart would discard the responses in flight.
+#[test]
+fn late_responses_cause_no_restart() {
+    let trees = [state(1), state(2)];
+    let run = run(|_, fetch| {
+        let chunk = honest(fetch, trees.iter().find(|tree| tree.root() == fetch.snapshot)?);
+        let delay = NEAR + chunk.data.len() as u64;
+        Some((chunk, delay))
+    });
+    assert_eq!(run.root, trees[0].root());
+}
+
+#[test]
+fn slow_peer_cannot_stretch_timeout_if_another_is_silent() {
+    let mut sources = Sources::new(SETTINGS.retry);
+    sources.reset(&[1, 2, 3].map(NodeId));
+    sources.on_response(NodeId(1), TimeDelta::from_millis(NEAR));
+    sources.on_response(NodeId(2), TimeDelta::from_secs(60));
+    assert_eq!(sources.timeout(0), SETTINGS.retry);
+}
+
+/// A replica with 10 MB of state has missed 400 writes of 1 kB.
+#[test]
+fn missed_writes_cost_at_most_three_megabytes() {
+    let item = |key: u16, version| TreeItem::new(&key.to_le_bytes(), &[], vec![version; 1_000].into());
+    let mut old = StateTree::default();
+    for key in 0..10_000 {
+        old.insert(item(key, 0));
+    }
+    let mut new = old.clone();
+    for key in 0..400 {
+        new.insert(item(key * 25, 1));
+    }
+    let settings = TransferSettings { chunk_bytes: 64 << 10, ..SETTINGS };
+    let mut transfer = SnapshotTransfer::new(settings, target(1, &new));
+    transfer.set_local_tree(old);
+    let mut bytes = 0;
+    for now in (1..100).map(MonoTime) {
+        for (to, fetch) in transfer.poll(now) {
+            let chunk = fetch.respond(Some(&new), settings.chunk_bytes);
+            bytes += chunk.data.len();
+            transfer.on_chunk(now, to, &chunk);
+        }
+    }
+    assert_eq!(transfer.finished().map(StateTree::root), Some(new.root()));
+    assert!((400_000..=3_000_000).contains(&bytes), "{bytes} bytes");
+}
+
+#[test]
+fn newer_checkpoint_keeps_verified_items() {
+    let (old, new, mut responses) = (state(1), state(2), 0..70);
+    let run = run(|_, fetch| Some((honest(fetch, if responses.next().is_some() { &old } else { &new }), NEAR)));
+    assert_eq!(run.root, new.root());
+    assert!((run.bytes as u64) < new.bytes() * 8 / 5, "{} bytes", run.bytes);
+}
+
+#[test]
+fn unsolicited_and_repeated_chunks_are_ignored() {
+    let (tree, now) = (state(1), MonoTime(1));
+    let mut transfer = SnapshotTransfer::new(SETTINGS, target(1, &tree));
+    transfer.set_local_tree(StateTree::default());
+    let (to, fetch) = transfer.poll(now).remove(0);
+    let outcomes = [NodeId(9), to, to].map(|from| transfer.on_chunk(now, from, &honest(&fetch, &tree)));
+    assert_eq!(outcomes, [ChunkOutcome::Ignored, ChunkOutcome::Accepted, ChunkOutcome::Ignored]);
+}
+
+#[test]
+fn transfer_rejects_oversized_snapshot_or_wrong_membership() {
+    let tree = state(1);
+    let begins = |max_bytes, members: &Membership| {
+        let settings =
+            CheckpointSettings { interval: 1, interval_bytes: 1, max_bytes, log_bytes: 0, transfer: SETTINGS };
+        Snapshots::new(settings, None).fetch(target(1, &tree), members)
+    };
+    let bytes = tree.bytes() as u32;
+    assert!(begins(bytes, &members()));
+    assert!(!begins(bytes - 1, &members()));
+    assert!(!begins(bytes, &Membership::of(vec![NodeId(9)])));
+}

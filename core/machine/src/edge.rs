@@ -1,0 +1,74 @@
+//! Partial replication for edge nodes.
+//!
+//! An *edge* subscribes to key ranges, and receives only the payloads that touch them. The leader's executor derives an
+//! entry's ranges with [`tagged`]. [`quorumscope_base::edge`] describes the rest.
+
+pub use quorumscope_base::edge::*;
+use quorumscope_base::entry::Proposal;
+
+use crate::machine::{RawStateMachine, session};
+
+/// Sets a proposal's tags to the ranges that its command touches.
+pub fn tagged<S: RawStateMachine>(proposal: &mut Proposal) {
+    proposal.tags = session::ranges::<S>(&proposal.payload);
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use quorumscope_base::entry::{Entry, EntryKind, Tags};
+    use quorumscope_base::testing::entries::entry;
+    use quorumscope_base::types::{LogIndex, RequestNumber};
+
+    use super::*;
+    use crate::machine::kv::{KeyValue, Operation};
+    use crate::machine::range_of;
+    use crate::machine::session::Payload;
+
+    fn set(key: &str, value: &str) -> Arc<Entry> {
+        let command = Operation::Set { key: key.into(), value: value.into() }.encode();
+        let payload = Payload::Command { session: LogIndex(2), acknowledged: RequestNumber(4), command }.encode();
+        let tags = session::ranges::<KeyValue>(&payload);
+        Arc::new(Entry { payload, tags, ..entry(3, 2) })
+    }
+
+    #[test]
+    fn entry_outside_subscription_is_elided() {
+        let whole = set("x/1", "a");
+        assert!(Arc::ptr_eq(&entry_for(&[range_of("x")], &whole), &whole), "an entry within the range is shared");
+        let elided = entry_for(&[range_of("y")], &whole);
+        assert_eq!((elided.index, elided.term, elided.kind), (whole.index, whole.term, EntryKind::Elided));
+        assert_eq!((elided.log_time, elided.client, elided.number), (whole.log_time, whole.client, whole.number));
+        let left_out = ElidedPayload::decode(&elided.payload).expect("the elided payload decodes");
+        assert_eq!((left_out.session, left_out.acknowledged), (LogIndex(2), RequestNumber(4)));
+        assert_ne!(
+            entry_for(&[range_of("y")], &set("x/1", "b")).payload,
+            elided.payload,
+            "a different payload has a different digest"
+        );
+    }
+
+    #[test]
+    fn untagged_and_non_command_entries_are_not_elided() {
+        let untagged = Arc::new(Entry { tags: Tags::new(), ..Entry::clone(&set("x", "a")) });
+        let opens = Arc::new(Entry { payload: Payload::Open.encode(), ..Entry::clone(&set("x", "a")) });
+        let noise = Arc::new(Entry { payload: vec![9; 3].into(), ..Entry::clone(&set("x", "a")) });
+        let tick = Arc::new(Entry { kind: EntryKind::Tick, ..Entry::clone(&set("x", "a")) });
+        for whole in [untagged, opens, noise, tick] {
+            assert!(Arc::ptr_eq(&entry_for(&[range_of("y")], &whole), &whole), "{whole:?}");
+        }
+    }
+
+    /// A client must not be able to hide an entry from its subscribers by supplying a wrong tag.
+    #[test]
+    fn tags_are_derived_from_command() {
+        let Entry { client, number, class, payload, .. } = Entry::clone(&set("x", "a"));
+        let mut proposal = Proposal { client, number, class, tags: [7].into_iter().collect(), payload };
+        tagged::<KeyValue>(&mut proposal);
+        assert_eq!(proposal.tags.as_slice(), [range_of("x")]);
+        proposal.payload = Payload::Open.encode();
+        tagged::<KeyValue>(&mut proposal);
+        assert!(proposal.tags.is_empty());
+    }
+}

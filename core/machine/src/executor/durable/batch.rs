@@ -1,0 +1,165 @@
+//! Runs the deferred tasks on a state machine that lives outside the executor, usually on its own thread.
+//!
+//! 1. [`DurableExecutor::take_tasks`] moves the tasks to a [`TaskQueue`].
+//! 2. The machine's thread calls [`TaskQueue::run_batch`], without waiting for the executor between two batches.
+//! 3. [`DurableExecutor::finish_batch`] takes the results in the same order.
+//!
+//! The executor's own machine is then a *summary* of the real one as of the last finished batch. It returns the next
+//! expiry, the convictions and the failure, and evaluates the empty query. The caller restores the real machine from
+//! the stored snapshot before [`DurableExecutor::recover`].
+
+use std::collections::VecDeque;
+
+use quorumscope_base::protocol::Protocol;
+use quorumscope_base::types::LogIndex;
+
+use super::frozen::Source;
+use super::tasks::{MachineTask, TaskOutput};
+use super::{ApplyHook, DurableExecutor, Hook};
+use crate::executor::LogApplier;
+
+/// Tasks that wait for the state machine. They count towards their executor's backlog, which bounds them.
+#[derive(Debug, Default)]
+pub struct TaskQueue {
+    tasks: VecDeque<MachineTask>,
+    /// The size of the tasks that were discarded since the last batch.
+    discarded_bytes: u64,
+}
+
+/// The results of [`TaskQueue::run_batch`].
+#[derive(Debug)]
+pub struct FinishedBatch<M> {
+    /// The number of entries that were applied.
+    pub entries: u64,
+    /// The machine's new applied index, if it has applied entries or restored a snapshot.
+    pub applied: Option<LogIndex>,
+    /// Whether the machine has failed or has rejected a snapshot. It must not be used again.
+    pub has_failed: bool,
+    outputs: Vec<TaskOutput<M>>,
+    /// The share of the backlog that the batch frees.
+    bytes: u64,
+}
+
+impl<M> FinishedBatch<M> {
+    /// Whether the machine has restored a snapshot.
+    pub fn has_restored(&self) -> bool {
+        matches!(self.outputs.first(), Some(TaskOutput::Restore(Ok(_))))
+    }
+}
+
+impl TaskQueue {
+    /// Whether there is no task.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.tasks.is_empty()
+    }
+
+    /// Moves all tasks of `later` to the end of this queue.
+    pub fn append(&mut self, later: &mut Self) {
+        self.discarded_bytes += std::mem::take(&mut later.discarded_bytes);
+        for task in later.tasks.drain(..) {
+            self.push(task);
+        }
+    }
+
+    /// Applies entries until `is_due` returns true, or runs one task of another kind. `is_due` is called after each
+    /// entry, so a long burst of entries yields its results in several batches.
+    pub fn run_batch<M: LogApplier>(
+        &mut self,
+        machine: &mut M,
+        hook: &mut impl ApplyHook<M>,
+        mut is_due: impl FnMut() -> bool,
+    ) -> FinishedBatch<M> {
+        let bytes = std::mem::take(&mut self.discarded_bytes);
+        let mut batch = FinishedBatch { entries: 0, applied: None, has_failed: false, outputs: Vec::new(), bytes };
+        while let Some(mut task) = self.tasks.pop_front() {
+            let mut count = 0;
+            let mut continues = false;
+            let mut output = task.run(machine, hook, || {
+                count += 1;
+                continues = !is_due();
+                !continues
+            });
+            match &mut output {
+                TaskOutput::Apply(applied) => batch.applied = Some(applied.through),
+                TaskOutput::Restore(Ok(snapshot)) => batch.applied = Some(snapshot.meta.index),
+                TaskOutput::Restore(Err(_)) => batch.has_failed = true,
+                // The executor could not fall back on the machine if its log no longer allowed a replay.
+                TaskOutput::Snapshot(state) | TaskOutput::Checkpoint { state, .. } => {
+                    state.get_or_insert_with(|| Source::serialize(machine));
+                }
+                TaskOutput::Project(..) | TaskOutput::Read { .. } => {}
+            }
+            batch.outputs.push(output);
+            batch.entries += count as u64;
+            batch.bytes += task.bytes();
+            if let MachineTask::Apply { entries, through } = &mut task
+                && batch.applied != Some(*through)
+            {
+                entries.skip(count);
+                batch.bytes -= task.bytes();
+                self.tasks.push_front(task);
+            }
+            if !continues || !matches!(self.tasks.front(), Some(MachineTask::Apply { .. })) {
+                break;
+            }
+        }
+        if batch.entries > 0 {
+            machine.end_batch();
+        }
+        batch.has_failed |= machine.failure().is_some();
+        batch
+    }
+
+    /// A restore discards the changes directly before it. A slow follower thereby catches up, and does not hold one
+    /// snapshot after another.
+    fn push(&mut self, task: MachineTask) {
+        if let MachineTask::Restore(_) = task {
+            let is_change =
+                |task: &mut MachineTask| matches!(task, MachineTask::Apply { .. } | MachineTask::Restore(_));
+            while let Some(obsolete) = self.tasks.pop_back_if(is_change) {
+                self.discarded_bytes += obsolete.bytes();
+            }
+        }
+        self.tasks.push_back(task);
+    }
+}
+
+impl<P: Protocol, M: LogApplier, H: Hook<P, M>> DurableExecutor<P, M, H> {
+    /// Moves the [deferred](Self::defer_tasks) tasks to `queue`, for a state machine outside the executor.
+    ///
+    /// The executor's own machine must be a summary of that one: see [`Self::finish_batch`]. An empty query whose index
+    /// is applied is only a barrier, so the summary evaluates it at once.
+    pub fn take_tasks(&mut self, queue: &mut TaskQueue) {
+        while let Some(task) = self.tasks.front() {
+            if let MachineTask::Read { request, index, .. } = task
+                && request.query.is_empty()
+                && *index <= self.applied
+            {
+                self.run_next_task();
+            } else if let Some(task) = self.tasks.pop_front() {
+                queue.push(task);
+            }
+        }
+    }
+
+    /// Takes the results of the oldest unfinished batch. Call [`Self::set_summary`] first if the batch has changed the
+    /// summary. The caller then passes each [report](Self::next_report) to the node.
+    pub fn finish_batch(&mut self, batch: FinishedBatch<M>) {
+        self.release_task_bytes(batch.bytes);
+        for output in batch.outputs {
+            if self.is_running()
+                && let Err(reason) = self.finish(output)
+            {
+                self.halt(reason);
+            }
+        }
+    }
+
+    /// Replaces the executor's machine with a newer summary, which has the real machine's next expiry, convictions and
+    /// failure. A failure halts the node.
+    pub fn set_summary(&mut self, summary: M) {
+        self.machine = summary;
+        self.changed = self.is_running();
+    }
+}

@@ -1,0 +1,456 @@
+//! A state machine for nodes, agents and resources.
+//!
+//! The machine tracks nodes, the agents that run on them, resource allocations with an optional TTL, versioned settings
+//! and evidence of misbehaviour. Each command carries the epoch of the controller that sent it. A higher epoch takes
+//! over and fences off all lower ones, so a stale controller cannot undo the work of its successor.
+//!
+//! Commands are idempotent. A repeated join or spawn succeeds without effect, and a repeated allocation renews it. The
+//! state has no ranges, because placement needs all of it. This module decides neither placement nor the protocol's
+//! membership. Read `command` next.
+
+use bytes::Bytes;
+use quorumscope_base::conviction::Conviction;
+use quorumscope_base::entry::Tags;
+use quorumscope_base::types::{Digest, LogIndex, TimeDelta, WallTime};
+use serde::{Deserialize, Serialize};
+
+use super::any::MachineKind;
+use super::expiry::{ExpiryQueue, ExpiryTime};
+use super::kv::CommandResult;
+use super::lookup::LookupQuery;
+use super::name_map::{self, NameMap};
+use super::{CommandRejection, InvalidSnapshot, RawStateMachine, read_state};
+
+mod command;
+
+pub use command::{Command, MARK, ParseCommandError, Verb};
+
+/// The kinds of named objects. A full name has the form `kind/name`.
+pub const KINDS: [&str; 5] = ["node", "agent", "resource", "setting", "evidence"];
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+struct NodeEntry {
+    zone: String,
+    capacity: u64,
+    used: u64,
+    slashed: u64,
+    quarantine: Option<String>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+struct Resource {
+    agent: String,
+    amount: u64,
+    expires: Option<ExpiryTime>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+struct State {
+    epoch: u64,
+    #[serde(with = "name_map")]
+    nodes: NameMap<NodeEntry>,
+    /// Maps each agent to its node.
+    #[serde(with = "name_map")]
+    agents: NameMap<String>,
+    #[serde(with = "name_map")]
+    resources: NameMap<Resource>,
+    /// Maps each setting to its value and version.
+    #[serde(with = "name_map")]
+    settings: NameMap<(String, u64)>,
+    /// Maps each piece of evidence to the accused node and the slashed amount.
+    #[serde(with = "name_map")]
+    evidence: NameMap<(String, u64)>,
+}
+
+/// The amount by which a convicted node is slashed.
+pub const SLASHED: u64 = 100;
+
+/// The cluster state machine.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ClusterMachine {
+    state: State,
+    expiry: ExpiryQueue,
+}
+
+impl ClusterMachine {
+    /// All names that have a value, grouped by kind.
+    pub(super) fn names(&self) -> Vec<String> {
+        let State { nodes, agents, resources, settings, evidence, .. } = &self.state;
+        let mut names = vec!["epoch".to_owned()];
+        let mut take = |kind: &str, name: &String| names.push(format!("{kind}/{name}"));
+        nodes.iter().for_each(|(name, _)| take("node", name));
+        agents.iter().for_each(|(name, _)| take("agent", name));
+        resources.iter().for_each(|(name, _)| take("resource", name));
+        settings.iter().for_each(|(name, _)| take("setting", name));
+        evidence.iter().for_each(|(name, _)| take("evidence", name));
+        names
+    }
+
+    /// Frees a resource and returns its capacity to the node. Returns whether the resource was allocated.
+    fn free(&mut self, name: &str) -> bool {
+        let Some(resource) = self.state.resources.remove(name) else { return false };
+        self.expiry.cancel(resource.expires);
+        let node = self.state.agents.get(&resource.agent).and_then(|node| self.state.nodes.get_mut(node.as_str()));
+        if let Some(node) = node {
+            node.used = node.used.saturating_sub(resource.amount);
+        }
+        true
+    }
+
+    fn execute(&mut self, index: LogIndex, log_time: WallTime, command: Command) -> Result<(), CommandRejection> {
+        if command.epoch < self.state.epoch {
+            return Err(CommandRejection::Epoch(self.state.epoch));
+        }
+        self.state.epoch = command.epoch;
+        let Command { verb, name, word, number, ttl, .. } = command;
+        let state = &mut self.state;
+        match verb {
+            Verb::Join => match state.nodes.get(&name) {
+                Some(node) if node.zone == word && node.capacity == number => {}
+                Some(_) => return Err(CommandRejection::Taken),
+                None => {
+                    let node = NodeEntry { zone: word, capacity: number, used: 0, slashed: 0, quarantine: None };
+                    state.nodes.insert(name, Box::new(node));
+                }
+            },
+            Verb::Leave => {
+                if state.agents.iter().any(|(_, node)| **node == name) {
+                    return Err(CommandRejection::InUse);
+                }
+                state.nodes.remove(&name).ok_or(CommandRejection::Unknown)?;
+            }
+            Verb::Spawn => match state.agents.get(&name) {
+                Some(node) if **node == word => {}
+                Some(_) => return Err(CommandRejection::Taken),
+                None => {
+                    let node = state.nodes.get(&word).ok_or(CommandRejection::Unknown)?;
+                    if node.quarantine.is_some() {
+                        return Err(CommandRejection::Quarantined);
+                    }
+                    state.agents.insert(name, Box::new(word));
+                }
+            },
+            Verb::Kill => return self.kill(&name),
+            Verb::Allocate => {
+                let due = (ttl > TimeDelta(0)).then(|| ExpiryTime { at: log_time + ttl, by: index });
+                return self.allocate(name, word, number, due);
+            }
+            Verb::Free => return if self.free(&name) { Ok(()) } else { Err(CommandRejection::Unknown) },
+            Verb::Configure => return self.configure(name, word, number),
+            Verb::Quarantine => state.nodes.get_mut(&name).ok_or(CommandRejection::Unknown)?.quarantine = Some(word),
+            Verb::Release => state.nodes.get_mut(&name).ok_or(CommandRejection::Unknown)?.quarantine = None,
+            Verb::Slash => return self.slash(name, word, number),
+        }
+        Ok(())
+    }
+
+    fn kill(&mut self, agent: &str) -> Result<(), CommandRejection> {
+        let mut held = Vec::new();
+        for (name, resource) in &self.state.resources {
+            if resource.agent == agent {
+                held.push(name.clone());
+            }
+        }
+        for name in held {
+            self.free(&name);
+        }
+        self.state.agents.remove(agent).map(drop).ok_or(CommandRejection::Unknown)
+    }
+
+    fn allocate(
+        &mut self,
+        name: String,
+        agent: String,
+        amount: u64,
+        expires: Option<ExpiryTime>,
+    ) -> Result<(), CommandRejection> {
+        let node = self.state.agents.get(&agent).and_then(|node| self.state.nodes.get_mut(node.as_str()));
+        let node = node.ok_or(CommandRejection::Unknown)?;
+        match self.state.resources.get_mut(&name) {
+            Some(resource) if resource.agent == agent && resource.amount == amount => {
+                self.expiry.cancel(resource.expires);
+                resource.expires = expires;
+            }
+            Some(_) => return Err(CommandRejection::Taken),
+            None => {
+                let free = node.capacity.saturating_sub(node.used);
+                if amount > free {
+                    return Err(CommandRejection::Full(free));
+                }
+                if node.quarantine.is_some() {
+                    return Err(CommandRejection::Quarantined);
+                }
+                node.used += amount;
+                self.state.resources.insert(name.clone(), Box::new(Resource { agent, amount, expires }));
+            }
+        }
+        self.expiry.schedule(expires, &name);
+        Ok(())
+    }
+
+    fn configure(&mut self, name: String, value: String, version: u64) -> Result<(), CommandRejection> {
+        let known = self.state.settings.get(&name).map(Box::as_ref);
+        let now = known.map_or(0, |(_, version)| *version);
+        if known.is_some_and(|(held, made)| *held == value && *made == version) {
+            return Ok(());
+        }
+        if now.checked_add(1) != Some(version) {
+            return Err(CommandRejection::Version(now));
+        }
+        self.state.settings.insert(name, Box::new((value, version)));
+        Ok(())
+    }
+
+    fn slash(&mut self, name: String, evidence: String, amount: u64) -> Result<(), CommandRejection> {
+        let node = self.state.nodes.get_mut(&name).ok_or(CommandRejection::Unknown)?;
+        match self.state.evidence.get(&evidence).map(Box::as_ref) {
+            Some((against, cost)) if *against == name && *cost == amount => {}
+            Some(_) => return Err(CommandRejection::Taken),
+            None => {
+                node.slashed = node.slashed.saturating_add(amount);
+                self.state.evidence.insert(evidence, Box::new((name, amount)));
+            }
+        }
+        Ok(())
+    }
+}
+
+impl RawStateMachine for ClusterMachine {
+    fn apply(&mut self, index: LogIndex, log_time: WallTime, command: &[u8]) -> Bytes {
+        self.advance(log_time);
+        let response = match Command::decode(command) {
+            None => return self.query(command),
+            Some(command) => match self.execute(index, log_time, command) {
+                Ok(()) => CommandResult::Value(None),
+                Err(rejection) => CommandResult::Rejected(rejection),
+            },
+        };
+        response.encode()
+    }
+
+    /// Quarantines the node and slashes it by [`SLASHED`]. Does nothing if no node has joined under that name.
+    fn on_convicted(&mut self, log_time: WallTime, conviction: &Conviction) {
+        self.advance(log_time);
+        let name = conviction.culprit.to_string();
+        let Some(node) = self.state.nodes.get_mut(&name) else { return };
+        node.quarantine = Some(conviction.offence.name().to_owned());
+        // Any client may have used the evidence's name in a `slash` command. That must not spare the culprit.
+        let penalty = Box::new((name, SLASHED));
+        if self.state.evidence.get(&conviction.name()) != Some(&penalty) {
+            self.state.evidence.insert(conviction.name(), penalty);
+            node.slashed = node.slashed.saturating_add(SLASHED);
+        }
+    }
+
+    fn digest(&self) -> Digest {
+        Digest::of(&self.state)
+    }
+
+    fn snapshot(&self) -> Bytes {
+        postcard::to_allocvec(&self.state).expect("strings always encode").into()
+    }
+
+    fn restore(&mut self, bytes: &[u8]) -> Result<(), InvalidSnapshot> {
+        let state: State = read_state(bytes)?;
+        let expiry = ExpiryQueue::of(state.resources.iter().map(|(name, resource)| (name, resource.expires)));
+        *self = Self { state, expiry };
+        Ok(())
+    }
+
+    fn advance(&mut self, log_time: WallTime) {
+        while let Some(name) = self.expiry.pop_expired(log_time) {
+            self.free(&name);
+        }
+    }
+
+    fn next_expiry(&self) -> Option<WallTime> {
+        self.expiry.next()
+    }
+
+    fn query(&self, query: &[u8]) -> Bytes {
+        let lookup = LookupQuery::decode(query).filter(|lookup| lookup.machine() == MachineKind::Cluster);
+        lookup.map_or(CommandResult::Malformed, |lookup| CommandResult::Value(self.lookup(lookup.name()))).encode()
+    }
+
+    /// Looks up a name such as `epoch`, `node/n1`, `agent/a1`, `resource/r1`, `setting/size` or `evidence/e1`.
+    fn lookup(&self, name: &str) -> Option<String> {
+        let state = &self.state;
+        match name.split_once('/') {
+            None => (name == "epoch").then(|| state.epoch.to_string()),
+            Some(("node", node)) => state.nodes.get(node).map(|node| {
+                let mut text = format!("{} {}/{}", node.zone, node.used, node.capacity);
+                if node.slashed > 0 {
+                    text += &format!(" slashed {}", node.slashed);
+                }
+                if let Some(reason) = &node.quarantine {
+                    text += &format!(" quarantined {reason}");
+                }
+                text
+            }),
+            Some(("agent", agent)) => state.agents.get(agent).map(Box::as_ref).cloned(),
+            Some(("resource", resource)) => {
+                state.resources.get(resource).map(|resource| format!("{} {}", resource.agent, resource.amount))
+            }
+            Some(("setting", setting)) => {
+                state.settings.get(setting).map(Box::as_ref).map(|(value, version)| format!("{value} v{version}"))
+            }
+            Some(("evidence", evidence)) => {
+                state.evidence.get(evidence).map(Box::as_ref).map(|(node, amount)| format!("{node} {amount}"))
+            }
+            Some(_) => None,
+        }
+    }
+
+    fn is_read_only(command: &[u8]) -> bool {
+        command.first() == Some(&super::lookup::MARK)
+    }
+
+    fn ranges(_command: &[u8]) -> Tags {
+        Tags::new()
+    }
+
+    fn project(&self, _ranges: &[u64]) -> Self {
+        self.clone()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn apply_text(machine: &mut ClusterMachine, at: u64, text: &str) -> CommandResult {
+        let command: Command = text.parse().expect("a command");
+        CommandResult::decode(&machine.apply(LogIndex(1 + at), WallTime(at), &command.encode())).expect("an answer")
+    }
+
+    const DONE: CommandResult = CommandResult::Value(None);
+
+    fn with_agent() -> ClusterMachine {
+        let mut machine = ClusterMachine::default();
+        assert_eq!(apply_text(&mut machine, 0, "join node n1 zone-a 8"), DONE);
+        assert_eq!(apply_text(&mut machine, 0, "spawn agent a1 n1"), DONE);
+        machine
+    }
+
+    #[test]
+    fn conviction_slashes_once_despite_taken_name() {
+        let conviction = Conviction {
+            culprit: quorumscope_base::types::NodeId(1),
+            offence: quorumscope_base::conviction::Offence::TwoValues,
+            evidence: quorumscope_base::crypto::Hash256::ZERO,
+            instance: 0,
+        };
+        for (earlier, total) in [(1, 1 + SLASHED), (SLASHED, SLASHED)] {
+            let mut machine = with_agent();
+            assert_eq!(machine.slash("n1".into(), conviction.name(), earlier), Ok(()));
+            machine.on_convicted(WallTime(0), &conviction);
+            assert_eq!(machine.state.nodes.get("n1").map(|node| node.slashed), Some(total));
+        }
+    }
+
+    #[test]
+    fn stale_controller_epoch_is_fenced() {
+        let mut machine = with_agent();
+        assert_eq!(apply_text(&mut machine, 0, "epoch 2 configure setting size big 1"), DONE);
+        let before = machine.digest();
+        assert_eq!(
+            apply_text(&mut machine, 0, "epoch 1 kill agent a1"),
+            CommandResult::Rejected(CommandRejection::Epoch(2))
+        );
+        assert_eq!(apply_text(&mut machine, 0, "kill agent a1"), CommandResult::Rejected(CommandRejection::Epoch(2)));
+        assert_eq!(machine.digest(), before);
+        assert_eq!(machine.lookup("epoch").as_deref(), Some("2"));
+    }
+
+    #[test]
+    fn allocation_expires_by_log_time_unless_renewed() {
+        let mut machine = with_agent();
+        assert_eq!(apply_text(&mut machine, 0, "allocate resource r1 a1 5 for 1"), DONE);
+        assert_eq!(
+            apply_text(&mut machine, 500, "allocate resource r2 a1 4"),
+            CommandResult::Rejected(CommandRejection::Full(3))
+        );
+        assert_eq!(apply_text(&mut machine, 500, "allocate resource r1 a1 5 for 1"), DONE);
+        machine.advance(WallTime(1_499));
+        assert_eq!(machine.lookup("node/n1").as_deref(), Some("zone-a 5/8"));
+        assert_eq!(machine.next_expiry(), Some(WallTime(1_500)));
+        assert_eq!(apply_text(&mut machine, 1_500, "allocate resource r2 a1 4"), DONE);
+        assert_eq!((machine.lookup("resource/r1"), machine.lookup("resource/r2")), (None, Some("a1 4".into())));
+    }
+
+    #[test]
+    fn killing_agent_frees_resources_and_node() {
+        let mut machine = with_agent();
+        apply_text(&mut machine, 0, "allocate resource r1 a1 5 for 9");
+        assert_eq!(apply_text(&mut machine, 0, "leave node n1"), CommandResult::Rejected(CommandRejection::InUse));
+        assert_eq!(apply_text(&mut machine, 0, "kill agent a1"), DONE);
+        assert_eq!((machine.lookup("node/n1").as_deref(), machine.next_expiry()), (Some("zone-a 0/8"), None));
+        assert_eq!(apply_text(&mut machine, 0, "leave node n1"), DONE);
+        assert_eq!(machine, ClusterMachine::default());
+    }
+
+    #[test]
+    fn lookup_works_as_query_and_as_command() {
+        let mut machine = with_agent();
+        apply_text(&mut machine, 0, "allocate resource r1 a1 5 for 1");
+        apply_text(&mut machine, 0, "epoch 2 configure setting size big 1");
+        let ask = |machine: &ClusterMachine, name: &str| {
+            let lookup = LookupQuery::new(MachineKind::Cluster, name).expect("a name").encode();
+            CommandResult::decode(&machine.query(&lookup)).expect("an answer")
+        };
+        let known = [
+            ("epoch", "2"),
+            ("node/n1", "zone-a 5/8"),
+            ("agent/a1", "n1"),
+            ("resource/r1", "a1 5"),
+            ("setting/size", "big v1"),
+        ];
+        for (name, held) in known {
+            assert_eq!(ask(&machine, name), CommandResult::Value(Some(held.into())));
+        }
+        assert_eq!(ask(&machine, "node/n2"), DONE);
+        let kinds = KINDS.map(|kind| machine.names().iter().any(|name| name.starts_with(kind)));
+        assert_eq!(kinds, [true, true, true, true, false]);
+        // A query through the log first expires due allocations, and is not fenced by the epoch.
+        let lookup = LookupQuery::new(MachineKind::Cluster, "resource/r1").expect("a name").encode();
+        assert_eq!(machine.apply(LogIndex(9), WallTime(1_000), &lookup), DONE.encode());
+        let changes = "kill agent a1".parse::<Command>().expect("a command").encode();
+        assert_eq!(machine.query(&changes), CommandResult::Malformed.encode());
+    }
+
+    #[test]
+    fn setting_accepts_only_next_version() {
+        let mut machine = ClusterMachine::default();
+        assert_eq!(
+            apply_text(&mut machine, 0, "configure setting size big 2"),
+            CommandResult::Rejected(CommandRejection::Version(0))
+        );
+        assert_eq!(apply_text(&mut machine, 0, "configure setting size big 1"), DONE);
+        assert_eq!(apply_text(&mut machine, 0, "configure setting size big 1"), DONE);
+        assert_eq!(
+            apply_text(&mut machine, 0, "configure setting size small 1"),
+            CommandResult::Rejected(CommandRejection::Version(1))
+        );
+        assert_eq!(machine.lookup("setting/size").as_deref(), Some("big v1"));
+    }
+
+    #[test]
+    fn quarantine_blocks_placement_and_evidence_counts_once() {
+        let mut machine = with_agent();
+        apply_text(&mut machine, 0, "quarantine node n1 lied");
+        assert_eq!(
+            apply_text(&mut machine, 0, "spawn agent a2 n1"),
+            CommandResult::Rejected(CommandRejection::Quarantined)
+        );
+        assert_eq!(
+            apply_text(&mut machine, 0, "allocate resource r1 a1 1"),
+            CommandResult::Rejected(CommandRejection::Quarantined)
+        );
+        assert_eq!(apply_text(&mut machine, 0, "slash node n1 e1 5"), DONE);
+        assert_eq!(apply_text(&mut machine, 0, "slash node n1 e1 5"), DONE);
+        assert_eq!(apply_text(&mut machine, 0, "slash node n1 e1 6"), CommandResult::Rejected(CommandRejection::Taken));
+        assert_eq!(machine.lookup("node/n1").as_deref(), Some("zone-a 0/8 slashed 5 quarantined lied"));
+        assert_eq!(apply_text(&mut machine, 0, "release node n1"), DONE);
+        assert_eq!(apply_text(&mut machine, 0, "spawn agent a2 n1"), DONE);
+    }
+}

@@ -1,0 +1,446 @@
+//! Maps serde's data model to CBOR items, and notes what the round trip check needs beyond the bytes.
+
+use core::any::type_name;
+use core::hash::Hasher as _;
+use std::collections::{BTreeMap, BTreeSet};
+
+use cbor4ii::core::enc::Encode;
+use cbor4ii::core::types;
+use quorumscope_base::digest::DigestChain;
+use serde::ser::{self, Serialize, SerializeMap as _};
+
+use super::byte::ByteSerializer;
+use super::error::EncodingError;
+use super::item::{BYTE_ARRAY_TAG, SOME_PREFIX, Writer, key_segment, starts_with_option};
+use super::order::Order;
+use crate::machine::fingerprint::hash_unordered;
+
+type Result<T = ()> = core::result::Result<T, EncodingError>;
+
+/// An encoded value.
+pub(super) struct Encoded {
+    pub(super) bytes: Vec<u8>,
+    /// A hash of the data and its types, without the order of sequences and maps. Equal bytes may come from a `u32`
+    /// and a `u64`, or from two structs. It is never stored or sent.
+    pub(super) hash: u64,
+    /// For each type of collection whose order must survive decoding, a hash of that order.
+    pub(super) orders: BTreeMap<&'static str, u64>,
+    /// The fields that `skip_serializing_if` has omitted.
+    pub(super) skipped_fields: BTreeSet<&'static str>,
+}
+
+pub(super) struct Encoder {
+    out: Writer,
+    depth: usize,
+    max_depth: usize,
+    /// The name of the type that is serializing itself.
+    current_type: &'static str,
+    rejects_hash_tables: bool,
+    /// The hash of the current entry of the innermost collection, or of the whole value.
+    hash: DigestChain,
+    orders: BTreeMap<&'static str, u64>,
+    skipped_fields: BTreeSet<&'static str>,
+}
+
+#[derive(Clone, Copy)]
+enum Kind {
+    Array,
+    Map,
+    Bytes,
+}
+
+/// An open array or map.
+pub(super) struct Container<'a> {
+    encoder: &'a mut Encoder,
+    kind: Kind,
+    /// The header's position in the output. It is rewritten if `len` ends up different from `announced_len`.
+    header: core::ops::Range<usize>,
+    announced_len: usize,
+    len: usize,
+    /// The position of the latest key in the output, for the path of an error.
+    key_start: usize,
+    /// `None` for a tuple or a struct.
+    collection: Option<Collection>,
+    /// The encoder's depth once this container has ended.
+    outer_depth: usize,
+}
+
+/// The hashes of an open sequence or map.
+struct Collection {
+    /// The encoder's hash before the first entry.
+    outer: DigestChain,
+    /// The sum of the entries' hashes, which does not depend on their order.
+    sum: u64,
+    /// The entries' hashes in their order.
+    order: DigestChain,
+    /// The key in `Encoded::orders`, if the order must survive decoding.
+    ordered_type: Option<&'static str>,
+}
+
+impl Encoder {
+    #[inline]
+    pub(super) fn new(max_depth: usize, expected_bytes: usize) -> Self {
+        Self {
+            out: Writer(Vec::with_capacity(expected_bytes)),
+            depth: 0,
+            max_depth,
+            current_type: "",
+            rejects_hash_tables: false,
+            hash: DigestChain::new(),
+            orders: BTreeMap::new(),
+            skipped_fields: BTreeSet::new(),
+        }
+    }
+
+    pub(super) fn reject_hash_tables(self) -> Self {
+        Self { rejects_hash_tables: true, ..self }
+    }
+
+    pub(super) fn encode<T: Serialize + ?Sized>(mut self, value: &T) -> Result<Encoded> {
+        self.value(value)?;
+        Ok(Encoded {
+            bytes: self.out.0,
+            hash: self.hash.finish(),
+            orders: self.orders,
+            skipped_fields: self.skipped_fields,
+        })
+    }
+
+    fn value<T: Serialize + ?Sized>(&mut self, value: &T) -> Result {
+        self.current_type = type_name::<T>();
+        value.serialize(self)
+    }
+
+    fn nested<T: Serialize + ?Sized>(&mut self, value: &T) -> Result {
+        self.descend()?;
+        self.value(value)?;
+        self.depth -= 1;
+        Ok(())
+    }
+
+    #[inline]
+    fn descend(&mut self) -> Result {
+        if self.depth == self.max_depth {
+            return Err(EncodingError::too_deep(self.max_depth));
+        }
+        self.depth += 1;
+        Ok(())
+    }
+
+    #[inline]
+    fn note_type(&mut self, name: &str) {
+        self.hash.write(name.as_bytes());
+    }
+
+    #[inline]
+    fn scalar(&mut self, name: &str, item: impl Encode) -> Result {
+        self.note_type(name);
+        let start = self.out.0.len();
+        item.encode(&mut self.out)?;
+        self.hash.write(&self.out.0[start..]);
+        Ok(())
+    }
+
+    /// Starts a map from a variant's name to its contents.
+    fn variant(&mut self, name: &str, variant: &str) -> Result {
+        Kind::Map.write_header(1, &mut self.out)?;
+        self.scalar(name, variant)
+    }
+
+    fn open(&mut self, name: &str, kind: Kind, announced_len: usize) -> Result<Container<'_>> {
+        let outer_depth = self.depth;
+        self.descend()?;
+        self.note_type(name);
+        let start = self.out.0.len();
+        kind.write_header(announced_len, &mut self.out)?;
+        Ok(Container {
+            kind,
+            header: start..self.out.0.len(),
+            announced_len,
+            len: 0,
+            key_start: start,
+            collection: None,
+            outer_depth,
+            encoder: self,
+        })
+    }
+
+    /// Opens a sequence or a map of `current_type`.
+    fn open_collection(&mut self, kind: Kind, announced_len: usize) -> Result<Container<'_>> {
+        let is_ordered = match Order::of(self.current_type) {
+            Order::Arbitrary if self.rejects_hash_tables => return Err(EncodingError::unordered()),
+            Order::Arbitrary => false,
+            Order::Significant => true,
+            // `flatten` hides a map's type.
+            Order::Derived | Order::Unknown => !matches!(kind, Kind::Map),
+        };
+        let ordered_type = is_ordered.then_some(self.current_type);
+        let container = self.open(if matches!(kind, Kind::Map) { "map" } else { "seq" }, kind, announced_len)?;
+        let outer = core::mem::take(&mut container.encoder.hash);
+        let collection = Collection { outer, sum: 0, order: DigestChain::new(), ordered_type };
+        Ok(Container { collection: Some(collection), ..container })
+    }
+
+    fn open_variant(&mut self, name: &str, variant: &str, kind: Kind, len: usize) -> Result<Container<'_>> {
+        let outer_depth = self.depth;
+        self.variant(name, variant)?;
+        self.descend()?;
+        Ok(Container { outer_depth, ..self.open("", kind, len)? })
+    }
+
+    /// Writes a sequence of `u8` with one byte per element. An array would need up to two.
+    fn byte_array(&mut self, bytes: impl Iterator<Item: Serialize>) -> Result {
+        types::Tag(BYTE_ARRAY_TAG, types::Nothing).encode(&mut self.out)?;
+        let is_list = Order::of(self.current_type) == Order::Significant;
+        let mut array = self.open_collection(Kind::Bytes, bytes.size_hint().0)?;
+        let out = &mut array.encoder.out.0;
+        out.extend(bytes.map(|byte| byte.serialize(ByteSerializer).expect("the caller has checked the type")));
+        let written = &out[array.header.end..];
+        array.len = written.len();
+        if let Some(collection) = &mut array.collection {
+            collection.order.write(written);
+            // Counting the bytes of every `Vec<u8>` would be slower than encoding them.
+            collection.sum = if is_list { collection.order.finish() } else { hash_unordered(written) };
+        }
+        array.close()
+    }
+}
+
+impl Kind {
+    fn write_header(self, len: usize, out: &mut Writer) -> Result {
+        match self {
+            Self::Array => types::Array::bounded(len, out)?,
+            Self::Map => types::Map::bounded(len, out)?,
+            Self::Bytes => types::Bytes::bounded(len, out)?,
+        }
+        Ok(())
+    }
+}
+
+impl Container<'_> {
+    #[inline]
+    fn end_entry(&mut self) {
+        self.len += 1;
+        if let Some(collection) = &mut self.collection {
+            let entry = core::mem::take(&mut self.encoder.hash).finish();
+            collection.sum = collection.sum.wrapping_add(entry);
+            collection.order.write_u64(entry);
+        }
+    }
+
+    fn element<T: Serialize + ?Sized>(&mut self, value: &T) -> Result {
+        self.encoder.value(value).map_err(|error| error.inside(&format!("[{}]", self.len)))?;
+        self.end_entry();
+        Ok(())
+    }
+
+    fn field<T: Serialize + ?Sized>(&mut self, name: &str, value: &T) -> Result {
+        self.serialize_entry(name, value)
+    }
+
+    fn close(self) -> Result {
+        if self.len != self.announced_len {
+            let mut header = Writer(Vec::new());
+            self.kind.write_header(self.len, &mut header)?;
+            self.encoder.out.0.splice(self.header, header.0);
+        }
+        if let Some(collection) = self.collection {
+            self.encoder.hash = collection.outer;
+            self.encoder.hash.write_u64(collection.sum);
+            if let Some(name) = collection.ordered_type
+                && self.len > 1
+            {
+                let sum = self.encoder.orders.entry(name).or_default();
+                *sum = sum.wrapping_add(collection.order.finish());
+            }
+        }
+        self.encoder.hash.write_usize(self.len);
+        self.encoder.depth = self.outer_depth;
+        Ok(())
+    }
+}
+
+macro_rules! scalars {
+    ($($method:ident: $type:ty),*) => {$(
+        #[inline]
+        fn $method(self, value: $type) -> Result {
+            self.scalar(stringify!($type), value)
+        }
+    )*};
+}
+
+impl<'a> ser::Serializer for &'a mut Encoder {
+    type Ok = ();
+    type Error = EncodingError;
+    type SerializeSeq = Container<'a>;
+    type SerializeTuple = Container<'a>;
+    type SerializeTupleStruct = Container<'a>;
+    type SerializeTupleVariant = Container<'a>;
+    type SerializeMap = Container<'a>;
+    type SerializeStruct = Container<'a>;
+    type SerializeStructVariant = Container<'a>;
+
+    scalars!(serialize_bool: bool, serialize_str: &str, serialize_f32: f32, serialize_f64: f64);
+    scalars!(serialize_i8: i8, serialize_i16: i16, serialize_i32: i32, serialize_i64: i64, serialize_i128: i128);
+    scalars!(serialize_u8: u8, serialize_u16: u16, serialize_u32: u32, serialize_u64: u64, serialize_u128: u128);
+
+    fn serialize_char(self, value: char) -> Result {
+        self.scalar("char", &*value.encode_utf8(&mut [0; 4]))
+    }
+
+    fn serialize_bytes(self, value: &[u8]) -> Result {
+        self.scalar("bytes", types::Bytes(value))
+    }
+
+    fn serialize_none(self) -> Result {
+        self.scalar("None", types::Null)
+    }
+
+    fn serialize_some<T: Serialize + ?Sized>(self, value: &T) -> Result {
+        let start = self.out.0.len();
+        self.note_type("Some");
+        self.nested(value)?;
+        if starts_with_option(&self.out.0[start..]) {
+            self.out.0.splice(start..start, SOME_PREFIX);
+        }
+        Ok(())
+    }
+
+    fn serialize_unit(self) -> Result {
+        self.scalar("()", types::Undefined)
+    }
+
+    fn serialize_unit_struct(self, name: &'static str) -> Result {
+        self.scalar(name, types::Undefined)
+    }
+
+    fn serialize_unit_variant(self, name: &'static str, _: u32, variant: &'static str) -> Result {
+        self.scalar(name, variant)
+    }
+
+    fn serialize_newtype_struct<T: Serialize + ?Sized>(self, name: &'static str, value: &T) -> Result {
+        self.note_type(name);
+        self.nested(value)
+    }
+
+    fn serialize_newtype_variant<T>(self, name: &'static str, _: u32, variant: &'static str, value: &T) -> Result
+    where
+        T: Serialize + ?Sized,
+    {
+        self.variant(name, variant)?;
+        self.nested(value).map_err(|error| error.inside(&format!(".{variant}")))
+    }
+
+    fn serialize_seq(self, len: Option<usize>) -> Result<Container<'a>> {
+        self.open_collection(Kind::Array, len.unwrap_or(0))
+    }
+
+    fn serialize_tuple(self, len: usize) -> Result<Container<'a>> {
+        self.open("tuple", Kind::Array, len)
+    }
+
+    fn serialize_tuple_struct(self, name: &'static str, len: usize) -> Result<Container<'a>> {
+        self.open(name, Kind::Array, len)
+    }
+
+    fn serialize_tuple_variant(
+        self,
+        name: &'static str,
+        _: u32,
+        variant: &'static str,
+        len: usize,
+    ) -> Result<Container<'a>> {
+        self.open_variant(name, variant, Kind::Array, len)
+    }
+
+    fn serialize_map(self, len: Option<usize>) -> Result<Container<'a>> {
+        self.open_collection(Kind::Map, len.unwrap_or(0))
+    }
+
+    fn serialize_struct(self, name: &'static str, len: usize) -> Result<Container<'a>> {
+        self.open(name, Kind::Map, len)
+    }
+
+    fn serialize_struct_variant(
+        self,
+        name: &'static str,
+        _: u32,
+        variant: &'static str,
+        len: usize,
+    ) -> Result<Container<'a>> {
+        self.open_variant(name, variant, Kind::Map, len)
+    }
+
+    fn collect_seq<I: IntoIterator<Item: Serialize>>(self, collection: I) -> Result {
+        let elements = collection.into_iter();
+        self.current_type = type_name::<I>();
+        if type_name::<I::Item>() == type_name::<&u8>() {
+            return self.byte_array(elements);
+        }
+        let mut array = self.serialize_seq(Some(elements.size_hint().0))?;
+        for element in elements {
+            array.element(&element)?;
+        }
+        array.close()
+    }
+
+    fn collect_map<K: Serialize, V: Serialize, I: IntoIterator<Item = (K, V)>>(self, collection: I) -> Result {
+        let entries = collection.into_iter();
+        self.current_type = type_name::<I>();
+        let mut map = self.serialize_map(Some(entries.size_hint().0))?;
+        for (key, value) in entries {
+            map.serialize_entry(&key, &value)?;
+        }
+        map.close()
+    }
+}
+
+impl ser::SerializeMap for Container<'_> {
+    type Ok = ();
+    type Error = EncodingError;
+
+    fn serialize_key<T: Serialize + ?Sized>(&mut self, key: &T) -> Result {
+        self.key_start = self.encoder.out.0.len();
+        self.encoder.value(key)
+    }
+
+    fn serialize_value<T: Serialize + ?Sized>(&mut self, value: &T) -> Result {
+        self.encoder.value(value).map_err(|error| error.inside(&key_segment(&self.encoder.out.0[self.key_start..])))?;
+        self.end_entry();
+        Ok(())
+    }
+
+    fn end(self) -> Result {
+        self.close()
+    }
+}
+
+/// Implements one of serde's container traits by a method of `Container`.
+macro_rules! container {
+    ($trait:ident::$method:ident($($name:ident)?) => $target:ident) => {
+        impl ser::$trait for Container<'_> {
+            type Ok = ();
+            type Error = EncodingError;
+
+            fn $method<T: Serialize + ?Sized>(&mut self, $($name: &'static str,)? value: &T) -> Result {
+                self.$target($($name,)? value)
+            }
+
+            $(fn skip_field(&mut self, $name: &'static str) -> Result {
+                self.encoder.skipped_fields.insert($name);
+                Ok(())
+            })?
+
+            fn end(self) -> Result {
+                self.close()
+            }
+        }
+    };
+}
+
+container!(SerializeSeq::serialize_element() => element);
+container!(SerializeTuple::serialize_element() => element);
+container!(SerializeTupleStruct::serialize_field() => element);
+container!(SerializeTupleVariant::serialize_field() => element);
+container!(SerializeStruct::serialize_field(name) => field);
+container!(SerializeStructVariant::serialize_field(name) => field);

@@ -1,0 +1,450 @@
+//! Hashes of application values, for comparing replicas.
+//!
+//! A false alarm stops a healthy node, so these hashes ignore differences that may be harmless: the order of a set, the
+//! order of a list in an output, and fields that only one side has. They are not cryptographic.
+
+use core::any::type_name;
+use core::hash::Hasher as _;
+use std::collections::{BTreeMap, BTreeSet};
+
+use quorumscope_base::digest::DigestChain;
+use serde::{Deserialize, Serialize, ser};
+
+use super::encoding::Order;
+
+#[cfg(test)]
+mod tests;
+
+/// The maximum number of fields in a fingerprint. The most deeply nested ones are left out.
+pub(super) const MAX_FIELDS: usize = 128;
+
+/// The size that each value counts for in addition to its bytes.
+const VALUE_BYTES: u64 = 8;
+
+/// A summary of a state, with which replicas check that they are equal.
+///
+/// It has one hash for each named field, so a release may add a field. The order of a `Vec`, a `VecDeque`
+/// or a slice counts, so do not fill one from a hash table. The order of a map, a set or a heap does not count.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Fingerprint {
+    pub(super) fields: BTreeMap<Path, u64>,
+    /// The approximate size of the value in bytes.
+    pub(super) bytes: u64,
+}
+
+impl Fingerprint {
+    /// Summarizes a value, in time proportional to its size. Returns `None` if its `Serialize` fails.
+    pub fn of<T: Serialize + ?Sized>(value: &T) -> Option<Self> {
+        let mut fields = BTreeMap::<Path, u64>::new();
+        let mut bytes = 0;
+        let visit = &mut |leaf: Leaf<'_>| {
+            bytes += VALUE_BYTES + leaf.bytes.len() as u64;
+            let sum = fields.entry(leaf.path).or_default();
+            *sum = sum.wrapping_add(leaf.hash());
+            if fields.len() > MAX_FIELDS {
+                fields.pop_last();
+            }
+        };
+        value
+            .serialize(Walker {
+                visit,
+                path: Path::default(),
+                keys: 0,
+                kind: LeafKind::Other,
+                identifies_elements: true,
+            })
+            .ok()?;
+        Some(Self { fields, bytes })
+    }
+
+    /// One hash of all fields.
+    pub(super) fn total(&self) -> u64 {
+        self.fields.values().copied().fold(0, u64::wrapping_add)
+    }
+}
+
+/// One hash of a whole value, or 0 if its `Serialize` fails. It ignores fields that are zero or empty, and the order
+/// of sequences.
+pub(super) fn hash_of<T: Serialize + ?Sized>(value: &T) -> u64 {
+    let mut sum = 0_u64;
+    let walked = walk(value, &mut |leaf| sum = sum.wrapping_add(leaf.hash()));
+    if walked.is_ok() { sum } else { 0 }
+}
+
+/// Hashes the properties of a command that decide whether another release can decode it: its fields, its variants, and
+/// the kind and width of its scalars.
+pub fn shapes_of<T: Serialize + ?Sized>(command: &T) -> BTreeSet<u64> {
+    let mut shapes = BTreeSet::new();
+    // A command whose `Serialize` fails is never proposed.
+    drop(walk(command, &mut |leaf| {
+        let shape = combine(leaf.path.hash, leaf.kind as u64);
+        shapes.insert(match leaf.kind {
+            LeafKind::Name => extend(shape, leaf.bytes),
+            LeafKind::Number => combine(shape, leaf.bytes.len() as u64),
+            LeafKind::Length | LeafKind::Other => combine(shape, leaf.bytes.is_empty().into()),
+        });
+    }));
+    shapes
+}
+
+/// A hash of how often each byte occurs, which is the same for every order of a collection's elements.
+pub(super) fn hash_unordered(bytes: &[u8]) -> u64 {
+    let mut counts = [0_u64; 256];
+    for byte in bytes {
+        counts[usize::from(*byte)] += 1;
+    }
+    counts.into_iter().fold(0, combine)
+}
+
+/// Extends a hash by a word.
+pub(super) fn combine(hash: u64, word: u64) -> u64 {
+    extend(hash, &word.to_le_bytes())
+}
+
+/// Extends a hash by bytes.
+pub(super) fn extend(hash: u64, bytes: &[u8]) -> u64 {
+    let mut chain = DigestChain::new();
+    chain.write_u64(hash);
+    chain.write_usize(bytes.len());
+    chain.write(bytes);
+    chain.finish()
+}
+
+/// Identifies the names of the fields and variants that lead to a value. Shorter paths sort first.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(super) struct Path {
+    depth: u8,
+    hash: u64,
+}
+
+impl Path {
+    fn child(self, name: &[u8]) -> Self {
+        Self { depth: self.depth.saturating_add(1), hash: extend(self.hash, name) }
+    }
+}
+
+/// A scalar, the name of a variant, or the length of a sequence.
+struct Leaf<'a> {
+    path: Path,
+    /// A hash of the keys and the positions that lead to the value.
+    keys: u64,
+    /// Empty for zero, `false`, `None` and everything empty.
+    bytes: &'a [u8],
+    kind: LeafKind,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum LeafKind {
+    /// The name of a variant.
+    Name,
+    Number,
+    Length,
+    Other,
+}
+
+impl Leaf<'_> {
+    fn hash(&self) -> u64 {
+        if self.bytes.is_empty() { 0 } else { extend(self.path.hash.wrapping_add(self.keys), self.bytes) }
+    }
+}
+
+/// Calls `visit` with each leaf of a value.
+fn walk<T: Serialize + ?Sized>(value: &T, visit: &mut dyn FnMut(Leaf<'_>)) -> Result<(), Error> {
+    value
+        .serialize(Walker { visit, path: Path::default(), keys: 0, kind: LeafKind::Other, identifies_elements: false })
+        .map(drop)
+}
+
+type Error = serde::de::value::Error;
+
+/// `Ok(true)` if the value may be indistinguishable from `None` by the leaves at its own path.
+type Walked = Result<bool, Error>;
+
+/// The leaf that distinguishes an empty value from none.
+const PRESENT: &[u8] = b"present";
+
+struct Walker<'a> {
+    visit: &'a mut dyn FnMut(Leaf<'_>),
+    path: Path,
+    keys: u64,
+    kind: LeafKind,
+    /// Whether a leaf's hash depends on the element of a list or set that contains it.
+    identifies_elements: bool,
+}
+
+impl<'a> Walker<'a> {
+    fn reborrow(&mut self) -> Walker<'_> {
+        Walker {
+            visit: self.visit,
+            path: self.path,
+            keys: self.keys,
+            kind: self.kind,
+            identifies_elements: self.identifies_elements,
+        }
+    }
+
+    fn field(self, name: &[u8]) -> Self {
+        Self { path: self.path.child(name), ..self }
+    }
+
+    fn key(self, key: u64) -> Self {
+        Self { keys: combine(self.keys, key), ..self }
+    }
+
+    /// Sets the kind of the next leaf, unless it has one.
+    fn with_kind(self, kind: LeafKind) -> Self {
+        if self.kind == LeafKind::Other { Self { kind, ..self } } else { self }
+    }
+
+    /// serde passes the `tag` of an enum as a `str`, which no field can be.
+    fn field_value<T: Serialize + ?Sized>(self, value: &T) -> Result<(), Error> {
+        let kind = if type_name::<T>() == type_name::<str>() { LeafKind::Name } else { LeafKind::Other };
+        value.serialize(self.with_kind(kind)).map(drop)
+    }
+
+    fn variant(mut self, name: &str) -> Self {
+        self.reborrow().with_kind(LeafKind::Name).leaf(name.as_bytes());
+        self.field(name.as_bytes())
+    }
+
+    fn leaf(&mut self, bytes: &[u8]) -> bool {
+        (self.visit)(Leaf { path: self.path, keys: self.keys, kind: self.kind, bytes });
+        bytes.is_empty()
+    }
+
+    fn compound(self) -> Compound<'a> {
+        Compound { walker: self, position: 0, is_flattened: false, order: Order::Unknown }
+    }
+}
+
+struct Compound<'a> {
+    walker: Walker<'a>,
+    /// The number of elements so far or, in a map, the hash of the current key.
+    position: u64,
+    /// serde presents a struct with a flattened field as a map of unknown length. Its keys count as field names.
+    is_flattened: bool,
+    /// Decides whether an element of a sequence is identified by its position, by its value, or not at all.
+    order: Order,
+}
+
+macro_rules! widen {
+    ($($method:ident($type:ty) => $wider:ident,)*) => {$(
+        fn $method(self, value: $type) -> Walked {
+            self.$wider(value.into())
+        }
+    )*};
+}
+
+impl<'a> ser::Serializer for Walker<'a> {
+    type Ok = bool;
+    type Error = Error;
+    type SerializeSeq = Compound<'a>;
+    type SerializeTuple = Compound<'a>;
+    type SerializeTupleStruct = Compound<'a>;
+    type SerializeTupleVariant = Compound<'a>;
+    type SerializeMap = Compound<'a>;
+    type SerializeStruct = Compound<'a>;
+    type SerializeStructVariant = Compound<'a>;
+
+    widen! {
+        serialize_bool(bool) => serialize_u128,
+        serialize_char(char) => serialize_u128,
+        serialize_u8(u8) => serialize_u128,
+        serialize_u16(u16) => serialize_u128,
+        serialize_u32(u32) => serialize_u128,
+        serialize_u64(u64) => serialize_u128,
+        serialize_i8(i8) => serialize_i128,
+        serialize_i16(i16) => serialize_i128,
+        serialize_i32(i32) => serialize_i128,
+        serialize_i64(i64) => serialize_i128,
+        serialize_f32(f32) => serialize_f64,
+    }
+
+    fn serialize_i128(self, value: i128) -> Walked {
+        self.serialize_u128(value.cast_unsigned())
+    }
+
+    fn serialize_u128(self, value: u128) -> Walked {
+        let leading_zero_bytes = value.leading_zeros() as usize / 8;
+        self.with_kind(LeafKind::Number).serialize_bytes(&value.to_be_bytes()[leading_zero_bytes..])
+    }
+
+    /// The bits of a NaN differ between processors.
+    fn serialize_f64(self, value: f64) -> Walked {
+        self.serialize_u64(if value.is_nan() { u64::MAX } else { value.to_bits() })
+    }
+
+    fn serialize_str(self, value: &str) -> Walked {
+        self.serialize_bytes(value.as_bytes())
+    }
+
+    fn serialize_bytes(mut self, value: &[u8]) -> Walked {
+        Ok(self.leaf(value))
+    }
+
+    fn serialize_none(self) -> Walked {
+        self.serialize_unit()
+    }
+
+    fn serialize_some<T: Serialize + ?Sized>(mut self, value: &T) -> Walked {
+        let is_empty = value.serialize(self.reborrow())?;
+        if is_empty {
+            self.leaf(PRESENT);
+        }
+        Ok(false)
+    }
+
+    fn serialize_unit(self) -> Walked {
+        self.serialize_bytes(&[])
+    }
+
+    fn serialize_unit_struct(self, _: &'static str) -> Walked {
+        self.serialize_unit()
+    }
+
+    fn serialize_unit_variant(self, _: &'static str, _: u32, variant: &'static str) -> Walked {
+        self.with_kind(LeafKind::Name).serialize_str(variant)
+    }
+
+    fn serialize_newtype_struct<T: Serialize + ?Sized>(self, _: &'static str, value: &T) -> Walked {
+        value.serialize(self)
+    }
+
+    fn serialize_newtype_variant<T>(self, _: &'static str, _: u32, variant: &'static str, value: &T) -> Walked
+    where
+        T: Serialize + ?Sized,
+    {
+        value.serialize(self.variant(variant))
+    }
+
+    fn serialize_seq(self, _: Option<usize>) -> Result<Compound<'a>, Error> {
+        Ok(self.compound())
+    }
+
+    fn serialize_tuple(self, _: usize) -> Result<Compound<'a>, Error> {
+        Ok(self.compound())
+    }
+
+    fn serialize_tuple_struct(self, _: &'static str, _: usize) -> Result<Compound<'a>, Error> {
+        Ok(self.compound())
+    }
+
+    fn serialize_tuple_variant(self, _: &str, _: u32, variant: &str, _: usize) -> Result<Compound<'a>, Error> {
+        Ok(self.variant(variant).compound())
+    }
+
+    fn serialize_map(self, length: Option<usize>) -> Result<Compound<'a>, Error> {
+        Ok(Compound { is_flattened: length.is_none(), ..self.compound() })
+    }
+
+    fn serialize_struct(self, _: &'static str, _: usize) -> Result<Compound<'a>, Error> {
+        Ok(self.compound())
+    }
+
+    fn serialize_struct_variant(self, _: &str, _: u32, variant: &str, _: usize) -> Result<Compound<'a>, Error> {
+        Ok(self.variant(variant).compound())
+    }
+
+    fn collect_seq<I: IntoIterator<Item: Serialize>>(self, collection: I) -> Walked {
+        let order = if self.identifies_elements { Order::of(type_name::<I>()) } else { Order::Unknown };
+        let mut sequence = Compound { order, ..self.compound() };
+        for element in collection {
+            ser::SerializeSeq::serialize_element(&mut sequence, &element)?;
+        }
+        ser::SerializeSeq::end(sequence)
+    }
+
+    fn is_human_readable(&self) -> bool {
+        false
+    }
+}
+
+impl ser::SerializeSeq for Compound<'_> {
+    type Ok = bool;
+    type Error = Error;
+
+    fn serialize_element<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), Error> {
+        self.position += 1;
+        let walker = self.walker.reborrow();
+        let element = match self.order {
+            Order::Significant => walker.key(self.position),
+            Order::Derived | Order::Arbitrary => walker.key(hash_of(value)),
+            Order::Unknown => walker,
+        };
+        value.serialize(element).map(drop)
+    }
+
+    fn end(self) -> Walked {
+        self.position.serialize(self.walker.key(0).with_kind(LeafKind::Length))
+    }
+}
+
+impl ser::SerializeMap for Compound<'_> {
+    type Ok = bool;
+    type Error = Error;
+
+    fn serialize_key<T: Serialize + ?Sized>(&mut self, key: &T) -> Result<(), Error> {
+        self.position = hash_of(key);
+        Ok(())
+    }
+
+    fn serialize_value<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), Error> {
+        if self.is_flattened {
+            return self.walker.reborrow().field(&self.position.to_le_bytes()).field_value(value);
+        }
+        let mut entry = self.walker.reborrow().key(self.position);
+        entry.leaf(PRESENT);
+        entry.field_value(value)
+    }
+
+    fn end(mut self) -> Walked {
+        Ok(self.walker.leaf(&[]))
+    }
+}
+
+macro_rules! by_position {
+    ($($name:ident::$method:ident),*) => {$(
+        impl ser::$name for Compound<'_> {
+            type Ok = bool;
+            type Error = Error;
+
+            fn $method<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), Error> {
+                self.position += 1;
+                value.serialize(self.walker.reborrow().key(self.position)).map(drop)
+            }
+
+            fn end(self) -> Walked {
+                Ok(true)
+            }
+        }
+    )*};
+}
+
+by_position!(
+    SerializeTuple::serialize_element,
+    SerializeTupleStruct::serialize_field,
+    SerializeTupleVariant::serialize_field
+);
+
+macro_rules! by_name {
+    ($($name:ident),*) => {$(
+        impl ser::$name for Compound<'_> {
+            type Ok = bool;
+            type Error = Error;
+
+            fn serialize_field<T: Serialize + ?Sized>(&mut self, name: &'static str, value: &T) -> Result<(), Error> {
+                self.walker.reborrow().field(name.as_bytes()).field_value(value)
+            }
+
+            fn skip_field(&mut self, name: &'static str) -> Result<(), Error> {
+                ser::$name::serialize_field(self, name, &())
+            }
+
+            fn end(self) -> Walked {
+                Ok(true)
+            }
+        }
+    )*};
+}
+
+by_name!(SerializeStruct, SerializeStructVariant);

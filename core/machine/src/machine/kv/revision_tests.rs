@@ -1,0 +1,267 @@
+//! Tests of revisions, conditions, pagination and watches, applied directly to a store.
+
+use quorumscope_base::entry::{Entry, EntryKind};
+use quorumscope_base::membership::Membership;
+use quorumscope_base::snapshot::{Snapshot, SnapshotMeta};
+use quorumscope_base::types::Term;
+
+use super::*;
+use crate::machine::session::Sessions;
+
+/// A store with its applied index and log time.
+#[derive(Clone, Default)]
+struct Replica {
+    store: KeyValue,
+    index: u64,
+    time: u64,
+}
+
+impl Replica {
+    fn apply(&mut self, operation: impl Into<Operation>) -> CommandResult {
+        self.index += 1;
+        CommandResult::decode(&self.store.apply(LogIndex(self.index), WallTime(self.time), &operation.into().encode()))
+            .unwrap()
+    }
+
+    fn write(&mut self, update: Update) -> WriteResult {
+        let CommandResult::Written { written, .. } = self.apply(update) else { panic!("expected a write result") };
+        written
+    }
+
+    fn done(&mut self, update: Update) -> u64 {
+        let WriteResult::Done { revision, .. } = self.write(update) else { panic!("the update succeeds") };
+        revision
+    }
+
+    fn reloaded(&self) -> Self {
+        let mut store = KeyValue::default();
+        store.restore(&self.store.snapshot()).unwrap();
+        Self { store, ..*self }
+    }
+
+    fn changes(&self, prefix: &str, after: &Cursor) -> Result<ChangeBatch, WatchError> {
+        self.store.changes(prefix, after, self.store.revision_at(LogIndex(self.index)))
+    }
+
+    fn effects(&self, prefix: &str) -> Vec<(u64, ChangeKind)> {
+        let changes = self.changes(prefix, &Cursor::after(0)).unwrap().changes;
+        changes.into_iter().map(|(change, _)| (change.revision, change.kind)).collect()
+    }
+
+    /// Restores a new cluster at `index` from a backup of this replica.
+    fn restored(&self, index: u64, floor: u64) -> Self {
+        let meta = SnapshotMeta {
+            index: LogIndex(self.index),
+            term: Term(1),
+            log_time: WallTime(0),
+            membership: Membership::of(Vec::new()),
+            digest: Digest(0),
+            subscription: None,
+        };
+        let backup = Snapshot { meta, data: Sessions::of(self.store.clone()).snapshot().into() };
+        let (digest, data) = restored(&backup, LogIndex(index), floor, TimeDelta(0)).unwrap();
+        let mut state = Sessions::<KeyValue>::default();
+        state.restore(&data).unwrap();
+        assert_eq!(state.digest(), digest);
+        Self { store: state.machine().clone(), index, time: 0 }
+    }
+}
+
+fn plain(key: &str, value: &str) -> Operation {
+    Operation::Set { key: key.into(), value: value.into() }
+}
+
+fn lease(key: &str, ttl: u64) -> Update {
+    Update { action: Action::Set { value: "held".into(), ttl: Some(TimeDelta(ttl)) }, ..Update::delete(key) }
+}
+
+fn renew(key: &str, ttl: u64) -> Update {
+    Update { action: Action::Renew { ttl: TimeDelta(ttl) }, ..Update::delete(key) }
+}
+
+#[test]
+fn conditions_follow_rfc_9110() {
+    let these = |list: &[u64]| Some(Revisions::These(list.to_vec()));
+    for (one_of, none_of, holds) in [
+        (None, None, [true, true, true]),
+        (Some(Revisions::Any), None, [false, true, true]),
+        (None, Some(Revisions::Any), [true, false, false]),
+        (these(&[4, 9]), None, [false, true, false]),
+        (these(&[]), None, [false, false, false]),
+        (None, these(&[4, 9]), [true, false, true]),
+        (Some(Revisions::Any), these(&[4]), [false, false, true]),
+    ] {
+        let condition = Condition { one_of, none_of };
+        assert_eq!([None, Some(4), Some(6)].map(|current| condition.holds(current)), holds, "{condition:?}");
+    }
+}
+
+#[test]
+fn stale_revision_is_rejected_even_after_delete() {
+    let mut replica = Replica::default();
+    let first = replica.done(Update::set("x", "1").when(Condition::absent()));
+    assert_eq!(
+        replica.write(Update::set("x", "2").when(Condition::absent())),
+        WriteResult::Unmet { current: Some(first) }
+    );
+    let deleted = replica.done(Update::delete("x").when(Condition::revision(first)));
+    let again = replica.done(Update::set("x", "1"));
+    assert_eq!(
+        replica.write(Update::delete("x").when(Condition::revision(first))),
+        WriteResult::Unmet { current: Some(again) }
+    );
+    replica.done(Update::delete("absent"));
+    let set = || ChangeKind::Set("1".into());
+    assert_eq!(replica.effects(""), [(first, set()), (deleted, ChangeKind::Deleted), (again, set())]);
+}
+
+#[test]
+fn renewal_keeps_revision_and_expiry_precedes_write() {
+    let mut replica = Replica::default();
+    assert_eq!(replica.write(renew("lock", 9)), WriteResult::NoKey);
+    let token = replica.done(lease("lock", 10));
+    replica.time = 9;
+    assert_eq!(replica.done(renew("lock", 10).when(Condition::revision(token))), token);
+    assert_eq!(replica.store.item("lock").unwrap().remaining(WallTime(12)), Some(TimeDelta(7)));
+    replica.time = 18;
+    assert_eq!(replica.write(lease("lock", 10).when(Condition::absent())), WriteResult::Unmet { current: Some(token) });
+    replica.time = 19;
+    let next = replica.done(lease("lock", 10).when(Condition::absent()));
+    let held = || ChangeKind::Set("held".into());
+    assert_eq!(replica.effects("lock"), [(token, held()), (next - 1, ChangeKind::Expired), (next, held())]);
+}
+
+#[test]
+fn expiry_on_tick_takes_revision_from_entry() {
+    let mut replica = Replica::default();
+    replica.done(lease("x", 10));
+    let mut state = Sessions::of(replica.store);
+    let (client, number, class, tags, payload) = Default::default();
+    let (index, term, log_time, kind) = (LogIndex(7), Term(1), WallTime(10), EntryKind::Tick);
+    state.apply_entry(Entry { index, term, log_time, kind, client, number, class, tags, payload }.borrowed());
+    let replica = Replica { store: state.machine().clone(), index: 7, time: 10 };
+    assert_eq!(replica.effects("x").last(), Some(&(13, ChangeKind::Expired)));
+}
+
+#[test]
+fn watch_resumes_from_any_cursor_after_snapshot() {
+    let mut replica = Replica::default();
+    ["a/1", "b", "a/2", "a/3"].into_iter().for_each(|key| _ = replica.done(lease(key, 10)));
+    replica.time = 10;
+    replica.done(Update::set("a/1", vec![0, 0xff]));
+    let (all, other) = (replica.changes("a/", &Cursor::after(0)).unwrap(), replica.reloaded());
+    assert_eq!(all.changes.len(), 7);
+    assert_eq!(all.changes[3..].iter().map(|(_, it)| it.to_string()).collect::<Vec<_>>(), ["9.1", "9.3", "9", "10"]);
+    for (place, (_, cursor)) in all.changes.iter().enumerate() {
+        let rest = other.changes("a/", &cursor.to_string().parse().unwrap()).unwrap();
+        assert_eq!((&rest.changes[..], &rest.next), (&all.changes[place + 1..], &all.next));
+    }
+    assert_eq!(other.store.item("a/1").unwrap().value, [0, 0xff][..]);
+    assert_eq!(other.changes("", &Cursor::after(99)).unwrap().next, Cursor::after(99));
+    for text in ["", "+1", "1.", "0.1", "1.2.3", "x", "18446744073709551616"] {
+        assert_eq!(text.parse().and_then(|cursor| other.changes("", &cursor)), Err(WatchError::Foreign), "{text}");
+    }
+}
+
+#[test]
+fn history_is_bounded_and_snapshots_agree() {
+    let mut replica = Replica::default();
+    let (value, mut other) = (Bytes::from(vec![7; 400_000]), replica.clone());
+    for round in 0..45 {
+        let update = if round % 9 == 0 { Update::set("small", "1") } else { Update::set("x", value.clone()) };
+        assert_eq!(replica.done(update.clone()), other.done(update));
+        other = if round % 7 == 0 { other.reloaded() } else { other };
+    }
+    (0..3).for_each(|_| {
+        assert_eq!(replica.done(Update::set("x", value.clone())), other.done(Update::set("x", value.clone())))
+    });
+    assert_eq!(replica.store.snapshot(), other.store.snapshot());
+    assert!(replica.store.snapshot().len() < value.len() + SAVED_HISTORY_BYTES);
+    let Err(WatchError::Gone { oldest }) = replica.changes("", &Cursor::after(0)) else { panic!("17 MB were written") };
+    let run = replica.changes("", &oldest).unwrap();
+    assert_eq!((run.changes.len(), run.changes[0].0.revision), (3, oldest.0[0] + 2));
+    assert!(matches!(replica.reloaded().changes("", &oldest), Err(WatchError::Gone { .. })));
+}
+
+#[test]
+fn pages_respect_limits_and_hide_reserved_keys() {
+    let mut replica = Replica::default();
+    for (key, bytes) in [("\0", 1), ("a", 1), ("b/1", 600_000), ("b/2", 600_000), ("b/3", 0), ("c", 1)] {
+        replica.done(Update::set(key, vec![0; bytes]));
+    }
+    let page = |prefix: &str, after: Option<&str>, limit| {
+        let page = replica.store.list(&ListRequest { prefix: prefix.into(), after: after.map(Into::into), limit });
+        page.items.iter().map(|(key, _)| key.as_str()).chain(page.more.then_some("…")).collect::<Vec<_>>().join(" ")
+    };
+    assert_eq!(page("", None, 0), "a …");
+    assert_eq!(page("b/", Some("a"), 9), "b/1 b/2 …");
+    assert_eq!(page("b/", Some("b/1"), 2), "b/2 b/3");
+    assert_eq!([page("b/", Some("b/3"), 9), page("b/", Some("z"), 9), page("\0", None, 9)], ["", "", ""]);
+}
+
+#[test]
+fn plain_sets_get_revisions_that_survive_snapshots() {
+    let mut replica = Replica::default();
+    for key in ["x", "y", "x"] {
+        replica.apply(plain(key, "1"));
+        replica = replica.reloaded();
+    }
+    assert_eq!(["x", "y"].map(|key| replica.store.item(key).unwrap().revision), [6, 4]);
+    assert_eq!(replica.effects("y"), [(4, ChangeKind::Set("1".into()))]);
+}
+
+#[test]
+fn edge_revisions_match_full_replica() {
+    let (mut whole, ranges) = (Replica::default(), [range_of("x")]);
+    let mut edge = whole.clone();
+    let swap = Update::set("x", "3").when(Condition::revision(6));
+    for operation in [plain("x", "1"), plain("y", "1"), plain("x", "2"), swap.into()] {
+        whole.apply(operation.clone());
+        if KeyValue::ranges(&operation.encode()).iter().all(|range| ranges.contains(range)) {
+            edge.apply(operation);
+        }
+        edge.index = whole.index;
+        assert_eq!(edge.store.digest(), whole.store.project(&ranges).digest());
+    }
+    assert_eq!(edge.store.get("x"), Some("3"));
+}
+
+#[test]
+fn revisions_increase_across_restores_and_clock_skew() {
+    const NOW: u64 = 1_800_000_000_000_000;
+    let mut old = Replica::default();
+    let kept = old.done(Update::set("x", "1"));
+    let (backup, mut highest) = (old.clone(), old.done(Update::set("x", "2")));
+    for (index, floor) in [(1 << 32, 0), (0, NOW), (1 << 32, NOW + 1_000)] {
+        let mut new = backup.restored(index, floor);
+        assert_eq!(new.store.item("x").unwrap().revision, kept);
+        assert!(matches!(new.changes("", &Cursor::after(highest)), Err(WatchError::Gone { .. })));
+        let revision = new.done(Update::set("x", "3"));
+        assert!(highest < revision && revision < 1 << 53);
+        assert!(new.restored(0, 0).done(Update::delete("x")) > revision);
+        highest = revision;
+    }
+}
+
+#[test]
+fn restore_rewinds_keys_and_sessions() {
+    use quorumscope_base::types::{ClientId, RequestNumber};
+
+    use crate::machine::session::{Payload, SESSION_IDLE_LIMIT};
+
+    let index = LogIndex(2);
+    let log_time = WallTime(9_000);
+    let mut state = Sessions::<KeyValue>::default();
+    state.apply(LogIndex(1), log_time, ClientId(1), RequestNumber(1), &Payload::Open.encode());
+    let lease = Operation::SetFor { key: "x".into(), value: "1".into(), ttl: TimeDelta(5) };
+    state.machine_mut().apply(index, log_time, &lease.encode());
+    let membership = Membership::of(Vec::new());
+    let meta = SnapshotMeta { index, term: Term(1), log_time, membership, digest: Digest(0), subscription: None };
+    let backup = Snapshot { meta, data: state.snapshot().into() };
+
+    let (digest, data) = restored(&backup, index, 0, TimeDelta(8_000)).unwrap();
+    state.restore(&data).unwrap();
+    assert_eq!((state.digest(), state.next_expiry()), (digest, Some(WallTime(1_005))));
+    state.advance(WallTime(1_005));
+    assert_eq!(state.next_expiry(), Some(WallTime(1_000) + SESSION_IDLE_LIMIT));
+}

@@ -1,0 +1,108 @@
+//! The key-value store as the items of a state tree.
+//!
+//! The store has no tree until the first checkpoint, so Raft and Paxos never maintain one. From then on each write also
+//! updates its item. The history's items are updated at each checkpoint.
+//!
+//! | key | header | value |
+//! | --- | --- | --- |
+//! | `k`, the key | expiry time and revision | the value |
+//! | `h`, the block's number | the revision before the block | the block's events |
+//! | `m` | `Metadata` | |
+
+use std::ops::Range;
+
+use bytes::Bytes;
+use quorumscope_base::tree::{StateTree, TreeItem};
+
+use super::{History, KeyValue, SAVED_HISTORY_BYTES, StoredValue};
+use crate::machine::{InvalidSnapshot, encode, read_state};
+use crate::paged::PagedMap;
+
+const KEY_PREFIX: &[u8] = b"k";
+const BLOCK_PREFIX: &[u8] = b"h";
+const METADATA_KEY: &[u8] = b"m";
+
+/// The origin. If there is a history, also the numbers of its blocks in the tree and its last revision.
+type Metadata = (u64, Option<(Range<u64>, u64)>);
+
+fn item_key(key: &str) -> Vec<u8> {
+    [KEY_PREFIX, key.as_bytes()].concat()
+}
+
+fn block_key(number: u64) -> Vec<u8> {
+    [BLOCK_PREFIX, &number.to_le_bytes()].concat()
+}
+
+fn metadata(tree: &StateTree) -> Result<Metadata, InvalidSnapshot> {
+    read_state(tree.get(METADATA_KEY).ok_or(InvalidSnapshot)?.header())
+}
+
+/// Sets or removes the item of `key`, if the store has a tree.
+#[inline]
+pub(super) fn update(tree: &mut Option<StateTree>, key: &str, stored: Option<&StoredValue>) {
+    let Some(tree) = tree else { return };
+    match stored {
+        Some(StoredValue { value, expires, revision }) => {
+            tree.insert(TreeItem::new(&item_key(key), &encode(&(expires, revision), 32), value.clone()));
+        }
+        None => _ = tree.remove(&item_key(key)),
+    }
+}
+
+impl KeyValue {
+    /// Returns the tree with all items up to date. The first call builds it.
+    pub(super) fn current_tree(&mut self) -> Option<&mut StateTree> {
+        if self.tree.is_none() {
+            self.tree = Some(StateTree::default());
+            for (key, stored) in self.entries.iter() {
+                update(&mut self.tree, key, Some(stored));
+            }
+        }
+        let tree = self.tree.as_mut()?;
+        let history = self.history.as_ref().map(|history| (update_history(tree, history), history.last()));
+        let metadata: Metadata = (self.origin, history);
+        tree.insert(TreeItem::new(METADATA_KEY, &encode(&metadata, 32), Bytes::new()));
+        Some(tree)
+    }
+
+    /// The store that `tree` describes. It shares the values with the tree.
+    pub(super) fn from_tree(tree: &StateTree) -> Result<Self, InvalidSnapshot> {
+        let mut entries = PagedMap::default();
+        for item in tree.items() {
+            let Some(key) = item.key().strip_prefix(KEY_PREFIX) else { continue };
+            let key = str::from_utf8(key).map_err(|_| InvalidSnapshot)?;
+            let (expires, revision) = read_state(item.header())?;
+            entries.insert(key.to_owned(), StoredValue { value: item.value().clone(), expires, revision });
+        }
+        let (origin, history) = metadata(tree)?;
+        let history = history.map(|(numbers, last)| read_history(tree, numbers, last)).transpose()?;
+        Ok(Self { origin, history, tree: Some(tree.clone()), ..Self::of(entries) })
+    }
+}
+
+/// Replaces the blocks in the tree with those that a snapshot holds. Returns their numbers.
+fn update_history(tree: &mut StateTree, history: &History) -> Range<u64> {
+    let numbers = history.newest_blocks(SAVED_HISTORY_BYTES);
+    if let Ok((_, Some((old, _)))) = metadata(tree) {
+        for number in old.take_while(|number| *number < numbers.start) {
+            tree.remove(&block_key(number));
+        }
+    }
+    for (number, (after, events)) in numbers.clone().filter_map(|number| Some((number, history.block(number)?))) {
+        let key = block_key(number);
+        // A block changes only by growing.
+        if tree.get(&key).is_none_or(|item| item.value().len() != events.len()) {
+            tree.insert(TreeItem::new(&key, &encode(&after, 10), Bytes::copy_from_slice(events)));
+        }
+    }
+    numbers
+}
+
+fn read_history(tree: &StateTree, numbers: Range<u64>, last: u64) -> Result<History, InvalidSnapshot> {
+    let mut blocks = Vec::new();
+    for number in numbers.clone() {
+        let item = tree.get(&block_key(number)).ok_or(InvalidSnapshot)?;
+        blocks.push((read_state(item.header())?, item.value().clone()));
+    }
+    Ok(History::of_blocks(numbers.start, blocks, last))
+}

@@ -1,0 +1,68 @@
+//! The difference between two session tables, which a state on disk stores with each batch.
+
+use std::collections::BTreeMap;
+
+use quorumscope_base::conviction::Conviction;
+use quorumscope_base::types::ClientId;
+use serde::{Deserialize, Serialize};
+
+use super::{Owner, Session, Sessions};
+use crate::machine::RawStateMachine;
+
+/// A copy of the sessions, as of the last [`SessionChanges`]. It shares the bytes of their results.
+#[derive(Debug, Default)]
+pub(in crate::machine) struct SessionTable(BTreeMap<ClientId, Session>);
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(in crate::machine) struct SessionChanges {
+    closed: Vec<ClientId>,
+    /// The sessions that were opened or used, each with only its new results.
+    used: Vec<(ClientId, Session, Option<Owner>)>,
+    convicted: Vec<Conviction>,
+    format: u8,
+}
+
+impl<S: RawStateMachine> Sessions<S> {
+    /// Returns the changes since `table`, and brings it up to date.
+    pub(in crate::machine) fn changes_since(&self, SessionTable(table): &mut SessionTable) -> SessionChanges {
+        let is_closed =
+            |client: &ClientId, old: &mut Session| self.sessions.get(client).is_none_or(|new| new.opened != old.opened);
+        let closed = table.extract_if(.., is_closed).map(|(client, _)| client).collect();
+        let mut used = Vec::new();
+        for (client, session) in &self.sessions {
+            // One-off results expire without a use of their session.
+            let is_same =
+                |old: &Session| old.last_used == session.last_used && old.acknowledged == session.acknowledged;
+            if table.get(client).is_some_and(is_same) {
+                continue;
+            }
+            let old = table.insert(*client, session.clone()).unwrap_or_default();
+            let mut change = session.clone();
+            change.results.retain(|(number, _)| old.results.binary_search_by_key(number, |(known, _)| *known).is_err());
+            used.push((*client, change, self.owners.get(client).copied()));
+        }
+        SessionChanges { closed, used, convicted: self.convicted.clone(), format: self.format }
+    }
+
+    /// Replaces the sessions with the result of a series of changes that starts from an empty table.
+    pub(in crate::machine) fn restore_changes(&mut self, series: Vec<SessionChanges>) {
+        self.sessions.clear();
+        self.owners.clear();
+        for changes in series {
+            for client in changes.closed {
+                self.sessions.remove(&client);
+                self.owners.remove(&client);
+            }
+            for (client, mut session, owner) in changes.used {
+                let old = self.sessions.remove(&client).unwrap_or_default();
+                session.results.extend(old.results.into_iter().filter(|(number, _)| *number > session.acknowledged));
+                session.results.sort_by_key(|(number, _)| *number);
+                self.sessions.insert(client, session);
+                self.owners.extend(owner.map(|owner| (client, owner)));
+            }
+            self.convicted = changes.convicted;
+            self.format = changes.format;
+        }
+        self.index_last_uses();
+    }
+}

@@ -1,0 +1,37 @@
+//! Finds the next session expiry without a scan of the sessions.
+
+use quorumscope_base::types::WallTime;
+use serde::{Deserialize, Serialize};
+
+/// The log time of each session's last use, in microseconds and in ascending order. An update moves only the times of
+/// the sessions that were used more recently.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(transparent)]
+pub(super) struct LastUses(Vec<u64>);
+
+impl LastUses {
+    #[inline]
+    pub(super) fn oldest(&self) -> Option<WallTime> {
+        self.0.first().copied().map(WallTime)
+    }
+
+    pub(super) fn insert(&mut self, time: WallTime) {
+        let position = self.0.partition_point(|known| *known <= time.0);
+        self.0.insert(position, time.0);
+    }
+
+    /// Removes one occurrence of `time`.
+    pub(super) fn remove(&mut self, time: WallTime) {
+        if let Ok(position) = self.0.binary_search(&time.0) {
+            self.0.remove(position);
+        }
+    }
+
+    #[inline]
+    pub(super) fn replace(&mut self, old: WallTime, new: WallTime) {
+        if old != new {
+            self.remove(old);
+            self.insert(new);
+        }
+    }
+}

@@ -1,0 +1,137 @@
+//! Session ownership and request fingerprints.
+//!
+//! A server opens each session on behalf of an [`Owner`]. An owner at its limit evicts its own sessions rather than
+//! those of others. An owned session also stores a [`Fingerprint`] with each result. The server compares it with the
+//! current request, so a request number that is reused for a different request does not get the cached result.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use quorumscope_base::session::{Owner, keyed_hash};
+use quorumscope_base::types::ClientId;
+use serde::{Deserialize, Serialize};
+
+use super::one_off::SHARED;
+use super::{MAX_SESSIONS, Session};
+
+/// The maximum number of sessions per owner.
+pub const MAX_OWNED_SESSIONS: usize = MAX_SESSIONS / 4;
+
+/// The first 128 bits of a command's SHA-256.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct Fingerprint(pub [u8; 16]);
+
+impl Fingerprint {
+    /// The fingerprint of a command for the state machine.
+    #[must_use]
+    pub fn of(command: &[u8]) -> Self {
+        Self::keyed(0, command)
+    }
+
+    /// The fingerprint of `command` together with `key`.
+    pub(super) fn keyed(key: u64, command: &[u8]) -> Self {
+        Self(keyed_hash(key, command))
+    }
+
+    /// Prepends the fingerprint to `result`, which is the stored form in an owned session.
+    pub(super) fn prepend_to(self, result: &[u8]) -> Bytes {
+        [&self.0, result].concat().into()
+    }
+
+    /// Splits the output of [`Self::prepend_to`] into fingerprint and result.
+    pub(super) fn split(stored: &Bytes) -> Option<(Self, Bytes)> {
+        let request = *stored.first_chunk()?;
+        Some((Self(request), stored.slice(size_of::<Self>()..)))
+    }
+}
+
+/// Chooses the session to evict before `owner` opens another, if any.
+///
+/// If `owner` is at its limit, this is its least recently used session. Otherwise, if the table is full, it is the
+/// least recently used session of the owner with the most sessions. Unowned sessions count as one owner without a
+/// limit. The session of the one-off writes is never chosen, because their copies would then execute again.
+pub(super) fn to_evict(
+    sessions: &BTreeMap<ClientId, Session>,
+    owners: &BTreeMap<ClientId, Owner>,
+    owner: Option<Owner>,
+) -> Option<ClientId> {
+    let held = |owner: Owner| owners.values().filter(|known| **known == owner).count();
+    let loser = if owner.is_some_and(|owner| held(owner) >= MAX_OWNED_SESSIONS) {
+        owner
+    } else if sessions.len() >= MAX_SESSIONS {
+        let mut counts = BTreeMap::new();
+        owners.values().for_each(|owner| *counts.entry(*owner).or_insert(0) += 1);
+        let most = counts.into_iter().max_by_key(|(_, count)| *count);
+        let unowned = sessions.len().saturating_sub(owners.len() + usize::from(sessions.contains_key(&SHARED)));
+        most.filter(|(_, count)| *count > unowned).map(|(owner, _)| owner)
+    } else {
+        return None;
+    };
+    let candidates = sessions.iter().filter(|(client, _)| **client != SHARED && owners.get(client).copied() == loser);
+    candidates.min_by_key(|(client, session)| (session.last_used, **client)).map(|(client, _)| *client)
+}
+
+#[cfg(test)]
+mod tests {
+    use quorumscope_base::types::{LogIndex, RequestNumber, TimeDelta, WallTime};
+
+    use super::*;
+    use crate::machine::kv::{KeyValue, Operation};
+    use crate::machine::session::{Payload, SessionResponse, Sessions};
+
+    /// Opens a session for client `number` at log index `number`.
+    fn open(sessions: &mut Sessions<KeyValue>, number: usize, owner: u64) {
+        let (number, payload) = (number as u64, Payload::OpenFor { owner: Owner(owner) }.encode());
+        sessions.apply(LogIndex(number), WallTime(0), ClientId(number), RequestNumber(1), &payload);
+    }
+
+    fn set(sessions: &mut Sessions<KeyValue>, key: &str) -> (Fingerprint, SessionResponse) {
+        let command = Operation::Set { key: key.into(), value: "v".into() }.encode();
+        let request = Fingerprint::of(&command);
+        let payload = Payload::Command { session: LogIndex(1), acknowledged: RequestNumber(0), command }.encode();
+        (request, sessions.apply(LogIndex(9), WallTime(0), ClientId(1), RequestNumber(2), &payload))
+    }
+
+    #[test]
+    fn cached_response_stays_bound_to_request_after_snapshot() {
+        let mut sessions = Sessions::default();
+        open(&mut sessions, 1, 7);
+        let (first, response) = set(&mut sessions, "x");
+        assert!(matches!(&response, SessionResponse::Bound { request, .. } if *request == first));
+        let mut restored = Sessions::default();
+        restored.restore(&sessions.snapshot()).expect("its own snapshot");
+        assert_eq!(restored.digest(), sessions.digest());
+        let (second, replayed) = set(&mut restored, "y");
+        assert!(second != first && replayed == response);
+        assert_eq!(restored.machine().get("y"), None);
+    }
+
+    #[test]
+    fn owner_at_limit_evicts_own_sessions() {
+        let mut sessions = Sessions::default();
+        open(&mut sessions, 1, 7);
+        (2..MAX_OWNED_SESSIONS + 4).for_each(|number| open(&mut sessions, number, 8));
+        assert_eq!(sessions.open_count(), MAX_OWNED_SESSIONS as u64 + 1);
+        let first: Vec<_> = sessions.sessions.keys().take(2).collect();
+        assert_eq!(first, [&ClientId(1), &ClientId(4)]);
+    }
+
+    #[test]
+    fn full_table_evicts_from_largest_owner() {
+        let session = |number: u64| (ClientId(number), Session { last_used: LogIndex(number), ..Session::default() });
+        let sessions: BTreeMap<_, _> = (0..MAX_SESSIONS as u64).map(session).collect();
+        let owner = |client: &ClientId| (*client, Owner(if client.0 < 9 { 0 } else { 1 + client.0 / 1_000 }));
+        let owners = sessions.keys().map(owner).collect();
+        assert_eq!(to_evict(&sessions, &owners, Some(Owner(99))), Some(ClientId(3_000)));
+    }
+
+    #[test]
+    fn owner_is_removed_with_session() {
+        let mut sessions = Sessions::default();
+        (1..=2).for_each(|number| open(&mut sessions, number, 7));
+        sessions.apply(LogIndex(3), WallTime(0), ClientId(1), RequestNumber(2), &Payload::Close.encode());
+        assert_eq!(sessions.owners.len(), 1);
+        sessions.advance(WallTime(0) + TimeDelta::from_secs(600));
+        assert!(sessions.owners.is_empty());
+    }
+}

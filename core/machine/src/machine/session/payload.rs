@@ -1,0 +1,93 @@
+//! The encoding of session responses. The payloads of commands are in `quorumscope-base`.
+//!
+//! Leaders also use this module to inspect a payload without applying it. `session` applies payloads.
+
+use bytes::Bytes;
+use quorumscope_base::entry::Tags;
+use quorumscope_base::session::PayloadRef;
+use quorumscope_base::types::{ClientId, LogIndex, RequestNumber};
+use serde::{Deserialize, Serialize};
+
+use super::Fingerprint;
+use crate::machine::{RawStateMachine, encode};
+
+/// The bit that marks the client ID of a signed session. No node can sign a bundle under such an ID.
+pub const SIGNED_SESSION: u64 = 1 << 63;
+
+/// The session layer's response to a client request.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum SessionResponse {
+    /// The session is open. Holds the session id, which is the index of the entry that opened it.
+    Opened(LogIndex),
+    /// The session was closed.
+    Closed,
+    /// The state machine's result, which is the same for every retry.
+    Result(Bytes),
+    /// The session was never opened, has expired or was evicted. The client may have opened another since. Nothing was
+    /// executed.
+    NoSession,
+    /// The client has already acknowledged this request number, so its result was discarded. For a one-off write: its
+    /// deadline is out of range, or its result was too large to store. This entry executed nothing.
+    Forgotten,
+    /// Too many unacknowledged results: nothing was executed. For a one-off write, this holds for all its copies.
+    TooManyOutstanding,
+    /// The payload could not be decoded. Nothing was executed.
+    Malformed,
+    /// The query is outside the ranges that this edge holds.
+    NotHere,
+    /// The state machine's result in a session with an owner.
+    Bound {
+        /// The fingerprint of the command that first used this request number. A different command with the same number
+        /// is not executed.
+        request: Fingerprint,
+        /// The result of that command.
+        result: Bytes,
+    },
+}
+
+/// The client and the request number of a signed request, or `None` for any other payload. Nothing is verified.
+///
+/// A node proposes a verifying client's request under its own name. The client's name then follows the `Payload`,
+/// with a signature that the server checks. The session layer ignores these bytes.
+#[must_use]
+pub fn signed_as(payload: &[u8]) -> Option<(ClientId, RequestNumber)> {
+    let (_, client, number): (PayloadRef<'_>, ClientId, _) = postcard::from_bytes(payload).ok()?;
+    (client.0 & SIGNED_SESSION != 0).then_some((client, number))
+}
+
+/// The ranges of a machine's state that a payload touches. Empty if every node needs the payload.
+#[must_use]
+pub fn ranges<S: RawStateMachine>(payload: &[u8]) -> Tags {
+    match PayloadRef::read(payload) {
+        Some(PayloadRef::Command { command, .. }) => S::ranges(command),
+        Some(PayloadRef::Open | PayloadRef::OpenFor { .. } | PayloadRef::Close | PayloadRef::RaiseFormat { .. })
+        | None => Tags::new(),
+    }
+}
+
+impl SessionResponse {
+    /// Encodes the response.
+    #[must_use]
+    pub fn encode(&self) -> Bytes {
+        let Self::Result(result) = self else { return encode(self, 1) };
+        // The length is a varint with seven bits in each byte.
+        let length_bytes = result.len().max(1).ilog2() as usize / 7 + 1;
+        encode(self, 1 + length_bytes + result.len())
+    }
+
+    /// Like [`Self::decode`], but a [`Self::Result`] shares the memory of `bytes`.
+    #[must_use]
+    pub fn decode_shared(bytes: &Bytes) -> Option<Self> {
+        const RESULT_VARIANT: u8 = 2;
+        if let Some((&RESULT_VARIANT, rest)) = bytes.split_first() {
+            return Some(Self::Result(bytes.slice_ref(postcard::from_bytes(rest).ok()?)));
+        }
+        Self::decode(bytes)
+    }
+
+    /// Decodes a response. Returns `None` if it is malformed.
+    #[must_use]
+    pub fn decode(bytes: &[u8]) -> Option<Self> {
+        postcard::from_bytes(bytes).ok()
+    }
+}

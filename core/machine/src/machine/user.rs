@@ -1,0 +1,473 @@
+//! Runs an application's typed [`StateMachine`] behind the byte-level interface.
+//!
+//! [`UserMachine`] is not generic, so executors are compiled once for all applications. Only encoding and the calls
+//! into the application are compiled for each type.
+//!
+//! Application code may panic or fail. The machine then records a [failure](RawStateMachine::failure) and ignores all
+//! further input, and the executor stops the node.
+//!
+//! `agreement` explains how a version is activated and how divergence is detected.
+
+mod agreement;
+mod checks;
+mod disk;
+mod erased;
+mod payload;
+mod position;
+mod reporter;
+#[cfg(test)]
+mod tests;
+
+use core::any::Any;
+use core::fmt;
+use core::panic::AssertUnwindSafe;
+use std::sync::{Arc, OnceLock};
+
+pub use agreement::{Agreement, Announcement, Control, Hashes, ReplicaInfo, Scope};
+use bytes::Bytes;
+use checks::Supervision;
+pub use checks::{ReplayRecord, Supervisor};
+pub use disk::{DiskMachine, Imports, PinnedState};
+use erased::{Erased, Execution};
+pub use payload::{
+    AdmissionError, MARK, admit, decode_command, decode_output, encode_command, encode_command_for, split_command,
+};
+pub use position::AppliedEntry;
+use quorumscope_base::entry::{EntryRef, Tags};
+use quorumscope_base::types::{ClientId, Digest, LogIndex, WallTime};
+pub use reporter::{Reporter, ReporterAction};
+
+use super::encoding::EncodingError;
+pub use super::fingerprint::shapes_of;
+use super::fingerprint::{Fingerprint, combine, extend, hash_unordered};
+use super::stream::{Sink, put};
+use super::typed::{Context, StateMachine};
+use super::{InvalidSnapshot, RawStateMachine};
+
+const FORMAT_CHANGED: &str = "this binary saves the same state as other bytes, and a Byzantine protocol signs those \
+    bytes; raise `StateMachine::VERSION`, and describe the old format in `StateMachine::previous`";
+
+/// Splits the snapshot of a [`UserMachine`] into its agreement and the application's bytes. Those are empty while no
+/// version is active.
+#[must_use]
+pub fn split_snapshot(snapshot: &[u8]) -> Option<(Agreement, &[u8])> {
+    postcard::take_from_bytes(snapshot).ok()
+}
+
+/// A change to the state, as reported to an [`Observer`].
+#[derive(Clone, Copy, Debug)]
+pub enum StateChange<'a> {
+    /// A command was applied.
+    Applied {
+        /// The command's position in the log.
+        context: Context,
+        /// The command, for [`decode_command`].
+        command: &'a [u8],
+        /// Its result, for [`decode_output`].
+        result: &'a Bytes,
+    },
+    /// [`StateMachine::on_expiry`] was called.
+    Expired {
+        /// The position in the log.
+        context: Context,
+        /// The outputs, each for [`decode_output`].
+        results: &'a [Bytes],
+    },
+    /// A snapshot replaced the state, or an upgrade migrated it.
+    Restored,
+}
+
+/// Receives every change to a machine's state.
+pub type Observer = Box<dyn FnMut(StateChange<'_>) + Send + Sync>;
+
+/// An application's state machine with its type erased.
+pub struct UserMachine {
+    /// `None` in a copy that holds only `saved`.
+    state: Option<Box<dyn Erased>>,
+    /// The snapshot of the current state. Writing a snapshot takes several passes, and the state is serialized once.
+    saved: OnceLock<Bytes>,
+    agreement: Agreement,
+    /// `None` if the machine runs without versions and checks.
+    replica: Option<ReplicaInfo>,
+    /// Whether snapshots and results must have equal bytes on all replicas.
+    is_signed: bool,
+    /// The client of the current entry.
+    client: ClientId,
+    supervision: Option<Supervision>,
+    /// Whether the supervisor has to learn of a change to the agreement, and of new results.
+    has_news: bool,
+    has_unrecorded_results: bool,
+    next_expiry: Option<WallTime>,
+    /// Shared with frozen copies, so that a failure on the snapshot thread stops the node too.
+    failure: Arc<OnceLock<String>>,
+    observer: Option<Observer>,
+    /// Why this instance last skipped a command.
+    skip_error: Option<EncodingError>,
+}
+
+impl UserMachine {
+    /// Wraps the state that precedes the first command. `S::VERSION` is active from the start, and replicas are not
+    /// compared.
+    pub fn new<S: StateMachine>(state: S) -> Self {
+        let mut machine =
+            Self { next_expiry: state.next_expiry(), state: Some(Box::new(state)), ..Self::placeholder() };
+        machine.agreement.version = Some(S::VERSION);
+        machine
+    }
+
+    /// Like [`Self::new`], for a cluster in which each node runs a [`Reporter`]. The machine skips all commands until
+    /// a quorum has announced a version.
+    pub fn in_cluster<S: StateMachine>(state: S, replica: ReplicaInfo) -> Self {
+        let agreement = Agreement::new(&replica, None);
+        Self {
+            state: Some(Box::new(state)),
+            agreement,
+            is_signed: replica.is_byzantine,
+            replica: Some(replica),
+            has_news: true,
+            ..Self::placeholder()
+        }
+    }
+
+    /// A machine without a state, for interfaces that need a value that they never use.
+    #[must_use]
+    pub fn placeholder() -> Self {
+        Self {
+            state: None,
+            saved: OnceLock::new(),
+            agreement: Agreement::default(),
+            replica: None,
+            is_signed: false,
+            client: ClientId(0),
+            supervision: None,
+            has_news: false,
+            has_unrecorded_results: false,
+            next_expiry: None,
+            failure: Arc::default(),
+            observer: None,
+            skip_error: None,
+        }
+    }
+
+    /// If `is_signed`, the machine fails at a state or an output whose bytes may differ between replicas. A Byzantine
+    /// protocol needs that, and [`Self::in_cluster`] sets it by itself.
+    #[must_use]
+    pub fn with_signed_snapshots(self, is_signed: bool) -> Self {
+        Self { is_signed, ..self }
+    }
+
+    /// The summary by which replicas compare their states. `None` if the state has none, if no version is active, or
+    /// after a failure.
+    #[must_use]
+    pub fn fingerprint(&self) -> Option<Fingerprint> {
+        let version = self.agreement.version?;
+        self.inspect("hashing the state", |state| state.fingerprint(version))?
+    }
+
+    /// Reports every later change to `observer`.
+    #[must_use]
+    pub fn with_observer(self, observer: Observer) -> Self {
+        Self { observer: Some(observer), ..self }
+    }
+
+    /// The application's state. Returns `None` if it has another type, or after a failure.
+    #[must_use]
+    pub fn state<S: StateMachine>(&self) -> Option<&S> {
+        if self.failure().is_some() {
+            return None;
+        }
+        let state: &dyn Any = self.state.as_deref()?;
+        state.downcast_ref()
+    }
+
+    /// The active version, or `None` until a quorum has announced one.
+    #[must_use]
+    pub fn version(&self) -> Option<u32> {
+        self.agreement.version
+    }
+
+    /// The replicated state other than the application's.
+    #[must_use]
+    pub fn agreement(&self) -> &Agreement {
+        &self.agreement
+    }
+
+    /// Encodes the agreement, which is the first part of a snapshot.
+    #[must_use]
+    pub fn agreement_bytes(&self) -> Vec<u8> {
+        postcard::to_allocvec(&self.agreement).expect("numbers and maps always encode")
+    }
+
+    /// Replaces the agreement with the one that belongs to the application's current state.
+    ///
+    /// # Errors
+    /// Fails, and so does the machine, if this binary cannot run the agreement's version.
+    pub fn restore_agreement(&mut self, mut agreement: Agreement) -> Result<(), InvalidSnapshot> {
+        if let Some(version) = agreement.version {
+            self.change(format_args!("checking its version"), |state| state.check_version(version))
+                .ok_or(InvalidSnapshot)?;
+        }
+        if let Some(replica) = &self.replica
+            && replica.cluster != agreement.cluster
+        {
+            // The history is part of the digest that the backup was stored with.
+            let history = agreement.history;
+            agreement = Agreement::new(replica, agreement.version);
+            agreement.history = history;
+        }
+        self.agreement = agreement;
+        self.has_news = true;
+        Ok(())
+    }
+
+    /// Replaces the application's state. If the snapshot `is_signed`, saving the state must reproduce it.
+    fn restore_state(&mut self, version: u32, snapshot: &[u8], is_signed: bool) -> Option<()> {
+        self.change(format_args!("restoring a snapshot"), |state| {
+            state.restore(version, snapshot)?;
+            if !is_signed {
+                return Ok(());
+            }
+            let is_reproduced = match state.save_deterministic(version)? {
+                Some(saved) => saved == snapshot,
+                // A binary that corrects the arbitrary order of its own `save` must be able to start.
+                None => hash_unordered(&state.save(version)?) == hash_unordered(snapshot),
+            };
+            if is_reproduced { Ok(()) } else { Err(FORMAT_CHANGED.into()) }
+        })
+    }
+
+    fn apply_command(&mut self, context: Context, payload: &[u8]) -> Option<Bytes> {
+        let Some(((_, Some(version)), command)) = payload::unframe(payload) else {
+            self.on_undecodable(&EncodingError::new("it is not an application's command"));
+            return None;
+        };
+        if version > context.version {
+            return None;
+        }
+        let is_signed = self.is_signed;
+        let apply = |state: &mut dyn Erased| state.apply(command, &context, is_signed);
+        match self.change(format_args!("applying entry {}", context.index), apply)? {
+            Execution::Applied { result, output_hash } => {
+                self.agreement.history = combine(extend(self.agreement.history, payload), output_hash);
+                self.on_state_changed();
+                self.notify(StateChange::Applied { context, command: payload, result: &result });
+                Some(result)
+            }
+            Execution::Undecodable(error) => {
+                self.on_undecodable(&error);
+                None
+            }
+        }
+    }
+
+    /// Under Raft and Paxos the proposer is honest and applies the command, so this node must stop. A Byzantine voter
+    /// could use that to stop all nodes. There the command is skipped, and a check shows whether a quorum did the same.
+    fn on_undecodable(&mut self, error: &EncodingError) {
+        let index = self.agreement.index;
+        if self.agreement.is_byzantine {
+            self.agreement.skipped = index;
+            self.skip_error = Some(error.clone());
+            self.has_news = true;
+            return self.on_state_changed();
+        }
+        let name = self.state.as_deref().map_or("", Erased::name);
+        self.fail(format!(
+            "this version of {name} cannot decode the command in entry {index}: {error}; the log is intact, so restart \
+             the node with the version that proposed the command"
+        ));
+    }
+
+    fn on_state_changed(&mut self) {
+        self.has_news |= self.agreement.on_state_changed();
+        self.has_unrecorded_results = true;
+    }
+
+    fn fail(&self, reason: String) {
+        self.failure.get_or_init(|| reason);
+    }
+
+    /// Calls application code that reads the state. `action` describes the call in a failure message.
+    fn inspect<T>(&self, action: &str, call: impl FnOnce(&dyn Erased) -> Result<T, String>) -> Option<T> {
+        let state = self.state.as_deref()?;
+        guard(&self.failure, format_args!("{action}"), || call(state))
+    }
+
+    /// Calls application code that changes the state. `action` describes the call in a failure message.
+    fn change<T>(
+        &mut self,
+        action: fmt::Arguments<'_>,
+        call: impl FnOnce(&mut dyn Erased) -> Result<T, String>,
+    ) -> Option<T> {
+        let state = self.state.as_deref_mut()?;
+        self.saved.take();
+        let (value, next_expiry) = guard(&self.failure, action, || Ok((call(state)?, state.next_expiry())))?;
+        self.next_expiry = next_expiry;
+        Some(value)
+    }
+
+    fn notify(&mut self, change: StateChange<'_>) {
+        if let Some(observer) = &mut self.observer {
+            observer(change);
+        }
+    }
+
+    /// Serializes the state. After a failure the result is empty, and the node stops before it uses it.
+    fn save(&self) -> Bytes {
+        if self.state.is_none() {
+            return self.saved.get().cloned().unwrap_or_default();
+        }
+        // Until a version is active, every node still has its initial state.
+        let Some(version) = self.version() else { return Bytes::new() };
+        self.inspect("saving a snapshot", |state| self.save_as(state, version)).unwrap_or_default().into()
+    }
+
+    fn save_as(&self, state: &dyn Erased, version: u32) -> Result<Vec<u8>, String> {
+        if self.is_signed
+            && let Some(saved) = state.save_deterministic(version)?
+        {
+            return Ok(saved);
+        }
+        state.save(version)
+    }
+}
+
+/// Runs application code unless it has failed before. Records an error or a panic in `failure`.
+fn guard<T>(
+    failure: &OnceLock<String>,
+    action: fmt::Arguments<'_>,
+    call: impl FnOnce() -> Result<T, String>,
+) -> Option<T> {
+    if failure.get().is_some() {
+        return None;
+    }
+    // The state is never used again after a panic.
+    let result = std::panic::catch_unwind(AssertUnwindSafe(call)).unwrap_or_else(|panic| {
+        let text = panic.downcast_ref::<&str>().copied().or_else(|| panic.downcast_ref::<String>().map(String::as_str));
+        let text = text.unwrap_or("no message");
+        Err(format!("the state machine panicked while {action}: {text}; the log is intact, so fix the bug and restart"))
+    });
+    result.map_err(|reason| failure.set(reason)).ok()
+}
+
+impl RawStateMachine for UserMachine {
+    fn observe_entry(&mut self, entry: &EntryRef<'_>) {
+        self.verify_replay();
+        self.agreement.index = entry.index;
+        self.client = entry.client;
+        if self.replica.is_some() && self.agreement.track_members(entry) {
+            self.advance(entry.log_time);
+            self.update_checks(entry.log_time);
+        }
+    }
+
+    fn apply(&mut self, index: LogIndex, log_time: WallTime, command: &[u8]) -> Bytes {
+        self.agreement.index = index;
+        self.advance(log_time);
+        if let Some(control) = Control::decode(command) {
+            if let Some(from) = self.replica.as_ref().and_then(|replica| (replica.sender_of)(self.client)) {
+                self.apply_control(index, log_time, from, &control);
+            }
+            return Bytes::new();
+        }
+        let Some(version) = self.version() else { return Bytes::new() };
+        let result = self.apply_command(Context::new(index, log_time).with_version(version), command);
+        // The leader appends no tick for an expiry that log time has already reached.
+        self.advance(log_time);
+        result.unwrap_or_default()
+    }
+
+    fn end_batch(&mut self) {
+        self.report_to_supervisor();
+    }
+
+    /// A hash of commands and outputs. It stands in for a digest of the state, which would be expensive.
+    fn digest(&self) -> Digest {
+        Digest(self.agreement.history)
+    }
+
+    fn snapshot(&self) -> Bytes {
+        [&self.agreement_bytes(), &*self.save()].concat().into()
+    }
+
+    fn write_snapshot(&self, out: Sink<'_>) {
+        let agreement = self.agreement_bytes();
+        let saved = self.saved.get_or_init(|| self.save());
+        put(out, &((agreement.len() + saved.len()) as u64));
+        out(&agreement);
+        out(saved);
+    }
+
+    fn restore(&mut self, bytes: &[u8]) -> Result<(), InvalidSnapshot> {
+        let (agreement, saved) = split_snapshot(bytes).ok_or(InvalidSnapshot)?;
+        if let Some(version) = agreement.version {
+            let is_signed = self.agreement.is_byzantine && agreement.cluster == self.agreement.cluster;
+            self.restore_state(version, saved, is_signed).ok_or(InvalidSnapshot)?;
+        }
+        self.restore_agreement(agreement)?;
+        self.notify(StateChange::Restored);
+        self.report_to_supervisor();
+        Ok(())
+    }
+
+    fn freeze(&self) -> Option<Self> {
+        Some(self.project(&[]))
+    }
+
+    fn failure(&self) -> Option<&str> {
+        self.failure.get().map(String::as_str)
+    }
+
+    fn advance(&mut self, log_time: WallTime) {
+        let Some((due, version)) = self.next_expiry.zip(self.version()) else { return };
+        if log_time < due {
+            return;
+        }
+        let context = Context::new(self.agreement.index, log_time).with_version(version);
+        let Some(results) = self.change(format_args!("expiring data"), |state| Ok(state.expire(&context))) else {
+            return;
+        };
+        // An expiry that stays due would make the entries of each check cause another.
+        if self.next_expiry != Some(due) {
+            self.on_state_changed();
+        }
+        self.notify(StateChange::Expired { context, results: &results });
+    }
+
+    fn next_expiry(&self) -> Option<WallTime> {
+        self.version().and(self.next_expiry)
+    }
+
+    /// Applications read their state directly, so there are no queries.
+    fn query(&self, _command: &[u8]) -> Bytes {
+        Bytes::new()
+    }
+
+    fn lookup(&self, _name: &str) -> Option<String> {
+        None
+    }
+
+    fn ranges(_command: &[u8]) -> Tags {
+        Tags::new()
+    }
+
+    /// Returns a frozen copy of the whole state, because any command may touch all of it.
+    fn project(&self, _ranges: &[u64]) -> Self {
+        let state = self.inspect("freezing the state", |state| Ok(state.freeze())).flatten();
+        let saved = if state.is_some() { OnceLock::new() } else { OnceLock::from(self.save()) };
+        Self {
+            state,
+            saved,
+            agreement: self.agreement.clone(),
+            is_signed: self.is_signed,
+            next_expiry: self.next_expiry,
+            failure: Arc::clone(&self.failure),
+            ..Self::placeholder()
+        }
+    }
+}
+
+impl fmt::Debug for UserMachine {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("UserMachine").field("agreement", &self.agreement).finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,404 @@
+//! Activates an application's versions, and checks that its replicas are still equal.
+//!
+//! Both use [`Control`] commands in the log, so they work alike under every protocol.
+//!
+//! **Versions.** Each voter announces the version of its binary. A quorum decides the first version. A later one
+//! becomes active at the entry after which all voters have announced it.
+//!
+//! **Checks.** At the entry that opens a check, every replica computes its [`Hashes`]. The voters report theirs, and
+//! the check closes once a quorum has reported equal hashes. A replica with other hashes stops at that entry, also if
+//! it only replays the log. One check is open at a time. A voter may replace its report, so corrected binaries can
+//! close a check on which there was no quorum.
+
+use std::collections::BTreeMap;
+
+use quorumscope_base::entry::{EntryKind, EntryRef};
+use quorumscope_base::membership::Membership;
+use quorumscope_base::quorum::{self, ByzantineQuorum, Majority, QuorumSystem as _};
+use quorumscope_base::types::{ClientId, LogIndex, NodeId, WallTime};
+use quorumscope_bft::epoch::change::{self, ChangeRequest};
+use serde::{Deserialize, Serialize};
+
+use crate::machine::StateMachine;
+use crate::machine::fingerprint::{MAX_FIELDS, Path};
+
+/// The identity of a replica and of its cluster.
+#[derive(Clone, Debug)]
+pub struct ReplicaInfo {
+    /// The cluster ID. A snapshot from another cluster is a backup, whose voters no longer count.
+    pub cluster: u64,
+    /// This node's ID.
+    pub node: NodeId,
+    /// The voters with which the cluster was created.
+    pub voters: Vec<NodeId>,
+    /// Whether voters may lie.
+    pub is_byzantine: bool,
+    /// The first epoch under a Byzantine protocol. It is 1 in a cluster that was restored from a backup.
+    pub epoch: u64,
+    /// Returns the only node that can submit commands under a client ID, if there is one.
+    pub sender_of: fn(ClientId) -> Option<NodeId>,
+}
+
+impl ReplicaInfo {
+    /// Describes a replica whose caller passes on each control command with its sender.
+    #[must_use]
+    pub fn new(node: NodeId, voters: Vec<NodeId>, is_byzantine: bool) -> Self {
+        Self { cluster: 0, node, voters, is_byzantine, epoch: 0, sender_of: |_| None }
+    }
+}
+
+/// A command from a node that the application does not see.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Control {
+    /// Describes the sender's binary.
+    Announce(Announcement),
+    /// Requests a check, unless an earlier request covers it.
+    Check {
+        /// The data to compare.
+        scope: Scope,
+        /// The lowest acceptable index of the check.
+        from: LogIndex,
+    },
+    /// Votes in the open check.
+    Report {
+        /// The index of the check.
+        check: LogIndex,
+        /// `None` abstains, because the sender's replay differs from its own earlier results.
+        hashes: Option<Hashes>,
+    },
+}
+
+/// The version of a binary.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Announcement {
+    pub(super) version: u32,
+}
+
+impl Announcement {
+    /// The announcement of a node that runs `S`.
+    #[must_use]
+    pub fn of<S: StateMachine>() -> Self {
+        Self { version: S::VERSION }
+    }
+}
+
+/// The data that a check compares. Each scope includes the ones before it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum Scope {
+    /// The commands and outputs since the previous check.
+    Outputs,
+    /// The fingerprint of the state.
+    State,
+    /// Under a Byzantine protocol, the format of the state's snapshot.
+    Format,
+}
+
+/// One replica's results at a log index.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Hashes {
+    /// Must be equal on all replicas.
+    pub(super) common: u64,
+    /// Each must be equal on the replicas whose state has that field. Empty under a Byzantine protocol.
+    pub(super) fields: BTreeMap<Path, u64>,
+}
+
+impl Hashes {
+    pub(super) fn matches(&self, other: &Self) -> bool {
+        self.common == other.common
+            && self.fields.iter().all(|(path, own)| other.fields.get(path).is_none_or(|theirs| theirs == own))
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Check {
+    pub(super) index: LogIndex,
+    pub(super) scope: Scope,
+    /// This replica's hashes. A snapshot passes them on with the state that they describe.
+    pub(super) own: Hashes,
+    pub(super) reports: BTreeMap<NodeId, Option<Hashes>>,
+}
+
+impl Check {
+    /// Reports that match `first` and each other. Two that match an older release may still differ in a new field.
+    fn agreeing_with(&self, first: &Hashes) -> BTreeMap<NodeId, &Hashes> {
+        let mut agreeing = BTreeMap::<NodeId, &Hashes>::new();
+        for (voter, report) in &self.reports {
+            if let Some(hashes) = report
+                && hashes.matches(first)
+                && agreeing.values().all(|other| other.matches(hashes))
+            {
+                agreeing.insert(*voter, hashes);
+            }
+        }
+        agreeing
+    }
+}
+
+/// The state of the open check, for this replica.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Verdict {
+    Confirmed,
+    /// A quorum has other hashes at this index.
+    Outvoted(LogIndex),
+    /// This replica's replay differs at this index, and so many voters abstain that no quorum can confirm it.
+    Unconfirmable(LogIndex),
+}
+
+/// All replicated state of a [`UserMachine`](super::UserMachine) other than the application's.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Agreement {
+    pub(super) cluster: u64,
+    pub(super) is_byzantine: bool,
+    members: Membership,
+    /// The current epoch under a Byzantine protocol.
+    epoch: u64,
+    /// The last applied entry.
+    pub(super) index: LogIndex,
+
+    pub(super) version: Option<u32>,
+    /// The entry of the last upgrade, or 0.
+    pub(super) upgraded: LogIndex,
+    pub(super) announcements: BTreeMap<NodeId, Announcement>,
+
+    /// A hash of the commands and outputs since the last check opened.
+    pub(super) history: u64,
+    /// The first change of the state after a check opened. No check has opened between it and any later change.
+    pub(super) changed: LogIndex,
+    /// The last command of the active version that could not be decoded, or 0.
+    pub(super) skipped: LogIndex,
+    /// The approximate size of the state in bytes, when a check last measured it.
+    pub(super) state_bytes: u64,
+    /// The log time at which a check last hashed the state.
+    pub(super) state_hashed_at: WallTime,
+    pub(super) check: Option<Check>,
+    /// The scope of the check that opens after the current one.
+    pub(super) requested: Option<Scope>,
+    /// The index of the last closed check of each scope.
+    confirmed: BTreeMap<Scope, LogIndex>,
+    /// The index at which this replica's replay differed from its own earlier results. Not replicated.
+    #[serde(skip)]
+    pub(super) replay_mismatch: Option<LogIndex>,
+}
+
+impl Agreement {
+    pub(super) fn new(replica: &ReplicaInfo, version: Option<u32>) -> Self {
+        let members = Membership::of(replica.voters.clone());
+        Self {
+            cluster: replica.cluster,
+            is_byzantine: replica.is_byzantine,
+            epoch: replica.epoch,
+            members,
+            version,
+            ..Self::default()
+        }
+    }
+
+    /// The active version, or `None` until a quorum has announced one.
+    #[must_use]
+    pub fn version(&self) -> Option<u32> {
+        self.version
+    }
+
+    /// The index at which the last upgrade was activated, or 0 if there was none.
+    #[must_use]
+    pub fn upgraded(&self) -> LogIndex {
+        self.upgraded
+    }
+
+    /// The voters that have not announced the next version. Empty if no upgrade is in progress.
+    #[must_use]
+    pub fn upgrade_waits_for(&self) -> Vec<NodeId> {
+        let mut newer = self.announced_versions();
+        newer.retain(|version| Some(*version) > self.version);
+        // The highest versions may be lies, which would put the blame on the honest voters.
+        let next = newer.iter().nth_back(self.max_faulty()).or(newer.first()).copied();
+        if next.is_none() {
+            return Vec::new();
+        }
+        self.voters().filter(|voter| self.version_of(*voter) != next).collect()
+    }
+
+    /// The index of the last undecodable command that this replica skipped, or 0. Other replicas may have applied it.
+    #[must_use]
+    pub fn skipped(&self) -> LogIndex {
+        self.skipped
+    }
+
+    /// Whether a quorum has confirmed this replica's results up to `index`, which it must have applied.
+    #[must_use]
+    pub fn is_confirmed(&self, scope: Scope, index: LogIndex) -> bool {
+        self.last_confirmed(scope) >= index.min(self.changed) && self.replay_mismatch.is_none()
+    }
+
+    /// The index at which this replica differs from an honest voter or from its own past, while no quorum has decided
+    /// which is right.
+    #[must_use]
+    pub fn disputed(&self) -> Option<LogIndex> {
+        if self.replay_mismatch.is_some() {
+            return self.replay_mismatch;
+        }
+        let check = self.check.as_ref()?;
+        let differing = check.reports.values().flatten().filter(|hashes| !hashes.matches(&check.own));
+        (differing.count() > self.max_faulty()).then_some(check.index)
+    }
+
+    /// The index at which this replica's replay differed from its own earlier results, if no quorum has decided since.
+    #[must_use]
+    pub fn replay_mismatch(&self) -> Option<LogIndex> {
+        self.replay_mismatch
+    }
+
+    pub(super) fn is_voter(&self, node: NodeId) -> bool {
+        self.members.is_voter(node)
+    }
+
+    /// Whether `node` may request a check.
+    pub(super) fn may_request(&self, node: NodeId) -> bool {
+        self.version.is_some() && (!self.is_byzantine || self.is_voter(node))
+    }
+
+    /// The index of the last closed check that includes `scope`, or 0.
+    pub(super) fn last_confirmed(&self, scope: Scope) -> LogIndex {
+        self.confirmed.range(scope..).map(|(_, index)| *index).max().unwrap_or_default()
+    }
+
+    /// Whether a check that includes `scope`, at `from` or later, has been closed, opened or requested.
+    pub(super) fn has_check(&self, scope: Scope, from: LogIndex) -> bool {
+        self.last_confirmed(scope) >= from
+            || self.check.as_ref().is_some_and(|check| check.scope >= scope && check.index >= from)
+            || self.requested >= Some(scope)
+    }
+
+    /// Records that the current entry has changed the state. Returns whether that is new since the last check.
+    pub(super) fn on_state_changed(&mut self) -> bool {
+        let last_check = self.check.as_ref().map_or_else(|| self.last_confirmed(Scope::Outputs), |check| check.index);
+        let is_first = self.changed <= last_check;
+        if is_first {
+            self.changed = self.index;
+        }
+        is_first
+    }
+
+    /// Follows the protocol's membership. Returns whether the entry changes it.
+    pub(super) fn track_members(&mut self, entry: &EntryRef<'_>) -> bool {
+        if entry.kind == EntryKind::Configuration
+            && let Some(members) = Membership::decode(entry.payload)
+        {
+            self.members = members;
+        } else if self.is_byzantine
+            && entry.client == ClientId::OPERATOR
+            && let Some(request) = ChangeRequest::in_payload(entry.payload)
+            && let Ok(members) = change::validate(&request, self.epoch, &self.members)
+        {
+            self.members = members;
+            self.epoch += 1;
+        } else {
+            return false;
+        }
+        self.announcements.retain(|node, _| self.members.is_voter(*node));
+        if let Some(check) = &mut self.check {
+            check.reports.retain(|node, _| self.members.is_voter(*node));
+        }
+        true
+    }
+
+    /// Records a control command from an authenticated node. Ignores one that is invalid or obsolete.
+    pub(super) fn on_control(&mut self, from: NodeId, control: &Control) {
+        match control {
+            Control::Announce(announcement) => self.on_announce(from, announcement),
+            Control::Check { scope, from: index } => {
+                if self.may_request(from) && !self.has_check(*scope, *index) {
+                    self.requested = Some(*scope);
+                }
+            }
+            Control::Report { check, hashes } => self.on_report(from, *check, hashes.as_ref()),
+        }
+    }
+
+    fn on_announce(&mut self, from: NodeId, announcement: &Announcement) {
+        if self.is_voter(from) {
+            self.announcements.insert(from, announcement.clone());
+        }
+    }
+
+    fn on_report(&mut self, from: NodeId, index: LogIndex, hashes: Option<&Hashes>) {
+        let max_fields = if self.is_byzantine { 0 } else { MAX_FIELDS };
+        if self.is_voter(from)
+            && hashes.is_none_or(|hashes| hashes.fields.len() <= max_fields)
+            && let Some(check) = &mut self.check
+            && check.index == index
+        {
+            check.reports.insert(from, hashes.cloned());
+        }
+    }
+
+    /// The version that must become active now, if any.
+    pub(super) fn due_version(&self) -> Option<u32> {
+        let versions = self.announced_versions();
+        if self.version.is_some() {
+            let newest = versions.last().copied();
+            return if newest > self.version && self.upgrade_waits_for().is_empty() { newest } else { None };
+        }
+        if !self.is_quorum(|voter| self.announcements.contains_key(&voter)) {
+            return None;
+        }
+        // The lowest version that has an honest voter's at or below it, and one at or above it.
+        versions.get(self.max_faulty()).copied()
+    }
+
+    /// Counts the reports of the open check. Returns `None` while they decide nothing.
+    pub(super) fn verdict(&self) -> Option<Verdict> {
+        let check = self.check.as_ref()?;
+        for hashes in check.reports.values().flatten() {
+            let agreeing = check.agreeing_with(hashes);
+            if self.is_quorum(|voter| agreeing.contains_key(&voter)) {
+                let is_confirmed = agreeing.values().all(|hashes| hashes.matches(&check.own));
+                return Some(if is_confirmed { Verdict::Confirmed } else { Verdict::Outvoted(check.index) });
+            }
+        }
+        if self.is_quorum(|voter| check.reports.get(&voter) != Some(&None)) {
+            return None;
+        }
+        self.replay_mismatch.map(Verdict::Unconfirmable)
+    }
+
+    pub(super) fn open_check(&mut self, scope: Scope, own: Hashes) {
+        self.check = Some(Check { index: self.index, scope, own, reports: BTreeMap::new() });
+        self.history = self.index.0;
+    }
+
+    pub(super) fn close_check(&mut self) {
+        let Some(check) = self.check.take() else { return };
+        self.confirmed.insert(check.scope, check.index);
+        // The earlier run was the one that had diverged.
+        self.replay_mismatch.take_if(|index| *index <= check.index && check.scope >= Scope::State);
+    }
+
+    fn voters(&self) -> impl Iterator<Item = NodeId> {
+        let leaving = self.members.outgoing.iter().filter(|node| !self.members.voters.contains(node));
+        self.members.voters.iter().chain(leaving).copied()
+    }
+
+    /// One version for each voter that has announced one, in ascending order.
+    fn announced_versions(&self) -> Vec<u32> {
+        let mut versions: Vec<_> = self.announcements.values().map(|announcement| announcement.version).collect();
+        versions.sort_unstable();
+        versions
+    }
+
+    fn version_of(&self, voter: NodeId) -> Option<u32> {
+        self.announcements.get(&voter).map(|announcement| announcement.version)
+    }
+
+    fn max_faulty(&self) -> usize {
+        if self.is_byzantine { quorum::max_faulty(self.members.voters.len() as u32) as usize } else { 0 }
+    }
+
+    fn is_quorum(&self, has: impl Fn(NodeId) -> bool) -> bool {
+        if self.is_byzantine {
+            ByzantineQuorum::of(&self.members.voters, false).is_quorum(self.voters().filter(|voter| has(*voter)))
+        } else {
+            Majority::of(&self.members, false).is_quorum(has)
+        }
+    }
+}

@@ -1,0 +1,284 @@
+//! Carries out the decisions of the [`Agreement`] on the application's state, and verifies a replay.
+//!
+//! The checks in the log verify a replay only up to the last of them. For the entries after it, a node keeps a
+//! [`ReplayRecord`] of its own latest results.
+
+use quorumscope_base::types::{LogIndex, NodeId, WallTime};
+use serde::{Deserialize, Serialize};
+
+use super::agreement::{Agreement, Control, Hashes, Scope, Verdict};
+use super::{StateChange, UserMachine};
+use crate::machine::RawStateMachine as _;
+use crate::machine::fingerprint::{Fingerprint, combine, hash_unordered};
+use crate::machine::typed::Context;
+
+/// Under a Byzantine protocol, checks hash a larger state at a limited rate, and otherwise compare only outputs. A faulty
+/// voter could keep all replicas busy without that limit.
+const SMALL_STATE_BYTES: u64 = 1 << 20;
+
+/// That rate, in log time. It is four times the rate at which an honest node requests checks.
+const MAX_HASHED_BYTES_PER_US: u64 = 4;
+
+/// A state up to this size is hashed after every batch, which takes microseconds.
+const MAX_RECORDED_STATE_BYTES: u64 = 4 << 10;
+
+/// Each check searches a signed state up to this size for hash tables. A larger one waits for the next checkpoint.
+const MAX_SEARCHED_STATE_BYTES: u64 = 64 << 10;
+
+const DATABASE_ADVICE: &str = "its database keeps those results, so correct the state machine, and replace the node \
+    through `change_voters`";
+
+const DIVERGENCE_ADVICE: &str = "its data is intact, so restart it with a deterministic state machine that repeats \
+    the earlier results; a new rule or format needs a higher `StateMachine::VERSION` and a test of `Context::version`";
+
+/// A node's own latest results, which it keeps across a restart.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ReplayRecord {
+    /// The highest version that was active.
+    version: Option<u32>,
+    /// The node's latest results, unless they are disputed.
+    results: Option<(LogIndex, Hashes)>,
+    /// Checks that close up to this entry do not stop the node.
+    accepted: LogIndex,
+}
+
+impl ReplayRecord {
+    /// Lets the entries up to `index` have other results than they had before. This includes recorded entries
+    /// after `index`, which PBFT can lose from its log in a crash.
+    pub fn accept_through(&mut self, index: LogIndex) {
+        self.accepted = self.results.take().map_or(index, |(recorded, _)| recorded.max(index));
+    }
+}
+
+/// The node that runs a [`UserMachine`]. It is called at the end of a batch, before any result is reported.
+pub trait Supervisor: Send {
+    /// The agreement has changed in more than its hashes and its position.
+    fn on_agreement(&mut self, agreement: &Agreement);
+
+    /// Stores the record for the next start. An older or a missing record only verifies less.
+    fn on_record(&mut self, record: &ReplayRecord);
+
+    /// The node's initial state differs from another's, so the next start must not restore it.
+    fn on_initial_state_disputed(&mut self);
+}
+
+pub(super) struct Supervision {
+    supervisor: Box<dyn Supervisor>,
+    record: ReplayRecord,
+    /// Whether `record.results` are from an earlier run, and still have to be compared.
+    is_replaying: bool,
+    /// The size of the state when it was last hashed, in bytes.
+    state_bytes: u64,
+}
+
+impl UserMachine {
+    /// Connects the machine to its node, with the record of the previous run. The machine
+    /// [fails](crate::machine::RawStateMachine::failure) if it cannot run the recorded version, or if its
+    /// initial state cannot be signed.
+    pub fn supervise(&mut self, supervisor: Box<dyn Supervisor>, record: ReplayRecord) {
+        self.inspect("checking its version", |state| state.check_version(record.version.unwrap_or(state.version())));
+        self.reject_hash_tables();
+        let is_replaying = record.results.is_some();
+        self.supervision = Some(Supervision { supervisor, record, is_replaying, state_bytes: 0 });
+    }
+
+    /// Fails a signed machine whose state has no fixed order. This includes the fields of a version that is not active yet.
+    fn reject_hash_tables(&self) {
+        if self.is_signed {
+            self.inspect("saving the state", |state| state.save_deterministic(state.version()));
+        }
+    }
+
+    /// Saves the state before the first entry, for [`Self::reset`]. Returns `None` after a failure.
+    #[must_use]
+    pub fn initial_state(&self) -> Option<(u32, Vec<u8>)> {
+        self.inspect("saving the initial state", |state| Ok((state.version(), self.save_as(state, state.version())?)))
+    }
+
+    /// Returns to the [initial state](Self::initial_state) of the node's first run, before the whole log is replayed.
+    /// A state in a file would otherwise receive each command twice.
+    pub fn reset(&mut self, version: u32, initial: &[u8]) {
+        let differs = self.inspect("saving the initial state", |state| {
+            // The log decides whether this binary can run, because the first one's version may never have been active.
+            Ok(state.check_version(version).is_ok() && state.save(version)? != initial)
+        });
+        if differs == Some(true) {
+            self.restore_state(version, initial, self.agreement.is_byzantine);
+        }
+    }
+
+    /// Applies a control command that `from` has submitted. The caller has authenticated the sender.
+    pub fn apply_control(&mut self, index: LogIndex, log_time: WallTime, from: NodeId, control: &Control) {
+        self.agreement.index = index;
+        self.advance(log_time);
+        self.agreement.on_control(from, control);
+        // A membership change activates nothing by itself, because a removed old binary may have to complete it.
+        if matches!(control, Control::Announce(_))
+            && let Some(version) = self.agreement.due_version()
+        {
+            self.activate(Context::new(index, log_time).with_version(version));
+        }
+        self.update_checks(log_time);
+    }
+
+    /// Closes the check and opens the next one, each if it is due.
+    pub(super) fn update_checks(&mut self, log_time: WallTime) {
+        self.has_news = true;
+        let is_accepted = self.supervision.as_ref().is_some_and(|it| self.agreement.index <= it.record.accepted);
+        match self.agreement.verdict() {
+            Some(Verdict::Outvoted(index)) if !is_accepted => {
+                self.withdraw_record();
+                return self.fail_diverged("a quorum's", index);
+            }
+            Some(Verdict::Confirmed | Verdict::Outvoted(_)) => self.agreement.close_check(),
+            Some(Verdict::Unconfirmable(index)) => return self.fail_diverged("its own before the restart", index),
+            None => {}
+        }
+        if self.agreement.check.is_none()
+            && let Some(scope) = self.agreement.requested.take()
+        {
+            let own = self.hashes(scope, log_time);
+            self.agreement.open_check(scope, own);
+        }
+    }
+
+    fn fail_diverged(&self, reference: &str, index: LogIndex) {
+        let confirmed = self.agreement.last_confirmed(Scope::State);
+        let is_on_disk = self.state.as_ref().is_some_and(|state| state.database().is_some());
+        let advice = if is_on_disk { DATABASE_ADVICE } else { DIVERGENCE_ADVICE };
+        let skipped = self.agreement.skipped;
+        let cause = match &self.skip_error {
+            Some(error) if skipped > confirmed => {
+                format!("; it could not decode the command in entry {skipped}: {error}")
+            }
+            Some(_) | None => String::new(),
+        };
+        self.fail(format!(
+            "this node has diverged: its results differ from {reference} at index {index}, and were last confirmed at \
+             index {confirmed}{cause}; {advice}"
+        ));
+    }
+
+    fn activate(&mut self, context: Context) {
+        let from = self.agreement.version;
+        let activated = self.change(format_args!("activating version {}", context.version), |state| match from {
+            Some(from) => state.activate(from, &context),
+            None => state.check_version(context.version),
+        });
+        if activated.is_none() {
+            return;
+        }
+        self.agreement.version = Some(context.version);
+        self.on_state_changed();
+        if from.is_some() {
+            self.agreement.upgraded = context.index;
+            self.notify(StateChange::Restored);
+        }
+        self.advance(context.time);
+    }
+
+    fn hashes(&mut self, scope: Scope, log_time: WallTime) -> Hashes {
+        let mut hashes = Hashes { common: self.agreement.history, ..Hashes::default() };
+        let is_byzantine = self.agreement.is_byzantine;
+        let elapsed_us = log_time.0.saturating_sub(self.agreement.state_hashed_at.0);
+        let budget_bytes = elapsed_us.saturating_mul(MAX_HASHED_BYTES_PER_US).max(SMALL_STATE_BYTES);
+        if scope == Scope::Outputs || is_byzantine && self.agreement.state_bytes > budget_bytes {
+            return hashes;
+        }
+        self.agreement.state_hashed_at = log_time;
+        if let Some(fingerprint) = self.measure_state() {
+            self.agreement.state_bytes = fingerprint.bytes;
+            if fingerprint.bytes <= MAX_SEARCHED_STATE_BYTES {
+                self.reject_hash_tables();
+            }
+            if is_byzantine {
+                hashes.common = combine(hashes.common, fingerprint.total());
+            } else {
+                hashes.fields = fingerprint.fields;
+            }
+        }
+        if is_byzantine && scope == Scope::Format {
+            let snapshot = self.save();
+            self.agreement.state_bytes = snapshot.len() as u64;
+            hashes.common = combine(hashes.common, hash_unordered(&snapshot));
+        }
+        hashes
+    }
+
+    /// Returns the fingerprint, and notes the state's size.
+    fn measure_state(&mut self) -> Option<Fingerprint> {
+        self.agreement.version?;
+        let fingerprint = self.fingerprint();
+        if let Some(supervision) = &mut self.supervision {
+            supervision.state_bytes = fingerprint.as_ref().map_or(u64::MAX, |fingerprint| fingerprint.bytes);
+        }
+        fingerprint
+    }
+
+    /// The results that no closed check covers.
+    fn latest_results(&mut self, with_state: bool) -> Hashes {
+        let in_open_check = self.agreement.check.as_ref().map_or(0, |check| check.own.common);
+        let fingerprint = if with_state { self.measure_state() } else { None };
+        Hashes {
+            common: combine(in_open_check, self.agreement.history),
+            fields: fingerprint.map(|fingerprint| fingerprint.fields).unwrap_or_default(),
+        }
+    }
+
+    /// Compares the results with the record, once the replay has reached it. Call it between two entries.
+    pub(super) fn verify_replay(&mut self) {
+        let Some(Supervision { record, is_replaying: is_replaying @ true, .. }) = &mut self.supervision else { return };
+        let Some((index, recorded)) = record.results.take_if(|(index, _)| *index <= self.agreement.index) else {
+            return;
+        };
+        *is_replaying = false;
+        // A snapshot may have skipped the recorded entry.
+        if index == self.agreement.index && !self.latest_results(!recorded.fields.is_empty()).matches(&recorded) {
+            self.agreement.replay_mismatch = Some(index);
+            self.has_news = true;
+        }
+    }
+
+    /// Updates the record, and publishes the agreement.
+    pub(super) fn report_to_supervisor(&mut self) {
+        self.verify_replay();
+        if self.failure().is_some() {
+            return;
+        }
+        if self.agreement.disputed().is_some() {
+            self.withdraw_record();
+        } else if self.has_unrecorded_results {
+            self.update_record();
+        }
+        if let Some(supervision) = &mut self.supervision
+            && std::mem::take(&mut self.has_news)
+        {
+            supervision.supervisor.on_agreement(&self.agreement);
+        }
+    }
+
+    fn update_record(&mut self) {
+        let Some(Supervision { is_replaying: false, state_bytes, .. }) = self.supervision else { return };
+        let results = self.latest_results(state_bytes <= MAX_RECORDED_STATE_BYTES);
+        self.has_unrecorded_results = false;
+        if let Some(Supervision { supervisor, record, .. }) = &mut self.supervision {
+            record.version = record.version.max(self.agreement.version);
+            record.results = Some((self.agreement.index, results));
+            supervisor.on_record(record);
+        }
+    }
+
+    /// Forgets this run's results, from which a corrected binary must be free to differ.
+    fn withdraw_record(&mut self) {
+        let Some(Supervision { supervisor, record, is_replaying: false, .. }) = &mut self.supervision else { return };
+        if self.agreement.replay_mismatch.is_some() {
+            return;
+        }
+        if self.agreement.last_confirmed(Scope::State) == LogIndex::ZERO {
+            supervisor.on_initial_state_disputed();
+        }
+        record.results = None;
+        supervisor.on_record(record);
+        self.has_unrecorded_results = true;
+    }
+}

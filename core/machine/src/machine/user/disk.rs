@@ -1,0 +1,338 @@
+//! Runs a [`DiskStateMachine`](crate::machine::DiskStateMachine) within the usual sessions and agreement.
+//!
+//! The node's stored snapshot is only a [marker](quorumscope_base::snapshot::Exporter), which is made after the database has
+//! synced. At startup the executor replays the log from that marker, and [`DiskMachine`] skips the entries that the
+//! database already contains.
+//!
+//! A peer's export is durable before its marker, and is deleted only after the database has synced its contents. So an
+//! export that exists for the stored marker is always installed, whatever the database claims.
+
+use core::fmt;
+use std::io::{self, BufRead, Read as _, Write};
+use std::path::Path;
+use std::sync::OnceLock;
+
+use quorumscope_base::entry::EntryRef;
+use quorumscope_base::protocol::ApplyResult;
+use quorumscope_base::snapshot::SnapshotMeta;
+use quorumscope_base::types::LogIndex;
+
+use super::position::{AppliedEntry, PositionWriter, StoredState};
+use super::{StateChange, UserMachine, guard};
+use crate::machine::RawStateMachine as _;
+use crate::machine::session::Sessions;
+use crate::machine::typed::{Database, DiskResult, ExportFn, SnapshotError};
+
+const REMEDY: &str = "put this node's own database back, or replace the node through `change_voters`";
+
+/// The exports that a node has received.
+pub trait Imports: Send {
+    /// Opens the export that belongs to `marker`, if it has not been removed.
+    ///
+    /// # Errors
+    /// Fails if the export is unreadable or corrupt.
+    fn open(&self, marker: &SnapshotMeta) -> io::Result<Option<Box<dyn BufRead>>>;
+
+    /// Durably removes the exports up to `index`.
+    ///
+    /// # Errors
+    /// Fails if one of them may remain.
+    fn remove_through(&self, index: LogIndex) -> io::Result<()>;
+}
+
+/// A [`UserMachine`] whose state is [on disk](crate::machine::OnDisk), with its sessions.
+///
+/// A method that returns `None` has recorded the reason as the machine's failure.
+pub struct DiskMachine {
+    sessions: Sessions<UserMachine>,
+    imports: Box<dyn Imports>,
+    /// The last entry in the database, including its open transaction.
+    applied: AppliedEntry,
+    is_in_transaction: bool,
+    positions: PositionWriter,
+    /// The number of keys whose first position has been read back.
+    verified_keys: u8,
+}
+
+/// The state at one entry, which another thread can export.
+pub struct PinnedState {
+    /// The last entry in the state.
+    pub applied: AppliedEntry,
+    /// A full position.
+    header: Vec<u8>,
+    /// `None` until a version is active, because the database is empty until then.
+    data: Option<ExportFn>,
+}
+
+impl DiskMachine {
+    /// Opens the database in `dir`. Call [`Self::recover`] or [`Self::restore_backup`] next.
+    #[must_use]
+    pub fn open(machine: UserMachine, dir: &Path, imports: Box<dyn Imports>) -> Self {
+        let mut this = Self {
+            sessions: Sessions::of(machine),
+            imports,
+            applied: AppliedEntry::default(),
+            is_in_transaction: false,
+            positions: PositionWriter::default(),
+            verified_keys: 0,
+        };
+        this.call_mut("opening", |database| database.open(dir));
+        this
+    }
+
+    /// The sessions, and the machine within them.
+    #[must_use]
+    pub fn sessions(&self) -> &Sessions<UserMachine> {
+        &self.sessions
+    }
+
+    /// Loads the stored position, and checks it against a log that runs from `marker` to `last_index`. Repeats an
+    /// installation that was interrupted.
+    pub fn recover(&mut self, marker: Option<&SnapshotMeta>, last_index: LogIndex) -> Option<()> {
+        if let Some(marker) = marker
+            && let Some(mut export) = self.open_import(marker)?
+        {
+            // The interrupted installation may have left the positions unreadable.
+            let values = self.call("reading the positions", |database| Ok(database.positions().unwrap_or_default()))?;
+            if let Some(stored) = StoredState::decode(&values) {
+                self.check_cluster(&stored)?;
+            }
+            return self.install_from(marker, &mut export);
+        }
+        let compacted = marker.map_or(LogIndex::ZERO, |marker| marker.index);
+        let values = self.stored_positions()?;
+        if values.is_empty() && marker.is_some() {
+            return self.refuse(format_args!("is missing or empty, but the log is compacted to index {compacted}"));
+        }
+        if values.is_empty() {
+            return self.check_unused();
+        }
+        let Some(stored) = StoredState::decode(&values) else {
+            return self.refuse(format_args!("has a corrupt or incomplete position"));
+        };
+        self.check_cluster(&stored)?;
+        let index = stored.applied.index;
+        if index < compacted {
+            return self.refuse(format_args!(
+                "is at index {index}, but the log is compacted to index {compacted}, so it is an old copy, its `sync` \
+                 is not durable, or the log was repaired from a peer"
+            ));
+        }
+        if index > last_index {
+            return self.refuse(format_args!("is at index {index}, but the log ends at index {last_index}"));
+        }
+        self.positions = PositionWriter::after(&values);
+        self.adopt(stored)?;
+        if let Some(marker) = marker {
+            self.check_history(AppliedEntry { index: marker.index, log_time: marker.log_time })?;
+        }
+        self.sessions.machine_mut().end_batch();
+        Some(())
+    }
+
+    /// Fills an unused database with an export of another cluster, as the state at `marker`.
+    pub fn restore_backup(&mut self, marker: &SnapshotMeta, export: &mut dyn BufRead) -> Option<()> {
+        self.check_unused()?;
+        self.install_from(marker, export)
+    }
+
+    /// Pins the state between two batches.
+    #[must_use]
+    pub fn pin(&self) -> Option<PinnedState> {
+        let version = self.sessions.machine().version();
+        let data =
+            self.call("pinning a snapshot", |database| version.map(|active| database.pin(active)).transpose())?;
+        let header = PositionWriter::default().write(self.applied, &self.sessions).value;
+        Some(PinnedState { applied: self.applied, header, data })
+    }
+
+    /// Applies an entry, unless the database had it at startup. No client waits for the result of such an entry.
+    pub(crate) fn apply_entry(&mut self, entry: EntryRef<'_>) -> Option<ApplyResult> {
+        let applied = AppliedEntry { index: entry.index, log_time: entry.log_time };
+        if applied.index <= self.applied.index {
+            self.check_history(applied);
+            return None;
+        }
+        self.begin()?;
+        self.applied = applied;
+        self.sessions.apply_entry(entry)
+    }
+
+    /// Commits the open transaction, if there is one.
+    pub(crate) fn commit(&mut self) -> Option<()> {
+        if !std::mem::take(&mut self.is_in_transaction) {
+            return Some(());
+        }
+        self.check_replay()?;
+        let position = self.positions.write(self.applied, &self.sessions);
+        let key = position.key;
+        self.call_mut("committing a batch", |database| database.commit(position))?;
+        // Two keys suffice to show that the application stores positions, and keeps those with other keys.
+        if key == self.verified_keys && key < 2 {
+            self.verified_keys += 1;
+            self.verify_positions()?;
+        }
+        self.sessions.machine_mut().end_batch();
+        Some(())
+    }
+
+    /// Makes the applied entries durable, so that neither the log nor an export is needed for them.
+    pub(crate) fn sync(&self) -> Option<()> {
+        self.verify_positions()?;
+        self.call("syncing", |database| database.sync())?;
+        self.call("deleting a received snapshot", |_| Ok(self.imports.remove_through(self.applied.index)?))
+    }
+
+    /// Brings the database to `marker`, unless it is there already.
+    pub(crate) fn install_marker(&mut self, marker: &SnapshotMeta) -> Option<()> {
+        match self.open_import(marker)? {
+            Some(mut export) => self.install_from(marker, &mut export),
+            None if marker.index <= self.applied.index => Some(()),
+            None => self.refuse(format_args!("needs the snapshot at index {}, whose file is missing", marker.index)),
+        }
+    }
+
+    fn install_from(&mut self, marker: &SnapshotMeta, export: &mut dyn BufRead) -> Option<()> {
+        let mut stored = self.call("reading a snapshot", |_| read_header(export))?;
+        if let Some(version) = stored.agreement.version {
+            self.sessions.machine().inspect("checking its version", |state| state.check_version(version))?;
+            self.call_mut("installing a snapshot", |database| {
+                database.install(version, export)?;
+                if export.fill_buf()?.is_empty() { Ok(()) } else { Err("`install` has not read all its input".into()) }
+            })?;
+        }
+        // The database may now have its own old positions, the exporter's, or none.
+        self.positions = PositionWriter::after(&self.stored_positions()?);
+        stored.applied = AppliedEntry { index: marker.index, log_time: marker.log_time };
+        self.adopt(stored)?;
+        self.begin()?;
+        self.commit()?;
+        self.sync()?;
+        self.sessions.machine_mut().notify(StateChange::Restored);
+        Some(())
+    }
+
+    fn adopt(&mut self, stored: StoredState) -> Option<()> {
+        self.applied = stored.applied;
+        self.sessions.restore_changes(stored.sessions);
+        self.sessions.machine_mut().restore_agreement(stored.agreement).ok()
+    }
+
+    fn begin(&mut self) -> Option<()> {
+        if !self.is_in_transaction {
+            self.call_mut("beginning a batch", |database| database.begin())?;
+            self.is_in_transaction = true;
+        }
+        Some(())
+    }
+
+    fn open_import(&self, marker: &SnapshotMeta) -> Option<Option<Box<dyn BufRead>>> {
+        self.call("reading a snapshot", |_| Ok(self.imports.open(marker)?))
+    }
+
+    fn stored_positions(&self) -> Option<Vec<Vec<u8>>> {
+        self.call("reading the positions", |database| database.positions())
+    }
+
+    /// Checks that a restart would find the applied entry, while the log can still make up for a mistake.
+    fn verify_positions(&self) -> Option<()> {
+        if StoredState::decode(&self.stored_positions()?).is_some_and(|stored| stored.applied == self.applied) {
+            return Some(());
+        }
+        self.fail(
+            "the database does not return the positions that were committed; `commit` must store each value under its \
+             key, and `positions` must return all of them",
+        )
+    }
+
+    /// Keeps a replay with other results from committing. The next start would skip it, and no longer notice.
+    fn check_replay(&mut self) -> Option<()> {
+        self.sessions.machine_mut().verify_replay();
+        let Some(index) = self.sessions.machine().agreement.replay_mismatch else { return Some(()) };
+        self.fail(&format!(
+            "this node has diverged: its results differ from its own before the restart at index {index}; run the \
+             binary that it last ran, or replace the node through `change_voters`"
+        ))
+    }
+
+    fn check_unused(&self) -> Option<()> {
+        if self.stored_positions()?.is_empty() && self.call("opening", |database| database.is_empty())? {
+            return Some(());
+        }
+        self.fail("the database has data that did not come from this node's log; start with an empty database")
+    }
+
+    fn check_cluster(&self, stored: &StoredState) -> Option<()> {
+        let own = self.sessions.machine().agreement.cluster;
+        let found = stored.agreement.cluster;
+        if found != own {
+            return self.refuse(format_args!("belongs to cluster {found:016x}, not to {own:016x}"));
+        }
+        Some(())
+    }
+
+    fn check_history(&self, logged: AppliedEntry) -> Option<()> {
+        if logged.index == self.applied.index && logged != self.applied {
+            return self.refuse(format_args!("has another entry at index {} than the log", logged.index));
+        }
+        Some(())
+    }
+
+    fn refuse(&self, problem: fmt::Arguments<'_>) -> Option<()> {
+        self.fail(&format!("the database {problem}; {REMEDY}"))
+    }
+
+    fn fail(&self, reason: &str) -> Option<()> {
+        self.sessions.machine().fail(reason.into());
+        None
+    }
+
+    fn call<T>(&self, action: &str, call: impl FnOnce(&dyn Database) -> DiskResult<T>) -> Option<T> {
+        self.sessions.machine().inspect(action, |state| {
+            call(state.database().ok_or(IN_MEMORY)?).map_err(|error| database_failed(action, &error))
+        })
+    }
+
+    fn call_mut(&mut self, action: &str, call: impl FnOnce(&mut dyn Database) -> DiskResult) -> Option<()> {
+        let UserMachine { state, failure, .. } = self.sessions.machine_mut();
+        guard(failure, format_args!("{action}"), || {
+            let database = state.as_mut().and_then(|state| state.database_mut()).ok_or(IN_MEMORY)?;
+            call(database).map_err(|error| database_failed(action, &error))
+        })
+    }
+}
+
+const IN_MEMORY: &str = "the state machine is not an `OnDisk`";
+
+impl PinnedState {
+    /// Writes the export, in time proportional to the state.
+    ///
+    /// # Errors
+    /// Describes the failure of `out`, or the application's error or panic.
+    pub fn export(self, out: &mut dyn Write) -> Result<(), String> {
+        let write = || -> DiskResult {
+            out.write_all(&(self.header.len() as u64).to_le_bytes())?;
+            out.write_all(&self.header)?;
+            if let Some(data) = self.data {
+                data(out)?;
+            }
+            Ok(out.flush()?)
+        };
+        let action = "exporting a snapshot";
+        let failure = OnceLock::new();
+        guard(&failure, format_args!("{action}"), || write().map_err(|error| database_failed(action, &error)));
+        failure.into_inner().map_or(Ok(()), Err)
+    }
+}
+
+fn read_header(export: &mut dyn BufRead) -> DiskResult<StoredState> {
+    let mut length = [0; 8];
+    export.read_exact(&mut length)?;
+    let mut header = Vec::new();
+    export.take(u64::from_le_bytes(length)).read_to_end(&mut header)?;
+    Ok(StoredState::decode(&[header]).ok_or("its header is corrupt")?)
+}
+
+pub(super) fn database_failed(action: &str, error: &SnapshotError) -> String {
+    format!("the database failed while {action}: {error}; the log is intact, so remove the cause and restart")
+}

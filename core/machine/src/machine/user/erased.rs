@@ -1,0 +1,147 @@
+//! The calls into an application, in the formats of the active version. Only this code is compiled for each type.
+
+use core::any::Any;
+
+use bytes::Bytes;
+use quorumscope_base::types::WallTime;
+
+use super::disk::database_failed;
+use super::payload::{OutputError, encode_result, previous_for};
+use crate::machine::encoding::{self, EncodingError};
+use crate::machine::fingerprint::Fingerprint;
+use crate::machine::typed::{Context, Database, SnapshotError, Snapshotter, StateMachine};
+
+/// The outcome of a command.
+pub(super) enum Execution {
+    Applied { result: Bytes, output_hash: u64 },
+    Undecodable(EncodingError),
+}
+
+/// The dyn-compatible form of [`StateMachine`]. An error is the reason to stop the node.
+pub(super) trait Erased: Any + Send {
+    fn name(&self) -> &'static str;
+    fn version(&self) -> u32;
+    fn check_version(&self, version: u32) -> Result<(), String>;
+    /// Upgrades the state from version `from` to `context.version`.
+    fn activate(&mut self, from: u32, context: &Context) -> Result<(), String>;
+    fn apply(&mut self, command: &[u8], context: &Context, is_signed: bool) -> Result<Execution, String>;
+    fn save(&self, version: u32) -> Result<Vec<u8>, String>;
+    fn save_deterministic(&self, version: u32) -> Result<Option<Vec<u8>>, String>;
+    fn restore(&mut self, version: u32, snapshot: &[u8]) -> Result<(), String>;
+    fn fingerprint(&self, version: u32) -> Result<Option<Fingerprint>, String>;
+    fn freeze(&self) -> Option<Box<dyn Erased>>;
+    fn next_expiry(&self) -> Option<WallTime>;
+    /// Returns a result for each output.
+    fn expire(&mut self, context: &Context) -> Vec<Bytes>;
+    fn database(&self) -> Option<&dyn Database>;
+    fn database_mut(&mut self) -> Option<&mut dyn Database>;
+}
+
+impl<S: StateMachine> Erased for S {
+    fn name(&self) -> &'static str {
+        <S as StateMachine>::name()
+    }
+
+    fn version(&self) -> u32 {
+        S::VERSION
+    }
+
+    fn check_version(&self, version: u32) -> Result<(), String> {
+        if S::previous().is_some_and(|previous| previous.version >= S::VERSION) {
+            return Err("`StateMachine::VERSION` must be higher than the previous version's; raise it".into());
+        }
+        previous_for::<S>(version).map(drop)
+    }
+
+    fn activate(&mut self, from: u32, context: &Context) -> Result<(), String> {
+        self.check_version(context.version)?;
+        let Some(previous) = previous_for::<S>(from)? else { return Ok(()) };
+        if let Some(database) = self.as_database_mut() {
+            database.migrate(context).map_err(|error| database_failed("migrating its data", &error))?;
+        }
+        previous.activate(self, context).map_err(|error| {
+            format!("version {} cannot be activated: {error}; correct `StateMachine::previous` and restart", S::VERSION)
+        })
+    }
+
+    fn apply(&mut self, command: &[u8], context: &Context, is_signed: bool) -> Result<Execution, String> {
+        let previous = previous_for::<S>(context.version)?;
+        // Old and new binaries must skip the same commands.
+        let validated = previous.as_ref().map_or(Ok(()), |previous| (previous.commands.validate)(command));
+        let command = match validated.and_then(|()| encoding::decode_command(command)) {
+            Ok(command) => command,
+            Err(error) => return Ok(Execution::Undecodable(error)),
+        };
+        let output = self
+            .try_apply(command, context)
+            .map_err(|error| database_failed(&format!("applying entry {}", context.index), &error))?;
+        let (result, output_hash) = encode_result(&output, previous.as_ref(), is_signed).map_err(|error| match error {
+            OutputError::Unordered(error) => format!(
+                "the output of entry {} cannot be stored: {error}; the log is intact, so change its type and restart",
+                context.index
+            ),
+            OutputError::TooNew(error) => format!(
+                "the output of entry {} does not exist in version {}, which is active: {error}; check \
+                 `Context::version` in `apply`, and restart",
+                context.index, context.version
+            )
+        })?;
+        Ok(Execution::Applied { result, output_hash })
+    }
+
+    fn save(&self, version: u32) -> Result<Vec<u8>, String> {
+        in_version(self, version, |state| state.save())?.map_err(|error| save_failed(&error))
+    }
+
+    fn save_deterministic(&self, version: u32) -> Result<Option<Vec<u8>>, String> {
+        in_version(self, version, |state| state.save_deterministic())?.map_err(|error| save_failed(&error))
+    }
+
+    fn restore(&mut self, version: u32, snapshot: &[u8]) -> Result<(), String> {
+        let restored = match previous_for::<S>(version)? {
+            Some(previous) => previous.restore(self, snapshot),
+            None => Snapshotter::restore(self, snapshot),
+        };
+        restored.map_err(|error| format!("the snapshot cannot be restored: {error}; run a version that can read it"))
+    }
+
+    fn fingerprint(&self, version: u32) -> Result<Option<Fingerprint>, String> {
+        in_version(self, version, |state| state.fingerprint())
+    }
+
+    fn freeze(&self) -> Option<Box<dyn Erased>> {
+        Some(Box::new(StateMachine::freeze(self)?))
+    }
+
+    fn next_expiry(&self) -> Option<WallTime> {
+        StateMachine::next_expiry(self)
+    }
+
+    fn database(&self) -> Option<&dyn Database> {
+        self.as_database()
+    }
+
+    fn database_mut(&mut self) -> Option<&mut dyn Database> {
+        self.as_database_mut()
+    }
+
+    /// The results never leave the node, so they have the format of `S`.
+    fn expire(&mut self, context: &Context) -> Vec<Bytes> {
+        let outputs = self.on_expiry(context);
+        outputs.iter().flat_map(|output| encode_result::<S>(output, None, false)).map(|(result, _)| result).collect()
+    }
+}
+
+fn save_failed(error: &SnapshotError) -> String {
+    format!("the state cannot be saved: {error}; correct its serialization and restart")
+}
+
+/// Calls `read` with the state as `version` represents it.
+fn in_version<S: StateMachine, T>(state: &S, version: u32, read: fn(&dyn Snapshotter) -> T) -> Result<T, String> {
+    let Some(previous) = previous_for::<S>(version)? else { return Ok(read(state)) };
+    previous.with_old(state, read).map_err(|error| {
+        format!(
+            "the state cannot be saved: {error}; check `Context::version` in `apply`, or use `Previous::converting`"
+        )
+    })
+}

@@ -1,0 +1,109 @@
+//! Decides which control command a node proposes next.
+//!
+//! Each decision compares the applied [`Agreement`] with what it should contain, so a lost or reordered command is
+//! simply proposed again. Control commands do not count as changes, so an idle cluster stays idle.
+
+use quorumscope_base::types::{LogIndex, MonoTime, NodeId, TimeDelta};
+
+use super::agreement::{Agreement, Announcement, Control, Scope};
+
+/// The time from a change until the node requests a check.
+const CHECK_DELAY: TimeDelta = TimeDelta::from_millis(500);
+
+/// A check of the state waits this long for each byte. Hashing then takes less than a hundredth of the time.
+const STATE_DELAY_US_PER_BYTE: u64 = 1;
+
+/// The next action of a [`Reporter`]'s node.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum ReporterAction {
+    /// Propose this command, and wait until the local replica has applied it.
+    Propose(Control),
+    /// Wait for new input, at most until this time.
+    Wait(Option<MonoTime>),
+}
+
+/// Announces a node's version, requests checks and votes in them.
+#[derive(Clone, Debug)]
+pub struct Reporter {
+    node: NodeId,
+    announcement: Announcement,
+    /// The first index after the entries that were committed before the node started.
+    first_new: LogIndex,
+    /// The oldest change that no check of the outputs, and of the state, covers, with the time it was first seen.
+    unchecked_outputs: Option<(LogIndex, MonoTime)>,
+    unchecked_state: Option<(LogIndex, MonoTime)>,
+}
+
+impl Reporter {
+    /// Creates the reporter of a node that has started, and has then caught up by applying the entries to `applied`.
+    #[must_use]
+    pub fn new(node: NodeId, announcement: Announcement, applied: LogIndex) -> Self {
+        Self { node, announcement, first_new: applied.next(), unchecked_outputs: None, unchecked_state: None }
+    }
+
+    /// Whether a quorum has confirmed the state with which the node started, and knows its version.
+    #[must_use]
+    pub fn has_started(&self, agreement: &Agreement) -> bool {
+        self.is_verified(agreement) && !self.must_announce(agreement)
+    }
+
+    /// Returns the next action. A snapshot at index `snapshot` waits for the confirmation of its state; 0 means none.
+    pub fn next_action(&mut self, agreement: &Agreement, snapshot: LogIndex, now: MonoTime) -> ReporterAction {
+        // A binary that has diverged must not help to activate its version, which would prevent the rollback.
+        let is_upgrade = agreement.version.is_some_and(|active| active < self.announcement.version);
+        if self.must_announce(agreement) && (!is_upgrade || self.is_verified(agreement)) {
+            return ReporterAction::Propose(Control::Announce(self.announcement.clone()));
+        }
+        if !agreement.may_request(self.node) {
+            return ReporterAction::Wait(None);
+        }
+
+        let urgent = [
+            (Scope::Format, self.first_new),
+            (Scope::State, snapshot.min(agreement.changed)),
+            (Scope::Outputs, agreement.skipped),
+        ];
+        if let Some((scope, from)) = urgent.into_iter().find(|(scope, from)| !agreement.has_check(*scope, *from)) {
+            return ReporterAction::Propose(Control::Check { scope, from });
+        }
+
+        if let Some(check) = &agreement.check {
+            let hashes = agreement.replay_mismatch.is_none().then(|| check.own.clone());
+            if agreement.is_voter(self.node) && check.reports.get(&self.node) != Some(&hashes) {
+                return ReporterAction::Propose(Control::Report { check: check.index, hashes });
+            }
+        }
+        self.next_periodic_check(agreement, now)
+    }
+
+    fn next_periodic_check(&mut self, agreement: &Agreement, now: MonoTime) -> ReporterAction {
+        let state_delay = CHECK_DELAY.max(TimeDelta(agreement.state_bytes.saturating_mul(STATE_DELAY_US_PER_BYTE)));
+        let schedules = [
+            (Scope::State, &mut self.unchecked_state, state_delay),
+            (Scope::Outputs, &mut self.unchecked_outputs, CHECK_DELAY),
+        ];
+        let mut deadlines = Vec::new();
+        for (scope, unchecked, delay) in schedules {
+            unchecked.take_if(|(index, _)| agreement.has_check(scope, *index));
+            if agreement.has_check(scope, agreement.changed) {
+                continue;
+            }
+            let (from, since) = *unchecked.get_or_insert((agreement.changed, now));
+            if since + delay <= now {
+                return ReporterAction::Propose(Control::Check { scope, from });
+            }
+            deadlines.push(since + delay);
+        }
+        ReporterAction::Wait(deadlines.into_iter().min())
+    }
+
+    fn is_verified(&self, agreement: &Agreement) -> bool {
+        agreement.last_confirmed(Scope::Format) >= self.first_new
+    }
+
+    fn must_announce(&self, agreement: &Agreement) -> bool {
+        let is_known = agreement.announcements.get(&self.node) == Some(&self.announcement);
+        // A version is due if the last voter without it was removed.
+        agreement.is_voter(self.node) && (!is_known || agreement.due_version().is_some())
+    }
+}

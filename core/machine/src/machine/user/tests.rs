@@ -1,0 +1,169 @@
+//! Tests of the adapter for typed state machines.
+
+mod cluster;
+
+use std::collections::BTreeMap;
+use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::Ordering::Relaxed;
+
+use quorumscope_base::types::{LogIndex, WallTime};
+use serde::{Deserialize, Serialize};
+
+use super::{StateChange, UserMachine, decode_output, encode_command};
+use crate::machine::session::Sessions;
+use crate::machine::{Context, RawStateMachine, SnapshotError, Snapshotter, StateMachine};
+
+/// Leases by name, each with its expiry time.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+struct Leases<const PARAMETER: bool = false>(BTreeMap<String, u64>);
+
+#[derive(Serialize, Deserialize)]
+enum Command {
+    Grant(String, u64),
+    Panic,
+    #[serde(skip_deserializing)]
+    WriteOnly,
+}
+
+impl<const PARAMETER: bool> StateMachine for Leases<PARAMETER> {
+    type Command = Command;
+    type Output = usize;
+
+    fn apply(&mut self, command: Command, context: &Context) -> usize {
+        let Command::Grant(name, ttl) = command else { panic!("a bug") };
+        self.0.insert(name, context.time.0 + ttl);
+        self.0.len()
+    }
+
+    fn next_expiry(&self) -> Option<WallTime> {
+        self.0.values().min().copied().map(WallTime)
+    }
+
+    fn expire(&mut self, now: WallTime) {
+        self.0.retain(|_, until| *until > now.0);
+    }
+}
+
+fn leases() -> UserMachine {
+    UserMachine::new(<Leases>::default())
+}
+
+fn grant(machine: &mut UserMachine, now: u64, name: &str) -> Option<usize> {
+    let command = encode_command::<Leases>(&Command::Grant(name.into(), 10), "").unwrap();
+    decode_output::<Leases>(&machine.apply(LogIndex(now), WallTime(now), &command)).map(Result::unwrap)
+}
+
+/// A command with a variant that `Command` does not have.
+const NEWER_COMMAND: [u8; 6] = [super::MARK, 0, 1, 1, 0x61, b'X'];
+
+#[test]
+fn default_name_omits_path_and_parameters() {
+    assert_eq!(Leases::<true>::name(), "Leases");
+}
+
+#[test]
+fn command_never_observes_expired_data() {
+    let mut machine = leases();
+    assert_eq!([(1, "a"), (5, "b"), (11, "c")].map(|(now, name)| grant(&mut machine, now, name)), [1, 2, 2].map(Some));
+    assert_eq!(machine.next_expiry(), Some(WallTime(15)));
+}
+
+#[test]
+fn data_that_expires_at_once_is_removed_and_reported() {
+    static EXPIRIES: AtomicUsize = AtomicUsize::new(0);
+    let count = |change: StateChange<'_>| {
+        EXPIRIES.fetch_add(
+            usize::from(matches!(change, StateChange::Expired { context, .. } if context.time == WallTime(5))),
+            Relaxed,
+        );
+    };
+    let mut machine = leases().with_observer(Box::new(count));
+    machine.apply(LogIndex(1), WallTime(5), &encode_command::<Leases>(&Command::Grant("a".into(), 0), "").unwrap());
+    assert_eq!((machine.state(), EXPIRIES.load(Relaxed)), (Some(&<Leases>::default()), 1));
+}
+
+#[test]
+fn snapshot_restores_state_digest_and_expiry() {
+    let mut machine = leases();
+    grant(&mut machine, 1, "a");
+    let (frozen, state) = (machine.freeze().unwrap(), machine.state::<Leases>().cloned());
+    grant(&mut machine, 2, "b");
+    let (saved, mut restored) = (Sessions::of(frozen), Sessions::of(leases()));
+    restored.restore(&saved.snapshot()).unwrap();
+    assert_eq!((restored.machine().state::<Leases>(), restored.digest()), (state.as_ref(), saved.digest()));
+    assert_eq!(restored.next_expiry(), Some(WallTime(11)));
+    assert_ne!(restored.machine().digest(), machine.digest());
+}
+
+#[test]
+fn panic_fails_machine_and_hides_state() {
+    let mut machine = leases();
+    machine.apply(LogIndex(7), WallTime(0), &encode_command::<Leases>(&Command::Panic, "").unwrap());
+    assert!(machine.failure().unwrap().starts_with("the state machine panicked while applying entry 7: a bug;"));
+    assert_eq!((grant(&mut machine, 8, "a"), machine.state::<Leases>()), (None, None));
+}
+
+#[test]
+fn unknown_command_fails_machine() {
+    let mut machine = leases();
+    assert!(decode_output::<Leases>(&machine.apply(LogIndex(3), WallTime(0), &NEWER_COMMAND)).is_none());
+    assert!(machine.failure().unwrap().starts_with("this version of Leases cannot decode the command in entry 3"));
+}
+
+#[test]
+fn command_that_cannot_be_decoded_is_not_encoded() {
+    let error = encode_command::<Leases>(&Command::WriteOnly, "").unwrap_err();
+    assert!(error.to_string().contains("unknown variant `WriteOnly`"), "{error}");
+}
+
+#[test]
+fn snapshot_that_cannot_be_decoded_fails_machine() {
+    #[derive(Serialize, Deserialize)]
+    struct Sparse(#[serde(skip_serializing_if = "Option::is_none")] Option<u8>, Option<u8>);
+
+    impl StateMachine for Sparse {
+        type Command = ();
+        type Output = ();
+
+        fn apply(&mut self, (): (), _: &Context) {}
+    }
+
+    let machine = UserMachine::new(Sparse(None, None));
+    drop(machine.freeze());
+    assert!(machine.failure().unwrap().starts_with("the state cannot be saved"));
+}
+
+#[test]
+fn cheap_copy_is_serialized_later_and_only_once() {
+    static SAVES: AtomicUsize = AtomicUsize::new(0);
+    struct Cheap;
+
+    impl Snapshotter for Cheap {
+        fn save(&self) -> Result<Vec<u8>, SnapshotError> {
+            SAVES.fetch_add(1, Relaxed);
+            Err("out of memory".into())
+        }
+
+        fn restore(&mut self, _: &[u8]) -> Result<(), SnapshotError> {
+            Ok(())
+        }
+    }
+
+    impl StateMachine for Cheap {
+        type Command = ();
+        type Output = ();
+
+        fn apply(&mut self, (): (), _: &Context) {}
+
+        fn freeze(&self) -> Option<Self> {
+            Some(Self)
+        }
+    }
+
+    let machine = UserMachine::new(Cheap);
+    let frozen = Sessions::of(machine.freeze().unwrap());
+    assert_eq!((SAVES.load(Relaxed), machine.failure()), (0, None));
+    drop(frozen.snapshot());
+    assert_eq!(SAVES.load(Relaxed), 1);
+    assert!(machine.failure().unwrap().contains("out of memory"), "the copy's failure must reach the live machine");
+}

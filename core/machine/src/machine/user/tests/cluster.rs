@@ -1,0 +1,355 @@
+//! Versions and checks on replicas that share a log.
+
+use bytes::Bytes;
+use quorumscope_base::types::{LogIndex, MonoTime, NodeId, TimeDelta, WallTime};
+use serde::{Deserialize, Serialize};
+
+use crate::machine::user::{
+    Announcement, Control, Hashes, ReplicaInfo, Reporter, ReporterAction, Scope, UserMachine, encode_command,
+    encode_command_for,
+};
+use crate::machine::{Context, Previous, RawStateMachine as _, StateMachine};
+
+#[derive(Serialize, Deserialize)]
+enum Command {
+    Add(u64),
+}
+
+/// Multiplies each step by `FACTOR`, which no output reveals.
+#[derive(Default, Serialize, Deserialize)]
+struct Old<const FACTOR: u64 = 1> {
+    #[serde(default)]
+    sum: u64,
+}
+
+impl<const FACTOR: u64> StateMachine for Old<FACTOR> {
+    type Command = Command;
+    type Output = ();
+
+    fn apply(&mut self, Command::Add(step): Command, _: &Context) {
+        self.sum += FACTOR * step;
+    }
+}
+
+/// Updates its new field even before it is active.
+#[derive(Debug, Default, PartialEq, Serialize, Deserialize)]
+struct New {
+    sum: u64,
+    #[serde(default)]
+    commands: u64,
+}
+
+impl StateMachine for New {
+    type Command = Command;
+    type Output = ();
+
+    const VERSION: u32 = 2;
+
+    fn previous() -> Option<Previous<Self>> {
+        Some(Previous::<Self>::of::<Old>().on_activation(|state, _| state.sum += 100))
+    }
+
+    fn apply(&mut self, Command::Add(step): Command, context: &Context) {
+        self.sum += u64::from(context.version) * step;
+        self.commands += 1;
+    }
+}
+
+/// Four voters. One that is never started can lie through [`Cluster::append`].
+struct Cluster {
+    is_byzantine: bool,
+    log: Vec<(NodeId, WallTime, Bytes)>,
+    replicas: [Option<(UserMachine, Reporter)>; 4],
+    now: MonoTime,
+}
+
+impl Cluster {
+    fn new(is_byzantine: bool) -> Self {
+        Self { is_byzantine, log: Vec::new(), replicas: Default::default(), now: MonoTime(0) }
+    }
+
+    /// Starts or restarts nodes, which replay the whole log.
+    fn start<S: StateMachine + Default>(&mut self, nodes: &[u32]) {
+        for &node in nodes {
+            let info = ReplicaInfo::new(NodeId(node), (0..4).map(NodeId).collect(), self.is_byzantine);
+            let mut machine = UserMachine::in_cluster(S::default(), info);
+            for (index, entry) in (1..).zip(&self.log) {
+                apply(&mut machine, index, entry);
+            }
+            let reporter = Reporter::new(NodeId(node), Announcement::of::<S>(), LogIndex(self.log.len() as u64));
+            self.replicas[node as usize] = Some((machine, reporter));
+        }
+        self.settle();
+    }
+
+    fn append(&mut self, from: u32, payload: Bytes) {
+        let entry = (NodeId(from), WallTime(self.now.0), payload);
+        for (machine, _) in self.replicas.iter_mut().flatten() {
+            apply(machine, self.log.len() as u64 + 1, &entry);
+        }
+        self.log.push(entry);
+    }
+
+    fn add(&mut self, step: u64) {
+        self.append(0, encode_command::<Old>(&Command::Add(step), "").unwrap());
+        self.settle();
+    }
+
+    /// Runs the reporters until all are idle.
+    fn settle(&mut self) {
+        for _ in 0..20 {
+            self.now = self.now + TimeDelta::from_secs(1);
+            let mut is_idle = true;
+            for node in 0..4 {
+                let Some((machine, reporter)) = &mut self.replicas[node as usize] else { continue };
+                if machine.failure().is_some() {
+                    continue;
+                }
+                let action = reporter.next_action(machine.agreement(), LogIndex::ZERO, self.now);
+                is_idle &= action == ReporterAction::Wait(None);
+                if let ReporterAction::Propose(control) = action {
+                    self.append(node, control.encode());
+                }
+            }
+            if is_idle {
+                return;
+            }
+        }
+        panic!("the cluster never becomes idle");
+    }
+
+    fn machine(&self, node: usize) -> &UserMachine {
+        &self.replicas[node].as_ref().unwrap().0
+    }
+
+    fn assert_healthy(&self) {
+        for (machine, reporter) in self.replicas.iter().flatten() {
+            assert_eq!(machine.failure(), None);
+            assert!(reporter.has_started(machine.agreement()));
+            assert!(machine.agreement().is_confirmed(Scope::State, LogIndex(u64::MAX)));
+            assert_eq!(machine.snapshot(), self.machine(0).snapshot());
+        }
+    }
+}
+
+fn apply(machine: &mut UserMachine, index: u64, (from, time, payload): &(NodeId, WallTime, Bytes)) {
+    match Control::decode(payload) {
+        Some(control) => machine.apply_control(LogIndex(index), *time, *from, &control),
+        None => drop(machine.apply(LogIndex(index), *time, payload)),
+    }
+}
+
+#[test]
+fn version_is_activated_once_all_voters_run_it() {
+    for is_byzantine in [false, true] {
+        let mut cluster = Cluster::new(is_byzantine);
+        cluster.start::<Old>(&[0, 1, 2, 3]);
+        cluster.add(1);
+        cluster.start::<New>(&[0, 1, 2]);
+        cluster.start::<Old>(&[1]);
+        cluster.start::<New>(&[3]);
+        cluster.add(1);
+        cluster.assert_healthy();
+        assert_eq!(cluster.machine(0).agreement().upgrade_waits_for(), [NodeId(1)]);
+
+        cluster.start::<New>(&[1]);
+        cluster.add(1);
+        cluster.assert_healthy();
+        assert_eq!(cluster.machine(0).state(), Some(&New { sum: 104, commands: 1 }));
+
+        cluster.start::<Old>(&[2]);
+        assert!(cluster.machine(2).failure().unwrap().contains("cannot be rolled back"));
+    }
+}
+
+#[test]
+fn new_cluster_starts_at_its_own_version() {
+    let mut cluster = Cluster::new(false);
+    cluster.start::<New>(&[0, 1, 2]);
+    cluster.add(1);
+    assert_eq!(cluster.machine(0).state(), Some(&New { sum: 2, commands: 1 }));
+}
+
+#[test]
+fn dispute_ends_when_corrected_binaries_report() {
+    for is_byzantine in [false, true] {
+        let mut cluster = Cluster::new(is_byzantine);
+        cluster.start::<Old>(&[0, 1]);
+        cluster.start::<Old<2>>(&[2, 3]);
+        cluster.add(1);
+        let index = cluster.machine(0).agreement().disputed().unwrap();
+        assert!((0..4).all(|node| cluster.machine(node).failure().is_none()));
+
+        cluster.start::<Old>(&[2]);
+        assert!(cluster.machine(3).failure().unwrap().contains(&format!("a quorum's at index {index},")));
+        cluster.start::<Old>(&[3]);
+        cluster.assert_healthy();
+    }
+}
+
+#[test]
+fn difference_in_unversioned_field_is_found_and_corrected_by_upgrade() {
+    #[derive(Default, Serialize, Deserialize)]
+    struct Unversioned<const STEP: u64>(New);
+
+    impl<const STEP: u64> StateMachine for Unversioned<STEP> {
+        type Command = Command;
+        type Output = ();
+
+        fn apply(&mut self, Command::Add(step): Command, _: &Context) {
+            self.0.sum += step;
+            self.0.commands += STEP;
+        }
+    }
+
+    let mut cluster = Cluster::new(false);
+    cluster.start::<Old>(&[0, 1]);
+    cluster.start::<Unversioned<1>>(&[2]);
+    cluster.start::<Unversioned<2>>(&[3]);
+    cluster.add(1);
+    let has_stopped = [0, 1, 2, 3].map(|node| cluster.machine(node).failure().is_some());
+    assert!(matches!(has_stopped, [false, false, one, other] if one != other), "{has_stopped:?}");
+    cluster.start::<New>(&[0, 1, 2, 3]);
+    cluster.assert_healthy();
+}
+
+#[test]
+fn byzantine_voter_chooses_no_version_and_blocks_no_command() {
+    for version in [0, 1, u32::MAX] {
+        let mut cluster = Cluster::new(true);
+        cluster.append(3, Control::Announce(Announcement { version }).encode());
+        cluster.start::<Old>(&[0, 1, 2]);
+        assert_eq!(cluster.machine(0).version(), Some(1));
+
+        cluster.append(3, Control::Check { scope: Scope::Format, from: LogIndex(u64::MAX) }.encode());
+        let check = LogIndex(cluster.log.len() as u64);
+        // Nodes 4 and 5 are not voters.
+        for from in [3, 3, 4, 5] {
+            cluster.append(from, Control::Report { check, hashes: Some(Hashes::default()) }.encode());
+        }
+        assert_eq!(cluster.machine(0).agreement().disputed(), None);
+        cluster.append(3, Bytes::from_static(b"no command"));
+        cluster.append(3, encode_command::<New>(&Command::Add(7), "").unwrap());
+        cluster.add(1);
+        cluster.assert_healthy();
+        assert_eq!(cluster.machine(0).state::<Old>().unwrap().sum, 1);
+    }
+}
+
+/// An operator removes the voters that an upgrade waits for.
+#[test]
+fn upgrade_waits_for_byzantine_voter_with_higher_version() {
+    let mut cluster = Cluster::new(true);
+    cluster.start::<Old>(&[0, 1, 2]);
+    cluster.append(3, Control::Announce(Announcement { version: 9 }).encode());
+    cluster.start::<New>(&[0, 1, 2]);
+    assert_eq!(cluster.machine(0).version(), Some(1));
+    assert_eq!(cluster.machine(0).agreement().upgrade_waits_for(), [NodeId(3)]);
+}
+
+#[test]
+fn large_byzantine_state_is_compared_at_limited_rate() {
+    #[derive(Default, Serialize, Deserialize)]
+    struct Large<const FACTOR: u64>(Old<FACTOR>, String);
+
+    impl<const FACTOR: u64> StateMachine for Large<FACTOR> {
+        type Command = Command;
+        type Output = ();
+
+        fn apply(&mut self, command: Command, context: &Context) {
+            self.0.apply(command, context);
+            self.1 = "x".repeat(1_100_000);
+        }
+    }
+
+    let mut cluster = Cluster::new(true);
+    cluster.start::<Large<1>>(&[0, 1, 2]);
+    cluster.start::<Large<2>>(&[3]);
+    cluster.add(0);
+    cluster.add(1);
+    assert!(cluster.machine(3).failure().unwrap().contains("has diverged"));
+
+    // No time passes between these requests, so only the first one is worth the cost.
+    for should_hash in [true, false] {
+        let history = cluster.machine(0).agreement().history;
+        cluster.append(3, Control::Check { scope: Scope::State, from: LogIndex(u64::MAX) }.encode());
+        let check = cluster.machine(0).agreement().check.clone().unwrap();
+        assert_eq!(check.own.common != history, should_hash);
+        for from in 0..3 {
+            cluster.append(from, Control::Report { check: check.index, hashes: Some(check.own.clone()) }.encode());
+        }
+    }
+}
+
+#[test]
+fn backup_keeps_version_and_forgets_voters() {
+    let mut cluster = Cluster::new(false);
+    cluster.start::<Old>(&[0, 1, 2]);
+    let info = ReplicaInfo { cluster: 7, ..ReplicaInfo::new(NodeId(9), vec![NodeId(9)], false) };
+    let mut restored = UserMachine::in_cluster(New::default(), info);
+    restored.restore(&cluster.machine(0).snapshot()).unwrap();
+    assert_eq!((restored.version(), restored.digest()), (Some(1), cluster.machine(0).digest()));
+    restored.apply_control(LogIndex(99), WallTime(0), NodeId(9), &Control::Announce(Announcement::of::<New>()));
+    assert_eq!(restored.version(), Some(2));
+}
+
+#[test]
+fn conversion_that_loses_a_field_is_refused() {
+    #[derive(Default, Serialize, Deserialize)]
+    struct Renamed {
+        #[serde(alias = "sum")]
+        total: u64,
+    }
+
+    impl StateMachine for Renamed {
+        type Command = Command;
+        type Output = ();
+
+        const VERSION: u32 = 2;
+
+        fn previous() -> Option<Previous<Self>> {
+            Some(Previous::of::<Old>())
+        }
+
+        fn apply(&mut self, _: Command, _: &Context) {}
+    }
+
+    let mut machine = UserMachine::new(Renamed::default());
+    assert!(machine.restore(&UserMachine::new(Old::<1> { sum: 5 }).snapshot()).is_err());
+    assert!(machine.failure().unwrap().contains("use `Previous::converting`"));
+}
+
+#[test]
+fn unsupported_version_names_its_remedy() {
+    let skipped = encode_command_for::<New>(&Command::Add(1), "", 0).unwrap_err();
+    assert!(skipped.to_string().contains("upgrades only from version 1"));
+    let undescribed = encode_command_for::<Old>(&Command::Add(1), "", 0).unwrap_err();
+    assert!(undescribed.to_string().contains("`StateMachine::previous`"));
+}
+
+/// The initial state does not show the type of its elements.
+#[test]
+#[allow(clippy::disallowed_types, reason = "applications use hash sets")]
+fn nested_hash_set_fails_first_byzantine_check_until_replaced() {
+    #[derive(Default, Serialize, Deserialize)]
+    struct Teams<T> {
+        teams: Vec<T>,
+    }
+
+    impl<T: FromIterator<u64> + Serialize + serde::de::DeserializeOwned + Send + 'static> StateMachine for Teams<T> {
+        type Command = Command;
+        type Output = ();
+
+        fn apply(&mut self, Command::Add(size): Command, _: &Context) {
+            self.teams.push((0..size).collect());
+        }
+    }
+
+    let mut cluster = Cluster::new(true);
+    cluster.start::<Teams<std::collections::HashSet<u64>>>(&[0, 1, 2, 3]);
+    cluster.add(5);
+    let reason = cluster.machine(0).failure().unwrap();
+    assert!(reason.contains("`.teams[0]`") && reason.contains("`BTreeSet`"), "{reason}");
+    cluster.start::<Teams<std::collections::BTreeSet<u64>>>(&[0, 1, 2, 3]);
+    cluster.assert_healthy();
+}

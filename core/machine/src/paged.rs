@@ -1,0 +1,331 @@
+//! A copy-on-write ordered map, so that taking a snapshot does not copy the state.
+//!
+//! A [`PagedMap`] keeps its items in sorted pages. A clone shares the pages, and a write copies the one page that it
+//! changes. The persistent maps of `rpds` and `immutable-chunkmap` take twice as long as a `BTreeMap` for a write.
+
+use core::borrow::Borrow;
+use core::fmt;
+use core::hash::{Hash, Hasher};
+use core::ops::Bound;
+use std::sync::Arc;
+
+use serde::ser::SerializeSeq as _;
+use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
+
+/// The maximum number of items in a page. The first write to a shared page copies up to this many.
+const PAGE_CAPACITY: usize = 64;
+
+/// A page's capacity grows by this many items at a time, to limit unused memory.
+const GROWTH: usize = 8;
+
+/// An ordered map that is cheap to clone: a clone copies one key per page. It has the same hash and postcard encoding
+/// as a `BTreeMap`.
+#[derive(Clone)]
+pub struct PagedMap<K, V> {
+    /// No page is empty.
+    pages: Vec<Page<K, V>>,
+    length: usize,
+}
+
+#[derive(Clone)]
+struct Page<K, V> {
+    /// The page's inclusive lower bound, which exceeds all keys of earlier pages. Ignored for the first page.
+    from: K,
+    items: Arc<Vec<(K, V)>>,
+}
+
+impl<K, V> PagedMap<K, V> {
+    /// The number of items.
+    #[must_use]
+    pub fn len(&self) -> usize {
+        self.length
+    }
+
+    /// Whether the map is empty.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.length == 0
+    }
+
+    /// All items, in the order of their keys.
+    pub fn iter(&self) -> impl Iterator<Item = (&K, &V)> {
+        self.iter_at(0, 0)
+    }
+
+    /// All keys, in order.
+    pub fn keys(&self) -> impl Iterator<Item = &K> {
+        self.iter().map(|(key, _)| key)
+    }
+
+    /// All values, in the order of their keys.
+    pub fn values(&self) -> impl Iterator<Item = &V> {
+        self.iter().map(|(_, value)| value)
+    }
+
+    /// The items from `start` on, in order.
+    pub fn iter_from<'a, Q: Ord + ?Sized>(
+        &'a self,
+        start: Bound<&Q>,
+    ) -> impl Iterator<Item = (&'a K, &'a V)> + use<'a, K, V, Q>
+    where
+        K: Borrow<Q>,
+    {
+        let (Bound::Included(key) | Bound::Excluded(key)) = start else { return self.iter_at(0, 0) };
+        match self.find(key) {
+            (page, Ok(position)) if matches!(start, Bound::Excluded(_)) => self.iter_at(page, position + 1),
+            (page, Ok(position) | Err(position)) => self.iter_at(page, position),
+        }
+    }
+
+    /// Returns the value for `key`.
+    pub fn get<Q: Ord + ?Sized>(&self, key: &Q) -> Option<&V>
+    where
+        K: Borrow<Q>,
+    {
+        let (page, position) = self.find(key);
+        position.ok().map(|position| &self.pages[page].items[position].1)
+    }
+
+    fn iter_at(&self, page: usize, position: usize) -> impl Iterator<Item = (&K, &V)> {
+        self.pages[page..].iter().flat_map(|page| page.items.iter()).skip(position).map(|(key, value)| (key, value))
+    }
+
+    /// Returns the page for `key` and the result of a binary search within that page.
+    fn find<Q: Ord + ?Sized>(&self, key: &Q) -> (usize, Result<usize, usize>)
+    where
+        K: Borrow<Q>,
+    {
+        let Some((_, later)) = self.pages.split_first() else { return (0, Err(0)) };
+        let page = later.partition_point(|page| page.from.borrow() <= key);
+        (page, self.pages[page].items.binary_search_by(|(known, _)| known.borrow().cmp(key)))
+    }
+}
+
+impl<K: Ord + Clone, V: Clone> PagedMap<K, V> {
+    /// Returns a mutable reference to the value for `key`.
+    pub fn get_mut<Q: Ord + ?Sized>(&mut self, key: &Q) -> Option<&mut V>
+    where
+        K: Borrow<Q>,
+    {
+        let (page, position) = self.find(key);
+        position.ok().map(|position| &mut self.make_mut(page)[position].1)
+    }
+
+    /// Iterates mutably over the values, in key order.
+    pub fn values_mut(&mut self) -> impl Iterator<Item = &mut V> {
+        self.pages.iter_mut().flat_map(|page| Arc::make_mut(&mut page.items)).map(|(_, value)| value)
+    }
+
+    /// Stores a value, and returns the one that it replaces.
+    pub fn insert(&mut self, key: K, value: V) -> Option<V> {
+        match self.find(&key) {
+            (page, Ok(position)) => return Some(core::mem::replace(&mut self.make_mut(page)[position].1, value)),
+            (page, Err(position)) => self.insert_at(page, position, key, value),
+        }
+        None
+    }
+
+    /// Appends an item without a search. Returns false and drops the item unless its key exceeds all existing keys.
+    pub fn push(&mut self, key: K, value: V) -> bool {
+        let items = self.pages.last().map_or(&[][..], |page| &page.items);
+        let rises = items.last().is_none_or(|(last, _)| *last < key);
+        if rises {
+            self.insert_at(self.pages.len().saturating_sub(1), items.len(), key, value);
+        }
+        rises
+    }
+
+    /// Removes `key` and returns its value.
+    pub fn remove<Q: Ord + ?Sized>(&mut self, key: &Q) -> Option<V>
+    where
+        K: Borrow<Q>,
+    {
+        let (page, Ok(position)) = self.find(key) else { return None };
+        self.length -= 1;
+        let items = self.make_mut(page);
+        let (_, value) = items.remove(position);
+        if items.is_empty() {
+            self.pages.remove(page);
+        } else if items.capacity() > items.len() + 2 * GROWTH {
+            items.shrink_to_fit();
+        }
+        self.join(page);
+        self.join(page.saturating_sub(1));
+        Some(value)
+    }
+
+    /// Returns a page's items for writing, and copies them first if the page is shared.
+    fn make_mut(&mut self, page: usize) -> &mut Vec<(K, V)> {
+        Arc::make_mut(&mut self.pages[page].items)
+    }
+
+    fn insert_at(&mut self, page: usize, position: usize, key: K, value: V) {
+        self.length += 1;
+        // Start a new page instead of splitting the last one, so that ascending inserts produce full pages.
+        if self.pages.is_empty() || position == PAGE_CAPACITY && page + 1 == self.pages.len() {
+            return self.pages.push(Page { from: key.clone(), items: Arc::new(vec![(key, value)]) });
+        }
+        let items = self.make_mut(page);
+        if items.len() == items.capacity() {
+            items.reserve_exact(GROWTH);
+        }
+        items.insert(position, (key, value));
+        if items.len() > PAGE_CAPACITY {
+            let upper = items.split_off(PAGE_CAPACITY / 2);
+            items.shrink_to_fit();
+            self.pages.insert(page + 1, Page { from: upper[0].0.clone(), items: Arc::new(upper) });
+        }
+    }
+
+    /// Merges a page with the next one if both are small, so that deletes do not leave many small pages.
+    fn join(&mut self, page: usize) {
+        if let Some([first, second]) = self.pages.get(page..page + 2)
+            && first.items.len() + second.items.len() <= PAGE_CAPACITY / 2
+        {
+            let mut second = self.pages.remove(page + 1).items;
+            self.make_mut(page).append(Arc::make_mut(&mut second));
+        }
+    }
+}
+
+impl<K, V> Default for PagedMap<K, V> {
+    fn default() -> Self {
+        Self { pages: Vec::new(), length: 0 }
+    }
+}
+
+impl<K: Ord + Clone, V: Clone> Extend<(K, V)> for PagedMap<K, V> {
+    fn extend<I: IntoIterator<Item = (K, V)>>(&mut self, items: I) {
+        items.into_iter().for_each(|(key, value)| drop(self.insert(key, value)));
+    }
+}
+
+impl<K: PartialEq, V: PartialEq> PartialEq for PagedMap<K, V> {
+    fn eq(&self, other: &Self) -> bool {
+        self.iter().eq(other.iter())
+    }
+}
+
+impl<K: Eq, V: Eq> Eq for PagedMap<K, V> {}
+
+impl<K: Hash, V: Hash> Hash for PagedMap<K, V> {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        state.write_usize(self.length);
+        self.iter().for_each(|item| item.hash(state));
+    }
+}
+
+impl<K: fmt::Debug, V: fmt::Debug> fmt::Debug for PagedMap<K, V> {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.debug_map().entries(self.iter()).finish()
+    }
+}
+
+impl<K: Serialize, V: Serialize> Serialize for PagedMap<K, V> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let mut items = serializer.serialize_seq(Some(self.length))?;
+        self.iter().try_for_each(|item| items.serialize_element(&item))?;
+        items.end()
+    }
+}
+
+impl<'de, K: Deserialize<'de> + Ord + Clone, V: Deserialize<'de> + Clone> Deserialize<'de> for PagedMap<K, V> {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        deserializer.deserialize_seq(MapVisitor(Self::default()))
+    }
+}
+
+/// A visitor that deserializes items directly into the map, without an intermediate list.
+struct MapVisitor<K, V>(PagedMap<K, V>);
+
+impl<'de, K: Deserialize<'de> + Ord + Clone, V: Deserialize<'de> + Clone> de::Visitor<'de> for MapVisitor<K, V> {
+    type Value = PagedMap<K, V>;
+
+    fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str("items with strictly increasing keys")
+    }
+
+    fn visit_seq<A: de::SeqAccess<'de>>(mut self, mut items: A) -> Result<Self::Value, A::Error> {
+        while let Some((key, value)) = items.next_element()? {
+            if !self.0.push(key, value) {
+                return Err(de::Error::custom("map keys must be strictly increasing"));
+            }
+        }
+        Ok(self.0)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+
+    use quorumscope_base::digest::DigestChain;
+    use quorumscope_base::rng::Rng;
+
+    use super::*;
+
+    fn digest(value: &impl Hash) -> u64 {
+        let mut chain = DigestChain::new();
+        value.hash(&mut chain);
+        chain.finish()
+    }
+
+    fn assert_same(map: &PagedMap<u64, u64>, tree: &BTreeMap<u64, u64>) {
+        let bytes = postcard::to_allocvec(tree).unwrap();
+        assert_eq!((postcard::to_allocvec(map).unwrap(), digest(map)), (bytes.clone(), digest(tree)));
+        assert_eq!(postcard::from_bytes(&bytes).as_ref(), Ok(map));
+        assert!(map.pages.iter().all(|page| (1..=PAGE_CAPACITY).contains(&page.items.len())));
+    }
+
+    #[test]
+    fn map_matches_btree_and_clones_are_isolated() {
+        for seed in 0..8 {
+            let (mut rng, mut clones) = (Rng::new(seed, 0), Vec::new());
+            let (mut map, mut tree) = (PagedMap::default(), BTreeMap::new());
+            for step in 0..6_000 {
+                // The map grows, shrinks to almost nothing, and grows again. Even seeds start with descending keys.
+                let key = if step < 300 && seed % 2 == 0 { 600 - step } else { rng.below(600) };
+                if rng.below(16) < if (1_500..4_500).contains(&step) { 15 } else { 2 } {
+                    assert_eq!(map.remove(&key), tree.remove(&key));
+                } else {
+                    assert_eq!(map.insert(key, step), tree.insert(key, step));
+                }
+                let key = rng.below(600);
+                map.get_mut(&key).into_iter().chain(tree.get_mut(&key)).for_each(|value| *value += 1);
+                assert_eq!(map.get(&key), tree.get(&key));
+                for start in [Bound::Included(&key), Bound::Excluded(&key)] {
+                    assert!(map.iter_from(start).take(3).eq(tree.range((start, Bound::Unbounded)).take(3)));
+                }
+                clones.extend((step % 250 == 0).then(|| (map.clone(), tree.clone())));
+            }
+            map.values_mut().chain(tree.values_mut()).for_each(|value| *value += 1);
+            clones.iter().chain([&(map, tree)]).for_each(|(map, tree)| assert_same(map, tree));
+        }
+    }
+
+    #[test]
+    fn write_after_clone_copies_one_page() {
+        let mut map = PagedMap::default();
+        map.extend((0..100 * PAGE_CAPACITY).map(|key| (key, 0)));
+        let clone = map.clone();
+        map.insert(777, 1);
+        let shared = map.pages.iter().zip(&clone.pages).filter(|(own, other)| Arc::ptr_eq(&own.items, &other.items));
+        assert_eq!((shared.count(), map.pages.len()), (99, 100));
+    }
+
+    #[test]
+    fn deletes_free_pages() {
+        let mut map = PagedMap::default();
+        map.extend((0..100 * PAGE_CAPACITY).map(|key| (key, 0)));
+        (0..100 * PAGE_CAPACITY).filter(|key| key % PAGE_CAPACITY > 0).for_each(|key| _ = map.remove(&key));
+        assert!(map.pages.len() < 10, "{} pages for 100 items", map.pages.len());
+    }
+
+    #[test]
+    fn deserialize_rejects_unsorted_or_duplicate_keys() {
+        for keys in [[2u8, 1], [1, 1]] {
+            let bytes = postcard::to_allocvec(&keys.map(|key| (key, 0u8)).to_vec()).unwrap();
+            assert!(postcard::from_bytes::<PagedMap<u8, u8>>(&bytes).is_err());
+        }
+    }
+}

@@ -1,0 +1,222 @@
+//! The simulated network, disks and clock.
+
+use std::mem::take;
+use std::sync::Arc;
+
+use quorumscope_base::protocol::{EffectsOf, Input};
+use quorumscope_base::snapshot::TakenSnapshot;
+use quorumscope_base::tree::TreeItem;
+use quorumscope_base::types::{Incarnation, MonoTime, NodeId, Now, TimeDelta};
+use quorumscope_bft::Bundle;
+
+use super::{Cluster, TestProtocol, blank_machine};
+
+/// An event in the cluster's queue.
+pub(super) enum SimEvent<M> {
+    Message { from: NodeId, to: NodeId, message: M },
+    Request { to: NodeId, bundle: Arc<Bundle> },
+    Synced { node: NodeId, incarnation: Incarnation },
+    Report { node: NodeId, incarnation: Incarnation, input: Box<Input<M>> },
+    Wake { node: NodeId, deadline: MonoTime },
+    Retry(Arc<Bundle>),
+    Restart(NodeId),
+}
+
+impl<S: TestProtocol> Cluster<S> {
+    /// Runs for `millis` milliseconds of virtual time.
+    pub fn run(&mut self, millis: u64) {
+        self.run_for(TimeDelta::from_millis(millis), |_| false);
+    }
+
+    /// Runs until `done` holds, for at most `millis` milliseconds. Returns whether it holds.
+    pub fn run_until(&mut self, millis: u64, done: impl Fn(&Self) -> bool) -> bool {
+        self.run_for(TimeDelta::from_millis(millis), done)
+    }
+
+    /// Runs for `micros` microseconds of virtual time.
+    pub fn run_micros(&mut self, micros: u64) {
+        self.run_for(TimeDelta(micros), |_| false);
+    }
+
+    fn run_for(&mut self, span: TimeDelta, done: impl Fn(&Self) -> bool) -> bool {
+        let end = self.now + span.0;
+        while self.queue.first_key_value().is_some_and(|((at, _), _)| *at <= end) {
+            if done(self) {
+                return true;
+            }
+            self.tick(1);
+        }
+        self.now = end;
+        done(self)
+    }
+
+    /// Handles the next `count` events of the queue.
+    pub fn tick(&mut self, count: u64) {
+        for _ in 0..count {
+            let Some(((at, _), event)) = self.queue.pop_first() else { return };
+            self.now = self.now.max(at);
+            self.handle(event);
+        }
+    }
+
+    fn handle(&mut self, event: SimEvent<S::Message>) {
+        let is_alive = |node, incarnation| self.nodes[node].disk().incarnation == incarnation;
+        match event {
+            SimEvent::Message { from, to, message } => self.deliver(from, to, message),
+            SimEvent::Request { to, bundle } => self.request(to, &bundle),
+            SimEvent::Synced { node, incarnation } if is_alive(&node, incarnation) => {
+                let Some(write_id) = self.node_mut(node).sync() else { return };
+                self.node_mut(node).syncing -= 1;
+                self.step(node, Input::Written(write_id));
+            }
+            SimEvent::Report { node, incarnation, input } if is_alive(&node, incarnation) => self.step(node, *input),
+            SimEvent::Wake { node, deadline } if self.nodes[&node].wake == Some(deadline) => {
+                self.node_mut(node).wake = None;
+                self.step(node, Input::DeadlineReached);
+            }
+            SimEvent::Synced { .. } | SimEvent::Report { .. } | SimEvent::Wake { .. } => {}
+            SimEvent::Retry(bundle) => self.retry(bundle),
+            SimEvent::Restart(node) => self.restart(node.0),
+        }
+    }
+
+    pub(super) fn schedule(&mut self, delay: u64, event: SimEvent<S::Message>) {
+        self.scheduled += 1;
+        self.queue.insert((self.now + delay, self.scheduled), event);
+    }
+
+    pub(super) fn sample(&mut self, (low, high): (u64, u64)) -> u64 {
+        low + self.rng.below(high - low)
+    }
+
+    /// Passes an input to a replica, if it is up.
+    pub fn step(&mut self, node: NodeId, input: Input<S::Message>) {
+        let now = self.clock(self.nodes[&node].skew);
+        if self.nodes[&node].is_down {
+            return;
+        }
+        self.node_mut(node).step_once(now, input);
+        self.dispatch(node);
+        match self.crash_after {
+            Some((doomed, 1)) if doomed == node => {
+                self.crash_after = None;
+                self.restart_later(node.0, 5_000);
+            }
+            Some((doomed, steps)) if doomed == node => self.crash_after = Some((node, steps - 1)),
+            _ => {}
+        }
+    }
+
+    /// Calls a replica directly, if it is up, and executes the effects.
+    pub fn act(&mut self, node: NodeId, action: impl FnOnce(&mut S, Now, &mut EffectsOf<S>)) {
+        let now = self.clock(self.nodes[&node].skew);
+        if !self.nodes[&node].is_down {
+            self.node_mut(node).act(|replica, effects| action(replica, now, effects));
+            self.dispatch(node);
+        }
+    }
+
+    /// Empties a replica's outbox, and queues its reports and its next wake-up.
+    pub(super) fn dispatch(&mut self, node: NodeId) {
+        if take(&mut self.node_mut(node).hook.has_applied_unsynced) {
+            assert!(self.replica(node.0).applies_unsynced(), "applied entries are durable");
+        }
+        self.check_applied(node);
+        self.schedule_syncs(node);
+        for sent in take(&mut self.node_mut(node).outbox.messages) {
+            self.send(node, sent.to, sent.message);
+        }
+        for response in take(&mut self.node_mut(node).outbox.responses) {
+            self.on_response(response.outcome);
+        }
+        let faults = self.machines.get(&node).copied().unwrap_or_default();
+        while let Some(report) = self.node_mut(node).next_report() {
+            if let Input::Applied { results, .. } = &report {
+                self.occupy_machine(node, faults.apply_ms * results.len() as u64);
+            }
+            self.schedule_report(node, report);
+        }
+        for snapshot in take(&mut self.node_mut(node).outbox.staging) {
+            self.schedule_report(node, Input::Staged { index: snapshot.meta.index, fits: !self.are_disks_full });
+        }
+        for (frozen, _) in take(&mut self.node_mut(node).outbox.checkpoints) {
+            let mut taken = frozen.make(blank_machine()).expect("the latest snapshot can be decoded");
+            if let Some(noise) = faults.noise {
+                let mut tree = taken.data.tree().expect("a checkpoint is a tree");
+                tree.insert(TreeItem::new(b"noise", &[noise], Default::default()));
+                taken = TakenSnapshot::of_tree(taken.index, tree);
+            }
+            self.occupy_machine(node, faults.checkpoint_ms);
+            self.schedule_report(node, Input::SnapshotTaken(Box::new(taken)));
+        }
+        let next = self.nodes[&node].next_deadline();
+        if std::mem::replace(&mut self.node_mut(node).wake, next) != next
+            && let Some(deadline) = next
+        {
+            self.schedule(deadline.0.saturating_sub(self.now).max(1), SimEvent::Wake { node, deadline });
+        }
+    }
+
+    fn schedule_syncs(&mut self, node: NodeId) {
+        while let Some(write) = self.nodes[&node].outbox.writes.get(self.nodes[&node].syncing) {
+            let is_slow = self.slow.contains(&node) && !(self.slow_after_first_write && write.write_id.sequence == 1);
+            let delay = if is_slow { 10_000_000 } else { self.sample(self.network.sync) };
+            self.node_mut(node).syncing += 1;
+            self.schedule(delay, SimEvent::Synced { node, incarnation: self.nodes[&node].disk().incarnation });
+        }
+    }
+
+    /// Gives a replica's state machine `millis` milliseconds of other work, which delays its later reports.
+    pub fn occupy_machine(&mut self, node: NodeId, millis: u64) {
+        self.node_mut(node).reported_at = self.nodes[&node].reported_at.max(self.now) + millis * 1_000;
+    }
+
+    fn schedule_report(&mut self, node: NodeId, input: Input<S::Message>) {
+        let at = (self.now + self.sample((10, 410))).max(self.nodes[&node].reported_at + 1);
+        self.node_mut(node).reported_at = at;
+        let incarnation = self.nodes[&node].disk().incarnation;
+        self.schedule(at - self.now, SimEvent::Report { node, incarnation, input: Box::new(input) });
+    }
+
+    fn send(&mut self, from: NodeId, to: NodeId, message: S::Message) {
+        self.check_promise(from, &message);
+        let messages = match &mut self.tamper {
+            Some(tamper) => tamper(from, to, message),
+            None => vec![message],
+        };
+        for message in messages {
+            self.sent.push((from, to, message.clone()));
+            self.post(from, to, message);
+        }
+    }
+
+    /// Puts a message on the network.
+    pub fn post(&mut self, from: NodeId, to: NodeId, message: S::Message) {
+        let copies = 1 + usize::from(self.rng.chance_ppm(self.network.duplicate_ppm));
+        for message in std::iter::repeat_n(message, copies) {
+            if !self.cut.contains(&(from, to)) {
+                self.transmit(SimEvent::Message { from, to, message });
+            }
+        }
+    }
+
+    /// Schedules a message or request after a random delay, or drops it at the network's loss rate.
+    pub(super) fn transmit(&mut self, event: SimEvent<S::Message>) {
+        if !self.rng.chance_ppm(self.network.loss_ppm) {
+            let delay = self.sample(self.network.delay);
+            let added =
+                if let SimEvent::Message { from, to, .. } = &event { self.delays.get(&(*from, *to)) } else { None };
+            self.schedule(delay + added.copied().unwrap_or(0), event);
+        }
+    }
+
+    /// Verifies the signatures of a message and passes it to a replica at once.
+    pub fn deliver(&mut self, from: NodeId, to: NodeId, message: S::Message) {
+        let Some(node) = self.nodes.get(&to).filter(|node| !node.is_down) else { return };
+        let mut claims = Vec::new();
+        node.protocol().claims(from, &message, &mut claims);
+        let is_valid = self.verifier.verify(&claims).is_ok();
+        self.forged += u64::from(!is_valid);
+        self.step(to, if is_valid { Input::Receive { from, message } } else { Input::Forged { from } });
+    }
+}

@@ -1,0 +1,48 @@
+//! Test cluster support for membership changes.
+
+use std::sync::Arc;
+
+use quorumscope_base::crypto::Identity;
+use quorumscope_base::membership::MembershipChange;
+use quorumscope_base::types::{ClientId, NodeId, RequestNumber};
+use quorumscope_bft::epoch::{ChangeRequest, Epochs, Event};
+use quorumscope_bft::{Bundle, ReplicaEvent};
+
+use super::adapters::EpochProtocol;
+use super::cluster::{Cluster, n};
+use super::{CLUSTER, TestSigner};
+
+pub fn ids(ids: &[u32]) -> Vec<NodeId> {
+    ids.iter().map(|id| n(*id)).collect()
+}
+
+pub fn swap(promote: &[u32], remove: &[u32]) -> MembershipChange {
+    MembershipChange { promote: ids(promote), remove: ids(remove), ..MembershipChange::default() }
+}
+
+/// A request to end `epoch` with this change, signed by `client`.
+pub fn change_by(client: ClientId, epoch: u64, number: u64, change: MembershipChange) -> Arc<Bundle> {
+    let signer = TestSigner(Identity::Client(client));
+    Arc::new(ChangeRequest { epoch, change }.signed_as(client, CLUSTER, RequestNumber(number), &signer))
+}
+
+impl<P: EpochProtocol> Cluster<Epochs<P>> {
+    pub fn epoch(&self, node: u32) -> u64 {
+        self.replica(node).epoch()
+    }
+
+    /// The newest epoch that any node has begun.
+    pub fn newest_epoch(&self) -> u64 {
+        self.nodes.keys().map(|node| self.epoch(node.0)).max().unwrap_or_default()
+    }
+
+    /// Whether all honest voters that are up have reached this epoch, and no node is further.
+    pub fn is_in(&self, epoch: u64) -> bool {
+        self.newest_epoch() == epoch && self.honest().all(|node| node.protocol().epoch() == epoch)
+    }
+
+    /// Counts the node's epoch events that satisfy `wanted`.
+    pub fn epoch_events(&self, node: u32, wanted: impl Fn(&Event) -> bool) -> usize {
+        self.events(node).iter().filter(|event| matches!(event, ReplicaEvent::Epoch(event) if wanted(event))).count()
+    }
+}

@@ -1,0 +1,136 @@
+//! Generic tests shared by PBFT and the hybrid's two-round protocol. Each protocol calls them from its own test
+//! modules.
+
+use std::collections::BTreeSet;
+
+use quorumscope_base::protocol::Input;
+use quorumscope_base::rules::Rule;
+use quorumscope_base::storage::DiskImage;
+use quorumscope_base::types::LogIndex;
+
+use super::adapters::TestProtocol;
+use super::cluster::{Cluster, n};
+use super::{costly_seeds, sample};
+use crate::sweep;
+
+/// Asserts that four replicas agree under `script`, and diverge if `rule` is disabled.
+#[track_caller]
+pub fn breaks_without<S: TestProtocol>(rule: Rule, script: impl Fn(&mut Cluster<S>)) {
+    let [with, without] = with_and_without(rule, script);
+    with.assert_agreement();
+    assert!(!without.agrees(), "{}: disabling this rule should break agreement", rule.name());
+}
+
+/// Asserts that four replicas complete all requests of `script`, and stall if `rule` is disabled.
+#[track_caller]
+pub fn stops_without<S: TestProtocol>(rule: Rule, script: impl Fn(&mut Cluster<S>)) {
+    let [with, without] = with_and_without(rule, script);
+    with.assert_agreement();
+    assert!(with.all_done(), "{}: the cluster should be live with this rule", rule.name());
+    assert!(!without.all_done(), "{}: disabling this rule should stall the cluster", rule.name());
+}
+
+fn with_and_without<S: TestProtocol>(rule: Rule, script: impl Fn(&mut Cluster<S>)) -> [Cluster<S>; 2] {
+    let mut both = [Cluster::new(4, 1), Cluster::without(4, 1, rule)];
+    both.iter_mut().for_each(script);
+    both
+}
+
+/// Asserts that replicas agree under random faults and make progress afterwards. A full sweep must also emit every
+/// event named in `kinds`.
+pub fn rough_runs<S: TestProtocol>(seeds: u64, rounds: u64, start: impl Fn(u64) -> Cluster<S>, kinds: &[&str]) {
+    let mut missing: BTreeSet<&str> = kinds.iter().copied().filter(|_| sweep::is_whole()).collect();
+    for mut cluster in costly_seeds(0..seeds).map(start) {
+        cluster.rough_run(rounds);
+        if !missing.is_empty() {
+            let seen = cluster.kinds_of_events();
+            missing.retain(|kind| !seen.contains(*kind));
+        }
+    }
+    assert!(missing.is_empty(), "no run covered {missing:?}");
+}
+
+/// Restarts `node` after each number of events in `0..points`, while requests are in flight.
+pub fn a_crash_at_any_point_loses_nothing<S: TestProtocol>(node: u32, points: u64) {
+    for point in sample(0..points) {
+        let mut cluster = Cluster::<S>::new(4, 5);
+        (1..=6).for_each(|number| cluster.submit_at(&[n(1), n(3)], 1, &[number]));
+        cluster.tick(point);
+        cluster.restart(node);
+        assert!(cluster.run_until(20_000, Cluster::all_done), "after {point} events");
+        cluster.settle(1_500);
+    }
+}
+
+/// Crashes the first leader, then restarts its successor after every third event count in `0..points`.
+pub fn a_crash_of_the_next_leader_loses_nothing<S: TestProtocol>(points: u64) {
+    for point in sample((0..points).step_by(3)) {
+        let mut cluster = Cluster::<S>::new(4, 5);
+        cluster.crash(1);
+        (1..=3).for_each(|number| cluster.submit_at(&[2, 3, 4].map(n), 1, &[number]));
+        cluster.tick(point);
+        cluster.restart(2);
+        assert!(cluster.run_until(20_000, Cluster::all_done), "after {point} events");
+        cluster.restart(1);
+        cluster.settle(3_000);
+    }
+}
+
+/// A replica that has lost its disk no longer knows how it voted, so it must not send anything.
+pub fn a_replica_without_its_store_is_silent<S: TestProtocol>() {
+    let mut cluster = Cluster::<S>::new(4, 1);
+    cluster.submit_one(1, &[1]);
+    cluster.run(100);
+    cluster.start(n(2), DiskImage::empty());
+    cluster.sent.clear();
+    cluster.submit_at(&[n(2), n(1)], 1, &[2]);
+    // The remaining three replicas still form a quorum.
+    cluster.wait_for(500, Cluster::all_done);
+    assert!(cluster.sent.iter().all(|(from, ..)| *from != n(2)));
+    assert_eq!((cluster.node(2).next_deadline(), cluster.node(2).log().last_index()), (None, LogIndex::ZERO));
+}
+
+/// Replica 3 learns of a stable checkpoint before it has a snapshot, executes more batches, and restarts.
+pub fn a_restart_behind_a_stable_checkpoint_keeps_the_batches<S: TestProtocol>() {
+    let mut cluster = Cluster::<S>::new(4, 1);
+    cluster.node_mut(n(3)).reported_at = 60_000_000;
+    for number in 1..=6 {
+        cluster.submit_one(1, &[number]);
+        cluster.wait_for(2_000, Cluster::all_done);
+        cluster.run(20);
+    }
+    assert!(cluster.node(3).disk().snapshot.is_none());
+    cluster.restart(3);
+    cluster.settle(1_500);
+}
+
+/// Loses all checkpoint votes until the window is full. The replicas must continue once the loss ends.
+pub fn lost_checkpoint_votes_are_retransmitted<S: TestProtocol>(
+    nodes: u32,
+    is_vote: impl Fn(&S::Message) -> bool + 'static,
+) {
+    let mut cluster = Cluster::<S>::new(nodes, 1);
+    cluster.lose(move |_, _, message| is_vote(message));
+    for number in 1..=20 {
+        cluster.submit_to_all(1, number);
+        cluster.run(50);
+    }
+    assert!(!cluster.run_until(1_000, Cluster::all_done), "the window is full");
+    cluster.tamper = None;
+    cluster.wait_for(10_000, Cluster::all_done);
+}
+
+/// Crashes the first leader of an idle cluster before an expiry is due. The others must commit one tick for it.
+pub fn expiry_outlives_the_leader<S: TestProtocol>(cluster: &mut Cluster<S>) {
+    cluster.submit_to_all(1, 1);
+    cluster.complete_all();
+    cluster.run(100);
+    cluster.crash(1);
+    let due = cluster.clock(200_000).wall;
+    for node in 2..=4 {
+        cluster.step(n(node), Input::ExpiryAt(Some(due)));
+    }
+    cluster.settle(4_000);
+    assert_eq!(cluster.applied.values().filter(|entry| entry.log_time >= due).count(), 1);
+    assert!(cluster.honest().all(|node| node.protocol().status().timer.is_none()), "no work is pending");
+}
