@@ -8,17 +8,22 @@ use anyhow::{Context as _, Result, bail};
 use serde_json::Value;
 
 /// The workspace crates that each crate may depend on. Unlisted crates are unrestricted.
-const ALLOWED_DEPENDENCIES: [(&str, &[&str]); 25] = [
+const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("quorumscope-base", &[]),
+    ("quorumscope-bft", &["quorumscope-base"]),
+    ("quorumscope-machine", &["quorumscope-base", "quorumscope-bft"]),
+    ("quorumscope-testing", &["quorumscope-base", "quorumscope-bft", "quorumscope-machine"]),
     ("quorumscope-raft", &["quorumscope-base"]),
     ("quorumscope-paxos", &["quorumscope-base"]),
-    ("quorumscope-pbft", &["quorumscope-base"]),
-    ("quorumscope-hotstuff", &["quorumscope-base"]),
-    ("quorumscope-hybrid", &["quorumscope-base", "quorumscope-pbft"]),
+    ("quorumscope-pbft", &["quorumscope-base", "quorumscope-bft"]),
+    ("quorumscope-hotstuff", &["quorumscope-base", "quorumscope-bft"]),
+    ("quorumscope-hybrid", &["quorumscope-base", "quorumscope-bft", "quorumscope-pbft"]),
     (
         "quorumscope-core",
         &[
             "quorumscope-base",
+            "quorumscope-bft",
+            "quorumscope-machine",
             "quorumscope-raft",
             "quorumscope-paxos",
             "quorumscope-pbft",

@@ -112,4 +112,4 @@ async fn full_federation_allows_only_reads_and_deletes() {
     nodes.gets("DELETE /federation/agents/visits", "", (200, "")).await;
 }
 
-const PROGRAM: &str = include_str!("../../../../../core/federation/agents/counter.wat");
+const PROGRAM: &str = include_str!("../../../../../federation/core/agents/counter.wat");
