@@ -12,8 +12,7 @@ use quorumscope_base::storage::PayloadVisitor;
 use quorumscope_base::types::{ClientId, LogIndex, RequestNumber, Term, WallTime};
 use serde::{Deserialize, Serialize};
 
-use super::Bundle;
-use super::bundle_claims;
+use super::{Bundle, bundle_claims};
 
 /// The approximate size of a signature with the numbers and the hash that it covers, in bytes.
 pub const SIGNED_BYTES: u64 = 112;

@@ -1,10 +1,10 @@
 //! Checkpoint certificates.
 //!
 //! Replicas sign a [`Checkpoint`], which consists of a sequence number, a log index and the root of the
-//! [state tree](quorumscope_base::tree). The tree holds the application state and the client sessions (PBFT §4.3). A quorum of
-//! signatures makes the checkpoint *stable* ([`StableCheckpoint`]). A replica may then discard the log up to the
-//! checkpoint, and can safely fetch the snapshot from any peer, even a Byzantine one. [`CheckpointVotes`] collects the
-//! signatures in bounded memory.
+//! [state tree](quorumscope_base::tree). The tree holds the application state and the client sessions (PBFT §4.3). A
+//! quorum of signatures makes the checkpoint *stable* ([`StableCheckpoint`]). A replica may then discard the log up to
+//! the checkpoint, and can safely fetch the snapshot from any peer, even a Byzantine one. [`CheckpointVotes`] collects
+//! the signatures in bounded memory.
 //!
 //! This module does not decide when to take snapshots. See `transfer` for fetching them.
 
@@ -48,7 +48,8 @@ impl Checkpoint {
         Hash256::of(&members.encode())
     }
 
-    /// The checkpoint of this snapshot. Converts the data to a [tree](quorumscope_base::snapshot::Blob::tree) if it is not one.
+    /// The checkpoint of this snapshot. Converts the data to a [tree](quorumscope_base::snapshot::Blob::tree) if it is
+    /// not one.
     #[must_use]
     pub fn of(sequence: Sequence, snapshot: &Snapshot) -> Self {
         let tree = snapshot.data.tree().unwrap_or_default();

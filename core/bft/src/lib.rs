@@ -1,12 +1,12 @@
 //! Building blocks shared by the Byzantine fault-tolerant protocols.
 //!
 //! Up to f = ⌊(n−1)/3⌋ voters may behave arbitrarily. Any two quorums of ⌊(n+f)/2⌋ + 1 voters intersect in an honest
-//! one (see [`quorum`](quorumscope_base::quorum)). Clients sign their requests ([`Bundle`]). Replicas order the requests in
-//! batches ([`Batch`]) and execute them as entries of a log that is identical on all honest nodes. Each replica sends a
-//! [`Reply`], and the client waits for f+1 matching replies.
+//! one (see [`quorum`](quorumscope_base::quorum)). Clients sign their requests ([`Bundle`]). Replicas order the
+//! requests in batches ([`Batch`]) and execute them as entries of a log that is identical on all honest nodes. Each
+//! replica sends a [`Reply`], and the client waits for f+1 matching replies.
 //!
-//! Every statement is signed. [`Protocol::claims`](quorumscope_base::protocol::Protocol::claims) lists the signatures in a
-//! message, and the executor verifies them before it delivers the message.
+//! Every statement is signed. [`Protocol::claims`](quorumscope_base::protocol::Protocol::claims) lists the signatures
+//! in a message, and the executor verifies them before it delivers the message.
 //!
 //! Start with `batch` and `pool`, then read `kernel`. `evidence` handles proofs of Byzantine behaviour.
 

@@ -1,7 +1,7 @@
 //! State transfer (PBFT §5.3.2).
 //!
-//! A replica with a checkpoint certificate changes its own [state tree](quorumscope_base::tree) into the certified one. It
-//! requests only the parts whose hashes differ, from all peers in parallel, and verifies each response by itself. A
+//! A replica with a checkpoint certificate changes its own [state tree](quorumscope_base::tree) into the certified one.
+//! It requests only the parts whose hashes differ, from all peers in parallel, and verifies each response by itself. A
 //! Byzantine peer can therefore delay a few responses and nothing else. `sources` decides which peer gets a request,
 //! and when the request times out.
 //!

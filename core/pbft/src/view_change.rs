@@ -280,8 +280,8 @@ impl<R: Rules> Pbft<R> {
 
     /// Computes O from V (§4.4), and reports each choice.
     ///
-    /// The primary, the backups and anyone who checks evidence against a primary use the same function, [`plan_new_view`],
-    /// in `core/bft/src/signed/pbft.rs`.
+    /// The primary, the backups and anyone who checks evidence against a primary use the same function,
+    /// [`plan_new_view`], in `core/bft/src/signed/pbft.rs`.
     fn plan_new_view(&self, view_changes: &[Arc<ViewChange>], out: &mut Effects) -> NewViewPlan {
         // `plan_new_view` makes all choices. min-s is the latest stable checkpoint in V, and max-s the highest sequence
         // number that is prepared in V.

@@ -46,8 +46,9 @@ pub trait LogApplier {
     }
 
     /// The state as a tree of items, for a Byzantine replica's checkpoint. This must be quick: the node waits for it.
-    /// [`LogApplier::restore`] then receives snapshots whose data [is such a tree](quorumscope_base::snapshot::Blob::as_tree).
-    /// With `None`, each checkpoint serializes the whole state like a snapshot.
+    /// [`LogApplier::restore`] then receives snapshots whose data [is such a
+    /// tree](quorumscope_base::snapshot::Blob::as_tree). With `None`, each checkpoint serializes the whole state like a
+    /// snapshot.
     fn checkpoint(&mut self) -> Option<StateTree> {
         None
     }

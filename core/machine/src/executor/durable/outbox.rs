@@ -13,7 +13,8 @@ use super::FrozenState;
 /// The pending work from earlier steps. Drain the vectors rather than replacing them, so that they keep their capacity.
 #[derive(Clone, Debug)]
 pub struct Outbox<P: Protocol, M> {
-    /// Writes to persist in order. Report the last one with [`Input::Written`](quorumscope_base::protocol::Input::Written).
+    /// Writes to persist in order. Report the last one with
+    /// [`Input::Written`](quorumscope_base::protocol::Input::Written).
     pub writes: Vec<Write<P::Hard>>,
     /// Messages to send. The writes that they depend on are already durable.
     pub messages: Vec<Outgoing<P::Message>>,
@@ -21,12 +22,14 @@ pub struct Outbox<P: Protocol, M> {
     pub responses: Vec<ClientResponse>,
     /// Responses to membership changes and leadership transfers.
     pub operator: Vec<OperatorResponse>,
-    /// Snapshots to build. Report each one with [`Input::SnapshotTaken`](quorumscope_base::protocol::Input::SnapshotTaken).
+    /// Snapshots to build. Report each one with
+    /// [`Input::SnapshotTaken`](quorumscope_base::protocol::Input::SnapshotTaken).
     pub snapshots: Vec<FrozenState<M>>,
     /// A Byzantine replica's checkpoints to build in memory, each with whether it
     /// [is final](quorumscope_base::protocol::Effect::Checkpoint). Report them like `snapshots`.
     pub checkpoints: Vec<(FrozenState<M>, bool)>,
-    /// Snapshots whose files to prepare. Report each one with [`Input::Staged`](quorumscope_base::protocol::Input::Staged).
+    /// Snapshots whose files to prepare. Report each one with
+    /// [`Input::Staged`](quorumscope_base::protocol::Input::Staged).
     pub staging: Vec<Arc<Snapshot>>,
 }
 

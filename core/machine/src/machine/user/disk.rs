@@ -1,8 +1,8 @@
 //! Runs a [`DiskStateMachine`](crate::machine::DiskStateMachine) within the usual sessions and agreement.
 //!
-//! The node's stored snapshot is only a [marker](quorumscope_base::snapshot::Exporter), which is made after the database has
-//! synced. At startup the executor replays the log from that marker, and [`DiskMachine`] skips the entries that the
-//! database already contains.
+//! The node's stored snapshot is only a [marker](quorumscope_base::snapshot::Exporter), which is made after the
+//! database has synced. At startup the executor replays the log from that marker, and [`DiskMachine`] skips the entries
+//! that the database already contains.
 //!
 //! A peer's export is durable before its marker, and is deleted only after the database has synced its contents. So an
 //! export that exists for the stored marker is always installed, whatever the database claims.
