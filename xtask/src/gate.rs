@@ -21,7 +21,7 @@ use std::process::{Command, ExitCode};
 use std::time::{Duration, Instant};
 use std::{env, fs, thread};
 
-/// A sequence of steps. `Native` and `Wasm` run in parallel, and then `RealTime` and `Background`.
+/// A sequence of steps. `Native` and `Wasm` run in parallel. `Background` follows `Native`, and `RealTime` follows both.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Lane {
     /// Short checks, native builds and their lints. They share a build directory, which cargo locks.
@@ -30,7 +30,7 @@ enum Lane {
     Wasm,
     /// Tests with real timeouts. They spend much of their time waiting.
     RealTime,
-    /// Steps without timeouts. They run at the lowest priority, on the cores that `RealTime` leaves idle.
+    /// Steps without short timeouts. They run at the lowest priority, on the cores that the other lanes leave idle.
     Background,
 }
 
@@ -59,12 +59,7 @@ const STEPS: &[Step] = &[
     step("page", Lane::Wasm, "the page builds within its size budget", page_in_budget),
     step("package", Lane::Wasm, "the npm package builds and works in Node", package::test),
     step("js", Lane::Wasm, "the JavaScript passes Biome and tsc", javascript),
-    step("wasm-node", Lane::Wasm, "the wasm tests pass in Node", wasm_in_node),
-    step("wasm-browser", Lane::Wasm, "the wasm tests pass in headless Chromium", wasm_in_browser),
-    step("template", Lane::Wasm, "a copy of the template crate passes, and finds planted bugs", || {
-        template::test(Targets::Wasm)
-    }),
-    step("template-all", Lane::Wasm, "that copy also passes natively", || template::test(Targets::All)),
+    step("wasm-node", Lane::Background, "the wasm tests pass in Node", wasm_in_node),
     step("simulation", Lane::Background, "the native tests in virtual time pass", || native::group(Group::Simulated)),
     step("long", Lane::Background, "the long sweeps pass with all seeds", native::long_sweeps),
     step("clippy-wasm", Lane::Background, "clippy passes for wasm", clippy_wasm),
@@ -74,6 +69,11 @@ const STEPS: &[Step] = &[
     step("tabs", Lane::RealTime, "browser tabs work as nodes in Chromium and Firefox", tabs_work),
     step("site", Lane::RealTime, "the documentation site and its examples work", site_works),
     step("run", Lane::RealTime, "./run switches servers, resumes and reports failures", run_works),
+    step("wasm-browser", Lane::RealTime, "the wasm tests pass in headless Chromium", wasm_in_browser),
+    step("template", Lane::RealTime, "a copy of the template crate passes, and finds planted bugs", || {
+        template::test(Targets::Wasm)
+    }),
+    step("template-all", Lane::RealTime, "that copy also passes natively", || template::test(Targets::All)),
 ];
 
 /// The steps of the quick tier.
@@ -119,12 +119,15 @@ fn run_steps(names: &[String]) -> Result<ExitCode> {
     };
 
     let start = Instant::now();
-    let mut results = Vec::new();
-    for (first, second) in [(Lane::Native, Lane::Wasm), (Lane::RealTime, Lane::Background)] {
-        let (first, second) = paths::join(|| run_lane(first), || run_lane(second));
-        results.extend(first?);
-        results.extend(second?);
-    }
+    let results = thread::scope(|scope| -> Result<Vec<StepResult>> {
+        let wasm = scope.spawn(|| run_lane(Lane::Wasm));
+        let mut results = run_lane(Lane::Native)?;
+        let background = scope.spawn(|| run_lane(Lane::Background));
+        results.extend(wasm.join().expect("a lane does not panic")?);
+        results.extend(run_lane(Lane::RealTime)?);
+        results.extend(background.join().expect("a lane does not panic")?);
+        Ok(results)
+    })?;
     println!("{}", report::summary(&results, start.elapsed()));
     if names.is_empty() {
         let others: Vec<_> = STEPS

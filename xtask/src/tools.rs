@@ -31,10 +31,16 @@ fn link() -> Result<PathBuf> {
     let dir = paths::target().join("wasm-tools");
     fs::create_dir_all(&dir).with_context(|| format!("cannot create {}", dir.display()))?;
     let tools = paths::target().join("debug/wasm-tools");
+    let built_at = fs::metadata(&tools)?.modified()?;
+    // Another step may be running the tools, so a current link stays in place.
+    let _lock = paths::lock("wasm-tools")?;
     for name in NAMES {
         let link = dir.join(name).with_extension(env::consts::EXE_EXTENSION);
-        if link.exists() {
-            fs::remove_file(&link)?; // it may be an older build
+        if let Ok(existing) = fs::metadata(&link) {
+            if existing.modified()? >= built_at {
+                continue;
+            }
+            fs::remove_file(&link)?;
         }
         fs::hard_link(&tools, &link)
             .or_else(|_| fs::copy(&tools, &link).map(drop))

@@ -63,7 +63,8 @@ impl Group {
     fn of(dir: &Path, test: &str) -> Self {
         if dir == Path::new("tests") {
             return match test.split("::").next() {
-                Some("parity") if test.ends_with("in_chromium") => Self::RealTime,
+                // The simulated tests may start before the npm package is built.
+                Some("parity") if test.starts_with("parity::npm_package") => Self::RealTime,
                 Some("classes" | "features" | "fold" | "fuzz" | "parity" | "regressions" | "witness") => {
                     Self::Simulated
                 }
@@ -120,9 +121,8 @@ pub fn group(group: Group) -> Result<()> {
         suites.push(Suite { tests: whole, ..suite });
     }
     build_prerequisites(Tier::Full, &suites)?;
-    // A second executable uses the cores that the last test of the first one leaves idle.
-    let jobs = if group == Group::Simulated { 2 } else { 1 };
-    run_all(suites, jobs)
+    // A second executable uses the cores that the first one leaves idle, while its tests wait or its last test runs.
+    run_all(suites, 2)
 }
 
 /// Runs the doctests, and the tests of the core's example.
@@ -385,7 +385,7 @@ mod tests {
     #[test]
     fn unknown_tests_run_in_real_time() {
         assert_eq!(Group::of(Path::new("core/raft"), "tests::paper::a"), Group::Simulated);
-        assert_eq!(Group::of(Path::new("tests"), "parity::a_in_chromium"), Group::RealTime);
+        assert_eq!(Group::of(Path::new("tests"), "parity::npm_package_in_chromium"), Group::RealTime);
         assert_eq!(Group::of(Path::new("tests"), "new::a"), Group::RealTime);
         assert_eq!(Group::of(Path::new("federation/lab"), "a"), Group::Simulated);
         assert_eq!(Group::of(Path::new("federation/new"), "a"), Group::RealTime);

@@ -179,17 +179,31 @@ fn await_progress_report(trial: &Trial, node: u16) {
     });
 }
 
+/// Replaces `copy` with the data directory of `node`, which is paused meanwhile.
+fn copy_directory(trial: &mut Trial, node: u16, copy: &Path) {
+    if copy.exists() {
+        fs::remove_dir_all(copy).unwrap();
+    }
+    trial.cluster.pause(node);
+    assert!(Command::new("cp").arg("-a").arg(trial.data(node)).arg(copy).status().unwrap().success());
+    trial.cluster.resume();
+}
+
 /// A follower restarts from a slightly older copy of its directory, as after the rollback of a virtual machine.
 pub(super) fn old_copy(kind: &'static str) -> CellResult {
     let mut trial = Trial::start(kind, |_| {});
     trial.write(1);
-    let victim = trial.by_leads()[0];
-    let (data, copy, others) =
-        (trial.data(victim), trial.cluster.sandbox.dir.join("copy"), trial.cluster.others(victim));
-    trial.cluster.pause(victim);
-    assert!(Command::new("cp").arg("-a").args([&data, &copy]).status().unwrap().success());
-    trial.cluster.resume();
-    write_through(&mut trial, victim);
+    let copy = trial.cluster.sandbox.dir.join("copy");
+    // Paxos has no Pre-Vote, so the node can become the leader after a long pause.
+    let victim = eventually("the copied node is still a follower", || {
+        let node = trial.by_leads()[0];
+        copy_directory(&mut trial, node, &copy);
+        write_through(&mut trial, node);
+        let is_paxos_leader = kind == "paxos" && trial.metric(node, "consensus_role", r#"role="leader""#) > 0;
+        if is_paxos_leader { None } else { Some(node) }
+    });
+    let data = trial.data(victim);
+    let others = trial.cluster.others(victim);
     if kind == "paxos" || trial.is_byzantine() {
         await_progress_report(&trial, victim);
     }
