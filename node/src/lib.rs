@@ -43,8 +43,8 @@
 #[macro_use]
 mod doctest;
 
-// Each layer imports only the layers listed before it. The hidden ones are public only for `quorumscope-server`, and
-// may change in any release.
+// Each layer imports only the layers listed before it. The hidden ones are public only for our servers, and may
+// change in any release.
 #[doc(hidden)]
 pub mod os;
 

@@ -11,7 +11,7 @@ use std::fs;
 use std::path::Path;
 
 /// The workspace crates that each crate may depend on. Unlisted crates are unrestricted.
-const ALLOWED_DEPENDENCIES: [(&str, &[&str]); 24] = [
+const ALLOWED_DEPENDENCIES: [(&str, &[&str]); 25] = [
     ("quorumscope-base", &[]),
     ("quorumscope-raft", &["quorumscope-base"]),
     ("quorumscope-paxos", &["quorumscope-base"]),
@@ -45,7 +45,11 @@ const ALLOWED_DEPENDENCIES: [(&str, &[&str]); 24] = [
     ("quorumscope-tab", &["quorumscope-core", "quorumscope-figure", "quorumscope-live"]),
     ("quorumscope-relay", &["quorumscope-core", "quorumscope-live"]),
     ("quorumscope-node", &["quorumscope-core"]),
-    ("quorumscope-server", &["quorumscope-core", "quorumscope-federation", "quorumscope-live", "quorumscope-node"]),
+    ("quorumscope-server", &["quorumscope-core", "quorumscope-live", "quorumscope-node"]),
+    (
+        "quorumscope-federation-server",
+        &["quorumscope-core", "quorumscope-federation", "quorumscope-node", "quorumscope-server"],
+    ),
     ("quorumscope-serve", &["quorumscope-core", "quorumscope-live", "quorumscope-relay", "quorumscope-server"]),
     (
         "quorumscope",
@@ -59,6 +63,7 @@ const ALLOWED_DEPENDENCIES: [(&str, &[&str]); 24] = [
             "quorumscope-analysis",
             "quorumscope-federation",
             "quorumscope-federation-lab",
+            "quorumscope-federation-server",
         ],
     ),
     ("xtask", &[]),

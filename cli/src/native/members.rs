@@ -8,9 +8,10 @@ use clap::Subcommand;
 use hyper::Method;
 use quorumscope_core::types::NodeId;
 use quorumscope_federation::join::Permissions;
+use quorumscope_federation_server::GroupDaemon;
+use quorumscope_federation_server::federation::Invitation;
 use quorumscope_server::config::{Capacity, ClientConfig, NodeConfig, Role, parse_duration};
-use quorumscope_server::federation::Invitation;
-use quorumscope_server::{Daemon, NodeError, StoreError};
+use quorumscope_server::{NodeError, StoreError};
 use serde_json::{Value, json};
 
 use super::kv::{self, Target};
@@ -198,7 +199,7 @@ fn join(join: &JoinOptions) -> Result<Output, Failure> {
     kv::with_client(&bootstrap, join.timeout, async |mut client| {
         Ok(client.request(Method::POST, "/federation/join", request.to_string()).await?)
     })?;
-    match Daemon::init(&config) {
+    match GroupDaemon::init(&config) {
         Ok(()) | Err(NodeError::Store(StoreError::Formatted)) => {
             let text = format!("{node} has joined. Start it:\n  quorumscope node --config {}", join.config.display());
             Ok(node_state(node, "joined", text))

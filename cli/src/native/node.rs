@@ -8,8 +8,9 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use quorumscope_core::types::NodeId;
+use quorumscope_federation_server::GroupDaemon;
 use quorumscope_server::config::{NodeConfig, ProtocolKind};
-use quorumscope_server::{Daemon, GroupDaemon, NodeError, RetiredState, StoreError, telemetry};
+use quorumscope_server::{Daemon, NodeError, RetiredState, StoreError, telemetry};
 
 use crate::failure::Failure;
 use crate::process::shutdown_signal;
@@ -46,11 +47,13 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
     let (node, data) = (config.node.id, config.node.data.clone());
     let failed = |error| failure(&config, &error);
     if arguments.init {
-        Daemon::init(&config).map_err(failed)?;
+        let init = if has_groups(&config) { GroupDaemon::init } else { Daemon::init };
+        init(&config).map_err(failed)?;
         println!("formatted {} for {node}", data.display());
     } else if let Some(file) = &arguments.restore {
         let backup = std::fs::read(file).map_err(|error| Failure::reading(file, &error))?;
-        Daemon::restore(&config, &backup).map_err(|error| match error {
+        let restore = if has_groups(&config) { GroupDaemon::restore } else { Daemon::restore };
+        restore(&config, &backup).map_err(|error| match error {
             NodeError::Input(problem) => Failure::input(format!("{}: {problem}", file.display())),
             other => failed(other),
         })?;
@@ -64,6 +67,11 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
     Ok(ExitCode::SUCCESS)
 }
 
+/// Returns whether the node belongs to a federation or a sharded cluster.
+fn has_groups(config: &NodeConfig) -> bool {
+    config.cluster.agents.is_some() || config.cluster.shards.is_some()
+}
+
 /// Runs the node until it fails or receives a signal.
 ///
 /// The first signal starts a graceful shutdown. A second one exits immediately, in case the disk hangs.
@@ -71,7 +79,7 @@ async fn serve(config: NodeConfig) -> Result<(), Failure> {
     let own = config.clone();
     let stopped = |fact: String| Failure::environment(format!("the node stopped: {fact}"));
     let mut stop = std::pin::pin!(shutdown_signal());
-    if config.cluster.agents.is_some() || config.cluster.shards.is_some() {
+    if has_groups(&config) {
         let mut daemon = tokio::select! {
             biased;
             () = &mut stop => return Ok(()),

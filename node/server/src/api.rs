@@ -3,39 +3,52 @@
 //! docs/reference/rest.md explains the API, and `openapi` generates its specification.
 //!
 //! Start with `pipeline`, the request pipeline
-//! shared by all kinds of node. `route` lists the operations of a key-value node; `federation` and `shards` list those
-//! of federated and sharded nodes. `keys` implements the key operations of both unsharded and sharded nodes.
+//! shared by all kinds of node. `route` lists the operations of a key-value node. `keys` implements the key operations
+//! for any backend.
 //! `connections`, `body` and `streams` limit the resources that clients can consume.
 
-mod admin;
-mod auth;
-mod body;
+#[doc(hidden)]
+pub mod admin;
+#[doc(hidden)]
+pub mod auth;
+#[doc(hidden)]
+pub mod body;
 pub mod client;
 mod commits;
-mod connections;
-mod endpoint;
-mod fallback;
-pub(crate) mod federation;
+#[doc(hidden)]
+pub mod connections;
+#[doc(hidden)]
+pub mod endpoint;
+#[doc(hidden)]
+pub mod fallback;
 mod health;
-mod keys;
-mod kv;
+#[doc(hidden)]
+pub mod keys;
+#[doc(hidden)]
+pub mod kv;
 mod metrics;
-mod one_off;
-mod openapi;
+#[doc(hidden)]
+pub mod one_off;
+#[doc(hidden)]
+pub mod openapi;
 mod otlp;
-mod pipeline;
-mod problem;
+#[doc(hidden)]
+pub mod pipeline;
+#[doc(hidden)]
+pub mod problem;
 mod receipts;
 mod route;
-pub(crate) mod shards;
-mod spec;
-mod status;
+#[doc(hidden)]
+pub mod spec;
+#[doc(hidden)]
+pub mod status;
 mod streams;
 #[cfg(test)]
 mod tests;
 mod voters;
 
 use std::io;
+use std::ops::Deref;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -44,6 +57,7 @@ use tokio::sync::mpsc;
 
 use crate::kv::Handle;
 use crate::signed::Authenticator;
+use pipeline::ApiState;
 use problem::Problem;
 use quorumscope_core::driver::ProposeError;
 use quorumscope_node::net::peers::Peers;
@@ -73,20 +87,22 @@ impl Context {
         ReplicaReading { group: None, now, disk: self.disk.clone() }
     }
 
-    fn api(self, limits: Limits) -> Api {
+    fn service(self, limits: Limits) -> KvService {
         let authenticator = Authenticator::of(&self.config.cluster).map(Mutex::new);
-        Api::new(self.config.clone(), self.peers.clone(), limits, KvService { context: self, authenticator })
+        let state = ApiState::new(self.config.clone(), self.peers.clone(), limits);
+        KvService { state, context: self, authenticator }
     }
 }
 
 /// Limits on the resources that clients can consume. Tests use lower values.
 #[derive(Clone, Copy, Debug)]
-struct Limits {
+#[doc(hidden)]
+pub struct Limits {
     /// Maximum number of open connections. Each uses up to 40 KiB of buffers, plus TLS buffers.
     connections: usize,
     /// Timeout for each of: the TLS handshake plus the first request head, a later request head, a request body, and a
     /// blocked write.
-    stall: Duration,
+    pub stall: Duration,
     /// Maximum idle time between two requests on a connection.
     idle: Duration,
     /// Memory budget for large request and response bodies, shared by all clients that have a token.
@@ -97,6 +113,13 @@ struct Limits {
     streams: usize,
     /// Maximum number of open event streams per token subject.
     subject_streams: usize,
+}
+
+impl Limits {
+    /// Returns the default limits for a node whose stores keep `files` more file descriptors open than a single store.
+    pub fn reserving_files(files: u64) -> Self {
+        Self { connections: connections::connection_limit(files), ..Self::default() }
+    }
 }
 
 impl Default for Limits {
@@ -115,20 +138,27 @@ impl Default for Limits {
 
 /// Service state of a key-value node.
 struct KvService {
+    state: ApiState,
     context: Context,
     /// `None` if the cluster accepts no signed requests.
     authenticator: Option<Mutex<Authenticator>>,
 }
 
-type Api = pipeline::Api<KvService>;
+impl Deref for KvService {
+    type Target = ApiState;
+
+    fn deref(&self) -> &ApiState {
+        &self.state
+    }
+}
 
 /// Serves the API and exports `spans` and metrics. Dropping the future closes all connections. The future completes
 /// only if the TLS certificate is unusable.
 pub async fn serve(listener: TcpListener, context: Context, spans: Option<mpsc::Receiver<TraceSpan>>) -> io::Error {
-    context.api(Limits::default()).serve(listener, connections::Service::Store, spans).await
+    pipeline::serve(context.service(Limits::default()), listener, spans).await
 }
 
-impl Api {
+impl KvService {
     /// Waits for the event loop, up to the configured request timeout.
     async fn with_timeout<T>(&self, response: impl Future<Output = T>) -> Result<T, Problem> {
         tokio::time::timeout(self.timeout(), response).await.map_err(|_| ProposeError::TimedOut.into())

@@ -15,6 +15,7 @@ use quorumscope_node::runtime::hooks::{Hooks, NoHooks};
 use quorumscope_node::runtime::observed::TraceSpan;
 use quorumscope_node::runtime::{self, NodeError, Options, Tracing};
 use quorumscope_node::setup::config::{NodeConfig, Role};
+use quorumscope_node::setup::kind::ClusterKind;
 use tokio::net::{TcpListener, TcpSocket};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
@@ -22,7 +23,7 @@ use tokio::task::JoinSet;
 use crate::kv::{self, Node};
 use crate::{api, tabs};
 
-pub use offline::RetiredState;
+pub use offline::{RetiredState, check_backup, check_needs_no_backup};
 
 /// Capacity of the queue of spans awaiting export.
 const SPAN_QUEUE: usize = 4_096;
@@ -54,12 +55,7 @@ impl Daemon {
     /// # Errors
     /// Same as [`Self::start`].
     pub async fn start_with(config: NodeConfig, hooks: impl Hooks) -> Result<Self, NodeError> {
-        if config.cluster.shards.is_some() {
-            return Err(NodeError::input("this node belongs to a sharded cluster; start it as a `GroupDaemon`"));
-        }
-        if config.cluster.agents.is_some() {
-            return Err(NodeError::input("this node belongs to a federation; start it as a `GroupDaemon`"));
-        }
+        check_kind(&config)?;
         let opened = runtime::open(&config.replica()).await?;
         let (listener, api) = listen(&config)?;
         let (peers, packets) = Peers::start(&config.replica(), opened.incarnation).await?;
@@ -127,8 +123,16 @@ impl Daemon {
     }
 }
 
+/// Rejects the configuration of a node that is not a key-value node.
+fn check_kind(config: &NodeConfig) -> Result<(), NodeError> {
+    match config.cluster.kind() {
+        ClusterKind::Keys(_) => Ok(()),
+        kind => Err(NodeError::Input(format!("this node belongs to {kind}; use a `GroupDaemon`"))),
+    }
+}
+
 /// Waits until a node or the task that serves its API fails, and returns the reason.
-pub(crate) async fn failure(node: &Handle, api: &mut JoinSet<String>) -> String {
+pub async fn failure(node: &Handle, api: &mut JoinSet<String>) -> String {
     tokio::select! {
         fact = node.failure() => fact,
         Some(ended) = api.join_next() => ended.unwrap_or_else(|error| error.to_string()),
@@ -136,14 +140,14 @@ pub(crate) async fn failure(node: &Handle, api: &mut JoinSet<String>) -> String 
 }
 
 /// Creates the queue from the replicas to the span exporter. Replicas create no spans unless there is a collector.
-pub(crate) fn span_queue(config: &NodeConfig) -> (Option<Tracing>, mpsc::Receiver<TraceSpan>) {
+pub fn span_queue(config: &NodeConfig) -> (Option<Tracing>, mpsc::Receiver<TraceSpan>) {
     let (spans, exported) = mpsc::channel(SPAN_QUEUE);
     let one_in = config.telemetry.sample_one_in.unwrap_or(SAMPLE_ONE_IN).max(1);
     (config.telemetry.otlp_endpoint.is_some().then_some((spans, one_in)), exported)
 }
 
 /// Binds the API address. The default backlog is too small for a thousand clients connecting at once.
-pub(crate) fn listen(config: &NodeConfig) -> Result<(TcpListener, SocketAddr), NodeError> {
+pub fn listen(config: &NodeConfig) -> Result<(TcpListener, SocketAddr), NodeError> {
     let address = config.node.listen_api;
     let bind = || {
         let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;

@@ -1,8 +1,11 @@
-//! The servers behind `quorumscope node` and `quorumscope serve`. All of them run on the runtime of `quorumscope-node`.
+//! The key-value server behind `quorumscope node` and `quorumscope serve`. It runs on the runtime of `quorumscope-node`.
 //!
-//! - [`Daemon`] is a key-value server. [`GroupDaemon`] serves a [`federation`] or a sharded cluster.
+//! - [`Daemon`] is a key-value node with a REST API.
 //! - [`Node`] is a key-value node without a REST API. A [`Handle`] sends it requests.
 //! - [`Host`] runs the web app's cluster in one process. [`DaemonHost`] lets the web app control daemons.
+//!
+//! The modules that are hidden from this documentation are public only for `quorumscope-federation-server`, which builds
+//! its own REST APIs from them.
 //!
 //! # Time
 //!
@@ -38,23 +41,22 @@
 //! # }
 //! ```
 
+// The tests that `quorumscope-federation-server` shares with this crate refer to it by name.
+#[cfg(test)]
+extern crate self as quorumscope_server;
+
 pub mod api;
-mod daemon;
+#[doc(hidden)]
+pub mod daemon;
 mod daemon_host;
-pub mod federation;
-mod group_backup;
-mod group_daemon;
-mod group_stores;
 mod host;
 mod kv;
-mod shards;
 pub mod signed;
 mod tabs;
 pub mod telemetry;
 
 pub use daemon::{Daemon, RetiredState};
 pub use daemon_host::{DaemonHost, ProcessAction, ProcessRequest};
-pub use group_daemon::GroupDaemon;
 pub use host::{Host, HostError, HostSettings, Presenter, TabSettings, Tabs, qr_code};
 pub use kv::{Commit, Commits, Compacted, ExecuteResponse, GetResponse, Handle, ListResponse, Node, UpdateResponse};
 pub use quorumscope_core::driver::ProposeError;

@@ -150,7 +150,7 @@ fn section(text: &str, heading: &str) -> Vec<Vec<String>> {
 fn known_traps_reference_existing_rules_or_tests() {
     let text = include_str!("../../../docs/reference/traps.md");
     let mut code = Vec::new();
-    for dir in ["../core", "../node/src", "../node/server/src"] {
+    for dir in ["../core", "../node/src", "../node/server/src", "../federation/server/src"] {
         sources(&PathBuf::from(env!("CARGO_MANIFEST_DIR")).join(dir), &mut code);
     }
     let rows = ["## Raft", "## Byzantine", "## Storage"].map(|heading| section(text, heading)).concat();

@@ -390,6 +390,7 @@ mod tests {
         assert_eq!(Group::of(Path::new("core/raft"), "tests::paper::a"), Group::Simulated);
         assert_eq!(Group::of(Path::new("tests"), "parity::a_in_chromium"), Group::RealTime);
         assert_eq!(Group::of(Path::new("tests"), "new::a"), Group::RealTime);
+        assert_eq!(Group::of(Path::new("federation/server"), "api::tests::a"), Group::RealTime);
         assert_eq!(Group::of(Path::new("webhooks"), "a"), Group::RealTime);
     }
 

@@ -17,7 +17,7 @@ use super::body::{self, Response};
 use super::problem::Problem;
 use super::route::Admin;
 use super::status::MemberLists;
-use super::{Api, auth, pipeline};
+use super::{KvService, auth, pipeline};
 use quorumscope_node::net::peers::Peers;
 use quorumscope_node::runtime::admin::{AdminError, Administrator};
 use quorumscope_node::setup::config::NodeConfig;
@@ -36,7 +36,7 @@ pub(super) const FAULTS: &str = r#"{"cut":["n2"],"disk_delay_ms":0}"#;
 /// A node ID, such as `n1`.
 #[derive(ToSchema)]
 #[schema(as = Node, value_type = String, pattern = "^n[1-9][0-9]{0,8}$")]
-pub(super) struct NodeName(pub(super) NodeId);
+pub struct NodeName(pub NodeId);
 
 #[derive(Default, Deserialize, ToSchema)]
 #[serde(default, deny_unknown_fields)]
@@ -61,9 +61,9 @@ pub(super) struct TransferRequest {
 
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-pub(super) struct FormatRequest {
+pub struct FormatRequest {
     #[schema(maximum = 255)]
-    pub(super) level: u8,
+    pub level: u8,
 }
 
 #[derive(Default, Deserialize, Serialize, ToSchema)]
@@ -78,21 +78,21 @@ pub(super) struct FaultsRequest {
 }
 
 #[derive(Serialize, ToSchema)]
-pub(super) struct MembersResponse {
+pub struct MembersResponse {
     #[serde(flatten)]
-    pub(super) members: MemberLists,
+    pub members: MemberLists,
     /// Raft and Paxos: the log index of the change.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
-    pub(super) index: Option<u64>,
+    pub index: Option<u64>,
     /// Byzantine protocols: the new epoch.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false, minimum = 1)]
-    pub(super) epoch: Option<u64>,
+    pub epoch: Option<u64>,
     /// Sharded clusters: the groups in which the change is still in progress.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
-    pub(super) pending: Option<Vec<String>>,
+    pub pending: Option<Vec<String>>,
 }
 
 #[derive(Serialize, ToSchema)]
@@ -108,9 +108,9 @@ pub(super) struct SnapshotResponse {
 }
 
 #[derive(Serialize, ToSchema)]
-pub(super) struct FormatResponse {
-    pub(super) index: u64,
-    pub(super) level: u8,
+pub struct FormatResponse {
+    pub index: u64,
+    pub level: u8,
 }
 
 impl Serialize for NodeName {
@@ -129,7 +129,7 @@ fn ids(named: &[NodeName]) -> Vec<NodeId> {
     named.iter().map(|named| named.0).collect()
 }
 
-impl Api {
+impl KvService {
     pub(super) async fn administer(&self, by: &Capability, route: Admin, body: Incoming) -> Result<Response, Problem> {
         auth::permit(by, Operation::Admin, "")?;
         let response = match route {
@@ -246,7 +246,7 @@ pub(super) fn inject(
 }
 
 /// Checks that the disk format can go from `current` to `level`: every member must be connected and support it.
-pub(super) fn check_format(
+pub fn check_format(
     level: u8,
     current: u8,
     members: &Membership,

@@ -13,7 +13,7 @@ use hyper::http::request::Parts;
 use quorumscope_core::crypto::Signature;
 
 use super::kv;
-use super::pipeline::Api;
+use super::pipeline::ApiState;
 use super::problem::Problem;
 use quorumscope_node::net::peers::Peers;
 use quorumscope_node::os::lock;
@@ -40,8 +40,8 @@ pub(super) struct RequestSignature<'a> {
     signature: Signature,
 }
 
-impl<S> Api<S> {
-    pub(super) fn authenticate(&self, headers: &HeaderMap) -> Result<Arc<Capability>, Problem> {
+impl ApiState {
+    pub fn authenticate(&self, headers: &HeaderMap) -> Result<Arc<Capability>, Problem> {
         self.tokens.authenticate(&self.config, &self.peers, headers)
     }
 }
@@ -82,7 +82,7 @@ pub(super) fn check_expiry(capability: &Capability, peers: &Peers) -> Result<(),
     if now_s(peers) < capability.expires_s { Ok(()) } else { Err(TokenError::Expired.into()) }
 }
 
-pub(super) fn permit(capability: &Capability, operation: Operation, key: &str) -> Result<(), Problem> {
+pub fn permit(capability: &Capability, operation: Operation, key: &str) -> Result<(), Problem> {
     if capability.allows(operation, key) {
         return Ok(());
     }

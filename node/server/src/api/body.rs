@@ -20,27 +20,27 @@ use serde::de::DeserializeOwned;
 use serde_json::json;
 
 use super::endpoint::quotable;
-use super::pipeline::Api;
+use super::pipeline::ApiState;
 use super::problem::Problem;
 
 /// An HTTP response whose body is either fully buffered or an event stream.
-pub(super) type Response = hyper::Response<Either<Full<Bytes>, UnsyncBoxBody<Bytes, Infallible>>>;
+pub type Response = hyper::Response<Either<Full<Bytes>, UnsyncBoxBody<Bytes, Infallible>>>;
 
 /// Bodies up to this size bypass the budget.
 pub(super) const SMALL_BYTES: usize = 8 << 10;
 
-pub(super) const JSON: &str = "application/json";
-pub(super) const BYTES: &str = "application/octet-stream";
+pub const JSON: &str = "application/json";
+pub const BYTES: &str = "application/octet-stream";
 
 /// Memory budget shared by large bodies.
-pub(super) struct Budget {
+pub struct Budget {
     used: Arc<AtomicUsize>,
     limit: usize,
 }
 
 /// Bytes reserved from a `Budget`. They are released on drop.
 #[derive(Default)]
-pub(super) struct Charge(Option<(Arc<AtomicUsize>, usize)>);
+pub struct Charge(Option<(Arc<AtomicUsize>, usize)>);
 
 /// Bytes that keep `T` alive until the connection has written them.
 struct Guarded<B, T> {
@@ -62,7 +62,7 @@ impl Budget {
     }
 
     /// Reserves `bytes` even if that exceeds the limit, because the response to a committed write must be sent.
-    pub(super) fn force_reserve(&self, bytes: usize) -> Charge {
+    pub fn force_reserve(&self, bytes: usize) -> Charge {
         Charge((bytes > SMALL_BYTES).then(|| {
             self.used.fetch_add(bytes, Relaxed);
             (self.used.clone(), bytes)
@@ -85,13 +85,13 @@ impl<B: AsRef<[u8]>, T> AsRef<[u8]> for Guarded<B, T> {
 }
 
 /// Wraps `bytes` so that `guard` is dropped with the last clone of the returned buffer.
-pub(super) fn guarded(bytes: impl AsRef<[u8]> + Send + 'static, guard: impl Send + 'static) -> Bytes {
+pub fn guarded(bytes: impl AsRef<[u8]> + Send + 'static, guard: impl Send + 'static) -> Bytes {
     Bytes::from_owner(Guarded { bytes, _guard: guard })
 }
 
 impl Budget {
     /// Reads a body of at most `limit` bytes within `time`. The caller must hold the `Charge` while it holds the bytes.
-    pub(super) async fn read(
+    pub async fn read(
         &self,
         mut body: impl BorrowMut<Incoming>,
         limit: usize,
@@ -123,26 +123,21 @@ impl Budget {
     }
 }
 
-impl<S> Api<S> {
+impl ApiState {
     /// Reads a body of at most `limit` bytes. The caller must hold the `Charge` while it holds the bytes.
-    pub(super) async fn read(
-        &self,
-        body: Incoming,
-        limit: usize,
-        budget: &Budget,
-    ) -> Result<(Vec<u8>, Charge), Problem> {
+    pub async fn read(&self, body: Incoming, limit: usize, budget: &Budget) -> Result<(Vec<u8>, Charge), Problem> {
         budget.read(body, limit, self.limits.stall).await
     }
 
     /// Reads a small JSON body. `shape` is an example of a valid body, for error messages.
-    pub(super) async fn read_json<T: DeserializeOwned>(&self, body: Incoming, shape: &str) -> Result<T, Problem> {
+    pub async fn read_json<T: DeserializeOwned>(&self, body: Incoming, shape: &str) -> Result<T, Problem> {
         parse(&self.read(body, SMALL_BYTES, &self.bodies).await?.0, shape)
     }
 }
 
 /// Parses a JSON object. Serde's error message could echo a sensitive value, so the returned error contains only the
 /// position or the name of an unknown field.
-pub(super) fn parse<T: DeserializeOwned>(bytes: &[u8], shape: &str) -> Result<T, Problem> {
+pub fn parse<T: DeserializeOwned>(bytes: &[u8], shape: &str) -> Result<T, Problem> {
     // Serde would also deserialize a struct from a JSON array.
     if !bytes.trim_ascii_start().starts_with(b"{") {
         return Err(Problem::malformed(format!("the body is not a JSON object; send {shape}")));
@@ -161,17 +156,17 @@ pub(super) fn parse<T: DeserializeOwned>(bytes: &[u8], shape: &str) -> Result<T,
     })
 }
 
-pub(super) fn full(content_type: &'static str, bytes: Bytes) -> Response {
+pub fn full(content_type: &'static str, bytes: Bytes) -> Response {
     let mut response = Response::new(Either::Left(Full::new(bytes)));
     response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(content_type));
     response
 }
 
-pub(super) fn json(value: &impl Serialize) -> Response {
+pub fn json(value: &impl Serialize) -> Response {
     full(JSON, sorted_json(value).into())
 }
 
 /// Serializes `value` with its object keys in alphabetical order.
-pub(super) fn sorted_json(value: &impl Serialize) -> String {
+pub fn sorted_json(value: &impl Serialize) -> String {
     json!(value).to_string()
 }

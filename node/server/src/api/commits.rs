@@ -16,10 +16,10 @@ use serde::Serialize;
 
 use super::body::Response;
 use super::keys::fields::Fields;
-use super::keys::{Backend as _, is_reserved};
+use super::keys::{Backend as _, is_reserved, stalled};
 use super::problem::Problem;
 use super::route::{header, parameter};
-use super::{Api, KvService, streams};
+use super::{KvService, streams};
 use crate::kv::{Commit, Commits};
 use quorumscope_node::setup::token::{Capability, Operation};
 
@@ -31,7 +31,7 @@ struct Event<'a> {
     effect: BTreeMap<&'static str, Fields<'a>>,
 }
 
-impl Api {
+impl KvService {
     pub(super) async fn commits(self: &Arc<Self>, by: Arc<Capability>, head: &Parts) -> Result<Response, Problem> {
         if !by.operations.iter().any(|action| matches!(action, Operation::Get | Operation::Admin)) {
             return Err(Problem::forbidden("this token has neither the get nor the admin permission"));
@@ -41,7 +41,7 @@ impl Api {
         let requested = header(head, "last-event-id")?.or(requested).map(LogIndex);
         let (permit, node) = (self.streams.acquire(&by)?, self.context.node.clone());
         // Fails if the cluster's disk format keeps no change history.
-        let (_, mut hold) = KvService::begin(self, (), None).await?;
+        let (_, mut hold) = self.begin((), None).await?;
         let applied = self.observe().await?.status.applied;
         let after = requested.unwrap_or(applied);
         let first = if after < applied {
@@ -56,7 +56,7 @@ impl Api {
             let through = commits.through;
             Some((commits, (node, through, hold)))
         });
-        let rest = rest.take_until(self.clone().stalled(()));
+        let rest = rest.take_until(stalled(self.clone(), ()));
         let events = stream::iter([first]).chain(rest).flat_map(move |run| stream::iter(events(run, &by)));
         Ok(permit.respond(self.peers.clone(), after, events))
     }

@@ -23,7 +23,8 @@ use tokio::task::{self, AbortHandle, JoinSet};
 use tokio::time::MissedTickBehavior;
 use tokio_rustls::TlsAcceptor;
 
-use super::{Api, Limits};
+use super::Limits;
+use super::pipeline::{self, Routes};
 
 /// Maximum size of a request head, and of a single read.
 const BUFFER_BYTES: usize = 32 << 10;
@@ -43,9 +44,6 @@ const MAX_CONNECTIONS: usize = 4_096;
 /// The file descriptors reserved for the log and for peer connections.
 const RESERVED_FILES: u64 = 256;
 
-/// The file descriptors that each shard keeps open.
-const FILES_PER_SHARD: u64 = 5;
-
 /// Phase: the connection is new, or part of a request head has arrived.
 const HEAD: u8 = 0;
 /// Phase: a handler is running and enforces its own timeouts.
@@ -53,17 +51,9 @@ const WORKING: u8 = 1;
 /// Phase: the last request has been handled.
 const IDLE: u8 = 2;
 
-/// The service that handles requests, by kind of node.
-#[derive(Clone)]
-pub(super) enum Service {
-    Store(Arc<Api>),
-    Federation(Arc<super::federation::Api>),
-    Shards(Arc<super::shards::Api>),
-}
-
 /// Per-connection state shared with the timeout sweep.
 #[derive(Debug, Default)]
-pub(super) struct Activity {
+pub struct Activity {
     phase: AtomicU8,
     /// Sweeps since the phase began.
     age: AtomicU32,
@@ -74,7 +64,7 @@ pub(super) struct Activity {
 
 impl Activity {
     /// Marks the connection as authenticated by a valid token or signature.
-    pub(super) fn trust(&self) {
+    pub fn trust(&self) {
         self.trusted.store(true, Relaxed);
     }
 
@@ -93,16 +83,16 @@ impl Activity {
 }
 
 /// The connection limit that leaves enough file descriptors for the stores and for peer connections.
-pub(super) fn connection_limit(shards: u16) -> usize {
+pub(super) fn connection_limit(store_files: u64) -> usize {
     #[cfg(unix)]
     if let Some(files) = rustix::process::getrlimit(rustix::process::Resource::Nofile).current {
-        return limit_for(files, shards);
+        return limit_for(files, store_files);
     }
-    limit_for(u64::MAX, shards)
+    limit_for(u64::MAX, store_files)
 }
 
-fn limit_for(files: u64, shards: u16) -> usize {
-    let files = files.saturating_sub(FILES_PER_SHARD * u64::from(shards));
+fn limit_for(files: u64, store_files: u64) -> usize {
+    let files = files.saturating_sub(store_files);
     let available = files.saturating_sub(RESERVED_FILES).max(files / 2);
     usize::try_from(available).unwrap_or(usize::MAX).min(MAX_CONNECTIONS)
 }
@@ -147,7 +137,7 @@ impl ConnectionTable {
 pub(super) async fn accept(
     listener: TcpListener,
     tls: Option<TlsAcceptor>,
-    api: Service,
+    api: Arc<impl Routes>,
     limits: Limits,
 ) -> Infallible {
     let (mut tasks, mut table, mut serial) = (JoinSet::new(), ConnectionTable::default(), 0);
@@ -191,7 +181,7 @@ pub(super) async fn accept(
     }
 }
 
-async fn connect(stream: TcpStream, tls: Option<TlsAcceptor>, api: Service, activity: Arc<Activity>) {
+async fn connect(stream: TcpStream, tls: Option<TlsAcceptor>, api: Arc<impl Routes>, activity: Arc<Activity>) {
     // Wait for the first byte before allocating the boxed futures below, so silent connections use no buffers.
     if stream.set_nodelay(true).is_err() || !matches!(stream.peek(&mut [0]).await, Ok(1)) {
         return;
@@ -202,14 +192,10 @@ async fn connect(stream: TcpStream, tls: Option<TlsAcceptor>, api: Service, acti
     }
 }
 
-async fn serve_http(mut stream: impl AsyncRead + AsyncWrite + Unpin, api: &Service, activity: &Activity) {
+async fn serve_http(mut stream: impl AsyncRead + AsyncWrite + Unpin, api: &Arc<impl Routes>, activity: &Activity) {
     let service = service_fn(|request| async {
         activity.enter(WORKING);
-        let response = match api {
-            Service::Store(api) => api.handle(activity, request).await,
-            Service::Shards(api) => Box::pin(api.handle(activity, request)).await,
-            Service::Federation(api) => Box::pin(api.handle(activity, request)).await,
-        };
+        let response = pipeline::handle(api, activity, request).await;
         activity.enter(IDLE);
         Ok::<_, Infallible>(response)
     });
@@ -298,9 +284,9 @@ mod tests {
     use super::{MAX_CONNECTIONS, limit_for};
 
     #[test]
-    fn connection_limit_leaves_files_for_shards() {
+    fn connection_limit_leaves_files_for_stores() {
         assert_eq!(limit_for(1_024, 0), 768);
-        assert_eq!(limit_for(1_024, 64), 448);
-        assert_eq!(limit_for(65_536, 64), MAX_CONNECTIONS);
+        assert_eq!(limit_for(1_024, 320), 448);
+        assert_eq!(limit_for(65_536, 320), MAX_CONNECTIONS);
     }
 }

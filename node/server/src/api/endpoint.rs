@@ -14,7 +14,7 @@ use super::problem::Problem;
 
 /// Headers that change the meaning of a request, in addition to those starting with `if-`. A test checks that this list
 /// covers every header declared in a route table.
-const SEMANTIC_HEADERS: [&str; 13] = [
+pub const SEMANTIC_HEADERS: [&str; 13] = [
     "session",
     "request-number",
     "acknowledged",
@@ -35,32 +35,32 @@ const MAX_NAME_BYTES: usize = 32;
 
 /// One operation of a service.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Endpoint<R> {
-    pub(super) method: &'static str,
+pub struct Endpoint<R> {
+    pub method: &'static str,
     /// Path template with at most one `{parameter}`.
-    pub(super) path: &'static str,
+    pub path: &'static str,
     pub(super) route: R,
-    pub(super) query: &'static [&'static str],
+    pub query: &'static [&'static str],
     /// Accepted header names, in lower case.
-    pub(super) headers: &'static [&'static str],
-    pub(super) has_body: bool,
+    pub headers: &'static [&'static str],
+    pub has_body: bool,
 }
 
 /// Declares an operation that takes no query parameters, headers or body.
-pub(super) const fn op<R: Copy>(method: &'static str, path: &'static str, route: R) -> Endpoint<R> {
+pub const fn op<R: Copy>(method: &'static str, path: &'static str, route: R) -> Endpoint<R> {
     Endpoint { method, path, route, query: &[], headers: &[], has_body: false }
 }
 
 impl<R: Copy> Endpoint<R> {
-    pub(super) const fn query(self, query: &'static [&'static str]) -> Self {
+    pub const fn query(self, query: &'static [&'static str]) -> Self {
         Self { query, ..self }
     }
 
-    pub(super) const fn headers(self, headers: &'static [&'static str]) -> Self {
+    pub const fn headers(self, headers: &'static [&'static str]) -> Self {
         Self { headers, ..self }
     }
 
-    pub(super) const fn body(self) -> Self {
+    pub const fn body(self) -> Self {
         Self { has_body: true, ..self }
     }
 
@@ -111,7 +111,7 @@ impl<R: Copy> Endpoint<R> {
     }
 }
 
-pub(super) fn is_semantic(header: &str) -> bool {
+pub fn is_semantic(header: &str) -> bool {
     header.starts_with("if-") || SEMANTIC_HEADERS.contains(&header)
 }
 
@@ -136,7 +136,7 @@ fn pairs(head: &Parts) -> impl Iterator<Item = (&str, &str)> {
 }
 
 /// The value of a declared query parameter, still percent-encoded. A name without `=` is an error.
-pub(super) fn parameter<'a>(head: &'a Parts, name: &str) -> Result<Option<&'a str>, Problem> {
+pub fn parameter<'a>(head: &'a Parts, name: &str) -> Result<Option<&'a str>, Problem> {
     let pairs = head.uri.query().into_iter().flat_map(|query| query.split('&'));
     let Some(rest) =
         pairs.filter_map(|pair| pair.strip_prefix(name)).find(|rest| matches!(rest.bytes().next(), None | Some(b'=')))

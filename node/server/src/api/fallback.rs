@@ -5,10 +5,78 @@
 
 use hyper::StatusCode;
 
-use super::endpoint::Endpoint;
+use super::endpoint::{Endpoint, op};
 use super::pipeline::{COMMON, Routes};
 use super::problem::Problem;
-use super::{KvService, federation, shards};
+
+/// The paths that each kind of cluster serves, besides the common ones. A test compares them with the route tables.
+pub const SERVED_PATHS: [(&str, &[&str]); 3] = [
+    (
+        "an ordinary cluster",
+        &[
+            "/kv/{key}",
+            "/kv",
+            "/watch",
+            "/bft/requests",
+            "/raft/propose",
+            "/sessions",
+            "/sessions/{id}",
+            "/time",
+            "/raft/commits",
+            "/bft/status",
+            "/raft/members",
+            "/raft/transfer",
+            "/raft/snapshot",
+            "/raft/backup",
+            "/raft/format",
+        ],
+    ),
+    (
+        "a sharded cluster",
+        &[
+            "/kv/{key}",
+            "/kv",
+            "/watch",
+            "/global/{key}",
+            "/global",
+            "/watch/global",
+            "/local/{key}",
+            "/local",
+            "/watch/local",
+            "/sessions",
+            "/sessions/{id}",
+            "/shards/split",
+            "/shards/move",
+            "/shards",
+            "/raft/members",
+            "/raft/format",
+            "/raft/backup",
+        ],
+    ),
+    (
+        "a federation",
+        &[
+            "/federation/agents/{id}/call",
+            "/federation/agents/{id}",
+            "/federation/mailboxes/{name}",
+            "/federation/mailboxes/{name}/acknowledge",
+            "/federation/status",
+            "/federation/join",
+            "/federation/agents",
+            "/federation/agents/{id}/migrate",
+            "/federation/agents/{id}/upgrade",
+            "/federation/agents/{id}/why",
+            "/federation/mailboxes",
+            "/federation/programs",
+            "/federation/invitations",
+            "/federation/leave",
+            "/federation/quarantine",
+            "/federation/promote",
+            "/federation/demote",
+            "/raft/backup",
+        ],
+    ),
+];
 
 /// Groups of equivalent paths across the kinds of cluster. Each path is paired with its CLI command, or `""`.
 const EQUIVALENT_PATHS: [&[(&str, &str)]; 5] = [
@@ -48,22 +116,17 @@ const EQUIVALENT_PATHS: [&[(&str, &str)]; 5] = [
 ];
 
 /// Returns all operations of the service `S`, including the common ones from `pipeline`.
-pub(super) fn operations<S: Routes>() -> Vec<Endpoint<()>> {
+pub fn operations<S: Routes>() -> Vec<Endpoint<()>> {
     S::OPERATIONS.iter().map(Endpoint::declared).chain(COMMON.iter().map(Endpoint::declared)).collect()
 }
 
 pub(super) fn no_route<S: Routes>(path: &str) -> Problem {
     let own = operations::<S>();
     let methods: Vec<_> = own.iter().filter(|it| it.match_path(path).is_some()).map(|it| it.method).collect();
-    let sorts = [
-        (KvService::CLUSTER_KIND, operations::<KvService>()),
-        (shards::ShardService::CLUSTER_KIND, operations::<shards::ShardService>()),
-        (federation::FederationService::CLUSTER_KIND, operations::<federation::FederationService>()),
-    ];
-    let found = |(kind, table): &(&'static str, Vec<Endpoint<()>>)| {
-        Some((*kind, table.iter().find(|it| it.match_path(path).is_some())?.path))
+    let found = |(kind, templates): &(&'static str, &[&'static str])| {
+        Some((*kind, *templates.iter().find(|template| op("GET", template, ()).match_path(path).is_some())?))
     };
-    let (owners, paths): (Vec<_>, Vec<_>) = sorts.iter().filter_map(found).unzip();
+    let (owners, paths): (Vec<_>, Vec<_>) = SERVED_PATHS.iter().filter_map(found).unzip();
     let Some(template) = paths.first().filter(|_| methods.is_empty()) else { return Problem::no_route(&methods) };
     let alike = EQUIVALENT_PATHS.iter().find(|paths| paths.iter().any(|(path, _)| path == template));
     let instead = alike.and_then(|paths| paths.iter().find(|(path, _)| own.iter().any(|it| it.path == *path)));

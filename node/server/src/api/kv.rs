@@ -15,15 +15,17 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use utoipa::openapi::ObjectBuilder;
 
+use super::KvService;
 use super::auth::RequestSignature;
 use super::body::{self, Response};
 use super::connections::Activity;
-use super::keys::{Backend, GetOutcome, MAX_VALUE_BYTES, ServedAt, UpdateOutcome, fields, permitted, spec, ttl_of};
+use super::keys::{
+    self, Backend, GetOutcome, MAX_VALUE_BYTES, ServedAt, UpdateOutcome, fields, permitted, spec, ttl_of,
+};
 use super::one_off::{self, TimeResponse};
 use super::openapi::pattern;
 use super::problem::Problem;
 use super::route::header;
-use super::{Api, KvService};
 use quorumscope_node::runtime::handle::{Session, SessionRequest};
 use quorumscope_node::runtime::observed::Observation;
 use quorumscope_node::setup::token::{Capability, Operation};
@@ -55,33 +57,27 @@ pub(super) enum Command {
 }
 
 #[derive(Serialize, ToSchema)]
-pub(super) struct SessionResponse {
+pub struct SessionResponse {
     #[schema(schema_with = session_schema)]
-    pub(super) session: String,
+    pub session: String,
     /// The log time from which a one-off session's lifetime counts, in Unix milliseconds.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
-    pub(super) time_ms: Option<u64>,
+    pub time_ms: Option<u64>,
 }
 
 impl Backend for KvService {
     type Scope = ();
 
-    async fn update(
-        api: &Api,
-        (): (),
-        by: &Capability,
-        head: &Parts,
-        update: Update,
-    ) -> Result<UpdateOutcome, Problem> {
-        if api.config.cluster.signed_writes_only {
+    async fn update(&self, (): (), by: &Capability, head: &Parts, update: Update) -> Result<UpdateOutcome, Problem> {
+        if self.config.cluster.signed_writes_only {
             return Err(Problem::forbidden("this cluster accepts only signed writes; use a client with a credential"));
         }
-        let node = &api.context.node;
+        let node = &self.context.node;
         let request = request_of(head)?;
-        let done = match request.and_then(|request| one_off::resolve(api.config.cluster.id, &by.subject, request)) {
-            Some(write) => api.with_timeout(node.update_one_off(update, write)).await??,
-            None => api.with_timeout(node.update(update, scope_to_owner(by, request)?)).await??,
+        let done = match request.and_then(|request| one_off::resolve(self.config.cluster.id, &by.subject, request)) {
+            Some(write) => self.with_timeout(node.update_one_off(update, write)).await??,
+            None => self.with_timeout(node.update(update, scope_to_owner(by, request)?)).await??,
         };
         Ok(UpdateOutcome {
             served_at: ServedAt::Log(done.index, done.term),
@@ -90,42 +86,42 @@ impl Backend for KvService {
         })
     }
 
-    async fn get(api: &Api, (): (), key: String, consistency: ReadConsistency) -> Result<GetOutcome, Problem> {
-        let found = api.with_timeout(api.context.node.get(key, consistency)).await??;
+    async fn get(&self, (): (), key: String, consistency: ReadConsistency) -> Result<GetOutcome, Problem> {
+        let found = self.with_timeout(self.context.node.get(key, consistency)).await??;
         Ok(GetOutcome { served_at: ServedAt::Log(found.index, found.term), item: found.item })
     }
 
     async fn list(
-        api: &Api,
+        &self,
         (): (),
         list: ListRequest,
         consistency: Option<ReadConsistency>,
     ) -> Result<(Page, Cursor), Problem> {
         let consistency = consistency.unwrap_or(ReadConsistency::Stale);
-        let listed = api.with_timeout(api.context.node.list(list, consistency)).await??;
+        let listed = self.with_timeout(self.context.node.list(list, consistency)).await??;
         Ok((listed.page, listed.cursor))
     }
 
-    async fn begin(api: &Api, (): (), after: Option<Cursor>) -> Result<(Cursor, HistoryHold), Problem> {
-        if api.is_non_voter(&api.observe().await?) {
+    async fn begin(&self, (): (), after: Option<Cursor>) -> Result<(Cursor, HistoryHold), Problem> {
+        if self.is_non_voter(&self.observe().await?) {
             return Err(ProposeError::NoVote.into());
         }
-        let Some(after) = after else { return Ok(api.with_timeout(api.context.node.cursor()).await??) };
-        let hold = api.with_timeout(api.context.node.check_cursor(&after)).await?.ok_or_else(Problem::stopped)??;
+        let Some(after) = after else { return Ok(self.with_timeout(self.context.node.cursor()).await??) };
+        let hold = self.with_timeout(self.context.node.check_cursor(&after)).await?.ok_or_else(Problem::stopped)??;
         Ok((after, hold))
     }
 
-    async fn changes(api: &Api, (): (), prefix: &str, after: &Cursor, hold: &mut HistoryHold) -> Option<ChangeBatch> {
-        api.context.node.changes(prefix, after, hold).await?.ok()
+    async fn changes(&self, (): (), prefix: &str, after: &Cursor, hold: &mut HistoryHold) -> Option<ChangeBatch> {
+        self.context.node.changes(prefix, after, hold).await?.ok()
     }
 
-    async fn is_following(api: &Api, (): ()) -> bool {
-        let follows = |now: Observation| now.stall.is_none() && now.fatal.is_none() && !api.is_non_voter(&now);
-        api.context.node.observe().await.is_some_and(follows)
+    async fn is_following(&self, (): ()) -> bool {
+        let follows = |now: Observation| now.stall.is_none() && now.fatal.is_none() && !self.is_non_voter(&now);
+        self.context.node.observe().await.is_some_and(follows)
     }
 }
 
-impl Api {
+impl KvService {
     /// Returns whether this node is a non-voter under a Byzantine protocol. Such a node receives no changes.
     fn is_non_voter(&self, now: &Observation) -> bool {
         self.config.cluster.protocol.is_byzantine() && !now.members.is_voter(self.config.node.id)
@@ -190,7 +186,7 @@ impl Api {
             }
         };
         let update = Update { key: permitted(&capability, operation, key)?, action, condition: Condition::default() };
-        self.update((), &capability, head, update).await
+        keys::update(self, (), &capability, head, update).await
     }
 
     async fn order_get(&self, key: String, session: Option<SessionRequest>) -> Result<Response, Problem> {
@@ -207,7 +203,7 @@ impl Api {
 }
 
 /// Formats a session ID for clients, as 32 hex digits.
-pub(super) fn session_name(session: Session) -> String {
+pub fn session_name(session: Session) -> String {
     format!("{:016x}{:016x}", session.client.0, session.opened.0)
 }
 
@@ -215,7 +211,7 @@ pub(super) fn session_schema() -> ObjectBuilder {
     pattern("^[0-9a-f]{32}$")
 }
 
-pub(super) struct SessionName(pub(super) Session);
+pub struct SessionName(pub Session);
 
 impl FromStr for SessionName {
     type Err = ();
@@ -228,7 +224,7 @@ impl FromStr for SessionName {
 }
 
 /// Parses a session ID from a path parameter.
-pub(super) fn parse_session(name: &str) -> Result<SessionName, Problem> {
+pub fn parse_session(name: &str) -> Result<SessionName, Problem> {
     name.parse().map_err(|()| Problem::malformed("a session id must be 32 hex digits, as returned by `POST /sessions`"))
 }
 
@@ -242,7 +238,7 @@ fn scope_to_owner(by: &Capability, request: Option<SessionRequest>) -> Result<Op
 }
 
 /// Parses the `Session`, `Request-Number` and `Acknowledged` headers.
-pub(super) fn request_of(head: &Parts) -> Result<Option<SessionRequest>, Problem> {
+pub fn request_of(head: &Parts) -> Result<Option<SessionRequest>, Problem> {
     match (header(head, "session")?, header(head, "request-number")?, header::<u64>(head, "acknowledged")?) {
         (None, None, None) => Ok(None),
         (Some(SessionName(session)), Some(number @ 2..=MAX_NUMBER), acknowledged) if acknowledged < Some(number) => {

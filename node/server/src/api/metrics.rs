@@ -13,8 +13,8 @@ use quorumscope_node::runtime::metrics::{self, Meter, Metric, Value};
 /// HTTP error statuses that are counted. Each series exists from startup, so that Prometheus sees its first increment.
 const STATUSES: [u16; 14] = [400, 401, 403, 404, 405, 408, 409, 410, 412, 413, 422, 429, 503, 504];
 
-pub(super) struct Metrics {
-    pub(super) meter: Meter,
+pub struct Metrics {
+    pub meter: Meter,
     errors: [AtomicU64; STATUSES.len()],
 }
 

@@ -34,7 +34,7 @@ pub(super) struct TimeResponse {
 }
 
 /// Parses the query parameter `one_off_ms`.
-pub(super) fn lifetime_of(head: &Parts) -> Result<Option<TimeDelta>, Problem> {
+pub fn lifetime_of(head: &Parts) -> Result<Option<TimeDelta>, Problem> {
     match parameter(head, "one_off_ms")?.map(str::parse) {
         None => Ok(None),
         Some(Ok(lifetime_ms @ 1..=MAX_LIFETIME_MS)) => Ok(Some(TimeDelta::from_millis(lifetime_ms))),

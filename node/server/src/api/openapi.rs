@@ -23,7 +23,7 @@ use super::pipeline::{COMMON, CommonRoute, Routes};
 use super::problem::{PROBLEM_JSON, ProblemDetails};
 
 /// The description of one operation, and the components that it refers to.
-pub(super) struct Spec {
+pub struct Spec {
     operation: OperationBuilder,
     components: ComponentsBuilder,
     is_public: bool,
@@ -31,26 +31,26 @@ pub(super) struct Spec {
 
 impl Spec {
     /// Starts the description of an operation that requires a token. Any request can be rejected with 400.
-    pub(super) fn new(id: &str, summary: &str) -> Self {
+    pub fn new(id: &str, summary: &str) -> Self {
         let operation = OperationBuilder::new().operation_id(Some(id)).summary(Some(summary));
         Self { operation, components: ComponentsBuilder::new(), is_public: false }.errors(&[400])
     }
 
-    pub(super) fn id(self, id: &str) -> Self {
+    pub fn id(self, id: &str) -> Self {
         Self { operation: self.operation.operation_id(Some(id)), ..self }
     }
 
-    pub(super) fn description(self, text: &str) -> Self {
+    pub fn description(self, text: &str) -> Self {
         Self { operation: self.operation.description(Some(text)), ..self }
     }
 
     /// Marks an operation that requires no token.
-    pub(super) fn public(self) -> Self {
+    pub fn public(self) -> Self {
         Self { operation: self.operation.securities(Some([])), is_public: true, ..self }
     }
 
     /// Marks an operation that accepts a signature instead of a token.
-    pub(super) fn signable(self) -> Self {
+    pub fn signable(self) -> Self {
         let about = "The signer's subject, a colon, and its Ed25519 signature in base64. docs/reference/rest.md defines the \
             signed bytes.";
         let scheme = SecurityScheme::ApiKey(ApiKey::Header(ApiKeyValue::with_description("Signed-By", about)));
@@ -58,12 +58,12 @@ impl Spec {
         Self { operation, components: self.components.security_scheme("signature", scheme), ..self }
     }
 
-    pub(super) fn parameters(self, parameters: impl IntoIterator<Item = ParameterBuilder>) -> Self {
+    pub fn parameters(self, parameters: impl IntoIterator<Item = ParameterBuilder>) -> Self {
         Self { operation: parameters.into_iter().fold(self.operation, OperationBuilder::parameter), ..self }
     }
 
     /// Declares a required JSON request body.
-    pub(super) fn request<T: ToSchema>(self) -> Self {
+    pub fn request<T: ToSchema>(self) -> Self {
         let body = RequestBodyBuilder::new().required(Some(Required::True)).content(JSON, content(reference::<T>()));
         let mut schema = T::schema();
         deny_unknown_fields(&mut schema);
@@ -72,26 +72,26 @@ impl Spec {
     }
 
     /// Declares a request body. Any body can be too slow or too large.
-    pub(super) fn raw_request(self, body: RequestBodyBuilder) -> Self {
+    pub fn raw_request(self, body: RequestBodyBuilder) -> Self {
         Self { operation: self.operation.request_body(Some(body.build())), ..self }.errors(&[408, 413])
     }
 
     /// Declares the JSON body of the 200 response.
-    pub(super) fn returns<T: ToSchema>(self, description: &str) -> Self {
+    pub fn returns<T: ToSchema>(self, description: &str) -> Self {
         self.component::<T>().response(200, response(description, JSON, reference::<T>()))
     }
 
     /// Declares a 200 response that consists of raw bytes.
-    pub(super) fn returns_file(self, description: &str) -> Self {
+    pub fn returns_file(self, description: &str) -> Self {
         self.response(200, ResponseBuilder::new().description(description).content(BYTES, Content::default()))
     }
 
-    pub(super) fn response(self, status: u16, response: ResponseBuilder) -> Self {
+    pub fn response(self, status: u16, response: ResponseBuilder) -> Self {
         Self { operation: self.operation.response(status.to_string(), response), ..self }
     }
 
     /// Declares error responses by status.
-    pub(super) fn errors(self, statuses: &[u16]) -> Self {
+    pub fn errors(self, statuses: &[u16]) -> Self {
         statuses.iter().fold(self, |spec, status| {
             let (name, response) = error(*status);
             spec.shared_error(&status.to_string(), name, response)
@@ -99,7 +99,7 @@ impl Spec {
     }
 
     /// Declares a problem response for every status that the operation does not list.
-    pub(super) fn default_error(self, description: &str) -> Self {
+    pub fn default_error(self, description: &str) -> Self {
         self.shared_error("default", "Problem", problem(description))
     }
 
@@ -132,7 +132,7 @@ impl Spec {
 }
 
 /// Returns the document of service `S` as JSON. `own` describes its routes, and `common` those of every service.
-pub(super) fn document<S: Routes>(
+pub fn document<S: Routes>(
     title: &str,
     description: &str,
     own: fn(S::Route) -> Spec,
@@ -217,65 +217,62 @@ fn deny_unknown_fields(schema: &mut RefOr<Schema>) {
     }
 }
 
-pub(super) fn etag() -> Header {
+pub fn etag() -> Header {
     let about = "The key's revision in quotes. Absent after a delete.";
     HeaderBuilder::new().schema(Some(pattern(r#"^"[1-9][0-9]*"$"#))).description(Some(about)).build()
 }
 
-pub(super) fn response(description: &str, media_type: &str, schema: impl Into<RefOr<Schema>>) -> ResponseBuilder {
+pub fn response(description: &str, media_type: &str, schema: impl Into<RefOr<Schema>>) -> ResponseBuilder {
     ResponseBuilder::new().description(description).content(media_type, content(schema))
 }
 
-pub(super) fn content(schema: impl Into<RefOr<Schema>>) -> Content {
+pub fn content(schema: impl Into<RefOr<Schema>>) -> Content {
     Content::new(Some(schema))
 }
 
-pub(super) fn reference<T: ToSchema>() -> Ref {
+pub fn reference<T: ToSchema>() -> Ref {
     Ref::from_schema_name(T::name())
 }
 
-pub(super) fn path(name: &str, description: &str, schema: ObjectBuilder) -> ParameterBuilder {
+pub fn path(name: &str, description: &str, schema: ObjectBuilder) -> ParameterBuilder {
     query(name, description, schema).parameter_in(ParameterIn::Path).required(Required::True)
 }
 
-pub(super) fn header(name: &str, description: &str, schema: ObjectBuilder) -> ParameterBuilder {
+pub fn header(name: &str, description: &str, schema: ObjectBuilder) -> ParameterBuilder {
     query(name, description, schema).parameter_in(ParameterIn::Header)
 }
 
-pub(super) fn query(name: &str, description: &str, schema: ObjectBuilder) -> ParameterBuilder {
+pub fn query(name: &str, description: &str, schema: ObjectBuilder) -> ParameterBuilder {
     let parameter = ParameterBuilder::new().name(name).description(Some(description)).schema(Some(schema));
     parameter.parameter_in(ParameterIn::Query).required(Required::False)
 }
 
-pub(super) fn string() -> ObjectBuilder {
+pub fn string() -> ObjectBuilder {
     ObjectBuilder::new().schema_type(Type::String)
 }
 
-pub(super) fn binary() -> ObjectBuilder {
+pub fn binary() -> ObjectBuilder {
     string().format(Some(SchemaFormat::KnownFormat(KnownFormat::Binary)))
 }
 
-pub(super) fn pattern(regex: &str) -> ObjectBuilder {
+pub fn pattern(regex: &str) -> ObjectBuilder {
     string().pattern(Some(regex))
 }
 
-pub(super) fn one_of(names: &[&str]) -> ObjectBuilder {
+pub fn one_of(names: &[&str]) -> ObjectBuilder {
     string().enum_values(Some(names.iter().map(|name| Value::from(*name))))
 }
 
-pub(super) fn unsigned() -> ObjectBuilder {
+pub fn unsigned() -> ObjectBuilder {
     ObjectBuilder::new().schema_type(Type::Integer).minimum(Some(0))
 }
 
-pub(super) fn integer(range: RangeInclusive<u64>) -> ObjectBuilder {
+pub fn integer(range: RangeInclusive<u64>) -> ObjectBuilder {
     unsigned().minimum(Some(*range.start())).maximum(Some(*range.end()))
 }
 
 /// Returns the schema of an object whose properties are all required and share one schema.
-pub(super) fn uniform_object<'a>(
-    names: impl IntoIterator<Item = &'a str>,
-    schema: impl Into<RefOr<Schema>>,
-) -> ObjectBuilder {
+pub fn uniform_object<'a>(names: impl IntoIterator<Item = &'a str>, schema: impl Into<RefOr<Schema>>) -> ObjectBuilder {
     let schema = schema.into();
     names.into_iter().fold(ObjectBuilder::new(), |object, name| object.property(name, schema.clone()).required(name))
 }

@@ -1,6 +1,6 @@
 //! HTTP request pipeline shared by all kinds of node.
 //!
-//! [`Api`] provides authentication, limits, health checks, metrics, fault injection and the OTLP exporter. Each service
+//! This module provides authentication, limits, health checks, metrics, fault injection and the OTLP exporter. Each service
 //! adds its own operations by implementing [`Routes`]. A request reaches a handler only if the operation supports all
 //! of its parameters and headers; see `endpoint`.
 
@@ -18,7 +18,7 @@ use tokio::net::TcpListener;
 use tokio::sync::{Semaphore, mpsc};
 
 use super::body::{self, Budget, Response};
-use super::connections::{self, Activity, Service};
+use super::connections::{self, Activity};
 use super::endpoint::{self, Endpoint, op};
 use super::health;
 use super::metrics::Metrics;
@@ -38,7 +38,7 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Routes served by every kind of node.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum CommonRoute {
+pub enum CommonRoute {
     Status,
     Health,
     Ready,
@@ -57,7 +57,7 @@ pub(super) const COMMON: &[Endpoint<CommonRoute>] = &[
 ];
 
 /// The part of the API that is specific to one kind of cluster.
-pub(super) trait Routes: Sized + Send + Sync + 'static {
+pub trait Routes: Deref<Target = ApiState> + Sized + Send + Sync + 'static {
     type Route: Copy + Send + Sync + 'static;
 
     /// Name of this kind of cluster, for error messages.
@@ -70,58 +70,49 @@ pub(super) trait Routes: Sized + Send + Sync + 'static {
     fn document() -> &'static str;
 
     /// Runs the handler for a matched route. `found` holds the route and the path parameter.
-    async fn dispatch(
-        api: &Arc<Api<Self>>,
+    fn dispatch(
+        self: &Arc<Self>,
         activity: &Activity,
         found: (Self::Route, &str),
         head: &Parts,
         body: Incoming,
-    ) -> Result<Response, Problem>;
+    ) -> impl Future<Output = Result<Response, Problem>> + Send;
 
     /// Returns the current state of each of the node's replicas.
-    async fn readings(api: &Api<Self>) -> Result<Vec<ReplicaReading>, Problem>;
+    fn readings(&self) -> impl Future<Output = Result<Vec<ReplicaReading>, Problem>> + Send;
 
     /// Returns the readings for `/raft/status`. The first one represents the node.
-    async fn status_readings(api: &Api<Self>) -> Result<Vec<ReplicaReading>, Problem> {
-        Self::readings(api).await
+    fn status_readings(&self) -> impl Future<Output = Result<Vec<ReplicaReading>, Problem>> + Send {
+        async { self.readings().await }
     }
 
-    async fn checks(api: &Api<Self>) -> Result<Checks, Problem> {
-        Ok(Checks::of(&api.config.replica(), &api.peers, &Self::readings(api).await?))
+    fn checks(&self) -> impl Future<Output = Result<Checks, Problem>> + Send {
+        async { Ok(Checks::of(&self.config.replica(), &self.peers, &self.readings().await?)) }
     }
 
-    async fn measure(api: &Api<Self>) -> Result<Vec<Metric>, Problem>;
+    fn measure(&self) -> impl Future<Output = Result<Vec<Metric>, Problem>> + Send;
 
     /// Returns the disks that injected faults apply to.
-    async fn disks(api: &Api<Self>) -> Result<Vec<Disk>, Problem> {
-        Ok(Self::readings(api).await?.into_iter().map(|reading| reading.disk).collect())
+    fn disks(&self) -> impl Future<Output = Result<Vec<Disk>, Problem>> + Send {
+        async { Ok(self.readings().await?.into_iter().map(|reading| reading.disk).collect()) }
     }
 }
 
-/// State shared by all requests. Dereferences to the service `S`.
-pub(super) struct Api<S> {
-    pub(super) config: Arc<NodeConfig>,
-    pub(super) peers: Peers,
-    pub(super) limits: Limits,
+/// State shared by all requests. Each service dereferences to it.
+pub struct ApiState {
+    pub config: Arc<NodeConfig>,
+    pub peers: Peers,
+    pub limits: Limits,
     pub(super) tokens: auth::TokenCache,
-    pub(super) bodies: Budget,
+    pub bodies: Budget,
     pub(super) unverified: Budget,
     pub(super) streams: Streams,
-    pub(super) backups: Arc<Semaphore>,
-    pub(super) metrics: Metrics,
-    service: S,
+    pub backups: Arc<Semaphore>,
+    pub metrics: Metrics,
 }
 
-impl<S> Deref for Api<S> {
-    type Target = S;
-
-    fn deref(&self) -> &S {
-        &self.service
-    }
-}
-
-impl<S: Routes> Api<S> {
-    pub(super) fn new(config: Arc<NodeConfig>, peers: Peers, limits: Limits, service: S) -> Self {
+impl ApiState {
+    pub fn new(config: Arc<NodeConfig>, peers: Peers, limits: Limits) -> Self {
         Self {
             config,
             peers,
@@ -132,54 +123,7 @@ impl<S: Routes> Api<S> {
             streams: Streams::new(limits.streams, limits.subject_streams),
             backups: Arc::new(Semaphore::new(1)),
             metrics: Metrics::new(),
-            service,
         }
-    }
-
-    /// Serves requests and exports telemetry. Dropping the future closes all connections. The future completes only if
-    /// the TLS certificate is unusable.
-    pub(super) async fn serve(
-        self,
-        listener: TcpListener,
-        wrap: fn(Arc<Self>) -> Service,
-        spans: Option<mpsc::Receiver<TraceSpan>>,
-    ) -> io::Error {
-        let tls = match self.config.api_acceptor() {
-            Ok(tls) => tls,
-            Err(error) => return io::Error::other(error),
-        };
-        let api = Arc::new(self);
-        tokio::select! {
-            never = connections::accept(listener, tls, wrap(api.clone()), api.limits) => match never {},
-            never = otlp::export(&api, spans) => match never {},
-        }
-    }
-
-    pub(super) async fn handle(self: &Arc<Self>, activity: &Activity, request: Request<Incoming>) -> Response {
-        let (mut head, body) = request.into_parts();
-        // Handle HEAD as GET; hyper omits the response body.
-        if head.method == Method::HEAD {
-            head.method = Method::GET;
-        }
-        let response = self.route(activity, &head, body).await;
-        response.unwrap_or_else(|problem| self.metrics.reject(problem, &self.peers, &head.uri))
-    }
-
-    /// Rarely used paths are boxed to keep the future small for puts and gets.
-    async fn route(
-        self: &Arc<Self>,
-        activity: &Activity,
-        head: &Parts,
-        mut body: Incoming,
-    ) -> Result<Response, Problem> {
-        let path = head.uri.path();
-        if let Some((found, id)) = endpoint::find(S::OPERATIONS, &head.method, path) {
-            self.admit(found.declared(), head, &mut body).await?;
-            return S::dispatch(self, activity, (found.route, id), head, body).await;
-        }
-        let (found, _) = endpoint::find(COMMON, &head.method, path).ok_or_else(|| fallback::no_route::<S>(path))?;
-        self.admit(found.declared(), head, &mut body).await?;
-        Box::pin(self.common(activity, found.route, head, body)).await
     }
 
     /// Validates the request against the operation's declaration. An operation that takes no body also accepts `{}`.
@@ -197,36 +141,81 @@ impl<S: Routes> Api<S> {
         }
     }
 
-    async fn common(
-        &self,
-        activity: &Activity,
-        route: CommonRoute,
-        head: &Parts,
-        body: Incoming,
-    ) -> Result<Response, Problem> {
-        match route {
-            CommonRoute::Status => Ok(status::raft_status(&self.config, &self.peers, &S::status_readings(self).await?)),
-            CommonRoute::Health => Ok(health::health_response(S::checks(self).await.ok())),
-            CommonRoute::Ready => health::ready_response(S::checks(self).await?),
-            CommonRoute::Metrics => Ok(self.metrics.to_response(S::measure(self).await?)),
-            CommonRoute::Document => Ok(body::full(body::JSON, Bytes::from_static(S::document().as_bytes()))),
-            CommonRoute::Faults => {
-                let by = self.authenticate(&head.headers).inspect(|_| activity.trust())?;
-                auth::permit(&by, Operation::Admin, "")?;
-                let faults = self.read_json(body, admin::FAULTS).await?;
-                audit(&by, route, admin::inject(&self.config, &self.peers, &S::disks(self).await?, &faults))
-            }
-        }
-    }
-
     /// Returns the configured request timeout, or the default.
-    pub(super) fn timeout(&self) -> Duration {
+    pub fn timeout(&self) -> Duration {
         self.config.consensus.request_timeout.unwrap_or(REQUEST_TIMEOUT)
     }
 }
 
+/// Serves requests and exports telemetry. Dropping the future closes all connections. The future completes only if
+/// the TLS certificate is unusable.
+pub async fn serve<S: Routes>(
+    service: S,
+    listener: TcpListener,
+    spans: Option<mpsc::Receiver<TraceSpan>>,
+) -> io::Error {
+    let tls = match service.config.api_acceptor() {
+        Ok(tls) => tls,
+        Err(error) => return io::Error::other(error),
+    };
+    let api = Arc::new(service);
+    tokio::select! {
+        never = connections::accept(listener, tls, api.clone(), api.limits) => match never {},
+        never = otlp::export(&*api, spans) => match never {},
+    }
+}
+
+pub(super) async fn handle<S: Routes>(api: &Arc<S>, activity: &Activity, request: Request<Incoming>) -> Response {
+    let (mut head, body) = request.into_parts();
+    // Handle HEAD as GET; hyper omits the response body.
+    if head.method == Method::HEAD {
+        head.method = Method::GET;
+    }
+    let response = route(api, activity, &head, body).await;
+    response.unwrap_or_else(|problem| api.metrics.reject(problem, &api.peers, &head.uri))
+}
+
+/// Rarely used paths are boxed to keep the future small for puts and gets.
+async fn route<S: Routes>(
+    api: &Arc<S>,
+    activity: &Activity,
+    head: &Parts,
+    mut body: Incoming,
+) -> Result<Response, Problem> {
+    let path = head.uri.path();
+    if let Some((found, id)) = endpoint::find(S::OPERATIONS, &head.method, path) {
+        api.admit(found.declared(), head, &mut body).await?;
+        return S::dispatch(api, activity, (found.route, id), head, body).await;
+    }
+    let (found, _) = endpoint::find(COMMON, &head.method, path).ok_or_else(|| fallback::no_route::<S>(path))?;
+    api.admit(found.declared(), head, &mut body).await?;
+    Box::pin(common(&**api, activity, found.route, head, body)).await
+}
+
+async fn common<S: Routes>(
+    api: &S,
+    activity: &Activity,
+    route: CommonRoute,
+    head: &Parts,
+    body: Incoming,
+) -> Result<Response, Problem> {
+    match route {
+        CommonRoute::Status => Ok(status::raft_status(&api.config, &api.peers, &S::status_readings(api).await?)),
+        CommonRoute::Health => Ok(health::health_response(S::checks(api).await.ok())),
+        CommonRoute::Ready => health::ready_response(S::checks(api).await?),
+        CommonRoute::Metrics => Ok(api.metrics.to_response(S::measure(api).await?)),
+        CommonRoute::Document => Ok(body::full(body::JSON, Bytes::from_static(S::document().as_bytes()))),
+        CommonRoute::Faults => {
+            let by = api.authenticate(&head.headers).inspect(|_| activity.trust())?;
+            auth::permit(&by, Operation::Admin, "")?;
+            let faults = api.read_json(body, admin::FAULTS).await?;
+            audit(&by, route, admin::inject(&api.config, &api.peers, &S::disks(api).await?, &faults))
+        }
+    }
+}
+
 /// Writes an admin request and its outcome to the log, for auditing.
-pub(super) fn audit<T>(by: &Capability, route: impl Debug, response: Result<T, Problem>) -> Result<T, Problem> {
+pub fn audit<T>(by: &Capability, route: impl Debug, response: Result<T, Problem>) -> Result<T, Problem> {
     let outcome = response.as_ref().map_or_else(Problem::code, |_| "done");
     tracing::info!(subject = by.subject, request = ?route, outcome, "handled an admin request");
     response

@@ -20,7 +20,7 @@ pub(super) const PROBLEM_JSON: &str = "application/problem+json";
 
 /// An API error, convertible to an HTTP response.
 #[derive(Debug)]
-pub(super) struct Problem {
+pub struct Problem {
     status: StatusCode,
     code: &'static str,
     detail: Cow<'static, str>,
@@ -49,7 +49,7 @@ pub(super) struct ProblemDetails {
 
 impl Problem {
     /// `code` is a stable, machine-readable identifier. `detail` is a human-readable message that suggests a fix.
-    pub(super) fn new(status: StatusCode, code: &'static str, detail: impl Into<Cow<'static, str>>) -> Self {
+    pub fn new(status: StatusCode, code: &'static str, detail: impl Into<Cow<'static, str>>) -> Self {
         Self { status, code, detail: detail.into(), leader: None, hint: None }
     }
 
@@ -57,7 +57,7 @@ impl Problem {
         Self { hint: tag, ..self }
     }
 
-    pub(super) fn code(&self) -> &'static str {
+    pub fn code(&self) -> &'static str {
         self.code
     }
 
@@ -71,7 +71,7 @@ impl Problem {
         Self { hint: methods.try_into().ok(), ..problem }
     }
 
-    pub(super) fn malformed(detail: impl Into<Cow<'static, str>>) -> Self {
+    pub fn malformed(detail: impl Into<Cow<'static, str>>) -> Self {
         Self::new(StatusCode::BAD_REQUEST, "malformed", detail)
     }
 
@@ -79,36 +79,36 @@ impl Problem {
         Self::new(StatusCode::UNAUTHORIZED, "unauthorized", detail)
     }
 
-    pub(super) fn forbidden(detail: impl Into<Cow<'static, str>>) -> Self {
+    pub fn forbidden(detail: impl Into<Cow<'static, str>>) -> Self {
         Self::new(StatusCode::FORBIDDEN, "forbidden", detail)
     }
 
-    pub(super) fn conflict(code: &'static str, detail: impl Into<Cow<'static, str>>) -> Self {
+    pub fn conflict(code: &'static str, detail: impl Into<Cow<'static, str>>) -> Self {
         Self::new(StatusCode::CONFLICT, code, detail)
     }
 
-    pub(super) fn too_large(what: &str, limit: usize) -> Self {
+    pub fn too_large(what: &str, limit: usize) -> Self {
         Self::new(StatusCode::PAYLOAD_TOO_LARGE, "too-large", format!("{what} may have at most {limit} bytes"))
     }
 
-    pub(super) fn busy(detail: impl Into<Cow<'static, str>>) -> Self {
+    pub fn busy(detail: impl Into<Cow<'static, str>>) -> Self {
         Self::new(StatusCode::TOO_MANY_REQUESTS, "overloaded", detail)
     }
 
-    pub(super) fn unavailable(code: &'static str, detail: impl Into<Cow<'static, str>>) -> Self {
+    pub fn unavailable(code: &'static str, detail: impl Into<Cow<'static, str>>) -> Self {
         Self::new(StatusCode::SERVICE_UNAVAILABLE, code, detail)
     }
 
-    pub(super) fn stopped() -> Self {
+    pub fn stopped() -> Self {
         Self::unavailable("stopped", "this node is not responding; try another node")
     }
 
     /// Error for a read or a read barrier that got no response in time. The request has changed nothing.
-    pub(super) fn read_timed_out() -> Self {
+    pub fn read_timed_out() -> Self {
         Self::unavailable("timeout", "timed out waiting for a quorum to confirm the read; try again")
     }
 
-    pub(super) fn not_leader(leader: Option<NodeId>) -> Self {
+    pub fn not_leader(leader: Option<NodeId>) -> Self {
         Self { leader, ..Self::unavailable("no-leader", "this node does not know the leader's address; try again") }
     }
 

@@ -11,10 +11,10 @@ use quorumscope_node::runtime::handle::Command;
 use super::body::{self, BYTES, Response};
 use super::connections::Activity;
 use super::problem::Problem;
-use super::{Api, auth};
+use super::{KvService, auth};
 use crate::signed::{BatchResponse, Execution, MAX_BATCH_BYTES, Rejection, SignedBatch};
 
-impl Api {
+impl KvService {
     pub(super) async fn signed_requests(&self, activity: &Activity, body: Incoming) -> Result<Response, Problem> {
         let Some(authenticator) = &self.authenticator else {
             let detail = "this cluster has no `client_authority`, so it accepts no signed requests; use a token";

@@ -9,10 +9,10 @@ use super::body::Response;
 use super::connections::Activity;
 use super::endpoint::{Endpoint, op};
 pub(super) use super::endpoint::{header, parameter};
-use super::keys::Request;
+use super::keys::{self, Request};
 use super::pipeline::Routes;
 use super::problem::Problem;
-use super::{Api, KvService, spec};
+use super::{KvService, spec};
 use quorumscope_node::runtime::metrics::Metric;
 use quorumscope_node::runtime::observed::ReplicaReading;
 
@@ -80,32 +80,32 @@ impl Routes for KvService {
 
     /// Rarely used handlers are boxed to keep the future small for puts and gets.
     async fn dispatch(
-        api: &Arc<Api>,
+        self: &Arc<Self>,
         activity: &Activity,
         (route, id): (Route, &str),
         head: &Parts,
         body: Incoming,
     ) -> Result<Response, Problem> {
-        let capability = || api.authenticate(&head.headers).inspect(|_| activity.trust());
+        let capability = || self.authenticate(&head.headers).inspect(|_| activity.trust());
         match route {
-            Route::Keys(request) => api.keys((request, (), id), &capability()?, head, body).await,
-            Route::Propose => Box::pin(api.propose(activity, head, body)).await,
-            Route::OpenSession => Box::pin(api.open_session(activity, head)).await,
-            Route::CloseSession => Box::pin(api.close_session(&*capability()?, id)).await,
-            Route::Time => Ok(api.time()),
-            Route::Commits => Box::pin(api.commits(capability()?, head)).await,
-            Route::SignedRequests => Box::pin(api.signed_requests(activity, body)).await,
-            Route::BftStatus => Box::pin(api.bft_status()).await,
-            Route::Admin(route) => Box::pin(api.administer(&*capability()?, route, body)).await,
+            Route::Keys(request) => keys::dispatch(self, (request, (), id), &capability()?, head, body).await,
+            Route::Propose => Box::pin(self.propose(activity, head, body)).await,
+            Route::OpenSession => Box::pin(self.open_session(activity, head)).await,
+            Route::CloseSession => Box::pin(self.close_session(&*capability()?, id)).await,
+            Route::Time => Ok(self.time()),
+            Route::Commits => Box::pin(self.commits(capability()?, head)).await,
+            Route::SignedRequests => Box::pin(self.signed_requests(activity, body)).await,
+            Route::BftStatus => Box::pin(self.bft_status()).await,
+            Route::Admin(route) => Box::pin(self.administer(&*capability()?, route, body)).await,
         }
     }
 
-    async fn readings(api: &Api) -> Result<Vec<ReplicaReading>, Problem> {
-        Ok(vec![api.context.reading(api.observe().await?)])
+    async fn readings(&self) -> Result<Vec<ReplicaReading>, Problem> {
+        Ok(vec![self.context.reading(self.observe().await?)])
     }
 
-    async fn measure(api: &Api) -> Result<Vec<Metric>, Problem> {
-        let reading = api.context.reading(api.observe().await?);
-        Ok(api.metrics.meter.read(&api.peers, reading))
+    async fn measure(&self) -> Result<Vec<Metric>, Problem> {
+        let reading = self.context.reading(self.observe().await?);
+        Ok(self.metrics.meter.read(&self.peers, reading))
     }
 }

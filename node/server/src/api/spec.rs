@@ -86,32 +86,32 @@ fn describe(route: Route) -> Spec {
     }
 }
 
-pub(super) fn one_off_parameter() -> ParameterBuilder {
+pub fn one_off_parameter() -> ParameterBuilder {
     let description = "Get a session for one write within this time, usually at once. It need not be closed.";
     query("one_off_ms", description, integer(1..=one_off::MAX_LIFETIME_MS))
 }
 
-pub(super) fn close_session() -> Spec {
+pub fn close_session() -> Spec {
     Spec::new("closeSession", "Close a session of the token's subject and free its cached responses")
         .parameters([path("id", "The session ID.", kv::session_schema())])
         .returns::<kv::SessionResponse>("The session is closed.")
         .errors(&[307, 409, 429, 503, 504])
 }
 
-pub(super) fn change_members() -> Spec {
+pub fn change_members() -> Spec {
     Spec::new("changeMembers", "Change the membership")
         .returns::<admin::MembersResponse>("The change is committed.")
         .errors(&[307, 403, 409, 503, 504])
 }
 
-pub(super) fn backup() -> Spec {
+pub fn backup() -> Spec {
     Spec::new("backup", "Download a backup")
         .description("Requires `admin`. Under PBFT, HotStuff and the hybrid, a quorum of the voters signs the backup.")
         .returns_file("A snapshot that contains every write acknowledged before the request.")
         .errors(&[307, 403, 409, 429, 503, 504])
 }
 
-pub(super) fn raise_format() -> Spec {
+pub fn raise_format() -> Spec {
     Spec::new("raiseFormat", "Upgrade the disk format of all nodes")
         .description("Requires `admin`. Every member must be connected and support the level. This is irreversible.")
         .request::<admin::FormatRequest>()
@@ -119,7 +119,7 @@ pub(super) fn raise_format() -> Spec {
         .errors(&[307, 403, 409, 429, 503, 504])
 }
 
-pub(super) fn common(route: CommonRoute) -> Spec {
+pub fn common(route: CommonRoute) -> Spec {
     match route {
         CommonRoute::Status => Spec::new("status", "Get this node's view of the cluster")
             .public()

@@ -17,7 +17,7 @@ use utoipa::ToSchema;
 use utoipa::openapi::schema::SchemaType;
 use utoipa::openapi::{ObjectBuilder, Type};
 
-use super::Api;
+use super::KvService;
 use super::admin::NodeName;
 use super::body::{self, Response};
 use super::openapi::one_of;
@@ -29,7 +29,7 @@ use quorumscope_node::setup::config::NodeConfig;
 
 #[derive(Serialize, ToSchema)]
 #[serde(untagged)]
-pub(super) enum Status {
+pub enum Status {
     Replica(Box<ReplicaStatus>),
     Host(HostStatus),
 }
@@ -54,7 +54,7 @@ struct DataLoss {
 
 /// The status of a federation node that is not a voter and therefore has no replica.
 #[derive(Serialize, ToSchema)]
-pub(super) struct HostStatus {
+pub struct HostStatus {
     #[serde(flatten)]
     node: NodeInfo,
     #[schema(pattern = "^host$")]
@@ -62,7 +62,7 @@ pub(super) struct HostStatus {
 }
 
 #[derive(Serialize, ToSchema)]
-pub(super) struct ReplicaStatus {
+pub struct ReplicaStatus {
     #[serde(flatten)]
     node: NodeInfo,
     #[serde(flatten)]
@@ -86,7 +86,7 @@ pub(super) struct ReplicaStatus {
 }
 
 #[derive(Serialize, ToSchema)]
-pub(super) struct MemberLists {
+pub struct MemberLists {
     voters: Vec<NodeName>,
     learners: Vec<NodeName>,
     observers: Vec<NodeName>,
@@ -133,7 +133,7 @@ struct ConvictionInfo {
 }
 
 impl MemberLists {
-    pub(super) fn of(Membership { voters, learners, observers, .. }: &Membership) -> Self {
+    pub fn of(Membership { voters, learners, observers, .. }: &Membership) -> Self {
         let named = |nodes: &[NodeId]| nodes.iter().copied().map(NodeName).collect();
         Self { voters: named(voters), learners: named(learners), observers: named(observers) }
     }
@@ -191,7 +191,7 @@ fn replica(node: NodeInfo, links: &Peers, ReplicaReading { now, disk, .. }: &Rep
     }
 }
 
-impl Api {
+impl KvService {
     pub(super) async fn bft_status(&self) -> Result<Response, Problem> {
         let config = &self.context.config;
         if !config.cluster.protocol.is_byzantine() {

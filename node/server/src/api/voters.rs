@@ -7,7 +7,7 @@ use quorumscope_core::membership::MembershipChange;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::Api;
+use super::KvService;
 use super::admin::MembersResponse;
 use super::body::{self, Response};
 use super::problem::Problem;
@@ -27,7 +27,7 @@ pub(super) struct OperatorSignature {
     signature: Signature,
 }
 
-impl Api {
+impl KvService {
     pub(super) async fn change_voters(
         &self,
         requested: MembershipChange,

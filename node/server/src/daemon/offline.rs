@@ -6,11 +6,9 @@ use quorumscope_core::machine::session::Sessions;
 use quorumscope_core::snapshot::{Snapshot, SnapshotMeta};
 use quorumscope_core::types::{NodeId, WallTime};
 
-use super::Daemon;
-use crate::{federation, shards};
+use super::{Daemon, check_kind};
 use quorumscope_node::runtime::{NodeError, offline};
 use quorumscope_node::setup::backup;
-use quorumscope_node::setup::backup::groups::GroupsBackup;
 use quorumscope_node::setup::config::NodeConfig;
 use quorumscope_node::storage::store::StoreError;
 
@@ -34,15 +32,8 @@ impl Daemon {
     /// Fails if the directory already contains a store or is not writable, or if the node must be restored from a
     /// backup.
     pub fn init(config: &NodeConfig) -> Result<(), NodeError> {
-        if offline::needs_backup(&config.replica()) {
-            return Err(NodeError::input("this cluster must be restored from a backup; use --restore with that file"));
-        }
-        if config.cluster.agents.is_some() {
-            return federation::init(config);
-        }
-        if let Some(count) = config.cluster.shards {
-            return shards::init(config, count);
-        }
+        check_kind(config)?;
+        check_needs_no_backup(config)?;
         offline::format(&config.replica(), None)
     }
 
@@ -52,26 +43,8 @@ impl Daemon {
     /// Fails if the backup is unreadable or is not the one named in the configuration, or if the directory cannot be
     /// formatted.
     pub fn restore(config: &NodeConfig, backup: &[u8]) -> Result<(), NodeError> {
-        backup::check_kind(backup, config.cluster.kind()).map_err(NodeError::input)?;
-        // A matching name also proves that a signed backup is the one whose signatures were verified. Nodes that
-        // started from different states, or under the old cluster's ID, would silently diverge.
-        if config.cluster.backup != Some(backup::name(backup).map_err(NodeError::input)?) {
-            let advice =
-                "this cluster was not generated for this backup; create a new one with `config generate --backup`";
-            return Err(NodeError::input(advice));
-        }
-        if !config.cluster.is_initial_member(config.node.id) {
-            return Err(NodeError::input(
-                "this node joins a running cluster and copies its state; format it without a backup",
-            ));
-        }
-        if let Some(saved) = GroupsBackup::decode(backup).map_err(NodeError::input)? {
-            saved.check_shape(config.cluster.shards, &config.cluster.regions).map_err(NodeError::input)?;
-            return match saved {
-                GroupsBackup::Shards { groups, .. } => shards::restore(config, &groups),
-                GroupsBackup::Federation { parts, .. } => federation::backup::restore(config, &parts),
-            };
-        }
+        check_kind(config)?;
+        check_backup(config, backup)?;
         let (_, old) = backup::decode(backup).map_err(NodeError::input)?;
         let meta = offline::restored_meta(&config.replica(), &old.meta);
         let rewind = config.cluster.library().restore_rewind(old.meta.log_time);
@@ -115,4 +88,29 @@ impl Daemon {
         let backup = backup::encode(protocol, &Snapshot { meta, data: machine.snapshot().into() });
         Ok(RetiredState { backup, rank: retired.salvage.rank, survivors: retired.survivors, votes: retired.votes })
     }
+}
+
+/// Checks that the node may be formatted without a backup.
+pub fn check_needs_no_backup(config: &NodeConfig) -> Result<(), NodeError> {
+    if offline::needs_backup(&config.replica()) {
+        return Err(NodeError::input("this cluster must be restored from a backup; use --restore with that file"));
+    }
+    Ok(())
+}
+
+/// Checks that the node may be restored from `backup`.
+pub fn check_backup(config: &NodeConfig, backup: &[u8]) -> Result<(), NodeError> {
+    backup::check_kind(backup, config.cluster.kind()).map_err(NodeError::input)?;
+    // A matching name also proves that a signed backup is the one whose signatures were verified. Nodes that
+    // started from different states, or under the old cluster's ID, would silently diverge.
+    if config.cluster.backup != Some(backup::name(backup).map_err(NodeError::input)?) {
+        let advice = "this cluster was not generated for this backup; create a new one with `config generate --backup`";
+        return Err(NodeError::input(advice));
+    }
+    if !config.cluster.is_initial_member(config.node.id) {
+        return Err(NodeError::input(
+            "this node joins a running cluster and copies its state; format it without a backup",
+        ));
+    }
+    Ok(())
 }

@@ -12,7 +12,7 @@ use super::fields::{self, Fields};
 use super::{Backend, MAX_KEY_BYTES, MAX_PAGE_KEYS, consistency, decode, is_reserved, spec};
 use crate::api::body::Response;
 use crate::api::endpoint::parameter;
-use crate::api::pipeline::Api;
+use crate::api::pipeline::ApiState;
 use crate::api::problem::Problem;
 use quorumscope_node::setup::token::Capability;
 
@@ -27,44 +27,47 @@ pub(super) struct ListBody<'a> {
     cursor: String,
 }
 
-impl<S: Backend> Api<S> {
-    /// Returns one page. A page never spans two of the token's prefixes, so its keys come from a single read.
-    pub(super) async fn list(&self, scope: S::Scope, by: &Capability, head: &Parts) -> Result<Response, Problem> {
-        let (prefix, after) = (key_parameter(head, "prefix")?.unwrap_or_default(), key_parameter(head, "after")?);
-        let invalid = || Problem::malformed(format!("limit must be a whole number from 1 to {MAX_PAGE_KEYS}"));
-        let limit = parameter(head, "limit")?.map_or(Some(MAX_PAGE_KEYS), |text| text.parse().ok());
-        let limit = limit.filter(|limit| (1..=MAX_PAGE_KEYS).contains(limit)).ok_or_else(invalid)?;
-        let (read_consistency, mut prefixes, mut first) =
-            (consistency(head)?, visible(by, &prefix)?.into_iter().peekable(), None);
-        let (mut found, mut more) = (Vec::new(), false);
-        while found.is_empty()
-            && let Some(prefix) = prefixes.next()
-        {
-            // Skip this prefix: `after` is at or past the next prefix, and therefore past all keys under this one.
-            if prefixes.peek().is_some_and(|next| Some(*next) <= after.as_deref()) {
-                continue;
-            }
-            let (page, cursor) = S::list(
-                self,
-                scope,
-                ListRequest { prefix: prefix.into(), after: after.clone(), limit },
-                first.is_none().then_some(read_consistency),
-            )
-            .await?;
-            first.get_or_insert(cursor);
-            (found, more) = (page.items, page.more || prefixes.peek().is_some());
+/// Returns one page. A page never spans two of the token's prefixes, so its keys come from a single read.
+pub(super) async fn list<S: Backend>(
+    api: &S,
+    scope: S::Scope,
+    by: &Capability,
+    head: &Parts,
+) -> Result<Response, Problem> {
+    let (prefix, after) = (key_parameter(head, "prefix")?.unwrap_or_default(), key_parameter(head, "after")?);
+    let invalid = || Problem::malformed(format!("limit must be a whole number from 1 to {MAX_PAGE_KEYS}"));
+    let limit = parameter(head, "limit")?.map_or(Some(MAX_PAGE_KEYS), |text| text.parse().ok());
+    let limit = limit.filter(|limit| (1..=MAX_PAGE_KEYS).contains(limit)).ok_or_else(invalid)?;
+    let (read_consistency, mut prefixes, mut first) =
+        (consistency(head)?, visible(by, &prefix)?.into_iter().peekable(), None);
+    let (mut found, mut more) = (Vec::new(), false);
+    while found.is_empty()
+        && let Some(prefix) = prefixes.next()
+    {
+        // Skip this prefix: `after` is at or past the next prefix, and therefore past all keys under this one.
+        if prefixes.peek().is_some_and(|next| Some(*next) <= after.as_deref()) {
+            continue;
         }
-        let items = found.iter().map(|(key, item)| self.describe(key, item)).collect();
-        let listed = ListBody { items, more, cursor: first.map(|cursor| cursor.to_string()).unwrap_or_default() };
-        let bytes = fields::encode(&listed, found.iter().map(|(key, item)| key.len() + item.value.len() + 64).sum());
-        let charge = self.bodies.reserve(bytes.capacity())?;
-        Ok(fields::respond(bytes, charge))
+        let (page, cursor) = S::list(
+            api,
+            scope,
+            ListRequest { prefix: prefix.into(), after: after.clone(), limit },
+            first.is_none().then_some(read_consistency),
+        )
+        .await?;
+        first.get_or_insert(cursor);
+        (found, more) = (page.items, page.more || prefixes.peek().is_some());
     }
+    let items = found.iter().map(|(key, item)| describe(api, key, item)).collect();
+    let listed = ListBody { items, more, cursor: first.map(|cursor| cursor.to_string()).unwrap_or_default() };
+    let bytes = fields::encode(&listed, found.iter().map(|(key, item)| key.len() + item.value.len() + 64).sum());
+    let charge = api.bodies.reserve(bytes.capacity())?;
+    Ok(fields::respond(bytes, charge))
+}
 
-    fn describe<'a>(&self, key: &'a str, item: &'a Item) -> Fields<'a> {
-        let fields = Fields { revision: Some(item.revision), ..Fields::of(key) };
-        fields.with_value(&item.value, item.remaining(self.peers.log_time()))
-    }
+fn describe<'a>(api: &ApiState, key: &'a str, item: &'a Item) -> Fields<'a> {
+    let fields = Fields { revision: Some(item.revision), ..Fields::of(key) };
+    fields.with_value(&item.value, item.remaining(api.peers.log_time()))
 }
 
 /// Parses a query parameter that contains a key or key prefix. As in form encoding, `+` decodes to a space.

@@ -8,7 +8,7 @@
 mod conditions;
 pub(super) mod fields;
 mod list;
-pub(super) mod spec;
+pub mod spec;
 mod watch;
 
 use std::sync::Arc;
@@ -25,15 +25,15 @@ use quorumscope_core::machine::kv::{
 };
 use quorumscope_core::protocol::ReadConsistency;
 use quorumscope_core::types::{LogIndex, Term, TimeDelta};
-use quorumscope_federation::shard::GroupId;
 
 use super::auth::permit;
 use super::body::{self, BYTES, Response};
 use super::endpoint::{Endpoint, op, parameter};
-use super::pipeline::{Api, Routes};
+use super::pipeline::Routes;
 use super::problem::Problem;
 use fields::Fields;
 use quorumscope_node::setup::token::{Capability, Operation};
+pub(super) use watch::stalled;
 
 /// Maximum key length in bytes (UTF-8).
 pub const MAX_KEY_BYTES: usize = 1 << 10;
@@ -50,7 +50,7 @@ pub(crate) const MAX_TTL_MS: u64 = 10 * 365 * 24 * 3_600_000;
 pub(super) const NO_KEY: &str = "this key has no value";
 
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Request {
+pub enum Request {
     Set,
     Get,
     Delete,
@@ -61,7 +61,7 @@ pub(super) enum Request {
 
 impl Request {
     /// Returns the route table entry that maps `path` to this request.
-    pub(super) const fn at<R: Copy>(self, path: &'static str, route: R) -> Endpoint<R> {
+    pub const fn at<R: Copy>(self, path: &'static str, route: R) -> Endpoint<R> {
         const WRITE: &[&str] = &["if-match", "if-none-match", "session", "request-number", "acknowledged"];
         match self {
             Self::Set => op("PUT", path, route).query(&["ttl_ms"]).headers(WRITE).body(),
@@ -75,46 +75,46 @@ impl Request {
 }
 
 /// A service that stores keys and backs the key-value endpoints.
-pub(super) trait Backend: Routes {
+pub trait Backend: Routes {
     /// Selects one of the service's key spaces.
     type Scope: Copy + Send + Sync + 'static;
 
     /// Commits a write, within the session given in the request headers, if any.
-    async fn update(
-        api: &Api<Self>,
+    fn update(
+        &self,
         scope: Self::Scope,
         by: &Capability,
         head: &Parts,
         update: Update,
-    ) -> Result<UpdateOutcome, Problem>;
+    ) -> impl Future<Output = Result<UpdateOutcome, Problem>> + Send;
 
-    async fn get(
-        api: &Api<Self>,
+    fn get(
+        &self,
         scope: Self::Scope,
         key: String,
         consistency: ReadConsistency,
-    ) -> Result<GetOutcome, Problem>;
+    ) -> impl Future<Output = Result<GetOutcome, Problem>> + Send;
 
     /// Returns a page of keys and a cursor. A watch from that cursor sees every change that the page does not reflect.
     /// `consistency` is `None` if an earlier call for the same request has brought the local replicas up to date.
-    async fn list(
-        api: &Api<Self>,
+    fn list(
+        &self,
         scope: Self::Scope,
         list: ListRequest,
         consistency: Option<ReadConsistency>,
-    ) -> Result<(Page, Cursor), Problem>;
+    ) -> impl Future<Output = Result<(Page, Cursor), Problem>> + Send;
 
     /// Validates, holds and returns the cursor at which a watch starts. `None` starts at the current position.
-    async fn begin(
-        api: &Api<Self>,
+    fn begin(
+        &self,
         scope: Self::Scope,
         after: Option<Cursor>,
-    ) -> Result<(Cursor, HistoryHold), Problem>;
+    ) -> impl Future<Output = Result<(Cursor, HistoryHold), Problem>> + Send;
 
     /// Waits for changes after the cursor, and moves `hold` past them. Returns `None` if they have been compacted or
     /// the node has stopped.
     fn changes(
-        api: &Api<Self>,
+        &self,
         scope: Self::Scope,
         prefix: &str,
         after: &Cursor,
@@ -122,130 +122,133 @@ pub(super) trait Backend: Routes {
     ) -> impl Future<Output = Option<ChangeBatch>> + Send;
 
     /// Returns whether the node keeps up with its cluster, and can therefore expect to receive changes.
-    fn is_following(api: &Api<Self>, scope: Self::Scope) -> impl Future<Output = bool> + Send;
+    fn is_following(&self, scope: Self::Scope) -> impl Future<Output = bool> + Send;
 }
 
-/// Where a request was served: a log position, or a group of a sharded cluster.
-#[derive(Clone, Copy)]
-pub(super) enum ServedAt {
+/// Where a request was served: a log position, or the name of a group in a sharded cluster.
+pub enum ServedAt {
     Log(LogIndex, Term),
-    Group(GroupId),
+    Group(String),
 }
 
-pub(super) struct UpdateOutcome {
-    pub(super) served_at: ServedAt,
-    pub(super) written: WriteResult,
+pub struct UpdateOutcome {
+    pub served_at: ServedAt,
+    pub written: WriteResult,
     /// The replaced value. Always `None` in a sharded cluster.
-    pub(super) previous: Option<Bytes>,
+    pub previous: Option<Bytes>,
 }
 
-pub(super) struct GetOutcome {
-    pub(super) served_at: ServedAt,
-    pub(super) item: Option<Item>,
+pub struct GetOutcome {
+    pub served_at: ServedAt,
+    pub item: Option<Item>,
 }
 
-impl<S: Backend> Api<S> {
-    /// Dispatches a key request; `key` is the path parameter. Rarely used handlers are boxed to keep the future small
-    /// for sets and gets.
-    pub(super) async fn keys(
-        self: &Arc<Self>,
-        (request, scope, key): (Request, S::Scope, &str),
-        by: &Arc<Capability>,
-        head: &Parts,
-        body: Incoming,
-    ) -> Result<Response, Problem> {
-        let operation = match request {
-            Request::Get => return self.get(scope, by, key, head).await,
-            Request::List => return Box::pin(self.list(scope, by, head)).await,
-            Request::Watch => return Box::pin(self.watch(scope, by, head)).await,
-            Request::Set | Request::Renew => Operation::Set,
-            Request::Delete => Operation::Delete,
-        };
-        let (key, condition) = (permitted(by, operation, decode(key)?)?, conditions::of(&head.headers)?);
-        let ttl = parameter(head, "ttl_ms")?.map(|text| ttl_of(text.parse().unwrap_or(0))).transpose()?;
-        let (action, _charge) = match request {
-            Request::Set => {
-                let (value, charge) = self.read(body, MAX_VALUE_BYTES, &self.bodies).await?;
-                (Action::Set { value: value.into(), ttl }, Some(charge))
-            }
-            Request::Renew => {
-                let missing = || Problem::malformed("PATCH renews a time to live; add ?ttl_ms=N");
-                (Action::Renew { ttl: ttl.ok_or_else(missing)? }, None)
-            }
-            _ => (Action::Delete, None),
-        };
-        self.update(scope, by, head, Update { key, action, condition }).await
-    }
-
-    /// Commits a write and builds the response. A client without `get` permission on the key is told whether a previous
-    /// value existed, but not the value itself.
-    pub(super) async fn update(
-        &self,
-        scope: S::Scope,
-        by: &Capability,
-        head: &Parts,
-        update: Update,
-    ) -> Result<Response, Problem> {
-        let may_get = by.allows(Operation::Get, &update.key);
-        let (deletes, renews) = (update.action == Action::Delete, matches!(update.action, Action::Renew { .. }));
-        let UpdateOutcome { served_at, written, previous } = S::update(self, scope, by, head, update).await?;
-        let (revision, existed) = match written {
-            WriteResult::Done { revision, existed } => (revision, existed),
-            // 404 takes precedence over a failed precondition (RFC 9110 §13.2.1).
-            WriteResult::Unmet { current: None } if renews => return Err(no_key()),
-            WriteResult::Unmet { current } => return Err(precondition_failed(current, may_get)),
-            WriteResult::NoKey => return Err(no_key()),
-            WriteResult::Full => {
-                let group = served_at.fields().group.unwrap_or_default();
-                return Err(Problem::conflict("group-full", format!("{group} is full; delete keys, or move a range")));
-            }
-        };
-        let previous = previous.as_deref().filter(|_| may_get);
-        // A response has either `index` or `revision`. The `ETag` header has the revision in both cases.
-        let response_fields =
-            Fields { revision: matches!(served_at, ServedAt::Group(_)).then_some(revision), ..served_at.fields() };
-        let response_fields = if renews { response_fields } else { response_fields.with_previous(existed, previous) };
-        let bytes = fields::encode(&response_fields, previous.unwrap_or_default().len());
-        let charge = self.bodies.force_reserve(bytes.capacity());
-        let response = fields::respond(bytes, charge);
-        Ok(if deletes { response } else { tagged(response, revision) })
-    }
-
-    /// Reads a key. A missing key returns 404 regardless of preconditions (RFC 9110 §13.2.1). `If-Match` is evaluated
-    /// before `If-None-Match` (§13.2.2).
-    async fn get(&self, scope: S::Scope, by: &Capability, key: &str, head: &Parts) -> Result<Response, Problem> {
-        let (key, condition) = (permitted(by, Operation::Get, decode(key)?)?, conditions::of(&head.headers)?);
-        let GetOutcome { served_at, item } = S::get(self, scope, key, consistency(head)?).await?;
-        let item = item.ok_or_else(no_key)?;
-        let (current, Condition { one_of, none_of }) = (Some(item.revision), condition);
-        if !(Condition { one_of, none_of: None }).holds(current) {
-            return Err(precondition_failed(current, true));
+/// Dispatches a key request; `key` is the path parameter. Rarely used handlers are boxed to keep the future small
+/// for sets and gets.
+pub async fn dispatch<S: Backend>(
+    api: &Arc<S>,
+    (request, scope, key): (Request, S::Scope, &str),
+    by: &Arc<Capability>,
+    head: &Parts,
+    body: Incoming,
+) -> Result<Response, Problem> {
+    let operation = match request {
+        Request::Get => return get(&**api, scope, by, key, head).await,
+        Request::List => return Box::pin(list::list(&**api, scope, by, head)).await,
+        Request::Watch => return Box::pin(watch::watch(api, scope, by, head)).await,
+        Request::Set | Request::Renew => Operation::Set,
+        Request::Delete => Operation::Delete,
+    };
+    let (key, condition) = (permitted(by, operation, decode(key)?)?, conditions::of(&head.headers)?);
+    let ttl = parameter(head, "ttl_ms")?.map(|text| ttl_of(text.parse().unwrap_or(0))).transpose()?;
+    let (action, _charge) = match request {
+        Request::Set => {
+            let (value, charge) = api.read(body, MAX_VALUE_BYTES, &api.bodies).await?;
+            (Action::Set { value: value.into(), ttl }, Some(charge))
         }
-        let mut response = if !(Condition { one_of: None, none_of }).holds(current) {
-            let mut unchanged = Response::new(Either::Left(Full::default()));
-            *unchanged.status_mut() = StatusCode::NOT_MODIFIED;
-            unchanged
-        } else if wants_bytes(head) {
-            body::full(BYTES, body::guarded(item.value.clone(), self.bodies.reserve(item.value.len())?))
-        } else {
-            let response_fields = Fields { term: None, revision: current.filter(|it| *it != 0), ..served_at.fields() };
-            let bytes = fields::encode(
-                &response_fields.with_value(&item.value, item.remaining(self.peers.log_time())),
-                item.value.len(),
-            );
-            let charge = self.bodies.reserve(bytes.capacity())?;
-            fields::respond(bytes, charge)
-        };
-        response.headers_mut().insert(VARY, HeaderValue::from_static("accept"));
-        Ok(tagged(response, item.revision))
+        Request::Renew => {
+            let missing = || Problem::malformed("PATCH renews a time to live; add ?ttl_ms=N");
+            (Action::Renew { ttl: ttl.ok_or_else(missing)? }, None)
+        }
+        _ => (Action::Delete, None),
+    };
+    update(&**api, scope, by, head, Update { key, action, condition }).await
+}
+
+/// Commits a write and builds the response. A client without `get` permission on the key is told whether a previous
+/// value existed, but not the value itself.
+pub(super) async fn update<S: Backend>(
+    api: &S,
+    scope: S::Scope,
+    by: &Capability,
+    head: &Parts,
+    update: Update,
+) -> Result<Response, Problem> {
+    let may_get = by.allows(Operation::Get, &update.key);
+    let (deletes, renews) = (update.action == Action::Delete, matches!(update.action, Action::Renew { .. }));
+    let UpdateOutcome { served_at, written, previous } = S::update(api, scope, by, head, update).await?;
+    let (revision, existed) = match written {
+        WriteResult::Done { revision, existed } => (revision, existed),
+        // 404 takes precedence over a failed precondition (RFC 9110 §13.2.1).
+        WriteResult::Unmet { current: None } if renews => return Err(no_key()),
+        WriteResult::Unmet { current } => return Err(precondition_failed(current, may_get)),
+        WriteResult::NoKey => return Err(no_key()),
+        WriteResult::Full => {
+            let group = served_at.fields().group.unwrap_or_default();
+            return Err(Problem::conflict("group-full", format!("{group} is full; delete keys, or move a range")));
+        }
+    };
+    let previous = previous.as_deref().filter(|_| may_get);
+    // A response has either `index` or `revision`. The `ETag` header has the revision in both cases.
+    let response_fields =
+        Fields { revision: matches!(served_at, ServedAt::Group(_)).then_some(revision), ..served_at.fields() };
+    let response_fields = if renews { response_fields } else { response_fields.with_previous(existed, previous) };
+    let bytes = fields::encode(&response_fields, previous.unwrap_or_default().len());
+    let charge = api.bodies.force_reserve(bytes.capacity());
+    let response = fields::respond(bytes, charge);
+    Ok(if deletes { response } else { tagged(response, revision) })
+}
+
+/// Reads a key. A missing key returns 404 regardless of preconditions (RFC 9110 §13.2.1). `If-Match` is evaluated
+/// before `If-None-Match` (§13.2.2).
+async fn get<S: Backend>(
+    api: &S,
+    scope: S::Scope,
+    by: &Capability,
+    key: &str,
+    head: &Parts,
+) -> Result<Response, Problem> {
+    let (key, condition) = (permitted(by, Operation::Get, decode(key)?)?, conditions::of(&head.headers)?);
+    let GetOutcome { served_at, item } = S::get(api, scope, key, consistency(head)?).await?;
+    let item = item.ok_or_else(no_key)?;
+    let (current, Condition { one_of, none_of }) = (Some(item.revision), condition);
+    if !(Condition { one_of, none_of: None }).holds(current) {
+        return Err(precondition_failed(current, true));
     }
+    let mut response = if !(Condition { one_of: None, none_of }).holds(current) {
+        let mut unchanged = Response::new(Either::Left(Full::default()));
+        *unchanged.status_mut() = StatusCode::NOT_MODIFIED;
+        unchanged
+    } else if wants_bytes(head) {
+        body::full(BYTES, body::guarded(item.value.clone(), api.bodies.reserve(item.value.len())?))
+    } else {
+        let response_fields = Fields { term: None, revision: current.filter(|it| *it != 0), ..served_at.fields() };
+        let bytes = fields::encode(
+            &response_fields.with_value(&item.value, item.remaining(api.peers.log_time())),
+            item.value.len(),
+        );
+        let charge = api.bodies.reserve(bytes.capacity())?;
+        fields::respond(bytes, charge)
+    };
+    response.headers_mut().insert(VARY, HeaderValue::from_static("accept"));
+    Ok(tagged(response, item.revision))
 }
 
 impl ServedAt {
-    pub(super) fn fields<'a>(self) -> Fields<'a> {
+    pub(super) fn fields<'a>(&self) -> Fields<'a> {
         match self {
             Self::Log(index, term) => Fields { index: Some(index.0), term: Some(term.0), ..Fields::default() },
-            Self::Group(group) => Fields { group: Some(group.to_string()), ..Fields::default() },
+            Self::Group(group) => Fields { group: Some(group.clone()), ..Fields::default() },
         }
     }
 }

@@ -17,7 +17,7 @@ use crate::api::openapi::{
 
 /// The way a cluster stores its keys. It determines the fields of a response and the read consistency levels.
 #[derive(Clone, Copy)]
-pub(in crate::api) enum Layout {
+pub enum Layout {
     SingleLog,
     /// Holds the suffix that makes the operation IDs of a key space unique.
     Sharded(&'static str),
@@ -33,7 +33,7 @@ impl Layout {
     }
 }
 
-pub(in crate::api) fn describe(request: Request, layout: Layout) -> Spec {
+pub fn describe(request: Request, layout: Layout) -> Spec {
     let (suffix, read_position) = match layout {
         Layout::SingleLog => ("", &["index"][..]),
         Layout::Sharded(suffix) => (suffix, layout.position()),

@@ -20,7 +20,6 @@ use super::list::{key_parameter, visible};
 use super::{Backend, is_reserved};
 use crate::api::body::Response;
 use crate::api::endpoint::{header, parameter};
-use crate::api::pipeline::Api;
 use crate::api::problem::Problem;
 use crate::api::streams::{self, KEEP_ALIVE};
 use quorumscope_node::setup::token::{Capability, Operation};
@@ -28,55 +27,53 @@ use quorumscope_node::setup::token::{Capability, Operation};
 /// The interval at which a stream checks that its node keeps up with the cluster.
 const STALL_CHECK_INTERVAL: Duration = Duration::from_secs(2);
 
-impl<S: Backend> Api<S> {
-    pub(super) async fn watch(
-        self: &Arc<Self>,
-        scope: S::Scope,
-        by: &Arc<Capability>,
-        head: &Parts,
-    ) -> Result<Response, Problem> {
-        let prefix = key_parameter(head, "prefix")?.unwrap_or_default();
-        visible(by, &prefix)?;
-        let cursor = |text| percent_decode_str(text).decode_utf8_lossy().parse::<Cursor>();
-        let requested = parameter(head, "after")?.map(cursor).transpose()?;
-        // A reconnecting browser reuses the original URL and adds this header, so the header takes precedence.
-        let requested = header(head, "last-event-id")?.or(requested);
-        let permit = self.streams.acquire(by)?;
-        let (start, hold) = S::begin(self, scope, requested).await?;
-        let by = by.clone();
-        let batches = self.batches(scope, prefix, start.clone(), hold).take_until(self.clone().stalled(scope));
-        let events = batches.flat_map(move |ChangeBatch { mut changes, next }| {
-            changes.retain(|(KeyChange { key, .. }, _)| by.allows(Operation::Get, key) && !is_reserved(key));
-            let end = changes.last().is_none_or(|(_, cursor)| *cursor != next).then(|| streams::position(next));
-            stream::iter(changes.into_iter().map(|(change, cursor)| event(&change, &cursor)).chain(end))
-        });
-        Ok(permit.respond(self.peers.clone(), start, events))
-    }
+pub(super) async fn watch<S: Backend>(
+    api: &Arc<S>,
+    scope: S::Scope,
+    by: &Arc<Capability>,
+    head: &Parts,
+) -> Result<Response, Problem> {
+    let prefix = key_parameter(head, "prefix")?.unwrap_or_default();
+    visible(by, &prefix)?;
+    let cursor = |text| percent_decode_str(text).decode_utf8_lossy().parse::<Cursor>();
+    let requested = parameter(head, "after")?.map(cursor).transpose()?;
+    // A reconnecting browser reuses the original URL and adds this header, so the header takes precedence.
+    let requested = header(head, "last-event-id")?.or(requested);
+    let permit = api.streams.acquire(by)?;
+    let (start, hold) = S::begin(api, scope, requested).await?;
+    let by = by.clone();
+    let batches = batches(api, scope, prefix, start.clone(), hold).take_until(stalled(api.clone(), scope));
+    let events = batches.flat_map(move |ChangeBatch { mut changes, next }| {
+        changes.retain(|(KeyChange { key, .. }, _)| by.allows(Operation::Get, key) && !is_reserved(key));
+        let end = changes.last().is_none_or(|(_, cursor)| *cursor != next).then(|| streams::position(next));
+        stream::iter(changes.into_iter().map(|(change, cursor)| event(&change, &cursor)).chain(end))
+    });
+    Ok(permit.respond(api.peers.clone(), start, events))
+}
 
-    /// Completes once the node has stopped following the cluster. It checks busy streams too, because one shard can
-    /// stall while the others continue.
-    pub(in crate::api) async fn stalled(self: Arc<Self>, scope: S::Scope) {
-        loop {
-            sleep(STALL_CHECK_INTERVAL).await;
-            if timeout(KEEP_ALIVE, S::is_following(&self, scope)).await != Ok(true) {
-                return;
-            }
+/// Completes once the node has stopped following the cluster. It checks busy streams too, because one shard can
+/// stall while the others continue.
+pub(in crate::api) async fn stalled<S: Backend>(api: Arc<S>, scope: S::Scope) {
+    loop {
+        sleep(STALL_CHECK_INTERVAL).await;
+        if timeout(KEEP_ALIVE, api.is_following(scope)).await != Ok(true) {
+            return;
         }
     }
+}
 
-    fn batches(
-        self: &Arc<Self>,
-        scope: S::Scope,
-        prefix: String,
-        after: Cursor,
-        hold: HistoryHold,
-    ) -> impl Stream<Item = ChangeBatch> + Send + use<S> {
-        stream::unfold((self.clone(), prefix, after, hold), move |(api, prefix, after, mut hold)| async move {
-            let batch = S::changes(&api, scope, &prefix, &after, &mut hold).await?;
-            let next = batch.next.clone();
-            Some((batch, (api, prefix, next, hold)))
-        })
-    }
+fn batches<S: Backend>(
+    api: &Arc<S>,
+    scope: S::Scope,
+    prefix: String,
+    after: Cursor,
+    hold: HistoryHold,
+) -> impl Stream<Item = ChangeBatch> + Send + use<S> {
+    stream::unfold((api.clone(), prefix, after, hold), move |(api, prefix, after, mut hold)| async move {
+        let batch = S::changes(&api, scope, &prefix, &after, &mut hold).await?;
+        let next = batch.next.clone();
+        Some((batch, (api, prefix, next, hold)))
+    })
 }
 
 fn event(KeyChange { revision, key, kind: effect }: &KeyChange, cursor: &Cursor) -> Bytes {

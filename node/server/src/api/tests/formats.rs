@@ -2,54 +2,14 @@
 //!
 //! The fixtures were written by builds that preceded the first release.
 
-use std::collections::BTreeMap;
 use std::fs;
-use std::path::{Path, PathBuf};
 
-use super::revisions::generate;
+use super::common::formats::fixture;
+use super::common::generate;
 use super::{Cluster, ProtocolKind, until};
-use crate::{Daemon, GroupDaemon, NEWEST_FORMAT, NodeError, OLDEST_FORMAT, StoreError};
+use crate::{Daemon, NEWEST_FORMAT, OLDEST_FORMAT};
 use quorumscope_node::setup::backup::{self, BackupError};
 use quorumscope_node::setup::keys::ClusterPlan;
-
-fn fixture(name: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("fixtures").join(name)
-}
-
-/// Returns all paths under `dir`, with the content of each file.
-fn tree(dir: &Path) -> BTreeMap<PathBuf, Option<Vec<u8>>> {
-    let mut found = BTreeMap::new();
-    for entry in dir.read_dir().unwrap() {
-        let path = entry.unwrap().path();
-        if path.is_dir() {
-            found.extend(tree(&path));
-        }
-        found.insert(path.clone(), fs::read(path).ok());
-    }
-    found
-}
-
-#[tokio::test]
-async fn older_data_directory_is_rejected_and_unchanged() {
-    for (shards, store) in [(None, ""), (Some(2), "global")] {
-        let (config, _dir) = generate(ClusterPlan { shards, ..ClusterPlan::default() });
-        let data = config.node.data.clone();
-        fs::create_dir_all(data.join(store)).unwrap();
-        for file in fixture("format-1").read_dir().unwrap() {
-            let file = file.unwrap();
-            fs::copy(file.path(), data.join(store).join(file.file_name())).unwrap();
-        }
-        let before = tree(&data);
-        let error = match shards {
-            None => Daemon::start(config).await.err(),
-            Some(_) => GroupDaemon::start(config).await.err(),
-        };
-        let Some(NodeError::Store(error)) = error else { panic!("{error:?}") };
-        assert_eq!(error, StoreError::OlderFormat { found: 1, oldest: OLDEST_FORMAT });
-        assert!(error.to_string().ends_with("write the data to a new cluster"));
-        assert!(tree(&data) == before, "the data directory has changed");
-    }
-}
 
 #[test]
 fn older_backup_is_rejected_before_formatting() {

@@ -2,8 +2,8 @@
 
 mod attempts;
 mod checkpoints;
+mod common;
 mod disk_full;
-mod fixture;
 mod formats;
 mod limits;
 mod one_off;
@@ -12,7 +12,6 @@ mod progress;
 mod readiness;
 mod recovery;
 mod replacement;
-mod restore_time;
 mod retries;
 mod revisions;
 mod sessions;
@@ -24,42 +23,37 @@ mod values;
 mod verified;
 
 use std::net::SocketAddr;
-use std::sync::atomic::{AtomicU16, Ordering::Relaxed};
 use std::time::Duration;
 
-use bytes::Bytes;
-use hyper::{HeaderMap, Request};
 use quorumscope_core::types::Incarnation;
-use serde_json::Value;
 use tempfile::TempDir;
 use tokio::net::TcpSocket;
 
 use super::client::{Client, Connection};
-use super::connections::Service;
-use super::{Context, Limits};
+use super::{Context, Limits, pipeline};
+use crate::ClusterKind;
 use crate::daemon::Daemon;
+use common::{TIMEOUT, TestResponse, bearer, fixture, free_base, send, send_on, until};
 use quorumscope_node::net::peers::Peers;
 use quorumscope_node::setup::config::{ClientConfig, NodeConfig, ProtocolKind};
 use quorumscope_node::setup::keys::{self, ClusterPlan, SecretKey};
 use quorumscope_node::setup::token::{Capability, Operation};
 use quorumscope_node::storage::disk::Disk;
 
-/// Test timeout. It is long enough that only a broken node exceeds it.
-const TIMEOUT: Duration = Duration::from_secs(120);
+/// The first of the 4,000 ports of these tests.
+const FIRST_PORT: u16 = 12_000;
+
+type TestDaemon = Daemon;
+
+fn is_served(plan: &ClusterPlan) -> bool {
+    matches!(plan.kind(), ClusterKind::Keys(_))
+}
 
 struct Cluster {
     daemons: Vec<Option<Daemon>>,
     configs: Vec<NodeConfig>,
     admin: String,
     dir: TempDir,
-}
-
-#[derive(Debug)]
-struct TestResponse {
-    status: u16,
-    headers: HeaderMap,
-    text: String,
-    json: Value,
 }
 
 impl Cluster {
@@ -153,52 +147,7 @@ impl Cluster {
         let (peers, _) = Peers::start(&config.replica(), Incarnation(1)).await.unwrap();
         let node = crate::Handle::clone(self.daemons[0].as_ref().unwrap().node());
         let context = Context { config: config.into(), node, peers, disk: Disk::default() };
-        tokio::spawn(context.api(limits).serve(listener, Service::Store, None));
+        tokio::spawn(pipeline::serve(context.service(limits), listener, None));
         address
     }
-}
-
-impl TestResponse {
-    fn problem(&self) -> (u16, &str) {
-        (self.status, self.json["code"].as_str().unwrap_or_default())
-    }
-}
-
-fn bearer(token: &str) -> (&'static str, String) {
-    ("authorization", format!("Bearer {token}"))
-}
-
-async fn send(url: &str, line: &str, headers: &[(&str, String)], body: impl Into<Bytes>) -> TestResponse {
-    send_on(&mut Connection::open(url, None).await.unwrap(), line, headers, body).await
-}
-
-async fn send_on(on: &mut Connection, line: &str, headers: &[(&str, String)], body: impl Into<Bytes>) -> TestResponse {
-    let (method, target) = line.split_once(' ').unwrap();
-    let request = Request::builder().method(method).uri(target);
-    let request = headers.iter().fold(request, |request, (name, value)| request.header(*name, value));
-    let response = tokio::time::timeout(TIMEOUT, on.send(request, body.into(), 8 << 20)).await.expect(line);
-    let (head, body) = response.unwrap().into_parts();
-    let (text, json) = (String::from_utf8_lossy(&body).into(), serde_json::from_slice(&body).unwrap_or_default());
-    TestResponse { status: head.status.as_u16(), headers: head.headers, text, json }
-}
-
-async fn until<T>(mut found: impl AsyncFnMut() -> Option<T>) -> T {
-    let search = async {
-        loop {
-            match found().await {
-                Some(found) => return found,
-                None => tokio::time::sleep(Duration::from_millis(20)).await,
-            }
-        }
-    };
-    tokio::time::timeout(TIMEOUT, search).await.expect("the condition never held")
-}
-
-/// Returns a free base port for up to four nodes, below the ephemeral port range. Each test gets a different one.
-fn free_base() -> u16 {
-    static TURN: AtomicU16 = AtomicU16::new(0);
-    let is_free = |port: u16| std::net::TcpListener::bind(("127.0.0.1", port)).is_ok();
-    let slots = (0..400).map(|_| (std::process::id() as u16 % 20 * 20 + TURN.fetch_add(1, Relaxed)) % 400);
-    let mut bases = slots.map(|slot| 12_000 + slot / 20 * 200 + slot % 20 * 5);
-    bases.find(|base| (1..=4).all(|node| is_free(base + node) && is_free(base + 100 + node))).expect("a free port")
 }

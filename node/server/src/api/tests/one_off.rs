@@ -8,43 +8,15 @@ use quorumscope_core::types::{TimeDelta, WallTime};
 use quorumscope_node::os::clock::unix_now_us;
 use quorumscope_node::runtime::handle::Command;
 use quorumscope_node::setup::config::ProtocolKind::{HotStuff, Hybrid, Paxos, Pbft, Raft};
-use quorumscope_node::setup::token::Operation;
 
-use super::fixture::{Nodes, ordinary, sharded};
-use super::{TIMEOUT, TestResponse, bearer, send, until};
+use super::common::one_off::{open, put};
+use super::fixture::{Nodes, ordinary};
+use super::{TIMEOUT, until};
+use crate::Handle;
 use crate::api::client::{ClientError, Condition};
-use crate::{Daemon, Handle};
-
-async fn open(nodes: &Nodes, lifetime_ms: u64) -> String {
-    let opened = nodes.request(0, &format!("POST /sessions?one_off_ms={lifetime_ms}"), "").await;
-    opened.json["session"].as_str().unwrap().into()
-}
-
-async fn put(nodes: &Nodes, token: &str, session: &str, value: &str) -> TestResponse {
-    let headers = [bearer(token), ("session", session.into()), ("request-number", "2".into())];
-    send(nodes.url(0), "PUT /kv/x", &headers, value.to_owned()).await
-}
 
 fn handle(nodes: &Nodes) -> &Handle {
-    nodes.running[0].as_ref().unwrap().downcast_ref::<Daemon>().unwrap().node()
-}
-
-#[tokio::test]
-async fn replay_returns_first_result() {
-    for plan in [ordinary(1, Raft), ordinary(1, Pbft), sharded(1)] {
-        let nodes = Nodes::start(plan, |_| {}).await;
-        let session = open(&nodes, 500_000).await;
-        let first = put(&nodes, &nodes.admin, &session, "old").await;
-        assert_eq!(first.status, 200);
-        nodes.client().with_one_off_writes().set("x", "new", None).await.unwrap();
-
-        assert_eq!(put(&nodes, &nodes.admin, &session, "old").await.headers["etag"], first.headers["etag"]);
-        assert_eq!(put(&nodes, &nodes.admin, &session, "other").await.status, 409);
-        let other = nodes.token("app", &[Operation::Set], &[""]);
-        assert_eq!(put(&nodes, &other, &session, "old").await.problem(), (409, "no-session"));
-        assert_eq!(nodes.request(0, "GET /kv/x", "").await.json["value"], "new");
-        assert_eq!(nodes.request(0, "POST /sessions?one_off_ms=540001", "").await.problem(), (400, "malformed"));
-    }
+    nodes.running[0].as_ref().unwrap().node()
 }
 
 #[tokio::test]

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 
-use super::streams::Reader;
+use super::common::reader::Reader;
 use super::{Client, ClientConfig, Cluster, TIMEOUT, bearer, send, until};
 use crate::api::{MAX_KEY_BYTES, MAX_VALUE_BYTES};
 use quorumscope_node::setup::config::ProtocolKind;

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use bytes::Bytes;
 use hyper::Method;
 use quorumscope_core::client::request::Bundle;
 use quorumscope_core::crypto::{Ed25519Signer, Identity, Signature};

@@ -3,62 +3,15 @@
 use std::time::Duration;
 
 use quorumscope_core::machine::kv::HISTORY_BYTES;
-use serde_json::Value;
-use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader, Lines};
-use tokio::net::TcpSocket;
 use tokio::time::timeout;
 
-use super::fixture::{Nodes, ordinary, sharded};
+use super::common::reader::Reader;
+use super::fixture::{Nodes, ordinary};
 use super::{Cluster, Limits, TIMEOUT, until};
 use crate::api::MAX_VALUE_BYTES;
 use crate::api::client::{ClientError, WatchEventKind};
 use quorumscope_node::setup::config::ProtocolKind;
-use quorumscope_node::setup::keys::ClusterPlan;
 use quorumscope_node::setup::token::{Capability, Operation};
-
-/// An event stream client that reads only on demand.
-pub(super) struct Reader(Lines<BufReader<tokio::net::TcpStream>>);
-
-impl Reader {
-    /// Opens a stream. Returns the HTTP status as the error if the request is rejected.
-    pub(super) async fn open(url: &str, target: &str, token: &str, last: Option<&str>) -> Result<Self, u16> {
-        let socket = TcpSocket::new_v4().unwrap();
-        socket.set_recv_buffer_size(64 << 10).unwrap();
-        let mut stream = socket.connect(url.trim_start_matches("http://").parse().unwrap()).await.unwrap();
-        let last = last.map(|id| format!("Last-Event-ID: {id}\r\n")).unwrap_or_default();
-        // Use HTTP/1.0 to avoid chunked encoding.
-        let head = format!("GET {target} HTTP/1.0\r\nAuthorization: Bearer {token}\r\n{last}\r\n");
-        stream.write_all(head.as_bytes()).await.unwrap();
-        let mut reader = Self(BufReader::new(stream).lines());
-        let status = reader.line().await.split(' ').nth(1).unwrap().parse().unwrap();
-        if status == 200 { Ok(reader) } else { Err(status) }
-    }
-
-    /// The next event's id and data.
-    pub(super) async fn event(&mut self) -> (String, Value) {
-        let read = async {
-            let mut id = String::new();
-            loop {
-                match self.line().await.split_once(": ") {
-                    Some(("id", text)) => id = text.into(),
-                    Some(("data", data)) => return (id, serde_json::from_str(data).unwrap()),
-                    _ => {}
-                }
-            }
-        };
-        timeout(TIMEOUT, read).await.expect("an event arrives")
-    }
-
-    /// Reads until the node ends the stream.
-    pub(super) async fn end(&mut self) {
-        let read = async { while self.0.next_line().await.unwrap().is_some() {} };
-        timeout(TIMEOUT, read).await.expect("the stream ends");
-    }
-
-    async fn line(&mut self) -> String {
-        timeout(TIMEOUT, self.0.next_line()).await.unwrap().unwrap().expect("the stream continues")
-    }
-}
 
 /// Also checks that closing a stream releases its permit.
 #[tokio::test]
@@ -114,32 +67,4 @@ async fn client_watch_fails_over_to_another_node() {
         }
         nodes.running[0] = None;
     }
-}
-
-/// The writes exceed the shard's history while the watcher is not reading, as they do within one turn of a busy node.
-#[tokio::test]
-async fn watcher_survives_burst_larger_than_history() {
-    const WRITES: usize = HISTORY_BYTES / MAX_VALUE_BYTES;
-    let nodes = Nodes::start(ClusterPlan { shards: Some(8), ..sharded(1) }, |_| {}).await;
-    let open = async |target| Reader::open(nodes.url(0), target, &nodes.admin, None).await.unwrap();
-    let mut quiet = open("/watch?prefix=quiet").await;
-    let mut busy = open("/watch?prefix=busy").await;
-    let value = "v".repeat(MAX_VALUE_BYTES);
-    let writes = futures_util::future::join_all((0..WRITES).map(|_| nodes.request(0, "PUT /kv/busy", &value))).await;
-    assert!(writes.iter().all(|response| response.status == 200));
-    assert_eq!(nodes.request(0, "PUT /kv/quiet", "1").await.status, 200);
-    for _ in 0..WRITES {
-        assert_eq!(busy.event().await.1["key"], "busy");
-    }
-    assert_eq!(quiet.event().await.1["key"], "quiet");
-}
-
-#[tokio::test]
-async fn list_needs_one_barrier_for_all_prefixes() {
-    let nodes = Nodes::start(sharded(1), |_| {}).await;
-    assert_eq!(nodes.request(0, "PUT /kv/c", "1").await.status, 200);
-    let token = [super::bearer(&nodes.token("reader", &[Operation::Get], &["a", "b", "c"]))];
-    assert_eq!(super::send(nodes.url(0), "GET /kv", &token, "").await.json["items"][0]["key"], "c");
-    let metrics = nodes.request(0, "GET /metrics", "").await.text;
-    assert!(metrics.contains("consensus_reads_total{group=\"g1\"} 1\n"), "{metrics}");
 }

@@ -1,0 +1,298 @@
+//! REST API of a federation node.
+//!
+//! A voter serves status requests locally, forwards agent calls to the agent's host and redirects other requests to the
+//! leader. A non-voter redirects to a voter. Start with `nodes`, then read `agents`.
+
+mod agents;
+mod backup;
+mod call;
+mod mailboxes;
+mod monitoring;
+mod nodes;
+mod regions;
+mod spec;
+mod upgrade;
+mod voters;
+
+use std::io;
+use std::ops::Deref;
+use std::sync::{Arc, Mutex};
+
+use bytes::Bytes;
+use hyper::StatusCode;
+use hyper::body::Incoming;
+use hyper::http::request::Parts;
+use quorumscope_core::crypto::Hash256;
+use quorumscope_core::driver::ProposeError;
+use quorumscope_federation::cluster::{ClusterRejection, ClusterState, Command};
+use quorumscope_federation::types::{decode, encode};
+use quorumscope_node::runtime::observed::TraceSpan;
+use serde::Serialize;
+use tokio::net::TcpListener;
+use tokio::sync::Semaphore;
+use tokio::sync::mpsc;
+
+use crate::federation::{CLUSTER, Handle, LocalNode};
+use quorumscope_node::net::peers::Peers;
+use quorumscope_node::runtime::GroupId;
+use quorumscope_node::runtime::health::Checks;
+use quorumscope_node::runtime::metrics::Metric;
+use quorumscope_node::runtime::observed::{Counters, ReplicaReading};
+use quorumscope_node::setup::config::NodeConfig;
+use quorumscope_node::setup::token::{Capability, Operation};
+use quorumscope_node::storage::disk::Disk;
+use quorumscope_server::api::body::{self, Response};
+use quorumscope_server::api::connections::Activity;
+use quorumscope_server::api::endpoint::{Endpoint, op};
+use quorumscope_server::api::pipeline::{self, ApiState, Routes};
+use quorumscope_server::api::problem::Problem;
+use quorumscope_server::api::{Limits, auth};
+
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Route {
+    Call,
+    Show,
+    Mailbox,
+    Acknowledge,
+    Status,
+    Join,
+    Admin(Admin),
+}
+
+/// Routes that require the `admin` permission.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Admin {
+    List,
+    Spawn,
+    Delete,
+    Migrate,
+    Upgrade,
+    Placement,
+    Mailboxes,
+    Upload,
+    Invite,
+    Leave,
+    Quarantine,
+    Promote,
+    Demote,
+    Backup,
+}
+
+/// Query parameter that directs a request to the global level instead of the region.
+const GLOBAL: &[&str] = &["global"];
+
+const OPERATIONS: &[Endpoint<Route>] = &[
+    op("POST", "/federation/agents/{id}/call", Route::Call).body(),
+    op("GET", "/federation/agents/{id}", Route::Show),
+    op("GET", "/federation/mailboxes/{name}", Route::Mailbox),
+    op("POST", "/federation/mailboxes/{name}/acknowledge", Route::Acknowledge).body(),
+    op("GET", "/federation/status", Route::Status).query(GLOBAL),
+    op("POST", "/federation/join", Route::Join).body(),
+    op("GET", "/federation/agents", Route::Admin(Admin::List)).query(GLOBAL),
+    op("POST", "/federation/agents", Route::Admin(Admin::Spawn)).query(GLOBAL).body(),
+    op("DELETE", "/federation/agents/{id}", Route::Admin(Admin::Delete)),
+    op("POST", "/federation/agents/{id}/migrate", Route::Admin(Admin::Migrate)).body(),
+    op("POST", "/federation/agents/{id}/upgrade", Route::Admin(Admin::Upgrade)).body(),
+    op("GET", "/federation/agents/{id}/why", Route::Admin(Admin::Placement)),
+    op("GET", "/federation/mailboxes", Route::Admin(Admin::Mailboxes)),
+    op("POST", "/federation/programs", Route::Admin(Admin::Upload)).query(GLOBAL).body(),
+    op("POST", "/federation/invitations", Route::Admin(Admin::Invite)).body(),
+    op("POST", "/federation/leave", Route::Admin(Admin::Leave)).body(),
+    op("POST", "/federation/quarantine", Route::Admin(Admin::Quarantine)).body(),
+    op("POST", "/federation/promote", Route::Admin(Admin::Promote)).body(),
+    op("POST", "/federation/demote", Route::Admin(Admin::Demote)).body(),
+    op("GET", "/raft/backup", Route::Admin(Admin::Backup)),
+];
+
+/// Service state of a federation node.
+pub(super) struct FederationService {
+    state: ApiState,
+    genesis: Hash256,
+    handle: Handle,
+    sessions: Mutex<call::SessionPool>,
+    /// Limits compilation of uploaded programs to one at a time.
+    compiler: Semaphore,
+    /// Counters for agent calls. A successful call counts as committed.
+    calls: Mutex<Counters>,
+    census: Arc<Mutex<monitoring::Census>>,
+}
+
+impl Deref for FederationService {
+    type Target = ApiState;
+
+    fn deref(&self) -> &ApiState {
+        &self.state
+    }
+}
+
+/// Serves the API until the future is dropped. The future completes only if the TLS certificate is unusable.
+pub(crate) async fn serve(
+    (listener, spans): (TcpListener, mpsc::Receiver<TraceSpan>),
+    config: NodeConfig,
+    genesis: Hash256,
+    peers: Peers,
+    handle: Handle,
+    seed: u64,
+) -> io::Error {
+    let (sessions, compiler) = (Mutex::new(call::SessionPool::new(seed)), Semaphore::new(1));
+    let state = ApiState::new(config.into(), peers, Limits::default());
+    let service = FederationService {
+        state,
+        genesis,
+        handle,
+        sessions,
+        compiler,
+        calls: Mutex::default(),
+        census: Arc::default(),
+    };
+    pipeline::serve(service, listener, Some(spans)).await
+}
+
+impl Routes for FederationService {
+    type Route = Route;
+
+    const CLUSTER_KIND: &str = "a federation";
+    const OPERATIONS: &[Endpoint<Route>] = OPERATIONS;
+
+    fn document() -> &'static str {
+        &spec::DOCUMENT
+    }
+
+    async fn dispatch(
+        self: &Arc<Self>,
+        activity: &Activity,
+        (route, id): (Route, &str),
+        head: &Parts,
+        body: Incoming,
+    ) -> Result<Response, Problem> {
+        let capability = || self.authenticate(&head.headers).inspect(|_| activity.trust());
+        self.check_level(route, id, head)?;
+        let response = match route {
+            Route::Call => self.counted(self.call(&*capability()?, id, body)).await,
+            Route::Show => self.show(&*capability()?, id).await,
+            Route::Mailbox => self.mailbox(&*capability()?, id).await,
+            Route::Acknowledge => self.acknowledge(&*capability()?, id, body).await,
+            Route::Status => self.status(&*capability()?).await,
+            Route::Join => self.join(body).await,
+            Route::Admin(route) => self.administer(&*capability()?, route, id, body).await,
+        };
+        response.map_err(|problem| self.or_global(route, id, problem))
+    }
+
+    async fn readings(&self) -> Result<Vec<ReplicaReading>, Problem> {
+        self.with(|local| local.stats().readings).await
+    }
+
+    async fn checks(&self) -> Result<Checks, Problem> {
+        self.health().await
+    }
+
+    async fn measure(&self) -> Result<Vec<Metric>, Problem> {
+        self.metrics().await
+    }
+
+    async fn disks(&self) -> Result<Vec<Disk>, Problem> {
+        self.with(|local| local.disks()).await
+    }
+}
+
+impl FederationService {
+    async fn administer(&self, by: &Capability, route: Admin, id: &str, body: Incoming) -> Result<Response, Problem> {
+        auth::permit(by, Operation::Admin, "")?;
+        let response = match route {
+            Admin::List => return self.list().await,
+            Admin::Placement => return self.explain_placement(id).await,
+            Admin::Mailboxes => return self.mailboxes().await,
+            Admin::Spawn => self.spawn(body).await,
+            Admin::Delete => self.delete(id).await,
+            Admin::Migrate => self.migrate(id, body).await,
+            Admin::Upgrade => self.upgrade(id, body).await,
+            Admin::Upload => self.upload(body).await,
+            Admin::Invite => self.invite(body).await,
+            Admin::Leave => self.remove(Command::Leave, body).await,
+            Admin::Quarantine => self.remove(Command::Quarantine, body).await,
+            Admin::Promote => self.change_vote(Command::Promote, body).await,
+            Admin::Demote => self.change_vote(Command::Demote, body).await,
+            Admin::Backup => self.backup().await,
+        };
+        pipeline::audit(by, route, response)
+    }
+
+    /// Builds a JSON response that is charged to the body memory budget until it has been sent.
+    fn large(&self, response: &impl Serialize) -> Response {
+        let text = body::sorted_json(response);
+        let charge = self.bodies.force_reserve(text.len());
+        body::full(body::JSON, body::guarded(text, charge))
+    }
+
+    async fn with<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(&mut LocalNode<'_>) -> T + Send + 'static,
+    ) -> Result<T, Problem> {
+        self.handle.with(work).await.ok_or_else(Problem::stopped)
+    }
+
+    /// Runs `read` on the local replica, which may be stale. A non-voter redirects to a voter instead.
+    async fn local_read<T: Send + 'static>(
+        &self,
+        read: impl FnOnce(&LocalNode<'_>, &ClusterState) -> Result<T, Problem> + Send + 'static,
+    ) -> Result<T, Problem> {
+        self.with(|local| {
+            read(local, local.cluster().ok_or_else(|| Problem::not_leader(local.connected_voters().next()))?)
+        })
+        .await?
+    }
+
+    async fn require_voter(&self) -> Result<(), Problem> {
+        self.local_read(|_, _| Ok(())).await
+    }
+
+    async fn with_timeout<T, E>(&self, response: impl Future<Output = Result<T, E>>) -> Result<T, Problem> {
+        Ok(tokio::time::timeout(self.timeout(), response)
+            .await
+            .ok()
+            .and_then(Result::ok)
+            .ok_or(ProposeError::TimedOut)?)
+    }
+
+    /// Commits `command` to `group`, or performs an empty read if it is `None`. Succeeds only on the group's leader.
+    async fn submit(&self, group: GroupId, command: Option<Bytes>) -> Result<Bytes, Problem> {
+        self.require_voter().await?;
+        let response = tokio::time::timeout(self.timeout(), self.handle.submit(group, command)).await;
+        response.unwrap_or(Err(ProposeError::TimedOut)).map_err(|error| match error {
+            ProposeError::TooLarge { limit, .. } => Problem::too_large("this command", limit as usize),
+            error => error.into(),
+        })
+    }
+
+    /// Read barrier: waits until the local replica of the cluster group has applied everything committed before this
+    /// call.
+    async fn catch_up(&self) -> Result<(), Problem> {
+        self.catch_up_with(CLUSTER).await
+    }
+
+    async fn catch_up_with(&self, group: GroupId) -> Result<(), Problem> {
+        self.submit(group, None).await.map(drop).map_err(|problem| match problem.code() {
+            "unknown-outcome" => Problem::read_timed_out(),
+            _ => problem,
+        })
+    }
+
+    async fn commit(&self, command: &Command) -> Result<(), Problem> {
+        let response: Option<Result<(), ClusterRejection>> =
+            decode(&self.submit(CLUSTER, Some(encode(command))).await?);
+        response.unwrap_or(Err(ClusterRejection::Malformed)).map_err(|rejection| match rejection {
+            ClusterRejection::BadTarget(..) => Problem::conflict("refused", self.with_regions(&rejection.to_string())),
+            _ => cluster_problem(rejection),
+        })
+    }
+}
+
+fn cluster_problem(rejection: ClusterRejection) -> Problem {
+    let detail = rejection.to_string();
+    match rejection {
+        ClusterRejection::Join(_) => Problem::new(StatusCode::FORBIDDEN, "not-admitted", detail),
+        ClusterRejection::BadSpec => Problem::malformed(detail),
+        _ => Problem::conflict("refused", detail),
+    }
+}

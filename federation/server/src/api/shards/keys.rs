@@ -1,0 +1,143 @@
+//! Key-value backend for sharded, global and local keys, and the sessions that they share.
+//!
+//! Keys, values, tokens and session headers work as on an unsharded node, except that a session may have only one
+//! request in flight.
+
+use std::sync::Arc;
+
+use hyper::http::request::Parts;
+use quorumscope_core::driver::ProposeError;
+use quorumscope_core::machine::kv::{ChangeBatch, Cursor, HistoryHold, ListRequest, Page, Update};
+use quorumscope_core::machine::session::Owner;
+use quorumscope_core::protocol::ReadConsistency;
+use quorumscope_core::types::{ClientId, LogIndex, RequestNumber};
+use quorumscope_federation::shard::{Command, GroupId, Session, ShardRequest, ShardResponse};
+
+use super::ShardService;
+use crate::shards::{RequestError, Scope};
+use quorumscope_node::setup::token::Capability;
+use quorumscope_server::api::body::{self, Response};
+use quorumscope_server::api::keys::{Backend, GetOutcome, ServedAt, UpdateOutcome};
+use quorumscope_server::api::kv::{self, SessionName, SessionResponse};
+use quorumscope_server::api::one_off;
+use quorumscope_server::api::problem::Problem;
+
+impl Backend for ShardService {
+    type Scope = Scope;
+
+    async fn update(
+        &self,
+        scope: Scope,
+        by: &Capability,
+        head: &Parts,
+        update: Update,
+    ) -> Result<UpdateOutcome, Problem> {
+        match self.node.update(scope, update, self.request_of(by, head).await?, self.deadline()).await? {
+            (group, ShardResponse::Written(written)) => {
+                Ok(UpdateOutcome { served_at: ServedAt::Group(group.to_string()), written, previous: None })
+            }
+            (_, ShardResponse::NoSession) => Err(ProposeError::NoSession.into()),
+            (_, ShardResponse::Outdated) => Err(ProposeError::Forgotten.into()),
+            (_, ShardResponse::Reused) => Err(ProposeError::NumberReused.into()),
+            _ => Err(RequestError::Unknown.into()),
+        }
+    }
+
+    async fn get(&self, scope: Scope, key: String, consistency: ReadConsistency) -> Result<GetOutcome, Problem> {
+        is_linearizable(consistency)?;
+        let (group, item) = self.node.get(scope, key, self.deadline()).await?;
+        Ok(GetOutcome { served_at: ServedAt::Group(group.to_string()), item })
+    }
+
+    async fn list(
+        &self,
+        scope: Scope,
+        list: ListRequest,
+        consistency: Option<ReadConsistency>,
+    ) -> Result<(Page, Cursor), Problem> {
+        let deadline = self.deadline();
+        if let Some(consistency) = consistency {
+            is_linearizable(consistency)?;
+            self.node.barrier(scope, deadline).await?;
+        }
+        Ok(self.node.list(scope, list, deadline).await?)
+    }
+
+    async fn begin(&self, scope: Scope, after: Option<Cursor>) -> Result<(Cursor, HistoryHold), Problem> {
+        let Some(after) = after else { return Ok(self.node.cursor(scope, self.deadline()).await?) };
+        let hold = self.node.check_cursor(scope, &after).await.ok_or_else(Problem::stopped)??;
+        Ok((after, hold))
+    }
+
+    async fn changes(&self, scope: Scope, prefix: &str, after: &Cursor, hold: &mut HistoryHold) -> Option<ChangeBatch> {
+        self.node.changes(scope, prefix, after, hold).await?.ok()
+    }
+
+    async fn is_following(&self, scope: Scope) -> bool {
+        self.node.is_following(scope).await
+    }
+}
+
+fn is_linearizable(consistency: ReadConsistency) -> Result<(), Problem> {
+    match consistency {
+        ReadConsistency::Index => Ok(()),
+        ReadConsistency::Lease | ReadConsistency::Stale => {
+            Err(Problem::malformed("all reads of a sharded cluster are linearizable"))
+        }
+    }
+}
+
+impl ShardService {
+    pub(super) async fn open_session(&self, by: &Capability, head: &Parts) -> Result<Response, Problem> {
+        let random = quorumscope_node::os::entropy::random_seed()
+            .map_err(|error| Problem::unavailable("stopped", error.to_string()))?;
+        let opened = if one_off::lifetime_of(head)?.is_some() {
+            self.open_without_waiting()
+        } else if let ShardResponse::Opened(opened) = self.commit(Command::Open).await? {
+            opened
+        } else {
+            return Err(RequestError::Unknown.into());
+        };
+        let Session { nonce, .. } = Session::of(Owner::named(&by.subject), opened, random as u32);
+        let name = kv::session_name(quorumscope_node::runtime::handle::Session { client: ClientId(nonce), opened });
+        Ok(body::json(&SessionResponse { session: name, time_ms: None }))
+    }
+
+    /// Returns an applied index of the global log as a session's age. Any such index is safe, because a group rejects
+    /// a session that is older than one that it has evicted. The entry only makes later sessions younger.
+    fn open_without_waiting(&self) -> LogIndex {
+        let node = self.node.clone();
+        let deadline = self.deadline();
+        let open = ShardRequest::Command(Command::Open);
+        if let Ok(permit) = Arc::clone(&node.background_opens).try_acquire_owned() {
+            tokio::spawn(async move {
+                drop(node.request(|_| GroupId::Global, open, deadline).await);
+                drop(permit);
+            });
+        }
+        self.node.map.borrow().0
+    }
+
+    pub(super) async fn close_session(&self, by: &Capability, name: &str) -> Result<Response, Problem> {
+        self.node.close(self.session(by, kv::parse_session(name)?).await?, self.deadline()).await?;
+        Ok(body::json(&SessionResponse { session: name.into(), time_ms: None }))
+    }
+
+    async fn request_of(&self, by: &Capability, head: &Parts) -> Result<Option<(Session, RequestNumber)>, Problem> {
+        // A group caches only the last response, so each request implicitly acknowledges all earlier ones.
+        let Some(request) = kv::request_of(head)? else { return Ok(None) };
+        Ok(Some((self.session(by, SessionName(request.session)).await?, request.number)))
+    }
+
+    /// Validates a session ID. Groups evict their oldest sessions first, so forged IDs with a future log index could
+    /// otherwise evict all real sessions.
+    async fn session(&self, by: &Capability, SessionName(name): SessionName) -> Result<Session, Problem> {
+        let session = Session { opened: name.opened, nonce: name.client.0 };
+        let is_known = || session.opened <= self.node.map.borrow().0;
+        if !is_known() {
+            self.node.catch_up(self.deadline()).await?;
+        }
+        let is_own = session.belongs_to(Owner::named(&by.subject));
+        if is_known() && is_own { Ok(session) } else { Err(ProposeError::NoSession.into()) }
+    }
+}

@@ -1,0 +1,329 @@
+//! REST API of a node in a sharded cluster.
+//!
+//! Any node can serve any request. `keys` handles sharded, global and local keys; this file handles the shard map.
+//! `spec` describes both for the OpenAPI document.
+
+mod admin;
+mod keys;
+mod spec;
+
+use std::io;
+use std::ops::Deref;
+use std::sync::Arc;
+
+use hyper::body::Incoming;
+use hyper::http::request::Parts;
+use quorumscope_federation::shard::{
+    Command, GroupId, MapRejection, Range, RangeMove, ShardRequest, ShardResponse, Slot,
+};
+use serde::{Deserialize, Serialize};
+use tokio::net::TcpListener;
+use tokio::sync::mpsc;
+use tokio::time::{Instant, timeout_at};
+use utoipa::ToSchema;
+
+use crate::shards::{GroupStatus, Handle, RequestError, Scope};
+use quorumscope_core::driver::ProposeError;
+use quorumscope_node::net::peers::Peers;
+use quorumscope_node::runtime::metrics::{Metric, gauge};
+use quorumscope_node::runtime::observed::{ReplicaReading, TraceSpan};
+use quorumscope_node::setup::config::NodeConfig;
+use quorumscope_node::setup::token::Operation;
+use quorumscope_server::api::admin::NodeName;
+use quorumscope_server::api::body::{self, Response};
+use quorumscope_server::api::connections::Activity;
+use quorumscope_server::api::endpoint::{Endpoint, op};
+use quorumscope_server::api::keys::{Request, dispatch};
+use quorumscope_server::api::pipeline::{self, ApiState, Routes};
+use quorumscope_server::api::problem::Problem;
+use quorumscope_server::api::{Limits, auth};
+
+/// The file descriptors that each shard keeps open.
+const FILES_PER_SHARD: u64 = 5;
+
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Route {
+    Keys(Request, Scope),
+    OpenSession,
+    CloseSession,
+    Split,
+    Move,
+    Map,
+    Members,
+    Format,
+    Backup,
+}
+
+const fn keys(request: Request, scope: Scope, path: &'static str) -> Endpoint<Route> {
+    request.at(path, Route::Keys(request, scope))
+}
+
+const OPERATIONS: &[Endpoint<Route>] = &[
+    keys(Request::Set, Scope::Sharded, "/kv/{key}"),
+    keys(Request::Get, Scope::Sharded, "/kv/{key}"),
+    keys(Request::Delete, Scope::Sharded, "/kv/{key}"),
+    keys(Request::Renew, Scope::Sharded, "/kv/{key}"),
+    keys(Request::List, Scope::Sharded, "/kv"),
+    keys(Request::Watch, Scope::Sharded, "/watch"),
+    keys(Request::Set, Scope::Global, "/global/{key}"),
+    keys(Request::Get, Scope::Global, "/global/{key}"),
+    keys(Request::Delete, Scope::Global, "/global/{key}"),
+    keys(Request::Renew, Scope::Global, "/global/{key}"),
+    keys(Request::List, Scope::Global, "/global"),
+    keys(Request::Watch, Scope::Global, "/watch/global"),
+    keys(Request::Set, Scope::Local, "/local/{key}"),
+    keys(Request::Get, Scope::Local, "/local/{key}"),
+    keys(Request::Delete, Scope::Local, "/local/{key}"),
+    keys(Request::Renew, Scope::Local, "/local/{key}"),
+    keys(Request::List, Scope::Local, "/local"),
+    keys(Request::Watch, Scope::Local, "/watch/local"),
+    op("POST", "/sessions", Route::OpenSession).query(&["one_off_ms"]),
+    op("DELETE", "/sessions/{id}", Route::CloseSession),
+    op("POST", "/shards/split", Route::Split).body(),
+    op("POST", "/shards/move", Route::Move).body(),
+    op("GET", "/shards", Route::Map),
+    op("POST", "/raft/members", Route::Members).body(),
+    op("POST", "/raft/format", Route::Format).body(),
+    op("GET", "/raft/backup", Route::Backup),
+];
+
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct SplitRequest {
+    /// The first slot of the new range.
+    #[schema(maximum = 65_535)]
+    slot: u32,
+}
+
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+#[schema(as = Move)]
+struct MoveRequest {
+    /// Any slot of the range.
+    #[schema(maximum = 65_535)]
+    slot: u32,
+    /// The target group.
+    #[schema(pattern = "^g[1-9][0-9]?$", examples("g2"))]
+    to: String,
+}
+
+#[derive(Serialize, ToSchema)]
+struct ShardMap {
+    index: u64,
+    /// The number of range moves in progress.
+    moves: usize,
+    ranges: Vec<RangeInfo>,
+    groups: Vec<GroupInfo>,
+}
+
+#[derive(Serialize, ToSchema)]
+struct RangeInfo {
+    #[schema(maximum = 65_535)]
+    first: u32,
+    #[schema(maximum = 65_535)]
+    last: u32,
+    group: String,
+    #[schema(required)]
+    moving_to: Option<String>,
+}
+
+#[derive(Serialize, ToSchema)]
+struct GroupInfo {
+    name: String,
+    #[schema(required)]
+    leader: Option<NodeName>,
+    keys: u64,
+    bytes: u64,
+    syncs: u64,
+}
+
+/// Service state of a sharded node.
+pub(super) struct ShardService {
+    state: ApiState,
+    node: Handle,
+}
+
+impl Deref for ShardService {
+    type Target = ApiState;
+
+    fn deref(&self) -> &ApiState {
+        &self.state
+    }
+}
+
+/// Serves the API until the future is dropped. The future completes only if the TLS certificate is unusable.
+pub(crate) async fn serve(
+    (listener, spans): (TcpListener, mpsc::Receiver<TraceSpan>),
+    config: NodeConfig,
+    peers: Peers,
+    node: Handle,
+) -> io::Error {
+    let store_files = FILES_PER_SHARD * u64::from(config.cluster.shards.unwrap_or(0));
+    let state = ApiState::new(config.into(), peers, Limits::reserving_files(store_files));
+    pipeline::serve(ShardService { state, node }, listener, Some(spans)).await
+}
+
+impl Routes for ShardService {
+    type Route = Route;
+
+    const CLUSTER_KIND: &str = "a sharded cluster";
+    const OPERATIONS: &[Endpoint<Route>] = OPERATIONS;
+
+    fn document() -> &'static str {
+        &spec::DOCUMENT
+    }
+
+    async fn dispatch(
+        self: &Arc<Self>,
+        activity: &Activity,
+        (route, id): (Route, &str),
+        head: &Parts,
+        body: Incoming,
+    ) -> Result<Response, Problem> {
+        let capability = || self.authenticate(&head.headers).inspect(|_| activity.trust());
+        match route {
+            Route::Keys(request, scope) => dispatch(self, (request, scope, id), &capability()?, head, body).await,
+            Route::OpenSession => self.open_session(&*capability()?, head).await,
+            Route::CloseSession => Box::pin(self.close_session(&*capability()?, id)).await,
+            Route::Split | Route::Move => {
+                let by = capability()?;
+                auth::permit(&by, Operation::Admin, "")?;
+                let done = match route {
+                    Route::Split => self.split(self.read_json(body, r#"{"slot":4096}"#).await?).await,
+                    _ => self.move_range(self.read_json(body, r#"{"slot":4096,"to":"g2"}"#).await?).await,
+                };
+                pipeline::audit(&by, route, done)?;
+                self.map().await
+            }
+            Route::Map => self.map().await,
+            Route::Members | Route::Format | Route::Backup => {
+                let by = capability()?;
+                auth::permit(&by, Operation::Admin, "")?;
+                let response = match route {
+                    Route::Members => Box::pin(self.change(body)).await,
+                    Route::Format => Box::pin(self.format(body)).await,
+                    _ => Box::pin(self.backup()).await,
+                };
+                pipeline::audit(&by, route, response)
+            }
+        }
+    }
+
+    async fn readings(&self) -> Result<Vec<ReplicaReading>, Problem> {
+        Ok(self.node.status().await?.into_iter().map(|group| group.reading).collect())
+    }
+
+    async fn status_readings(&self) -> Result<Vec<ReplicaReading>, Problem> {
+        self.status().await
+    }
+
+    async fn measure(&self) -> Result<Vec<Metric>, Problem> {
+        self.metrics().await
+    }
+}
+
+impl ShardService {
+    fn deadline(&self) -> Instant {
+        Instant::now() + self.timeout()
+    }
+
+    /// Commits a command in the global group.
+    async fn commit(&self, command: Command) -> Result<ShardResponse, Problem> {
+        match self.node.request(|_| GroupId::Global, ShardRequest::Command(command), self.deadline()).await?.1 {
+            ShardResponse::Rejected(rejection) => Err(map_problem(rejection)),
+            response => Ok(response),
+        }
+    }
+
+    async fn split(&self, SplitRequest { slot }: SplitRequest) -> Result<(), Problem> {
+        self.commit(Command::Split(Slot(slot))).await?;
+        Ok(self.node.catch_up(self.deadline()).await.map_err(|_| RequestError::Unknown)?)
+    }
+
+    /// Moves a range and waits for the move to finish. Succeeds if the range is already on the target group, so the
+    /// request is safe to retry.
+    async fn move_range(&self, MoveRequest { slot, to }: MoveRequest) -> Result<(), Problem> {
+        let (slot, to) = (Slot(slot), to.strip_prefix('g').and_then(|number| number.parse().ok()).unwrap_or(0));
+        let order = ShardRequest::Command(Command::Move(slot, to));
+        let id = match self.node.request(|_| GroupId::Global, order, self.deadline()).await?.1 {
+            ShardResponse::Ordered(id) => id,
+            ShardResponse::Rejected(MapRejection::AlreadyThere) => {
+                return Ok(self.node.catch_up(self.deadline()).await?);
+            }
+            ShardResponse::Rejected(rejection) => return Err(map_problem(rejection)),
+            _ => return Err(RequestError::Unknown.into()),
+        };
+        let mut map = self.node.map.clone();
+        let ended = map.wait_for(|(applied, map)| applied.0 >= id.0 && map.moves().iter().all(|other| other.id != id));
+        let group = timeout_at(self.deadline(), ended).await.ok().and_then(Result::ok).map(|it| it.1.group_of(slot));
+        if group.ok_or(RequestError::Unknown)? != GroupId::Shard(to) {
+            let detail = "the target rejected the range: it is out of space, or a group did not respond for 5 s";
+            return Err(Problem::conflict("move-refused", detail));
+        }
+        Ok(())
+    }
+
+    #[rustfmt::skip]
+    async fn metrics(&self) -> Result<Vec<Metric>, Problem> {
+        let (groups, (_, map)) = (self.node.status().await?, self.node.map.borrow().clone());
+        let (mut readings, mut all) = (Vec::new(), Metric::all(None, [
+            ("consensus.shard.ranges", "", "Ranges in this node's map.", gauge(map.ranges().count() as u64)),
+            ("consensus.shard.moves", "", "Range moves in progress.", gauge(map.moves().len() as u64)),
+        ]));
+        for GroupStatus { usage, reading, .. } in groups {
+            all.extend(Metric::all(reading.group.as_deref(), [
+                ("consensus.shard.keys", "", "Keys in the group.", gauge(usage.keys)),
+                ("consensus.shard.size", "By", "Size of the group's keys and values, as counted against \
+                    its limit.", gauge(usage.bytes)),
+            ]));
+            readings.push(reading);
+        }
+        all.extend(self.metrics.meter.replicas(&self.peers, &readings));
+        Ok(all)
+    }
+
+    /// Returns the shard map according to the local replicas, which may be stale.
+    async fn map(&self) -> Result<Response, Problem> {
+        let groups = self.node.status().await?.into_iter().map(|group| GroupInfo {
+            name: group.id.to_string(),
+            leader: group.reading.now.status.leader.map(NodeName),
+            keys: group.usage.keys,
+            bytes: group.usage.bytes,
+            syncs: group.reading.disk.usage().syncs,
+        });
+        let (applied, map) = self.node.map.borrow().clone();
+        let range = |(range, group): (Range, GroupId)| {
+            let target = map.moves().iter().find(|order| order.range == range && order.verdict.is_none());
+            let target = target.map(|RangeMove { to, .. }| GroupId::Shard(*to).to_string());
+            RangeInfo { first: range.start.0, last: range.end.0 - 1, group: group.to_string(), moving_to: target }
+        };
+        let ranges = map.ranges().map(range).collect();
+        Ok(body::json(&ShardMap { index: applied.0, moves: map.moves().len(), ranges, groups: groups.collect() }))
+    }
+}
+
+fn map_problem(rejection: MapRejection) -> Problem {
+    match rejection {
+        MapRejection::NoSlot | MapRejection::NoGroup(_) => Problem::malformed(rejection.to_string()),
+        MapRejection::Busy(_) => Problem::conflict("busy", rejection.to_string()),
+        MapRejection::AlreadyThere | MapRejection::TooManyRanges => Problem::conflict("refused", rejection.to_string()),
+    }
+}
+
+impl From<RequestError> for Problem {
+    fn from(failed: RequestError) -> Self {
+        match failed {
+            RequestError::NoLeader => {
+                Self::unavailable("no-leader", "this node cannot reach the group's leader; try again")
+            }
+            RequestError::Moving => Self::unavailable("moving", "the key's range is moving; try again"),
+            RequestError::Overloaded => ProposeError::Overloaded.into(),
+            RequestError::DiskFull => {
+                Self::unavailable("disk-full", "a disk is nearly full; free up disk space or delete keys")
+            }
+            RequestError::Stopped => Self::stopped(),
+            RequestError::ReadTimedOut => Self::read_timed_out(),
+            RequestError::Unknown => ProposeError::TimedOut.into(),
+        }
+    }
+}

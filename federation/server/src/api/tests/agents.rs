@@ -1,0 +1,69 @@
+//! Tests of a federation with a full disk or with hung nodes.
+
+use std::time::Duration;
+
+use hyper::Method;
+use quorumscope_server::api::client::Client;
+use serde_json::json;
+
+use super::common::fixture::{Nodes, federated};
+use super::common::retries::{CLIENT_TIMEOUT, behind_hung_nodes};
+use super::common::until;
+
+/// Sends itself a message for each one that it receives.
+const PROGRAM: &str = r#"(module (import "agent" "send" (func $send (param i32 i32 i32 i32)))
+    (memory (export "memory") 1) (data (i32.const 0) "echo")
+    (func (export "handle") (call $send (i32.const 0) (i32.const 4) (i32.const 0) (i32.const 1))))"#;
+
+/// The agent sends itself a message for each one it receives, so commits continue until delivery is paused.
+#[tokio::test]
+async fn agent_messages_pause_while_disk_is_full() {
+    let nodes = Nodes::start(federated(1), |_| {}).await;
+    let insist = async |line, body: &str| {
+        until(async || Some(nodes.request(0, line, body).await).filter(|it| it.status < 300)).await
+    };
+    let program = insist("POST /federation/programs", PROGRAM).await.json["program"].clone();
+    insist("POST /federation/agents", &json!({ "name": "echo", "program": program }).to_string()).await;
+    insist("POST /federation/agents/echo/call", "{}").await;
+    let commit = async || {
+        let metrics = nodes.request(0, "GET /metrics", "").await.text;
+        let is_of_data = |line: &&str| line.starts_with("consensus_commit_index") && line.contains("data");
+        metrics.lines().find(is_of_data).unwrap().rsplit(' ').next().unwrap().parse::<u64>().unwrap()
+    };
+    let first = commit().await;
+    until(async || (commit().await > first + 20).then_some(())).await;
+    insist("PUT /faults", r#"{"disk_full":true}"#).await;
+    let rests = async || {
+        let before = commit().await;
+        tokio::time::sleep(Duration::from_millis(700)).await;
+        Some(commit().await).filter(|after| *after == before)
+    };
+    let last = until(rests).await;
+    insist("PUT /faults", "{}").await;
+    until(async || (commit().await > last + 20).then_some(())).await;
+}
+
+/// Writing calls, program uploads and new agents are rejected; reading calls and agent deletion still work.
+#[tokio::test]
+async fn full_federation_allows_only_reads_and_deletes() {
+    let nodes = Nodes::start(federated(1), |_| {}).await;
+    let (spawn, call) = ("POST /federation/agents", "POST /federation/agents/visits/call");
+    nodes.gets(spawn, r#"{"name":"visits","program":"counter"}"#, (200, "")).await;
+    nodes.gets(call, r#"{"number":1}"#, (200, "")).await;
+    nodes.set_full(0, true).await;
+    nodes.gets(call, r#"{"number":1}"#, (503, "disk-full")).await;
+    nodes.gets(spawn, r#"{"name":"more","program":"counter"}"#, (503, "disk-full")).await;
+    nodes.gets("POST /federation/programs", PROGRAM, (503, "disk-full")).await;
+    nodes.gets(call, r#"{"read":true}"#, (200, "")).await;
+    nodes.gets("DELETE /federation/agents/visits", "", (200, "")).await;
+}
+
+#[tokio::test]
+async fn federation_requests_pass_hung_nodes() {
+    let nodes = Nodes::start(federated(1), |_| {}).await;
+    let client = Client::new(&behind_hung_nodes(&nodes).await, CLIENT_TIMEOUT).unwrap();
+    let spawn = r#"{"name":"visits","program":"counter"}"#;
+    client.clone().request(Method::POST, "/federation/agents", spawn).await.unwrap();
+    let agent = client.clone().request(Method::GET, "/federation/agents/visits", "").await.unwrap();
+    assert_eq!(agent["name"], "visits");
+}

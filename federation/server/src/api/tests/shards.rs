@@ -1,0 +1,71 @@
+//! Tests of a sharded node's watches, listings, format upgrades and range moves.
+
+use quorumscope_core::machine::kv::HISTORY_BYTES;
+use quorumscope_node::setup::keys::ClusterPlan;
+use quorumscope_node::setup::token::Operation;
+use quorumscope_server::api::MAX_VALUE_BYTES;
+use quorumscope_server::api::client::Condition;
+
+use super::common::fixture::{Nodes, sharded};
+use super::common::reader::Reader;
+use super::common::values::keys;
+use super::common::{bearer, send, until};
+
+/// The writes exceed the shard's history while the watcher is not reading, as they do within one turn of a busy node.
+#[tokio::test]
+async fn watcher_survives_burst_larger_than_history() {
+    const WRITES: usize = HISTORY_BYTES / MAX_VALUE_BYTES;
+    let nodes = Nodes::start(ClusterPlan { shards: Some(8), ..sharded(1) }, |_| {}).await;
+    let open = async |target| Reader::open(nodes.url(0), target, &nodes.admin, None).await.unwrap();
+    let mut quiet = open("/watch?prefix=quiet").await;
+    let mut busy = open("/watch?prefix=busy").await;
+    let value = "v".repeat(MAX_VALUE_BYTES);
+    let writes = futures_util::future::join_all((0..WRITES).map(|_| nodes.request(0, "PUT /kv/busy", &value))).await;
+    assert!(writes.iter().all(|response| response.status == 200));
+    assert_eq!(nodes.request(0, "PUT /kv/quiet", "1").await.status, 200);
+    for _ in 0..WRITES {
+        assert_eq!(busy.event().await.1["key"], "busy");
+    }
+    assert_eq!(quiet.event().await.1["key"], "quiet");
+}
+
+#[tokio::test]
+async fn list_needs_one_barrier_for_all_prefixes() {
+    let nodes = Nodes::start(sharded(1), |_| {}).await;
+    assert_eq!(nodes.request(0, "PUT /kv/c", "1").await.status, 200);
+    let token = [bearer(&nodes.token("reader", &[Operation::Get], &["a", "b", "c"]))];
+    assert_eq!(send(nodes.url(0), "GET /kv", &token, "").await.json["items"][0]["key"], "c");
+    let metrics = nodes.request(0, "GET /metrics", "").await.text;
+    assert!(metrics.contains("consensus_reads_total{group=\"g1\"} 1\n"), "{metrics}");
+}
+
+#[tokio::test]
+async fn shards_keep_old_format_until_upgraded() {
+    let mut nodes = Nodes::start(sharded(1), |config| config.node.max_format = Some(16)).await;
+    let (upgrade, format) = (r#"{"level":17}"#, async |nodes: &Nodes| {
+        nodes.request(0, "GET /raft/status", "").await.json["format"].clone()
+    });
+    assert_eq!(nodes.request(0, "POST /raft/format", upgrade).await.problem(), (409, "refused"));
+    (nodes.running[0], nodes.configs[0].node.max_format) = (None, None);
+    nodes.resume(0).await;
+    nodes.ready(0).await;
+
+    let mut client = nodes.client();
+    client.set("a", "1", None).await.unwrap();
+    client.close().await;
+    assert_eq!(keys(&nodes.request(0, "GET /kv", "").await), ["a"]);
+    assert_eq!(format(&nodes).await, 16);
+
+    assert_eq!(nodes.request(0, "POST /raft/format", upgrade).await.status, 200);
+    until(async || (format(&nodes).await == 17).then_some(())).await;
+    let mut watch = client.watch("", None).await.unwrap();
+    client.set_if("b", "2", None, Condition::Absent).await.unwrap();
+    assert_eq!(watch.next().await.unwrap().key, "b");
+}
+
+#[tokio::test]
+async fn full_sharded_node_rejects_range_move() {
+    let nodes = Nodes::start(ClusterPlan { shards: Some(2), ..sharded(1) }, |_| {}).await;
+    nodes.set_full(0, true).await;
+    nodes.gets("POST /shards/move", r#"{"slot":0,"to":"g2"}"#, (503, "disk-full")).await;
+}

@@ -1,0 +1,118 @@
+//! A federation node.
+//!
+//! Every node runs the `federation` crate's [`Process`], which makes all decisions. A voter is also a member of three
+//! Raft groups: the cluster group, the data group and the program group. See `docs/tutorials/agents.md` for the
+//! operator's guide.
+//!
+//! - `extension` drives the process, and `platform` gives it access to the local node.
+//! - `replica` holds the state machines, and `programs` compiles programs.
+//! - `invitation` admits joining nodes, and `stats` supplies metrics and health checks.
+//! - `regions` derives a node's region from its ID, and `voters` supports membership changes through the API.
+
+pub(crate) mod backup;
+mod extension;
+mod genesis;
+mod invitation;
+mod platform;
+mod programs;
+mod regions;
+mod replica;
+mod stats;
+#[cfg(test)]
+mod tests;
+mod voters;
+
+use std::sync::Arc;
+
+use quorumscope_core::crypto::Hash256;
+use quorumscope_federation::cluster::ClusterGroup;
+use quorumscope_federation::data::DataGroup;
+use quorumscope_federation::join::Genesis;
+use quorumscope_federation::node::Config;
+use quorumscope_federation::process::{Process, Programs};
+use quorumscope_federation::rules::Rules;
+
+use crate::group_daemon::RunningGroups;
+use crate::group_stores;
+use extension::Member;
+pub(crate) use extension::{Handle, LocalNode};
+pub(crate) use genesis::zone;
+pub(crate) use invitation::parse_join_request;
+pub use invitation::{InvalidInvitation, Invitation};
+use platform::{NativePlatform, NodeContext};
+use programs::InstalledPrograms;
+pub(crate) use quorumscope_federation::agent::MAX_PROGRAM_BYTES;
+pub use quorumscope_federation::process::program_name;
+pub(crate) use quorumscope_federation::process::{CallResult, MAX_STORED_BYTES};
+use quorumscope_node::net::peers::Peers;
+use quorumscope_node::runtime::groups::{self, GroupSpec};
+use quorumscope_node::runtime::{GroupId, Machine, NodeError, Options, Tracing, settings};
+use quorumscope_node::setup::config::{NodeConfig, Role};
+use quorumscope_node::storage::disk::DiskSettings;
+use quorumscope_server::daemon::listen;
+use replica::{DecisionLog, Replica};
+pub(crate) use stats::{DecisionCounts, NodeStats};
+
+pub(crate) const CLUSTER: GroupId = GroupId(0);
+pub(crate) const DATA: GroupId = GroupId(1);
+pub(crate) const PROGRAMS: GroupId = GroupId(2);
+
+/// Each group with its name, which is also the name of its directory.
+pub(crate) const GROUPS: [(GroupId, &str); 3] = [(CLUSTER, "cluster"), (DATA, "data"), (PROGRAMS, "programs")];
+
+/// Formats the data directory of a node that has never run.
+pub(crate) fn init(config: &NodeConfig) -> Result<(), NodeError> {
+    let (genesis, voters) = (genesis(config)?.id(), config.cluster.with_role(Role::Voter));
+    Ok(group_stores::format_all(GROUPS.map(|(_, name)| (disk(config, name, genesis), voters.clone(), None)))?)
+}
+
+/// Starts a node from its formatted data directory.
+pub(crate) async fn start(config: &NodeConfig, tracing: Option<Tracing>) -> Result<RunningGroups<Handle>, NodeError> {
+    let (id, genesis, voters) = (config.node.id, genesis(config)?, config.cluster.with_role(Role::Voter));
+    let (rules, raft) = (Rules::default(), settings::raft(&config.replica())?);
+    let cluster = ClusterGroup::new(&genesis, rules).with_groups(GROUPS.len() as u8);
+    let cluster = Box::new(regions::configure_level(cluster, config).explaining());
+    let machines = [
+        Replica::Cluster(cluster, DecisionLog::default()),
+        Replica::Data(DataGroup::new(rules)),
+        Replica::Programs(Programs::default()),
+    ];
+    let spec = |((id, name), machine)| {
+        let options = Options { tracing: tracing.clone(), ..Options::new(Machine::cloning(machine)) };
+        GroupSpec { id, disk: disk(config, name, genesis.id()), raft: raft.clone(), is_local: false, options }
+    };
+    let opened = groups::open(&config.replica(), GROUPS.into_iter().zip(machines).map(spec).collect()).await?;
+    let ((listener, api), start) = (listen(config)?, (opened.incarnation, opened.store_id));
+    let mut groups = opened.recover(&config.replica(), Peers::start(&config.replica(), start.0).await?)?;
+    let installed = Arc::new(InstalledPrograms::new());
+    let host = Config {
+        id,
+        cluster_voters: voters.clone(),
+        data_voters: voters,
+        application: None,
+        timing: genesis.timing(),
+        rules,
+        runtime: installed.clone(),
+    };
+    let site = NodeContext { id, regions: config.cluster.regions.clone(), installed };
+    let (level, now) = (regions::level(config), groups.clock.now().mono);
+    let process = Process::start(host, level, start, now, &NativePlatform(&groups, &site));
+    groups.admit_only(process.voters().to_vec());
+    let (cluster, incarnation) = (format!("{:016x}", config.cluster.id), start.0.0);
+    tracing::info!(node = %id, cluster, protocol = "federation", incarnation, %api, "started");
+
+    let (peers, handle) = (groups.peers().clone(), Handle::new(&groups));
+    Ok(RunningGroups { handle, node: groups.run(Box::new(Member::new(process, site))), listener, peers })
+}
+
+pub(crate) fn genesis(config: &NodeConfig) -> Result<Genesis, NodeError> {
+    let missing = || NodeError::input("this cluster runs no agents; generate one with --federation");
+    genesis::of(&config.cluster).ok_or_else(missing)
+}
+
+/// The store's identity includes the genesis hash. With different founders, a replica's placements would diverge.
+fn disk(config: &NodeConfig, name: &str, genesis: Hash256) -> DiskSettings {
+    let mut settings = groups::disk_settings(&config.replica(), name);
+    settings.identity.protocol = format!("federation {genesis} {name}");
+    settings
+}

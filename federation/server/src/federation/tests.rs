@@ -1,0 +1,184 @@
+//! Tests that a real node enforces its process's decisions. The `federation` crate tests every packet and sender.
+
+use std::net::TcpListener;
+use std::time::Duration;
+
+use bytes::Bytes;
+use quorumscope_core::protocols::raft::{self, AppendEntries};
+use quorumscope_core::types::{Incarnation, LogIndex, NodeId, RequestNumber, Term};
+use quorumscope_federation::cluster::Command;
+use quorumscope_federation::detector::Probe;
+use quorumscope_federation::node::{Group, GroupRequest, Message};
+use quorumscope_federation::process::{Input, Packet};
+use quorumscope_federation::types::{decode, encode};
+
+use quorumscope_node::runtime::packet::{self, take_packet};
+
+use super::*;
+use quorumscope_node::setup::config::Capacity;
+use quorumscope_node::setup::keys::{self, ClusterPlan};
+use quorumscope_server::{DiskFaults, StoreError};
+
+const VOTER: NodeId = NodeId(1);
+const MEMBER: NodeId = NodeId(2);
+const LEFT: NodeId = NodeId(4);
+
+const PING: Packet = Packet::Node(Message::Probe(Probe::Ping { origin: None }));
+
+/// A test federation in which only one node runs.
+struct Fixture {
+    server: RunningGroups<Handle>,
+    configs: Vec<NodeConfig>,
+    listeners: Vec<TcpListener>,
+    _dir: tempfile::TempDir,
+}
+
+impl Fixture {
+    async fn start() -> Self {
+        let site = Self::of(VOTER).await;
+        site.until(|local| is_leased(local).then_some(())).await;
+        site
+    }
+
+    async fn of(node: NodeId) -> Self {
+        let dir = tempfile::tempdir().unwrap();
+        let listeners: Vec<_> = (0..4).map(|_| TcpListener::bind("127.0.0.1:0").unwrap()).collect();
+        let load = |file| {
+            let mut config = NodeConfig::load_with(file, []).unwrap();
+            for (member, listener) in config.cluster.members.iter_mut().zip(&listeners) {
+                member.peer = listener.local_addr().unwrap().to_string();
+            }
+            config.node.listen_api.set_port(0);
+            config.node.listen_peer.set_port(0);
+            config.node.segment_bytes = Some(64 << 10);
+            config
+        };
+        let agents = Some(Capacity { cpu_milli: 1_000, memory_mib: 1_000 });
+        let plan = ClusterPlan { nodes: 1, observers: 3, agents, ..ClusterPlan::default() };
+        let configs: Vec<_> = keys::generate(dir.path(), &plan).unwrap().into_iter().map(load).collect();
+        let config = configs[node.0 as usize - 1].clone();
+        init(&config).unwrap();
+        Self { server: start(&config, None).await.unwrap(), configs, listeners, _dir: dir }
+    }
+
+    /// Resends packets over a real link from `from` to `to` until they have arrived.
+    async fn send(&self, from: NodeId, to: NodeId, packets: &[Bytes]) {
+        let index = from.0 as usize - 1;
+        let (peers, mut inbox) =
+            Peers::on(&self.listeners[index], &self.configs[index].replica(), Incarnation(1)).unwrap();
+        let is_ack = |mut payload: &[u8]| {
+            std::iter::from_fn(|| take_packet::<raft::Message>(&mut payload, true)).any(|(_, packet)| {
+                let packet::Packet::Extension(message) = packet else { return false };
+                matches!(decode(&message), Some(Packet::Node(Message::Probe(Probe::Ack { .. }))))
+            })
+        };
+        let exchange = async {
+            // The response to the final ping shows that all packets have arrived.
+            while !std::iter::from_fn(|| inbox.try_recv().ok()).any(|(_, bytes)| is_ack(&bytes)) {
+                for packet in packets.iter().cloned().chain([for_process(&PING)]) {
+                    peers.send(to, packet);
+                }
+                pause().await;
+            }
+        };
+        tokio::time::timeout(Duration::from_secs(60), exchange).await.expect("the node responds to a member");
+    }
+
+    async fn with<T: Send + 'static>(&self, work: impl FnOnce(&mut LocalNode<'_>) -> T + Send + 'static) -> T {
+        self.server.handle.with(work).await.expect("the node runs, and no assertion fails in its loop")
+    }
+
+    async fn until<T: Send + 'static>(&self, found: fn(&mut LocalNode<'_>) -> Option<T>) -> T {
+        for _ in 0..6_000 {
+            match self.with(found).await {
+                Some(value) => return value,
+                None => pause().await,
+            }
+        }
+        panic!("timed out waiting for the condition");
+    }
+
+    async fn commit(&self, group: GroupId, command: Bytes) {
+        while self.server.handle.submit(group, Some(command.clone())).await.is_err() {
+            pause().await;
+        }
+    }
+}
+
+async fn pause() {
+    tokio::time::sleep(Duration::from_millis(10)).await;
+}
+
+/// A heartbeat for the data group.
+fn heartbeat() -> Bytes {
+    let heartbeat = raft::Message::AppendEntries(AppendEntries {
+        term: Term(1_000),
+        prev_log_index: LogIndex::ZERO,
+        prev_log_term: Term(0),
+        entries: Default::default(),
+        leader_commit: LogIndex::ZERO,
+        round: 0,
+    });
+    packet::Packet::Message(1, heartbeat).encode_for(Some(DATA))
+}
+
+fn for_process(packet: &Packet) -> Bytes {
+    packet::Packet::<()>::Extension(encode(packet)).encode_for(Some(GroupId::FIRST))
+}
+
+fn is_leased(local: &LocalNode<'_>) -> bool {
+    local.now().mono < local.node().lease_end()
+}
+
+/// The member has no link, so a response shows up as a send failure.
+fn responds_to_probe(local: &mut LocalNode<'_>) -> bool {
+    let failures = |it: &LocalNode<'_>| it.groups.peers().list().iter().map(|peer| peer.send_failures).sum::<u64>();
+    let before = failures(local);
+    local.step(Input::Packet(MEMBER, PING));
+    failures(local) > before
+}
+
+#[tokio::test]
+async fn non_voter_cannot_send_operator_commands_or_lead() {
+    let site = Fixture::start().await;
+    let (start, number, bytes) = (Incarnation(1), RequestNumber(1), encode(&Command::Quarantine(MEMBER)));
+    let ask = Packet::Ask(GroupRequest { group: Group::Cluster, start, number, read: false, bytes });
+    site.send(MEMBER, VOTER, &[heartbeat(), for_process(&ask)]).await;
+    site.commit(CLUSTER, encode(&Command::Leave(LEFT))).await;
+    let check = |local: &mut LocalNode<'_>| {
+        assert!(local.groups.get(DATA).unwrap().protocol().current_term() < Term(1_000));
+        assert!(!local.cluster().unwrap().roster.members()[&MEMBER].quarantined);
+    };
+    site.with(check).await;
+}
+
+#[tokio::test]
+async fn unpromoted_replica_ignores_leader_heartbeats() {
+    let site = Fixture::of(MEMBER).await;
+    site.send(VOTER, MEMBER, &[heartbeat()]).await;
+    assert_eq!(site.with(|local| local.groups.get(DATA).unwrap().protocol().current_term()).await, Term(0));
+}
+
+/// The cluster group's own disk still works, so the node could otherwise keep granting leases.
+#[tokio::test]
+async fn hung_disk_stops_probe_responses_and_lease_renewal() {
+    let site = Fixture::start().await;
+    site.commit(PROGRAMS, Bytes::new()).await;
+    let disk = site.with(|local| local.groups.get(PROGRAMS).unwrap().disk().clone()).await;
+    disk.set_faults(DiskFaults { hangs: true, ..DiskFaults::default() });
+    let handle = site.server.handle.clone();
+    tokio::spawn(async move { handle.submit(PROGRAMS, Some(Bytes::new())).await });
+    site.until(|local| (local.groups.disk_wait() > Duration::from_secs(1) && !is_leased(local)).then_some(())).await;
+    assert!(!site.with(responds_to_probe).await);
+    disk.set_faults(DiskFaults::default());
+    site.until(|local| (is_leased(local) && responds_to_probe(local)).then_some(())).await;
+}
+
+#[tokio::test]
+async fn store_rejects_changed_founders() {
+    let site = Fixture::start().await;
+    let mut config = site.configs[1].clone();
+    init(&config).unwrap();
+    config.cluster.agents = Some(Capacity { cpu_milli: 2_000, memory_mib: 1_000 });
+    assert!(matches!(start(&config, None).await, Err(NodeError::Store(StoreError::Foreign(_)))));
+}

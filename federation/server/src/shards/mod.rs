@@ -1,0 +1,115 @@
+//! A node of a sharded cluster.
+//!
+//! Every node has a replica of the global group and of each shard group, and is the only voter of its local group. The
+//! state machines are in `quorumscope_federation::shard`. See `docs/how-to/shards.md` for the operator's guide.
+//!
+//! `handle` sends requests to the groups, and `extension` coordinates them. `members` adds and removes nodes, and `backup` saves
+//! and restores the keys. Changing the number of groups is not supported.
+
+mod backup;
+mod extension;
+mod handle;
+mod keys;
+mod members;
+
+use quorumscope_core::protocols::raft;
+use quorumscope_core::types::NodeId;
+use quorumscope_federation::shard::members::preferred_leaders;
+use quorumscope_federation::shard::{Group, GroupId, Settings};
+
+use crate::group_daemon::RunningGroups;
+use crate::group_stores;
+pub(crate) use backup::restore;
+use extension::Coordinator;
+pub(crate) use handle::{GroupStatus, Handle, RequestError};
+pub(crate) use keys::Scope;
+pub(crate) use members::ChangeProgress;
+use quorumscope_node::net::peers::Peers;
+use quorumscope_node::runtime::groups::{self, GroupSpec};
+use quorumscope_node::runtime::{self, Machine, NodeError, Options, Tracing, settings};
+use quorumscope_node::setup::config::{self, NodeConfig, Role};
+use quorumscope_node::storage::disk::DiskSettings;
+use quorumscope_server::daemon::listen;
+
+/// Small, because each of up to 66 stores keeps a spare segment and a reserve.
+const SEGMENT_BYTES: u64 = 4 << 20;
+
+const _: () = assert!(config::MAX_SHARDS == quorumscope_federation::shard::MAX_SHARDS);
+
+/// Formats the data directory of a node that has never run.
+pub(crate) fn init(config: &NodeConfig, shards: u16) -> Result<(), NodeError> {
+    Ok(group_stores::format_all(
+        groups_of(config.node.id, shards).map(|id| (disk(config, id, shards), voters(config, id), None)),
+    )?)
+}
+
+/// Starts a node from its formatted data directory.
+pub(crate) async fn start(
+    config: &NodeConfig,
+    shards: u16,
+    tracing: Option<Tracing>,
+) -> Result<RunningGroups<Handle>, NodeError> {
+    let spec = |id| {
+        let machine = Machine::cloning(Group::new(id, Settings::new(shards)));
+        let options = Options { forwards: true, tracing: tracing.clone(), ..Options::new(machine) };
+        let is_local = matches!(id, GroupId::Local(_));
+        Ok(GroupSpec {
+            id: number(id),
+            disk: disk(config, id, shards),
+            raft: raft(config, id, shards)?,
+            is_local,
+            options,
+        })
+    };
+    let node = config.node.id;
+    let specs = groups_of(node, shards).map(spec).collect::<Result<_, NodeError>>()?;
+    let opened = groups::open(&config.replica(), specs).await?;
+    let ((listener, api), incarnation) = (listen(config)?, opened.incarnation);
+    let groups = opened.recover(&config.replica(), Peers::start(&config.replica(), incarnation).await?)?;
+    let cluster = format!("{:016x}", config.cluster.id);
+    tracing::info!(%node, cluster, shards, incarnation = incarnation.0, %api, "started");
+
+    let (peers, (coordinator, handle)) = (groups.peers().clone(), Coordinator::new(&groups, shards));
+    Ok(RunningGroups { handle, node: groups.run(Box::new(coordinator)), listener, peers })
+}
+
+/// The groups of a node. The global group comes first.
+fn groups_of(node: NodeId, shards: u16) -> impl Iterator<Item = GroupId> {
+    [GroupId::Global].into_iter().chain((1..=shards).map(GroupId::Shard)).chain([GroupId::Local(node)])
+}
+
+/// A group's ID on the wire. Local groups never send messages, so they all share one ID.
+fn number(id: GroupId) -> runtime::GroupId {
+    runtime::GroupId(match id {
+        GroupId::Global => 0,
+        GroupId::Shard(number) => number.into(),
+        GroupId::Local(_) => u32::MAX,
+    })
+}
+
+/// A group's initial voters. Later changes are in its log.
+fn voters(config: &NodeConfig, id: GroupId) -> Vec<NodeId> {
+    if let GroupId::Local(node) = id { vec![node] } else { config.cluster.with_role(Role::Voter) }
+}
+
+/// Divides the snapshot thresholds among the shards, so that all logs together use as much memory as a single log.
+fn raft(config: &NodeConfig, id: GroupId, shards: u16) -> Result<raft::Config, NodeError> {
+    let (mut raft, voters) = (settings::raft(&config.replica())?, voters(config, id));
+    raft.snapshots.threshold = raft.snapshots.threshold.div_ceil(shards.into());
+    raft.snapshots.threshold_bytes = raft.snapshots.threshold_bytes.div_ceil(shards.into());
+    raft.snapshots.retained_entries = raft.snapshots.retained_entries.min(raft.snapshots.threshold / 4);
+    raft.snapshots.catch_up_bytes = raft.snapshots.catch_up_bytes.div_ceil(shards.into());
+    // All groups share one link to a peer. Together they may fill two windows, or one chunk each.
+    let window = raft.snapshots.chunks_in_flight;
+    raft.snapshots.chunks_in_flight = (2 * window).div_ceil(shards.into()).min(window);
+    Ok(raft::Config { leader_zones: preferred_leaders(id, &voters), voters, ..raft })
+}
+
+/// The store's identity includes the shard count. With another count, a replica's initial slots
+/// would not match its peers'.
+fn disk(config: &NodeConfig, id: GroupId, shards: u16) -> DiskSettings {
+    let mut settings = groups::disk_settings(&config.replica(), &id.to_string());
+    settings.identity.protocol = format!("{id} with {shards} shards");
+    settings.segment_bytes = config.node.segment_bytes.unwrap_or(SEGMENT_BYTES);
+    settings
+}

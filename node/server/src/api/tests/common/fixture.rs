@@ -1,0 +1,119 @@
+//! Test fixture that runs any kind of cluster in-process.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use tempfile::TempDir;
+
+use super::{TIMEOUT, TestDaemon, TestResponse, bearer, free_base, send, until};
+use quorumscope_node::os::entropy::EntropyError;
+use quorumscope_node::setup::backup;
+use quorumscope_node::setup::config::{Capacity, ClientConfig, NodeConfig, ProtocolKind};
+use quorumscope_node::setup::keys::{self, ClusterPlan};
+use quorumscope_node::setup::token::{Capability, Operation};
+use quorumscope_server::api::client::Client;
+
+pub struct Nodes {
+    /// Dropping a daemon kills it.
+    pub running: Vec<Option<TestDaemon>>,
+    pub configs: Vec<NodeConfig>,
+    pub admin: String,
+    dir: TempDir,
+}
+
+pub fn ordinary(nodes: u16, protocol: ProtocolKind) -> ClusterPlan {
+    ClusterPlan { nodes, protocol, ..ClusterPlan::default() }
+}
+
+pub fn sharded(nodes: u16) -> ClusterPlan {
+    ClusterPlan { nodes, shards: Some(1), ..ClusterPlan::default() }
+}
+
+pub fn federated(nodes: u16) -> ClusterPlan {
+    ClusterPlan { nodes, agents: Some(Capacity { cpu_milli: 1_000, memory_mib: 256 }), ..ClusterPlan::default() }
+}
+
+impl Nodes {
+    /// Starts all nodes, and waits until they are ready.
+    pub async fn start(plan: ClusterPlan, adjust: impl Fn(&mut NodeConfig)) -> Self {
+        Self::start_from(None, plan, adjust).await
+    }
+
+    /// Like [`Self::start`], and restores the nodes from `saved` if it is given.
+    pub async fn start_from(saved: Option<&[u8]>, plan: ClusterPlan, adjust: impl Fn(&mut NodeConfig)) -> Self {
+        let plan = ClusterPlan { backup: saved.map(|saved| backup::name(saved).unwrap()), ..plan };
+        let mut nodes = Self::configure(plan, keys::SecretKey::generate, adjust);
+        for config in &nodes.configs {
+            saved.map_or_else(|| TestDaemon::init(config), |saved| TestDaemon::restore(config, saved)).unwrap();
+        }
+        for node in 0..nodes.configs.len() {
+            nodes.resume(node).await;
+        }
+        for node in 0..nodes.configs.len() {
+            nodes.ready(node).await;
+        }
+        nodes
+    }
+
+    /// Generates the nodes' files, and neither formats nor starts them.
+    pub fn configure(
+        plan: ClusterPlan,
+        next_key: impl FnMut() -> Result<keys::SecretKey, EntropyError>,
+        adjust: impl Fn(&mut NodeConfig),
+    ) -> Self {
+        let dir = TempDir::new().unwrap();
+        let files: Vec<PathBuf> =
+            keys::generate_with(dir.path(), &ClusterPlan { port: free_base(), ..plan }, next_key).unwrap();
+        let admin = std::fs::read_to_string(dir.path().join("admin.token")).unwrap().trim().to_owned();
+        let mut nodes = Self { running: Vec::new(), configs: Vec::new(), admin, dir };
+        for file in files {
+            let mut config = NodeConfig::load_with(file, []).unwrap();
+            (config.node.segment_bytes, config.node.allow_faults) = (Some(1 << 20), true);
+            config.consensus.request_timeout = Some(TIMEOUT);
+            config.consensus.election_timeout = Some(Duration::from_millis(if plan.nodes == 1 { 150 } else { 400 }));
+            adjust(&mut config);
+            nodes.configs.push(config);
+            nodes.running.push(None);
+        }
+        nodes
+    }
+
+    /// Starts a node, retrying because a killed node takes a moment to release its data directory and ports.
+    pub async fn resume(&mut self, node: usize) {
+        let config = &self.configs[node];
+        let start = async || TestDaemon::start(config.clone()).await.ok();
+        self.running[node] = Some(until(start).await);
+    }
+
+    pub fn url(&self, node: usize) -> &str {
+        &self.configs[node].cluster.members[node].api
+    }
+
+    /// Sends `line`, such as `GET /kv/x`, with the admin token.
+    pub async fn request(&self, node: usize, line: &str, body: &str) -> TestResponse {
+        send(self.url(node), line, &[bearer(&self.admin)], body.to_owned()).await
+    }
+
+    pub fn client(&self) -> Client {
+        Client::new(&self.client_config(), TIMEOUT).unwrap()
+    }
+
+    pub fn client_config(&self) -> ClientConfig {
+        ClientConfig::load(self.dir.path().join("client.toml")).unwrap()
+    }
+
+    pub fn authority(&self) -> keys::SecretKey {
+        keys::SecretKey::read(&self.dir.path().join("ca.key")).unwrap()
+    }
+
+    pub fn token(&self, subject: &str, operations: &[Operation], prefixes: &[&str]) -> String {
+        let (operations, prefixes) = (operations.into(), prefixes.iter().map(ToString::to_string).collect());
+        let (subject, cluster) = (subject.into(), self.configs[0].cluster.id);
+        let key = keys::SecretKey::read(&self.dir.path().join("token.key")).unwrap();
+        Capability { subject, operations, prefixes, expires_s: u64::MAX, cluster }.sign(&key)
+    }
+
+    pub async fn ready(&self, node: usize) {
+        until(async || (self.request(node, "GET /ready", "").await.status == 200).then_some(())).await;
+    }
+}
