@@ -35,3 +35,27 @@ async fn invalid_option_combinations_are_rejected() {
     }
     assert!(nodes.request(0, "GET /kv/x", "").await.text.contains("use `quorumscope agent call`"));
 }
+
+/// A name is one path segment. It may be empty, and is not percent-decoded.
+#[tokio::test]
+async fn names_in_paths_are_literal() {
+    let nodes = Nodes::start(federated(1), |_| {}).await;
+    nodes.gets("POST /federation/agents", r#"{"name":"call","program":"counter"}"#, (200, "")).await;
+    let cases = [
+        ("GET /federation/agents/call", (200, "")),
+        ("POST /federation/agents/call", (405, "no-method")),
+        ("GET /federation/agents/%63all", (404, "no-agent")),
+        ("GET /federation/agents/%ff", (404, "no-agent")),
+        ("GET /federation/agents/", (404, "no-agent")),
+        ("GET /federation/agents//why", (404, "no-agent")),
+        ("GET /federation/agents/call/", (404, "no-path")),
+        ("GET /federation/agents/a/b/why", (404, "no-path")),
+        ("GET /federation/mailboxes/", (400, "malformed")),
+        ("GET /federation/mailboxes/%61", (400, "malformed")),
+        ("GET /kv/", (404, "unsupported")),
+        ("GET /kv/a/%ff", (404, "unsupported")),
+    ];
+    for (line, expected) in cases {
+        assert_eq!(nodes.request(0, line, "").await.problem(), expected, "{line}");
+    }
+}

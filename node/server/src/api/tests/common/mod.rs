@@ -12,6 +12,7 @@ pub mod reader;
 mod readiness;
 mod restore_time;
 pub mod retries;
+mod routing;
 mod sessions;
 pub mod stored_formats;
 pub mod validation;
