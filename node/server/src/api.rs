@@ -1,11 +1,12 @@
 //! A node's REST API.
 //!
-//! docs/reference/rest.md explains the API, and `openapi` generates its specification.
+//! docs/reference/rest.md explains the API. Start with `routes`, the operations of a key-value node.
 //!
-//! Start with `pipeline`, the request pipeline
-//! shared by all kinds of node. `route` lists the operations of a key-value node. `keys` implements the key operations
-//! for any backend.
-//! `connections`, `body` and `streams` limit the resources that clients can consume.
+//! - `service` is the interface of each kind of node. Its operations are `endpoint`s, from which `router` builds an
+//!   axum router and `openapi` generates the specification.
+//! - `extract` has the extractors that handlers share, and `problem` the error responses.
+//! - `keys` implements the key operations for any backend.
+//! - `connections`, `body` and `streams` limit the resources that clients can consume.
 
 #[doc(hidden)]
 pub mod admin;
@@ -15,10 +16,11 @@ pub mod auth;
 pub mod body;
 pub mod client;
 mod commits;
-#[doc(hidden)]
-pub mod connections;
+mod connections;
 #[doc(hidden)]
 pub mod endpoint;
+#[doc(hidden)]
+pub mod extract;
 #[doc(hidden)]
 pub mod fallback;
 mod health;
@@ -33,11 +35,12 @@ pub mod one_off;
 pub mod openapi;
 mod otlp;
 #[doc(hidden)]
-pub mod pipeline;
-#[doc(hidden)]
 pub mod problem;
 mod receipts;
-mod route;
+mod router;
+mod routes;
+#[doc(hidden)]
+pub mod service;
 #[doc(hidden)]
 pub mod spec;
 #[doc(hidden)]
@@ -57,13 +60,13 @@ use tokio::sync::mpsc;
 
 use crate::kv::Handle;
 use crate::signed::Authenticator;
-use pipeline::ApiState;
 use problem::Problem;
 use quorumscope_core::driver::ProposeError;
 use quorumscope_node::net::peers::Peers;
 use quorumscope_node::runtime::observed::{Observation, ReplicaReading, TraceSpan};
 use quorumscope_node::setup::config::NodeConfig;
 use quorumscope_node::storage::disk::Disk;
+use service::ApiState;
 
 pub use auth::{proposal_message, session_message};
 pub(crate) use keys::MAX_TTL_MS;
@@ -102,7 +105,7 @@ pub struct Limits {
     connections: usize,
     /// Timeout for each of: the TLS handshake plus the first request head, a later request head, a request body, and a
     /// blocked write.
-    pub stall: Duration,
+    stall: Duration,
     /// Maximum idle time between two requests on a connection.
     idle: Duration,
     /// Memory budget for large request and response bodies, shared by all clients that have a token.
@@ -155,7 +158,7 @@ impl Deref for KvService {
 /// Serves the API and exports `spans` and metrics. Dropping the future closes all connections. The future completes
 /// only if the TLS certificate is unusable.
 pub async fn serve(listener: TcpListener, context: Context, spans: Option<mpsc::Receiver<TraceSpan>>) -> io::Error {
-    pipeline::serve(context.service(Limits::default()), listener, spans).await
+    service::serve(context.service(Limits::default()), listener, spans).await
 }
 
 impl KvService {

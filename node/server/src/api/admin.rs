@@ -3,9 +3,10 @@
 //!
 //! Each handler returns once its operation has completed, so a script can safely run its next step.
 
+use std::sync::Arc;
 use std::time::Duration;
 
-use hyper::body::Incoming;
+use axum::extract::State;
 use quorumscope_core::driver::ProposeError;
 use quorumscope_core::membership::{Membership, MembershipChange};
 use quorumscope_core::protocol::Role;
@@ -13,15 +14,15 @@ use quorumscope_core::types::NodeId;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use utoipa::ToSchema;
 
-use super::body::{self, Response};
+use super::KvService;
+use super::body::{self, LimitedBody, Response};
+use super::extract::Admin;
 use super::problem::Problem;
-use super::route::Admin;
+use super::service::Service;
 use super::status::MemberLists;
-use super::{KvService, auth, pipeline};
 use quorumscope_node::net::peers::Peers;
 use quorumscope_node::runtime::admin::{AdminError, Administrator};
 use quorumscope_node::setup::config::NodeConfig;
-use quorumscope_node::setup::token::{Capability, Operation};
 use quorumscope_node::storage::disk::{Disk, DiskFaults};
 
 /// Backups have their own timeout, because copying a large state can exceed the request timeout.
@@ -29,9 +30,6 @@ const BACKUP_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// Maximum delay that fault injection may add to a disk sync.
 const MAX_DISK_DELAY_MS: u64 = 60_000;
-
-/// Example body for `PUT /faults`, shown in error messages.
-pub(super) const FAULTS: &str = r#"{"cut":["n2"],"disk_delay_ms":0}"#;
 
 /// A node ID, such as `n1`.
 #[derive(ToSchema)]
@@ -129,19 +127,52 @@ fn ids(named: &[NodeName]) -> Vec<NodeId> {
     named.iter().map(|named| named.0).collect()
 }
 
-impl KvService {
-    pub(super) async fn administer(&self, by: &Capability, route: Admin, body: Incoming) -> Result<Response, Problem> {
-        auth::permit(by, Operation::Admin, "")?;
-        let response = match route {
-            Admin::Members => self.change(self.read_json(body, r#"{"add":["n4"],"remove":["n1"]}"#).await?).await,
-            Admin::Transfer => self.transfer(self.read_json(body, r#"{"to":"n2"}"#).await?).await,
-            Admin::Snapshot => self.snapshot().await,
-            Admin::Backup => self.backup().await,
-            Admin::Format => self.format(self.read_json(body, r#"{"level":17}"#).await?).await,
-        };
-        pipeline::audit(by, route, response)
-    }
+pub(super) async fn change_members(
+    State(api): State<Arc<KvService>>,
+    admin: Admin,
+    body: LimitedBody,
+) -> Result<Response, Problem> {
+    let request = body.json(r#"{"add":["n4"],"remove":["n1"]}"#).await?;
+    admin.audit("Members", api.change(request).await)
+}
 
+pub(super) async fn transfer(
+    State(api): State<Arc<KvService>>,
+    admin: Admin,
+    body: LimitedBody,
+) -> Result<Response, Problem> {
+    let request = body.json(r#"{"to":"n2"}"#).await?;
+    admin.audit("Transfer", api.transfer(request).await)
+}
+
+pub(super) async fn snapshot(State(api): State<Arc<KvService>>, admin: Admin) -> Result<Response, Problem> {
+    admin.audit("Snapshot", api.snapshot().await)
+}
+
+pub(super) async fn backup(State(api): State<Arc<KvService>>, admin: Admin) -> Result<Response, Problem> {
+    admin.audit("Backup", api.backup().await)
+}
+
+pub(super) async fn raise_format(
+    State(api): State<Arc<KvService>>,
+    admin: Admin,
+    body: LimitedBody,
+) -> Result<Response, Problem> {
+    let request = body.json(r#"{"level":17}"#).await?;
+    admin.audit("Format", api.format(request).await)
+}
+
+pub(super) async fn set_faults<S: Service>(
+    State(api): State<Arc<S>>,
+    admin: Admin,
+    body: LimitedBody,
+) -> Result<Response, Problem> {
+    let request = body.json(r#"{"cut":["n2"],"disk_delay_ms":0}"#).await?;
+    let disks = api.disks().await?;
+    admin.audit("Faults", inject(&api.config, &api.peers, &disks, &request))
+}
+
+impl KvService {
     async fn change(&self, requested: MembersRequest) -> Result<Response, Problem> {
         let change = MembershipChange {
             add: ids(&requested.add),
@@ -224,12 +255,7 @@ impl From<AdminError> for Problem {
     }
 }
 
-pub(super) fn inject(
-    config: &NodeConfig,
-    peers: &Peers,
-    disks: &[Disk],
-    requested: &FaultsRequest,
-) -> Result<Response, Problem> {
+fn inject(config: &NodeConfig, peers: &Peers, disks: &[Disk], requested: &FaultsRequest) -> Result<Response, Problem> {
     if !config.node.allow_faults {
         return Err(Problem::forbidden(
             "fault injection is disabled on this node; set node.allow_faults on a test cluster",

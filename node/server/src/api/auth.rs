@@ -12,9 +12,9 @@ use hyper::header::{AUTHORIZATION, HeaderMap};
 use hyper::http::request::Parts;
 use quorumscope_core::crypto::Signature;
 
-use super::kv;
-use super::pipeline::ApiState;
 use super::problem::Problem;
+use super::service::ApiState;
+use super::{connections, kv};
 use quorumscope_node::net::peers::Peers;
 use quorumscope_node::os::lock;
 use quorumscope_node::runtime::handle::SessionRequest;
@@ -41,13 +41,16 @@ pub(super) struct RequestSignature<'a> {
 }
 
 impl ApiState {
-    pub fn authenticate(&self, headers: &HeaderMap) -> Result<Arc<Capability>, Problem> {
-        self.tokens.authenticate(&self.config, &self.peers, headers)
+    /// Verifies the request's bearer token, and marks its connection as authenticated.
+    pub fn authenticate(&self, head: &Parts) -> Result<Arc<Capability>, Problem> {
+        let capability = self.tokens.authenticate(&self.config, &self.peers, &head.headers)?;
+        connections::trust(head);
+        Ok(capability)
     }
 }
 
 impl TokenCache {
-    pub(super) fn authenticate(
+    fn authenticate(
         &self,
         config: &NodeConfig,
         peers: &Peers,

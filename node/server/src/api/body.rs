@@ -3,36 +3,35 @@
 //! Small bodies count as per-connection overhead. Only large bodies are charged to a shared budget, so large uploads
 //! cannot delay small requests. A request is charged for the bytes received so far, not for its declared length.
 
-use std::borrow::BorrowMut;
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::time::Duration;
 
+use axum::body::{Body, HttpBody as _};
+use axum::extract::{FromRequest, Request};
 use bytes::Bytes;
-use http_body_util::combinators::UnsyncBoxBody;
-use http_body_util::{BodyExt as _, Either, Full};
+use http_body_util::BodyExt as _;
 use hyper::StatusCode;
-use hyper::body::{Body as _, Incoming};
 use hyper::header::{CONTENT_TYPE, HeaderValue};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::json;
 
 use super::endpoint::quotable;
-use super::pipeline::ApiState;
 use super::problem::Problem;
+use super::service::{ApiState, Service};
 
-/// An HTTP response whose body is either fully buffered or an event stream.
-pub type Response = hyper::Response<Either<Full<Bytes>, UnsyncBoxBody<Bytes, Infallible>>>;
+pub use axum::response::Response;
 
 /// Bodies up to this size bypass the budget.
-pub(super) const SMALL_BYTES: usize = 8 << 10;
+const SMALL_BYTES: usize = 8 << 10;
 
 pub const JSON: &str = "application/json";
 pub const BYTES: &str = "application/octet-stream";
 
 /// Memory budget shared by large bodies.
+#[derive(Clone)]
 pub struct Budget {
     used: Arc<AtomicUsize>,
     limit: usize,
@@ -41,6 +40,15 @@ pub struct Budget {
 /// Bytes reserved from a `Budget`. They are released on drop.
 #[derive(Default)]
 pub struct Charge(Option<(Arc<AtomicUsize>, usize)>);
+
+/// Extracts a request body without reading it, so that a handler can authorize the request first.
+///
+/// Reading enforces a size limit, a timeout and a memory budget.
+pub struct LimitedBody {
+    body: Body,
+    budget: Budget,
+    timeout: Duration,
+}
 
 /// Bytes that keep `T` alive until the connection has written them.
 struct Guarded<B, T> {
@@ -89,49 +97,60 @@ pub fn guarded(bytes: impl AsRef<[u8]> + Send + 'static, guard: impl Send + 'sta
     Bytes::from_owner(Guarded { bytes, _guard: guard })
 }
 
-impl Budget {
-    /// Reads a body of at most `limit` bytes within `time`. The caller must hold the `Charge` while it holds the bytes.
-    pub async fn read(
-        &self,
-        mut body: impl BorrowMut<Incoming>,
-        limit: usize,
-        time: Duration,
-    ) -> Result<(Vec<u8>, Charge), Problem> {
-        let body = body.borrow_mut();
-        if body.size_hint().lower() > limit as u64 {
-            return Err(Problem::too_large("this body", limit));
-        }
-        let reading = async {
-            let (mut bytes, mut charge) = (Vec::new(), Charge::default());
-            while !body.is_end_stream()
-                && let Some(frame) = body.frame().await
-            {
-                let frame =
-                    frame.map_err(|_| Problem::malformed("the body is incomplete or its chunks are invalid"))?;
-                let Some(data) = frame.data_ref() else { continue };
-                if bytes.len() + data.len() > limit {
-                    return Err(Problem::too_large("this body", limit));
-                }
-                bytes.extend_from_slice(data);
-                drop(charge);
-                charge = self.reserve(bytes.capacity())?;
-            }
-            Ok((bytes, charge))
-        };
-        let late = |_| Problem::new(StatusCode::REQUEST_TIMEOUT, "slow-body", "timed out reading the request body");
-        tokio::time::timeout(time, reading).await.map_err(late)?
+impl ApiState {
+    /// Limits the body of an authenticated request.
+    pub(super) fn limit(&self, body: Body) -> LimitedBody {
+        LimitedBody { body, budget: self.bodies.clone(), timeout: self.limits.stall }
+    }
+
+    /// Limits a body that must be read before the client is authenticated.
+    pub(super) fn limit_unverified(&self, body: Body) -> LimitedBody {
+        LimitedBody { body, budget: self.unverified.clone(), timeout: self.limits.stall }
     }
 }
 
-impl ApiState {
-    /// Reads a body of at most `limit` bytes. The caller must hold the `Charge` while it holds the bytes.
-    pub async fn read(&self, body: Incoming, limit: usize, budget: &Budget) -> Result<(Vec<u8>, Charge), Problem> {
-        budget.read(body, limit, self.limits.stall).await
+impl<S: Service> FromRequest<Arc<S>> for LimitedBody {
+    type Rejection = Infallible;
+
+    async fn from_request(request: Request, api: &Arc<S>) -> Result<Self, Infallible> {
+        Ok(api.limit(request.into_body()))
+    }
+}
+
+impl LimitedBody {
+    /// Reads at most `limit` bytes. The caller must hold the `Charge` while it holds the bytes.
+    pub async fn read(self, limit: usize) -> Result<(Vec<u8>, Charge), Problem> {
+        if self.body.size_hint().lower() > limit as u64 {
+            return Err(Problem::too_large("this body", limit));
+        }
+        match tokio::time::timeout(self.timeout, self.read_frames(limit)).await {
+            Ok(result) => result,
+            Err(_) => Err(Problem::new(StatusCode::REQUEST_TIMEOUT, "slow-body", "timed out reading the request body")),
+        }
     }
 
     /// Reads a small JSON body. `shape` is an example of a valid body, for error messages.
-    pub async fn read_json<T: DeserializeOwned>(&self, body: Incoming, shape: &str) -> Result<T, Problem> {
-        parse(&self.read(body, SMALL_BYTES, &self.bodies).await?.0, shape)
+    pub async fn json<T: DeserializeOwned>(self, shape: &str) -> Result<T, Problem> {
+        let (bytes, _charge) = self.read(SMALL_BYTES).await?;
+        parse(&bytes, shape)
+    }
+
+    async fn read_frames(mut self, limit: usize) -> Result<(Vec<u8>, Charge), Problem> {
+        let mut bytes = Vec::new();
+        let mut charge = Charge::default();
+        while !self.body.is_end_stream()
+            && let Some(frame) = self.body.frame().await
+        {
+            let frame = frame.map_err(|_| Problem::malformed("the body is incomplete or its chunks are invalid"))?;
+            let Some(data) = frame.data_ref() else { continue };
+            if bytes.len() + data.len() > limit {
+                return Err(Problem::too_large("this body", limit));
+            }
+            bytes.extend_from_slice(data);
+            drop(charge);
+            charge = self.budget.reserve(bytes.capacity())?;
+        }
+        Ok((bytes, charge))
     }
 }
 
@@ -157,7 +176,7 @@ pub fn parse<T: DeserializeOwned>(bytes: &[u8], shape: &str) -> Result<T, Proble
 }
 
 pub fn full(content_type: &'static str, bytes: Bytes) -> Response {
-    let mut response = Response::new(Either::Left(Full::new(bytes)));
+    let mut response = Response::new(Body::from(bytes));
     response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(content_type));
     response
 }

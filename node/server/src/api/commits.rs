@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use axum::extract::State;
 use bytes::Bytes;
 use futures_util::{StreamExt as _, stream};
 use hyper::StatusCode;
@@ -15,10 +16,11 @@ use quorumscope_core::types::{LogIndex, Term};
 use serde::Serialize;
 
 use super::body::Response;
+use super::endpoint::{header, parameter};
+use super::extract::Token;
 use super::keys::fields::Fields;
 use super::keys::{Backend as _, is_reserved, stalled};
 use super::problem::Problem;
-use super::route::{header, parameter};
 use super::{KvService, streams};
 use crate::kv::{Commit, Commits};
 use quorumscope_node::setup::token::{Capability, Operation};
@@ -31,35 +33,36 @@ struct Event<'a> {
     effect: BTreeMap<&'static str, Fields<'a>>,
 }
 
-impl KvService {
-    pub(super) async fn commits(self: &Arc<Self>, by: Arc<Capability>, head: &Parts) -> Result<Response, Problem> {
-        if !by.operations.iter().any(|action| matches!(action, Operation::Get | Operation::Admin)) {
-            return Err(Problem::forbidden("this token has neither the get nor the admin permission"));
-        }
-        let invalid = |_| Problem::malformed("after must be a log index");
-        let requested = parameter(head, "after")?.map(|text| text.parse().map_err(invalid)).transpose()?;
-        let requested = header(head, "last-event-id")?.or(requested).map(LogIndex);
-        let (permit, node) = (self.streams.acquire(&by)?, self.context.node.clone());
-        // Fails if the cluster's disk format keeps no change history.
-        let (_, mut hold) = self.begin((), None).await?;
-        let applied = self.observe().await?.status.applied;
-        let after = requested.unwrap_or(applied);
-        let first = if after < applied {
-            let commits =
-                self.with_timeout(node.commits_after(after, &mut hold)).await?.ok_or_else(Problem::stopped)?;
-            commits.map_err(|gone| Problem::new(StatusCode::GONE, "compacted", gone.to_string()))?
-        } else {
-            Commits { effects: Vec::new(), through: after }
-        };
-        let rest = stream::unfold((node, first.through, hold), |(node, after, mut hold)| async move {
-            let commits = node.commits_after(after, &mut hold).await?.ok()?;
-            let through = commits.through;
-            Some((commits, (node, through, hold)))
-        });
-        let rest = rest.take_until(stalled(self.clone(), ()));
-        let events = stream::iter([first]).chain(rest).flat_map(move |run| stream::iter(events(run, &by)));
-        Ok(permit.respond(self.peers.clone(), after, events))
+pub(super) async fn commits(
+    State(api): State<Arc<KvService>>,
+    Token(by): Token,
+    head: Parts,
+) -> Result<Response, Problem> {
+    if !by.operations.iter().any(|action| matches!(action, Operation::Get | Operation::Admin)) {
+        return Err(Problem::forbidden("this token has neither the get nor the admin permission"));
     }
+    let invalid = |_| Problem::malformed("after must be a log index");
+    let requested = parameter(&head, "after")?.map(|text| text.parse().map_err(invalid)).transpose()?;
+    let requested = header(&head, "last-event-id")?.or(requested).map(LogIndex);
+    let (permit, node) = (api.streams.acquire(&by)?, api.context.node.clone());
+    // Fails if the cluster's disk format keeps no change history.
+    let (_, mut hold) = api.begin((), None).await?;
+    let applied = api.observe().await?.status.applied;
+    let after = requested.unwrap_or(applied);
+    let first = if after < applied {
+        let commits = api.with_timeout(node.commits_after(after, &mut hold)).await?.ok_or_else(Problem::stopped)?;
+        commits.map_err(|gone| Problem::new(StatusCode::GONE, "compacted", gone.to_string()))?
+    } else {
+        Commits { effects: Vec::new(), through: after }
+    };
+    let rest = stream::unfold((node, first.through, hold), |(node, after, mut hold)| async move {
+        let commits = node.commits_after(after, &mut hold).await?.ok()?;
+        let through = commits.through;
+        Some((commits, (node, through, hold)))
+    });
+    let rest = rest.take_until(stalled(api.clone(), ()));
+    let events = stream::iter([first]).chain(rest).flat_map(move |run| stream::iter(events(run, &by)));
+    Ok(permit.respond(api.peers.clone(), after, events))
 }
 
 /// Converts commits to events. Only the last event of a log entry carries that entry's index as its ID, so a client

@@ -14,6 +14,9 @@ use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU32, Ordering::Relaxed};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
+use hyper::Request;
+use hyper::body::Incoming;
+use hyper::http::request::Parts;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
@@ -24,7 +27,7 @@ use tokio::time::MissedTickBehavior;
 use tokio_rustls::TlsAcceptor;
 
 use super::Limits;
-use super::pipeline::{self, Routes};
+use super::router::ApiRouter;
 
 /// Maximum size of a request head, and of a single read.
 const BUFFER_BYTES: usize = 32 << 10;
@@ -53,7 +56,7 @@ const IDLE: u8 = 2;
 
 /// Per-connection state shared with the timeout sweep.
 #[derive(Debug, Default)]
-pub struct Activity {
+struct Activity {
     phase: AtomicU8,
     /// Sweeps since the phase began.
     age: AtomicU32,
@@ -63,11 +66,6 @@ pub struct Activity {
 }
 
 impl Activity {
-    /// Marks the connection as authenticated by a valid token or signature.
-    pub fn trust(&self) {
-        self.trusted.store(true, Relaxed);
-    }
-
     fn enter(&self, phase: u8) {
         self.phase.store(phase, Relaxed);
         self.age.store(0, Relaxed);
@@ -79,6 +77,13 @@ impl Activity {
         let stalled = self.blocked.load(Relaxed) > 0 && self.blocked.fetch_add(1, Relaxed) > STALL_SWEEPS;
         let phase = self.phase.load(Relaxed);
         stalled || (phase == HEAD && age >= STALL_SWEEPS) || (phase == IDLE && age >= idle_sweeps)
+    }
+}
+
+/// Marks the request's connection as authenticated by a valid token or signature.
+pub(super) fn trust(head: &Parts) {
+    if let Some(activity) = head.extensions.get::<Arc<Activity>>() {
+        activity.trusted.store(true, Relaxed);
     }
 }
 
@@ -137,7 +142,7 @@ impl ConnectionTable {
 pub(super) async fn accept(
     listener: TcpListener,
     tls: Option<TlsAcceptor>,
-    api: Arc<impl Routes>,
+    router: Arc<ApiRouter>,
     limits: Limits,
 ) -> Infallible {
     let (mut tasks, mut table, mut serial) = (JoinSet::new(), ConnectionTable::default(), 0);
@@ -165,7 +170,7 @@ pub(super) async fn accept(
                     }
                     if table.0.len() < limits.connections {
                         let activity = Arc::new(Activity::default());
-                        let task = tasks.spawn(connect(stream, tls.clone(), api.clone(), activity.clone()));
+                        let task = tasks.spawn(connect(stream, tls.clone(), router.clone(), activity.clone()));
                         serial += 1;
                         table.0.insert(task.id(), OpenConnection { serial, activity, task });
                     }
@@ -181,21 +186,22 @@ pub(super) async fn accept(
     }
 }
 
-async fn connect(stream: TcpStream, tls: Option<TlsAcceptor>, api: Arc<impl Routes>, activity: Arc<Activity>) {
+async fn connect(stream: TcpStream, tls: Option<TlsAcceptor>, router: Arc<ApiRouter>, activity: Arc<Activity>) {
     // Wait for the first byte before allocating the boxed futures below, so silent connections use no buffers.
     if stream.set_nodelay(true).is_err() || !matches!(stream.peek(&mut [0]).await, Ok(1)) {
         return;
     }
-    let Some(tls) = tls else { return Box::pin(serve_http(stream, &api, &activity)).await };
+    let Some(tls) = tls else { return Box::pin(serve_http(stream, &router, &activity)).await };
     if let Ok(stream) = Box::pin(tls.accept(stream)).await {
-        Box::pin(serve_http(stream, &api, &activity)).await;
+        Box::pin(serve_http(stream, &router, &activity)).await;
     }
 }
 
-async fn serve_http(mut stream: impl AsyncRead + AsyncWrite + Unpin, api: &Arc<impl Routes>, activity: &Activity) {
-    let service = service_fn(|request| async {
+async fn serve_http(mut stream: impl AsyncRead + AsyncWrite + Unpin, router: &ApiRouter, activity: &Arc<Activity>) {
+    let service = service_fn(|mut request: Request<Incoming>| async move {
+        request.extensions_mut().insert(activity.clone());
         activity.enter(WORKING);
-        let response = pipeline::handle(api, activity, request).await;
+        let response = router.handle(request).await;
         activity.enter(IDLE);
         Ok::<_, Infallible>(response)
     });

@@ -1,16 +1,24 @@
-//! Matches requests to operations and rejects parameters and headers that an operation does not support.
+//! Declares an operation, and rejects the parameters and headers that it does not support.
 //!
-//! An [`Endpoint`] declares its query parameters, its headers and whether it takes a body. `pipeline` rejects anything
-//! undeclared before the handler runs. Ignoring it would be unsafe: a misspelt `ttl_ms` would store a key forever, and
-//! an ignored `If-Match` would break a lock.
+//! An [`Endpoint`] declares its query parameters, its headers and whether it takes a body. Anything undeclared is
+//! rejected before the handler runs. Ignoring it would be unsafe: a misspelt `ttl_ms` would store a key forever, and an
+//! ignored `If-Match` would break a lock.
 
 use std::str::FromStr;
+use std::sync::Arc;
 
+use axum::body::{Body, HttpBody as _};
+use axum::extract::Request;
+use axum::handler::Handler;
+use futures_util::future::BoxFuture;
 use hyper::Method;
 use hyper::header::{AUTHORIZATION, HeaderValue};
 use hyper::http::request::Parts;
 
+use super::body::Response;
+use super::openapi::Spec;
 use super::problem::Problem;
+use super::service::Service;
 
 /// Headers that change the meaning of a request, in addition to those starting with `if-`. A test checks that this list
 /// covers every header declared in a route table.
@@ -33,53 +41,95 @@ pub const SEMANTIC_HEADERS: [&str; 13] = [
 /// Maximum length of a name echoed in an error message. A longer name could be a misplaced token or value.
 const MAX_NAME_BYTES: usize = 32;
 
-/// One operation of a service.
-#[derive(Clone, Copy, Debug)]
-pub struct Endpoint<R> {
-    pub method: &'static str,
-    /// Path template with at most one `{parameter}`.
+/// One operation of the service `S`.
+pub struct Endpoint<S> {
+    pub method: Method,
+    /// OpenAPI path template with at most one `{parameter}`.
     pub path: &'static str,
-    pub(super) route: R,
     pub query: &'static [&'static str],
     /// Accepted header names, in lower case.
     pub headers: &'static [&'static str],
     pub has_body: bool,
+    /// Builds the operation's description for the OpenAPI document.
+    pub(super) spec: Box<dyn Describe>,
+    handler: BoxedHandler<S>,
 }
 
-/// Declares an operation that takes no query parameters, headers or body.
-pub const fn op<R: Copy>(method: &'static str, path: &'static str, route: R) -> Endpoint<R> {
-    Endpoint { method, path, route, query: &[], headers: &[], has_body: false }
-}
+/// An axum handler without its type, so that routing is compiled once per service and not once per handler.
+type BoxedHandler<S> = Box<dyn Fn(Request, Arc<S>) -> BoxFuture<'static, Response> + Send + Sync>;
 
-impl<R: Copy> Endpoint<R> {
-    pub const fn query(self, query: &'static [&'static str]) -> Self {
+/// A function that builds the description of an operation.
+pub trait Describe: Fn() -> Spec + Send + Sync + 'static {}
+
+impl<F: Fn() -> Spec + Send + Sync + 'static> Describe for F {}
+
+impl<S: Service> Endpoint<S> {
+    /// Declares an operation that takes no query parameters, headers or body.
+    fn new<T: 'static>(
+        method: Method,
+        path: &'static str,
+        handler: impl Handler<T, Arc<S>>,
+        spec: impl Describe,
+    ) -> Self {
+        let handler: BoxedHandler<S> = Box::new(move |request, api| Box::pin(handler.clone().call(request, api)));
+        Self { method, path, query: &[], headers: &[], has_body: false, spec: Box::new(spec), handler }
+    }
+
+    pub fn get<T: 'static>(path: &'static str, handler: impl Handler<T, Arc<S>>, spec: impl Describe) -> Self {
+        Self::new(Method::GET, path, handler, spec)
+    }
+
+    pub fn put<T: 'static>(path: &'static str, handler: impl Handler<T, Arc<S>>, spec: impl Describe) -> Self {
+        Self::new(Method::PUT, path, handler, spec)
+    }
+
+    pub fn post<T: 'static>(path: &'static str, handler: impl Handler<T, Arc<S>>, spec: impl Describe) -> Self {
+        Self::new(Method::POST, path, handler, spec)
+    }
+
+    pub fn patch<T: 'static>(path: &'static str, handler: impl Handler<T, Arc<S>>, spec: impl Describe) -> Self {
+        Self::new(Method::PATCH, path, handler, spec)
+    }
+
+    pub fn delete<T: 'static>(path: &'static str, handler: impl Handler<T, Arc<S>>, spec: impl Describe) -> Self {
+        Self::new(Method::DELETE, path, handler, spec)
+    }
+
+    pub fn query(self, query: &'static [&'static str]) -> Self {
         Self { query, ..self }
     }
 
-    pub const fn headers(self, headers: &'static [&'static str]) -> Self {
+    pub fn headers(self, headers: &'static [&'static str]) -> Self {
         Self { headers, ..self }
     }
 
-    pub const fn body(self) -> Self {
+    pub fn body(self) -> Self {
         Self { has_body: true, ..self }
     }
 
-    /// Returns the declaration without its route, so that operations of different services can be compared.
-    pub(super) fn declared(&self) -> Endpoint<()> {
-        let Self { method, path, query, headers, has_body, .. } = *self;
-        Endpoint { method, path, route: (), query, headers, has_body }
+    /// Validates the request against the declaration, and then runs the handler.
+    pub(super) async fn call(&self, api: Arc<S>, request: Request) -> Result<Response, Problem> {
+        let (head, mut body) = request.into_parts();
+        self.validate(&head)?;
+        if !self.has_body && !body.is_end_stream() {
+            self.require_empty(&api, body).await?;
+            body = Body::empty();
+        }
+        Ok((self.handler)(Request::from_parts(head, body), api).await)
     }
 
-    /// Matches `path` against the template and returns the path parameter, or `""` if the template has none. Only
-    /// `{key}` may contain `/`.
-    pub(super) fn match_path<'a>(&self, path: &'a str) -> Option<&'a str> {
-        let Some((before, rest)) = self.path.split_once('{') else { return (self.path == path).then_some("") };
-        let (name, after) = rest.split_once('}')?;
-        path.strip_prefix(before)?.strip_suffix(after).filter(|value| name == "key" || !value.contains('/'))
+    /// An operation that takes no body also accepts `{}`.
+    async fn require_empty(&self, api: &S, body: Body) -> Result<(), Problem> {
+        if let Ok((bytes, _)) = api.limit_unverified(body).read(b"{}\r\n".len()).await
+            && matches!(bytes.trim_ascii(), b"" | b"{}")
+        {
+            return Ok(());
+        }
+        Err(Problem::malformed(format!("{} {} does not accept a request body; omit it", self.method, self.path)))
     }
 
     /// Rejects undeclared or duplicate query parameters, and likewise headers for which `is_semantic` holds.
-    pub(super) fn validate(&self, head: &Parts) -> Result<(), Problem> {
+    fn validate(&self, head: &Parts) -> Result<(), Problem> {
         for (at, (name, _)) in pairs(head).enumerate() {
             if !self.query.contains(&name) {
                 return Err(self.unsupported("query parameter", name, self.query));
@@ -121,15 +171,6 @@ pub(super) fn quotable(name: &str) -> Option<&str> {
     Some(name).filter(|name| is_plain && (1..=MAX_NAME_BYTES).contains(&name.len()))
 }
 
-/// Looks up a request in a route table. Returns the operation and the path parameter.
-pub(super) fn find<'a, R: Copy>(
-    table: &'static [Endpoint<R>],
-    method: &Method,
-    path: &'a str,
-) -> Option<(&'static Endpoint<R>, &'a str)> {
-    table.iter().filter(|it| it.method == method.as_str()).find_map(|it| Some((it, it.match_path(path)?)))
-}
-
 fn pairs(head: &Parts) -> impl Iterator<Item = (&str, &str)> {
     let pairs = head.uri.query().into_iter().flat_map(|query| query.split('&')).filter(|pair| !pair.is_empty());
     pairs.map(|pair| pair.split_once('=').unwrap_or((pair, "")))
@@ -157,17 +198,6 @@ pub(super) fn header<T: FromStr>(head: &Parts, name: &'static str) -> Result<Opt
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn only_key_parameter_spans_path_segments() {
-        const TABLE: &[Endpoint<u8>] =
-            &[op("GET", "/a/{id}", 1), op("POST", "/a/{id}/call", 2), op("GET", "/a", 3), op("GET", "/kv/{key}", 4)];
-        let ask = |method, path| find(TABLE, &method, path).map(|(found, id)| (found.route, id));
-        let get = |path| ask(Method::GET, path);
-        assert_eq!(["/a/call", "/a", "/kv/x/y"].map(get), [Some((1, "call")), Some((3, "")), Some((4, "x/y"))]);
-        assert_eq!(["/a/x/call", "/a/x/y/call", "/ab"].map(get), [None; 3]);
-        assert_eq!(ask(Method::POST, "/a/x/call"), Some((2, "x")));
-    }
 
     #[test]
     fn query_parameter_requires_exact_name() {

@@ -1,12 +1,12 @@
-//! Error responses for requests that match none of this node's operations.
+//! Error responses for paths that only other kinds of cluster serve.
 //!
-//! If the path belongs to another kind of cluster, the error says so and suggests an equivalent. Suggestions are taken
-//! from this node's route table, so they always exist.
+//! The error names those kinds and suggests an equivalent path. Suggestions are taken from this node's route table, so
+//! they always exist.
+
+use std::collections::BTreeMap;
 
 use hyper::StatusCode;
 
-use super::endpoint::{Endpoint, op};
-use super::pipeline::{COMMON, Routes};
 use super::problem::Problem;
 
 /// The paths that each kind of cluster serves, besides the common ones. A test compares them with the route tables.
@@ -115,30 +115,33 @@ const EQUIVALENT_PATHS: [&[(&str, &str)]; 5] = [
     ],
 ];
 
-/// Returns all operations of the service `S`, including the common ones from `pipeline`.
-pub fn operations<S: Routes>() -> Vec<Endpoint<()>> {
-    S::OPERATIONS.iter().map(Endpoint::declared).chain(COMMON.iter().map(Endpoint::declared)).collect()
+/// Returns the error for each path template that is not among the `own_templates` of this `kind` of cluster.
+pub(super) fn unsupported_paths(kind: &str, own_templates: &[&str]) -> Vec<(&'static str, Problem)> {
+    let mut kinds_by_template: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+    for (other_kind, templates) in SERVED_PATHS {
+        for template in templates {
+            if !own_templates.contains(template) {
+                kinds_by_template.entry(template).or_default().push(other_kind);
+            }
+        }
+    }
+
+    let mut problems = Vec::new();
+    for (template, other_kinds) in kinds_by_template {
+        let other_kinds = other_kinds.join(" or ");
+        let advice = match equivalent_path(template, own_templates) {
+            None => "/openapi.json lists its paths".into(),
+            Some((path, "")) => format!("use {path}"),
+            Some((path, command)) => format!("use `quorumscope {command}` or {path}"),
+        };
+        let detail = format!("this node belongs to {kind}, but only {other_kinds} serves {template}; {advice}");
+        problems.push((template, Problem::new(StatusCode::NOT_FOUND, "unsupported", detail)));
+    }
+    problems
 }
 
-pub(super) fn no_route<S: Routes>(path: &str) -> Problem {
-    let own = operations::<S>();
-    let methods: Vec<_> = own.iter().filter(|it| it.match_path(path).is_some()).map(|it| it.method).collect();
-    let found = |(kind, templates): &(&'static str, &[&'static str])| {
-        Some((*kind, *templates.iter().find(|template| op("GET", template, ()).match_path(path).is_some())?))
-    };
-    let (owners, paths): (Vec<_>, Vec<_>) = SERVED_PATHS.iter().filter_map(found).unzip();
-    let Some(template) = paths.first().filter(|_| methods.is_empty()) else { return Problem::no_route(&methods) };
-    let alike = EQUIVALENT_PATHS.iter().find(|paths| paths.iter().any(|(path, _)| path == template));
-    let instead = alike.and_then(|paths| paths.iter().find(|(path, _)| own.iter().any(|it| it.path == *path)));
-    let advice = match instead {
-        None => "/openapi.json lists its paths".into(),
-        Some((path, "")) => format!("use {path}"),
-        Some((path, command)) => format!("use `quorumscope {command}` or {path}"),
-    };
-    let detail = format!(
-        "this node belongs to {}, but only {} serves {template}; {advice}",
-        S::CLUSTER_KIND,
-        owners.join(" or ")
-    );
-    Problem::new(StatusCode::NOT_FOUND, "unsupported", detail)
+/// Returns the first of `own_templates` that is equivalent to `template`, with its CLI command.
+fn equivalent_path(template: &str, own_templates: &[&str]) -> Option<(&'static str, &'static str)> {
+    let group = EQUIVALENT_PATHS.iter().find(|group| group.iter().any(|(path, _)| *path == template))?;
+    group.iter().copied().find(|(path, _)| own_templates.contains(path))
 }

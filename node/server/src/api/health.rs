@@ -1,7 +1,9 @@
 //! The `/health` and `/ready` endpoints.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
+use axum::extract::State;
 use hyper::StatusCode;
 use quorumscope_node::runtime::health::{self, Checks};
 use serde::Serialize;
@@ -11,6 +13,7 @@ use utoipa::{PartialSchema as _, ToSchema};
 use super::body::{self, Response};
 use super::openapi::uniform_object;
 use super::problem::Problem;
+use super::service::Service;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, ToSchema)]
 #[serde(rename_all = "lowercase")]
@@ -51,16 +54,16 @@ impl From<health::Check> for Check {
     }
 }
 
-/// Builds the response to `GET /ready`.
-pub(super) fn ready_response(checks: Checks) -> Result<Response, Problem> {
-    match checks.not_ready {
+pub(super) async fn ready<S: Service>(State(api): State<Arc<S>>) -> Result<Response, Problem> {
+    match api.checks().await?.not_ready {
         Some((_, reason)) => Err(Problem::unavailable("not-ready", reason)),
         None => Ok(body::json(&Readiness { ready: true })),
     }
 }
 
-/// Builds the response to `GET /health`. `checks` is `None` if the node's event loop is unresponsive.
-pub(super) fn health_response(checks: Option<Checks>) -> Response {
+pub(super) async fn health<S: Service>(State(api): State<Arc<S>>) -> Response {
+    // `None` if the node's event loop is unresponsive.
+    let checks = api.checks().await.ok();
     let (status, detail) = match checks {
         Some(_) => (Health::Healthy, "the node has no replica"),
         None => (Health::Critical, "the node is not responding"),

@@ -3,8 +3,9 @@
 //! The handlers shared with sharded nodes are in `keys`.
 
 use std::str::FromStr;
+use std::sync::Arc;
 
-use hyper::body::Incoming;
+use axum::extract::{Request, State};
 use hyper::http::request::Parts;
 use quorumscope_core::driver::ProposeError;
 use quorumscope_core::machine::kv::{Action, ChangeBatch, Condition, Cursor, HistoryHold, ListRequest, Page, Update};
@@ -15,17 +16,17 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use utoipa::openapi::ObjectBuilder;
 
-use super::KvService;
 use super::auth::RequestSignature;
 use super::body::{self, Response};
-use super::connections::Activity;
+use super::endpoint::header;
+use super::extract::{Segment, Token};
 use super::keys::{
     self, Backend, GetOutcome, MAX_VALUE_BYTES, ServedAt, UpdateOutcome, fields, permitted, spec, ttl_of,
 };
 use super::one_off::{self, TimeResponse};
 use super::openapi::pattern;
 use super::problem::Problem;
-use super::route::header;
+use super::{KvService, connections};
 use quorumscope_node::runtime::handle::{Session, SessionRequest};
 use quorumscope_node::runtime::observed::Observation;
 use quorumscope_node::setup::token::{Capability, Operation};
@@ -127,68 +128,6 @@ impl KvService {
         self.config.cluster.protocol.is_byzantine() && !now.members.is_voter(self.config.node.id)
     }
 
-    pub(super) fn time(&self) -> Response {
-        body::json(&TimeResponse { time_ms: self.peers.log_time().0 / 1_000 })
-    }
-
-    pub(super) async fn open_session(&self, activity: &Activity, head: &Parts) -> Result<Response, Problem> {
-        let signed_at = header(head, "signed-at")?;
-        let owner = match RequestSignature::of(head, &self.context.config)? {
-            Some(signed) => Owner::named(signed.verify_open_session(signed_at, &self.peers)?),
-            None => Owner::named(&self.authenticate(&head.headers)?.subject),
-        };
-        activity.trust();
-        // Without a majority's clocks, log time may be far behind this node's estimate, and no deadline would be valid.
-        if let Some(lifetime) = one_off::lifetime_of(head)?
-            && self.peers.clock_report().survey.is_some()
-        {
-            let now = self.peers.log_time();
-            let session = session_name(one_off::issue(self.config.cluster.id, owner, now + lifetime)?);
-            return Ok(body::json(&SessionResponse { session, time_ms: Some(now.0 / 1_000) }));
-        }
-        let session = self.with_timeout(self.context.node.open_session_for(owner)).await??;
-        Ok(body::json(&SessionResponse { session: session_name(session), time_ms: None }))
-    }
-
-    pub(super) async fn close_session(&self, by: &Capability, name: &str) -> Result<Response, Problem> {
-        let session = Some(parse_session(name)?.0).filter(Session::is_valid).ok_or(ProposeError::NoSession)?;
-        self.with_timeout(self.context.node.close_session(session.of(Owner::named(&by.subject)))).await??;
-        Ok(body::json(&SessionResponse { session: name.into(), time_ms: None }))
-    }
-
-    pub(super) async fn propose(&self, activity: &Activity, head: &Parts, body: Incoming) -> Result<Response, Problem> {
-        let (capability, session, (bytes, _charge)) =
-            if let Some(signed) = RequestSignature::of(head, &self.context.config)? {
-                let session = request_of(head)?;
-                let read = self.read(body, MAX_PROPOSAL_BYTES, &self.unverified).await?;
-                (signed.verify_proposal(session, &read.0)?.into(), session, read)
-            } else {
-                let capability = self.authenticate(&head.headers).inspect(|_| activity.trust())?;
-                (capability, request_of(head)?, self.read(body, MAX_PROPOSAL_BYTES, &self.bodies).await?)
-            };
-        activity.trust();
-        let shape = r#"{"set":{"key":"k","value":"v"}}, {"delete":{"key":"k"}} or {"get":{"key":"k"}}"#;
-        let command = body::parse(&bytes, shape)?;
-        drop(bytes);
-        let (operation, key, action) = match command {
-            Command::Set { value, .. } if value.len() > MAX_VALUE_BYTES => {
-                return Err(Problem::too_large("a value", MAX_VALUE_BYTES));
-            }
-            Command::Set { key, value, ttl_ms } => {
-                (Operation::Set, key, Action::Set { value: value.into(), ttl: ttl_ms.map(ttl_of).transpose()? })
-            }
-            Command::Delete { key } => (Operation::Delete, key, Action::Delete),
-            Command::Get { key } => {
-                // A session would cache the value on every node. Only signed gets need that, as replay protection.
-                let session = scope_to_owner(&capability, session)?;
-                let session = if head.headers.contains_key("signed-by") { session } else { None };
-                return self.order_get(permitted(&capability, Operation::Get, key)?, session).await;
-            }
-        };
-        let update = Update { key: permitted(&capability, operation, key)?, action, condition: Condition::default() };
-        keys::update(self, (), &capability, head, update).await
-    }
-
     async fn order_get(&self, key: String, session: Option<SessionRequest>) -> Result<Response, Problem> {
         let found = self.with_timeout(self.context.node.get_in_log(key, session)).await??;
         let (response, value) = (ServedAt::Log(found.index, found.term).fields(), found.item.map(|item| item.value));
@@ -200,6 +139,77 @@ impl KvService {
         let charge = self.bodies.reserve(bytes.capacity())?;
         Ok(fields::respond(bytes, charge))
     }
+}
+
+pub(super) async fn time(State(api): State<Arc<KvService>>) -> Response {
+    body::json(&TimeResponse { time_ms: api.peers.log_time().0 / 1_000 })
+}
+
+pub(super) async fn open_session(State(api): State<Arc<KvService>>, head: Parts) -> Result<Response, Problem> {
+    let signed_at = header(&head, "signed-at")?;
+    let owner = match RequestSignature::of(&head, &api.context.config)? {
+        Some(signed) => Owner::named(signed.verify_open_session(signed_at, &api.peers)?),
+        None => Owner::named(&api.authenticate(&head)?.subject),
+    };
+    connections::trust(&head);
+    // Without a majority's clocks, log time may be far behind this node's estimate, and no deadline would be valid.
+    if let Some(lifetime) = one_off::lifetime_of(&head)?
+        && api.peers.clock_report().survey.is_some()
+    {
+        let now = api.peers.log_time();
+        let session = session_name(one_off::issue(api.config.cluster.id, owner, now + lifetime)?);
+        return Ok(body::json(&SessionResponse { session, time_ms: Some(now.0 / 1_000) }));
+    }
+    let session = api.with_timeout(api.context.node.open_session_for(owner)).await??;
+    Ok(body::json(&SessionResponse { session: session_name(session), time_ms: None }))
+}
+
+pub(super) async fn close_session(
+    State(api): State<Arc<KvService>>,
+    Token(by): Token,
+    Segment(name): Segment<2>,
+) -> Result<Response, Problem> {
+    let session = Some(parse_session(&name)?.0).filter(Session::is_valid).ok_or(ProposeError::NoSession)?;
+    api.with_timeout(api.context.node.close_session(session.of(Owner::named(&by.subject)))).await??;
+    Ok(body::json(&SessionResponse { session: name, time_ms: None }))
+}
+
+pub(super) async fn propose(State(api): State<Arc<KvService>>, request: Request) -> Result<Response, Problem> {
+    let (head, body) = request.into_parts();
+    let capability;
+    let session;
+    let bytes;
+    let _charge;
+    if let Some(signed) = RequestSignature::of(&head, &api.config)? {
+        session = request_of(&head)?;
+        (bytes, _charge) = api.limit_unverified(body).read(MAX_PROPOSAL_BYTES).await?;
+        capability = Arc::new(signed.verify_proposal(session, &bytes)?);
+        connections::trust(&head);
+    } else {
+        capability = api.authenticate(&head)?;
+        session = request_of(&head)?;
+        (bytes, _charge) = api.limit(body).read(MAX_PROPOSAL_BYTES).await?;
+    }
+    let shape = r#"{"set":{"key":"k","value":"v"}}, {"delete":{"key":"k"}} or {"get":{"key":"k"}}"#;
+    let command = body::parse(&bytes, shape)?;
+    drop(bytes);
+    let (operation, key, action) = match command {
+        Command::Set { value, .. } if value.len() > MAX_VALUE_BYTES => {
+            return Err(Problem::too_large("a value", MAX_VALUE_BYTES));
+        }
+        Command::Set { key, value, ttl_ms } => {
+            (Operation::Set, key, Action::Set { value: value.into(), ttl: ttl_ms.map(ttl_of).transpose()? })
+        }
+        Command::Delete { key } => (Operation::Delete, key, Action::Delete),
+        Command::Get { key } => {
+            // A session would cache the value on every node. Only signed gets need that, as replay protection.
+            let session = scope_to_owner(&capability, session)?;
+            let session = if head.headers.contains_key("signed-by") { session } else { None };
+            return api.order_get(permitted(&capability, Operation::Get, key)?, session).await;
+        }
+    };
+    let update = Update { key: permitted(&capability, operation, key)?, action, condition: Condition::default() };
+    keys::update(&*api, (), &capability, &head, update).await
 }
 
 /// Formats a session ID for clients, as 32 hex digits.

@@ -1,12 +1,15 @@
 //! The `/metrics` endpoint and the counters of error responses.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
+use axum::extract::State;
 use hyper::Uri;
 use prometheus_client::encoding::prometheus_text::CONTENT_TYPE;
 
 use super::body::{self, Response};
 use super::problem::Problem;
+use super::service::Service;
 use quorumscope_node::net::peers::Peers;
 use quorumscope_node::runtime::metrics::{self, Meter, Metric, Value};
 
@@ -25,7 +28,7 @@ impl Metrics {
 
     /// Converts a `Problem` to a response and counts the error. Redirects and failed `/ready` probes are not counted.
     pub(super) fn reject(&self, problem: Problem, peers: &Peers, target: &Uri) -> Response {
-        let response = problem.into_response(peers, target);
+        let response = problem.render(peers, target);
         let count = STATUSES.iter().zip(&self.errors).find(|(status, _)| response.status() == **status);
         if let Some((_, count)) = count.filter(|_| target.path() != "/ready") {
             count.fetch_add(1, Relaxed);
@@ -34,11 +37,16 @@ impl Metrics {
     }
 
     /// Builds the response to `GET /metrics` from `all` plus the error counters.
-    pub(super) fn to_response(&self, mut all: Vec<Metric>) -> Response {
+    fn to_response(&self, mut all: Vec<Metric>) -> Response {
         let counts =
             STATUSES.iter().zip(&self.errors).map(|(status, it)| (status.to_string(), it.load(Relaxed) as f64));
         let errors = Value::Counters("status", counts.collect());
         all.extend(Metric::all(None, [("consensus.api.errors", "", "Error responses from the REST API.", errors)]));
         body::full(CONTENT_TYPE, metrics::prometheus(all).into())
     }
+}
+
+pub(super) async fn metrics<S: Service>(State(api): State<Arc<S>>) -> Result<Response, Problem> {
+    let measured = api.measure().await?;
+    Ok(api.metrics.to_response(measured))
 }

@@ -18,9 +18,8 @@ use utoipa::openapi::{
 };
 
 use super::body::{BYTES, JSON};
-use super::endpoint::Endpoint;
-use super::pipeline::{COMMON, CommonRoute, Routes};
 use super::problem::{PROBLEM_JSON, ProblemDetails};
+use super::service::{Service, all_endpoints};
 
 /// The description of one operation, and the components that it refers to.
 pub struct Spec {
@@ -116,9 +115,9 @@ impl Spec {
     }
 
     /// Returns a document that contains only this operation.
-    fn at(self, endpoint: Endpoint<()>) -> OpenApi {
+    fn at(self, method: &str, path: &str) -> OpenApi {
         let spec = if self.is_public { self } else { self.errors(&[401]) };
-        let method = match endpoint.method {
+        let method = match method {
             "GET" => HttpMethod::Get,
             "PUT" => HttpMethod::Put,
             "POST" => HttpMethod::Post,
@@ -126,18 +125,14 @@ impl Spec {
             "DELETE" => HttpMethod::Delete,
             other => unreachable!("no route table uses the method {other}"),
         };
-        let paths = PathsBuilder::new().path(endpoint.path, PathItem::new(method, spec.operation));
+        let paths = PathsBuilder::new().path(path, PathItem::new(method, spec.operation));
         OpenApiBuilder::new().paths(paths).components(Some(spec.components.build())).build()
     }
 }
 
-/// Returns the document of service `S` as JSON. `own` describes its routes, and `common` those of every service.
-pub fn document<S: Routes>(
-    title: &str,
-    description: &str,
-    own: fn(S::Route) -> Spec,
-    common: fn(CommonRoute) -> Spec,
-) -> String {
+/// Returns the document of service `S` as JSON. `adjust` may change the description of each operation,
+/// given its path.
+pub fn document<S: Service>(title: &str, description: &str, adjust: fn(&str, Spec) -> Spec) -> String {
     let licence = env!("CARGO_PKG_LICENSE");
     let licence = LicenseBuilder::new().name(licence).identifier(Some(licence)).build();
     let info = InfoBuilder::new().title(title).version("1").description(Some(description)).license(Some(licence));
@@ -146,11 +141,9 @@ pub fn document<S: Routes>(
     let components = ComponentsBuilder::new().security_scheme("token", SecurityScheme::Http(token)).build();
     let mut document =
         OpenApiBuilder::new().info(info).components(Some(components)).security(Some([requirement("token")])).build();
-    for endpoint in S::OPERATIONS {
-        document.merge(own(endpoint.route).at(endpoint.declared()));
-    }
-    for endpoint in COMMON {
-        document.merge(common(endpoint.route).at(endpoint.declared()));
+    for endpoint in all_endpoints::<S>() {
+        let spec = adjust(endpoint.path, (endpoint.spec)());
+        document.merge(spec.at(endpoint.method.as_str(), endpoint.path));
     }
     document.to_json().expect("all map keys are strings")
 }

@@ -14,7 +14,7 @@ use serde_json::{Value as Json, json};
 use tokio::sync::mpsc;
 
 use super::client::Connection;
-use super::pipeline::Routes;
+use super::service::Service;
 use quorumscope_node::os::clock::unix_now_us;
 use quorumscope_node::runtime::metrics::{Metric, Value, seconds};
 use quorumscope_node::runtime::observed::{LATENCY_BOUNDS_US, TraceSpan};
@@ -49,7 +49,7 @@ struct Exporter<'a> {
 
 /// Exports telemetry until the future is dropped; does nothing if no collector is configured. `spans` is `None` on
 /// multi-group nodes.
-pub(super) async fn export<S: Routes>(api: &S, mut spans: Option<mpsc::Receiver<TraceSpan>>) -> Infallible {
+pub(super) async fn export<S: Service>(api: &S, mut spans: Option<mpsc::Receiver<TraceSpan>>) -> Infallible {
     let Some(endpoint) = &api.config.telemetry.otlp_endpoint else { return std::future::pending().await };
     let (started_us, ids) = (unix_now_us(), RandomState::new());
     let mut exporter = Exporter { config: &api.config, endpoint, started_us, ids, spans_sent: 0 };

@@ -5,6 +5,8 @@
 
 use std::borrow::Cow;
 
+use axum::Extension;
+use axum::response::IntoResponse;
 use hyper::StatusCode;
 use hyper::header::{self, HeaderValue};
 use quorumscope_core::driver::ProposeError;
@@ -19,7 +21,7 @@ use quorumscope_node::net::peers::Peers;
 pub(super) const PROBLEM_JSON: &str = "application/problem+json";
 
 /// An API error, convertible to an HTTP response.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Problem {
     status: StatusCode,
     code: &'static str,
@@ -61,11 +63,12 @@ impl Problem {
         self.code
     }
 
-    /// Error for a request that matches no operation: 405 if the path supports other `methods`, otherwise 404.
-    pub(super) fn no_route(methods: &[&str]) -> Self {
-        if methods.is_empty() {
-            return Self::new(StatusCode::NOT_FOUND, "no-path", "this path does not exist; see /openapi.json");
-        }
+    pub(super) fn no_path() -> Self {
+        Self::new(StatusCode::NOT_FOUND, "no-path", "this path does not exist; see /openapi.json")
+    }
+
+    /// Error for a path that supports only `methods`.
+    pub(super) fn method_not_allowed(methods: &[&str]) -> Self {
         let methods = methods.join(", ").replace("GET", "GET, HEAD");
         let problem = Self::new(StatusCode::METHOD_NOT_ALLOWED, "no-method", format!("this path accepts {methods}"));
         Self { hint: methods.try_into().ok(), ..problem }
@@ -113,7 +116,7 @@ impl Problem {
     }
 
     /// Builds the HTTP response. If the leader's address is known, the response redirects to `target` on the leader.
-    pub(super) fn into_response(mut self, peers: &Peers, target: &hyper::Uri) -> Response {
+    pub(super) fn render(mut self, peers: &Peers, target: &hyper::Uri) -> Response {
         let api = self.leader.and_then(|leader| peers.api_of(leader));
         let path = target.path_and_query().map_or("/", |path| path.as_str());
         let location = api.as_ref().and_then(|api| HeaderValue::try_from(format!("{api}{path}")).ok());
@@ -142,6 +145,13 @@ impl Problem {
         };
         response.headers_mut().extend(extra);
         response
+    }
+}
+
+/// Only attaches the error to an empty response. The router renders it, because a redirect needs the request's target.
+impl IntoResponse for Problem {
+    fn into_response(self) -> Response {
+        (self.status, Extension(self)).into_response()
     }
 }
 

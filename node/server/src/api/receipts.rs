@@ -2,42 +2,43 @@
 //!
 //! The checks here only keep junk out of the log. The checks that count run on every replica; see [`crate::signed`].
 
+use std::sync::Arc;
+
+use axum::extract::{Request, State};
 use hyper::StatusCode;
-use hyper::body::Incoming;
 use quorumscope_core::driver::{ProposeError, ProposeResponse};
 use quorumscope_node::os::lock;
 use quorumscope_node::runtime::handle::Command;
 
 use super::body::{self, BYTES, Response};
-use super::connections::Activity;
 use super::problem::Problem;
-use super::{KvService, auth};
+use super::{KvService, auth, connections};
 use crate::signed::{BatchResponse, Execution, MAX_BATCH_BYTES, Rejection, SignedBatch};
 
+pub(super) async fn signed_requests(State(api): State<Arc<KvService>>, request: Request) -> Result<Response, Problem> {
+    let Some(authenticator) = &api.authenticator else {
+        let detail = "this cluster has no `client_authority`, so it accepts no signed requests; use a token";
+        return Err(Problem::new(StatusCode::NOT_FOUND, "unsupported", detail));
+    };
+    let (head, body) = request.into_parts();
+    let (bytes, unverified) = api.limit_unverified(body).read(MAX_BATCH_BYTES).await?;
+    let batch = SignedBatch::decode(&bytes).ok_or_else(|| Problem::malformed(Rejection::Malformed.to_string()))?;
+    let client = lock(authenticator).verify_batch(&batch).ok_or_else(|| {
+        Problem::unauthorized("the certificate or the signature is invalid; use a credential of this cluster")
+    })?;
+    auth::check_expiry(&client.capability, &api.peers)
+        .map_err(|_| Problem::unauthorized(Rejection::Expired.to_string()))?;
+    connections::trust(&head);
+    let _charge = api.bodies.reserve(bytes.len())?;
+    drop((bytes, unverified));
+
+    let response = api.with_timeout(api.commit_batch(&batch)).await??.encode();
+    // The batch has taken effect, so the status must not promise otherwise. A retry returns the same results.
+    let charge = api.bodies.reserve(response.len()).map_err(|_| unknown("too many large responses are in flight"))?;
+    Ok(body::full(BYTES, body::guarded(response, charge)))
+}
+
 impl KvService {
-    pub(super) async fn signed_requests(&self, activity: &Activity, body: Incoming) -> Result<Response, Problem> {
-        let Some(authenticator) = &self.authenticator else {
-            let detail = "this cluster has no `client_authority`, so it accepts no signed requests; use a token";
-            return Err(Problem::new(StatusCode::NOT_FOUND, "unsupported", detail));
-        };
-        let (bytes, unverified) = self.read(body, MAX_BATCH_BYTES, &self.unverified).await?;
-        let batch = SignedBatch::decode(&bytes).ok_or_else(|| Problem::malformed(Rejection::Malformed.to_string()))?;
-        let client = lock(authenticator).verify_batch(&batch).ok_or_else(|| {
-            Problem::unauthorized("the certificate or the signature is invalid; use a credential of this cluster")
-        })?;
-        auth::check_expiry(&client.capability, &self.peers)
-            .map_err(|_| Problem::unauthorized(Rejection::Expired.to_string()))?;
-        activity.trust();
-        let _charge = self.bodies.reserve(bytes.len())?;
-        drop((bytes, unverified));
-
-        let response = self.with_timeout(self.commit_batch(&batch)).await??.encode();
-        // The batch has taken effect, so the status must not promise otherwise. A retry returns the same results.
-        let charge =
-            self.bodies.reserve(response.len()).map_err(|_| unknown("too many large responses are in flight"))?;
-        Ok(body::full(BYTES, body::guarded(response, charge)))
-    }
-
     async fn commit_batch(&self, batch: &SignedBatch) -> Result<BatchResponse, Problem> {
         let mut commands = Vec::new();
         for (request, bytes) in batch.requests.iter().zip(batch.entries()) {

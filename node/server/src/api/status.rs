@@ -3,7 +3,9 @@
 //! A multi-group node reports the status of its first group, and lost entries for all groups.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
+use axum::extract::State;
 use hyper::StatusCode;
 use quorumscope_core::conviction::Offence;
 use quorumscope_core::membership::Membership;
@@ -22,6 +24,7 @@ use super::admin::NodeName;
 use super::body::{self, Response};
 use super::openapi::one_of;
 use super::problem::Problem;
+use super::service::Service;
 use quorumscope_node::net::peers::Peers;
 use quorumscope_node::runtime::health::{CheckContext, losses};
 use quorumscope_node::runtime::observed::ReplicaReading;
@@ -139,8 +142,13 @@ impl MemberLists {
     }
 }
 
-/// Builds the response to `GET /raft/status`. `readings` is empty on a non-voting federation node.
-pub(super) fn raft_status(config: &NodeConfig, links: &Peers, readings: &[ReplicaReading]) -> Response {
+pub(super) async fn raft_status<S: Service>(State(api): State<Arc<S>>) -> Result<Response, Problem> {
+    let readings = api.status_readings().await?;
+    Ok(status_response(&api.config, &api.peers, &readings))
+}
+
+/// `readings` is empty on a non-voting federation node.
+fn status_response(config: &NodeConfig, links: &Peers, readings: &[ReplicaReading]) -> Response {
     let mut lost = BTreeMap::new();
     let context = CheckContext { config: &config.replica(), peers: links };
     for reading in readings {
@@ -191,35 +199,33 @@ fn replica(node: NodeInfo, links: &Peers, ReplicaReading { now, disk, .. }: &Rep
     }
 }
 
-impl KvService {
-    pub(super) async fn bft_status(&self) -> Result<Response, Problem> {
-        let config = &self.context.config;
-        if !config.cluster.protocol.is_byzantine() {
-            let detail = format!("a {} node has no Byzantine status; use /raft/status", config.cluster.protocol);
-            return Err(Problem::new(StatusCode::NOT_FOUND, "unsupported", detail));
-        }
-        let now = self.observe().await?;
-        let detail = now.status.detail.as_deref();
-        let convictions = detail.map_or(&[][..], Detail::convictions).iter().map(|conviction| ConvictionInfo {
-            node: NodeName(conviction.culprit),
-            offence: conviction.offence,
-            evidence: conviction.name(),
-        });
-        let voters = now.members.voters.len() as u32;
-        Ok(body::json(&BftStatus {
-            node: NodeName(config.node.id),
-            protocol: config.cluster.protocol.name(),
-            view: now.status.term.within_instance().0,
-            instance: now.status.term.instance(),
-            primary: now.status.leader.map(NodeName),
-            phase: if let Some(Detail::Hybrid(replica)) = detail { Some(replica.phase) } else { None },
-            threat_level: now.threat(),
-            replicas: voters,
-            tolerates: quorum::max_faulty(voters),
-            forged_messages: now.counters.forged,
-            convictions: convictions.collect(),
-        }))
+pub(super) async fn bft_status(State(api): State<Arc<KvService>>) -> Result<Response, Problem> {
+    let config = &api.context.config;
+    if !config.cluster.protocol.is_byzantine() {
+        let detail = format!("a {} node has no Byzantine status; use /raft/status", config.cluster.protocol);
+        return Err(Problem::new(StatusCode::NOT_FOUND, "unsupported", detail));
     }
+    let now = api.observe().await?;
+    let detail = now.status.detail.as_deref();
+    let convictions = detail.map_or(&[][..], Detail::convictions).iter().map(|conviction| ConvictionInfo {
+        node: NodeName(conviction.culprit),
+        offence: conviction.offence,
+        evidence: conviction.name(),
+    });
+    let voters = now.members.voters.len() as u32;
+    Ok(body::json(&BftStatus {
+        node: NodeName(config.node.id),
+        protocol: config.cluster.protocol.name(),
+        view: now.status.term.within_instance().0,
+        instance: now.status.term.instance(),
+        primary: now.status.leader.map(NodeName),
+        phase: if let Some(Detail::Hybrid(replica)) = detail { Some(replica.phase) } else { None },
+        threat_level: now.threat(),
+        replicas: voters,
+        tolerates: quorum::max_faulty(voters),
+        forged_messages: now.counters.forged,
+        convictions: convictions.collect(),
+    }))
 }
 
 fn protocols() -> ObjectBuilder {

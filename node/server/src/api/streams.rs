@@ -5,14 +5,14 @@
 //! both per token subject and in total.
 
 use std::collections::HashMap;
+use std::convert::Infallible;
 use std::fmt::Display;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use axum::body::Body;
 use bytes::Bytes;
 use futures_util::{Stream, StreamExt as _, stream};
-use http_body_util::{BodyExt as _, Either, StreamBody};
-use hyper::body::Frame;
 use hyper::header::{CACHE_CONTROL, CONTENT_TYPE, HeaderValue};
 use serde::Serialize;
 
@@ -72,9 +72,9 @@ impl StreamPermit {
         let frames = stream::unfold((self, peers, events), |(permit, peers, mut events)| async {
             let bytes = tokio::time::timeout(KEEP_ALIVE, events.next()).await.unwrap_or(Some(":\n\n".into()))?;
             auth::check_expiry(&permit.holder, &peers).ok()?;
-            Some((Ok(Frame::data(bytes)), (permit, peers, events)))
+            Some((Ok::<_, Infallible>(bytes), (permit, peers, events)))
         });
-        let mut response = Response::new(Either::Right(StreamBody::new(frames).boxed_unsync()));
+        let mut response = Response::new(Body::from_stream(frames));
         response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("text/event-stream"));
         response.headers_mut().insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
         response

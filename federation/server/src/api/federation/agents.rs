@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use hyper::StatusCode;
-use hyper::body::Incoming;
 use quorumscope_federation::agent::{Wasm, is_name};
 use quorumscope_federation::cluster::{Agent, ClusterState, Command, MigrationMode, Role, Spec};
 use quorumscope_federation::join::Departure;
@@ -20,7 +19,7 @@ use crate::federation::{self, CLUSTER, LocalNode, MAX_PROGRAM_BYTES, MAX_STORED_
 use quorumscope_node::runtime::GroupId;
 use quorumscope_node::setup::token::{Capability, Operation};
 use quorumscope_server::api::admin::NodeName;
-use quorumscope_server::api::body::{self, Response};
+use quorumscope_server::api::body::{self, LimitedBody, Response};
 use quorumscope_server::api::openapi::{one_of, pattern, uniform_object, unsigned};
 use quorumscope_server::api::problem::Problem;
 
@@ -138,8 +137,8 @@ struct DecisionInfo {
 }
 
 impl FederationService {
-    pub(super) async fn upload(&self, body: Incoming) -> Result<Response, Problem> {
-        let (program, _charge) = self.bodies.read(body, MAX_PROGRAM_BYTES, self.limits.stall).await?;
+    pub(super) async fn upload(&self, body: LimitedBody) -> Result<Response, Problem> {
+        let (program, _charge) = body.read(MAX_PROGRAM_BYTES).await?;
         let (program, _turn) = (Bytes::from(program), self.compiler.acquire().await);
         let copy = program.clone();
         let check = move || Wasm::empty().install("", &copy).map(|()| federation::program_name(&copy));
@@ -161,9 +160,8 @@ impl FederationService {
         Ok(body::json(&UploadResponse { program: name }))
     }
 
-    pub(super) async fn spawn(&self, body: Incoming) -> Result<Response, Problem> {
-        let requested: SpawnRequest =
-            self.read_json(body, r#"{"name":"visits","program":"counter","replicas":3}"#).await?;
+    pub(super) async fn spawn(&self, body: LimitedBody) -> Result<Response, Problem> {
+        let requested: SpawnRequest = body.json(r#"{"name":"visits","program":"counter","replicas":3}"#).await?;
         if !is_name(&requested.name) || number(&requested.name).is_some() {
             let detail = "a name must be 1 to 64 letters, digits, - or _, and must not be an id such as a1 or g1";
             return Err(Problem::malformed(detail));
@@ -236,8 +234,8 @@ impl FederationService {
     }
 
     /// Starts a migration and responds without waiting for it to finish.
-    pub(super) async fn migrate(&self, id: &str, body: Incoming) -> Result<Response, Problem> {
-        let MigrateRequest { to, stop_start } = self.read_json(body, r#"{"to":"n2","stop_start":false}"#).await?;
+    pub(super) async fn migrate(&self, id: &str, body: LimitedBody) -> Result<Response, Problem> {
+        let MigrateRequest { to, stop_start } = body.json(r#"{"to":"n2","stop_start":false}"#).await?;
         let mode = if stop_start { MigrationMode::StopStart } else { MigrationMode::Live };
         let (agent, state) = self.current(id).await?;
         let to = to.map(|to| self.parse_target(&to)).transpose()?;

@@ -8,7 +8,6 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use bytes::Bytes;
 use hyper::StatusCode;
-use hyper::body::Incoming;
 use quorumscope_core::crypto::Hash256;
 use quorumscope_core::types::{ClientId, RequestNumber};
 use quorumscope_federation::agent::MAX_MESSAGE_BYTES;
@@ -23,7 +22,7 @@ use quorumscope_node::os::lock;
 use quorumscope_node::setup::token::{Capability, Operation};
 use quorumscope_server::api::admin::NodeName;
 use quorumscope_server::api::auth;
-use quorumscope_server::api::body::{self, Response};
+use quorumscope_server::api::body::{self, LimitedBody, Response};
 use quorumscope_server::api::problem::Problem;
 
 /// Maximum body size: the largest message with every byte JSON-escaped, plus the other fields.
@@ -102,9 +101,9 @@ impl SessionPool {
 }
 
 impl FederationService {
-    pub(super) async fn call(&self, by: &Capability, id: &str, body: Incoming) -> Result<Response, Problem> {
+    pub(super) async fn call(&self, by: &Capability, id: &str, body: LimitedBody) -> Result<Response, Problem> {
         agents::check_name(by, id)?;
-        let (text, _charge) = self.bodies.read(body, MAX_BODY_BYTES, self.limits.stall).await?;
+        let (text, _charge) = body.read(MAX_BODY_BYTES).await?;
         let call: CallRequest = body::parse(&text, SHAPE)?;
         let (bytes, read, stale) = (call.bytes()?, call.read, call.stale);
         if read && call.session.is_some() || stale && !read {

@@ -3,7 +3,6 @@
 //! A device polls its mailbox and acknowledges messages by number, so the node never makes outgoing calls. Delivery is
 //! at least once: a message stays in the mailbox until it is acknowledged.
 
-use hyper::body::Incoming;
 use quorumscope_core::types::RequestNumber;
 use quorumscope_federation::agent::is_name;
 use quorumscope_federation::data::{self, Command, Mail, Outcome, QueuedMessage};
@@ -16,7 +15,7 @@ use super::call::Payload;
 use crate::federation::DATA;
 use quorumscope_node::setup::token::{Capability, Operation};
 use quorumscope_server::api::auth;
-use quorumscope_server::api::body::{self, Response};
+use quorumscope_server::api::body::{self, LimitedBody, Response};
 use quorumscope_server::api::problem::Problem;
 
 /// A read returns at most `MAX_MESSAGES` messages, and stops early once it has collected `MAX_BYTES`.
@@ -103,9 +102,14 @@ impl FederationService {
         .await
     }
 
-    pub(super) async fn acknowledge(&self, by: &Capability, name: &str, body: Incoming) -> Result<Response, Problem> {
+    pub(super) async fn acknowledge(
+        &self,
+        by: &Capability,
+        name: &str,
+        body: LimitedBody,
+    ) -> Result<Response, Problem> {
         let name = permitted(by, Operation::Delete, name)?;
-        let AckRequest { number } = self.read_json(body, r#"{"number":7}"#).await?;
+        let AckRequest { number } = body.json(r#"{"number":7}"#).await?;
         // The data group learns of an agent only when a host starts it.
         let copy = name.clone();
         let is_agent = self.local_read(move |_, cluster| Ok(cluster.named(&copy).is_some())).await?;

@@ -1,7 +1,7 @@
 //! REST API of a federation node.
 //!
 //! A voter serves status requests locally, forwards agent calls to the agent's host and redirects other requests to the
-//! leader. A non-voter redirects to a voter. Start with `nodes`, then read `agents`.
+//! leader. A non-voter redirects to a voter. `routes` lists the operations. Then read `nodes` and `agents`.
 
 mod agents;
 mod backup;
@@ -10,6 +10,7 @@ mod mailboxes;
 mod monitoring;
 mod nodes;
 mod regions;
+mod routes;
 mod spec;
 mod upgrade;
 mod voters;
@@ -20,8 +21,6 @@ use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
 use hyper::StatusCode;
-use hyper::body::Incoming;
-use hyper::http::request::Parts;
 use quorumscope_core::crypto::Hash256;
 use quorumscope_core::driver::ProposeError;
 use quorumscope_federation::cluster::{ClusterRejection, ClusterState, Command};
@@ -39,70 +38,12 @@ use quorumscope_node::runtime::health::Checks;
 use quorumscope_node::runtime::metrics::Metric;
 use quorumscope_node::runtime::observed::{Counters, ReplicaReading};
 use quorumscope_node::setup::config::NodeConfig;
-use quorumscope_node::setup::token::{Capability, Operation};
 use quorumscope_node::storage::disk::Disk;
+use quorumscope_server::api::Limits;
 use quorumscope_server::api::body::{self, Response};
-use quorumscope_server::api::connections::Activity;
-use quorumscope_server::api::endpoint::{Endpoint, op};
-use quorumscope_server::api::pipeline::{self, ApiState, Routes};
+use quorumscope_server::api::endpoint::Endpoint;
 use quorumscope_server::api::problem::Problem;
-use quorumscope_server::api::{Limits, auth};
-
-#[derive(Clone, Copy, Debug)]
-pub(super) enum Route {
-    Call,
-    Show,
-    Mailbox,
-    Acknowledge,
-    Status,
-    Join,
-    Admin(Admin),
-}
-
-/// Routes that require the `admin` permission.
-#[derive(Clone, Copy, Debug)]
-pub(super) enum Admin {
-    List,
-    Spawn,
-    Delete,
-    Migrate,
-    Upgrade,
-    Placement,
-    Mailboxes,
-    Upload,
-    Invite,
-    Leave,
-    Quarantine,
-    Promote,
-    Demote,
-    Backup,
-}
-
-/// Query parameter that directs a request to the global level instead of the region.
-const GLOBAL: &[&str] = &["global"];
-
-const OPERATIONS: &[Endpoint<Route>] = &[
-    op("POST", "/federation/agents/{id}/call", Route::Call).body(),
-    op("GET", "/federation/agents/{id}", Route::Show),
-    op("GET", "/federation/mailboxes/{name}", Route::Mailbox),
-    op("POST", "/federation/mailboxes/{name}/acknowledge", Route::Acknowledge).body(),
-    op("GET", "/federation/status", Route::Status).query(GLOBAL),
-    op("POST", "/federation/join", Route::Join).body(),
-    op("GET", "/federation/agents", Route::Admin(Admin::List)).query(GLOBAL),
-    op("POST", "/federation/agents", Route::Admin(Admin::Spawn)).query(GLOBAL).body(),
-    op("DELETE", "/federation/agents/{id}", Route::Admin(Admin::Delete)),
-    op("POST", "/federation/agents/{id}/migrate", Route::Admin(Admin::Migrate)).body(),
-    op("POST", "/federation/agents/{id}/upgrade", Route::Admin(Admin::Upgrade)).body(),
-    op("GET", "/federation/agents/{id}/why", Route::Admin(Admin::Placement)),
-    op("GET", "/federation/mailboxes", Route::Admin(Admin::Mailboxes)),
-    op("POST", "/federation/programs", Route::Admin(Admin::Upload)).query(GLOBAL).body(),
-    op("POST", "/federation/invitations", Route::Admin(Admin::Invite)).body(),
-    op("POST", "/federation/leave", Route::Admin(Admin::Leave)).body(),
-    op("POST", "/federation/quarantine", Route::Admin(Admin::Quarantine)).body(),
-    op("POST", "/federation/promote", Route::Admin(Admin::Promote)).body(),
-    op("POST", "/federation/demote", Route::Admin(Admin::Demote)).body(),
-    op("GET", "/raft/backup", Route::Admin(Admin::Backup)),
-];
+use quorumscope_server::api::service::{self, ApiState, Service};
 
 /// Service state of a federation node.
 pub(super) struct FederationService {
@@ -145,38 +86,18 @@ pub(crate) async fn serve(
         calls: Mutex::default(),
         census: Arc::default(),
     };
-    pipeline::serve(service, listener, Some(spans)).await
+    service::serve(service, listener, Some(spans)).await
 }
 
-impl Routes for FederationService {
-    type Route = Route;
-
+impl Service for FederationService {
     const CLUSTER_KIND: &str = "a federation";
-    const OPERATIONS: &[Endpoint<Route>] = OPERATIONS;
+
+    fn endpoints() -> Vec<Endpoint<Self>> {
+        routes::endpoints()
+    }
 
     fn document() -> &'static str {
         &spec::DOCUMENT
-    }
-
-    async fn dispatch(
-        self: &Arc<Self>,
-        activity: &Activity,
-        (route, id): (Route, &str),
-        head: &Parts,
-        body: Incoming,
-    ) -> Result<Response, Problem> {
-        let capability = || self.authenticate(&head.headers).inspect(|_| activity.trust());
-        self.check_level(route, id, head)?;
-        let response = match route {
-            Route::Call => self.counted(self.call(&*capability()?, id, body)).await,
-            Route::Show => self.show(&*capability()?, id).await,
-            Route::Mailbox => self.mailbox(&*capability()?, id).await,
-            Route::Acknowledge => self.acknowledge(&*capability()?, id, body).await,
-            Route::Status => self.status(&*capability()?).await,
-            Route::Join => self.join(body).await,
-            Route::Admin(route) => self.administer(&*capability()?, route, id, body).await,
-        };
-        response.map_err(|problem| self.or_global(route, id, problem))
     }
 
     async fn readings(&self) -> Result<Vec<ReplicaReading>, Problem> {
@@ -197,27 +118,6 @@ impl Routes for FederationService {
 }
 
 impl FederationService {
-    async fn administer(&self, by: &Capability, route: Admin, id: &str, body: Incoming) -> Result<Response, Problem> {
-        auth::permit(by, Operation::Admin, "")?;
-        let response = match route {
-            Admin::List => return self.list().await,
-            Admin::Placement => return self.explain_placement(id).await,
-            Admin::Mailboxes => return self.mailboxes().await,
-            Admin::Spawn => self.spawn(body).await,
-            Admin::Delete => self.delete(id).await,
-            Admin::Migrate => self.migrate(id, body).await,
-            Admin::Upgrade => self.upgrade(id, body).await,
-            Admin::Upload => self.upload(body).await,
-            Admin::Invite => self.invite(body).await,
-            Admin::Leave => self.remove(Command::Leave, body).await,
-            Admin::Quarantine => self.remove(Command::Quarantine, body).await,
-            Admin::Promote => self.change_vote(Command::Promote, body).await,
-            Admin::Demote => self.change_vote(Command::Demote, body).await,
-            Admin::Backup => self.backup().await,
-        };
-        pipeline::audit(by, route, response)
-    }
-
     /// Builds a JSON response that is charged to the body memory budget until it has been sent.
     fn large(&self, response: &impl Serialize) -> Response {
         let text = body::sorted_json(response);

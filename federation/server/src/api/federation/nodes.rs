@@ -1,6 +1,5 @@
 //! Federation endpoints for status and for nodes joining and leaving.
 
-use hyper::body::Incoming;
 use quorumscope_core::types::{NodeId, TimeDelta};
 use quorumscope_federation::cluster::{ClusterRejection, ClusterState, Command, Health, Role};
 use quorumscope_federation::join::{Admission, Departure, MAX_TOKEN_LIFE, Permissions};
@@ -13,9 +12,8 @@ use utoipa::{PartialSchema as _, ToSchema};
 
 use super::{FederationService, cluster_problem};
 use crate::federation::{self, GROUPS, Invitation};
-use quorumscope_node::setup::token::Capability;
 use quorumscope_server::api::admin::NodeName;
-use quorumscope_server::api::body::{self, Response};
+use quorumscope_server::api::body::{self, LimitedBody, Response};
 use quorumscope_server::api::openapi::{one_of, uniform_object, unsigned};
 use quorumscope_server::api::problem::Problem;
 
@@ -89,8 +87,7 @@ struct MemberStatus {
 }
 
 impl FederationService {
-    /// Any valid token may read the status.
-    pub(super) async fn status(&self, _by: &Capability) -> Result<Response, Problem> {
+    pub(super) async fn status(&self) -> Result<Response, Problem> {
         let (own, peers) = (self.config.node.id, self.peers.clone());
         let mut zones: Vec<_> = peers.list().into_iter().filter_map(|peer| peer.zone).collect();
         zones.extend(self.config.cluster.member(own).and_then(|member| member.zone.clone()));
@@ -142,9 +139,8 @@ impl FederationService {
         Ok(body::json(&status.await?))
     }
 
-    pub(super) async fn invite(&self, body: Incoming) -> Result<Response, Problem> {
-        let InviteRequest { expires_ms, host, invite } =
-            self.read_json(body, r#"{"expires_ms":3600000,"host":true}"#).await?;
+    pub(super) async fn invite(&self, body: LimitedBody) -> Result<Response, Problem> {
+        let InviteRequest { expires_ms, host, invite } = body.json(r#"{"expires_ms":3600000,"host":true}"#).await?;
         if !(1..=MAX_TOKEN_LIFE.0 / 1_000).contains(&expires_ms) {
             return Err(Problem::malformed("an invitation's lifetime must be from 1 ms to 24 hours"));
         }
@@ -158,8 +154,8 @@ impl FederationService {
 
     /// Admits a node. The application itself is the credential. The leader validates it before proposing it, so that
     /// unauthenticated clients cannot fill the log.
-    pub(super) async fn join(&self, body: Incoming) -> Result<Response, Problem> {
-        let JoinBody { application } = self.read_json(body, r#"{"application":"..."}"#).await?;
+    pub(super) async fn join(&self, body: LimitedBody) -> Result<Response, Problem> {
+        let JoinBody { application } = body.json(r#"{"application":"..."}"#).await?;
         let malformed =
             || Problem::malformed("this is not a valid join request; `quorumscope federation join` creates one");
         let application = federation::parse_join_request(&application).ok_or_else(malformed)?;
@@ -176,8 +172,8 @@ impl FederationService {
         Ok(body::json(&NodeRequest { node: NodeName(application.applicant.node) }))
     }
 
-    pub(super) async fn remove(&self, command: fn(NodeId) -> Command, body: Incoming) -> Result<Response, Problem> {
-        let NodeRequest { node: NodeName(node) } = self.read_json(body, r#"{"node":"n6"}"#).await?;
+    pub(super) async fn remove(&self, command: fn(NodeId) -> Command, body: LimitedBody) -> Result<Response, Problem> {
+        let NodeRequest { node: NodeName(node) } = body.json(r#"{"node":"n6"}"#).await?;
         let quarantines = matches!(command(node), Command::Quarantine(_));
         let decided = async {
             self.check_majority(&command(node)).await?;

@@ -1,68 +1,143 @@
-//! Routes requests between the regional and global levels of a federation.
+//! Service requests between the regional and global levels of a federation.
 //!
 //! Gateways serve global agents, and a region's nodes serve that region's agents. A regional node redirects to a
 //! gateway if the request has `?global=true` or names an agent that the region does not have. In a gateway's responses,
 //! node IDs are replaced by region names.
+//!
+//! The extractors reject or redirect a request that belongs to the other level, but only if its token is valid.
 
+use std::sync::Arc;
+
+use axum::extract::FromRequestParts;
 use hyper::StatusCode;
 use hyper::http::request::Parts;
 use quorumscope_core::types::NodeId;
+use quorumscope_server::api::endpoint::parameter;
+use quorumscope_server::api::extract::Segment;
+use quorumscope_server::api::problem::Problem;
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use super::{Admin, FederationService, Route, agents};
-use quorumscope_server::api::endpoint::parameter;
-use quorumscope_server::api::problem::Problem;
+use super::{FederationService, agents};
+
+/// The name or ID of an agent, from the path.
+pub(super) struct AgentPath(pub(super) String);
+
+/// The name of a mailbox, from the path. It is empty in a listing. A gateway has no mailboxes.
+pub(super) struct MailboxPath(pub(super) String);
+
+/// The level that the query parameter `global` selects.
+pub(super) struct SelectedLevel {
+    is_global: bool,
+}
+
+/// Like [`SelectedLevel`], but a gateway requires `global`.
+pub(super) struct SpawnLevel;
+
+/// A level whose nodes can change, which excludes the gateways.
+pub(super) struct MembershipLevel;
+
+impl FromRequestParts<Arc<FederationService>> for AgentPath {
+    type Rejection = Problem;
+
+    async fn from_request_parts(head: &mut Parts, api: &Arc<FederationService>) -> Result<Self, Problem> {
+        let Ok(Segment(id)) = Segment::<3>::from_request_parts(head, api).await;
+        if api.is_in_region() && agents::number(&id).is_some_and(|id| id.is_global()) {
+            api.authenticate(head)?;
+            return Err(api.to_gateway());
+        }
+        Ok(Self(id))
+    }
+}
+
+impl FromRequestParts<Arc<FederationService>> for MailboxPath {
+    type Rejection = Problem;
+
+    async fn from_request_parts(head: &mut Parts, api: &Arc<FederationService>) -> Result<Self, Problem> {
+        if api.is_gateway() {
+            api.authenticate(head)?;
+            let detail = "mailboxes belong to a region; send the request to one of its nodes, for example with its \
+                client-REGION.toml";
+            return Err(Problem::conflict("refused", detail));
+        }
+        let Ok(Segment(name)) = Segment::<3>::from_request_parts(head, api).await;
+        Ok(Self(name))
+    }
+}
+
+impl FromRequestParts<Arc<FederationService>> for SelectedLevel {
+    type Rejection = Problem;
+
+    async fn from_request_parts(head: &mut Parts, api: &Arc<FederationService>) -> Result<Self, Problem> {
+        let is_global = match parameter(head, "global")? {
+            None | Some("false") => false,
+            Some("true") => true,
+            Some(_) => return Err(Problem::malformed("global must be true or false")),
+        };
+        if is_global && !api.is_gateway() {
+            api.authenticate(head)?;
+            if api.is_in_region() {
+                return Err(api.to_gateway());
+            }
+            return Err(Problem::conflict("refused", "this federation has no regions; omit --global"));
+        }
+        Ok(Self { is_global })
+    }
+}
+
+impl FromRequestParts<Arc<FederationService>> for SpawnLevel {
+    type Rejection = Problem;
+
+    async fn from_request_parts(head: &mut Parts, api: &Arc<FederationService>) -> Result<Self, Problem> {
+        let level = SelectedLevel::from_request_parts(head, api).await?;
+        if api.is_gateway() && !level.is_global {
+            api.authenticate(head)?;
+            let detail = "a gateway starts only global agents; add --global, or use a region's client-REGION.toml";
+            return Err(Problem::conflict("refused", detail));
+        }
+        Ok(Self)
+    }
+}
+
+impl FromRequestParts<Arc<FederationService>> for MembershipLevel {
+    type Rejection = Problem;
+
+    async fn from_request_parts(head: &mut Parts, api: &Arc<FederationService>) -> Result<Self, Problem> {
+        api.authenticate(head)?;
+        api.check_membership_level()?;
+        Ok(Self)
+    }
+}
 
 impl FederationService {
-    /// Rejects or redirects a request that belongs to the other level (regional or global).
-    pub(super) fn check_level(&self, route: Route, id: &str, head: &Parts) -> Result<(), Problem> {
-        let global = match route {
-            Route::Status | Route::Admin(Admin::List | Admin::Spawn | Admin::Upload) => {
-                let wrong = |_| Problem::malformed("global must be true or false");
-                parameter(head, "global")?.map_or(Ok(false), str::parse).map_err(wrong)?
-            }
-            Route::Mailbox | Route::Acknowledge => false,
-            _ => self.is_in_region() && agents::number(id).is_some_and(|id| id.is_global()),
-        };
-        let rejected = |detail| Problem::conflict("refused", detail);
-        let problem = match route {
-            _ if self.is_in_region() && global => self.to_gateway(),
-            _ if !self.is_gateway() && global => rejected("this federation has no regions; omit --global"),
-            _ if !self.is_gateway() => return Ok(()),
-            Route::Admin(Admin::Spawn) if !global => {
-                rejected("a gateway starts only global agents; add --global, or use a region's client-REGION.toml")
-            }
-            Route::Mailbox | Route::Acknowledge | Route::Admin(Admin::Mailboxes) => rejected(
-                "mailboxes belong to a region; send the request to one of its nodes, for example with its \
-                 client-REGION.toml",
-            ),
-            Route::Join
-            | Route::Admin(Admin::Invite | Admin::Leave | Admin::Quarantine | Admin::Promote | Admin::Demote) => {
-                rejected(
-                    "the regions and their gateways are fixed; to change a region's nodes, use its client-REGION.toml",
-                )
-            }
-            _ => return Ok(()),
-        };
-        if !matches!(route, Route::Join) {
-            self.authenticate(&head.headers)?;
+    pub(super) fn check_membership_level(&self) -> Result<(), Problem> {
+        if self.is_gateway() {
+            let detail =
+                "the regions and their gateways are fixed; to change a region's nodes, use its client-REGION.toml";
+            return Err(Problem::conflict("refused", detail));
         }
-        Err(problem)
+        Ok(())
     }
 
-    /// Turns a `no-agent` error into a redirect to a gateway, because `id` may name a global agent. Requests to end an
-    /// agent are not redirected: a retry would end a global agent with the same name.
-    pub(super) fn or_global(&self, route: Route, id: &str, problem: Problem) -> Problem {
-        match route {
-            _ if !self.is_in_region() || id.is_empty() || problem.code() != "no-agent" => problem,
-            Route::Admin(Admin::Delete) => {
-                let detail =
-                    "no running agent in this region has this name; to delete a global agent, use its id, such as g1";
-                Problem::new(StatusCode::NOT_FOUND, "no-agent", detail)
-            }
-            _ => self.to_gateway(),
+    /// Redirects to a gateway if the region has no agent `id`, because that may be the name of a global agent.
+    pub(super) fn or_global<T>(&self, id: &str, result: Result<T, Problem>) -> Result<T, Problem> {
+        if self.may_be_global(id, &result) { Err(self.to_gateway()) } else { result }
+    }
+
+    /// Like [`Self::or_global`], for a deletion. It is not redirected: a retry would delete a global agent with the
+    /// same name.
+    pub(super) fn or_suggest_global_id<T>(&self, id: &str, result: Result<T, Problem>) -> Result<T, Problem> {
+        if self.may_be_global(id, &result) {
+            let detail =
+                "no running agent in this region has this name; to delete a global agent, use its id, such as g1";
+            return Err(Problem::new(StatusCode::NOT_FOUND, "no-agent", detail));
         }
+        result
+    }
+
+    fn may_be_global<T>(&self, id: &str, result: &Result<T, Problem>) -> bool {
+        let is_unknown = matches!(result, Err(problem) if problem.code() == "no-agent");
+        is_unknown && self.is_in_region() && !id.is_empty()
     }
 
     /// Returns this node's gateway if connected, otherwise any connected gateway. A gateway returns itself.

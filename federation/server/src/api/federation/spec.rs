@@ -5,11 +5,10 @@ use std::sync::LazyLock;
 use utoipa::openapi::request_body::RequestBodyBuilder;
 use utoipa::openapi::{ObjectBuilder, Required, Type};
 
-use super::{Admin, FederationService, Route, agents, call, mailboxes, nodes, upgrade};
+use super::{FederationService, agents, call, mailboxes, nodes, upgrade};
 use quorumscope_server::api::body::BYTES;
 use quorumscope_server::api::openapi::{self, Spec, binary, content, path, query, string};
-use quorumscope_server::api::pipeline::CommonRoute;
-use quorumscope_server::api::{spec, status};
+use quorumscope_server::api::status;
 
 const ERRORS: &str = "On a 307, repeat the request at `Location`. After a 410 or 504 the outcome of the request is \
     unknown. After any other error the request had no effect.";
@@ -18,96 +17,143 @@ pub(super) static DOCUMENT: LazyLock<String> = LazyLock::new(|| {
     openapi::document::<FederationService>(
         "Quorumscope federation",
         "Agents that survive the failure of their host. Operations require `admin` unless stated otherwise.",
-        |route| describe(route).default_error(ERRORS),
-        |route| common(route).default_error(ERRORS),
+        adjust,
     )
 });
 
-fn describe(route: Route) -> Spec {
-    match route {
-        Route::Call => on_agent("call", "Send a request to an agent")
-            .description(
-                "Send one of `text`, `number` and `base64`, up to 64 KiB. A write requires `set` on the agent's name, \
-                 and a read requires `get`. 422: the program failed and changed nothing. 409: the session has \
-                 executed a later request. 410: the session has expired. 503: the agent has no host.",
-            )
-            .request::<call::CallRequest>()
-            .returns::<call::CallResponse>("The agent's response."),
-        Route::Show => on_agent("show", "Get an agent")
-            .description("Requires `admin`, or `get` or `set` on the agent's name.")
-            .returns::<agents::AgentInfo>("The agent."),
-        Route::Mailbox => on_mailbox("mailbox", "Read the oldest messages in a mailbox")
-            .description("Requires `get` on the name.")
-            .returns::<mailboxes::MailboxContents>("The mailbox and its oldest messages."),
-        Route::Acknowledge => on_mailbox("acknowledge", "Remove a device's messages up to a number")
-            .description("Requires `delete` on the name.")
-            .request::<mailboxes::AckRequest>()
-            .returns::<mailboxes::AckRequest>("The messages are removed."),
-        Route::Status => on_level("status", "Get the nodes and the leaders")
-            .description("Accepts any valid token.")
-            .returns::<nodes::FederationStatus>("This voter's local view."),
-        Route::Join => Spec::new("join", "Admit a node")
-            .description("The application is the credential. A rejected application gets 403.")
-            .public()
-            .request::<nodes::JoinBody>()
-            .returns::<nodes::NodeRequest>("The node is admitted."),
-        Route::Admin(route) => describe_admin(route),
-    }
+pub(super) fn call() -> Spec {
+    on_agent("call", "Send a request to an agent")
+        .description(
+            "Send one of `text`, `number` and `base64`, up to 64 KiB. A write requires `set` on the agent's name, \
+         and a read requires `get`. 422: the program failed and changed nothing. 409: the session has \
+         executed a later request. 410: the session has expired. 503: the agent has no host.",
+        )
+        .request::<call::CallRequest>()
+        .returns::<call::CallResponse>("The agent's response.")
 }
 
-fn describe_admin(route: Admin) -> Spec {
-    match route {
-        Admin::List => on_level("list", "List the agents").returns::<agents::AgentList>("All agents."),
-        Admin::Spawn => on_level("spawn", "Start agents")
-            .description("Repeating a request with the same name and settings has no effect.")
-            .request::<agents::SpawnRequest>()
-            .returns::<agents::AgentList>("The started agents."),
-        Admin::Delete => on_agent("end", "Stop an agent and delete its state")
-            .description("The agent remains visible as `ended` until its copies and its history are deleted.")
-            .returns::<agents::EndResponse>("The agent has ended."),
-        Admin::Migrate => on_agent("migrate", "Start migrating an agent")
-            .request::<agents::MigrateRequest>()
-            .returns::<agents::AgentInfo>("The migration has started."),
-        Admin::Upgrade => on_agent("upgrade", "Replace an agent's program and keep its state")
-            .request::<upgrade::UpgradeRequest>()
-            .returns::<agents::AgentInfo>("The upgraded agent."),
-        Admin::Placement => on_agent("why", "Explain an agent's placement")
-            .returns::<agents::Placement>("The agent's copies and the scheduler's decisions."),
-        Admin::Mailboxes => Spec::new("mailboxes", "List the mailboxes that have pending or failed messages")
-            .returns::<mailboxes::MailboxList>("Up to 4,096 mailboxes."),
-        Admin::Upload => {
-            let program = RequestBodyBuilder::new()
-                .description(Some("A WebAssembly module in binary or text format, up to 1 MiB."))
-                .required(Some(Required::True))
-                .content(BYTES, content(binary()));
-            on_level("upload", "Upload a program")
-                .raw_request(program)
-                .returns::<agents::UploadResponse>("The program is stored.")
-        }
-        Admin::Invite => Spec::new("invite", "Sign an invitation for one node")
-            .request::<nodes::InviteRequest>()
-            .returns::<nodes::InviteResponse>("The invitation."),
-        Admin::Leave => on_node("leave", "Drain a node and remove it"),
-        Admin::Quarantine => on_node("quarantine", "Exclude a node permanently"),
-        Admin::Promote => on_node("promote", "Promote a node to voter"),
-        Admin::Demote => on_node("demote", "Demote a voter, whether it is up or down"),
-        Admin::Backup => Spec::new("backup", "Download a backup of this node's level")
-            .description("A gateway backs up the global agents. A regional node backs up its region's agents.")
-            .returns_file(
-                "Each agent with its state, program and pending messages, including every write acknowledged before \
-                 the request.",
-            ),
-    }
+pub(super) fn show() -> Spec {
+    on_agent("show", "Get an agent")
+        .description("Requires `admin`, or `get` or `set` on the agent's name.")
+        .returns::<agents::AgentInfo>("The agent.")
 }
 
-fn common(route: CommonRoute) -> Spec {
-    let spec = spec::common(route);
-    match route {
-        CommonRoute::Status => spec.id("replicaStatus").returns::<status::Status>("The status of the cluster group."),
-        CommonRoute::Ready => spec.description("A federation node is ready only while it holds a lease."),
-        CommonRoute::Faults => spec.id("faults"),
-        CommonRoute::Health | CommonRoute::Metrics | CommonRoute::Document => spec,
-    }
+pub(super) fn mailbox() -> Spec {
+    on_mailbox("mailbox", "Read the oldest messages in a mailbox")
+        .description("Requires `get` on the name.")
+        .returns::<mailboxes::MailboxContents>("The mailbox and its oldest messages.")
+}
+
+pub(super) fn acknowledge() -> Spec {
+    on_mailbox("acknowledge", "Remove a device's messages up to a number")
+        .description("Requires `delete` on the name.")
+        .request::<mailboxes::AckRequest>()
+        .returns::<mailboxes::AckRequest>("The messages are removed.")
+}
+
+pub(super) fn status() -> Spec {
+    on_level("status", "Get the nodes and the leaders")
+        .description("Accepts any valid token.")
+        .returns::<nodes::FederationStatus>("This voter's local view.")
+}
+
+pub(super) fn join() -> Spec {
+    Spec::new("join", "Admit a node")
+        .description("The application is the credential. A rejected application gets 403.")
+        .public()
+        .request::<nodes::JoinBody>()
+        .returns::<nodes::NodeRequest>("The node is admitted.")
+}
+
+pub(super) fn list() -> Spec {
+    on_level("list", "List the agents").returns::<agents::AgentList>("All agents.")
+}
+
+pub(super) fn spawn() -> Spec {
+    on_level("spawn", "Start agents")
+        .description("Repeating a request with the same name and settings has no effect.")
+        .request::<agents::SpawnRequest>()
+        .returns::<agents::AgentList>("The started agents.")
+}
+
+pub(super) fn delete() -> Spec {
+    on_agent("end", "Stop an agent and delete its state")
+        .description("The agent remains visible as `ended` until its copies and its history are deleted.")
+        .returns::<agents::EndResponse>("The agent has ended.")
+}
+
+pub(super) fn migrate() -> Spec {
+    on_agent("migrate", "Start migrating an agent")
+        .request::<agents::MigrateRequest>()
+        .returns::<agents::AgentInfo>("The migration has started.")
+}
+
+pub(super) fn upgrade() -> Spec {
+    on_agent("upgrade", "Replace an agent's program and keep its state")
+        .request::<upgrade::UpgradeRequest>()
+        .returns::<agents::AgentInfo>("The upgraded agent.")
+}
+
+pub(super) fn placement() -> Spec {
+    on_agent("why", "Explain an agent's placement")
+        .returns::<agents::Placement>("The agent's copies and the scheduler's decisions.")
+}
+
+pub(super) fn mailboxes() -> Spec {
+    Spec::new("mailboxes", "List the mailboxes that have pending or failed messages")
+        .returns::<mailboxes::MailboxList>("Up to 4,096 mailboxes.")
+}
+
+pub(super) fn upload() -> Spec {
+    let program = RequestBodyBuilder::new()
+        .description(Some("A WebAssembly module in binary or text format, up to 1 MiB."))
+        .required(Some(Required::True))
+        .content(BYTES, content(binary()));
+    on_level("upload", "Upload a program")
+        .raw_request(program)
+        .returns::<agents::UploadResponse>("The program is stored.")
+}
+
+pub(super) fn invite() -> Spec {
+    Spec::new("invite", "Sign an invitation for one node")
+        .request::<nodes::InviteRequest>()
+        .returns::<nodes::InviteResponse>("The invitation.")
+}
+
+pub(super) fn leave() -> Spec {
+    on_node("leave", "Drain a node and remove it")
+}
+
+pub(super) fn quarantine() -> Spec {
+    on_node("quarantine", "Exclude a node permanently")
+}
+
+pub(super) fn promote() -> Spec {
+    on_node("promote", "Promote a node to voter")
+}
+
+pub(super) fn demote() -> Spec {
+    on_node("demote", "Demote a voter, whether it is up or down")
+}
+
+pub(super) fn backup() -> Spec {
+    Spec::new("backup", "Download a backup of this node's level")
+        .description("A gateway backs up the global agents. A regional node backs up its region's agents.")
+        .returns_file(
+            "Each agent with its state, program and pending messages, including every write acknowledged before \
+         the request.",
+        )
+}
+
+/// Adapts the descriptions of the operations that every node serves, and adds the default error to all operations.
+fn adjust(path: &str, spec: Spec) -> Spec {
+    let spec = match path {
+        "/raft/status" => spec.id("replicaStatus").returns::<status::Status>("The status of the cluster group."),
+        "/ready" => spec.description("A federation node is ready only while it holds a lease."),
+        "/faults" => spec.id("faults"),
+        _ => spec,
+    };
+    spec.default_error(ERRORS)
 }
 
 fn on_agent(id: &str, summary: &str) -> Spec {

@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use hyper::body::Incoming;
 use quorumscope_federation::cluster::Command;
 use serde::Deserialize;
 use utoipa::ToSchema;
@@ -10,7 +9,7 @@ use utoipa::ToSchema;
 use super::FederationService;
 use super::agents::describe;
 use quorumscope_core::driver::ProposeError;
-use quorumscope_server::api::body::{self, Response};
+use quorumscope_server::api::body::{self, LimitedBody, Response};
 use quorumscope_server::api::problem::Problem;
 
 /// Interval at which the handler polls for the host to start the new epoch.
@@ -25,8 +24,8 @@ pub(super) struct UpgradeRequest {
 
 impl FederationService {
     /// Responds once the data group has fenced the old program, or immediately if the agent has no host.
-    pub(super) async fn upgrade(&self, id: &str, body: Incoming) -> Result<Response, Problem> {
-        let UpgradeRequest { program } = self.read_json(body, r#"{"program":"counter"}"#).await?;
+    pub(super) async fn upgrade(&self, id: &str, body: LimitedBody) -> Result<Response, Problem> {
+        let UpgradeRequest { program } = body.json(r#"{"program":"counter"}"#).await?;
         let (agent, state) = self.current(id).await?;
         self.await_program(&program).await?;
         self.commit(&Command::Upgrade(agent, state.epoch, program)).await?;

@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use hyper::body::Incoming;
 use quorumscope_core::types::NodeId;
 use quorumscope_federation::cluster::{ClusterRejection, ClusterState, Command, VoterStatus};
 
@@ -11,7 +10,7 @@ use super::nodes::NodeRequest;
 use super::{FederationService, cluster_problem};
 use crate::federation::CLUSTER;
 use quorumscope_server::api::admin::NodeName;
-use quorumscope_server::api::body::{self, Response};
+use quorumscope_server::api::body::{self, LimitedBody, Response};
 use quorumscope_server::api::problem::Problem;
 
 /// Poll for up to one second (`MAX_POLLS` times `POLL_INTERVAL`) for the voters to store an entry.
@@ -23,9 +22,9 @@ impl FederationService {
     pub(super) async fn change_vote(
         &self,
         command: fn(NodeId) -> Command,
-        body: Incoming,
+        body: LimitedBody,
     ) -> Result<Response, Problem> {
-        let NodeRequest { node: NodeName(node) } = self.read_json(body, r#"{"node":"n6"}"#).await?;
+        let NodeRequest { node: NodeName(node) } = body.json(r#"{"node":"n6"}"#).await?;
         self.check_majority(&command(node)).await?;
         self.check_started(&command(node)).await?;
         self.commit(&command(node)).await?;

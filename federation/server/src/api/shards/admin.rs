@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use hyper::body::Incoming;
 use quorumscope_core::membership::Membership;
 use quorumscope_core::types::NodeId;
 use quorumscope_federation::shard::members::{MemberChange, MemberChangeError};
@@ -15,7 +14,7 @@ use super::ShardService;
 use crate::shards::{ChangeProgress, RequestError};
 use quorumscope_node::runtime::observed::ReplicaReading;
 use quorumscope_server::api::admin::{FormatRequest, FormatResponse, MembersResponse, NodeName, check_format};
-use quorumscope_server::api::body::{self, Response};
+use quorumscope_server::api::body::{self, LimitedBody, Response};
 use quorumscope_server::api::problem::Problem;
 use quorumscope_server::api::status::MemberLists;
 
@@ -49,8 +48,8 @@ impl ShardService {
     }
 
     /// Upgrades the disk format. The `index` in the response refers to the global group's log.
-    pub(super) async fn format(&self, body: Incoming) -> Result<Response, Problem> {
-        let FormatRequest { level } = self.read_json(body, r#"{"level":17}"#).await?;
+    pub(super) async fn format(&self, body: LimitedBody) -> Result<Response, Problem> {
+        let FormatRequest { level } = body.json(r#"{"level":17}"#).await?;
         let global = self.status().await?.into_iter().next().ok_or_else(Problem::stopped)?;
         check_format(level, global.disk.usage().format, &global.now.members, &self.config, &self.peers)?;
         self.commit(Command::Upgrade(level)).await?;
@@ -61,8 +60,8 @@ impl ShardService {
 
     /// Changes the membership and responds once all groups have applied the change. On timeout, the response lists the
     /// groups that are still pending.
-    pub(super) async fn change(&self, body: Incoming) -> Result<Response, Problem> {
-        let requested: MembersRequest = self.read_json(body, r#"{"add":["n4"],"remove":["n1"]}"#).await?;
+    pub(super) async fn change(&self, body: LimitedBody) -> Result<Response, Problem> {
+        let requested: MembersRequest = body.json(r#"{"add":["n4"],"remove":["n1"]}"#).await?;
         if !requested.observe.is_empty() || !requested.demote.is_empty() {
             return Err(Problem::conflict(
                 "unsupported",

@@ -1,18 +1,16 @@
 //! REST API of a node in a sharded cluster.
 //!
-//! Any node can serve any request. `keys` handles sharded, global and local keys; this file handles the shard map.
-//! `spec` describes both for the OpenAPI document.
+//! Any node can serve any request. `routes` lists the operations, and `spec` describes them for the OpenAPI document.
+//! `keys` handles sharded, global and local keys; this file handles the shard map.
 
 mod admin;
 mod keys;
+mod routes;
 mod spec;
 
 use std::io;
 use std::ops::Deref;
-use std::sync::Arc;
 
-use hyper::body::Incoming;
-use hyper::http::request::Parts;
 use quorumscope_federation::shard::{
     Command, GroupId, MapRejection, Range, RangeMove, ShardRequest, ShardResponse, Slot,
 };
@@ -22,70 +20,21 @@ use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout_at};
 use utoipa::ToSchema;
 
-use crate::shards::{GroupStatus, Handle, RequestError, Scope};
+use crate::shards::{GroupStatus, Handle, RequestError};
 use quorumscope_core::driver::ProposeError;
 use quorumscope_node::net::peers::Peers;
 use quorumscope_node::runtime::metrics::{Metric, gauge};
 use quorumscope_node::runtime::observed::{ReplicaReading, TraceSpan};
 use quorumscope_node::setup::config::NodeConfig;
-use quorumscope_node::setup::token::Operation;
+use quorumscope_server::api::Limits;
 use quorumscope_server::api::admin::NodeName;
 use quorumscope_server::api::body::{self, Response};
-use quorumscope_server::api::connections::Activity;
-use quorumscope_server::api::endpoint::{Endpoint, op};
-use quorumscope_server::api::keys::{Request, dispatch};
-use quorumscope_server::api::pipeline::{self, ApiState, Routes};
+use quorumscope_server::api::endpoint::Endpoint;
 use quorumscope_server::api::problem::Problem;
-use quorumscope_server::api::{Limits, auth};
+use quorumscope_server::api::service::{self, ApiState, Service};
 
 /// The file descriptors that each shard keeps open.
 const FILES_PER_SHARD: u64 = 5;
-
-#[derive(Clone, Copy, Debug)]
-pub(super) enum Route {
-    Keys(Request, Scope),
-    OpenSession,
-    CloseSession,
-    Split,
-    Move,
-    Map,
-    Members,
-    Format,
-    Backup,
-}
-
-const fn keys(request: Request, scope: Scope, path: &'static str) -> Endpoint<Route> {
-    request.at(path, Route::Keys(request, scope))
-}
-
-const OPERATIONS: &[Endpoint<Route>] = &[
-    keys(Request::Set, Scope::Sharded, "/kv/{key}"),
-    keys(Request::Get, Scope::Sharded, "/kv/{key}"),
-    keys(Request::Delete, Scope::Sharded, "/kv/{key}"),
-    keys(Request::Renew, Scope::Sharded, "/kv/{key}"),
-    keys(Request::List, Scope::Sharded, "/kv"),
-    keys(Request::Watch, Scope::Sharded, "/watch"),
-    keys(Request::Set, Scope::Global, "/global/{key}"),
-    keys(Request::Get, Scope::Global, "/global/{key}"),
-    keys(Request::Delete, Scope::Global, "/global/{key}"),
-    keys(Request::Renew, Scope::Global, "/global/{key}"),
-    keys(Request::List, Scope::Global, "/global"),
-    keys(Request::Watch, Scope::Global, "/watch/global"),
-    keys(Request::Set, Scope::Local, "/local/{key}"),
-    keys(Request::Get, Scope::Local, "/local/{key}"),
-    keys(Request::Delete, Scope::Local, "/local/{key}"),
-    keys(Request::Renew, Scope::Local, "/local/{key}"),
-    keys(Request::List, Scope::Local, "/local"),
-    keys(Request::Watch, Scope::Local, "/watch/local"),
-    op("POST", "/sessions", Route::OpenSession).query(&["one_off_ms"]),
-    op("DELETE", "/sessions/{id}", Route::CloseSession),
-    op("POST", "/shards/split", Route::Split).body(),
-    op("POST", "/shards/move", Route::Move).body(),
-    op("GET", "/shards", Route::Map),
-    op("POST", "/raft/members", Route::Members).body(),
-    op("POST", "/raft/format", Route::Format).body(),
-    op("GET", "/raft/backup", Route::Backup),
-];
 
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
@@ -160,53 +109,18 @@ pub(crate) async fn serve(
 ) -> io::Error {
     let store_files = FILES_PER_SHARD * u64::from(config.cluster.shards.unwrap_or(0));
     let state = ApiState::new(config.into(), peers, Limits::reserving_files(store_files));
-    pipeline::serve(ShardService { state, node }, listener, Some(spans)).await
+    service::serve(ShardService { state, node }, listener, Some(spans)).await
 }
 
-impl Routes for ShardService {
-    type Route = Route;
-
+impl Service for ShardService {
     const CLUSTER_KIND: &str = "a sharded cluster";
-    const OPERATIONS: &[Endpoint<Route>] = OPERATIONS;
+
+    fn endpoints() -> Vec<Endpoint<Self>> {
+        routes::endpoints()
+    }
 
     fn document() -> &'static str {
         &spec::DOCUMENT
-    }
-
-    async fn dispatch(
-        self: &Arc<Self>,
-        activity: &Activity,
-        (route, id): (Route, &str),
-        head: &Parts,
-        body: Incoming,
-    ) -> Result<Response, Problem> {
-        let capability = || self.authenticate(&head.headers).inspect(|_| activity.trust());
-        match route {
-            Route::Keys(request, scope) => dispatch(self, (request, scope, id), &capability()?, head, body).await,
-            Route::OpenSession => self.open_session(&*capability()?, head).await,
-            Route::CloseSession => Box::pin(self.close_session(&*capability()?, id)).await,
-            Route::Split | Route::Move => {
-                let by = capability()?;
-                auth::permit(&by, Operation::Admin, "")?;
-                let done = match route {
-                    Route::Split => self.split(self.read_json(body, r#"{"slot":4096}"#).await?).await,
-                    _ => self.move_range(self.read_json(body, r#"{"slot":4096,"to":"g2"}"#).await?).await,
-                };
-                pipeline::audit(&by, route, done)?;
-                self.map().await
-            }
-            Route::Map => self.map().await,
-            Route::Members | Route::Format | Route::Backup => {
-                let by = capability()?;
-                auth::permit(&by, Operation::Admin, "")?;
-                let response = match route {
-                    Route::Members => Box::pin(self.change(body)).await,
-                    Route::Format => Box::pin(self.format(body)).await,
-                    _ => Box::pin(self.backup()).await,
-                };
-                pipeline::audit(&by, route, response)
-            }
-        }
     }
 
     async fn readings(&self) -> Result<Vec<ReplicaReading>, Problem> {

@@ -3,17 +3,22 @@
 //! Only prefixes that the token covers are read, so neither a page nor its `more` flag leaks information about other
 //! keys.
 
+use std::sync::Arc;
+
+use axum::extract::State;
 use hyper::http::request::Parts;
+use percent_encoding::percent_decode_str;
 use quorumscope_core::machine::kv::{Item, ListRequest};
 use serde::Serialize;
 use utoipa::ToSchema;
 
 use super::fields::{self, Fields};
-use super::{Backend, MAX_KEY_BYTES, MAX_PAGE_KEYS, consistency, decode, is_reserved, spec};
+use super::{Backend, MAX_KEY_BYTES, MAX_PAGE_KEYS, consistency, is_reserved, not_utf8, spec};
 use crate::api::body::Response;
 use crate::api::endpoint::parameter;
-use crate::api::pipeline::ApiState;
+use crate::api::extract::Token;
 use crate::api::problem::Problem;
+use crate::api::service::ApiState;
 use quorumscope_node::setup::token::Capability;
 
 #[derive(Serialize, ToSchema)]
@@ -29,17 +34,17 @@ pub(super) struct ListBody<'a> {
 
 /// Returns one page. A page never spans two of the token's prefixes, so its keys come from a single read.
 pub(super) async fn list<S: Backend>(
-    api: &S,
     scope: S::Scope,
-    by: &Capability,
-    head: &Parts,
+    State(api): State<Arc<S>>,
+    Token(by): Token,
+    head: Parts,
 ) -> Result<Response, Problem> {
-    let (prefix, after) = (key_parameter(head, "prefix")?.unwrap_or_default(), key_parameter(head, "after")?);
+    let (prefix, after) = (key_parameter(&head, "prefix")?.unwrap_or_default(), key_parameter(&head, "after")?);
     let invalid = || Problem::malformed(format!("limit must be a whole number from 1 to {MAX_PAGE_KEYS}"));
-    let limit = parameter(head, "limit")?.map_or(Some(MAX_PAGE_KEYS), |text| text.parse().ok());
+    let limit = parameter(&head, "limit")?.map_or(Some(MAX_PAGE_KEYS), |text| text.parse().ok());
     let limit = limit.filter(|limit| (1..=MAX_PAGE_KEYS).contains(limit)).ok_or_else(invalid)?;
     let (read_consistency, mut prefixes, mut first) =
-        (consistency(head)?, visible(by, &prefix)?.into_iter().peekable(), None);
+        (consistency(&head)?, visible(&by, &prefix)?.into_iter().peekable(), None);
     let (mut found, mut more) = (Vec::new(), false);
     while found.is_empty()
         && let Some(prefix) = prefixes.next()
@@ -48,17 +53,17 @@ pub(super) async fn list<S: Backend>(
         if prefixes.peek().is_some_and(|next| Some(*next) <= after.as_deref()) {
             continue;
         }
-        let (page, cursor) = S::list(
-            api,
-            scope,
-            ListRequest { prefix: prefix.into(), after: after.clone(), limit },
-            first.is_none().then_some(read_consistency),
-        )
-        .await?;
+        let (page, cursor) = api
+            .list(
+                scope,
+                ListRequest { prefix: prefix.into(), after: after.clone(), limit },
+                first.is_none().then_some(read_consistency),
+            )
+            .await?;
         first.get_or_insert(cursor);
         (found, more) = (page.items, page.more || prefixes.peek().is_some());
     }
-    let items = found.iter().map(|(key, item)| describe(api, key, item)).collect();
+    let items = found.iter().map(|(key, item)| describe(&api, key, item)).collect();
     let listed = ListBody { items, more, cursor: first.map(|cursor| cursor.to_string()).unwrap_or_default() };
     let bytes = fields::encode(&listed, found.iter().map(|(key, item)| key.len() + item.value.len() + 64).sum());
     let charge = api.bodies.reserve(bytes.capacity())?;
@@ -72,11 +77,16 @@ fn describe<'a>(api: &ApiState, key: &'a str, item: &'a Item) -> Fields<'a> {
 
 /// Parses a query parameter that contains a key or key prefix. As in form encoding, `+` decodes to a space.
 pub(super) fn key_parameter(head: &Parts, name: &str) -> Result<Option<String>, Problem> {
-    match parameter(head, name)?.map(|text| decode(&text.replace('+', " "))).transpose()? {
-        Some(text) if text.len() > MAX_KEY_BYTES => Err(Problem::too_large(name, MAX_KEY_BYTES)),
-        Some(text) if is_reserved(&text) => Err(Problem::malformed(format!("{name} must not start with NUL"))),
-        text => Ok(text),
+    let Some(encoded) = parameter(head, name)? else { return Ok(None) };
+    let encoded = encoded.replace('+', " ");
+    let key = percent_decode_str(&encoded).decode_utf8().map_err(|_| not_utf8())?;
+    if key.len() > MAX_KEY_BYTES {
+        return Err(Problem::too_large(name, MAX_KEY_BYTES));
     }
+    if is_reserved(&key) {
+        return Err(Problem::malformed(format!("{name} must not start with NUL")));
+    }
+    Ok(Some(key.into_owned()))
 }
 
 /// Narrows `prefix` to the prefixes that the token may read. The result is sorted, disjoint and non-empty.

@@ -13,13 +13,14 @@ mod watch;
 
 use std::sync::Arc;
 
+use axum::RequestPartsExt as _;
+use axum::body::Body;
+use axum::extract::{FromRequest, RawPathParams, Request};
+use axum::response::IntoResponse as _;
 use bytes::Bytes;
-use http_body_util::{Either, Full};
-use hyper::StatusCode;
-use hyper::body::Incoming;
 use hyper::header::{ACCEPT, ETAG, HeaderValue, VARY};
 use hyper::http::request::Parts;
-use percent_encoding::percent_decode_str;
+use hyper::{Method, StatusCode};
 use quorumscope_core::machine::kv::{
     Action, ChangeBatch, Condition, Cursor, HistoryHold, Item, ListRequest, Page, Update, WriteResult,
 };
@@ -28,11 +29,13 @@ use quorumscope_core::types::{LogIndex, Term, TimeDelta};
 
 use super::auth::permit;
 use super::body::{self, BYTES, Response};
-use super::endpoint::{Endpoint, op, parameter};
-use super::pipeline::Routes;
+use super::endpoint::{Endpoint, parameter};
+use super::openapi::Spec;
 use super::problem::Problem;
+use super::service::Service;
 use fields::Fields;
 use quorumscope_node::setup::token::{Capability, Operation};
+use spec::KeyOperation;
 pub(super) use watch::stalled;
 
 /// Maximum key length in bytes (UTF-8).
@@ -49,33 +52,17 @@ pub(crate) const MAX_TTL_MS: u64 = 10 * 365 * 24 * 3_600_000;
 
 pub(super) const NO_KEY: &str = "this key has no value";
 
-#[derive(Clone, Copy, Debug)]
-pub enum Request {
-    Set,
-    Get,
-    Delete,
-    Renew,
-    List,
-    Watch,
-}
-
-impl Request {
-    /// Returns the route table entry that maps `path` to this request.
-    pub const fn at<R: Copy>(self, path: &'static str, route: R) -> Endpoint<R> {
-        const WRITE: &[&str] = &["if-match", "if-none-match", "session", "request-number", "acknowledged"];
-        match self {
-            Self::Set => op("PUT", path, route).query(&["ttl_ms"]).headers(WRITE).body(),
-            Self::Get => op("GET", path, route).query(&["consistency"]).headers(&["if-match", "if-none-match"]),
-            Self::Delete => op("DELETE", path, route).headers(WRITE),
-            Self::Renew => op("PATCH", path, route).query(&["ttl_ms"]).headers(WRITE),
-            Self::List => op("GET", path, route).query(&["prefix", "after", "limit", "consistency"]),
-            Self::Watch => op("GET", path, route).query(&["prefix", "after"]).headers(&["last-event-id"]),
-        }
-    }
+/// The path templates of a key space.
+#[derive(Clone, Copy)]
+pub struct KeyPaths {
+    /// Ends with the parameter `{key}`.
+    pub key: &'static str,
+    pub list: &'static str,
+    pub watch: &'static str,
 }
 
 /// A service that stores keys and backs the key-value endpoints.
-pub trait Backend: Routes {
+pub trait Backend: Service {
     /// Selects one of the service's key spaces.
     type Scope: Copy + Send + Sync + 'static;
 
@@ -143,36 +130,78 @@ pub struct GetOutcome {
     pub item: Option<Item>,
 }
 
-/// Dispatches a key request; `key` is the path parameter. Rarely used handlers are boxed to keep the future small
-/// for sets and gets.
-pub async fn dispatch<S: Backend>(
-    api: &Arc<S>,
-    (request, scope, key): (Request, S::Scope, &str),
-    by: &Arc<Capability>,
-    head: &Parts,
-    body: Incoming,
-) -> Result<Response, Problem> {
-    let operation = match request {
-        Request::Get => return get(&**api, scope, by, key, head).await,
-        Request::List => return Box::pin(list::list(&**api, scope, by, head)).await,
-        Request::Watch => return Box::pin(watch::watch(api, scope, by, head)).await,
-        Request::Set | Request::Renew => Operation::Set,
-        Request::Delete => Operation::Delete,
+/// Extracts a request for a single key, and checks that the token allows its method on that key.
+struct KeyRequest<S> {
+    api: Arc<S>,
+    by: Arc<Capability>,
+    key: String,
+    condition: Condition,
+    head: Parts,
+    body: Body,
+}
+
+impl<S: Service> FromRequest<Arc<S>> for KeyRequest<S> {
+    type Rejection = Problem;
+
+    async fn from_request(request: Request, api: &Arc<S>) -> Result<Self, Problem> {
+        let (mut head, body) = request.into_parts();
+        let by = api.authenticate(&head)?;
+        // The route of the empty key has no parameter.
+        let parameters = head.extract::<RawPathParams>().await.map_err(|_| not_utf8())?;
+        let key = parameters.iter().next().map_or("", |(_, key)| key);
+        let operation = match head.method {
+            Method::GET | Method::HEAD => Operation::Get,
+            Method::DELETE => Operation::Delete,
+            _ => Operation::Set,
+        };
+        let key = permitted(&by, operation, key.to_owned())?;
+        let condition = conditions::of(&head.headers)?;
+        Ok(Self { api: api.clone(), by, key, condition, head, body })
+    }
+}
+
+/// Returns the operations of the key space `scope`.
+pub fn endpoints<S: Backend>(paths: KeyPaths, scope: S::Scope, describe: fn(KeyOperation) -> Spec) -> Vec<Endpoint<S>> {
+    const READ_HEADERS: &[&str] = &["if-match", "if-none-match"];
+    const WRITE_HEADERS: &[&str] = &["if-match", "if-none-match", "session", "request-number", "acknowledged"];
+    let spec = |operation| move || describe(operation);
+    let set = move |request| set::<S>(scope, request);
+    let get = move |request| get::<S>(scope, request);
+    let delete = move |request| delete::<S>(scope, request);
+    let renew = move |request| renew::<S>(scope, request);
+    let list = move |api, token, head| list::list::<S>(scope, api, token, head);
+    let watch = move |api, token, head| watch::watch::<S>(scope, api, token, head);
+    vec![
+        Endpoint::put(paths.key, set, spec(KeyOperation::Set)).query(&["ttl_ms"]).headers(WRITE_HEADERS).body(),
+        Endpoint::get(paths.key, get, spec(KeyOperation::Get)).query(&["consistency"]).headers(READ_HEADERS),
+        Endpoint::delete(paths.key, delete, spec(KeyOperation::Delete)).headers(WRITE_HEADERS),
+        Endpoint::patch(paths.key, renew, spec(KeyOperation::Renew)).query(&["ttl_ms"]).headers(WRITE_HEADERS),
+        Endpoint::get(paths.list, list, spec(KeyOperation::List)).query(&["prefix", "after", "limit", "consistency"]),
+        Endpoint::get(paths.watch, watch, spec(KeyOperation::Watch))
+            .query(&["prefix", "after"])
+            .headers(&["last-event-id"]),
+    ]
+}
+
+async fn set<S: Backend>(scope: S::Scope, request: KeyRequest<S>) -> Result<Response, Problem> {
+    let KeyRequest { api, by, key, condition, head, body } = request;
+    let ttl = ttl_parameter(&head)?;
+    let (value, _charge) = api.limit(body).read(MAX_VALUE_BYTES).await?;
+    let action = Action::Set { value: value.into(), ttl };
+    update(&*api, scope, &by, &head, Update { key, action, condition }).await
+}
+
+async fn delete<S: Backend>(scope: S::Scope, request: KeyRequest<S>) -> Result<Response, Problem> {
+    let KeyRequest { api, by, key, condition, head, .. } = request;
+    update(&*api, scope, &by, &head, Update { key, action: Action::Delete, condition }).await
+}
+
+async fn renew<S: Backend>(scope: S::Scope, request: KeyRequest<S>) -> Result<Response, Problem> {
+    let KeyRequest { api, by, key, condition, head, .. } = request;
+    let Some(ttl) = ttl_parameter(&head)? else {
+        return Err(Problem::malformed("PATCH renews a time to live; add ?ttl_ms=N"));
     };
-    let (key, condition) = (permitted(by, operation, decode(key)?)?, conditions::of(&head.headers)?);
-    let ttl = parameter(head, "ttl_ms")?.map(|text| ttl_of(text.parse().unwrap_or(0))).transpose()?;
-    let (action, _charge) = match request {
-        Request::Set => {
-            let (value, charge) = api.read(body, MAX_VALUE_BYTES, &api.bodies).await?;
-            (Action::Set { value: value.into(), ttl }, Some(charge))
-        }
-        Request::Renew => {
-            let missing = || Problem::malformed("PATCH renews a time to live; add ?ttl_ms=N");
-            (Action::Renew { ttl: ttl.ok_or_else(missing)? }, None)
-        }
-        _ => (Action::Delete, None),
-    };
-    update(&**api, scope, by, head, Update { key, action, condition }).await
+    update(&*api, scope, &by, &head, Update { key, action: Action::Renew { ttl }, condition }).await
 }
 
 /// Commits a write and builds the response. A client without `get` permission on the key is told whether a previous
@@ -211,25 +240,17 @@ pub(super) async fn update<S: Backend>(
 
 /// Reads a key. A missing key returns 404 regardless of preconditions (RFC 9110 §13.2.1). `If-Match` is evaluated
 /// before `If-None-Match` (§13.2.2).
-async fn get<S: Backend>(
-    api: &S,
-    scope: S::Scope,
-    by: &Capability,
-    key: &str,
-    head: &Parts,
-) -> Result<Response, Problem> {
-    let (key, condition) = (permitted(by, Operation::Get, decode(key)?)?, conditions::of(&head.headers)?);
-    let GetOutcome { served_at, item } = S::get(api, scope, key, consistency(head)?).await?;
+async fn get<S: Backend>(scope: S::Scope, request: KeyRequest<S>) -> Result<Response, Problem> {
+    let KeyRequest { api, key, condition, head, .. } = request;
+    let GetOutcome { served_at, item } = api.get(scope, key, consistency(&head)?).await?;
     let item = item.ok_or_else(no_key)?;
     let (current, Condition { one_of, none_of }) = (Some(item.revision), condition);
     if !(Condition { one_of, none_of: None }).holds(current) {
         return Err(precondition_failed(current, true));
     }
     let mut response = if !(Condition { one_of: None, none_of }).holds(current) {
-        let mut unchanged = Response::new(Either::Left(Full::default()));
-        *unchanged.status_mut() = StatusCode::NOT_MODIFIED;
-        unchanged
-    } else if wants_bytes(head) {
+        StatusCode::NOT_MODIFIED.into_response()
+    } else if wants_bytes(&head) {
         body::full(BYTES, body::guarded(item.value.clone(), api.bodies.reserve(item.value.len())?))
     } else {
         let response_fields = Fields { term: None, revision: current.filter(|it| *it != 0), ..served_at.fields() };
@@ -302,6 +323,13 @@ fn consistency(head: &Parts) -> Result<ReadConsistency, Problem> {
     }
 }
 
+fn ttl_parameter(head: &Parts) -> Result<Option<TimeDelta>, Problem> {
+    let Some(text) = parameter(head, "ttl_ms")? else { return Ok(None) };
+    // Zero is out of range, so text that is not a number gets the same error.
+    let ttl_ms = text.parse().unwrap_or(0);
+    Ok(Some(ttl_of(ttl_ms)?))
+}
+
 pub(super) fn ttl_of(ttl_ms: u64) -> Result<TimeDelta, Problem> {
     match ttl_ms {
         1..=MAX_TTL_MS => Ok(TimeDelta::from_millis(ttl_ms)),
@@ -309,9 +337,8 @@ pub(super) fn ttl_of(ttl_ms: u64) -> Result<TimeDelta, Problem> {
     }
 }
 
-fn decode(encoded: &str) -> Result<String, Problem> {
-    let key = percent_decode_str(encoded).decode_utf8().map_err(|_| Problem::malformed("a key must be UTF-8 text"))?;
-    Ok(key.into_owned())
+fn not_utf8() -> Problem {
+    Problem::malformed("a key must be UTF-8 text")
 }
 
 /// Returns the key if it is valid and the token allows the operation on it.

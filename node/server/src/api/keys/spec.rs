@@ -8,12 +8,23 @@ use utoipa::openapi::{ArrayBuilder, Content, ObjectBuilder, RefOr, Required, Res
 
 use super::fields::Fields;
 use super::list::ListBody;
-use super::{MAX_KEY_BYTES, MAX_PAGE_KEYS, MAX_TTL_MS, MAX_VALUE_BYTES, Request};
+use super::{MAX_KEY_BYTES, MAX_PAGE_KEYS, MAX_TTL_MS, MAX_VALUE_BYTES};
 use crate::api::body::{BYTES, JSON};
 use crate::api::kv::{MAX_NUMBER, session_schema};
 use crate::api::openapi::{
     Spec, binary, content, etag, header, integer, one_of, path, pattern, query, response, string,
 };
+
+/// The operations of a key space.
+#[derive(Clone, Copy, Debug)]
+pub enum KeyOperation {
+    Set,
+    Get,
+    Delete,
+    Renew,
+    List,
+    Watch,
+}
 
 /// The way a cluster stores its keys. It determines the fields of a response and the read consistency levels.
 #[derive(Clone, Copy)]
@@ -33,7 +44,7 @@ impl Layout {
     }
 }
 
-pub fn describe(request: Request, layout: Layout) -> Spec {
+pub fn describe(operation: KeyOperation, layout: Layout) -> Spec {
     let (suffix, read_position) = match layout {
         Layout::SingleLog => ("", &["index"][..]),
         Layout::Sharded(suffix) => (suffix, layout.position()),
@@ -56,8 +67,8 @@ pub fn describe(request: Request, layout: Layout) -> Spec {
     let committed = |schema| response("The write is committed and applied.", JSON, schema);
     let ttl = query("ttl_ms", "The time to live in milliseconds, counted from now.", integer(1..=MAX_TTL_MS));
     let prefix = query("prefix", "Selects the keys with this prefix.", key_prefix());
-    match request {
-        Request::Set => {
+    match operation {
+        KeyOperation::Set => {
             let value = RequestBodyBuilder::new()
                 .description(Some(format!("The value: up to {MAX_VALUE_BYTES} bytes.")))
                 .content(BYTES, content(binary()))
@@ -67,7 +78,7 @@ pub fn describe(request: Request, layout: Layout) -> Spec {
                 .raw_request(value)
                 .response(200, committed(written(layout)).header("ETag", etag()))
         }
-        Request::Get => {
+        KeyOperation::Get => {
             let value = fields(read_position, &["revision", "value", "value_base64", "ttl_ms"]);
             let value = response("The value, as JSON or raw bytes.", JSON, value).content(BYTES, Content::default());
             let unchanged = ResponseBuilder::new().description("`If-None-Match` matches the key's revision.");
@@ -77,13 +88,13 @@ pub fn describe(request: Request, layout: Layout) -> Spec {
                 .response(304, unchanged.header("ETag", etag()))
                 .errors(&[404])
         }
-        Request::Delete => write("delete", "Delete a key").response(200, committed(written(layout))),
-        Request::Renew => write("renew", "Renew a key's time to live")
+        KeyOperation::Delete => write("delete", "Delete a key").response(200, committed(written(layout))),
+        KeyOperation::Renew => write("renew", "Renew a key's time to live")
             .description("Requires `set`. The value and the revision do not change.")
             .parameters([ttl.required(Required::True)])
             .response(200, committed(fields(layout.position(), &[])).header("ETag", etag()))
             .errors(&[404]),
-        Request::List => {
+        KeyOperation::List => {
             let limit = integer(1..=MAX_PAGE_KEYS.into()).default(Some(MAX_PAGE_KEYS.into()));
             let limit = query("limit", "The maximum number of keys. A page also ends at about 1 MiB.", limit);
             new("list", "List the keys with a prefix")
@@ -92,7 +103,7 @@ pub fn describe(request: Request, layout: Layout) -> Spec {
                 .returns::<ListBody<'_>>("One page of keys, in byte order.")
                 .errors(&[409])
         }
-        Request::Watch => {
+        KeyOperation::Watch => {
             let after = query("after", "Start after this cursor. Defaults to the node's current position.", cursor());
             let events = "Server-sent events. An event ID is a cursor. The data has `type` (`set`, `delete` or \
                 `expire`), `key`, `revision`, and for a set either `value` or `value_base64`.";

@@ -7,6 +7,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use axum::extract::State;
 use bytes::Bytes;
 use futures_util::{Stream, StreamExt as _, stream};
 use hyper::StatusCode;
@@ -20,29 +21,29 @@ use super::list::{key_parameter, visible};
 use super::{Backend, is_reserved};
 use crate::api::body::Response;
 use crate::api::endpoint::{header, parameter};
+use crate::api::extract::Token;
 use crate::api::problem::Problem;
 use crate::api::streams::{self, KEEP_ALIVE};
-use quorumscope_node::setup::token::{Capability, Operation};
+use quorumscope_node::setup::token::Operation;
 
 /// The interval at which a stream checks that its node keeps up with the cluster.
 const STALL_CHECK_INTERVAL: Duration = Duration::from_secs(2);
 
 pub(super) async fn watch<S: Backend>(
-    api: &Arc<S>,
     scope: S::Scope,
-    by: &Arc<Capability>,
-    head: &Parts,
+    State(api): State<Arc<S>>,
+    Token(by): Token,
+    head: Parts,
 ) -> Result<Response, Problem> {
-    let prefix = key_parameter(head, "prefix")?.unwrap_or_default();
-    visible(by, &prefix)?;
+    let prefix = key_parameter(&head, "prefix")?.unwrap_or_default();
+    visible(&by, &prefix)?;
     let cursor = |text| percent_decode_str(text).decode_utf8_lossy().parse::<Cursor>();
-    let requested = parameter(head, "after")?.map(cursor).transpose()?;
+    let requested = parameter(&head, "after")?.map(cursor).transpose()?;
     // A reconnecting browser reuses the original URL and adds this header, so the header takes precedence.
-    let requested = header(head, "last-event-id")?.or(requested);
-    let permit = api.streams.acquire(by)?;
-    let (start, hold) = S::begin(api, scope, requested).await?;
-    let by = by.clone();
-    let batches = batches(api, scope, prefix, start.clone(), hold).take_until(stalled(api.clone(), scope));
+    let requested = header(&head, "last-event-id")?.or(requested);
+    let permit = api.streams.acquire(&by)?;
+    let (start, hold) = api.begin(scope, requested).await?;
+    let batches = batches(&api, scope, prefix, start.clone(), hold).take_until(stalled(api.clone(), scope));
     let events = batches.flat_map(move |ChangeBatch { mut changes, next }| {
         changes.retain(|(KeyChange { key, .. }, _)| by.allows(Operation::Get, key) && !is_reserved(key));
         let end = changes.last().is_none_or(|(_, cursor)| *cursor != next).then(|| streams::position(next));

@@ -30,7 +30,7 @@ use tempfile::TempDir;
 use tokio::net::TcpSocket;
 
 use super::client::{Client, Connection};
-use super::{Context, Limits, pipeline};
+use super::{Context, Limits, service};
 use crate::ClusterKind;
 use crate::daemon::Daemon;
 use common::{TIMEOUT, TestResponse, bearer, fixture, free_base, send, send_on, until};
@@ -147,7 +147,7 @@ impl Cluster {
         let (peers, _) = Peers::start(&config.replica(), Incarnation(1)).await.unwrap();
         let node = crate::Handle::clone(self.daemons[0].as_ref().unwrap().node());
         let context = Context { config: config.into(), node, peers, disk: Disk::default() };
-        tokio::spawn(pipeline::serve(context.service(limits), listener, None));
+        tokio::spawn(service::serve(context.service(limits), listener, None));
         address
     }
 }

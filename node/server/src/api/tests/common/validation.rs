@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 
 use quorumscope_node::setup::keys::ClusterPlan;
 use quorumscope_server::api::endpoint::{Endpoint, SEMANTIC_HEADERS, is_semantic};
-use quorumscope_server::api::fallback::{SERVED_PATHS, operations};
-use quorumscope_server::api::pipeline::Routes;
+use quorumscope_server::api::fallback::SERVED_PATHS;
+use quorumscope_server::api::service::{Service, all_endpoints};
 use serde_json::{Value, json};
 
 use super::fixture::Nodes;
@@ -28,7 +28,7 @@ const STANDARD: [&str; 8] = [
 const PARAMETERS: [&str; 8] =
     ["after", "consistency", "global", "limit", "one_off_ms", "prefix", "ttl_ms", "prevValue"];
 
-fn line_of(operation: &Endpoint<()>) -> String {
+fn line_of<S>(operation: &Endpoint<S>) -> String {
     format!("{} {}", operation.method, example_path(operation.path))
 }
 
@@ -38,20 +38,20 @@ fn example_path(template: &str) -> String {
 }
 
 /// Compares the route table with the service's entry in `SERVED_PATHS`.
-pub fn lists_served_paths<S: Routes>() {
+pub fn lists_served_paths<S: Service>() {
     let (_, listed) = SERVED_PATHS.iter().find(|(kind, _)| *kind == S::CLUSTER_KIND).unwrap();
-    let routed: BTreeSet<_> = S::OPERATIONS.iter().map(|operation| operation.path).collect();
+    let routed: BTreeSet<_> = S::endpoints().iter().map(|operation| operation.path).collect();
     assert_eq!(BTreeSet::from_iter(listed.iter().copied()), routed);
 }
 
 /// Compares the route table with the OpenAPI document: operations, query parameters, headers and bodies.
-pub fn documents<S: Routes>() {
+pub fn documents<S: Service>() {
     let document: Value = serde_json::from_str(S::document()).unwrap();
     let items = document["paths"].as_object().unwrap().values().flat_map(|item| item.as_object().unwrap().keys());
-    assert_eq!(items.filter(|name| *name != "parameters").count(), operations::<S>().len(), "{}", S::CLUSTER_KIND);
-    for operation in operations::<S>() {
+    assert_eq!(items.filter(|name| *name != "parameters").count(), all_endpoints::<S>().len(), "{}", S::CLUSTER_KIND);
+    for operation in all_endpoints::<S>() {
         let line = format!("{}: {}", S::CLUSTER_KIND, line_of(&operation));
-        let (item, method) = (&document["paths"][operation.path], operation.method.to_lowercase());
+        let (item, method) = (&document["paths"][operation.path], operation.method.as_str().to_lowercase());
         let (described, responses) = (&item[&method], &item[&method]["responses"]);
         assert!(
             responses["200"].is_object() && (responses["400"].is_object() || responses["default"].is_object()),
@@ -77,7 +77,7 @@ pub fn documents<S: Routes>() {
     }
 }
 
-pub async fn rejects_unsupported_input<S: Routes>(plan: ClusterPlan) {
+pub async fn rejects_unsupported_input<S: Service>(plan: ClusterPlan) {
     let nodes = Nodes::start(plan, |_| {}).await;
     let url = nodes.url(0);
     let document: Value = serde_json::from_str(S::document()).unwrap();
@@ -89,9 +89,9 @@ pub async fn rejects_unsupported_input<S: Routes>(plan: ClusterPlan) {
         assert_eq!(response.problem(), (400, "malformed"), "{line} {headers:?} {body}");
         assert!(response.text.contains(named), "{line} {headers:?} {body}: {}", response.text);
     };
-    for operation in operations::<S>() {
+    for operation in all_endpoints::<S>() {
         let (line, described) =
-            (line_of(&operation), &document["paths"][operation.path][operation.method.to_lowercase()]);
+            (line_of(&operation), &document["paths"][operation.path][operation.method.as_str().to_lowercase()]);
         assert!(operation.query.iter().all(|name| PARAMETERS.contains(name)), "{line}: extend PARAMETERS");
         assert!(operation.headers.iter().all(|name| headers.contains(name)), "{line}: extend STANDARD");
         for name in &PARAMETERS {
@@ -123,7 +123,7 @@ pub async fn rejects_unsupported_input<S: Routes>(plan: ClusterPlan) {
             assert!(head.text.is_empty() && head.status != 405 && (head.status == 401) == (anonymous == 401), "{line}");
         }
     }
-    let own = operations::<S>();
+    let own = all_endpoints::<S>();
     let all_paths = SERVED_PATHS.iter().flat_map(|(_, paths)| *paths);
     for foreign in all_paths.filter(|path| own.iter().all(|it| it.path != **path)) {
         for method in ["GET", "PUT", "POST", "PATCH", "DELETE"] {
