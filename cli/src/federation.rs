@@ -1,6 +1,5 @@
 //! `quorumscope federation`: simulates and manages federations, whose agents survive the failure of their hosts.
 
-mod measure;
 mod shards;
 
 use std::fmt::{Display, Write as _};
@@ -9,7 +8,7 @@ use std::io::Read as _;
 use std::mem;
 use std::ops::Range;
 use std::panic::{self, AssertUnwindSafe};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::ExitCode;
 use std::str::FromStr;
 use std::sync::Arc;
@@ -53,16 +52,6 @@ enum Command {
     /// List the rules that --rule-off accepts
     #[command(after_help = "Example:\n  quorumscope federation rules")]
     Rules,
-    /// Measure the failure detector, the scheduler or the topologies
-    #[command(after_help = "Example:\n  quorumscope federation measure scheduler --picture scheduler.svg")]
-    Measure {
-        /// What to measure
-        #[arg(value_enum)]
-        what: Measurement,
-        /// Plot the scheduler's timings to this SVG file
-        #[arg(long, value_name = "FILE")]
-        picture: Option<PathBuf>,
-    },
     #[command(flatten)]
     Members(crate::native::members::Command),
 }
@@ -117,38 +106,24 @@ struct ExploreOptions {
     jobs: Option<usize>,
 }
 
-#[derive(Clone, Copy, Debug, clap::ValueEnum)]
-enum Measurement {
-    /// Detection time versus false positives, for five methods
-    Detector,
-    /// Time to place agents, by cluster size
-    Scheduler,
-    /// Messages per node, and the time for a failure verdict to propagate
-    Topology,
-}
-
 /// Runs a subcommand.
 pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
     let format = arguments.format;
     match &arguments.command {
-        Command::Run(run) => return run_script(run, format),
-        Command::Explore(explore) => return sweep(explore, format),
-        Command::Members(command) => return crate::native::members::run(command, format),
-        Command::Rules => {
-            let of_shards = shard::Rule::ALL.iter().map(|rule| (rule.name(), rule.sentence()));
-            let mut rules = Rule::ALL.iter().map(|rule| (rule.name(), rule.sentence())).chain(of_shards);
-            rules.try_for_each(|(name, sentence)| {
-                let json = json!({ "name": name, "description": sentence });
-                format.print(Output::new(json, format!("{name:<21} {sentence}")))
-            })
-        }
-        Command::Measure { what: Measurement::Scheduler, picture } => measure::scheduler(picture.as_deref(), format),
-        Command::Measure { picture: Some(_), .. } => {
-            Err(Failure::input("only `measure scheduler` draws a picture; remove --picture"))
-        }
-        Command::Measure { what: Measurement::Detector, .. } => measure::detector(format),
-        Command::Measure { what: Measurement::Topology, .. } => measure::topology(format),
-    }?;
+        Command::Run(run) => run_script(run, format),
+        Command::Explore(explore) => sweep(explore, format),
+        Command::Members(command) => crate::native::members::run(command, format),
+        Command::Rules => list_rules(format),
+    }
+}
+
+fn list_rules(format: Format) -> Result<ExitCode, Failure> {
+    let agent_rules = Rule::ALL.iter().map(|rule| (rule.name(), rule.sentence()));
+    let shard_rules = shard::Rule::ALL.iter().map(|rule| (rule.name(), rule.sentence()));
+    for (name, sentence) in agent_rules.chain(shard_rules) {
+        let json = json!({ "name": name, "description": sentence });
+        format.print(Output::new(json, format!("{name:<21} {sentence}")))?;
+    }
     Ok(ExitCode::SUCCESS)
 }
 

@@ -16,7 +16,6 @@ mod faults;
 pub mod generate;
 mod guards;
 mod machine;
-pub mod measure;
 pub mod named;
 mod programs;
 mod rate_limits;
@@ -27,6 +26,7 @@ mod tests;
 mod voters;
 mod world;
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -212,6 +212,19 @@ pub fn run(script: &Script, options: &Options) -> Report {
     let mut world = World::new(script, options);
     world.run_until(Time(u64::MAX));
     world.report()
+}
+
+/// Like [`run`] for a script without regions. Also returns the number of messages and of bytes that each node sent
+/// during `window`, indexed by node ID.
+#[must_use]
+pub fn run_metered(script: &Script, options: &Options, window: Range<Time>) -> (Report, Vec<(u64, u64)>) {
+    let mut world = World::new(script, options);
+    world.run_until(window.start);
+    world.meter = Some(vec![(0, 0); script.founders.len() + 1]);
+    world.run_until(window.end);
+    let sent = world.meter.take().unwrap_or_default();
+    world.run_until(Time(u64::MAX));
+    (world.report(), sent)
 }
 
 /// Removes every step that is not needed to violate the same invariant. A passing script is returned unchanged.

@@ -296,7 +296,8 @@ fn unheard(action: Action) -> Script {
 }
 
 /// The common setup, without any steps.
-pub(crate) fn fault_free() -> Script {
+#[must_use]
+pub fn fault_free() -> Script {
     let voters: Vec<NodeId> = VOTERS.iter().copied().map(NodeId).collect();
     Script {
         seed: 1,
@@ -331,7 +332,8 @@ pub fn resources_for(agents: u32) -> Resources {
 }
 
 /// A counter whose data is on n4.
-pub(crate) fn agent(number: u32) -> Spec {
+#[must_use]
+pub fn agent(number: u32) -> Spec {
     Spec {
         name: format!("counter-{number}"),
         program: PROGRAM.into(),

@@ -9,11 +9,9 @@ use quorumscope_federation::cluster::Decision;
 use quorumscope_federation::node::Event;
 use quorumscope_federation::topology::Topology;
 use quorumscope_federation::types::Zone;
-
-use crate::agents::script::{Action, When};
-use crate::agents::world::World;
-use crate::agents::{Options, Script, TimelineEntry, named};
-use crate::sim::{FOREVER, World as _};
+use quorumscope_federation_lab::agents::script::{Action, When};
+use quorumscope_federation_lab::agents::{Options, Script, TimelineEntry, named, run_metered};
+use quorumscope_federation_lab::sim::FOREVER;
 
 /// The start of the measurement, by which time the cluster has settled.
 const COUNT_FROM: Time = Time(8_000_000);
@@ -49,13 +47,10 @@ pub fn measure(nodes: u32, topology: Topology) -> Option<Metrics> {
         ..named::fault_free()
     };
     let options = Options { timeline: true, ..Options::default() };
-    let mut world = World::new(&script, &options);
-    world.run_until(COUNT_FROM);
-    world.meter = Some(vec![(0, 0); nodes as usize + 1]);
-    world.run_until(crash);
-    let sent = world.meter.take()?;
-    world.run_until(Time(u64::MAX));
-    let report = Some(world.report()).filter(|report| report.violation.is_none())?;
+    let (report, sent) = run_metered(&script, &options, COUNT_FROM..crash);
+    if report.violation.is_some() {
+        return None;
+    }
 
     let (mut knowing, mut times, mut confirmed) = (BTreeSet::new(), Vec::new(), None);
     for (time, line) in &report.lines {

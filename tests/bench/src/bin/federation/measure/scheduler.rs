@@ -10,8 +10,7 @@ use quorumscope_federation::join::{Applicant, Genesis, Permissions};
 use quorumscope_federation::rules::Rules;
 use quorumscope_federation::scheduler::Demand;
 use quorumscope_federation::types::{NodeKind, NodeProfile, ProcessId, Zone};
-
-use crate::agents::named::{agent, resources_for};
+use quorumscope_federation_lab::agents::named::{agent, resources_for};
 
 /// Nodes of four sizes in three zones, and agents of three sizes. Each agent prefers a zone and a node with its data.
 #[derive(Clone, Debug)]
