@@ -173,19 +173,19 @@ pub(super) async fn set_faults<S: Service>(
 }
 
 impl KvService {
-    async fn change(&self, requested: MembersRequest) -> Result<Response, Problem> {
+    async fn change(&self, request: MembersRequest) -> Result<Response, Problem> {
         let change = MembershipChange {
-            add: ids(&requested.add),
-            promote: ids(&requested.promote),
-            remove: ids(&requested.remove),
-            observe: ids(&requested.observe),
-            demote: ids(&requested.demote),
+            add: ids(&request.add),
+            promote: ids(&request.promote),
+            remove: ids(&request.remove),
+            observe: ids(&request.observe),
+            demote: ids(&request.demote),
             edge: Vec::new(),
         };
         if self.context.config.cluster.protocol.is_byzantine() {
-            return self.change_voters(change, requested.operator).await;
+            return self.change_voters(change, request.operator).await;
         }
-        if requested.operator.is_some() {
+        if request.operator.is_some() {
             let feature = "signed membership changes; omit `operator`";
             return Err(AdminError::Unsupported(self.context.config.cluster.protocol, feature).into());
         }
@@ -226,7 +226,8 @@ impl KvService {
     }
 
     async fn format(&self, FormatRequest { level }: FormatRequest) -> Result<Response, Problem> {
-        let (now, config) = (self.observe().await?, &self.context.config);
+        let now = self.observe().await?;
+        let config = &self.context.config;
         if !config.cluster.protocol.is_byzantine() && now.status.role != Role::Leader {
             return Err(Problem::not_leader(now.status.leader));
         }
@@ -255,20 +256,23 @@ impl From<AdminError> for Problem {
     }
 }
 
-fn inject(config: &NodeConfig, peers: &Peers, disks: &[Disk], requested: &FaultsRequest) -> Result<Response, Problem> {
+fn inject(config: &NodeConfig, peers: &Peers, disks: &[Disk], request: &FaultsRequest) -> Result<Response, Problem> {
     if !config.node.allow_faults {
         return Err(Problem::forbidden(
             "fault injection is disabled on this node; set node.allow_faults on a test cluster",
         ));
     }
-    let FaultsRequest { disk_delay_ms, disk_hangs, disk_full, .. } = *requested;
+    let FaultsRequest { disk_delay_ms, disk_hangs, disk_full, .. } = *request;
     if disk_delay_ms > MAX_DISK_DELAY_MS {
         return Err(Problem::malformed(format!("disk_delay_ms must be at most {MAX_DISK_DELAY_MS}")));
     }
-    let (cut, delay) = (ids(&requested.cut), Duration::from_millis(disk_delay_ms));
+    let cut = ids(&request.cut);
+    let delay = Duration::from_millis(disk_delay_ms);
     peers.set_cut(&cut);
-    disks.iter().for_each(|disk| disk.set_faults(DiskFaults { delay, hangs: disk_hangs, full: disk_full }));
-    Ok(body::json(requested))
+    for disk in disks {
+        disk.set_faults(DiskFaults { delay, hangs: disk_hangs, full: disk_full });
+    }
+    Ok(body::json(request))
 }
 
 /// Checks that the disk format can go from `current` to `level`: every member must be connected and support it.

@@ -62,7 +62,8 @@ impl TokenCache {
         };
         let mut tokens = lock(&self.0);
         if let Some(capability) = tokens.get(token) {
-            return check_expiry(capability, peers).map(|()| capability.clone());
+            check_expiry(capability, peers)?;
+            return Ok(capability.clone());
         }
         let text = str::from_utf8(token).map_err(|_| TokenError::Malformed)?;
         let verified = Capability::verify(text, &config.federation.security.token_key, config.cluster.id, now_s(peers));
@@ -96,8 +97,9 @@ pub fn permit(capability: &Capability, operation: Operation, key: &str) -> Resul
 /// Returns the message that a client must sign for `POST /raft/propose`.
 #[must_use]
 pub fn proposal_message(cluster: u64, in_session: SessionRequest, body: &[u8]) -> Vec<u8> {
-    let (session, number, acknowledged) =
-        (kv::session_name(in_session.session), in_session.number.0, in_session.acknowledged.0);
+    let session = kv::session_name(in_session.session);
+    let number = in_session.number.0;
+    let acknowledged = in_session.acknowledged.0;
     let head = format!("quorumscope proposal 1\n{cluster:016x}\n{session}\n{number}\n{acknowledged}\n");
     [head.as_bytes(), body].concat()
 }

@@ -71,10 +71,11 @@ impl Budget {
 
     /// Reserves `bytes` even if that exceeds the limit, because the response to a committed write must be sent.
     pub fn force_reserve(&self, bytes: usize) -> Charge {
-        Charge((bytes > SMALL_BYTES).then(|| {
-            self.used.fetch_add(bytes, Relaxed);
-            (self.used.clone(), bytes)
-        }))
+        if bytes <= SMALL_BYTES {
+            return Charge::default();
+        }
+        self.used.fetch_add(bytes, Relaxed);
+        Charge(Some((self.used.clone(), bytes)))
     }
 }
 

@@ -35,16 +35,17 @@ struct Event<'a> {
 
 pub(super) async fn commits(
     State(api): State<Arc<KvService>>,
-    Token(by): Token,
+    Token(capability): Token,
     head: Parts,
 ) -> Result<Response, Problem> {
-    if !by.operations.iter().any(|action| matches!(action, Operation::Get | Operation::Admin)) {
+    if !capability.operations.iter().any(|action| matches!(action, Operation::Get | Operation::Admin)) {
         return Err(Problem::forbidden("this token has neither the get nor the admin permission"));
     }
     let invalid = |_| Problem::malformed("after must be a log index");
     let requested = parameter(&head, "after")?.map(|text| text.parse().map_err(invalid)).transpose()?;
     let requested = header(&head, "last-event-id")?.or(requested).map(LogIndex);
-    let (permit, node) = (api.streams.acquire(&by)?, api.context.node.clone());
+    let permit = api.streams.acquire(&capability)?;
+    let node = api.context.node.clone();
     // Fails if the cluster's disk format keeps no change history.
     let (_, mut hold) = api.begin((), None).await?;
     let applied = api.observe().await?.status.applied;
@@ -61,14 +62,14 @@ pub(super) async fn commits(
         Some((commits, (node, through, hold)))
     });
     let rest = rest.take_until(stalled(api.clone(), ()));
-    let events = stream::iter([first]).chain(rest).flat_map(move |run| stream::iter(events(run, &by)));
+    let events = stream::iter([first]).chain(rest).flat_map(move |run| stream::iter(events(run, &capability)));
     Ok(permit.respond(api.peers.clone(), after, events))
 }
 
 /// Converts commits to events. Only the last event of a log entry carries that entry's index as its ID, so a client
 /// that resumes in the middle of an entry misses none of its events.
-fn events(Commits { mut effects, through }: Commits, by: &Capability) -> impl Iterator<Item = Bytes> + use<> {
-    let is_visible = |key: &str| !is_reserved(key) && by.prefixes.iter().any(|prefix| key.starts_with(prefix));
+fn events(Commits { mut effects, through }: Commits, capability: &Capability) -> impl Iterator<Item = Bytes> + use<> {
+    let is_visible = |key: &str| !is_reserved(key) && capability.prefixes.iter().any(|prefix| key.starts_with(prefix));
     effects.retain(|effect| is_visible(&effect.change.key));
     let end = effects.last().is_none_or(|last| last.index != through).then(|| streams::position(through));
     let mut effects = effects.into_iter().peekable();

@@ -123,13 +123,16 @@ impl ConnectionTable {
     /// connections are evicted only if no others remain, and never while a handler is running.
     fn evict(&mut self) {
         let choose = |trusted: bool| -> Vec<_> {
-            let may_go = |activity: &Activity| {
+            let is_evictable = |activity: &Activity| {
                 activity.trusted.load(Relaxed) == trusted && !(trusted && activity.phase.load(Relaxed) == WORKING)
             };
-            let chosen = self.0.iter().filter(|(_, open)| may_go(&open.activity));
+            let chosen = self.0.iter().filter(|(_, open)| is_evictable(&open.activity));
             chosen.map(|(id, open)| (Reverse(open.activity.age.load(Relaxed)), open.serial, *id)).collect()
         };
-        let mut chosen = Some(choose(false)).filter(|chosen| !chosen.is_empty()).unwrap_or_else(|| choose(true));
+        let mut chosen = choose(false);
+        if chosen.is_empty() {
+            chosen = choose(true);
+        }
         chosen.sort_unstable_by_key(|&(age, serial, _)| (age, serial));
         // Keep the newer half: their first request may still be in flight.
         chosen.truncate(self.0.len().div_ceil(16).min(chosen.len().div_ceil(2)));
@@ -145,7 +148,9 @@ pub(super) async fn accept(
     router: Arc<ApiRouter>,
     limits: Limits,
 ) -> Infallible {
-    let (mut tasks, mut table, mut serial) = (JoinSet::new(), ConnectionTable::default(), 0);
+    let mut tasks = JoinSet::new();
+    let mut table = ConnectionTable::default();
+    let mut serial = 0;
     let mut sweeps = tokio::time::interval(limits.stall / STALL_SWEEPS);
     sweeps.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut failure = None;

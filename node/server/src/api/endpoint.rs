@@ -12,7 +12,7 @@ use axum::extract::Request;
 use axum::handler::Handler;
 use futures_util::future::BoxFuture;
 use hyper::Method;
-use hyper::header::{AUTHORIZATION, HeaderValue};
+use hyper::header::AUTHORIZATION;
 use hyper::http::request::Parts;
 
 use super::body::Response;
@@ -110,7 +110,8 @@ impl<S: Service> Endpoint<S> {
     /// Validates the request against the declaration, and then runs the handler.
     pub(super) async fn call(&self, api: Arc<S>, request: Request) -> Result<Response, Problem> {
         let (head, mut body) = request.into_parts();
-        self.validate(&head)?;
+        self.validate_query(&head)?;
+        self.validate_headers(&head)?;
         if !self.has_body && !body.is_end_stream() {
             self.require_empty(&api, body).await?;
             body = Body::empty();
@@ -128,35 +129,41 @@ impl<S: Service> Endpoint<S> {
         Err(Problem::malformed(format!("{} {} does not accept a request body; omit it", self.method, self.path)))
     }
 
-    /// Rejects undeclared or duplicate query parameters, and likewise headers for which `is_semantic` holds.
-    fn validate(&self, head: &Parts) -> Result<(), Problem> {
-        for (at, (name, _)) in pairs(head).enumerate() {
+    /// Rejects query parameters that are undeclared or repeated.
+    fn validate_query(&self, head: &Parts) -> Result<(), Problem> {
+        for (index, name) in parameter_names(head).enumerate() {
             if !self.query.contains(&name) {
                 return Err(self.unsupported("query parameter", name, self.query));
             }
-            if pairs(head).take(at).any(|(earlier, _)| earlier == name) {
+            if parameter_names(head).take(index).any(|earlier| earlier == name) {
                 return Err(Problem::malformed(format!("the query parameter {name} is repeated; send it once")));
-            }
-        }
-        let has_repeats = head.headers.len() > head.headers.keys_len();
-        for (name, value) in &head.headers {
-            let text = name.as_str();
-            let is_binding = is_semantic(text) && !(text == "content-encoding" && value == "identity");
-            if is_binding && !self.headers.contains(&text) {
-                return Err(self.unsupported("header", text, self.headers));
-            }
-            // Repeated lines of a list-valued header form a single list (RFC 9110 §5.3).
-            let is_single = is_binding && !matches!(text, "if-match" | "if-none-match");
-            if has_repeats && (is_single || name == AUTHORIZATION) && head.headers.get_all(name).iter().count() > 1 {
-                return Err(Problem::malformed(format!("the header {text} is repeated; send it once")));
             }
         }
         Ok(())
     }
 
-    fn unsupported(&self, kind: &str, name: &str, taken: &[&str]) -> Problem {
+    /// Rejects [semantic](is_semantic) headers that are undeclared or repeated, and a repeated `Authorization`.
+    fn validate_headers(&self, head: &Parts) -> Result<(), Problem> {
+        let has_repeats = head.headers.len() > head.headers.keys_len();
+        for (header, value) in &head.headers {
+            let name = header.as_str();
+            let changes_meaning = is_semantic(name) && !(name == "content-encoding" && value == "identity");
+            if changes_meaning && !self.headers.contains(&name) {
+                return Err(self.unsupported("header", name, self.headers));
+            }
+            // Repeated lines of a list-valued header form a single list (RFC 9110 §5.3).
+            let is_list = matches!(name, "if-match" | "if-none-match");
+            let must_be_unique = (changes_meaning && !is_list) || header == AUTHORIZATION;
+            if has_repeats && must_be_unique && head.headers.get_all(header).iter().count() > 1 {
+                return Err(Problem::malformed(format!("the header {name} is repeated; send it once")));
+            }
+        }
+        Ok(())
+    }
+
+    fn unsupported(&self, kind: &str, name: &str, accepted: &[&str]) -> Problem {
         let found = quotable(name).map_or(format!("this {kind}"), |name| format!("the {kind} {name}"));
-        let advice = if taken.is_empty() { "omit it".into() } else { format!("it accepts {}", taken.join(", ")) };
+        let advice = if accepted.is_empty() { "omit it".into() } else { format!("it accepts {}", accepted.join(", ")) };
         Problem::malformed(format!("{} {} does not accept {found}; {advice}", self.method, self.path))
     }
 }
@@ -168,31 +175,40 @@ pub fn is_semantic(header: &str) -> bool {
 /// Returns a client-supplied parameter or field name if it is safe to echo in an error message.
 pub(super) fn quotable(name: &str) -> Option<&str> {
     let is_plain = name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte));
-    Some(name).filter(|name| is_plain && (1..=MAX_NAME_BYTES).contains(&name.len()))
+    if is_plain && (1..=MAX_NAME_BYTES).contains(&name.len()) { Some(name) } else { None }
 }
 
-fn pairs(head: &Parts) -> impl Iterator<Item = (&str, &str)> {
-    let pairs = head.uri.query().into_iter().flat_map(|query| query.split('&')).filter(|pair| !pair.is_empty());
-    pairs.map(|pair| pair.split_once('=').unwrap_or((pair, "")))
+/// Returns the elements of the query string, each of the form `name=value` or `name`.
+fn query_pairs(head: &Parts) -> impl Iterator<Item = &str> {
+    head.uri.query().unwrap_or_default().split('&').filter(|pair| !pair.is_empty())
+}
+
+fn parameter_names(head: &Parts) -> impl Iterator<Item = &str> {
+    query_pairs(head).map(|pair| pair.split_once('=').map_or(pair, |(name, _)| name))
 }
 
 /// The value of a declared query parameter, still percent-encoded. A name without `=` is an error.
 pub fn parameter<'a>(head: &'a Parts, name: &str) -> Result<Option<&'a str>, Problem> {
-    let pairs = head.uri.query().into_iter().flat_map(|query| query.split('&'));
-    let Some(rest) =
-        pairs.filter_map(|pair| pair.strip_prefix(name)).find(|rest| matches!(rest.bytes().next(), None | Some(b'=')))
-    else {
-        return Ok(None);
-    };
-    let bare = || Problem::malformed(format!("the query parameter {name} has no value; use {name}=VALUE"));
-    rest.strip_prefix('=').map(Some).ok_or_else(bare)
+    for pair in query_pairs(head) {
+        if pair == name {
+            return Err(Problem::malformed(format!("the query parameter {name} has no value; use {name}=VALUE")));
+        }
+        if let Some((found, value)) = pair.split_once('=')
+            && found == name
+        {
+            return Ok(Some(value));
+        }
+    }
+    Ok(None)
 }
 
 /// The value of a declared header, if the request has it.
 pub(super) fn header<T: FromStr>(head: &Parts, name: &'static str) -> Result<Option<T>, Problem> {
-    let parse = |value: &HeaderValue| value.to_str().ok()?.parse().ok();
-    let invalid = || Problem::malformed(format!("the header {name} is invalid; see /openapi.json"));
-    head.headers.get(name).map(|value| parse(value).ok_or_else(invalid)).transpose()
+    let Some(value) = head.headers.get(name) else { return Ok(None) };
+    match value.to_str().map(str::parse) {
+        Ok(Ok(parsed)) => Ok(Some(parsed)),
+        _ => Err(Problem::malformed(format!("the header {name} is invalid; see /openapi.json"))),
+    }
 }
 
 #[cfg(test)]

@@ -70,16 +70,23 @@ pub struct SessionResponse {
 impl Backend for KvService {
     type Scope = ();
 
-    async fn update(&self, (): (), by: &Capability, head: &Parts, update: Update) -> Result<UpdateOutcome, Problem> {
+    async fn update(
+        &self,
+        (): (),
+        capability: &Capability,
+        head: &Parts,
+        update: Update,
+    ) -> Result<UpdateOutcome, Problem> {
         if self.config.cluster.signed_writes_only {
             return Err(Problem::forbidden("this cluster accepts only signed writes; use a client with a credential"));
         }
         let node = &self.context.node;
         let request = request_of(head)?;
-        let done = match request.and_then(|request| one_off::resolve(self.config.cluster.id, &by.subject, request)) {
-            Some(write) => self.with_timeout(node.update_one_off(update, write)).await??,
-            None => self.with_timeout(node.update(update, scope_to_owner(by, request)?)).await??,
-        };
+        let done =
+            match request.and_then(|request| one_off::resolve(self.config.cluster.id, &capability.subject, request)) {
+                Some(write) => self.with_timeout(node.update_one_off(update, write)).await??,
+                None => self.with_timeout(node.update(update, scope_to_owner(capability, request)?)).await??,
+            };
         Ok(UpdateOutcome {
             served_at: ServedAt::Log(done.index, done.term),
             written: done.written,
@@ -130,7 +137,8 @@ impl KvService {
 
     async fn order_get(&self, key: String, session: Option<SessionRequest>) -> Result<Response, Problem> {
         let found = self.with_timeout(self.context.node.get_in_log(key, session)).await??;
-        let (response, value) = (ServedAt::Log(found.index, found.term).fields(), found.item.map(|item| item.value));
+        let response = ServedAt::Log(found.index, found.term).fields();
+        let value = found.item.map(|item| item.value);
         let response = match &value {
             Some(value) => response.with_value(value, None),
             None => response.without_value(),
@@ -166,11 +174,14 @@ pub(super) async fn open_session(State(api): State<Arc<KvService>>, head: Parts)
 
 pub(super) async fn close_session(
     State(api): State<Arc<KvService>>,
-    Token(by): Token,
+    Token(capability): Token,
     Segment(name): Segment<2>,
 ) -> Result<Response, Problem> {
-    let session = Some(parse_session(&name)?.0).filter(Session::is_valid).ok_or(ProposeError::NoSession)?;
-    api.with_timeout(api.context.node.close_session(session.of(Owner::named(&by.subject)))).await??;
+    let SessionName(session) = parse_session(&name)?;
+    if !session.is_valid() {
+        return Err(ProposeError::NoSession.into());
+    }
+    api.with_timeout(api.context.node.close_session(session.of(Owner::named(&capability.subject)))).await??;
     Ok(body::json(&SessionResponse { session: name, time_ms: None }))
 }
 
@@ -228,7 +239,10 @@ impl FromStr for SessionName {
 
     fn from_str(text: &str) -> Result<Self, ()> {
         let is_hex = text.len() == 32 && text.bytes().all(|digit| matches!(digit, b'0'..=b'9' | b'a'..=b'f'));
-        let number = u128::from_str_radix(text, 16).ok().filter(|_| is_hex).ok_or(())?;
+        if !is_hex {
+            return Err(());
+        }
+        let number = u128::from_str_radix(text, 16).map_err(|_| ())?;
         Ok(Self(Session { client: ClientId((number >> 64) as u64), opened: LogIndex(number as u64) }))
     }
 }
@@ -239,12 +253,12 @@ pub fn parse_session(name: &str) -> Result<SessionName, Problem> {
 }
 
 /// Scopes the session to the token's subject, so that one subject cannot use another's session.
-fn scope_to_owner(by: &Capability, request: Option<SessionRequest>) -> Result<Option<SessionRequest>, Problem> {
+fn scope_to_owner(capability: &Capability, request: Option<SessionRequest>) -> Result<Option<SessionRequest>, Problem> {
     let Some(request) = request else { return Ok(None) };
     if !request.session.is_valid() {
         return Err(ProposeError::NoSession.into());
     }
-    Ok(Some(SessionRequest { session: request.session.of(Owner::named(&by.subject)), ..request }))
+    Ok(Some(SessionRequest { session: request.session.of(Owner::named(&capability.subject)), ..request }))
 }
 
 /// Parses the `Session`, `Request-Number` and `Acknowledged` headers.
@@ -252,7 +266,8 @@ pub fn request_of(head: &Parts) -> Result<Option<SessionRequest>, Problem> {
     match (header(head, "session")?, header(head, "request-number")?, header::<u64>(head, "acknowledged")?) {
         (None, None, None) => Ok(None),
         (Some(SessionName(session)), Some(number @ 2..=MAX_NUMBER), acknowledged) if acknowledged < Some(number) => {
-            let (number, acknowledged) = (RequestNumber(number), RequestNumber(acknowledged.unwrap_or(0)));
+            let number = RequestNumber(number);
+            let acknowledged = RequestNumber(acknowledged.unwrap_or(0));
             Ok(Some(SessionRequest { session, number, acknowledged }))
         }
         _ => Err(Problem::malformed(

@@ -29,9 +29,10 @@ impl Metrics {
     /// Converts a `Problem` to a response and counts the error. Redirects and failed `/ready` probes are not counted.
     pub(super) fn reject(&self, problem: Problem, peers: &Peers, target: &Uri) -> Response {
         let response = problem.render(peers, target);
-        let count = STATUSES.iter().zip(&self.errors).find(|(status, _)| response.status() == **status);
-        if let Some((_, count)) = count.filter(|_| target.path() != "/ready") {
-            count.fetch_add(1, Relaxed);
+        if target.path() != "/ready"
+            && let Some(index) = STATUSES.iter().position(|status| response.status() == *status)
+        {
+            self.errors[index].fetch_add(1, Relaxed);
         }
         response
     }
@@ -39,7 +40,7 @@ impl Metrics {
     /// Builds the response to `GET /metrics` from `all` plus the error counters.
     fn to_response(&self, mut all: Vec<Metric>) -> Response {
         let counts =
-            STATUSES.iter().zip(&self.errors).map(|(status, it)| (status.to_string(), it.load(Relaxed) as f64));
+            STATUSES.iter().zip(&self.errors).map(|(status, count)| (status.to_string(), count.load(Relaxed) as f64));
         let errors = Value::Counters("status", counts.collect());
         all.extend(Metric::all(None, [("consensus.api.errors", "", "Error responses from the REST API.", errors)]));
         body::full(CONTENT_TYPE, metrics::prometheus(all).into())

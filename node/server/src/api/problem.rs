@@ -121,7 +121,8 @@ impl Problem {
         let path = target.path_and_query().map_or("/", |path| path.as_str());
         let location = api.as_ref().and_then(|api| HeaderValue::try_from(format!("{api}{path}")).ok());
         if location.is_some() {
-            (self.status, self.code) = (StatusCode::TEMPORARY_REDIRECT, "not-leader");
+            self.status = StatusCode::TEMPORARY_REDIRECT;
+            self.code = "not-leader";
             self.detail = "this node is not the leader; send the request to the leader".into();
         }
         let details = ProblemDetails {
@@ -129,7 +130,7 @@ impl Problem {
             status: self.status.as_u16(),
             code: self.code,
             detail: self.detail.into_owned(),
-            leader: self.leader.filter(|_| api.is_some()).map(NodeName),
+            leader: if api.is_some() { self.leader.map(NodeName) } else { None },
             leader_api: api,
         };
         let mut response = body::full(PROBLEM_JSON, body::sorted_json(&details).into());

@@ -43,12 +43,13 @@ pub(super) struct StreamPermit {
 }
 
 impl Streams {
-    pub(super) fn new(in_all: usize, of_subject: usize) -> Self {
-        Self { open: Counts::default(), max_total: in_all, max_per_subject: of_subject }
+    pub(super) fn new(max_total: usize, max_per_subject: usize) -> Self {
+        Self { open: Counts::default(), max_total, max_per_subject }
     }
 
     pub(super) fn acquire(&self, holder: &Arc<Capability>) -> Result<StreamPermit, Problem> {
-        let (mut open, limit) = (lock(&self.open), self.max_per_subject);
+        let mut open = lock(&self.open);
+        let limit = self.max_per_subject;
         if open.get(&holder.subject).is_some_and(|count| *count >= limit) {
             return Err(Problem::busy(format!("this subject has {limit} event streams at this node; close one")));
         }

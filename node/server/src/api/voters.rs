@@ -33,8 +33,10 @@ impl KvService {
         requested: MembershipChange,
         operator: Option<OperatorSignature>,
     ) -> Result<Response, Problem> {
-        let (config, node) = (&self.context.config, &self.context.node);
-        let (kind, MembershipChange { add, promote, remove, observe, demote, .. }) = (config.cluster.kind(), requested);
+        let config = &self.context.config;
+        let node = &self.context.node;
+        let kind = config.cluster.kind();
+        let MembershipChange { add, promote, remove, observe, demote, .. } = requested;
         if !(promote.is_empty() && observe.is_empty() && demote.is_empty()) {
             let detail = format!("{kind} has only voters; use `add` and `remove`");
             return Err(Problem::conflict("unsupported", detail));

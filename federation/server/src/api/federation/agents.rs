@@ -139,12 +139,14 @@ struct DecisionInfo {
 impl FederationService {
     pub(super) async fn upload(&self, body: LimitedBody) -> Result<Response, Problem> {
         let (program, _charge) = body.read(MAX_PROGRAM_BYTES).await?;
-        let (program, _turn) = (Bytes::from(program), self.compiler.acquire().await);
+        let program = Bytes::from(program);
+        let _turn = self.compiler.acquire().await;
         let copy = program.clone();
         let check = move || Wasm::empty().install("", &copy).map(|()| federation::program_name(&copy));
         let checked = tokio::task::spawn_blocking(check).await.map_err(|_| Problem::stopped())?;
         let name = checked.map_err(|error| Problem::malformed(error.to_string()))?;
-        let (new, bytes) = (name.clone(), program.len());
+        let new = name.clone();
+        let bytes = program.len();
         if !self.with(move |local| local.has_space_for_program(&new, bytes)).await? {
             let detail = "a voter has no disk space for another program; free up disk space or use a stored program";
             return Err(Problem::unavailable("disk-full", detail));
@@ -204,12 +206,13 @@ impl FederationService {
 
     /// Describes an agent. Any client allowed to call the agent may do this, because it needs the last record number to
     /// start a session.
-    pub(super) async fn show(&self, by: &Capability, id: &str) -> Result<Response, Problem> {
-        check_name(by, id)?;
+    pub(super) async fn show(&self, capability: &Capability, id: &str) -> Result<Response, Problem> {
+        check_name(capability, id)?;
         self.catch_up().await?;
-        let (by, id) = (by.clone(), id.to_owned());
+        let capability = capability.clone();
+        let id = id.to_owned();
         let shown = self.local_read(move |local, cluster| {
-            let (id, agent) = find_for(&by, cluster, &id)?;
+            let (id, agent) = find_for(&capability, cluster, &id)?;
             let record = Some(local.last_record(id).0);
             Ok(AgentInfo { record, ..with_mailbox(local, describe((id, agent))) })
         });
@@ -266,8 +269,9 @@ impl FederationService {
         &self,
         list: impl FnOnce(&ClusterState) -> Vec<AgentInfo> + Send + 'static,
     ) -> Result<Response, Problem> {
-        let agents =
-            self.local_read(|local, cluster| Ok(list(cluster).into_iter().map(|it| with_mailbox(local, it)).collect()));
+        let agents = self.local_read(|local, cluster| {
+            Ok(list(cluster).into_iter().map(|agent| with_mailbox(local, agent)).collect())
+        });
         Ok(self.large(&self.by_region(AgentList { agents: agents.await? })))
     }
 
@@ -293,24 +297,24 @@ pub(super) fn find<'a>(cluster: &'a ClusterState, id: &str) -> Result<(AgentId, 
 
 /// Like [`find`], but reports an agent that the client may not see as not found.
 pub(super) fn find_for<'a>(
-    by: &Capability,
+    capability: &Capability,
     cluster: &'a ClusterState,
     id: &str,
 ) -> Result<(AgentId, &'a Agent), Problem> {
-    find(cluster, id).ok().filter(|(_, agent)| may_see(by, &agent.spec.name)).ok_or_else(no_agent)
+    find(cluster, id).ok().filter(|(_, agent)| may_see(capability, &agent.spec.name)).ok_or_else(no_agent)
 }
 
 /// Rejects an agent name that the token does not cover, whether or not the agent exists. IDs always pass, because they
 /// reveal no name.
-pub(super) fn check_name(by: &Capability, id: &str) -> Result<(), Problem> {
-    if number(id).is_some() || may_see(by, id) {
+pub(super) fn check_name(capability: &Capability, id: &str) -> Result<(), Problem> {
+    if number(id).is_some() || may_see(capability, id) {
         return Ok(());
     }
     Err(Problem::forbidden("this token does not cover agents of this name; use one that allows get or set on it"))
 }
 
-fn may_see(by: &Capability, name: &str) -> bool {
-    [Operation::Admin, Operation::Set, Operation::Get].into_iter().any(|operation| by.allows(operation, name))
+fn may_see(capability: &Capability, name: &str) -> bool {
+    [Operation::Admin, Operation::Set, Operation::Get].into_iter().any(|operation| capability.allows(operation, name))
 }
 
 pub(super) fn disk_full() -> Problem {
@@ -331,11 +335,14 @@ pub(super) fn number(id: &str) -> Option<AgentId> {
 
 /// Validates placement hints. Otherwise a misspelt zone or node would silently have no effect on placement.
 fn check_hints(cluster: &ClusterState, spec: &Spec) -> Result<(), Problem> {
-    let present = cluster.roster.members().iter().filter(|(_, it)| it.departure != Some(Departure::Left));
+    let present = cluster.roster.members().iter().filter(|(_, member)| member.departure != Some(Departure::Left));
     let unknown = spec.data.iter().find(|node| present.clone().all(|(id, _)| id != *node));
     let problem = match unknown {
         Some(node) => format!("{node} is not a node of this federation; `federation status` lists the nodes"),
-        None if spec.zone.is_some_and(|zone| present.clone().all(|(_, it)| it.applicant.profile.zone != zone)) => {
+        None if spec
+            .zone
+            .is_some_and(|zone| present.clone().all(|(_, member)| member.applicant.profile.zone != zone)) =>
+        {
             "no node of this federation is in this zone; `federation status` lists the zones".into()
         }
         None => return Ok(()),

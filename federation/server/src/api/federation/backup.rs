@@ -16,7 +16,8 @@ impl FederationService {
             let copy = self.with(move |local| local.copy(group)).await?;
             copies.push(copy.ok_or_else(|| Problem::busy("this node is installing a snapshot; try again later"))?);
         }
-        let (config, peers) = (self.config.clone(), self.peers.clone());
+        let config = self.config.clone();
+        let peers = self.peers.clone();
         let encode = move || Some(body::guarded(save(&config, &peers, copies)?.encode(), permit));
         let bytes = tokio::task::spawn_blocking(encode).await.ok().flatten().ok_or_else(Problem::stopped)?;
         Ok(body::full(body::BYTES, bytes))

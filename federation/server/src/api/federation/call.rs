@@ -101,28 +101,32 @@ impl SessionPool {
 }
 
 impl FederationService {
-    pub(super) async fn call(&self, by: &Capability, id: &str, body: LimitedBody) -> Result<Response, Problem> {
-        agents::check_name(by, id)?;
+    pub(super) async fn call(&self, capability: &Capability, id: &str, body: LimitedBody) -> Result<Response, Problem> {
+        agents::check_name(capability, id)?;
         let (text, _charge) = body.read(MAX_BODY_BYTES).await?;
         let call: CallRequest = body::parse(&text, SHAPE)?;
-        let (bytes, read, stale) = (call.bytes()?, call.read, call.stale);
+        let bytes = call.bytes()?;
+        let read = call.read;
+        let stale = call.stale;
         if read && call.session.is_some() || stale && !read {
             return Err(Problem::malformed(
                 "`session` is only valid for a write, and `stale` only for a read; omit it",
             ));
         }
-        let (agent, name, last) = match self.running(by, id).await {
+        let (agent, name, last) = match self.running(capability, id).await {
             Err(problem) if problem.code() == "no-agent" => {
                 self.catch_up().await?;
-                self.running(by, id).await
+                self.running(capability, id).await
             }
             found => found,
         }?;
-        auth::permit(by, if read { Operation::Get } else { Operation::Set }, &name)?;
+        auth::permit(capability, if read { Operation::Get } else { Operation::Set }, &name)?;
 
         // Sessions are scoped to one subject and one agent, so a client cannot obtain another client's response.
         let (client, number, seen, borrowed) = match call.session {
-            Some(own) => (client(&(agent, Some(&by.subject), own.id)), RequestNumber(own.number), Seq(own.seen), None),
+            Some(own) => {
+                (client(&(agent, Some(&capability.subject), own.id)), RequestNumber(own.number), Seq(own.seen), None)
+            }
             None => {
                 let (session, number) = lock(&self.sessions).take();
                 (client(&(agent, None::<&str>, session)), number, last, Some(session))
@@ -131,12 +135,12 @@ impl FederationService {
         let request = Request { agent, client, number, seen, read, bytes };
         let call = self
             .with(move |local| (read || local.admits(DATA, request.bytes.len())).then(|| local.call(request, stale)));
-        let answered = match call.await? {
+        let result = match call.await? {
             Some(response) => self.with_timeout(response).await,
             None => Err(agents::disk_full()),
         };
         lock(&self.sessions).idle.extend(borrowed);
-        let CallResult { host, reply } = answered?;
+        let CallResult { host, reply } = result?;
         match reply {
             Reply::Completed { answer: Ok(response), seq, epoch, stale } => Ok(body::json(&CallResponse {
                 payload: Payload::of(&response),
@@ -164,9 +168,10 @@ impl FederationService {
     }
 
     /// Returns an agent's ID, name and last record number according to the local replicas.
-    async fn running(&self, by: &Capability, id: &str) -> Result<(AgentId, String, Seq), Problem> {
-        let (by, id) = (by.clone(), id.to_owned());
-        let found = self.local_read(move |local, cluster| match agents::find_for(&by, cluster, &id)? {
+    async fn running(&self, capability: &Capability, id: &str) -> Result<(AgentId, String, Seq), Problem> {
+        let capability = capability.clone();
+        let id = id.to_owned();
+        let found = self.local_read(move |local, cluster| match agents::find_for(&capability, cluster, &id)? {
             (_, agent) if agent.ended => Err(agents::no_agent()),
             (_, agent) if agent.holder().is_none() => Err(Problem::unavailable(
                 "no-host",

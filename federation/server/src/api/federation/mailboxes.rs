@@ -88,8 +88,8 @@ impl FederationService {
         .await
     }
 
-    pub(super) async fn mailbox(&self, by: &Capability, name: &str) -> Result<Response, Problem> {
-        let name = permitted(by, Operation::Get, name)?;
+    pub(super) async fn mailbox(&self, capability: &Capability, name: &str) -> Result<Response, Problem> {
+        let name = permitted(capability, Operation::Get, name)?;
         self.mail(move |mail| {
             let mut bytes = 0;
             let effects = mail.get(&name).into_iter().flat_map(|mailbox| &mailbox.effects).take(MAX_MESSAGES);
@@ -104,11 +104,11 @@ impl FederationService {
 
     pub(super) async fn acknowledge(
         &self,
-        by: &Capability,
+        capability: &Capability,
         name: &str,
         body: LimitedBody,
     ) -> Result<Response, Problem> {
-        let name = permitted(by, Operation::Delete, name)?;
+        let name = permitted(capability, Operation::Delete, name)?;
         let AckRequest { number } = body.json(r#"{"number":7}"#).await?;
         // The data group learns of an agent only when a host starts it.
         let copy = name.clone();
@@ -137,8 +137,8 @@ impl FederationService {
     }
 }
 
-fn permitted(by: &Capability, operation: Operation, name: &str) -> Result<String, Problem> {
-    auth::permit(by, operation, name)?;
+fn permitted(capability: &Capability, operation: Operation, name: &str) -> Result<String, Problem> {
+    auth::permit(capability, operation, name)?;
     let wrong = || Problem::malformed("a name must be 1 to 64 letters, digits, - or _");
     is_name(name).then(|| name.into()).ok_or_else(wrong)
 }

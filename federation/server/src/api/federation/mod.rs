@@ -75,7 +75,8 @@ pub(crate) async fn serve(
     handle: Handle,
     seed: u64,
 ) -> io::Error {
-    let (sessions, compiler) = (Mutex::new(call::SessionPool::new(seed)), Semaphore::new(1));
+    let sessions = Mutex::new(call::SessionPool::new(seed));
+    let compiler = Semaphore::new(1);
     let state = ApiState::new(config.into(), peers, Limits::default());
     let service = FederationService {
         state,

@@ -88,7 +88,8 @@ struct MemberStatus {
 
 impl FederationService {
     pub(super) async fn status(&self) -> Result<Response, Problem> {
-        let (own, peers) = (self.config.node.id, self.peers.clone());
+        let own = self.config.node.id;
+        let peers = self.peers.clone();
         let mut zones: Vec<_> = peers.list().into_iter().filter_map(|peer| peer.zone).collect();
         zones.extend(self.config.cluster.member(own).and_then(|member| member.zone.clone()));
         let id = format!("{:016x}", self.config.cluster.id);
@@ -97,13 +98,15 @@ impl FederationService {
         let status = self.local_read(move |local, cluster| {
             // Per node: hosted agents, agent copies, and the resources reserved by those copies.
             let mut loads = BTreeMap::<NodeId, (u32, u32, Resources)>::new();
-            let (mut agents, mut pending) = (0, 0);
+            let mut agents = 0;
+            let mut pending = 0;
             for agent in cluster.agents.values() {
                 agents += u32::from(!agent.ended);
                 pending += u32::from(!agent.ended && agent.holder().is_none());
                 for (node, copy) in &agent.copies {
                     let (held, copies, used) = loads.entry(*node).or_default();
-                    (*held, *copies) = (*held + u32::from(copy.role == Role::Holder), *copies + 1);
+                    *held += u32::from(copy.role == Role::Holder);
+                    *copies += 1;
                     used.cpu_milli = used.cpu_milli.saturating_add(agent.spec.need.cpu_milli);
                     used.memory_mib = used.memory_mib.saturating_add(agent.spec.need.memory_mib);
                 }
@@ -183,7 +186,8 @@ impl FederationService {
             // This may be a retry of a request that succeeded but whose response was lost.
             let is_done = self.local_read(move |_, cluster| {
                 let member = cluster.roster.members().get(&node);
-                Ok(member.is_some_and(|it| if quarantines { it.quarantined } else { it.departure.is_some() }))
+                Ok(member
+                    .is_some_and(|member| if quarantines { member.quarantined } else { member.departure.is_some() }))
             });
             if !is_done.await? {
                 return Err(problem);

@@ -142,20 +142,27 @@ impl FederationService {
 
     /// Returns this node's gateway if connected, otherwise any connected gateway. A gateway returns itself.
     pub(super) fn gateway(&self) -> Option<NodeId> {
-        let (regions, own) = (&self.config.cluster.regions, self.config.node.id);
-        let reached = self.peers.list().into_iter().filter(|peer| peer.connected).map(|peer| peer.node).chain([own]);
-        reached.filter(|node| regions.is_gateway(*node)).min_by_key(|node| Some(*node) != regions.gateway_of(own))
+        let regions = &self.config.cluster.regions;
+        let own = self.config.node.id;
+        let connected = self.peers.list().into_iter().filter(|peer| peer.connected).map(|peer| peer.node);
+        let gateways: Vec<_> = connected.chain([own]).filter(|node| regions.is_gateway(*node)).collect();
+        match regions.gateway_of(own) {
+            Some(preferred) if gateways.contains(&preferred) => Some(preferred),
+            _ => gateways.first().copied(),
+        }
     }
 
     /// Parses a migration target: a node ID, or a region name on a gateway.
     pub(super) fn parse_target(&self, name: &str) -> Result<NodeId, Problem> {
+        if !self.is_gateway() {
+            let detail = "this agent can only move to a node of its federation; specify a node such as n2";
+            return name.parse().map_err(|_| Problem::conflict("refused", detail));
+        }
         let regions = &self.config.cluster.regions;
-        let problem = match (self.is_gateway(), name.parse()) {
-            (true, _) => format!("a global agent can only move to a region; specify one of {}", regions.0.join(", ")),
-            (false, Ok(node)) => return Ok(node),
-            (false, Err(_)) => "this agent can only move to a node of its federation; specify a node such as n2".into(),
-        };
-        regions.named(name).filter(|_| self.is_gateway()).ok_or_else(|| Problem::conflict("refused", problem))
+        regions.named(name).ok_or_else(|| {
+            let detail = format!("a global agent can only move to a region; specify one of {}", regions.0.join(", "));
+            Problem::conflict("refused", detail)
+        })
     }
 
     /// On a gateway, replaces node IDs with region names in a JSON response about agents.
@@ -169,20 +176,37 @@ impl FederationService {
 
     /// On a gateway, replaces node IDs with region names in `text`.
     pub(super) fn with_regions(&self, text: &str) -> String {
-        let rename = |part: &str| {
+        if !self.is_gateway() {
+            return text.to_owned();
+        }
+        let mut renamed = String::new();
+        for part in text.split_inclusive(char::is_whitespace) {
             let word = part.trim_end_matches(|letter: char| !letter.is_alphanumeric());
-            let gateway = word.parse().ok().filter(|_| self.is_gateway());
-            part.replacen(word, gateway.and_then(|it| self.config.cluster.regions.name_of(it)).unwrap_or(word), 1)
-        };
-        text.split_inclusive(char::is_whitespace).map(rename).collect()
+            if let Ok(node) = word.parse()
+                && let Some(region) = self.config.cluster.regions.name_of(node)
+            {
+                renamed += &part.replacen(word, region, 1);
+            } else {
+                renamed += part;
+            }
+        }
+        renamed
     }
 
     fn rename(&self, value: &mut Value) {
         match value {
             Value::String(text) => *text = self.with_regions(text),
-            Value::Array(items) => items.iter_mut().for_each(|item| self.rename(item)),
+            Value::Array(items) => {
+                for item in items {
+                    self.rename(item);
+                }
+            }
             Value::Object(fields) => {
-                fields.iter_mut().filter(|(key, _)| *key != "name").for_each(|(_, field)| self.rename(field));
+                for (key, field) in fields {
+                    if key != "name" {
+                        self.rename(field);
+                    }
+                }
             }
             Value::Null | Value::Bool(_) | Value::Number(_) => {}
         }
@@ -197,12 +221,12 @@ impl FederationService {
     }
 
     fn to_gateway(&self) -> Problem {
-        let cut = || {
-            Problem::unavailable(
-                "no-leader",
-                "only gateways know the global agents, and no gateway responds; try again",
-            )
-        };
-        self.gateway().map_or_else(cut, |gateway| Problem::not_leader(Some(gateway)))
+        match self.gateway() {
+            Some(gateway) => Problem::not_leader(Some(gateway)),
+            None => {
+                let detail = "only gateways know the global agents, and no gateway responds; try again";
+                Problem::unavailable("no-leader", detail)
+            }
+        }
     }
 }

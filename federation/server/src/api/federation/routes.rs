@@ -47,28 +47,32 @@ pub(super) fn endpoints() -> Vec<Endpoint<FederationService>> {
 async fn call(
     State(api): Api,
     AgentPath(id): AgentPath,
-    Token(by): Token,
+    Token(capability): Token,
     body: LimitedBody,
 ) -> Result<Response, Problem> {
-    let result = api.counted(api.call(&by, &id, body)).await;
+    let result = api.counted(api.call(&capability, &id, body)).await;
     api.or_global(&id, result)
 }
 
-async fn show(State(api): Api, AgentPath(id): AgentPath, Token(by): Token) -> Result<Response, Problem> {
-    api.or_global(&id, api.show(&by, &id).await)
+async fn show(State(api): Api, AgentPath(id): AgentPath, Token(capability): Token) -> Result<Response, Problem> {
+    api.or_global(&id, api.show(&capability, &id).await)
 }
 
-async fn mailbox(State(api): Api, MailboxPath(name): MailboxPath, Token(by): Token) -> Result<Response, Problem> {
-    api.mailbox(&by, &name).await
+async fn mailbox(
+    State(api): Api,
+    MailboxPath(name): MailboxPath,
+    Token(capability): Token,
+) -> Result<Response, Problem> {
+    api.mailbox(&capability, &name).await
 }
 
 async fn acknowledge(
     State(api): Api,
     MailboxPath(name): MailboxPath,
-    Token(by): Token,
+    Token(capability): Token,
     body: LimitedBody,
 ) -> Result<Response, Problem> {
-    api.acknowledge(&by, &name, body).await
+    api.acknowledge(&capability, &name, body).await
 }
 
 /// Any valid token may read the status.

@@ -36,7 +36,8 @@ impl FederationService {
         let &Command::Promote(node) = command else { return Ok(()) };
         self.catch_up().await?;
         let read = self.local_read(move |_, cluster| {
-            let admission = cluster.roster.members().get(&node).filter(|it| !it.quarantined && it.departure.is_none());
+            let admission =
+                cluster.roster.members().get(&node).filter(|member| !member.quarantined && member.departure.is_none());
             match admission.is_some() && !cluster.members.contains_key(&node) {
                 true => Err(Problem::unavailable("not-yet", format!("{node} is not up yet; start it, and try again"))),
                 false => Ok(()),
@@ -53,7 +54,7 @@ impl FederationService {
         self.catch_up().await?;
         let next = self.local_read(move |local, cluster| {
             let voters = if at_once { cluster.voters.counted() } else { cluster.voters.wanted() };
-            Ok(local.next_index().filter(|_| voters.contains(&node)))
+            Ok(if voters.contains(&node) { local.next_index() } else { None })
         });
         let Some(next) = next.await? else { return Ok(()) };
         self.submit(CLUSTER, Some(Bytes::new())).await?;

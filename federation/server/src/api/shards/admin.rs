@@ -95,7 +95,8 @@ impl ShardService {
     pub(super) async fn backup(&self) -> Result<Response, Problem> {
         let busy = |_| Problem::busy("another backup is in progress; try again later");
         let permit = self.backups.clone().try_acquire_owned().map_err(busy)?;
-        let (shards, last_attempt) = (self.config.cluster.shards.unwrap_or_default(), self.deadline());
+        let shards = self.config.cluster.shards.unwrap_or_default();
+        let last_attempt = self.deadline();
         let saved = loop {
             match self.node.back_up(shards, self.deadline()).await {
                 Err(RequestError::Moving) if Instant::now() < last_attempt => {}

@@ -28,11 +28,11 @@ impl Backend for ShardService {
     async fn update(
         &self,
         scope: Scope,
-        by: &Capability,
+        capability: &Capability,
         head: &Parts,
         update: Update,
     ) -> Result<UpdateOutcome, Problem> {
-        match self.node.update(scope, update, self.request_of(by, head).await?, self.deadline()).await? {
+        match self.node.update(scope, update, self.request_of(capability, head).await?, self.deadline()).await? {
             (group, ShardResponse::Written(written)) => {
                 Ok(UpdateOutcome { served_at: ServedAt::Group(group.to_string()), written, previous: None })
             }
@@ -88,7 +88,7 @@ fn is_linearizable(consistency: ReadConsistency) -> Result<(), Problem> {
 }
 
 impl ShardService {
-    pub(super) async fn open_session(&self, by: &Capability, head: &Parts) -> Result<Response, Problem> {
+    pub(super) async fn open_session(&self, capability: &Capability, head: &Parts) -> Result<Response, Problem> {
         let random = quorumscope_node::os::entropy::random_seed()
             .map_err(|error| Problem::unavailable("stopped", error.to_string()))?;
         let opened = if one_off::lifetime_of(head)?.is_some() {
@@ -98,7 +98,7 @@ impl ShardService {
         } else {
             return Err(RequestError::Unknown.into());
         };
-        let Session { nonce, .. } = Session::of(Owner::named(&by.subject), opened, random as u32);
+        let Session { nonce, .. } = Session::of(Owner::named(&capability.subject), opened, random as u32);
         let name = kv::session_name(quorumscope_node::runtime::handle::Session { client: ClientId(nonce), opened });
         Ok(body::json(&SessionResponse { session: name, time_ms: None }))
     }
@@ -118,26 +118,30 @@ impl ShardService {
         self.node.map.borrow().0
     }
 
-    pub(super) async fn close_session(&self, by: &Capability, name: &str) -> Result<Response, Problem> {
-        self.node.close(self.session(by, kv::parse_session(name)?).await?, self.deadline()).await?;
+    pub(super) async fn close_session(&self, capability: &Capability, name: &str) -> Result<Response, Problem> {
+        self.node.close(self.session(capability, kv::parse_session(name)?).await?, self.deadline()).await?;
         Ok(body::json(&SessionResponse { session: name.into(), time_ms: None }))
     }
 
-    async fn request_of(&self, by: &Capability, head: &Parts) -> Result<Option<(Session, RequestNumber)>, Problem> {
+    async fn request_of(
+        &self,
+        capability: &Capability,
+        head: &Parts,
+    ) -> Result<Option<(Session, RequestNumber)>, Problem> {
         // A group caches only the last response, so each request implicitly acknowledges all earlier ones.
         let Some(request) = kv::request_of(head)? else { return Ok(None) };
-        Ok(Some((self.session(by, SessionName(request.session)).await?, request.number)))
+        Ok(Some((self.session(capability, SessionName(request.session)).await?, request.number)))
     }
 
     /// Validates a session ID. Groups evict their oldest sessions first, so forged IDs with a future log index could
     /// otherwise evict all real sessions.
-    async fn session(&self, by: &Capability, SessionName(name): SessionName) -> Result<Session, Problem> {
+    async fn session(&self, capability: &Capability, SessionName(name): SessionName) -> Result<Session, Problem> {
         let session = Session { opened: name.opened, nonce: name.client.0 };
         let is_known = || session.opened <= self.node.map.borrow().0;
         if !is_known() {
             self.node.catch_up(self.deadline()).await?;
         }
-        let is_own = session.belongs_to(Owner::named(&by.subject));
+        let is_own = session.belongs_to(Owner::named(&capability.subject));
         if is_known() && is_own { Ok(session) } else { Err(ProposeError::NoSession.into()) }
     }
 }

@@ -157,7 +157,8 @@ impl ShardService {
     /// Moves a range and waits for the move to finish. Succeeds if the range is already on the target group, so the
     /// request is safe to retry.
     async fn move_range(&self, MoveRequest { slot, to }: MoveRequest) -> Result<(), Problem> {
-        let (slot, to) = (Slot(slot), to.strip_prefix('g').and_then(|number| number.parse().ok()).unwrap_or(0));
+        let slot = Slot(slot);
+        let to = to.strip_prefix('g').and_then(|number| number.parse().ok()).unwrap_or(0);
         let order = ShardRequest::Command(Command::Move(slot, to));
         let id = match self.node.request(|_| GroupId::Global, order, self.deadline()).await?.1 {
             ShardResponse::Ordered(id) => id,
@@ -169,8 +170,9 @@ impl ShardService {
         };
         let mut map = self.node.map.clone();
         let ended = map.wait_for(|(applied, map)| applied.0 >= id.0 && map.moves().iter().all(|other| other.id != id));
-        let group = timeout_at(self.deadline(), ended).await.ok().and_then(Result::ok).map(|it| it.1.group_of(slot));
-        if group.ok_or(RequestError::Unknown)? != GroupId::Shard(to) {
+        let Ok(Ok(state)) = timeout_at(self.deadline(), ended).await else { return Err(RequestError::Unknown.into()) };
+        let (_, final_map) = &*state;
+        if final_map.group_of(slot) != GroupId::Shard(to) {
             let detail = "the target rejected the range: it is out of space, or a group did not respond for 5 s";
             return Err(Problem::conflict("move-refused", detail));
         }
@@ -179,11 +181,13 @@ impl ShardService {
 
     #[rustfmt::skip]
     async fn metrics(&self) -> Result<Vec<Metric>, Problem> {
-        let (groups, (_, map)) = (self.node.status().await?, self.node.map.borrow().clone());
-        let (mut readings, mut all) = (Vec::new(), Metric::all(None, [
+        let groups = self.node.status().await?;
+        let (_, map) = self.node.map.borrow().clone();
+        let mut readings = Vec::new();
+        let mut all = Metric::all(None, [
             ("consensus.shard.ranges", "", "Ranges in this node's map.", gauge(map.ranges().count() as u64)),
             ("consensus.shard.moves", "", "Range moves in progress.", gauge(map.moves().len() as u64)),
-        ]));
+        ]);
         for GroupStatus { usage, reading, .. } in groups {
             all.extend(Metric::all(reading.group.as_deref(), [
                 ("consensus.shard.keys", "", "Keys in the group.", gauge(usage.keys)),

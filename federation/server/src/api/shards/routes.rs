@@ -39,12 +39,16 @@ pub(super) fn endpoints() -> Vec<Endpoint<ShardService>> {
     endpoints
 }
 
-async fn open_session(State(api): Api, Token(by): Token, head: Parts) -> Result<Response, Problem> {
-    api.open_session(&by, &head).await
+async fn open_session(State(api): Api, Token(capability): Token, head: Parts) -> Result<Response, Problem> {
+    api.open_session(&capability, &head).await
 }
 
-async fn close_session(State(api): Api, Token(by): Token, Segment(name): Segment<2>) -> Result<Response, Problem> {
-    api.close_session(&by, &name).await
+async fn close_session(
+    State(api): Api,
+    Token(capability): Token,
+    Segment(name): Segment<2>,
+) -> Result<Response, Problem> {
+    api.close_session(&capability, &name).await
 }
 
 async fn split(State(api): Api, admin: Admin, body: LimitedBody) -> Result<Response, Problem> {

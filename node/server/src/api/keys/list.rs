@@ -36,16 +36,18 @@ pub(super) struct ListBody<'a> {
 pub(super) async fn list<S: Backend>(
     scope: S::Scope,
     State(api): State<Arc<S>>,
-    Token(by): Token,
+    Token(capability): Token,
     head: Parts,
 ) -> Result<Response, Problem> {
-    let (prefix, after) = (key_parameter(&head, "prefix")?.unwrap_or_default(), key_parameter(&head, "after")?);
-    let invalid = || Problem::malformed(format!("limit must be a whole number from 1 to {MAX_PAGE_KEYS}"));
-    let limit = parameter(&head, "limit")?.map_or(Some(MAX_PAGE_KEYS), |text| text.parse().ok());
-    let limit = limit.filter(|limit| (1..=MAX_PAGE_KEYS).contains(limit)).ok_or_else(invalid)?;
-    let (read_consistency, mut prefixes, mut first) =
-        (consistency(&head)?, visible(&by, &prefix)?.into_iter().peekable(), None);
-    let (mut found, mut more) = (Vec::new(), false);
+    let prefix = key_parameter(&head, "prefix")?.unwrap_or_default();
+    let after = key_parameter(&head, "after")?;
+    let limit = limit_parameter(&head)?;
+    let read_consistency = consistency(&head)?;
+    let mut prefixes = visible(&capability, &prefix)?.into_iter().peekable();
+
+    let mut first_cursor = None;
+    let mut found = Vec::new();
+    let mut more = false;
     while found.is_empty()
         && let Some(prefix) = prefixes.next()
     {
@@ -53,21 +55,29 @@ pub(super) async fn list<S: Backend>(
         if prefixes.peek().is_some_and(|next| Some(*next) <= after.as_deref()) {
             continue;
         }
-        let (page, cursor) = api
-            .list(
-                scope,
-                ListRequest { prefix: prefix.into(), after: after.clone(), limit },
-                first.is_none().then_some(read_consistency),
-            )
-            .await?;
-        first.get_or_insert(cursor);
-        (found, more) = (page.items, page.more || prefixes.peek().is_some());
+        let request = ListRequest { prefix: prefix.into(), after: after.clone(), limit };
+        // The first read brings the local replicas up to date for all prefixes.
+        let consistency = if first_cursor.is_none() { Some(read_consistency) } else { None };
+        let (page, cursor) = api.list(scope, request, consistency).await?;
+        first_cursor.get_or_insert(cursor);
+        found = page.items;
+        more = page.more || prefixes.peek().is_some();
     }
+
     let items = found.iter().map(|(key, item)| describe(&api, key, item)).collect();
-    let listed = ListBody { items, more, cursor: first.map(|cursor| cursor.to_string()).unwrap_or_default() };
-    let bytes = fields::encode(&listed, found.iter().map(|(key, item)| key.len() + item.value.len() + 64).sum());
+    let cursor = first_cursor.map(|cursor| cursor.to_string()).unwrap_or_default();
+    let estimated_bytes = found.iter().map(|(key, item)| key.len() + item.value.len() + 64).sum();
+    let bytes = fields::encode(&ListBody { items, more, cursor }, estimated_bytes);
     let charge = api.bodies.reserve(bytes.capacity())?;
     Ok(fields::respond(bytes, charge))
+}
+
+fn limit_parameter(head: &Parts) -> Result<u32, Problem> {
+    let Some(text) = parameter(head, "limit")? else { return Ok(MAX_PAGE_KEYS) };
+    match text.parse() {
+        Ok(limit @ 1..=MAX_PAGE_KEYS) => Ok(limit),
+        _ => Err(Problem::malformed(format!("limit must be a whole number from 1 to {MAX_PAGE_KEYS}"))),
+    }
 }
 
 fn describe<'a>(api: &ApiState, key: &'a str, item: &'a Item) -> Fields<'a> {
@@ -90,8 +100,8 @@ pub(super) fn key_parameter(head: &Parts, name: &str) -> Result<Option<String>, 
 }
 
 /// Narrows `prefix` to the prefixes that the token may read. The result is sorted, disjoint and non-empty.
-pub(super) fn visible<'a>(by: &'a Capability, prefix: &'a str) -> Result<Vec<&'a str>, Problem> {
-    let parts = by.readable_prefixes(prefix);
+pub(super) fn visible<'a>(capability: &'a Capability, prefix: &'a str) -> Result<Vec<&'a str>, Problem> {
+    let parts = capability.readable_prefixes(prefix);
     if parts.is_empty() {
         return Err(Problem::forbidden("this client may not use get on any key with this prefix"));
     }

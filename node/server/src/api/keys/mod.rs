@@ -70,7 +70,7 @@ pub trait Backend: Service {
     fn update(
         &self,
         scope: Self::Scope,
-        by: &Capability,
+        capability: &Capability,
         head: &Parts,
         update: Update,
     ) -> impl Future<Output = Result<UpdateOutcome, Problem>> + Send;
@@ -133,7 +133,7 @@ pub struct GetOutcome {
 /// Extracts a request for a single key, and checks that the token allows its method on that key.
 struct KeyRequest<S> {
     api: Arc<S>,
-    by: Arc<Capability>,
+    capability: Arc<Capability>,
     key: String,
     condition: Condition,
     head: Parts,
@@ -145,7 +145,7 @@ impl<S: Service> FromRequest<Arc<S>> for KeyRequest<S> {
 
     async fn from_request(request: Request, api: &Arc<S>) -> Result<Self, Problem> {
         let (mut head, body) = request.into_parts();
-        let by = api.authenticate(&head)?;
+        let capability = api.authenticate(&head)?;
         // The route of the empty key has no parameter.
         let parameters = head.extract::<RawPathParams>().await.map_err(|_| not_utf8())?;
         let key = parameters.iter().next().map_or("", |(_, key)| key);
@@ -154,9 +154,9 @@ impl<S: Service> FromRequest<Arc<S>> for KeyRequest<S> {
             Method::DELETE => Operation::Delete,
             _ => Operation::Set,
         };
-        let key = permitted(&by, operation, key.to_owned())?;
+        let key = permitted(&capability, operation, key.to_owned())?;
         let condition = conditions::of(&head.headers)?;
-        Ok(Self { api: api.clone(), by, key, condition, head, body })
+        Ok(Self { api: api.clone(), capability, key, condition, head, body })
     }
 }
 
@@ -184,24 +184,24 @@ pub fn endpoints<S: Backend>(paths: KeyPaths, scope: S::Scope, describe: fn(KeyO
 }
 
 async fn set<S: Backend>(scope: S::Scope, request: KeyRequest<S>) -> Result<Response, Problem> {
-    let KeyRequest { api, by, key, condition, head, body } = request;
+    let KeyRequest { api, capability, key, condition, head, body } = request;
     let ttl = ttl_parameter(&head)?;
     let (value, _charge) = api.limit(body).read(MAX_VALUE_BYTES).await?;
     let action = Action::Set { value: value.into(), ttl };
-    update(&*api, scope, &by, &head, Update { key, action, condition }).await
+    update(&*api, scope, &capability, &head, Update { key, action, condition }).await
 }
 
 async fn delete<S: Backend>(scope: S::Scope, request: KeyRequest<S>) -> Result<Response, Problem> {
-    let KeyRequest { api, by, key, condition, head, .. } = request;
-    update(&*api, scope, &by, &head, Update { key, action: Action::Delete, condition }).await
+    let KeyRequest { api, capability, key, condition, head, .. } = request;
+    update(&*api, scope, &capability, &head, Update { key, action: Action::Delete, condition }).await
 }
 
 async fn renew<S: Backend>(scope: S::Scope, request: KeyRequest<S>) -> Result<Response, Problem> {
-    let KeyRequest { api, by, key, condition, head, .. } = request;
+    let KeyRequest { api, capability, key, condition, head, .. } = request;
     let Some(ttl) = ttl_parameter(&head)? else {
         return Err(Problem::malformed("PATCH renews a time to live; add ?ttl_ms=N"));
     };
-    update(&*api, scope, &by, &head, Update { key, action: Action::Renew { ttl }, condition }).await
+    update(&*api, scope, &capability, &head, Update { key, action: Action::Renew { ttl }, condition }).await
 }
 
 /// Commits a write and builds the response. A client without `get` permission on the key is told whether a previous
@@ -209,17 +209,18 @@ async fn renew<S: Backend>(scope: S::Scope, request: KeyRequest<S>) -> Result<Re
 pub(super) async fn update<S: Backend>(
     api: &S,
     scope: S::Scope,
-    by: &Capability,
+    capability: &Capability,
     head: &Parts,
     update: Update,
 ) -> Result<Response, Problem> {
-    let may_get = by.allows(Operation::Get, &update.key);
-    let (deletes, renews) = (update.action == Action::Delete, matches!(update.action, Action::Renew { .. }));
-    let UpdateOutcome { served_at, written, previous } = S::update(api, scope, by, head, update).await?;
+    let may_get = capability.allows(Operation::Get, &update.key);
+    let is_delete = update.action == Action::Delete;
+    let is_renewal = matches!(update.action, Action::Renew { .. });
+    let UpdateOutcome { served_at, written, previous } = api.update(scope, capability, head, update).await?;
     let (revision, existed) = match written {
         WriteResult::Done { revision, existed } => (revision, existed),
         // 404 takes precedence over a failed precondition (RFC 9110 §13.2.1).
-        WriteResult::Unmet { current: None } if renews => return Err(no_key()),
+        WriteResult::Unmet { current: None } if is_renewal => return Err(no_key()),
         WriteResult::Unmet { current } => return Err(precondition_failed(current, may_get)),
         WriteResult::NoKey => return Err(no_key()),
         WriteResult::Full => {
@@ -227,15 +228,19 @@ pub(super) async fn update<S: Backend>(
             return Err(Problem::conflict("group-full", format!("{group} is full; delete keys, or move a range")));
         }
     };
-    let previous = previous.as_deref().filter(|_| may_get);
+    let previous = if may_get { previous.as_deref() } else { None };
+    let mut response_fields = served_at.fields();
     // A response has either `index` or `revision`. The `ETag` header has the revision in both cases.
-    let response_fields =
-        Fields { revision: matches!(served_at, ServedAt::Group(_)).then_some(revision), ..served_at.fields() };
-    let response_fields = if renews { response_fields } else { response_fields.with_previous(existed, previous) };
+    if let ServedAt::Group(_) = served_at {
+        response_fields.revision = Some(revision);
+    }
+    if !is_renewal {
+        response_fields = response_fields.with_previous(existed, previous);
+    }
     let bytes = fields::encode(&response_fields, previous.unwrap_or_default().len());
     let charge = api.bodies.force_reserve(bytes.capacity());
     let response = fields::respond(bytes, charge);
-    Ok(if deletes { response } else { tagged(response, revision) })
+    Ok(if is_delete { response } else { tagged(response, revision) })
 }
 
 /// Reads a key. A missing key returns 404 regardless of preconditions (RFC 9110 §13.2.1). `If-Match` is evaluated
@@ -244,7 +249,8 @@ async fn get<S: Backend>(scope: S::Scope, request: KeyRequest<S>) -> Result<Resp
     let KeyRequest { api, key, condition, head, .. } = request;
     let GetOutcome { served_at, item } = api.get(scope, key, consistency(&head)?).await?;
     let item = item.ok_or_else(no_key)?;
-    let (current, Condition { one_of, none_of }) = (Some(item.revision), condition);
+    let current = Some(item.revision);
+    let Condition { one_of, none_of } = condition;
     if !(Condition { one_of, none_of: None }).holds(current) {
         return Err(precondition_failed(current, true));
     }
@@ -253,7 +259,8 @@ async fn get<S: Backend>(scope: S::Scope, request: KeyRequest<S>) -> Result<Resp
     } else if wants_bytes(&head) {
         body::full(BYTES, body::guarded(item.value.clone(), api.bodies.reserve(item.value.len())?))
     } else {
-        let response_fields = Fields { term: None, revision: current.filter(|it| *it != 0), ..served_at.fields() };
+        let revision = if item.revision == 0 { None } else { current };
+        let response_fields = Fields { term: None, revision, ..served_at.fields() };
         let bytes = fields::encode(
             &response_fields.with_value(&item.value, item.remaining(api.peers.log_time())),
             item.value.len(),
@@ -297,21 +304,26 @@ pub(super) fn unmet_condition(current: Option<u64>, may_get: bool) -> String {
 fn precondition_failed(current: Option<u64>, may_get: bool) -> Problem {
     let detail = unmet_condition(current, may_get);
     let problem = Problem::new(StatusCode::PRECONDITION_FAILED, "condition-failed", detail);
-    problem.with_tag(current.filter(|_| may_get).and_then(conditions::tag))
+    if may_get { problem.with_tag(current.and_then(conditions::tag)) } else { problem }
 }
 
 /// Returns whether the `Accept` header prefers raw bytes to JSON (RFC 9110 §12.5.1). Wildcards select JSON.
 fn wants_bytes(head: &Parts) -> bool {
-    let weight = |wanted: &str| {
-        let lines = head.headers.get_all(ACCEPT).into_iter().filter_map(|line| line.to_str().ok());
-        let found = lines.flat_map(|line| line.split(',')).find_map(|range| {
-            let mut parts = range.split(';').map(str::trim);
-            parts.next().filter(|name| name.eq_ignore_ascii_case(wanted))?;
-            Some(parts.find_map(|part| part.strip_prefix("q=")?.parse().ok()).unwrap_or(1.0_f32))
-        });
-        found.unwrap_or(0.0)
-    };
-    weight(BYTES) > weight(body::JSON)
+    quality(head, BYTES) > quality(head, body::JSON)
+}
+
+/// Returns the quality value of `media_type` in the `Accept` header, or 0 if the header does not name it.
+fn quality(head: &Parts, media_type: &str) -> f32 {
+    for line in head.headers.get_all(ACCEPT) {
+        let Ok(line) = line.to_str() else { continue };
+        for media_range in line.split(',') {
+            let mut parts = media_range.split(';').map(str::trim);
+            if parts.next().is_some_and(|name| name.eq_ignore_ascii_case(media_type)) {
+                return parts.find_map(|part| part.strip_prefix("q=")?.parse().ok()).unwrap_or(1.0);
+            }
+        }
+    }
+    0.0
 }
 
 fn consistency(head: &Parts) -> Result<ReadConsistency, Problem> {
@@ -342,14 +354,15 @@ fn not_utf8() -> Problem {
 }
 
 /// Returns the key if it is valid and the token allows the operation on it.
-pub(super) fn permitted(by: &Capability, operation: Operation, key: String) -> Result<String, Problem> {
+pub(super) fn permitted(capability: &Capability, operation: Operation, key: String) -> Result<String, Problem> {
     if key.len() > MAX_KEY_BYTES {
         return Err(Problem::too_large("a key", MAX_KEY_BYTES));
     }
     if key.is_empty() || is_reserved(&key) {
         return Err(Problem::malformed("a key must not be empty or start with NUL"));
     }
-    permit(by, operation, &key).map(|()| key)
+    permit(capability, operation, &key)?;
+    Ok(key)
 }
 
 /// Returns whether `key` is reserved for the cluster's internal settings.

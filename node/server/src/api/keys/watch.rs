@@ -24,7 +24,7 @@ use crate::api::endpoint::{header, parameter};
 use crate::api::extract::Token;
 use crate::api::problem::Problem;
 use crate::api::streams::{self, KEEP_ALIVE};
-use quorumscope_node::setup::token::Operation;
+use quorumscope_node::setup::token::{Capability, Operation};
 
 /// The interval at which a stream checks that its node keeps up with the cluster.
 const STALL_CHECK_INTERVAL: Duration = Duration::from_secs(2);
@@ -32,23 +32,19 @@ const STALL_CHECK_INTERVAL: Duration = Duration::from_secs(2);
 pub(super) async fn watch<S: Backend>(
     scope: S::Scope,
     State(api): State<Arc<S>>,
-    Token(by): Token,
+    Token(capability): Token,
     head: Parts,
 ) -> Result<Response, Problem> {
     let prefix = key_parameter(&head, "prefix")?.unwrap_or_default();
-    visible(&by, &prefix)?;
+    visible(&capability, &prefix)?;
     let cursor = |text| percent_decode_str(text).decode_utf8_lossy().parse::<Cursor>();
     let requested = parameter(&head, "after")?.map(cursor).transpose()?;
     // A reconnecting browser reuses the original URL and adds this header, so the header takes precedence.
     let requested = header(&head, "last-event-id")?.or(requested);
-    let permit = api.streams.acquire(&by)?;
+    let permit = api.streams.acquire(&capability)?;
     let (start, hold) = api.begin(scope, requested).await?;
     let batches = batches(&api, scope, prefix, start.clone(), hold).take_until(stalled(api.clone(), scope));
-    let events = batches.flat_map(move |ChangeBatch { mut changes, next }| {
-        changes.retain(|(KeyChange { key, .. }, _)| by.allows(Operation::Get, key) && !is_reserved(key));
-        let end = changes.last().is_none_or(|(_, cursor)| *cursor != next).then(|| streams::position(next));
-        stream::iter(changes.into_iter().map(|(change, cursor)| event(&change, &cursor)).chain(end))
-    });
+    let events = batches.flat_map(move |batch| stream::iter(events(batch, &capability)));
     Ok(permit.respond(api.peers.clone(), start, events))
 }
 
@@ -71,15 +67,24 @@ fn batches<S: Backend>(
     hold: HistoryHold,
 ) -> impl Stream<Item = ChangeBatch> + Send + use<S> {
     stream::unfold((api.clone(), prefix, after, hold), move |(api, prefix, after, mut hold)| async move {
-        let batch = S::changes(&api, scope, &prefix, &after, &mut hold).await?;
+        let batch = api.changes(scope, &prefix, &after, &mut hold).await?;
         let next = batch.next.clone();
         Some((batch, (api, prefix, next, hold)))
     })
 }
 
-fn event(KeyChange { revision, key, kind: effect }: &KeyChange, cursor: &Cursor) -> Bytes {
-    let fields = |kind| Fields { kind: Some(kind), revision: Some(*revision), ..Fields::of(key) };
-    let fields = match effect {
+/// Encodes the changes that the token may read. The last ID is always the end of the batch.
+fn events(batch: ChangeBatch, capability: &Capability) -> impl Iterator<Item = Bytes> + use<> {
+    let ChangeBatch { mut changes, next } = batch;
+    changes.retain(|(change, _)| capability.allows(Operation::Get, &change.key) && !is_reserved(&change.key));
+    let reaches_end = changes.last().is_some_and(|(_, cursor)| *cursor == next);
+    let end = if reaches_end { None } else { Some(streams::position(next)) };
+    changes.into_iter().map(|(change, cursor)| event(&change, &cursor)).chain(end)
+}
+
+fn event(KeyChange { revision, key, kind }: &KeyChange, cursor: &Cursor) -> Bytes {
+    let fields = |name| Fields { kind: Some(name), revision: Some(*revision), ..Fields::of(key) };
+    let fields = match kind {
         ChangeKind::Set(value) => fields("set").with_value(value, None),
         ChangeKind::Deleted => fields("delete"),
         ChangeKind::Expired => fields("expire"),
