@@ -48,7 +48,11 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("quorumscope-tab", &["quorumscope-core", "quorumscope-figure", "quorumscope-live"]),
     ("quorumscope-relay", &["quorumscope-core", "quorumscope-live"]),
     ("quorumscope-node", &["quorumscope-core"]),
-    ("quorumscope-server", &["quorumscope-core", "quorumscope-federation", "quorumscope-live", "quorumscope-node"]),
+    ("quorumscope-server", &["quorumscope-core", "quorumscope-live", "quorumscope-node"]),
+    (
+        "quorumscope-federation-server",
+        &["quorumscope-core", "quorumscope-federation", "quorumscope-node", "quorumscope-server"],
+    ),
     ("quorumscope-serve", &["quorumscope-core", "quorumscope-live", "quorumscope-relay", "quorumscope-server"]),
     (
         "quorumscope",
@@ -63,6 +67,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
             "quorumscope-maelstrom",
             "quorumscope-federation",
             "quorumscope-federation-lab",
+            "quorumscope-federation-server",
         ],
     ),
     ("xtask", &[]),

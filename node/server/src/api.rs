@@ -1,41 +1,57 @@
 //! A node's REST API.
 //!
-//! docs/reference/rest.md explains the API, and `openapi` generates its specification.
+//! docs/reference/rest.md explains the API. Start with `routes`, the operations of a key-value node.
 //!
-//! Start with `pipeline`, the request pipeline
-//! shared by all kinds of node. `route` lists the operations of a key-value node; `federation` and `shards` list those
-//! of federated and sharded nodes. `keys` implements the key operations of both unsharded and sharded nodes.
-//! `connections`, `body` and `streams` limit the resources that clients can consume.
+//! - `service` is the interface of each kind of node. Its operations are `endpoint`s, from which `router` builds an
+//!   axum router and `openapi` generates the specification.
+//! - `extract` has the extractors that handlers share, and `problem` the error responses.
+//! - `keys` implements the key operations for any backend.
+//! - `connections`, `body` and `streams` limit the resources that clients can consume.
 
-mod admin;
-mod auth;
-mod body;
+#[doc(hidden)]
+pub mod admin;
+#[doc(hidden)]
+pub mod auth;
+#[doc(hidden)]
+pub mod body;
 pub mod client;
 mod commits;
 mod connections;
-mod endpoint;
-mod fallback;
-pub(crate) mod federation;
+#[doc(hidden)]
+pub mod endpoint;
+#[doc(hidden)]
+pub mod extract;
+#[doc(hidden)]
+pub mod fallback;
 mod health;
-mod keys;
-mod kv;
+#[doc(hidden)]
+pub mod keys;
+#[doc(hidden)]
+pub mod kv;
 mod metrics;
-mod one_off;
-mod openapi;
+#[doc(hidden)]
+pub mod one_off;
+#[doc(hidden)]
+pub mod openapi;
 mod otlp;
-mod pipeline;
-mod problem;
+#[doc(hidden)]
+pub mod problem;
 mod receipts;
-mod route;
-pub(crate) mod shards;
-mod spec;
-mod status;
+mod router;
+mod routes;
+#[doc(hidden)]
+pub mod service;
+#[doc(hidden)]
+pub mod spec;
+#[doc(hidden)]
+pub mod status;
 mod streams;
 #[cfg(test)]
 mod tests;
 mod voters;
 
 use std::io;
+use std::ops::Deref;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -50,6 +66,7 @@ use quorumscope_node::net::peers::Peers;
 use quorumscope_node::runtime::observed::{Observation, ReplicaReading, TraceSpan};
 use quorumscope_node::setup::config::NodeConfig;
 use quorumscope_node::storage::disk::Disk;
+use service::ApiState;
 
 pub use auth::{proposal_message, session_message};
 pub(crate) use keys::MAX_TTL_MS;
@@ -73,15 +90,17 @@ impl Context {
         ReplicaReading { group: None, now, disk: self.disk.clone() }
     }
 
-    fn api(self, limits: Limits) -> Api {
+    fn service(self, limits: Limits) -> KvService {
         let authenticator = Authenticator::of(&self.config.cluster).map(Mutex::new);
-        Api::new(self.config.clone(), self.peers.clone(), limits, KvService { context: self, authenticator })
+        let state = ApiState::new(self.config.clone(), self.peers.clone(), limits);
+        KvService { state, context: self, authenticator }
     }
 }
 
 /// Limits on the resources that clients can consume. Tests use lower values.
 #[derive(Clone, Copy, Debug)]
-struct Limits {
+#[doc(hidden)]
+pub struct Limits {
     /// Maximum number of open connections. Each uses up to 40 KiB of buffers, plus TLS buffers.
     connections: usize,
     /// Timeout for each of: the TLS handshake plus the first request head, a later request head, a request body, and a
@@ -97,6 +116,13 @@ struct Limits {
     streams: usize,
     /// Maximum number of open event streams per token subject.
     subject_streams: usize,
+}
+
+impl Limits {
+    /// Returns the default limits for a node whose stores keep `files` more file descriptors open than a single store.
+    pub fn reserving_files(files: u64) -> Self {
+        Self { connections: connections::connection_limit(files), ..Self::default() }
+    }
 }
 
 impl Default for Limits {
@@ -115,20 +141,27 @@ impl Default for Limits {
 
 /// Service state of a key-value node.
 struct KvService {
+    state: ApiState,
     context: Context,
     /// `None` if the cluster accepts no signed requests.
     authenticator: Option<Mutex<Authenticator>>,
 }
 
-type Api = pipeline::Api<KvService>;
+impl Deref for KvService {
+    type Target = ApiState;
+
+    fn deref(&self) -> &ApiState {
+        &self.state
+    }
+}
 
 /// Serves the API and exports `spans` and metrics. Dropping the future closes all connections. The future completes
 /// only if the TLS certificate is unusable.
 pub async fn serve(listener: TcpListener, context: Context, spans: Option<mpsc::Receiver<TraceSpan>>) -> io::Error {
-    context.api(Limits::default()).serve(listener, connections::Service::Store, spans).await
+    service::serve(context.service(Limits::default()), listener, spans).await
 }
 
-impl Api {
+impl KvService {
     /// Waits for the event loop, up to the configured request timeout.
     async fn with_timeout<T>(&self, response: impl Future<Output = T>) -> Result<T, Problem> {
         tokio::time::timeout(self.timeout(), response).await.map_err(|_| ProposeError::TimedOut.into())

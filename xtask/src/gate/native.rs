@@ -389,6 +389,7 @@ mod tests {
         assert_eq!(Group::of(Path::new("tests"), "new::a"), Group::RealTime);
         assert_eq!(Group::of(Path::new("federation/lab"), "a"), Group::Simulated);
         assert_eq!(Group::of(Path::new("federation/new"), "a"), Group::RealTime);
+        assert_eq!(Group::of(Path::new("federation/server"), "api::tests::a"), Group::RealTime);
         assert_eq!(Group::of(Path::new("webhooks"), "a"), Group::RealTime);
     }
 

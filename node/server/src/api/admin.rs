@@ -3,9 +3,10 @@
 //!
 //! Each handler returns once its operation has completed, so a script can safely run its next step.
 
+use std::sync::Arc;
 use std::time::Duration;
 
-use hyper::body::Incoming;
+use axum::extract::State;
 use quorumscope_core::driver::ProposeError;
 use quorumscope_core::membership::{Membership, MembershipChange};
 use quorumscope_core::protocol::Role;
@@ -13,15 +14,15 @@ use quorumscope_core::types::NodeId;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use utoipa::ToSchema;
 
-use super::body::{self, Response};
+use super::KvService;
+use super::body::{self, LimitedBody, Response};
+use super::extract::Admin;
 use super::problem::Problem;
-use super::route::Admin;
+use super::service::Service;
 use super::status::MemberLists;
-use super::{Api, auth, pipeline};
 use quorumscope_node::net::peers::Peers;
 use quorumscope_node::runtime::admin::{AdminError, Administrator};
 use quorumscope_node::setup::config::NodeConfig;
-use quorumscope_node::setup::token::{Capability, Operation};
 use quorumscope_node::storage::disk::{Disk, DiskFaults};
 
 /// Backups have their own timeout, because copying a large state can exceed the request timeout.
@@ -30,13 +31,10 @@ const BACKUP_TIMEOUT: Duration = Duration::from_secs(300);
 /// Maximum delay that fault injection may add to a disk sync.
 const MAX_DISK_DELAY_MS: u64 = 60_000;
 
-/// Example body for `PUT /faults`, shown in error messages.
-pub(super) const FAULTS: &str = r#"{"cut":["n2"],"disk_delay_ms":0}"#;
-
 /// A node ID, such as `n1`.
 #[derive(ToSchema)]
 #[schema(as = Node, value_type = String, pattern = "^n[1-9][0-9]{0,8}$")]
-pub(super) struct NodeName(pub(super) NodeId);
+pub struct NodeName(pub NodeId);
 
 #[derive(Default, Deserialize, ToSchema)]
 #[serde(default, deny_unknown_fields)]
@@ -61,9 +59,9 @@ pub(super) struct TransferRequest {
 
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-pub(super) struct FormatRequest {
+pub struct FormatRequest {
     #[schema(maximum = 255)]
-    pub(super) level: u8,
+    pub level: u8,
 }
 
 #[derive(Default, Deserialize, Serialize, ToSchema)]
@@ -78,21 +76,21 @@ pub(super) struct FaultsRequest {
 }
 
 #[derive(Serialize, ToSchema)]
-pub(super) struct MembersResponse {
+pub struct MembersResponse {
     #[serde(flatten)]
-    pub(super) members: MemberLists,
+    pub members: MemberLists,
     /// Raft and Paxos: the log index of the change.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
-    pub(super) index: Option<u64>,
+    pub index: Option<u64>,
     /// Byzantine protocols: the new epoch.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false, minimum = 1)]
-    pub(super) epoch: Option<u64>,
+    pub epoch: Option<u64>,
     /// Sharded clusters: the groups in which the change is still in progress.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
-    pub(super) pending: Option<Vec<String>>,
+    pub pending: Option<Vec<String>>,
 }
 
 #[derive(Serialize, ToSchema)]
@@ -108,9 +106,9 @@ pub(super) struct SnapshotResponse {
 }
 
 #[derive(Serialize, ToSchema)]
-pub(super) struct FormatResponse {
-    pub(super) index: u64,
-    pub(super) level: u8,
+pub struct FormatResponse {
+    pub index: u64,
+    pub level: u8,
 }
 
 impl Serialize for NodeName {
@@ -129,32 +127,65 @@ fn ids(named: &[NodeName]) -> Vec<NodeId> {
     named.iter().map(|named| named.0).collect()
 }
 
-impl Api {
-    pub(super) async fn administer(&self, by: &Capability, route: Admin, body: Incoming) -> Result<Response, Problem> {
-        auth::permit(by, Operation::Admin, "")?;
-        let response = match route {
-            Admin::Members => self.change(self.read_json(body, r#"{"add":["n4"],"remove":["n1"]}"#).await?).await,
-            Admin::Transfer => self.transfer(self.read_json(body, r#"{"to":"n2"}"#).await?).await,
-            Admin::Snapshot => self.snapshot().await,
-            Admin::Backup => self.backup().await,
-            Admin::Format => self.format(self.read_json(body, r#"{"level":17}"#).await?).await,
-        };
-        pipeline::audit(by, route, response)
-    }
+pub(super) async fn change_members(
+    State(api): State<Arc<KvService>>,
+    admin: Admin,
+    body: LimitedBody,
+) -> Result<Response, Problem> {
+    let request = body.json(r#"{"add":["n4"],"remove":["n1"]}"#).await?;
+    admin.audit("Members", api.change(request).await)
+}
 
-    async fn change(&self, requested: MembersRequest) -> Result<Response, Problem> {
+pub(super) async fn transfer(
+    State(api): State<Arc<KvService>>,
+    admin: Admin,
+    body: LimitedBody,
+) -> Result<Response, Problem> {
+    let request = body.json(r#"{"to":"n2"}"#).await?;
+    admin.audit("Transfer", api.transfer(request).await)
+}
+
+pub(super) async fn snapshot(State(api): State<Arc<KvService>>, admin: Admin) -> Result<Response, Problem> {
+    admin.audit("Snapshot", api.snapshot().await)
+}
+
+pub(super) async fn backup(State(api): State<Arc<KvService>>, admin: Admin) -> Result<Response, Problem> {
+    admin.audit("Backup", api.backup().await)
+}
+
+pub(super) async fn raise_format(
+    State(api): State<Arc<KvService>>,
+    admin: Admin,
+    body: LimitedBody,
+) -> Result<Response, Problem> {
+    let request = body.json(r#"{"level":17}"#).await?;
+    admin.audit("Format", api.format(request).await)
+}
+
+pub(super) async fn set_faults<S: Service>(
+    State(api): State<Arc<S>>,
+    admin: Admin,
+    body: LimitedBody,
+) -> Result<Response, Problem> {
+    let request = body.json(r#"{"cut":["n2"],"disk_delay_ms":0}"#).await?;
+    let disks = api.disks().await?;
+    admin.audit("Faults", inject(&api.config, &api.peers, &disks, &request))
+}
+
+impl KvService {
+    async fn change(&self, request: MembersRequest) -> Result<Response, Problem> {
         let change = MembershipChange {
-            add: ids(&requested.add),
-            promote: ids(&requested.promote),
-            remove: ids(&requested.remove),
-            observe: ids(&requested.observe),
-            demote: ids(&requested.demote),
+            add: ids(&request.add),
+            promote: ids(&request.promote),
+            remove: ids(&request.remove),
+            observe: ids(&request.observe),
+            demote: ids(&request.demote),
             edge: Vec::new(),
         };
         if self.context.config.cluster.protocol.is_byzantine() {
-            return self.change_voters(change, requested.operator).await;
+            return self.change_voters(change, request.operator).await;
         }
-        if requested.operator.is_some() {
+        if request.operator.is_some() {
             let feature = "signed membership changes; omit `operator`";
             return Err(AdminError::Unsupported(self.context.config.cluster.protocol, feature).into());
         }
@@ -195,7 +226,8 @@ impl Api {
     }
 
     async fn format(&self, FormatRequest { level }: FormatRequest) -> Result<Response, Problem> {
-        let (now, config) = (self.observe().await?, &self.context.config);
+        let now = self.observe().await?;
+        let config = &self.context.config;
         if !config.cluster.protocol.is_byzantine() && now.status.role != Role::Leader {
             return Err(Problem::not_leader(now.status.leader));
         }
@@ -224,29 +256,27 @@ impl From<AdminError> for Problem {
     }
 }
 
-pub(super) fn inject(
-    config: &NodeConfig,
-    peers: &Peers,
-    disks: &[Disk],
-    requested: &FaultsRequest,
-) -> Result<Response, Problem> {
+fn inject(config: &NodeConfig, peers: &Peers, disks: &[Disk], request: &FaultsRequest) -> Result<Response, Problem> {
     if !config.node.allow_faults {
         return Err(Problem::forbidden(
             "fault injection is disabled on this node; set node.allow_faults on a test cluster",
         ));
     }
-    let FaultsRequest { disk_delay_ms, disk_hangs, disk_full, .. } = *requested;
+    let FaultsRequest { disk_delay_ms, disk_hangs, disk_full, .. } = *request;
     if disk_delay_ms > MAX_DISK_DELAY_MS {
         return Err(Problem::malformed(format!("disk_delay_ms must be at most {MAX_DISK_DELAY_MS}")));
     }
-    let (cut, delay) = (ids(&requested.cut), Duration::from_millis(disk_delay_ms));
+    let cut = ids(&request.cut);
+    let delay = Duration::from_millis(disk_delay_ms);
     peers.set_cut(&cut);
-    disks.iter().for_each(|disk| disk.set_faults(DiskFaults { delay, hangs: disk_hangs, full: disk_full }));
-    Ok(body::json(requested))
+    for disk in disks {
+        disk.set_faults(DiskFaults { delay, hangs: disk_hangs, full: disk_full });
+    }
+    Ok(body::json(request))
 }
 
 /// Checks that the disk format can go from `current` to `level`: every member must be connected and support it.
-pub(super) fn check_format(
+pub fn check_format(
     level: u8,
     current: u8,
     members: &Membership,

@@ -12,9 +12,9 @@ use hyper::header::{AUTHORIZATION, HeaderMap};
 use hyper::http::request::Parts;
 use quorumscope_core::crypto::Signature;
 
-use super::kv;
-use super::pipeline::Api;
 use super::problem::Problem;
+use super::service::ApiState;
+use super::{connections, kv};
 use quorumscope_node::net::peers::Peers;
 use quorumscope_node::os::lock;
 use quorumscope_node::runtime::handle::SessionRequest;
@@ -40,14 +40,17 @@ pub(super) struct RequestSignature<'a> {
     signature: Signature,
 }
 
-impl<S> Api<S> {
-    pub(super) fn authenticate(&self, headers: &HeaderMap) -> Result<Arc<Capability>, Problem> {
-        self.tokens.authenticate(&self.config, &self.peers, headers)
+impl ApiState {
+    /// Verifies the request's bearer token, and marks its connection as authenticated.
+    pub fn authenticate(&self, head: &Parts) -> Result<Arc<Capability>, Problem> {
+        let capability = self.tokens.authenticate(&self.config, &self.peers, &head.headers)?;
+        connections::trust(head);
+        Ok(capability)
     }
 }
 
 impl TokenCache {
-    pub(super) fn authenticate(
+    fn authenticate(
         &self,
         config: &NodeConfig,
         peers: &Peers,
@@ -59,7 +62,8 @@ impl TokenCache {
         };
         let mut tokens = lock(&self.0);
         if let Some(capability) = tokens.get(token) {
-            return check_expiry(capability, peers).map(|()| capability.clone());
+            check_expiry(capability, peers)?;
+            return Ok(capability.clone());
         }
         let text = str::from_utf8(token).map_err(|_| TokenError::Malformed)?;
         let verified = Capability::verify(text, &config.federation.security.token_key, config.cluster.id, now_s(peers));
@@ -82,7 +86,7 @@ pub(super) fn check_expiry(capability: &Capability, peers: &Peers) -> Result<(),
     if now_s(peers) < capability.expires_s { Ok(()) } else { Err(TokenError::Expired.into()) }
 }
 
-pub(super) fn permit(capability: &Capability, operation: Operation, key: &str) -> Result<(), Problem> {
+pub fn permit(capability: &Capability, operation: Operation, key: &str) -> Result<(), Problem> {
     if capability.allows(operation, key) {
         return Ok(());
     }
@@ -93,8 +97,9 @@ pub(super) fn permit(capability: &Capability, operation: Operation, key: &str) -
 /// Returns the message that a client must sign for `POST /raft/propose`.
 #[must_use]
 pub fn proposal_message(cluster: u64, in_session: SessionRequest, body: &[u8]) -> Vec<u8> {
-    let (session, number, acknowledged) =
-        (kv::session_name(in_session.session), in_session.number.0, in_session.acknowledged.0);
+    let session = kv::session_name(in_session.session);
+    let number = in_session.number.0;
+    let acknowledged = in_session.acknowledged.0;
     let head = format!("quorumscope proposal 1\n{cluster:016x}\n{session}\n{number}\n{acknowledged}\n");
     [head.as_bytes(), body].concat()
 }

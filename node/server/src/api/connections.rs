@@ -14,6 +14,9 @@ use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU32, Ordering::Relaxed};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
+use hyper::Request;
+use hyper::body::Incoming;
+use hyper::http::request::Parts;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
@@ -23,7 +26,8 @@ use tokio::task::{self, AbortHandle, JoinSet};
 use tokio::time::MissedTickBehavior;
 use tokio_rustls::TlsAcceptor;
 
-use super::{Api, Limits};
+use super::Limits;
+use super::router::ApiRouter;
 
 /// Maximum size of a request head, and of a single read.
 const BUFFER_BYTES: usize = 32 << 10;
@@ -43,9 +47,6 @@ const MAX_CONNECTIONS: usize = 4_096;
 /// The file descriptors reserved for the log and for peer connections.
 const RESERVED_FILES: u64 = 256;
 
-/// The file descriptors that each shard keeps open.
-const FILES_PER_SHARD: u64 = 5;
-
 /// Phase: the connection is new, or part of a request head has arrived.
 const HEAD: u8 = 0;
 /// Phase: a handler is running and enforces its own timeouts.
@@ -53,17 +54,9 @@ const WORKING: u8 = 1;
 /// Phase: the last request has been handled.
 const IDLE: u8 = 2;
 
-/// The service that handles requests, by kind of node.
-#[derive(Clone)]
-pub(super) enum Service {
-    Store(Arc<Api>),
-    Federation(Arc<super::federation::Api>),
-    Shards(Arc<super::shards::Api>),
-}
-
 /// Per-connection state shared with the timeout sweep.
 #[derive(Debug, Default)]
-pub(super) struct Activity {
+struct Activity {
     phase: AtomicU8,
     /// Sweeps since the phase began.
     age: AtomicU32,
@@ -73,11 +66,6 @@ pub(super) struct Activity {
 }
 
 impl Activity {
-    /// Marks the connection as authenticated by a valid token or signature.
-    pub(super) fn trust(&self) {
-        self.trusted.store(true, Relaxed);
-    }
-
     fn enter(&self, phase: u8) {
         self.phase.store(phase, Relaxed);
         self.age.store(0, Relaxed);
@@ -92,17 +80,24 @@ impl Activity {
     }
 }
 
-/// The connection limit that leaves enough file descriptors for the stores and for peer connections.
-pub(super) fn connection_limit(shards: u16) -> usize {
-    #[cfg(unix)]
-    if let Some(files) = rustix::process::getrlimit(rustix::process::Resource::Nofile).current {
-        return limit_for(files, shards);
+/// Marks the request's connection as authenticated by a valid token or signature.
+pub(super) fn trust(head: &Parts) {
+    if let Some(activity) = head.extensions.get::<Arc<Activity>>() {
+        activity.trusted.store(true, Relaxed);
     }
-    limit_for(u64::MAX, shards)
 }
 
-fn limit_for(files: u64, shards: u16) -> usize {
-    let files = files.saturating_sub(FILES_PER_SHARD * u64::from(shards));
+/// The connection limit that leaves enough file descriptors for the stores and for peer connections.
+pub(super) fn connection_limit(store_files: u64) -> usize {
+    #[cfg(unix)]
+    if let Some(files) = rustix::process::getrlimit(rustix::process::Resource::Nofile).current {
+        return limit_for(files, store_files);
+    }
+    limit_for(u64::MAX, store_files)
+}
+
+fn limit_for(files: u64, store_files: u64) -> usize {
+    let files = files.saturating_sub(store_files);
     let available = files.saturating_sub(RESERVED_FILES).max(files / 2);
     usize::try_from(available).unwrap_or(usize::MAX).min(MAX_CONNECTIONS)
 }
@@ -128,13 +123,16 @@ impl ConnectionTable {
     /// connections are evicted only if no others remain, and never while a handler is running.
     fn evict(&mut self) {
         let choose = |trusted: bool| -> Vec<_> {
-            let may_go = |activity: &Activity| {
+            let is_evictable = |activity: &Activity| {
                 activity.trusted.load(Relaxed) == trusted && !(trusted && activity.phase.load(Relaxed) == WORKING)
             };
-            let chosen = self.0.iter().filter(|(_, open)| may_go(&open.activity));
+            let chosen = self.0.iter().filter(|(_, open)| is_evictable(&open.activity));
             chosen.map(|(id, open)| (Reverse(open.activity.age.load(Relaxed)), open.serial, *id)).collect()
         };
-        let mut chosen = Some(choose(false)).filter(|chosen| !chosen.is_empty()).unwrap_or_else(|| choose(true));
+        let mut chosen = choose(false);
+        if chosen.is_empty() {
+            chosen = choose(true);
+        }
         chosen.sort_unstable_by_key(|&(age, serial, _)| (age, serial));
         // Keep the newer half: their first request may still be in flight.
         chosen.truncate(self.0.len().div_ceil(16).min(chosen.len().div_ceil(2)));
@@ -147,10 +145,12 @@ impl ConnectionTable {
 pub(super) async fn accept(
     listener: TcpListener,
     tls: Option<TlsAcceptor>,
-    api: Service,
+    router: Arc<ApiRouter>,
     limits: Limits,
 ) -> Infallible {
-    let (mut tasks, mut table, mut serial) = (JoinSet::new(), ConnectionTable::default(), 0);
+    let mut tasks = JoinSet::new();
+    let mut table = ConnectionTable::default();
+    let mut serial = 0;
     let mut sweeps = tokio::time::interval(limits.stall / STALL_SWEEPS);
     sweeps.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut failure = None;
@@ -175,7 +175,7 @@ pub(super) async fn accept(
                     }
                     if table.0.len() < limits.connections {
                         let activity = Arc::new(Activity::default());
-                        let task = tasks.spawn(connect(stream, tls.clone(), api.clone(), activity.clone()));
+                        let task = tasks.spawn(connect(stream, tls.clone(), router.clone(), activity.clone()));
                         serial += 1;
                         table.0.insert(task.id(), OpenConnection { serial, activity, task });
                     }
@@ -191,25 +191,22 @@ pub(super) async fn accept(
     }
 }
 
-async fn connect(stream: TcpStream, tls: Option<TlsAcceptor>, api: Service, activity: Arc<Activity>) {
+async fn connect(stream: TcpStream, tls: Option<TlsAcceptor>, router: Arc<ApiRouter>, activity: Arc<Activity>) {
     // Wait for the first byte before allocating the boxed futures below, so silent connections use no buffers.
     if stream.set_nodelay(true).is_err() || !matches!(stream.peek(&mut [0]).await, Ok(1)) {
         return;
     }
-    let Some(tls) = tls else { return Box::pin(serve_http(stream, &api, &activity)).await };
+    let Some(tls) = tls else { return Box::pin(serve_http(stream, &router, &activity)).await };
     if let Ok(stream) = Box::pin(tls.accept(stream)).await {
-        Box::pin(serve_http(stream, &api, &activity)).await;
+        Box::pin(serve_http(stream, &router, &activity)).await;
     }
 }
 
-async fn serve_http(mut stream: impl AsyncRead + AsyncWrite + Unpin, api: &Service, activity: &Activity) {
-    let service = service_fn(|request| async {
+async fn serve_http(mut stream: impl AsyncRead + AsyncWrite + Unpin, router: &ApiRouter, activity: &Arc<Activity>) {
+    let service = service_fn(|mut request: Request<Incoming>| async move {
+        request.extensions_mut().insert(activity.clone());
         activity.enter(WORKING);
-        let response = match api {
-            Service::Store(api) => api.handle(activity, request).await,
-            Service::Shards(api) => Box::pin(api.handle(activity, request)).await,
-            Service::Federation(api) => Box::pin(api.handle(activity, request)).await,
-        };
+        let response = router.handle(request).await;
         activity.enter(IDLE);
         Ok::<_, Infallible>(response)
     });
@@ -298,9 +295,9 @@ mod tests {
     use super::{MAX_CONNECTIONS, limit_for};
 
     #[test]
-    fn connection_limit_leaves_files_for_shards() {
+    fn connection_limit_leaves_files_for_stores() {
         assert_eq!(limit_for(1_024, 0), 768);
-        assert_eq!(limit_for(1_024, 64), 448);
-        assert_eq!(limit_for(65_536, 64), MAX_CONNECTIONS);
+        assert_eq!(limit_for(1_024, 320), 448);
+        assert_eq!(limit_for(65_536, 320), MAX_CONNECTIONS);
     }
 }

@@ -1,20 +1,28 @@
-//! Matches requests to operations and rejects parameters and headers that an operation does not support.
+//! Declares an operation, and rejects the parameters and headers that it does not support.
 //!
-//! An [`Endpoint`] declares its query parameters, its headers and whether it takes a body. `pipeline` rejects anything
-//! undeclared before the handler runs. Ignoring it would be unsafe: a misspelt `ttl_ms` would store a key forever, and
-//! an ignored `If-Match` would break a lock.
+//! An [`Endpoint`] declares its query parameters, its headers and whether it takes a body. Anything undeclared is
+//! rejected before the handler runs. Ignoring it would be unsafe: a misspelt `ttl_ms` would store a key forever, and an
+//! ignored `If-Match` would break a lock.
 
 use std::str::FromStr;
+use std::sync::Arc;
 
+use axum::body::{Body, HttpBody as _};
+use axum::extract::Request;
+use axum::handler::Handler;
+use futures_util::future::BoxFuture;
 use hyper::Method;
-use hyper::header::{AUTHORIZATION, HeaderValue};
+use hyper::header::AUTHORIZATION;
 use hyper::http::request::Parts;
 
+use super::body::Response;
+use super::openapi::Spec;
 use super::problem::Problem;
+use super::service::Service;
 
 /// Headers that change the meaning of a request, in addition to those starting with `if-`. A test checks that this list
 /// covers every header declared in a route table.
-const SEMANTIC_HEADERS: [&str; 13] = [
+pub const SEMANTIC_HEADERS: [&str; 13] = [
     "session",
     "request-number",
     "acknowledged",
@@ -33,141 +41,179 @@ const SEMANTIC_HEADERS: [&str; 13] = [
 /// Maximum length of a name echoed in an error message. A longer name could be a misplaced token or value.
 const MAX_NAME_BYTES: usize = 32;
 
-/// One operation of a service.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Endpoint<R> {
-    pub(super) method: &'static str,
-    /// Path template with at most one `{parameter}`.
-    pub(super) path: &'static str,
-    pub(super) route: R,
-    pub(super) query: &'static [&'static str],
+/// One operation of the service `S`.
+pub struct Endpoint<S> {
+    pub method: Method,
+    /// OpenAPI path template with at most one `{parameter}`.
+    pub path: &'static str,
+    pub query: &'static [&'static str],
     /// Accepted header names, in lower case.
-    pub(super) headers: &'static [&'static str],
-    pub(super) has_body: bool,
+    pub headers: &'static [&'static str],
+    pub has_body: bool,
+    /// Builds the operation's description for the OpenAPI document.
+    pub(super) spec: Box<dyn Describe>,
+    handler: BoxedHandler<S>,
 }
 
-/// Declares an operation that takes no query parameters, headers or body.
-pub(super) const fn op<R: Copy>(method: &'static str, path: &'static str, route: R) -> Endpoint<R> {
-    Endpoint { method, path, route, query: &[], headers: &[], has_body: false }
-}
+/// An axum handler without its type, so that routing is compiled once per service and not once per handler.
+type BoxedHandler<S> = Box<dyn Fn(Request, Arc<S>) -> BoxFuture<'static, Response> + Send + Sync>;
 
-impl<R: Copy> Endpoint<R> {
-    pub(super) const fn query(self, query: &'static [&'static str]) -> Self {
+/// A function that builds the description of an operation.
+pub trait Describe: Fn() -> Spec + Send + Sync + 'static {}
+
+impl<F: Fn() -> Spec + Send + Sync + 'static> Describe for F {}
+
+impl<S: Service> Endpoint<S> {
+    /// Declares an operation that takes no query parameters, headers or body.
+    fn new<T: 'static>(
+        method: Method,
+        path: &'static str,
+        handler: impl Handler<T, Arc<S>>,
+        spec: impl Describe,
+    ) -> Self {
+        let handler: BoxedHandler<S> = Box::new(move |request, api| Box::pin(handler.clone().call(request, api)));
+        Self { method, path, query: &[], headers: &[], has_body: false, spec: Box::new(spec), handler }
+    }
+
+    pub fn get<T: 'static>(path: &'static str, handler: impl Handler<T, Arc<S>>, spec: impl Describe) -> Self {
+        Self::new(Method::GET, path, handler, spec)
+    }
+
+    pub fn put<T: 'static>(path: &'static str, handler: impl Handler<T, Arc<S>>, spec: impl Describe) -> Self {
+        Self::new(Method::PUT, path, handler, spec)
+    }
+
+    pub fn post<T: 'static>(path: &'static str, handler: impl Handler<T, Arc<S>>, spec: impl Describe) -> Self {
+        Self::new(Method::POST, path, handler, spec)
+    }
+
+    pub fn patch<T: 'static>(path: &'static str, handler: impl Handler<T, Arc<S>>, spec: impl Describe) -> Self {
+        Self::new(Method::PATCH, path, handler, spec)
+    }
+
+    pub fn delete<T: 'static>(path: &'static str, handler: impl Handler<T, Arc<S>>, spec: impl Describe) -> Self {
+        Self::new(Method::DELETE, path, handler, spec)
+    }
+
+    pub fn query(self, query: &'static [&'static str]) -> Self {
         Self { query, ..self }
     }
 
-    pub(super) const fn headers(self, headers: &'static [&'static str]) -> Self {
+    pub fn headers(self, headers: &'static [&'static str]) -> Self {
         Self { headers, ..self }
     }
 
-    pub(super) const fn body(self) -> Self {
+    pub fn body(self) -> Self {
         Self { has_body: true, ..self }
     }
 
-    /// Returns the declaration without its route, so that operations of different services can be compared.
-    pub(super) fn declared(&self) -> Endpoint<()> {
-        let Self { method, path, query, headers, has_body, .. } = *self;
-        Endpoint { method, path, route: (), query, headers, has_body }
+    /// Validates the request against the declaration, and then runs the handler.
+    pub(super) async fn call(&self, api: Arc<S>, request: Request) -> Result<Response, Problem> {
+        let (head, mut body) = request.into_parts();
+        self.validate_query(&head)?;
+        self.validate_headers(&head)?;
+        if !self.has_body && !body.is_end_stream() {
+            self.require_empty(&api, body).await?;
+            body = Body::empty();
+        }
+        Ok((self.handler)(Request::from_parts(head, body), api).await)
     }
 
-    /// Matches `path` against the template and returns the path parameter, or `""` if the template has none. Only
-    /// `{key}` may contain `/`.
-    pub(super) fn match_path<'a>(&self, path: &'a str) -> Option<&'a str> {
-        let Some((before, rest)) = self.path.split_once('{') else { return (self.path == path).then_some("") };
-        let (name, after) = rest.split_once('}')?;
-        path.strip_prefix(before)?.strip_suffix(after).filter(|value| name == "key" || !value.contains('/'))
+    /// An operation that takes no body also accepts `{}`.
+    async fn require_empty(&self, api: &S, body: Body) -> Result<(), Problem> {
+        if let Ok((bytes, _)) = api.limit_unverified(body).read(b"{}\r\n".len()).await
+            && matches!(bytes.trim_ascii(), b"" | b"{}")
+        {
+            return Ok(());
+        }
+        Err(Problem::malformed(format!("{} {} does not accept a request body; omit it", self.method, self.path)))
     }
 
-    /// Rejects undeclared or duplicate query parameters, and likewise headers for which `is_semantic` holds.
-    pub(super) fn validate(&self, head: &Parts) -> Result<(), Problem> {
-        for (at, (name, _)) in pairs(head).enumerate() {
+    /// Rejects query parameters that are undeclared or repeated.
+    fn validate_query(&self, head: &Parts) -> Result<(), Problem> {
+        for (index, name) in parameter_names(head).enumerate() {
             if !self.query.contains(&name) {
                 return Err(self.unsupported("query parameter", name, self.query));
             }
-            if pairs(head).take(at).any(|(earlier, _)| earlier == name) {
+            if parameter_names(head).take(index).any(|earlier| earlier == name) {
                 return Err(Problem::malformed(format!("the query parameter {name} is repeated; send it once")));
-            }
-        }
-        let has_repeats = head.headers.len() > head.headers.keys_len();
-        for (name, value) in &head.headers {
-            let text = name.as_str();
-            let is_binding = is_semantic(text) && !(text == "content-encoding" && value == "identity");
-            if is_binding && !self.headers.contains(&text) {
-                return Err(self.unsupported("header", text, self.headers));
-            }
-            // Repeated lines of a list-valued header form a single list (RFC 9110 §5.3).
-            let is_single = is_binding && !matches!(text, "if-match" | "if-none-match");
-            if has_repeats && (is_single || name == AUTHORIZATION) && head.headers.get_all(name).iter().count() > 1 {
-                return Err(Problem::malformed(format!("the header {text} is repeated; send it once")));
             }
         }
         Ok(())
     }
 
-    fn unsupported(&self, kind: &str, name: &str, taken: &[&str]) -> Problem {
+    /// Rejects [semantic](is_semantic) headers that are undeclared or repeated, and a repeated `Authorization`.
+    fn validate_headers(&self, head: &Parts) -> Result<(), Problem> {
+        let has_repeats = head.headers.len() > head.headers.keys_len();
+        for (header, value) in &head.headers {
+            let name = header.as_str();
+            let changes_meaning = is_semantic(name) && !(name == "content-encoding" && value == "identity");
+            if changes_meaning && !self.headers.contains(&name) {
+                return Err(self.unsupported("header", name, self.headers));
+            }
+            // Repeated lines of a list-valued header form a single list (RFC 9110 §5.3).
+            let is_list = matches!(name, "if-match" | "if-none-match");
+            let must_be_unique = (changes_meaning && !is_list) || header == AUTHORIZATION;
+            if has_repeats && must_be_unique && head.headers.get_all(header).iter().count() > 1 {
+                return Err(Problem::malformed(format!("the header {name} is repeated; send it once")));
+            }
+        }
+        Ok(())
+    }
+
+    fn unsupported(&self, kind: &str, name: &str, accepted: &[&str]) -> Problem {
         let found = quotable(name).map_or(format!("this {kind}"), |name| format!("the {kind} {name}"));
-        let advice = if taken.is_empty() { "omit it".into() } else { format!("it accepts {}", taken.join(", ")) };
+        let advice = if accepted.is_empty() { "omit it".into() } else { format!("it accepts {}", accepted.join(", ")) };
         Problem::malformed(format!("{} {} does not accept {found}; {advice}", self.method, self.path))
     }
 }
 
-pub(super) fn is_semantic(header: &str) -> bool {
+pub fn is_semantic(header: &str) -> bool {
     header.starts_with("if-") || SEMANTIC_HEADERS.contains(&header)
 }
 
 /// Returns a client-supplied parameter or field name if it is safe to echo in an error message.
 pub(super) fn quotable(name: &str) -> Option<&str> {
     let is_plain = name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte));
-    Some(name).filter(|name| is_plain && (1..=MAX_NAME_BYTES).contains(&name.len()))
+    if is_plain && (1..=MAX_NAME_BYTES).contains(&name.len()) { Some(name) } else { None }
 }
 
-/// Looks up a request in a route table. Returns the operation and the path parameter.
-pub(super) fn find<'a, R: Copy>(
-    table: &'static [Endpoint<R>],
-    method: &Method,
-    path: &'a str,
-) -> Option<(&'static Endpoint<R>, &'a str)> {
-    table.iter().filter(|it| it.method == method.as_str()).find_map(|it| Some((it, it.match_path(path)?)))
+/// Returns the elements of the query string, each of the form `name=value` or `name`.
+fn query_pairs(head: &Parts) -> impl Iterator<Item = &str> {
+    head.uri.query().unwrap_or_default().split('&').filter(|pair| !pair.is_empty())
 }
 
-fn pairs(head: &Parts) -> impl Iterator<Item = (&str, &str)> {
-    let pairs = head.uri.query().into_iter().flat_map(|query| query.split('&')).filter(|pair| !pair.is_empty());
-    pairs.map(|pair| pair.split_once('=').unwrap_or((pair, "")))
+fn parameter_names(head: &Parts) -> impl Iterator<Item = &str> {
+    query_pairs(head).map(|pair| pair.split_once('=').map_or(pair, |(name, _)| name))
 }
 
 /// The value of a declared query parameter, still percent-encoded. A name without `=` is an error.
-pub(super) fn parameter<'a>(head: &'a Parts, name: &str) -> Result<Option<&'a str>, Problem> {
-    let pairs = head.uri.query().into_iter().flat_map(|query| query.split('&'));
-    let Some(rest) =
-        pairs.filter_map(|pair| pair.strip_prefix(name)).find(|rest| matches!(rest.bytes().next(), None | Some(b'=')))
-    else {
-        return Ok(None);
-    };
-    let bare = || Problem::malformed(format!("the query parameter {name} has no value; use {name}=VALUE"));
-    rest.strip_prefix('=').map(Some).ok_or_else(bare)
+pub fn parameter<'a>(head: &'a Parts, name: &str) -> Result<Option<&'a str>, Problem> {
+    for pair in query_pairs(head) {
+        if pair == name {
+            return Err(Problem::malformed(format!("the query parameter {name} has no value; use {name}=VALUE")));
+        }
+        if let Some((found, value)) = pair.split_once('=')
+            && found == name
+        {
+            return Ok(Some(value));
+        }
+    }
+    Ok(None)
 }
 
 /// The value of a declared header, if the request has it.
 pub(super) fn header<T: FromStr>(head: &Parts, name: &'static str) -> Result<Option<T>, Problem> {
-    let parse = |value: &HeaderValue| value.to_str().ok()?.parse().ok();
-    let invalid = || Problem::malformed(format!("the header {name} is invalid; see /openapi.json"));
-    head.headers.get(name).map(|value| parse(value).ok_or_else(invalid)).transpose()
+    let Some(value) = head.headers.get(name) else { return Ok(None) };
+    match value.to_str().map(str::parse) {
+        Ok(Ok(parsed)) => Ok(Some(parsed)),
+        _ => Err(Problem::malformed(format!("the header {name} is invalid; see /openapi.json"))),
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn only_key_parameter_spans_path_segments() {
-        const TABLE: &[Endpoint<u8>] =
-            &[op("GET", "/a/{id}", 1), op("POST", "/a/{id}/call", 2), op("GET", "/a", 3), op("GET", "/kv/{key}", 4)];
-        let ask = |method, path| find(TABLE, &method, path).map(|(found, id)| (found.route, id));
-        let get = |path| ask(Method::GET, path);
-        assert_eq!(["/a/call", "/a", "/kv/x/y"].map(get), [Some((1, "call")), Some((3, "")), Some((4, "x/y"))]);
-        assert_eq!(["/a/x/call", "/a/x/y/call", "/ab"].map(get), [None; 3]);
-        assert_eq!(ask(Method::POST, "/a/x/call"), Some((2, "x")));
-    }
 
     #[test]
     fn query_parameter_requires_exact_name() {

@@ -3,8 +3,9 @@
 //! The handlers shared with sharded nodes are in `keys`.
 
 use std::str::FromStr;
+use std::sync::Arc;
 
-use hyper::body::Incoming;
+use axum::extract::{Request, State};
 use hyper::http::request::Parts;
 use quorumscope_core::driver::ProposeError;
 use quorumscope_core::machine::kv::{Action, ChangeBatch, Condition, Cursor, HistoryHold, ListRequest, Page, Update};
@@ -17,13 +18,15 @@ use utoipa::openapi::ObjectBuilder;
 
 use super::auth::RequestSignature;
 use super::body::{self, Response};
-use super::connections::Activity;
-use super::keys::{Backend, GetOutcome, MAX_VALUE_BYTES, ServedAt, UpdateOutcome, fields, permitted, spec, ttl_of};
+use super::endpoint::header;
+use super::extract::{Segment, Token};
+use super::keys::{
+    self, Backend, GetOutcome, MAX_VALUE_BYTES, ServedAt, UpdateOutcome, fields, permitted, spec, ttl_of,
+};
 use super::one_off::{self, TimeResponse};
 use super::openapi::pattern;
 use super::problem::Problem;
-use super::route::header;
-use super::{Api, KvService};
+use super::{KvService, connections};
 use quorumscope_node::runtime::handle::{Session, SessionRequest};
 use quorumscope_node::runtime::observed::Observation;
 use quorumscope_node::setup::token::{Capability, Operation};
@@ -55,34 +58,35 @@ pub(super) enum Command {
 }
 
 #[derive(Serialize, ToSchema)]
-pub(super) struct SessionResponse {
+pub struct SessionResponse {
     #[schema(schema_with = session_schema)]
-    pub(super) session: String,
+    pub session: String,
     /// The log time from which a one-off session's lifetime counts, in Unix milliseconds.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
-    pub(super) time_ms: Option<u64>,
+    pub time_ms: Option<u64>,
 }
 
 impl Backend for KvService {
     type Scope = ();
 
     async fn update(
-        api: &Api,
+        &self,
         (): (),
-        by: &Capability,
+        capability: &Capability,
         head: &Parts,
         update: Update,
     ) -> Result<UpdateOutcome, Problem> {
-        if api.config.cluster.signed_writes_only {
+        if self.config.cluster.signed_writes_only {
             return Err(Problem::forbidden("this cluster accepts only signed writes; use a client with a credential"));
         }
-        let node = &api.context.node;
+        let node = &self.context.node;
         let request = request_of(head)?;
-        let done = match request.and_then(|request| one_off::resolve(api.config.cluster.id, &by.subject, request)) {
-            Some(write) => api.with_timeout(node.update_one_off(update, write)).await??,
-            None => api.with_timeout(node.update(update, scope_to_owner(by, request)?)).await??,
-        };
+        let done =
+            match request.and_then(|request| one_off::resolve(self.config.cluster.id, &capability.subject, request)) {
+                Some(write) => self.with_timeout(node.update_one_off(update, write)).await??,
+                None => self.with_timeout(node.update(update, scope_to_owner(capability, request)?)).await??,
+            };
         Ok(UpdateOutcome {
             served_at: ServedAt::Log(done.index, done.term),
             written: done.written,
@@ -90,112 +94,51 @@ impl Backend for KvService {
         })
     }
 
-    async fn get(api: &Api, (): (), key: String, consistency: ReadConsistency) -> Result<GetOutcome, Problem> {
-        let found = api.with_timeout(api.context.node.get(key, consistency)).await??;
+    async fn get(&self, (): (), key: String, consistency: ReadConsistency) -> Result<GetOutcome, Problem> {
+        let found = self.with_timeout(self.context.node.get(key, consistency)).await??;
         Ok(GetOutcome { served_at: ServedAt::Log(found.index, found.term), item: found.item })
     }
 
     async fn list(
-        api: &Api,
+        &self,
         (): (),
         list: ListRequest,
         consistency: Option<ReadConsistency>,
     ) -> Result<(Page, Cursor), Problem> {
         let consistency = consistency.unwrap_or(ReadConsistency::Stale);
-        let listed = api.with_timeout(api.context.node.list(list, consistency)).await??;
+        let listed = self.with_timeout(self.context.node.list(list, consistency)).await??;
         Ok((listed.page, listed.cursor))
     }
 
-    async fn begin(api: &Api, (): (), after: Option<Cursor>) -> Result<(Cursor, HistoryHold), Problem> {
-        if api.is_non_voter(&api.observe().await?) {
+    async fn begin(&self, (): (), after: Option<Cursor>) -> Result<(Cursor, HistoryHold), Problem> {
+        if self.is_non_voter(&self.observe().await?) {
             return Err(ProposeError::NoVote.into());
         }
-        let Some(after) = after else { return Ok(api.with_timeout(api.context.node.cursor()).await??) };
-        let hold = api.with_timeout(api.context.node.check_cursor(&after)).await?.ok_or_else(Problem::stopped)??;
+        let Some(after) = after else { return Ok(self.with_timeout(self.context.node.cursor()).await??) };
+        let hold = self.with_timeout(self.context.node.check_cursor(&after)).await?.ok_or_else(Problem::stopped)??;
         Ok((after, hold))
     }
 
-    async fn changes(api: &Api, (): (), prefix: &str, after: &Cursor, hold: &mut HistoryHold) -> Option<ChangeBatch> {
-        api.context.node.changes(prefix, after, hold).await?.ok()
+    async fn changes(&self, (): (), prefix: &str, after: &Cursor, hold: &mut HistoryHold) -> Option<ChangeBatch> {
+        self.context.node.changes(prefix, after, hold).await?.ok()
     }
 
-    async fn is_following(api: &Api, (): ()) -> bool {
-        let follows = |now: Observation| now.stall.is_none() && now.fatal.is_none() && !api.is_non_voter(&now);
-        api.context.node.observe().await.is_some_and(follows)
+    async fn is_following(&self, (): ()) -> bool {
+        let follows = |now: Observation| now.stall.is_none() && now.fatal.is_none() && !self.is_non_voter(&now);
+        self.context.node.observe().await.is_some_and(follows)
     }
 }
 
-impl Api {
+impl KvService {
     /// Returns whether this node is a non-voter under a Byzantine protocol. Such a node receives no changes.
     fn is_non_voter(&self, now: &Observation) -> bool {
         self.config.cluster.protocol.is_byzantine() && !now.members.is_voter(self.config.node.id)
     }
 
-    pub(super) fn time(&self) -> Response {
-        body::json(&TimeResponse { time_ms: self.peers.log_time().0 / 1_000 })
-    }
-
-    pub(super) async fn open_session(&self, activity: &Activity, head: &Parts) -> Result<Response, Problem> {
-        let signed_at = header(head, "signed-at")?;
-        let owner = match RequestSignature::of(head, &self.context.config)? {
-            Some(signed) => Owner::named(signed.verify_open_session(signed_at, &self.peers)?),
-            None => Owner::named(&self.authenticate(&head.headers)?.subject),
-        };
-        activity.trust();
-        // Without a majority's clocks, log time may be far behind this node's estimate, and no deadline would be valid.
-        if let Some(lifetime) = one_off::lifetime_of(head)?
-            && self.peers.clock_report().survey.is_some()
-        {
-            let now = self.peers.log_time();
-            let session = session_name(one_off::issue(self.config.cluster.id, owner, now + lifetime)?);
-            return Ok(body::json(&SessionResponse { session, time_ms: Some(now.0 / 1_000) }));
-        }
-        let session = self.with_timeout(self.context.node.open_session_for(owner)).await??;
-        Ok(body::json(&SessionResponse { session: session_name(session), time_ms: None }))
-    }
-
-    pub(super) async fn close_session(&self, by: &Capability, name: &str) -> Result<Response, Problem> {
-        let session = Some(parse_session(name)?.0).filter(Session::is_valid).ok_or(ProposeError::NoSession)?;
-        self.with_timeout(self.context.node.close_session(session.of(Owner::named(&by.subject)))).await??;
-        Ok(body::json(&SessionResponse { session: name.into(), time_ms: None }))
-    }
-
-    pub(super) async fn propose(&self, activity: &Activity, head: &Parts, body: Incoming) -> Result<Response, Problem> {
-        let (capability, session, (bytes, _charge)) =
-            if let Some(signed) = RequestSignature::of(head, &self.context.config)? {
-                let session = request_of(head)?;
-                let read = self.read(body, MAX_PROPOSAL_BYTES, &self.unverified).await?;
-                (signed.verify_proposal(session, &read.0)?.into(), session, read)
-            } else {
-                let capability = self.authenticate(&head.headers).inspect(|_| activity.trust())?;
-                (capability, request_of(head)?, self.read(body, MAX_PROPOSAL_BYTES, &self.bodies).await?)
-            };
-        activity.trust();
-        let shape = r#"{"set":{"key":"k","value":"v"}}, {"delete":{"key":"k"}} or {"get":{"key":"k"}}"#;
-        let command = body::parse(&bytes, shape)?;
-        drop(bytes);
-        let (operation, key, action) = match command {
-            Command::Set { value, .. } if value.len() > MAX_VALUE_BYTES => {
-                return Err(Problem::too_large("a value", MAX_VALUE_BYTES));
-            }
-            Command::Set { key, value, ttl_ms } => {
-                (Operation::Set, key, Action::Set { value: value.into(), ttl: ttl_ms.map(ttl_of).transpose()? })
-            }
-            Command::Delete { key } => (Operation::Delete, key, Action::Delete),
-            Command::Get { key } => {
-                // A session would cache the value on every node. Only signed gets need that, as replay protection.
-                let session = scope_to_owner(&capability, session)?;
-                let session = if head.headers.contains_key("signed-by") { session } else { None };
-                return self.order_get(permitted(&capability, Operation::Get, key)?, session).await;
-            }
-        };
-        let update = Update { key: permitted(&capability, operation, key)?, action, condition: Condition::default() };
-        self.update((), &capability, head, update).await
-    }
-
     async fn order_get(&self, key: String, session: Option<SessionRequest>) -> Result<Response, Problem> {
         let found = self.with_timeout(self.context.node.get_in_log(key, session)).await??;
-        let (response, value) = (ServedAt::Log(found.index, found.term).fields(), found.item.map(|item| item.value));
+        let response = ServedAt::Log(found.index, found.term).fields();
+        let value = found.item.map(|item| item.value);
         let response = match &value {
             Some(value) => response.with_value(value, None),
             None => response.without_value(),
@@ -206,8 +149,82 @@ impl Api {
     }
 }
 
+pub(super) async fn time(State(api): State<Arc<KvService>>) -> Response {
+    body::json(&TimeResponse { time_ms: api.peers.log_time().0 / 1_000 })
+}
+
+pub(super) async fn open_session(State(api): State<Arc<KvService>>, head: Parts) -> Result<Response, Problem> {
+    let signed_at = header(&head, "signed-at")?;
+    let owner = match RequestSignature::of(&head, &api.context.config)? {
+        Some(signed) => Owner::named(signed.verify_open_session(signed_at, &api.peers)?),
+        None => Owner::named(&api.authenticate(&head)?.subject),
+    };
+    connections::trust(&head);
+    // Without a majority's clocks, log time may be far behind this node's estimate, and no deadline would be valid.
+    if let Some(lifetime) = one_off::lifetime_of(&head)?
+        && api.peers.clock_report().survey.is_some()
+    {
+        let now = api.peers.log_time();
+        let session = session_name(one_off::issue(api.config.cluster.id, owner, now + lifetime)?);
+        return Ok(body::json(&SessionResponse { session, time_ms: Some(now.0 / 1_000) }));
+    }
+    let session = api.with_timeout(api.context.node.open_session_for(owner)).await??;
+    Ok(body::json(&SessionResponse { session: session_name(session), time_ms: None }))
+}
+
+pub(super) async fn close_session(
+    State(api): State<Arc<KvService>>,
+    Token(capability): Token,
+    Segment(name): Segment<2>,
+) -> Result<Response, Problem> {
+    let SessionName(session) = parse_session(&name)?;
+    if !session.is_valid() {
+        return Err(ProposeError::NoSession.into());
+    }
+    api.with_timeout(api.context.node.close_session(session.of(Owner::named(&capability.subject)))).await??;
+    Ok(body::json(&SessionResponse { session: name, time_ms: None }))
+}
+
+pub(super) async fn propose(State(api): State<Arc<KvService>>, request: Request) -> Result<Response, Problem> {
+    let (head, body) = request.into_parts();
+    let capability;
+    let session;
+    let bytes;
+    let _charge;
+    if let Some(signed) = RequestSignature::of(&head, &api.config)? {
+        session = request_of(&head)?;
+        (bytes, _charge) = api.limit_unverified(body).read(MAX_PROPOSAL_BYTES).await?;
+        capability = Arc::new(signed.verify_proposal(session, &bytes)?);
+        connections::trust(&head);
+    } else {
+        capability = api.authenticate(&head)?;
+        session = request_of(&head)?;
+        (bytes, _charge) = api.limit(body).read(MAX_PROPOSAL_BYTES).await?;
+    }
+    let shape = r#"{"set":{"key":"k","value":"v"}}, {"delete":{"key":"k"}} or {"get":{"key":"k"}}"#;
+    let command = body::parse(&bytes, shape)?;
+    drop(bytes);
+    let (operation, key, action) = match command {
+        Command::Set { value, .. } if value.len() > MAX_VALUE_BYTES => {
+            return Err(Problem::too_large("a value", MAX_VALUE_BYTES));
+        }
+        Command::Set { key, value, ttl_ms } => {
+            (Operation::Set, key, Action::Set { value: value.into(), ttl: ttl_ms.map(ttl_of).transpose()? })
+        }
+        Command::Delete { key } => (Operation::Delete, key, Action::Delete),
+        Command::Get { key } => {
+            // A session would cache the value on every node. Only signed gets need that, as replay protection.
+            let session = scope_to_owner(&capability, session)?;
+            let session = if head.headers.contains_key("signed-by") { session } else { None };
+            return api.order_get(permitted(&capability, Operation::Get, key)?, session).await;
+        }
+    };
+    let update = Update { key: permitted(&capability, operation, key)?, action, condition: Condition::default() };
+    keys::update(&*api, (), &capability, &head, update).await
+}
+
 /// Formats a session ID for clients, as 32 hex digits.
-pub(super) fn session_name(session: Session) -> String {
+pub fn session_name(session: Session) -> String {
     format!("{:016x}{:016x}", session.client.0, session.opened.0)
 }
 
@@ -215,38 +232,42 @@ pub(super) fn session_schema() -> ObjectBuilder {
     pattern("^[0-9a-f]{32}$")
 }
 
-pub(super) struct SessionName(pub(super) Session);
+pub struct SessionName(pub Session);
 
 impl FromStr for SessionName {
     type Err = ();
 
     fn from_str(text: &str) -> Result<Self, ()> {
         let is_hex = text.len() == 32 && text.bytes().all(|digit| matches!(digit, b'0'..=b'9' | b'a'..=b'f'));
-        let number = u128::from_str_radix(text, 16).ok().filter(|_| is_hex).ok_or(())?;
+        if !is_hex {
+            return Err(());
+        }
+        let number = u128::from_str_radix(text, 16).map_err(|_| ())?;
         Ok(Self(Session { client: ClientId((number >> 64) as u64), opened: LogIndex(number as u64) }))
     }
 }
 
 /// Parses a session ID from a path parameter.
-pub(super) fn parse_session(name: &str) -> Result<SessionName, Problem> {
+pub fn parse_session(name: &str) -> Result<SessionName, Problem> {
     name.parse().map_err(|()| Problem::malformed("a session id must be 32 hex digits, as returned by `POST /sessions`"))
 }
 
 /// Scopes the session to the token's subject, so that one subject cannot use another's session.
-fn scope_to_owner(by: &Capability, request: Option<SessionRequest>) -> Result<Option<SessionRequest>, Problem> {
+fn scope_to_owner(capability: &Capability, request: Option<SessionRequest>) -> Result<Option<SessionRequest>, Problem> {
     let Some(request) = request else { return Ok(None) };
     if !request.session.is_valid() {
         return Err(ProposeError::NoSession.into());
     }
-    Ok(Some(SessionRequest { session: request.session.of(Owner::named(&by.subject)), ..request }))
+    Ok(Some(SessionRequest { session: request.session.of(Owner::named(&capability.subject)), ..request }))
 }
 
 /// Parses the `Session`, `Request-Number` and `Acknowledged` headers.
-pub(super) fn request_of(head: &Parts) -> Result<Option<SessionRequest>, Problem> {
+pub fn request_of(head: &Parts) -> Result<Option<SessionRequest>, Problem> {
     match (header(head, "session")?, header(head, "request-number")?, header::<u64>(head, "acknowledged")?) {
         (None, None, None) => Ok(None),
         (Some(SessionName(session)), Some(number @ 2..=MAX_NUMBER), acknowledged) if acknowledged < Some(number) => {
-            let (number, acknowledged) = (RequestNumber(number), RequestNumber(acknowledged.unwrap_or(0)));
+            let number = RequestNumber(number);
+            let acknowledged = RequestNumber(acknowledged.unwrap_or(0));
             Ok(Some(SessionRequest { session, number, acknowledged }))
         }
         _ => Err(Problem::malformed(

@@ -1,20 +1,23 @@
 //! The `/metrics` endpoint and the counters of error responses.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
+use axum::extract::State;
 use hyper::Uri;
 use prometheus_client::encoding::prometheus_text::CONTENT_TYPE;
 
 use super::body::{self, Response};
 use super::problem::Problem;
+use super::service::Service;
 use quorumscope_node::net::peers::Peers;
 use quorumscope_node::runtime::metrics::{self, Meter, Metric, Value};
 
 /// HTTP error statuses that are counted. Each series exists from startup, so that Prometheus sees its first increment.
 const STATUSES: [u16; 14] = [400, 401, 403, 404, 405, 408, 409, 410, 412, 413, 422, 429, 503, 504];
 
-pub(super) struct Metrics {
-    pub(super) meter: Meter,
+pub struct Metrics {
+    pub meter: Meter,
     errors: [AtomicU64; STATUSES.len()],
 }
 
@@ -25,20 +28,26 @@ impl Metrics {
 
     /// Converts a `Problem` to a response and counts the error. Redirects and failed `/ready` probes are not counted.
     pub(super) fn reject(&self, problem: Problem, peers: &Peers, target: &Uri) -> Response {
-        let response = problem.into_response(peers, target);
-        let count = STATUSES.iter().zip(&self.errors).find(|(status, _)| response.status() == **status);
-        if let Some((_, count)) = count.filter(|_| target.path() != "/ready") {
-            count.fetch_add(1, Relaxed);
+        let response = problem.render(peers, target);
+        if target.path() != "/ready"
+            && let Some(index) = STATUSES.iter().position(|status| response.status() == *status)
+        {
+            self.errors[index].fetch_add(1, Relaxed);
         }
         response
     }
 
     /// Builds the response to `GET /metrics` from `all` plus the error counters.
-    pub(super) fn to_response(&self, mut all: Vec<Metric>) -> Response {
+    fn to_response(&self, mut all: Vec<Metric>) -> Response {
         let counts =
-            STATUSES.iter().zip(&self.errors).map(|(status, it)| (status.to_string(), it.load(Relaxed) as f64));
+            STATUSES.iter().zip(&self.errors).map(|(status, count)| (status.to_string(), count.load(Relaxed) as f64));
         let errors = Value::Counters("status", counts.collect());
         all.extend(Metric::all(None, [("consensus.api.errors", "", "Error responses from the REST API.", errors)]));
         body::full(CONTENT_TYPE, metrics::prometheus(all).into())
     }
+}
+
+pub(super) async fn metrics<S: Service>(State(api): State<Arc<S>>) -> Result<Response, Problem> {
+    let measured = api.measure().await?;
+    Ok(api.metrics.to_response(measured))
 }

@@ -5,6 +5,8 @@
 
 use std::borrow::Cow;
 
+use axum::Extension;
+use axum::response::IntoResponse;
 use hyper::StatusCode;
 use hyper::header::{self, HeaderValue};
 use quorumscope_core::driver::ProposeError;
@@ -19,8 +21,8 @@ use quorumscope_node::net::peers::Peers;
 pub(super) const PROBLEM_JSON: &str = "application/problem+json";
 
 /// An API error, convertible to an HTTP response.
-#[derive(Debug)]
-pub(super) struct Problem {
+#[derive(Clone, Debug)]
+pub struct Problem {
     status: StatusCode,
     code: &'static str,
     detail: Cow<'static, str>,
@@ -49,7 +51,7 @@ pub(super) struct ProblemDetails {
 
 impl Problem {
     /// `code` is a stable, machine-readable identifier. `detail` is a human-readable message that suggests a fix.
-    pub(super) fn new(status: StatusCode, code: &'static str, detail: impl Into<Cow<'static, str>>) -> Self {
+    pub fn new(status: StatusCode, code: &'static str, detail: impl Into<Cow<'static, str>>) -> Self {
         Self { status, code, detail: detail.into(), leader: None, hint: None }
     }
 
@@ -57,21 +59,22 @@ impl Problem {
         Self { hint: tag, ..self }
     }
 
-    pub(super) fn code(&self) -> &'static str {
+    pub fn code(&self) -> &'static str {
         self.code
     }
 
-    /// Error for a request that matches no operation: 405 if the path supports other `methods`, otherwise 404.
-    pub(super) fn no_route(methods: &[&str]) -> Self {
-        if methods.is_empty() {
-            return Self::new(StatusCode::NOT_FOUND, "no-path", "this path does not exist; see /openapi.json");
-        }
+    pub(super) fn no_path() -> Self {
+        Self::new(StatusCode::NOT_FOUND, "no-path", "this path does not exist; see /openapi.json")
+    }
+
+    /// Error for a path that supports only `methods`.
+    pub(super) fn method_not_allowed(methods: &[&str]) -> Self {
         let methods = methods.join(", ").replace("GET", "GET, HEAD");
         let problem = Self::new(StatusCode::METHOD_NOT_ALLOWED, "no-method", format!("this path accepts {methods}"));
         Self { hint: methods.try_into().ok(), ..problem }
     }
 
-    pub(super) fn malformed(detail: impl Into<Cow<'static, str>>) -> Self {
+    pub fn malformed(detail: impl Into<Cow<'static, str>>) -> Self {
         Self::new(StatusCode::BAD_REQUEST, "malformed", detail)
     }
 
@@ -79,46 +82,47 @@ impl Problem {
         Self::new(StatusCode::UNAUTHORIZED, "unauthorized", detail)
     }
 
-    pub(super) fn forbidden(detail: impl Into<Cow<'static, str>>) -> Self {
+    pub fn forbidden(detail: impl Into<Cow<'static, str>>) -> Self {
         Self::new(StatusCode::FORBIDDEN, "forbidden", detail)
     }
 
-    pub(super) fn conflict(code: &'static str, detail: impl Into<Cow<'static, str>>) -> Self {
+    pub fn conflict(code: &'static str, detail: impl Into<Cow<'static, str>>) -> Self {
         Self::new(StatusCode::CONFLICT, code, detail)
     }
 
-    pub(super) fn too_large(what: &str, limit: usize) -> Self {
+    pub fn too_large(what: &str, limit: usize) -> Self {
         Self::new(StatusCode::PAYLOAD_TOO_LARGE, "too-large", format!("{what} may have at most {limit} bytes"))
     }
 
-    pub(super) fn busy(detail: impl Into<Cow<'static, str>>) -> Self {
+    pub fn busy(detail: impl Into<Cow<'static, str>>) -> Self {
         Self::new(StatusCode::TOO_MANY_REQUESTS, "overloaded", detail)
     }
 
-    pub(super) fn unavailable(code: &'static str, detail: impl Into<Cow<'static, str>>) -> Self {
+    pub fn unavailable(code: &'static str, detail: impl Into<Cow<'static, str>>) -> Self {
         Self::new(StatusCode::SERVICE_UNAVAILABLE, code, detail)
     }
 
-    pub(super) fn stopped() -> Self {
+    pub fn stopped() -> Self {
         Self::unavailable("stopped", "this node is not responding; try another node")
     }
 
     /// Error for a read or a read barrier that got no response in time. The request has changed nothing.
-    pub(super) fn read_timed_out() -> Self {
+    pub fn read_timed_out() -> Self {
         Self::unavailable("timeout", "timed out waiting for a quorum to confirm the read; try again")
     }
 
-    pub(super) fn not_leader(leader: Option<NodeId>) -> Self {
+    pub fn not_leader(leader: Option<NodeId>) -> Self {
         Self { leader, ..Self::unavailable("no-leader", "this node does not know the leader's address; try again") }
     }
 
     /// Builds the HTTP response. If the leader's address is known, the response redirects to `target` on the leader.
-    pub(super) fn into_response(mut self, peers: &Peers, target: &hyper::Uri) -> Response {
+    pub(super) fn render(mut self, peers: &Peers, target: &hyper::Uri) -> Response {
         let api = self.leader.and_then(|leader| peers.api_of(leader));
         let path = target.path_and_query().map_or("/", |path| path.as_str());
         let location = api.as_ref().and_then(|api| HeaderValue::try_from(format!("{api}{path}")).ok());
         if location.is_some() {
-            (self.status, self.code) = (StatusCode::TEMPORARY_REDIRECT, "not-leader");
+            self.status = StatusCode::TEMPORARY_REDIRECT;
+            self.code = "not-leader";
             self.detail = "this node is not the leader; send the request to the leader".into();
         }
         let details = ProblemDetails {
@@ -126,7 +130,7 @@ impl Problem {
             status: self.status.as_u16(),
             code: self.code,
             detail: self.detail.into_owned(),
-            leader: self.leader.filter(|_| api.is_some()).map(NodeName),
+            leader: if api.is_some() { self.leader.map(NodeName) } else { None },
             leader_api: api,
         };
         let mut response = body::full(PROBLEM_JSON, body::sorted_json(&details).into());
@@ -142,6 +146,13 @@ impl Problem {
         };
         response.headers_mut().extend(extra);
         response
+    }
+}
+
+/// Only attaches the error to an empty response. The router renders it, because a redirect needs the request's target.
+impl IntoResponse for Problem {
+    fn into_response(self) -> Response {
+        (self.status, Extension(self)).into_response()
     }
 }
 

@@ -7,7 +7,7 @@ use quorumscope_core::membership::MembershipChange;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::Api;
+use super::KvService;
 use super::admin::MembersResponse;
 use super::body::{self, Response};
 use super::problem::Problem;
@@ -27,14 +27,16 @@ pub(super) struct OperatorSignature {
     signature: Signature,
 }
 
-impl Api {
+impl KvService {
     pub(super) async fn change_voters(
         &self,
         requested: MembershipChange,
         operator: Option<OperatorSignature>,
     ) -> Result<Response, Problem> {
-        let (config, node) = (&self.context.config, &self.context.node);
-        let (kind, MembershipChange { add, promote, remove, observe, demote, .. }) = (config.cluster.kind(), requested);
+        let config = &self.context.config;
+        let node = &self.context.node;
+        let kind = config.cluster.kind();
+        let MembershipChange { add, promote, remove, observe, demote, .. } = requested;
         if !(promote.is_empty() && observe.is_empty() && demote.is_empty()) {
             let detail = format!("{kind} has only voters; use `add` and `remove`");
             return Err(Problem::conflict("unsupported", detail));

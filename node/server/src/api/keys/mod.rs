@@ -8,32 +8,35 @@
 mod conditions;
 pub(super) mod fields;
 mod list;
-pub(super) mod spec;
+pub mod spec;
 mod watch;
 
 use std::sync::Arc;
 
+use axum::RequestPartsExt as _;
+use axum::body::Body;
+use axum::extract::{FromRequest, RawPathParams, Request};
+use axum::response::IntoResponse as _;
 use bytes::Bytes;
-use http_body_util::{Either, Full};
-use hyper::StatusCode;
-use hyper::body::Incoming;
 use hyper::header::{ACCEPT, ETAG, HeaderValue, VARY};
 use hyper::http::request::Parts;
-use percent_encoding::percent_decode_str;
+use hyper::{Method, StatusCode};
 use quorumscope_core::machine::kv::{
     Action, ChangeBatch, Condition, Cursor, HistoryHold, Item, ListRequest, Page, Update, WriteResult,
 };
 use quorumscope_core::protocol::ReadConsistency;
 use quorumscope_core::types::{LogIndex, Term, TimeDelta};
-use quorumscope_federation::shard::GroupId;
 
 use super::auth::permit;
 use super::body::{self, BYTES, Response};
-use super::endpoint::{Endpoint, op, parameter};
-use super::pipeline::{Api, Routes};
+use super::endpoint::{Endpoint, parameter};
+use super::openapi::Spec;
 use super::problem::Problem;
+use super::service::Service;
 use fields::Fields;
 use quorumscope_node::setup::token::{Capability, Operation};
+use spec::KeyOperation;
+pub(super) use watch::stalled;
 
 /// Maximum key length in bytes (UTF-8).
 pub const MAX_KEY_BYTES: usize = 1 << 10;
@@ -49,72 +52,56 @@ pub(crate) const MAX_TTL_MS: u64 = 10 * 365 * 24 * 3_600_000;
 
 pub(super) const NO_KEY: &str = "this key has no value";
 
-#[derive(Clone, Copy, Debug)]
-pub(super) enum Request {
-    Set,
-    Get,
-    Delete,
-    Renew,
-    List,
-    Watch,
-}
-
-impl Request {
-    /// Returns the route table entry that maps `path` to this request.
-    pub(super) const fn at<R: Copy>(self, path: &'static str, route: R) -> Endpoint<R> {
-        const WRITE: &[&str] = &["if-match", "if-none-match", "session", "request-number", "acknowledged"];
-        match self {
-            Self::Set => op("PUT", path, route).query(&["ttl_ms"]).headers(WRITE).body(),
-            Self::Get => op("GET", path, route).query(&["consistency"]).headers(&["if-match", "if-none-match"]),
-            Self::Delete => op("DELETE", path, route).headers(WRITE),
-            Self::Renew => op("PATCH", path, route).query(&["ttl_ms"]).headers(WRITE),
-            Self::List => op("GET", path, route).query(&["prefix", "after", "limit", "consistency"]),
-            Self::Watch => op("GET", path, route).query(&["prefix", "after"]).headers(&["last-event-id"]),
-        }
-    }
+/// The path templates of a key space.
+#[derive(Clone, Copy)]
+pub struct KeyPaths {
+    /// Ends with the parameter `{key}`.
+    pub key: &'static str,
+    pub list: &'static str,
+    pub watch: &'static str,
 }
 
 /// A service that stores keys and backs the key-value endpoints.
-pub(super) trait Backend: Routes {
+pub trait Backend: Service {
     /// Selects one of the service's key spaces.
     type Scope: Copy + Send + Sync + 'static;
 
     /// Commits a write, within the session given in the request headers, if any.
-    async fn update(
-        api: &Api<Self>,
+    fn update(
+        &self,
         scope: Self::Scope,
-        by: &Capability,
+        capability: &Capability,
         head: &Parts,
         update: Update,
-    ) -> Result<UpdateOutcome, Problem>;
+    ) -> impl Future<Output = Result<UpdateOutcome, Problem>> + Send;
 
-    async fn get(
-        api: &Api<Self>,
+    fn get(
+        &self,
         scope: Self::Scope,
         key: String,
         consistency: ReadConsistency,
-    ) -> Result<GetOutcome, Problem>;
+    ) -> impl Future<Output = Result<GetOutcome, Problem>> + Send;
 
     /// Returns a page of keys and a cursor. A watch from that cursor sees every change that the page does not reflect.
     /// `consistency` is `None` if an earlier call for the same request has brought the local replicas up to date.
-    async fn list(
-        api: &Api<Self>,
+    fn list(
+        &self,
         scope: Self::Scope,
         list: ListRequest,
         consistency: Option<ReadConsistency>,
-    ) -> Result<(Page, Cursor), Problem>;
+    ) -> impl Future<Output = Result<(Page, Cursor), Problem>> + Send;
 
     /// Validates, holds and returns the cursor at which a watch starts. `None` starts at the current position.
-    async fn begin(
-        api: &Api<Self>,
+    fn begin(
+        &self,
         scope: Self::Scope,
         after: Option<Cursor>,
-    ) -> Result<(Cursor, HistoryHold), Problem>;
+    ) -> impl Future<Output = Result<(Cursor, HistoryHold), Problem>> + Send;
 
     /// Waits for changes after the cursor, and moves `hold` past them. Returns `None` if they have been compacted or
     /// the node has stopped.
     fn changes(
-        api: &Api<Self>,
+        &self,
         scope: Self::Scope,
         prefix: &str,
         after: &Cursor,
@@ -122,130 +109,174 @@ pub(super) trait Backend: Routes {
     ) -> impl Future<Output = Option<ChangeBatch>> + Send;
 
     /// Returns whether the node keeps up with its cluster, and can therefore expect to receive changes.
-    fn is_following(api: &Api<Self>, scope: Self::Scope) -> impl Future<Output = bool> + Send;
+    fn is_following(&self, scope: Self::Scope) -> impl Future<Output = bool> + Send;
 }
 
-/// Where a request was served: a log position, or a group of a sharded cluster.
-#[derive(Clone, Copy)]
-pub(super) enum ServedAt {
+/// Where a request was served: a log position, or the name of a group in a sharded cluster.
+pub enum ServedAt {
     Log(LogIndex, Term),
-    Group(GroupId),
+    Group(String),
 }
 
-pub(super) struct UpdateOutcome {
-    pub(super) served_at: ServedAt,
-    pub(super) written: WriteResult,
+pub struct UpdateOutcome {
+    pub served_at: ServedAt,
+    pub written: WriteResult,
     /// The replaced value. Always `None` in a sharded cluster.
-    pub(super) previous: Option<Bytes>,
+    pub previous: Option<Bytes>,
 }
 
-pub(super) struct GetOutcome {
-    pub(super) served_at: ServedAt,
-    pub(super) item: Option<Item>,
+pub struct GetOutcome {
+    pub served_at: ServedAt,
+    pub item: Option<Item>,
 }
 
-impl<S: Backend> Api<S> {
-    /// Dispatches a key request; `key` is the path parameter. Rarely used handlers are boxed to keep the future small
-    /// for sets and gets.
-    pub(super) async fn keys(
-        self: &Arc<Self>,
-        (request, scope, key): (Request, S::Scope, &str),
-        by: &Arc<Capability>,
-        head: &Parts,
-        body: Incoming,
-    ) -> Result<Response, Problem> {
-        let operation = match request {
-            Request::Get => return self.get(scope, by, key, head).await,
-            Request::List => return Box::pin(self.list(scope, by, head)).await,
-            Request::Watch => return Box::pin(self.watch(scope, by, head)).await,
-            Request::Set | Request::Renew => Operation::Set,
-            Request::Delete => Operation::Delete,
-        };
-        let (key, condition) = (permitted(by, operation, decode(key)?)?, conditions::of(&head.headers)?);
-        let ttl = parameter(head, "ttl_ms")?.map(|text| ttl_of(text.parse().unwrap_or(0))).transpose()?;
-        let (action, _charge) = match request {
-            Request::Set => {
-                let (value, charge) = self.read(body, MAX_VALUE_BYTES, &self.bodies).await?;
-                (Action::Set { value: value.into(), ttl }, Some(charge))
-            }
-            Request::Renew => {
-                let missing = || Problem::malformed("PATCH renews a time to live; add ?ttl_ms=N");
-                (Action::Renew { ttl: ttl.ok_or_else(missing)? }, None)
-            }
-            _ => (Action::Delete, None),
-        };
-        self.update(scope, by, head, Update { key, action, condition }).await
-    }
+/// Extracts a request for a single key, and checks that the token allows its method on that key.
+struct KeyRequest<S> {
+    api: Arc<S>,
+    capability: Arc<Capability>,
+    key: String,
+    condition: Condition,
+    head: Parts,
+    body: Body,
+}
 
-    /// Commits a write and builds the response. A client without `get` permission on the key is told whether a previous
-    /// value existed, but not the value itself.
-    pub(super) async fn update(
-        &self,
-        scope: S::Scope,
-        by: &Capability,
-        head: &Parts,
-        update: Update,
-    ) -> Result<Response, Problem> {
-        let may_get = by.allows(Operation::Get, &update.key);
-        let (deletes, renews) = (update.action == Action::Delete, matches!(update.action, Action::Renew { .. }));
-        let UpdateOutcome { served_at, written, previous } = S::update(self, scope, by, head, update).await?;
-        let (revision, existed) = match written {
-            WriteResult::Done { revision, existed } => (revision, existed),
-            // 404 takes precedence over a failed precondition (RFC 9110 §13.2.1).
-            WriteResult::Unmet { current: None } if renews => return Err(no_key()),
-            WriteResult::Unmet { current } => return Err(precondition_failed(current, may_get)),
-            WriteResult::NoKey => return Err(no_key()),
-            WriteResult::Full => {
-                let group = served_at.fields().group.unwrap_or_default();
-                return Err(Problem::conflict("group-full", format!("{group} is full; delete keys, or move a range")));
-            }
-        };
-        let previous = previous.as_deref().filter(|_| may_get);
-        // A response has either `index` or `revision`. The `ETag` header has the revision in both cases.
-        let response_fields =
-            Fields { revision: matches!(served_at, ServedAt::Group(_)).then_some(revision), ..served_at.fields() };
-        let response_fields = if renews { response_fields } else { response_fields.with_previous(existed, previous) };
-        let bytes = fields::encode(&response_fields, previous.unwrap_or_default().len());
-        let charge = self.bodies.force_reserve(bytes.capacity());
-        let response = fields::respond(bytes, charge);
-        Ok(if deletes { response } else { tagged(response, revision) })
-    }
+impl<S: Service> FromRequest<Arc<S>> for KeyRequest<S> {
+    type Rejection = Problem;
 
-    /// Reads a key. A missing key returns 404 regardless of preconditions (RFC 9110 §13.2.1). `If-Match` is evaluated
-    /// before `If-None-Match` (§13.2.2).
-    async fn get(&self, scope: S::Scope, by: &Capability, key: &str, head: &Parts) -> Result<Response, Problem> {
-        let (key, condition) = (permitted(by, Operation::Get, decode(key)?)?, conditions::of(&head.headers)?);
-        let GetOutcome { served_at, item } = S::get(self, scope, key, consistency(head)?).await?;
-        let item = item.ok_or_else(no_key)?;
-        let (current, Condition { one_of, none_of }) = (Some(item.revision), condition);
-        if !(Condition { one_of, none_of: None }).holds(current) {
-            return Err(precondition_failed(current, true));
+    async fn from_request(request: Request, api: &Arc<S>) -> Result<Self, Problem> {
+        let (mut head, body) = request.into_parts();
+        let capability = api.authenticate(&head)?;
+        // The route of the empty key has no parameter.
+        let parameters = head.extract::<RawPathParams>().await.map_err(|_| not_utf8())?;
+        let key = parameters.iter().next().map_or("", |(_, key)| key);
+        let operation = match head.method {
+            Method::GET | Method::HEAD => Operation::Get,
+            Method::DELETE => Operation::Delete,
+            _ => Operation::Set,
+        };
+        let key = permitted(&capability, operation, key.to_owned())?;
+        let condition = conditions::of(&head.headers)?;
+        Ok(Self { api: api.clone(), capability, key, condition, head, body })
+    }
+}
+
+/// Returns the operations of the key space `scope`.
+pub fn endpoints<S: Backend>(paths: KeyPaths, scope: S::Scope, describe: fn(KeyOperation) -> Spec) -> Vec<Endpoint<S>> {
+    const READ_HEADERS: &[&str] = &["if-match", "if-none-match"];
+    const WRITE_HEADERS: &[&str] = &["if-match", "if-none-match", "session", "request-number", "acknowledged"];
+    let spec = |operation| move || describe(operation);
+    let set = move |request| set::<S>(scope, request);
+    let get = move |request| get::<S>(scope, request);
+    let delete = move |request| delete::<S>(scope, request);
+    let renew = move |request| renew::<S>(scope, request);
+    let list = move |api, token, head| list::list::<S>(scope, api, token, head);
+    let watch = move |api, token, head| watch::watch::<S>(scope, api, token, head);
+    vec![
+        Endpoint::put(paths.key, set, spec(KeyOperation::Set)).query(&["ttl_ms"]).headers(WRITE_HEADERS).body(),
+        Endpoint::get(paths.key, get, spec(KeyOperation::Get)).query(&["consistency"]).headers(READ_HEADERS),
+        Endpoint::delete(paths.key, delete, spec(KeyOperation::Delete)).headers(WRITE_HEADERS),
+        Endpoint::patch(paths.key, renew, spec(KeyOperation::Renew)).query(&["ttl_ms"]).headers(WRITE_HEADERS),
+        Endpoint::get(paths.list, list, spec(KeyOperation::List)).query(&["prefix", "after", "limit", "consistency"]),
+        Endpoint::get(paths.watch, watch, spec(KeyOperation::Watch))
+            .query(&["prefix", "after"])
+            .headers(&["last-event-id"]),
+    ]
+}
+
+async fn set<S: Backend>(scope: S::Scope, request: KeyRequest<S>) -> Result<Response, Problem> {
+    let KeyRequest { api, capability, key, condition, head, body } = request;
+    let ttl = ttl_parameter(&head)?;
+    let (value, _charge) = api.limit(body).read(MAX_VALUE_BYTES).await?;
+    let action = Action::Set { value: value.into(), ttl };
+    update(&*api, scope, &capability, &head, Update { key, action, condition }).await
+}
+
+async fn delete<S: Backend>(scope: S::Scope, request: KeyRequest<S>) -> Result<Response, Problem> {
+    let KeyRequest { api, capability, key, condition, head, .. } = request;
+    update(&*api, scope, &capability, &head, Update { key, action: Action::Delete, condition }).await
+}
+
+async fn renew<S: Backend>(scope: S::Scope, request: KeyRequest<S>) -> Result<Response, Problem> {
+    let KeyRequest { api, capability, key, condition, head, .. } = request;
+    let Some(ttl) = ttl_parameter(&head)? else {
+        return Err(Problem::malformed("PATCH renews a time to live; add ?ttl_ms=N"));
+    };
+    update(&*api, scope, &capability, &head, Update { key, action: Action::Renew { ttl }, condition }).await
+}
+
+/// Commits a write and builds the response. A client without `get` permission on the key is told whether a previous
+/// value existed, but not the value itself.
+pub(super) async fn update<S: Backend>(
+    api: &S,
+    scope: S::Scope,
+    capability: &Capability,
+    head: &Parts,
+    update: Update,
+) -> Result<Response, Problem> {
+    let may_get = capability.allows(Operation::Get, &update.key);
+    let is_delete = update.action == Action::Delete;
+    let is_renewal = matches!(update.action, Action::Renew { .. });
+    let UpdateOutcome { served_at, written, previous } = api.update(scope, capability, head, update).await?;
+    let (revision, existed) = match written {
+        WriteResult::Done { revision, existed } => (revision, existed),
+        // 404 takes precedence over a failed precondition (RFC 9110 §13.2.1).
+        WriteResult::Unmet { current: None } if is_renewal => return Err(no_key()),
+        WriteResult::Unmet { current } => return Err(precondition_failed(current, may_get)),
+        WriteResult::NoKey => return Err(no_key()),
+        WriteResult::Full => {
+            let group = served_at.fields().group.unwrap_or_default();
+            return Err(Problem::conflict("group-full", format!("{group} is full; delete keys, or move a range")));
         }
-        let mut response = if !(Condition { one_of: None, none_of }).holds(current) {
-            let mut unchanged = Response::new(Either::Left(Full::default()));
-            *unchanged.status_mut() = StatusCode::NOT_MODIFIED;
-            unchanged
-        } else if wants_bytes(head) {
-            body::full(BYTES, body::guarded(item.value.clone(), self.bodies.reserve(item.value.len())?))
-        } else {
-            let response_fields = Fields { term: None, revision: current.filter(|it| *it != 0), ..served_at.fields() };
-            let bytes = fields::encode(
-                &response_fields.with_value(&item.value, item.remaining(self.peers.log_time())),
-                item.value.len(),
-            );
-            let charge = self.bodies.reserve(bytes.capacity())?;
-            fields::respond(bytes, charge)
-        };
-        response.headers_mut().insert(VARY, HeaderValue::from_static("accept"));
-        Ok(tagged(response, item.revision))
+    };
+    let previous = if may_get { previous.as_deref() } else { None };
+    let mut response_fields = served_at.fields();
+    // A response has either `index` or `revision`. The `ETag` header has the revision in both cases.
+    if let ServedAt::Group(_) = served_at {
+        response_fields.revision = Some(revision);
     }
+    if !is_renewal {
+        response_fields = response_fields.with_previous(existed, previous);
+    }
+    let bytes = fields::encode(&response_fields, previous.unwrap_or_default().len());
+    let charge = api.bodies.force_reserve(bytes.capacity());
+    let response = fields::respond(bytes, charge);
+    Ok(if is_delete { response } else { tagged(response, revision) })
+}
+
+/// Reads a key. A missing key returns 404 regardless of preconditions (RFC 9110 §13.2.1). `If-Match` is evaluated
+/// before `If-None-Match` (§13.2.2).
+async fn get<S: Backend>(scope: S::Scope, request: KeyRequest<S>) -> Result<Response, Problem> {
+    let KeyRequest { api, key, condition, head, .. } = request;
+    let GetOutcome { served_at, item } = api.get(scope, key, consistency(&head)?).await?;
+    let item = item.ok_or_else(no_key)?;
+    let current = Some(item.revision);
+    let Condition { one_of, none_of } = condition;
+    if !(Condition { one_of, none_of: None }).holds(current) {
+        return Err(precondition_failed(current, true));
+    }
+    let mut response = if !(Condition { one_of: None, none_of }).holds(current) {
+        StatusCode::NOT_MODIFIED.into_response()
+    } else if wants_bytes(&head) {
+        body::full(BYTES, body::guarded(item.value.clone(), api.bodies.reserve(item.value.len())?))
+    } else {
+        let revision = if item.revision == 0 { None } else { current };
+        let response_fields = Fields { term: None, revision, ..served_at.fields() };
+        let bytes = fields::encode(
+            &response_fields.with_value(&item.value, item.remaining(api.peers.log_time())),
+            item.value.len(),
+        );
+        let charge = api.bodies.reserve(bytes.capacity())?;
+        fields::respond(bytes, charge)
+    };
+    response.headers_mut().insert(VARY, HeaderValue::from_static("accept"));
+    Ok(tagged(response, item.revision))
 }
 
 impl ServedAt {
-    pub(super) fn fields<'a>(self) -> Fields<'a> {
+    pub(super) fn fields<'a>(&self) -> Fields<'a> {
         match self {
             Self::Log(index, term) => Fields { index: Some(index.0), term: Some(term.0), ..Fields::default() },
-            Self::Group(group) => Fields { group: Some(group.to_string()), ..Fields::default() },
+            Self::Group(group) => Fields { group: Some(group.clone()), ..Fields::default() },
         }
     }
 }
@@ -273,21 +304,26 @@ pub(super) fn unmet_condition(current: Option<u64>, may_get: bool) -> String {
 fn precondition_failed(current: Option<u64>, may_get: bool) -> Problem {
     let detail = unmet_condition(current, may_get);
     let problem = Problem::new(StatusCode::PRECONDITION_FAILED, "condition-failed", detail);
-    problem.with_tag(current.filter(|_| may_get).and_then(conditions::tag))
+    if may_get { problem.with_tag(current.and_then(conditions::tag)) } else { problem }
 }
 
 /// Returns whether the `Accept` header prefers raw bytes to JSON (RFC 9110 §12.5.1). Wildcards select JSON.
 fn wants_bytes(head: &Parts) -> bool {
-    let weight = |wanted: &str| {
-        let lines = head.headers.get_all(ACCEPT).into_iter().filter_map(|line| line.to_str().ok());
-        let found = lines.flat_map(|line| line.split(',')).find_map(|range| {
-            let mut parts = range.split(';').map(str::trim);
-            parts.next().filter(|name| name.eq_ignore_ascii_case(wanted))?;
-            Some(parts.find_map(|part| part.strip_prefix("q=")?.parse().ok()).unwrap_or(1.0_f32))
-        });
-        found.unwrap_or(0.0)
-    };
-    weight(BYTES) > weight(body::JSON)
+    quality(head, BYTES) > quality(head, body::JSON)
+}
+
+/// Returns the quality value of `media_type` in the `Accept` header, or 0 if the header does not name it.
+fn quality(head: &Parts, media_type: &str) -> f32 {
+    for line in head.headers.get_all(ACCEPT) {
+        let Ok(line) = line.to_str() else { continue };
+        for media_range in line.split(',') {
+            let mut parts = media_range.split(';').map(str::trim);
+            if parts.next().is_some_and(|name| name.eq_ignore_ascii_case(media_type)) {
+                return parts.find_map(|part| part.strip_prefix("q=")?.parse().ok()).unwrap_or(1.0);
+            }
+        }
+    }
+    0.0
 }
 
 fn consistency(head: &Parts) -> Result<ReadConsistency, Problem> {
@@ -299,6 +335,13 @@ fn consistency(head: &Parts) -> Result<ReadConsistency, Problem> {
     }
 }
 
+fn ttl_parameter(head: &Parts) -> Result<Option<TimeDelta>, Problem> {
+    let Some(text) = parameter(head, "ttl_ms")? else { return Ok(None) };
+    // Zero is out of range, so text that is not a number gets the same error.
+    let ttl_ms = text.parse().unwrap_or(0);
+    Ok(Some(ttl_of(ttl_ms)?))
+}
+
 pub(super) fn ttl_of(ttl_ms: u64) -> Result<TimeDelta, Problem> {
     match ttl_ms {
         1..=MAX_TTL_MS => Ok(TimeDelta::from_millis(ttl_ms)),
@@ -306,20 +349,20 @@ pub(super) fn ttl_of(ttl_ms: u64) -> Result<TimeDelta, Problem> {
     }
 }
 
-fn decode(encoded: &str) -> Result<String, Problem> {
-    let key = percent_decode_str(encoded).decode_utf8().map_err(|_| Problem::malformed("a key must be UTF-8 text"))?;
-    Ok(key.into_owned())
+fn not_utf8() -> Problem {
+    Problem::malformed("a key must be UTF-8 text")
 }
 
 /// Returns the key if it is valid and the token allows the operation on it.
-pub(super) fn permitted(by: &Capability, operation: Operation, key: String) -> Result<String, Problem> {
+pub(super) fn permitted(capability: &Capability, operation: Operation, key: String) -> Result<String, Problem> {
     if key.len() > MAX_KEY_BYTES {
         return Err(Problem::too_large("a key", MAX_KEY_BYTES));
     }
     if key.is_empty() || is_reserved(&key) {
         return Err(Problem::malformed("a key must not be empty or start with NUL"));
     }
-    permit(by, operation, &key).map(|()| key)
+    permit(capability, operation, &key)?;
+    Ok(key)
 }
 
 /// Returns whether `key` is reserved for the cluster's internal settings.

@@ -1,0 +1,199 @@
+//! REST API of a federation node.
+//!
+//! A voter serves status requests locally, forwards agent calls to the agent's host and redirects other requests to the
+//! leader. A non-voter redirects to a voter. `routes` lists the operations. Then read `nodes` and `agents`.
+
+mod agents;
+mod backup;
+mod call;
+mod mailboxes;
+mod monitoring;
+mod nodes;
+mod regions;
+mod routes;
+mod spec;
+mod upgrade;
+mod voters;
+
+use std::io;
+use std::ops::Deref;
+use std::sync::{Arc, Mutex};
+
+use bytes::Bytes;
+use hyper::StatusCode;
+use quorumscope_core::crypto::Hash256;
+use quorumscope_core::driver::ProposeError;
+use quorumscope_federation::cluster::{ClusterRejection, ClusterState, Command};
+use quorumscope_federation::types::{decode, encode};
+use quorumscope_node::runtime::observed::TraceSpan;
+use serde::Serialize;
+use tokio::net::TcpListener;
+use tokio::sync::Semaphore;
+use tokio::sync::mpsc;
+
+use crate::federation::{CLUSTER, Handle, LocalNode};
+use quorumscope_node::net::peers::Peers;
+use quorumscope_node::runtime::GroupId;
+use quorumscope_node::runtime::health::Checks;
+use quorumscope_node::runtime::metrics::Metric;
+use quorumscope_node::runtime::observed::{Counters, ReplicaReading};
+use quorumscope_node::setup::config::NodeConfig;
+use quorumscope_node::storage::disk::Disk;
+use quorumscope_server::api::Limits;
+use quorumscope_server::api::body::{self, Response};
+use quorumscope_server::api::endpoint::Endpoint;
+use quorumscope_server::api::problem::Problem;
+use quorumscope_server::api::service::{self, ApiState, Service};
+
+/// Service state of a federation node.
+pub(super) struct FederationService {
+    state: ApiState,
+    genesis: Hash256,
+    handle: Handle,
+    sessions: Mutex<call::SessionPool>,
+    /// Limits compilation of uploaded programs to one at a time.
+    compiler: Semaphore,
+    /// Counters for agent calls. A successful call counts as committed.
+    calls: Mutex<Counters>,
+    census: Arc<Mutex<monitoring::Census>>,
+}
+
+impl Deref for FederationService {
+    type Target = ApiState;
+
+    fn deref(&self) -> &ApiState {
+        &self.state
+    }
+}
+
+/// Serves the API until the future is dropped. The future completes only if the TLS certificate is unusable.
+pub(crate) async fn serve(
+    (listener, spans): (TcpListener, mpsc::Receiver<TraceSpan>),
+    config: NodeConfig,
+    genesis: Hash256,
+    peers: Peers,
+    handle: Handle,
+    seed: u64,
+) -> io::Error {
+    let sessions = Mutex::new(call::SessionPool::new(seed));
+    let compiler = Semaphore::new(1);
+    let state = ApiState::new(config.into(), peers, Limits::default());
+    let service = FederationService {
+        state,
+        genesis,
+        handle,
+        sessions,
+        compiler,
+        calls: Mutex::default(),
+        census: Arc::default(),
+    };
+    service::serve(service, listener, Some(spans)).await
+}
+
+impl Service for FederationService {
+    const CLUSTER_KIND: &str = "a federation";
+
+    fn endpoints() -> Vec<Endpoint<Self>> {
+        routes::endpoints()
+    }
+
+    fn document() -> &'static str {
+        &spec::DOCUMENT
+    }
+
+    async fn readings(&self) -> Result<Vec<ReplicaReading>, Problem> {
+        self.with(|local| local.stats().readings).await
+    }
+
+    async fn checks(&self) -> Result<Checks, Problem> {
+        self.health().await
+    }
+
+    async fn measure(&self) -> Result<Vec<Metric>, Problem> {
+        self.metrics().await
+    }
+
+    async fn disks(&self) -> Result<Vec<Disk>, Problem> {
+        self.with(|local| local.disks()).await
+    }
+}
+
+impl FederationService {
+    /// Builds a JSON response that is charged to the body memory budget until it has been sent.
+    fn large(&self, response: &impl Serialize) -> Response {
+        let text = body::sorted_json(response);
+        let charge = self.bodies.force_reserve(text.len());
+        body::full(body::JSON, body::guarded(text, charge))
+    }
+
+    async fn with<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(&mut LocalNode<'_>) -> T + Send + 'static,
+    ) -> Result<T, Problem> {
+        self.handle.with(work).await.ok_or_else(Problem::stopped)
+    }
+
+    /// Runs `read` on the local replica, which may be stale. A non-voter redirects to a voter instead.
+    async fn local_read<T: Send + 'static>(
+        &self,
+        read: impl FnOnce(&LocalNode<'_>, &ClusterState) -> Result<T, Problem> + Send + 'static,
+    ) -> Result<T, Problem> {
+        self.with(|local| {
+            read(local, local.cluster().ok_or_else(|| Problem::not_leader(local.connected_voters().next()))?)
+        })
+        .await?
+    }
+
+    async fn require_voter(&self) -> Result<(), Problem> {
+        self.local_read(|_, _| Ok(())).await
+    }
+
+    async fn with_timeout<T, E>(&self, response: impl Future<Output = Result<T, E>>) -> Result<T, Problem> {
+        Ok(tokio::time::timeout(self.timeout(), response)
+            .await
+            .ok()
+            .and_then(Result::ok)
+            .ok_or(ProposeError::TimedOut)?)
+    }
+
+    /// Commits `command` to `group`, or performs an empty read if it is `None`. Succeeds only on the group's leader.
+    async fn submit(&self, group: GroupId, command: Option<Bytes>) -> Result<Bytes, Problem> {
+        self.require_voter().await?;
+        let response = tokio::time::timeout(self.timeout(), self.handle.submit(group, command)).await;
+        response.unwrap_or(Err(ProposeError::TimedOut)).map_err(|error| match error {
+            ProposeError::TooLarge { limit, .. } => Problem::too_large("this command", limit as usize),
+            error => error.into(),
+        })
+    }
+
+    /// Read barrier: waits until the local replica of the cluster group has applied everything committed before this
+    /// call.
+    async fn catch_up(&self) -> Result<(), Problem> {
+        self.catch_up_with(CLUSTER).await
+    }
+
+    async fn catch_up_with(&self, group: GroupId) -> Result<(), Problem> {
+        self.submit(group, None).await.map(drop).map_err(|problem| match problem.code() {
+            "unknown-outcome" => Problem::read_timed_out(),
+            _ => problem,
+        })
+    }
+
+    async fn commit(&self, command: &Command) -> Result<(), Problem> {
+        let response: Option<Result<(), ClusterRejection>> =
+            decode(&self.submit(CLUSTER, Some(encode(command))).await?);
+        response.unwrap_or(Err(ClusterRejection::Malformed)).map_err(|rejection| match rejection {
+            ClusterRejection::BadTarget(..) => Problem::conflict("refused", self.with_regions(&rejection.to_string())),
+            _ => cluster_problem(rejection),
+        })
+    }
+}
+
+fn cluster_problem(rejection: ClusterRejection) -> Problem {
+    let detail = rejection.to_string();
+    match rejection {
+        ClusterRejection::Join(_) => Problem::new(StatusCode::FORBIDDEN, "not-admitted", detail),
+        ClusterRejection::BadSpec => Problem::malformed(detail),
+        _ => Problem::conflict("refused", detail),
+    }
+}

@@ -1,0 +1,61 @@
+//! Tests that sharded nodes and federation nodes reject undeclared input.
+
+use super::common::fixture::{Nodes, federated, sharded};
+use super::common::validation::{documents, lists_served_paths, rejects_unsupported_input};
+use crate::api::federation::FederationService;
+use crate::api::shards::ShardService;
+
+#[test]
+fn openapi_specs_match_route_tables() {
+    documents::<ShardService>();
+    documents::<FederationService>();
+}
+
+#[test]
+fn served_paths_match_route_tables() {
+    lists_served_paths::<ShardService>();
+    lists_served_paths::<FederationService>();
+}
+
+#[tokio::test]
+async fn sharded_node_rejects_undeclared_input() {
+    rejects_unsupported_input::<ShardService>(sharded(1)).await;
+}
+
+#[tokio::test]
+async fn federation_node_rejects_undeclared_input() {
+    rejects_unsupported_input::<FederationService>(federated(1)).await;
+}
+
+#[tokio::test]
+async fn invalid_option_combinations_are_rejected() {
+    let nodes = Nodes::start(federated(1), |_| {}).await;
+    for call in [r#"{"stale":true}"#, r#"{"read":true,"session":{"id":"s","number":1}}"#] {
+        assert_eq!(nodes.request(0, "POST /federation/agents/x/call", call).await.problem(), (400, "malformed"));
+    }
+    assert!(nodes.request(0, "GET /kv/x", "").await.text.contains("use `quorumscope agent call`"));
+}
+
+/// A name is one path segment. It may be empty, and is not percent-decoded.
+#[tokio::test]
+async fn names_in_paths_are_literal() {
+    let nodes = Nodes::start(federated(1), |_| {}).await;
+    nodes.gets("POST /federation/agents", r#"{"name":"call","program":"counter"}"#, (200, "")).await;
+    let cases = [
+        ("GET /federation/agents/call", (200, "")),
+        ("POST /federation/agents/call", (405, "no-method")),
+        ("GET /federation/agents/%63all", (404, "no-agent")),
+        ("GET /federation/agents/%ff", (404, "no-agent")),
+        ("GET /federation/agents/", (404, "no-agent")),
+        ("GET /federation/agents//why", (404, "no-agent")),
+        ("GET /federation/agents/call/", (404, "no-path")),
+        ("GET /federation/agents/a/b/why", (404, "no-path")),
+        ("GET /federation/mailboxes/", (400, "malformed")),
+        ("GET /federation/mailboxes/%61", (400, "malformed")),
+        ("GET /kv/", (404, "unsupported")),
+        ("GET /kv/a/%ff", (404, "unsupported")),
+    ];
+    for (line, expected) in cases {
+        assert_eq!(nodes.request(0, line, "").await.problem(), expected, "{line}");
+    }
+}

@@ -1,0 +1,87 @@
+//! Measures a topology's message cost and how quickly a failure verdict propagates in it.
+//!
+//! Runs the full simulation, with both groups and all leases but without agents. The last node crashes.
+
+use std::collections::BTreeSet;
+
+use quorumscope_core::types::{NodeId, Time, TimeDelta};
+use quorumscope_federation::cluster::Decision;
+use quorumscope_federation::node::Event;
+use quorumscope_federation::topology::Topology;
+use quorumscope_federation::types::Zone;
+use quorumscope_federation_lab::agents::script::{Action, When};
+use quorumscope_federation_lab::agents::{Options, Script, TimelineEntry, named, run_metered};
+use quorumscope_federation_lab::sim::FOREVER;
+
+/// The start of the measurement, by which time the cluster has settled.
+const COUNT_FROM: Time = Time(8_000_000);
+/// The duration of the measurement. The crash follows immediately.
+const COUNT_SECS: u64 = 5;
+
+/// The results of one run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Metrics {
+    /// The mean number of messages and bytes that a node sends per second without faults, excluding transport headers.
+    pub mean: (u64, u64),
+    /// The same for the busiest node.
+    pub busiest: (u64, u64),
+    /// The time from the crash to the first verdict.
+    pub verdict: TimeDelta,
+    /// The time from the first verdict until all other nodes have it. `None` if some node never gets it.
+    pub spread: Option<TimeDelta>,
+    /// The time from the crash to its confirmation in the log.
+    pub confirmed: TimeDelta,
+}
+
+/// Simulates `nodes` nodes (at least four) with latencies of 1 to 20 ms. Returns `None` if the run fails.
+#[must_use]
+pub fn measure(nodes: u32, topology: Topology) -> Option<Metrics> {
+    let (victim, crash) = (NodeId(nodes), COUNT_FROM + TimeDelta::from_secs(COUNT_SECS));
+    let script = Script {
+        founders: (0..nodes).map(|place| (Zone(place % 3), named::resources_for(1))).collect(),
+        topology: Some(topology),
+        latency: (TimeDelta::from_millis(1), TimeDelta::from_millis(20)),
+        agents: Vec::new(),
+        clients: Vec::new(),
+        steps: vec![(When::At(crash), Action::Crash(victim, FOREVER))],
+        ..named::fault_free()
+    };
+    let options = Options { timeline: true, ..Options::default() };
+    let (report, sent) = run_metered(&script, &options, COUNT_FROM..crash);
+    if report.violation.is_some() {
+        return None;
+    }
+
+    let (mut knowing, mut times, mut confirmed) = (BTreeSet::new(), Vec::new(), None);
+    for (time, line) in &report.lines {
+        if let TimelineEntry::Node(node, Event::Detected(verdict) | Event::Gossiped(verdict)) = line {
+            times.extend((verdict.node == victim && knowing.insert(*node)).then_some(*time));
+        } else if *line == TimelineEntry::Decided(Decision::Confirmed(victim)) {
+            confirmed = Some(*time);
+        }
+    }
+    let (first, last) = (*times.first()?, *times.last()?);
+    let rate = |(messages, bytes): (u64, u64), nodes: u32| {
+        let share = |sum: u64| (2 * sum / (COUNT_SECS * u64::from(nodes))).div_ceil(2);
+        (share(messages), share(bytes))
+    };
+    Some(Metrics {
+        mean: rate(sent.iter().fold((0, 0), |sum, node| (sum.0 + node.0, sum.1 + node.1)), nodes),
+        busiest: rate(*sent.iter().max()?, 1),
+        verdict: first - crash,
+        spread: (times.len() + 1 == nodes as usize).then(|| last - first),
+        confirmed: confirmed? - crash,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn gossip_spreads_verdict_with_lower_peak_load() {
+        let [hub, gossip] = [Topology::HubAndSpoke, Topology::Gossip].map(|topology| measure(50, topology).unwrap());
+        assert!(gossip.spread.is_some() && hub.spread.is_none(), "{hub:?} {gossip:?}");
+        assert!(gossip.busiest.0 < hub.busiest.0, "{hub:?} {gossip:?}");
+    }
+}
