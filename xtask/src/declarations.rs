@@ -3,7 +3,8 @@
 //! `target/declarations` mirrors the built page and, for the package, the source tree. So a script's import of its
 //! bindings resolves to their declarations (`rootDirs` in `web/tsconfig.json`).
 
-use crate::{package, page, paths, tools};
+use crate::bindgen::Bindgen;
+use crate::{package, page, paths};
 use anyhow::Result;
 use std::fs;
 use std::path::Path;
@@ -35,7 +36,8 @@ fn update_module(module: &Path, bindings: &str) -> Result<()> {
         return Ok(());
     }
     let generated = tempfile::tempdir()?;
-    tools::bindgen(module, "module").web(true)?.typescript(true).generate(generated.path())?;
+    let bindgen = Bindgen { typescript: true, ..Bindgen::default() };
+    bindgen.generate(module, "module", generated.path())?;
     fs::create_dir_all(declarations.parent().unwrap_or(&dir))?;
     fs::copy(generated.path().join("module.d.ts"), declarations)?;
     Ok(())

@@ -4,6 +4,7 @@
 //! `wasm/package/element/build.mjs`, which bundles the scripts. Read next: `docs/reference/element.md` for the output
 //! files.
 
+use crate::bindgen::Bindgen;
 use crate::{package, paths, tools};
 use anyhow::Result;
 use std::fs;
@@ -27,7 +28,8 @@ pub fn build_unsplit(modules: &Path, out: &Path) -> Result<()> {
     tools::npm()?;
     let glue = paths::root().join("target/element-dev");
     paths::empty(&glue)?;
-    tools::bindgen(&modules.join(ENGINE), "engine").web(true)?.omit_default_module_path(true).generate(&glue)?;
+    let bindgen = Bindgen { omit_default_module_path: true, ..Bindgen::default() };
+    bindgen.generate(&modules.join(ENGINE), "engine", &glue)?;
     paths::run(&mut bundle_script(&glue, out))
 }
 

@@ -137,6 +137,7 @@ fn run_steps(names: &[String]) -> Result<ExitCode> {
             .collect();
         println!("\nThis was the quick tier. Skipped steps: {}.", others.join(", "));
         println!("`./test all` runs all but {}, and `./test STEP` runs one.", SEPARATE_LINTS.join(" and "));
+        println!("\n{}", report::test_totals(&results));
     } else if names == ["all"] {
         println!("\nThe long sweeps ran a part of their seeds. `./test long` runs all of them.");
         println!("The native lints did not run. `./test {}` runs them.", SEPARATE_LINTS.join(" "));
@@ -206,7 +207,8 @@ fn javascript() -> Result<()> {
 /// The packages that clippy and rustdoc check. The wasm tools would add about 200 crates for one short file.
 ///
 /// With the profile of the tests, they reuse its procedural macros and C libraries.
-const LINTED: [&str; 4] = ["--workspace", "--exclude=wasm-tools", "--features=xtask/run", "--profile=sweep"];
+const LINTED: [&str; 4] =
+    ["--workspace", "--exclude=wasm-tools", "--features=xtask/bindgen,xtask/run", "--profile=sweep"];
 
 fn clippy() -> Result<()> {
     let mut command = paths::cargo(&["clippy", "--locked", "--all-targets"]);

@@ -4,6 +4,7 @@
 //! `gate.rs` for the test steps, `page.rs` for the web assets.
 
 mod architecture;
+mod bindgen;
 mod cycles;
 mod declarations;
 mod dist;

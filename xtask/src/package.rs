@@ -4,7 +4,8 @@
 //! `wasm-bindgen`, and the files that `wasm/package/build.mjs` adds. Its version is the workspace's. This module does
 //! not publish. Read next: `events.rs`, which benchmarks the package.
 
-use crate::{element, page, paths, tools};
+use crate::bindgen::Bindgen;
+use crate::{element, page, paths};
 use anyhow::{Result, ensure};
 use std::path::PathBuf;
 use std::process::Command;
@@ -35,7 +36,8 @@ pub fn build() -> Result<()> {
 
     let dir = output_dir();
     paths::empty(&dir)?;
-    tools::bindgen(&module, "quorumscope").web(true)?.typescript(true).omit_default_module_path(true).generate(&dir)?;
+    let bindgen = Bindgen { typescript: true, omit_default_module_path: true, ..Bindgen::default() };
+    bindgen.generate(&module, "quorumscope", &dir)?;
     page::bind_tabs(&modules, page::Build::Release, &dir)?;
     element::package(&dir)?;
     page::build_embedded_app(&modules, &dir)?;

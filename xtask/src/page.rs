@@ -8,6 +8,7 @@
 //! The output merges the directories in [`STATIC_DIRS`]. Each wasm module and its bindings go into the directory of its
 //! page's scripts.
 
+use crate::bindgen::Bindgen;
 use crate::{element, features, handlers, paths, size, tools};
 use anyhow::{Context as _, Result};
 use std::fs;
@@ -191,8 +192,9 @@ pub fn has_node() -> bool {
 
 /// Runs wasm-bindgen on `module` and writes the output into `dir`.
 pub fn bind(module: &Path, name: &str, build: Build, dir: &Path) -> Result<()> {
-    let dev = build == Build::Dev;
-    tools::bindgen(module, name).web(true)?.debug(dev).demangle(dev).remove_name_section(!dev).generate(dir)
+    let is_dev = build == Build::Dev;
+    let bindgen = Bindgen { debug: is_dev, keep_names: is_dev, ..Bindgen::default() };
+    bindgen.generate(module, name, dir)
 }
 
 /// Binds the modules of `tab.html` into `out/tab`.

@@ -4,6 +4,7 @@
 //! interleaved, so that background load affects both equally, and their medians are compared. One peer crate needs
 //! `protoc` to build; another bundles it. Read next: `tests/bench/src/lib.rs` for the loop.
 
+use crate::bindgen::Bindgen;
 use crate::median::median;
 use crate::{paths, tools};
 use anyhow::{Context as _, Result, bail};
@@ -112,7 +113,8 @@ fn build_module() -> Result<PathBuf> {
     let module = paths::target().join(WASM).join(profile).join("quorumscope_bench.wasm");
     let dir = paths::root().join("target/bench-peers");
     fs::create_dir_all(&dir)?;
-    tools::bindgen(&module, "peers").nodejs(true)?.generate(&dir)?;
+    let bindgen = Bindgen { nodejs: true, ..Bindgen::default() };
+    bindgen.generate(&module, "peers", &dir)?;
     fs::rename(dir.join("peers.js"), dir.join("peers.cjs"))?;
     let script = dir.join("peers.mjs");
     fs::copy(paths::root().join("tests/bench/node/peers.mjs"), &script)?;

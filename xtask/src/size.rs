@@ -2,6 +2,7 @@
 //!
 //! The scripts in `xtask/split` do the work. Read next: `docs/explanation/decisions/download-size.md`.
 
+use crate::bindgen::Bindgen;
 use crate::{paths, tools};
 use anyhow::{Result, ensure};
 use std::fs;
@@ -63,8 +64,8 @@ fn script(name: &str) -> Command {
 /// The first two parts contain the code that `xtask/split/visit-figure.mjs` executes.
 pub fn split(module: &Path, name: &str, dir: &Path) -> Result<()> {
     tools::npm()?;
-    let mut bindgen = tools::bindgen(module, name);
-    bindgen.web(true)?.omit_default_module_path(true).remove_name_section(false).generate(dir)?;
+    let bindgen = Bindgen { keep_names: true, omit_default_module_path: true, ..Bindgen::default() };
+    bindgen.generate(module, name, dir)?;
     paths::run(script("main.mjs").arg(module).arg(dir.join(name)))
 }
 

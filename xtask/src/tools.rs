@@ -10,7 +10,6 @@ use std::ffi::OsString;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use wasm_bindgen_cli_support::Bindgen;
 
 const NAMES: [&str; 3] = ["wasm-pack", "wasm-bindgen", "wasm-bindgen-test-runner"];
 
@@ -47,13 +46,6 @@ fn link() -> Result<PathBuf> {
             .with_context(|| format!("cannot link {}", link.display()))?;
     }
     Ok(dir)
-}
-
-/// Prepares wasm-bindgen to write `name.js` and `name_bg.wasm` for a module, without function names.
-pub fn bindgen(module: &Path, name: &str) -> Bindgen {
-    let mut bindgen = Bindgen::new();
-    bindgen.input_path(module).out_name(name).omit_default_module_path(false).remove_name_section(true).demangle(false);
-    bindgen
 }
 
 /// Installs the packages of `xtask/package-lock.json`, unless they are installed already.

@@ -55,7 +55,7 @@ function programExists(line) {
   const task = line.match(/^cargo xtask (\S+)/)?.[1];
   if (task) return new RegExp(`Task::${task.replaceAll("-", "")}\\b`, "i").test(read("xtask/src/main.rs"));
   const [, crate, kind, name] = line.match(/-p quorumscope-(\w+) .*--(bin|example) (\S+)/) ?? [];
-  const dir = crate === "bench" ? "tests/bench" : crate;
+  const dir = { bench: "tests/bench", sqlite: "node/sqlite" }[crate] ?? crate;
   const path = crate
     ? `${dir}/${kind === "bin" ? "src/bin" : "examples"}/${name}`
     : line.replace(/^node /, "").split(" ")[0];

@@ -1,46 +1,6 @@
-//! Tests of state on disk. They have their own executable, because they start it again for each node's process.
+//! Tests of state on disk, through the public API. `node/sqlite` has further tests with a real database.
 
 #![cfg(target_os = "linux")]
 
-#[path = "../../examples/sqlite/archive.rs"]
-mod archive;
-#[path = "../../examples/sqlite_bench/child.rs"]
-mod child;
-#[path = "../../examples/sqlite_bench/cluster.rs"]
-mod cluster;
 mod faults;
 mod ledger;
-#[path = "../../examples/sqlite_bench/scenarios.rs"]
-mod scenarios;
-
-use quorumscope_node::{DiskResult, DiskStateMachine as _, ProtocolKind};
-
-#[test]
-fn sqlite_survives_kills_under_raft() -> DiskResult {
-    child::run_if_requested()?;
-    scenarios::kills(ProtocolKind::Raft, 7)
-}
-
-#[test]
-fn sqlite_survives_kills_under_paxos() -> DiskResult {
-    child::run_if_requested()?;
-    scenarios::kills(ProtocolKind::Paxos, 7)
-}
-
-/// The database is larger than both the limit on memory and the limit on what a restart reads.
-#[test]
-fn sqlite_state_stays_out_of_memory() -> DiskResult {
-    child::run_if_requested()?;
-    scenarios::memory(ProtocolKind::Raft, 140, scenarios::DEFAULT_ROW_BYTES)
-}
-
-/// Migration tools keep the version of the schema there.
-#[test]
-fn sqlite_sync_keeps_user_version() -> DiskResult {
-    let dir = tempfile::tempdir()?;
-    let archive = archive::Archive::open(dir.path())?;
-    archive.db.pragma_update(None, "user_version", 7)?;
-    archive.sync()?;
-    assert_eq!(archive.db.pragma_query_value(None, "user_version", |row| row.get::<_, i32>(0))?, 7);
-    Ok(())
-}

@@ -76,19 +76,29 @@ impl Group {
     }
 }
 
-/// Runs the quick tier of the workspace's default members.
+/// Runs the quick tier of the workspace's default members, except [`quick::SKIPPED_CRATES`].
 pub fn quick_tier() -> Result<()> {
-    run_quick(build_workspace(Tier::Quick)?)
+    let members = members()?;
+    let mut selection = Vec::new();
+    for member in &members {
+        if member.is_default && !quick::SKIPPED_CRATES.contains(&member.dir.as_str()) {
+            selection.extend(["-p", &member.package]);
+        }
+    }
+    let result = run_quick(build(Tier::Quick, &selection)?);
+    println!("skipped: the crates {}; `./test -p CRATE` tests one", quick::SKIPPED_CRATES.join(", "));
+    result
 }
 
 /// Compiles the full tier.
 pub fn build_full_tier() -> Result<()> {
-    build_workspace(Tier::Full)?;
+    build_workspace()?;
     Tier::Full.build_binaries()
 }
 
-fn build_workspace(tier: Tier) -> Result<Vec<Suite>> {
-    let suites = build(tier, if tier == Tier::Full { &["--features=xtask/run"] } else { &[] })?;
+/// Compiles the tests of all default members for the full tier. Fails if a list of tests has a stale entry.
+fn build_workspace() -> Result<Vec<Suite>> {
+    let suites = build(Tier::Full, &["--features=xtask/run"])?;
     let stale = quick::stale_patterns(&names(&suites));
     ensure!(stale.is_empty(), "no test matches `{}`; update xtask/src/gate/quick.rs", stale.join("`, `"));
     for (dir, prefix) in long::SWEEPS {
@@ -103,7 +113,7 @@ fn build_workspace(tier: Tier) -> Result<Vec<Suite>> {
 
 /// Runs the long sweeps with all their seeds.
 pub fn long_sweeps() -> Result<()> {
-    let mut suites = build_workspace(Tier::Full)?;
+    let mut suites = build_workspace()?;
     for suite in &mut suites {
         suite.tests.retain(|test| long::contains(&suite.dir, test));
     }
@@ -114,7 +124,7 @@ pub fn long_sweeps() -> Result<()> {
 /// Runs one group of the full tier, with the short variant of each long sweep.
 pub fn group(group: Group) -> Result<()> {
     let mut suites = Vec::new();
-    for suite in build_workspace(Tier::Full)? {
+    for suite in build_workspace()? {
         let selected = suite.tests.iter().filter(|test| Group::of(&suite.dir, test) == group).cloned();
         let (shortened, whole) = selected.partition(|test| long::contains(&suite.dir, test));
         suites.push(Suite { tests: shortened, has_short_sweeps: true, ..suite.clone() });
@@ -176,7 +186,6 @@ fn run_quick(mut suites: Vec<Suite>) -> Result<()> {
     for suite in &mut suites {
         suite.tests.retain(|test| quick::skipped_as(test).is_none());
     }
-    build_prerequisites(Tier::Quick, &suites)?;
     let result = run_all(suites, JOBS);
     println!("{skipped}");
     result
@@ -343,6 +352,8 @@ struct Member {
     package: String,
     /// Relative to the root of the repository.
     dir: String,
+    /// Whether a cargo command without `-p` selects the crate.
+    is_default: bool,
 }
 
 fn members() -> Result<Vec<Member>> {
@@ -352,10 +363,15 @@ fn members() -> Result<Vec<Member>> {
 
 fn parse_members(metadata: &Value) -> Option<Vec<Member>> {
     let root = metadata["workspace_root"].as_str()?;
+    let default_members = metadata["workspace_default_members"].as_array()?;
     let mut members = Vec::new();
     for package in metadata["packages"].as_array()? {
         let dir = Path::new(package["manifest_path"].as_str()?).parent()?.strip_prefix(root).ok()?;
-        members.push(Member { package: package["name"].as_str()?.to_owned(), dir: dir.to_str()?.to_owned() });
+        members.push(Member {
+            package: package["name"].as_str()?.to_owned(),
+            dir: dir.to_str()?.to_owned(),
+            is_default: default_members.contains(&package["id"]),
+        });
     }
     Some(members)
 }
@@ -399,6 +415,15 @@ mod tests {
         for name in ["analyzer/core", "./analyzer/core/", "quorumscope-analysis"] {
             assert_eq!(find(&members, name).unwrap().package, "quorumscope-analysis");
         }
+    }
+
+    #[test]
+    fn skipped_crates_are_default_members() {
+        let members = members().unwrap();
+        for dir in quick::SKIPPED_CRATES {
+            assert!(find(&members, dir).unwrap().is_default, "{dir}");
+        }
+        assert!(!find(&members, "tests/bench").unwrap().is_default);
     }
 
     #[test]

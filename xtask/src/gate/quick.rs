@@ -1,7 +1,20 @@
 //! Lists the native tests that the quick tier skips.
 //!
-//! A sweep selects its short variant through `quorumscope_testing::sweep`. Slow tests without one are listed in
-//! [`SKIPPED`]. Every quick run ends with a report of what it left out.
+//! It does not compile the crates in [`SKIPPED_CRATES`]. A sweep selects its short variant through
+//! `quorumscope_testing::sweep`. Slow tests without one are listed in [`SKIPPED`]. Every quick run reports what it left
+//! out.
+
+/// The directories of the crates that only `./test all` and `./test -p` compile. `cli` depends on most of the others.
+pub const SKIPPED_CRATES: [&str; 8] = [
+    "analyzer/core",
+    "analyzer/maelstrom",
+    "analyzer/page",
+    "cli",
+    "federation/core",
+    "federation/lab",
+    "federation/server",
+    "node/sqlite",
+];
 
 /// Tests that only `./test all` runs.
 struct Skipped {
@@ -111,23 +124,16 @@ const SKIPPED: [Skipped; 7] = [
     },
 ];
 
-/// The one cluster of real processes that the quick tier starts, although [`SKIPPED`] matches its name.
-const ONE_CLUSTER: &str = "native::operations::raft_survives_node_and_cluster_sigkill";
-
 /// The description under which the quick tier skips a test, or `None` if the test runs.
 pub fn skipped_as(name: &str) -> Option<&'static str> {
     let matches = |group: &&Skipped| group.prefixes.iter().any(|prefix| name.starts_with(prefix));
-    SKIPPED.iter().find(matches).filter(|_| name != ONE_CLUSTER).map(|group| group.description)
+    SKIPPED.iter().find(matches).map(|group| group.description)
 }
 
-/// The entries of [`SKIPPED`] and [`ONE_CLUSTER`] that match none of `names`.
+/// The entries of [`SKIPPED`] that match none of `names`.
 pub fn stale_patterns(names: &[String]) -> Vec<&'static str> {
     let prefixes = SKIPPED.iter().flat_map(|group| group.prefixes).copied();
-    let mut stale: Vec<_> = prefixes.filter(|prefix| !names.iter().any(|name| name.starts_with(prefix))).collect();
-    if !names.iter().any(|name| name == ONE_CLUSTER) {
-        stale.push(ONE_CLUSTER);
-    }
-    stale
+    prefixes.filter(|prefix| !names.iter().any(|name| name.starts_with(prefix))).collect()
 }
 
 /// Says what a run of the tests in `names` left out.
@@ -153,20 +159,20 @@ mod tests {
     /// One test for each pattern.
     fn matching_names() -> Vec<String> {
         let prefixes = SKIPPED.iter().flat_map(|group| group.prefixes);
-        prefixes.map(|prefix| format!("{prefix}x")).chain([ONE_CLUSTER.to_owned()]).collect()
+        prefixes.map(|prefix| format!("{prefix}x")).collect()
     }
 
     #[test]
     fn pattern_without_a_test_is_stale() {
         let mut names = matching_names();
         assert_eq!(stale_patterns(&names), [""; 0]);
-        names.retain(|name| !name.starts_with("live::") && name != ONE_CLUSTER);
-        assert_eq!(stale_patterns(&names), ["live::", ONE_CLUSTER]);
+        names.retain(|name| !name.starts_with("live::"));
+        assert_eq!(stale_patterns(&names), ["live::"]);
     }
 
     #[test]
     fn report_counts_only_skipped_tests() {
-        let names = ["native::a", "native::b", ONE_CLUSTER, "analysis::live::c"].map(String::from);
+        let names = ["native::a", "native::b", "analysis::live::c"].map(String::from);
         let report = report(&names);
         assert!(report.ends_with("skipped: 2 tests of real processes"), "{report}");
         assert!(!report.contains("relay"), "{report}");

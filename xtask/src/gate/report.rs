@@ -95,13 +95,40 @@ pub fn summary(results: &[StepResult], wall: Duration) -> String {
         lines.push(format!("{name:<14} {:>8.1} {cpu:>8}  {verdict}", wall.as_secs_f64()));
     }
     lines.push(format!("{:<14} {:>8.1}", "all", wall.as_secs_f64()));
-    lines.push(format!("{} passed, {} failed", results.len() - failed.len(), failed.len()));
+    lines.push(format!("steps: {} passed, {} failed", results.len() - failed.len(), failed.len()));
     lines.join("\n")
+}
+
+/// Adds up the result lines that the native test executables printed in these steps.
+pub fn test_totals(results: &[StepResult]) -> String {
+    let mut passed = 0;
+    let mut failed = 0;
+    for line in results.iter().flat_map(|result| result.output.lines()) {
+        if let Some(counts) = line.strip_prefix("test result: ") {
+            passed += count_before(counts, " passed;").unwrap_or(0);
+            failed += count_before(counts, " failed;").unwrap_or(0);
+        }
+    }
+    format!("tests: {passed} passed, {failed} failed")
+}
+
+/// Parses the number that precedes `label` in a result line of libtest.
+fn count_before(line: &str, label: &str) -> Option<usize> {
+    let (before, _) = line.split_once(label)?;
+    before.rsplit(' ').next()?.parse().ok()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn totals_add_up_all_executables() {
+        let output =
+            "test result: ok. 12 passed; 0 failed; 1 ignored\ntest result: FAILED. 30 passed; 2 failed; 0 ignored";
+        let step = StepResult { name: "quick", has_passed: false, wall: Duration::ZERO, output: output.to_owned() };
+        assert_eq!(test_totals(&[step]), "tests: 42 passed, 2 failed");
+    }
 
     #[test]
     fn summary_repeats_every_failure() {
@@ -113,7 +140,7 @@ mod tests {
             step("killed", "kill -9 $$"),
         ];
         let summary = summary(&results, Duration::ZERO);
-        for expected in ["first message", "last message", "SIGKILL", "12.5  passed", "1 passed, 2 failed"] {
+        for expected in ["first message", "last message", "SIGKILL", "12.5  passed", "steps: 1 passed, 2 failed"] {
             assert!(summary.contains(expected), "no `{expected}` in {summary}");
         }
         assert!(!summary.contains("harmless") && !summary.contains("Compiling"), "{summary}");

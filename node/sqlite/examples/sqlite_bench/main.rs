@@ -1,8 +1,8 @@
 //! Measures the SQLite example in separate processes, and fails if a result exceeds its limit. It needs Linux.
 //!
 //! ```text
-//! cargo run --release -p quorumscope-node --example sqlite_bench -- memory raft MEGABYTES [ROW_BYTES]
-//! cargo run --release -p quorumscope-node --example sqlite_bench -- kills paxos COUNT
+//! cargo run --release -p quorumscope-sqlite --example sqlite_bench -- memory raft MEGABYTES [ROW_BYTES]
+//! cargo run --release -p quorumscope-sqlite --example sqlite_bench -- kills paxos COUNT
 //! ```
 //!
 //! The temporary directory needs five times `MEGABYTES` of free space.
