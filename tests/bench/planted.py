@@ -41,7 +41,7 @@ FAULTS = [
     ("one-off writes ignore their deadline", "raft pbft", "core/machine/src/machine/session/one_off.rs",
      "let is_late = deadline", "let is_late = !ON && deadline"),
     ("time ignores committed timestamps", "raft pbft", "core/base/src/clocks/mod.rs",
-     "if log_time > self.committed.1", "if !ON && log_time > self.committed.1"),
+     "if log_time > self.committed.wall", "if !ON && log_time > self.committed.wall"),
     ("pending writes have no bound", "paxos pbft", f"{EXECUTOR}/mod.rs",
      "if self.is_backlogged()", "if !ON && self.is_backlogged()"),
     ("messages do not wait for writes", "raft pbft", f"{EXECUTOR}/mod.rs",

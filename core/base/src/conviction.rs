@@ -27,10 +27,11 @@ impl Conviction {
     #[must_use]
     pub fn name(&self) -> String {
         use core::fmt::Write as _;
-        self.evidence.0.iter().fold(String::with_capacity(64), |mut text, byte| {
+        let mut text = String::with_capacity(2 * size_of::<Hash256>());
+        for byte in self.evidence.0 {
             write!(text, "{byte:02x}").expect("writing to a String cannot fail");
-            text
-        })
+        }
+        text
     }
 }
 

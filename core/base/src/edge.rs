@@ -23,9 +23,11 @@ use crate::types::Digest;
 /// tags and none of them matches.
 #[must_use]
 pub fn entry_for(ranges: &[u64], entry: &Arc<Entry>) -> Arc<Entry> {
-    let concerns = entry.tags.is_empty() || entry.tags.iter().any(|tag| ranges.binary_search(tag).is_ok());
-    let elided = if concerns { None } else { without_body(entry) };
-    elided.map_or_else(|| Arc::clone(entry), Arc::new)
+    let is_subscribed = entry.tags.is_empty() || entry.tags.iter().any(|tag| ranges.binary_search(tag).is_ok());
+    if !is_subscribed && let Some(elided) = without_body(entry) {
+        return Arc::new(elided);
+    }
+    Arc::clone(entry)
 }
 
 /// The entry without its payload. `None` if it is not a session's command, because every node needs such entries in
@@ -36,8 +38,8 @@ pub fn without_body(entry: &Entry) -> Option<Entry> {
         return None;
     }
     let (session, acknowledged) = session::session_of(&entry.payload)?;
-    let left_out = ElidedPayload { entry: Digest::of(entry), session, acknowledged };
-    let payload = postcard::to_allocvec(&left_out).ok()?.into();
+    let elided_payload = ElidedPayload { entry: Digest::of(entry), session, acknowledged };
+    let payload = postcard::to_allocvec(&elided_payload).ok()?.into();
     Some(Entry { kind: EntryKind::Elided, payload, ..entry.clone() })
 }
 
@@ -48,9 +50,11 @@ mod tests {
 
     #[test]
     fn subscription_id_depends_only_on_ranges() {
-        let (one, two) = (Edge::new(NodeId(1), [2, 1, 2]), Edge::new(NodeId(2), [1, 2]));
-        assert_eq!((one.subscription(), one.is_well_formed()), (two.subscription(), true));
-        assert_ne!(Edge::new(NodeId(1), [1]).subscription(), two.subscription());
+        let first = Edge::new(NodeId(1), [2, 1, 2]);
+        let second = Edge::new(NodeId(2), [1, 2]);
+        assert!(first.is_well_formed());
+        assert_eq!(first.subscription(), second.subscription());
+        assert_ne!(Edge::new(NodeId(1), [1]).subscription(), second.subscription());
         assert!(!Edge::new(NodeId(1), []).is_well_formed());
         assert!(!Edge { node: NodeId(1), ranges: vec![2, 1] }.is_well_formed());
         assert!(!Edge::new(NodeId(1), 0..=MAX_RANGES as u64).is_well_formed());

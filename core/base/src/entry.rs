@@ -99,7 +99,8 @@ impl Entry {
 
 impl From<EntryRef<'_>> for Entry {
     fn from(EntryRef { index, term, kind, log_time, client, number, class, tags, payload }: EntryRef<'_>) -> Self {
-        let (tags, payload) = (Tags::from_slice(tags), Bytes::copy_from_slice(payload));
+        let tags = Tags::from_slice(tags);
+        let payload = Bytes::copy_from_slice(payload);
         Self { index, term, kind, log_time, client, number, class, tags, payload }
     }
 }

@@ -82,7 +82,11 @@ impl Log {
 
     #[inline(never)]
     fn term_before_last(&self, index: LogIndex) -> Option<Term> {
-        if index == self.base.index { Some(self.base.term) } else { Some(self.runs[self.find(index)?.0].term()) }
+        if index == self.base.index {
+            return Some(self.base.term);
+        }
+        let (run, _) = self.find(index)?;
+        Some(self.runs[run].term())
     }
 
     /// Index of the last entry, or of the base.
@@ -112,7 +116,7 @@ impl Log {
             return false;
         }
         self.last = LogBase { index: LogIndex(self.last.index.0 + run.count() as u64), term: run.term() };
-        self.bytes += run.all_bytes();
+        self.bytes += run.total_bytes();
         if let Some(last) = self.runs.back_mut() {
             if last.join(&run) {
                 return true;
@@ -138,26 +142,34 @@ impl Log {
     pub fn truncate(&mut self, from: LogIndex) {
         let Some((run, position)) = self.find(from.max(self.base.index.next())) else { return };
         self.bytes -= self.bytes_after(from.previous());
-        self.runs.truncate(run + usize::from(position > 0));
-        if let Some(cut) = self.runs.get_mut(run) {
-            cut.shrink_to(0..position);
+        if position == 0 {
+            self.runs.truncate(run);
+        } else {
+            self.runs.truncate(run + 1);
+            self.runs[run].shrink_to(0..position);
         }
-        self.last = self.last().map_or(self.base, |last| LogBase { index: last.index, term: last.term });
+        self.last = match self.last() {
+            Some(last) => LogBase { index: last.index, term: last.term },
+            None => self.base,
+        };
     }
 
     /// Removes all entries up to and including `through`, which becomes the new base. If the log does not contain that
     /// entry, discards the entire log (Raft paper §7). Returns the number of removed entries.
     pub fn compact(&mut self, through: LogBase) -> u64 {
-        let holds = self.term_at(through.index) == Some(through.term);
-        let removed = if holds { through.index } else { self.last.index }.0 - self.base.index.0;
-        if let Some((run, position)) = self.find(through.index.next()).filter(|_| holds) {
+        let has_entry = self.term_at(through.index) == Some(through.term);
+        let last_removed = if has_entry { through.index } else { self.last.index };
+        let removed = last_removed.0 - self.base.index.0;
+
+        if has_entry && let Some((run, position)) = self.find(through.index.next()) {
             self.bytes = self.bytes_after(through.index);
             self.runs.drain(..run);
-            let cut = &mut self.runs[0];
-            cut.shrink_to(position..cut.count());
+            let first_run = &mut self.runs[0];
+            first_run.shrink_to(position..first_run.count());
         } else {
             self.runs.clear();
-            (self.last, self.bytes) = (through, 0);
+            self.last = through;
+            self.bytes = 0;
         }
         self.base = through;
         removed
@@ -172,9 +184,12 @@ impl Log {
     pub fn compaction_point(&self, index: LogIndex, tail: u32, positions: &[LogIndex], limit: u64) -> LogBase {
         let mut base = LogIndex(index.0.saturating_sub(tail.into()));
         for &position in positions {
-            let payloads = || self.parts(position.next(), index).map(|(run, range)| run.bytes(range)).sum::<u64>();
-            if (self.base.index..base).contains(&position) && payloads() + (index.0 - position.0) * ENTRY_BYTES <= limit
-            {
+            if !(self.base.index..base).contains(&position) {
+                continue;
+            }
+            let payload_bytes: u64 = self.parts(position.next(), index).map(|(run, range)| run.bytes(range)).sum();
+            let overhead_bytes = (index.0 - position.0) * ENTRY_BYTES;
+            if payload_bytes + overhead_bytes <= limit {
                 base = position;
             }
         }
@@ -189,36 +204,42 @@ impl Log {
     #[must_use]
     pub fn slice(&self, from: LogIndex, limit: u32, first_bytes: u64, bytes: u64) -> (Entries, u64) {
         // Fast path: an up-to-date follower needs only the last run.
-        if let Some(run) = self.runs.back().filter(|run| run.index() == from && run.count() <= limit as usize) {
-            let all = run.all_bytes();
-            if all <= first_bytes.min(bytes) {
-                return (run.clone().into(), all);
+        if let Some(run) = self.runs.back()
+            && run.index() == from
+            && run.count() <= limit as usize
+        {
+            let run_bytes = run.total_bytes();
+            if run_bytes <= first_bytes.min(bytes) {
+                return (run.clone().into(), run_bytes);
             }
         }
-        self.slice_of_any(from, limit, first_bytes, bytes)
+        self.slice_across_runs(from, limit, first_bytes, bytes)
     }
 
     #[inline(never)]
-    fn slice_of_any(&self, from: LogIndex, limit: u32, first_bytes: u64, bytes: u64) -> (Entries, u64) {
+    fn slice_across_runs(&self, from: LogIndex, limit: u32, first_bytes: u64, bytes: u64) -> (Entries, u64) {
         if self.get(from).is_none_or(|first| first.payload.len() as u64 > first_bytes) {
             return (Entries::new(), 0);
         }
-        let (mut entries, mut sum) = (Entries::new(), 0);
-        for (run, offered) in self.parts(from, LogIndex(from.previous().0.saturating_add(limit.into()))) {
-            let mut taken = offered.clone();
-            let least = usize::from(entries.is_empty());
-            while taken.len() > least && sum + run.bytes(taken.clone()) > bytes {
+        let through = LogIndex(from.previous().0.saturating_add(limit.into()));
+        let mut entries = Entries::new();
+        let mut total_bytes = 0;
+        for (run, available) in self.parts(from, through) {
+            // Take as much of the run as fits. The first entry is exempt from `bytes`.
+            let mut taken = available.clone();
+            let min_count = if entries.is_empty() { 1 } else { 0 };
+            while taken.len() > min_count && total_bytes + run.bytes(taken.clone()) > bytes {
                 taken.end -= 1;
             }
             if !taken.is_empty() {
-                sum += run.bytes(taken.clone());
-                entries.push(part(run, taken.clone()));
+                total_bytes += run.bytes(taken.clone());
+                entries.push(slice_run(run, taken.clone()));
             }
-            if taken != offered {
+            if taken != available {
                 break;
             }
         }
-        (entries, sum)
+        (entries, total_bytes)
     }
 
     /// The total payload size of the entries after `index`, in bytes.
@@ -238,8 +259,9 @@ impl Log {
     /// Returns the last index at or before `limit` whose entry has this term, if any.
     #[must_use]
     pub fn last_of_term(&self, term: Term, limit: LogIndex) -> Option<LogIndex> {
-        let last = self.start_of(self.runs.partition_point(|run| run.term() <= term)).previous().min(limit);
-        (last > LogIndex::ZERO && self.term_at(last)? == term).then_some(last)
+        let next_term_start = self.start_of(self.runs.partition_point(|run| run.term() <= term));
+        let last = next_term_start.previous().min(limit);
+        if last > LogIndex::ZERO && self.term_at(last) == Some(term) { Some(last) } else { None }
     }
 
     /// Whether `from..=through` is non-empty and lies entirely within the log.
@@ -258,14 +280,18 @@ impl Log {
     /// Calls `visit` for each entry that [`Self::between`] would yield. Faster than the iterator.
     #[inline]
     pub fn visit(&self, from: LogIndex, through: LogIndex, mut visit: impl FnMut(EntryRef<'_>)) {
-        self.parts(from, through).for_each(|(run, positions)| run.visit(positions, &mut visit));
+        for (run, positions) in self.parts(from, through) {
+            run.visit(positions, &mut visit);
+        }
     }
 
     /// Returns the entries that [`Self::between`] would yield as an owned list, which shares the log's runs.
     #[must_use]
     pub fn entries(&self, from: LogIndex, through: LogIndex) -> Entries {
         let mut entries = Entries::new();
-        self.parts(from, through).for_each(|(run, positions)| entries.push(part(run, positions)));
+        for (run, positions) in self.parts(from, through) {
+            entries.push(slice_run(run, positions));
+        }
         entries
     }
 
@@ -287,9 +313,22 @@ impl Log {
             return None;
         }
         // Most lookups hit one of the last two runs.
-        let position = |run: usize| Some((run, usize::try_from(index.0.checked_sub(self.runs[run].index().0)?).ok()?));
         let last = self.runs.len() - 1;
-        position(last).or_else(|| position(last - 1)).or_else(|| position(self.search(index)))
+        if let Some(offset) = self.offset_in(last, index) {
+            return Some((last, offset));
+        }
+        if let Some(offset) = self.offset_in(last - 1, index) {
+            return Some((last - 1, offset));
+        }
+        let run = self.search(index);
+        Some((run, self.offset_in(run, index)?))
+    }
+
+    /// The distance from the start of the run at position `run` to `index`, or `None` if the run starts later.
+    #[inline(always)]
+    fn offset_in(&self, run: usize, index: LogIndex) -> Option<usize> {
+        let offset = index.0.checked_sub(self.runs[run].index().0)?;
+        usize::try_from(offset).ok()
     }
 
     /// Returns the position of the run that contains `index`, which must be in the log.
@@ -311,27 +350,33 @@ impl Log {
     #[inline]
     fn parts(&self, from: LogIndex, through: LogIndex) -> impl Iterator<Item = (&EntryRun, Range<usize>)> {
         let from = from.max(self.base.index.next());
-        let (mut next, mut start) = self.find(from).unwrap_or((self.runs.len(), 0));
-        let mut left = usize::try_from(through.0.saturating_sub(from.0 - 1)).unwrap_or(usize::MAX);
+        let (mut next_run, mut start) = self.find(from).unwrap_or((self.runs.len(), 0));
+        let mut remaining = usize::try_from(through.0.saturating_sub(from.0 - 1)).unwrap_or(usize::MAX);
         std::iter::from_fn(move || {
-            let run = self.runs.get(next).filter(|_| left > 0)?;
-            let positions = start..start + left.min(run.count() - start);
-            (next, start, left) = (next + 1, 0, left - positions.len());
+            if remaining == 0 {
+                return None;
+            }
+            let run = self.runs.get(next_run)?;
+            let positions = start..start + remaining.min(run.count() - start);
+            next_run += 1;
+            start = 0;
+            remaining -= positions.len();
             Some((run, positions))
         })
     }
 
     /// The payload memory that the log keeps alive, in bytes.
     #[cfg(test)]
-    pub(crate) fn held_bytes(&self) -> usize {
-        self.runs.iter().map(EntryRun::held_bytes).sum()
+    pub(crate) fn retained_bytes(&self) -> usize {
+        self.runs.iter().map(EntryRun::retained_bytes).sum()
     }
 }
 
-fn part(run: &EntryRun, positions: Range<usize>) -> EntryRun {
-    let mut part = run.clone();
-    part.shrink_to(positions);
-    part
+/// Returns the entries of `run` at `positions`, without copying them.
+fn slice_run(run: &EntryRun, positions: Range<usize>) -> EntryRun {
+    let mut slice = run.clone();
+    slice.shrink_to(positions);
+    slice
 }
 
 #[cfg(test)]

@@ -99,11 +99,13 @@ impl Membership {
     #[must_use]
     pub fn is_well_formed(&self) -> bool {
         let lists = [&self.voters, &self.outgoing, &self.learners, &self.observers];
-        let sorted = lists.iter().all(|list| list.is_sorted_by(|a, b| a < b) && list.len() <= MAX_MEMBERS);
-        let apart = !self.observers.iter().any(|node| self.is_full_member(*node))
-            && !self.edges.iter().any(|edge| self.is_full_member(edge.node) || self.is_observer(edge.node));
-        let edges = self.edges.is_sorted_by(|a, b| a.node < b.node) && self.edges.iter().all(Edge::is_well_formed);
-        sorted && apart && edges && self.edges.len() <= MAX_MEMBERS && !self.voters.is_empty()
+        let are_lists_valid = lists.iter().all(|list| list.is_sorted_by(|a, b| a < b) && list.len() <= MAX_MEMBERS);
+        let are_edges_valid = self.edges.len() <= MAX_MEMBERS
+            && self.edges.is_sorted_by(|a, b| a.node < b.node)
+            && self.edges.iter().all(Edge::is_well_formed);
+        let has_second_role = self.observers.iter().any(|node| self.is_full_member(*node))
+            || self.edges.iter().any(|edge| self.is_full_member(edge.node) || self.is_observer(edge.node));
+        !self.voters.is_empty() && are_lists_valid && are_edges_valid && !has_second_role
     }
 
     /// The configuration after the joint one, without the outgoing voters (Raft paper §6).
@@ -117,53 +119,70 @@ impl Membership {
     /// # Errors
     /// Returns the first reason why the change is invalid for this configuration.
     pub fn after(&self, change: &MembershipChange) -> Result<Self, InvalidMembershipChange> {
+        self.check_nodes_of(change)?;
         let MembershipChange { add, promote, remove, observe, edge, demote } = change;
-        let known = |node: &NodeId| self.contains(*node);
-        let subscribe = || edge.iter().map(|edge| &edge.node);
-        if let Some(node) = add.iter().chain(observe).chain(subscribe()).find(|node| known(node)) {
+
+        let kept_voters = self.voters.iter().filter(|node| !remove.contains(node) && !demote.contains(node));
+        let voters = small_sort::distinct(kept_voters.chain(promote).copied());
+        let kept_learners = self.learners.iter().filter(|node| !remove.contains(node) && !promote.contains(node));
+        let learners = small_sort::distinct(kept_learners.chain(add).chain(demote).copied());
+        let kept_observers = self.observers.iter().filter(|node| !remove.contains(node));
+        let observers = small_sort::distinct(kept_observers.chain(observe).copied());
+
+        let mut edges: Vec<Edge> = self.edges.iter().filter(|edge| !remove.contains(&edge.node)).cloned().collect();
+        for new_edge in edge {
+            match edges.binary_search_by(|edge| edge.node.cmp(&new_edge.node)) {
+                Ok(_) => return Err(InvalidMembershipChange::IsMember(new_edge.node)),
+                Err(position) => edges.insert(position, new_edge.clone()),
+            }
+        }
+
+        if voters.is_empty() {
+            return Err(InvalidMembershipChange::NobodyVotes);
+        }
+        if voters.len() + learners.len() + observers.len() + edges.len() > MAX_MEMBERS {
+            return Err(InvalidMembershipChange::TooMany);
+        }
+        let next = Self { voters, outgoing: Vec::new(), learners, observers, edges };
+        if next == self.leave_joint() {
+            return Err(InvalidMembershipChange::Nothing);
+        }
+        Ok(next)
+    }
+
+    /// Checks that each node in `change` has the role that its part of the change requires.
+    fn check_nodes_of(&self, change: &MembershipChange) -> Result<(), InvalidMembershipChange> {
+        let MembershipChange { add, promote, remove, observe, edge, demote } = change;
+
+        // A joining node must be new, and must join in one role only.
+        let new_edges = || edge.iter().map(|edge| &edge.node);
+        if let Some(node) = add.iter().chain(observe).chain(new_edges()).find(|node| self.contains(**node)) {
             return Err(InvalidMembershipChange::IsMember(*node));
         }
-        if let Some(node) = observe.iter().chain(subscribe()).find(|node| add.contains(node)) {
+        if let Some(node) = observe.iter().chain(new_edges()).find(|node| add.contains(node)) {
             return Err(InvalidMembershipChange::IsMember(*node));
         }
-        if let Some(node) = subscribe().find(|node| observe.contains(node)) {
+        if let Some(node) = new_edges().find(|node| observe.contains(node)) {
             return Err(InvalidMembershipChange::IsMember(*node));
         }
         if let Some(edge) = edge.iter().find(|edge| !edge.is_well_formed()) {
             return Err(InvalidMembershipChange::NoSubscription(edge.node));
         }
+
+        // Only a learner can be promoted, only a member removed, and only a voter demoted.
         if let Some(node) = promote.iter().find(|node| self.is_observer(**node) || self.edge(**node).is_some()) {
             return Err(InvalidMembershipChange::IsObserver(*node));
         }
         if let Some(node) = promote.iter().find(|node| !self.learners.contains(node)) {
             return Err(InvalidMembershipChange::IsNoLearner(*node));
         }
-        if let Some(node) = remove.iter().find(|node| !known(node) || promote.contains(node)) {
+        if let Some(node) = remove.iter().find(|node| !self.contains(**node) || promote.contains(node)) {
             return Err(InvalidMembershipChange::IsNoMember(*node));
         }
         if let Some(node) = demote.iter().find(|node| !self.voters.contains(node) || remove.contains(node)) {
             return Err(InvalidMembershipChange::IsNoVoter(*node));
         }
-        let stays = |node: &&NodeId| !remove.contains(node);
-        let votes = |node: &&NodeId| stays(node) && !demote.contains(node);
-        let voters = small_sort::distinct(self.voters.iter().filter(votes).chain(promote).copied());
-        let learns = |node: &&NodeId| stays(node) && !promote.contains(node);
-        let learners = small_sort::distinct(self.learners.iter().filter(learns).chain(add).chain(demote).copied());
-        let observers = small_sort::distinct(self.observers.iter().filter(stays).chain(observe).copied());
-        let mut edges: Vec<Edge> = self.edges.iter().filter(|edge| stays(&&edge.node)).cloned().collect();
-        for new in edge {
-            match edges.binary_search_by(|known| known.node.cmp(&new.node)) {
-                Ok(_) => return Err(InvalidMembershipChange::IsMember(new.node)),
-                Err(at) => edges.insert(at, new.clone()),
-            }
-        }
-        let next = Self { voters, outgoing: Vec::new(), learners, observers, edges };
-        match next.voters.len() + next.learners.len() + next.observers.len() + next.edges.len() {
-            _ if next.voters.is_empty() => Err(InvalidMembershipChange::NobodyVotes),
-            count if count > MAX_MEMBERS => Err(InvalidMembershipChange::TooMany),
-            _ if next == self.leave_joint() => Err(InvalidMembershipChange::Nothing),
-            _ => Ok(next),
-        }
+        Ok(())
     }
 
     /// All members, sorted and without duplicates.
@@ -248,8 +267,7 @@ mod tests {
     fn change_adds_promotes_and_removes_members() {
         let [a, b, c, d] = [1, 2, 3, 4].map(NodeId);
         let before = Membership { voters: vec![a, b], learners: vec![c], ..Membership::default() };
-        let (add, promote, remove) = (vec![d], vec![c], vec![a]);
-        let swap = MembershipChange { add, promote, remove, ..MembershipChange::default() };
+        let swap = MembershipChange { add: vec![d], promote: vec![c], remove: vec![a], ..MembershipChange::default() };
         let after = Membership { voters: vec![b, c], learners: vec![d], ..Membership::default() };
         assert_eq!(before.after(&swap), Ok(after));
         let change =
@@ -302,8 +320,11 @@ mod tests {
         let before = Membership { observers: vec![b], edges: vec![Edge::new(c, [7])], ..Membership::of(vec![a]) };
         assert!(before.contains(c) && !before.is_voter(c) && !before.is_observer(c));
         let join = |remove: &[NodeId], edge: &[Edge]| {
-            let (remove, edge) = (remove.to_vec(), edge.to_vec());
-            before.after(&MembershipChange { remove, edge, ..MembershipChange::default() })
+            before.after(&MembershipChange {
+                remove: remove.to_vec(),
+                edge: edge.to_vec(),
+                ..MembershipChange::default()
+            })
         };
         let edges = vec![Edge::new(c, [7]), Edge::new(NodeId(4), [1, 2])];
         assert_eq!(join(&[], &edges[1..]).map(|next| next.edges), Ok(edges.clone()));
@@ -320,15 +341,15 @@ mod tests {
         let promote = MembershipChange { promote: vec![c], ..MembershipChange::default() };
         assert_eq!(before.after(&promote), Err(InvalidMembershipChange::IsObserver(c)));
         assert_eq!(Membership::decode(&before.encode()), Some(before.clone()));
-        let twice = Membership { observers: vec![b, c], ..before.clone() };
-        assert_eq!(Membership::decode(&twice.encode()), None);
+        let two_roles = Membership { observers: vec![b, c], ..before.clone() };
+        assert_eq!(Membership::decode(&two_roles.encode()), None);
     }
 
     #[test]
     fn decode_rejects_malformed_membership() {
         let [a, b, c] = [1, 2, 3].map(NodeId);
-        let halves = Membership { voters: vec![a], outgoing: vec![a, b], ..Membership::default() };
-        let joint = Membership { learners: vec![b], observers: vec![c], ..halves };
+        let voter_sets = Membership { voters: vec![a], outgoing: vec![a, b], ..Membership::default() };
+        let joint = Membership { learners: vec![b], observers: vec![c], ..voter_sets };
         assert_eq!(Membership::decode(&Membership { observers: vec![b], ..joint.clone() }.encode()), None);
         assert_eq!(Membership::decode(&joint.encode()), Some(joint.clone()));
         assert_eq!(Membership::decode(&Membership::default().encode()), None);

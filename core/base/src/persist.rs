@@ -13,16 +13,25 @@ use crate::snapshot::{LogBase, Snapshot};
 use crate::storage::Write;
 use crate::types::{Incarnation, LogIndex, WriteId};
 
+/// A write that has been issued but is not durable yet.
+#[derive(Clone, Copy, Debug)]
+struct OutstandingWrite {
+    sequence: u64,
+    /// The log's last index when the write was issued.
+    last_index: LogIndex,
+}
+
 /// Tracks a replica's writes. `H` is the protocol's hard state.
 #[derive(Clone, Debug)]
 pub struct Persist<H> {
     incarnation: Incarnation,
+    /// The sequence number of the last allocated write.
     issued: u64,
+    /// The sequence number of the last durable write.
     completed: u64,
     /// The current step's write.
     open: Option<Box<Write<H>>>,
-    /// Pending writes, each with the log's last index when it was issued.
-    outstanding: VecDeque<(u64, LogIndex)>,
+    outstanding: VecDeque<OutstandingWrite>,
     /// The last durable log index.
     durable: LogIndex,
 }
@@ -33,6 +42,7 @@ impl<H: Default> Persist<H> {
         Self { incarnation, issued: 0, completed: 0, open: None, outstanding: VecDeque::new(), durable }
     }
 
+    /// The last durable log index.
     pub fn durable(&self) -> LogIndex {
         self.durable
     }
@@ -41,14 +51,21 @@ impl<H: Default> Persist<H> {
         WriteId { incarnation: self.incarnation, sequence }
     }
 
+    /// The current step's write. The first call in a step allocates it.
     pub fn open(&mut self) -> &mut Write<H> {
         if self.open.is_none() {
             self.issued += 1;
         }
         let write_id = self.write_id(self.issued);
         self.open.get_or_insert_with(|| {
-            let (append, hard) = (Entries::new(), None);
-            Box::new(Write { write_id, hard, truncate: None, append, snapshot: None, compact: None })
+            Box::new(Write {
+                write_id,
+                hard: None,
+                truncate: None,
+                append: Entries::new(),
+                snapshot: None,
+                compact: None,
+            })
         })
     }
 
@@ -64,14 +81,15 @@ impl<H: Default> Persist<H> {
 
     /// Adds a snapshot to this step's write. The log continues after `base`.
     pub fn snapshot(&mut self, snapshot: Arc<Snapshot>, base: LogBase) -> WriteId {
-        let open = self.open();
-        (open.snapshot, open.compact) = (Some(snapshot), Some(base));
-        open.write_id
+        let write = self.open();
+        write.snapshot = Some(snapshot);
+        write.compact = Some(base);
+        write.write_id
     }
 
-    /// Marks the entries after `known` as not durable, because a snapshot replaces them.
-    pub fn invalidate_after(&mut self, known: LogIndex) {
-        self.durable = self.durable.min(known);
+    /// Marks the entries after `index` as not durable, because a snapshot replaces them.
+    pub fn invalidate_after(&mut self, index: LogIndex) {
+        self.durable = self.durable.min(index);
     }
 
     /// Whether the current step writes something.
@@ -81,27 +99,27 @@ impl<H: Default> Persist<H> {
 
     /// The write whose completion makes all writes so far durable. `None` if they already are.
     pub fn barrier(&self) -> Option<WriteId> {
-        (self.issued > self.completed).then(|| self.write_id(self.issued))
+        if self.issued > self.completed { Some(self.write_id(self.issued)) } else { None }
     }
 
+    /// Whether `write_id` is a durable write of this incarnation.
     pub fn is_complete(&self, write_id: WriteId) -> bool {
         write_id.incarnation == self.incarnation && write_id.sequence <= self.completed
     }
 
-    /// Issues the current step's write, if any. The `numbers` callback sets the hard state
+    /// Issues the current step's write, if any. The `fill_hard_state` callback sets the hard state
     /// fields that every write includes.
-    pub fn flush<M, E>(&mut self, numbers: impl FnOnce(&mut H), last: LogIndex, out: &mut Effects<M, H, E>) {
+    pub fn flush<M, E>(&mut self, fill_hard_state: impl FnOnce(&mut H), last: LogIndex, out: &mut Effects<M, H, E>) {
         let Some(mut write) = self.open.take() else { return };
-        numbers(write.hard.get_or_insert_default());
-        let write_id = write.write_id;
-        self.outstanding.push_back((write_id.sequence, last));
+        fill_hard_state(write.hard.get_or_insert_default());
+        self.outstanding.push_back(OutstandingWrite { sequence: write.write_id.sequence, last_index: last });
         out.write(|| *write);
     }
 
     /// Allocates an ID for a write without entries that the caller issues itself.
     pub fn issue(&mut self) -> WriteId {
         self.issued += 1;
-        self.outstanding.push_back((self.issued, LogIndex::ZERO));
+        self.outstanding.push_back(OutstandingWrite { sequence: self.issued, last_index: LogIndex::ZERO });
         self.write_id(self.issued)
     }
 
@@ -110,12 +128,9 @@ impl<H: Default> Persist<H> {
         if write_id.incarnation != self.incarnation {
             return;
         }
-        while let Some((sequence, last)) = self.outstanding.front().copied()
-            && sequence <= write_id.sequence
-        {
-            self.outstanding.pop_front();
-            self.completed = sequence;
-            self.durable = self.durable.max(last);
+        while let Some(write) = self.outstanding.pop_front_if(|write| write.sequence <= write_id.sequence) {
+            self.completed = write.sequence;
+            self.durable = self.durable.max(write.last_index);
         }
     }
 }

@@ -262,10 +262,10 @@ impl<M> Input<M> {
         Self::SnapshotTaken(Box::new(TakenSnapshot { index, digest, data: data.into() }))
     }
 
-    /// Converts the message type with `own`. Returns `None` if the conversion fails.
-    pub fn with_message<N>(self, own: impl FnOnce(M) -> Option<N>) -> Option<Input<N>> {
+    /// Converts the message type with `convert`. Returns `None` if the conversion fails.
+    pub fn with_message<N>(self, convert: impl FnOnce(M) -> Option<N>) -> Option<Input<N>> {
         Some(match self {
-            Self::Receive { from, message } => Input::Receive { from, message: own(message)? },
+            Self::Receive { from, message } => Input::Receive { from, message: convert(message)? },
             Self::DeadlineReached => Input::DeadlineReached,
             Self::Propose(proposals) => Input::Propose(proposals),
             Self::Requests(bundles) => Input::Requests(bundles),
@@ -277,7 +277,7 @@ impl<M> Input<M> {
             Self::Projected { index, digest, data } => Input::Projected { index, digest, data },
             Self::TakeSnapshot => Input::TakeSnapshot,
             Self::Staged { index, fits } => Input::Staged { index, fits },
-            Self::ExpiryAt(at) => Input::ExpiryAt(at),
+            Self::ExpiryAt(expiry) => Input::ExpiryAt(expiry),
             Self::Convicted(convictions) => Input::Convicted(convictions),
             Self::Read(reads) => Input::Read(reads),
             Self::TransferLeadership { to } => Input::TransferLeadership { to },

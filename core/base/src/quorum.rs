@@ -11,6 +11,9 @@ use crate::membership::Membership;
 use crate::small_sort;
 use crate::types::{LogIndex, NodeId, Term};
 
+/// Lists of up to this many voters need no allocation.
+const INLINE_VOTERS: usize = 8;
+
 /// Defines which sets of voters form a quorum.
 pub trait QuorumSystem: Clone + Debug {
     /// Creates the quorum system for `members`. If `weakened` is set, quorums are one vote too small. This is unsafe
@@ -25,11 +28,11 @@ pub trait QuorumSystem: Clone + Debug {
         members >= self.needed() as usize
     }
 
-    /// Whether the voters for which `has` returns true form a quorum.
-    fn is_quorum(&self, has: impl Fn(NodeId) -> bool) -> bool;
+    /// Whether the voters for which `has_voted` returns true form a quorum.
+    fn is_quorum(&self, has_voted: impl Fn(NodeId) -> bool) -> bool;
 
-    /// Returns the highest index replicated on a quorum. `holds` returns each voter's match index.
-    fn quorum_index(&self, holds: impl Fn(NodeId) -> LogIndex) -> LogIndex;
+    /// Returns the highest index replicated on a quorum. `match_index` returns each voter's last replicated index.
+    fn quorum_index(&self, match_index: impl Fn(NodeId) -> LogIndex) -> LogIndex;
 }
 
 /// Majority quorums (Raft paper §5.2): any two majorities share a voter. A joint configuration requires a majority of
@@ -42,7 +45,7 @@ pub struct Majority {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct VoterSet {
-    voters: SmallVec<[NodeId; 8]>,
+    voters: SmallVec<[NodeId; INLINE_VOTERS]>,
     needed: u32,
 }
 
@@ -60,32 +63,34 @@ pub fn half(voters: u32) -> u32 {
 
 impl VoterSet {
     fn of(voters: &[NodeId], weakened: bool) -> Self {
-        let count = u32::try_from(voters.len()).unwrap_or(u32::MAX);
-        let needed = if weakened { majority(count).saturating_sub(1).max(1) } else { majority(count) };
+        let size = majority(count(voters));
+        let needed = if weakened { one_vote_short(size) } else { size };
         Self { voters: voters.into(), needed }
     }
 
     #[inline]
-    fn is_quorum(&self, has: &impl Fn(NodeId) -> bool) -> bool {
-        self.voters.iter().filter(|voter| has(**voter)).count() >= self.needed as usize
+    fn is_quorum(&self, has_voted: &impl Fn(NodeId) -> bool) -> bool {
+        self.voters.iter().filter(|voter| has_voted(**voter)).count() >= self.needed as usize
     }
 
+    /// The highest index that a majority of this set has reached.
     #[inline]
-    fn held(&self, holds: &impl Fn(NodeId) -> LogIndex) -> LogIndex {
-        // Use a stack buffer for up to eight voters, to avoid an allocation.
-        let mut few = [LogIndex::ZERO; 8];
-        let mut many = Vec::new();
-        let held = if let Some(held) = few.get_mut(..self.voters.len()) {
-            held
+    fn quorum_index(&self, match_index: &impl Fn(NodeId) -> LogIndex) -> LogIndex {
+        // Use a stack buffer for a small cluster, to avoid an allocation.
+        let mut stack_buffer = [LogIndex::ZERO; INLINE_VOTERS];
+        let mut heap_buffer = Vec::new();
+        let indexes = if let Some(buffer) = stack_buffer.get_mut(..self.voters.len()) {
+            buffer
         } else {
-            many.resize(self.voters.len(), LogIndex::ZERO);
-            &mut many[..]
+            heap_buffer.resize(self.voters.len(), LogIndex::ZERO);
+            &mut heap_buffer[..]
         };
-        for (held, voter) in held.iter_mut().zip(&self.voters) {
-            *held = holds(*voter);
+
+        for (index, voter) in indexes.iter_mut().zip(&self.voters) {
+            *index = match_index(*voter);
         }
-        small_sort::sort(held, |a, b| a > b);
-        held.get(self.needed as usize - 1).copied().unwrap_or(LogIndex::ZERO)
+        small_sort::sort(indexes, |a, b| a > b);
+        indexes.get(self.needed as usize - 1).copied().unwrap_or(LogIndex::ZERO)
     }
 }
 
@@ -99,13 +104,17 @@ impl QuorumSystem for Majority {
         self.incoming.needed
     }
 
-    fn is_quorum(&self, has: impl Fn(NodeId) -> bool) -> bool {
-        self.incoming.is_quorum(&has) && self.outgoing.as_ref().is_none_or(|half| half.is_quorum(&has))
+    fn is_quorum(&self, has_voted: impl Fn(NodeId) -> bool) -> bool {
+        self.incoming.is_quorum(&has_voted)
+            && self.outgoing.as_ref().is_none_or(|outgoing| outgoing.is_quorum(&has_voted))
     }
 
-    fn quorum_index(&self, holds: impl Fn(NodeId) -> LogIndex) -> LogIndex {
-        let incoming = self.incoming.held(&holds);
-        self.outgoing.as_ref().map_or(incoming, |half| half.held(&holds).min(incoming))
+    fn quorum_index(&self, match_index: impl Fn(NodeId) -> LogIndex) -> LogIndex {
+        let incoming_index = self.incoming.quorum_index(&match_index);
+        match &self.outgoing {
+            Some(outgoing) => outgoing.quorum_index(&match_index).min(incoming_index),
+            None => incoming_index,
+        }
     }
 }
 
@@ -134,7 +143,7 @@ pub fn one_honest(voters: u32) -> u32 {
 /// Byzantine quorums over a fixed set of voters.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ByzantineQuorum {
-    voters: SmallVec<[NodeId; 8]>,
+    voters: SmallVec<[NodeId; INLINE_VOTERS]>,
     needed: u32,
 }
 
@@ -143,10 +152,11 @@ impl ByzantineQuorum {
     /// used only by the laboratory.
     #[must_use]
     pub fn of(voters: &[NodeId], weakened: bool) -> Self {
-        let mut sorted: SmallVec<[NodeId; 8]> = voters.into();
+        let mut sorted: SmallVec<[NodeId; INLINE_VOTERS]> = voters.into();
         small_sort::sort(&mut sorted, |a, b| a < b);
-        let needed = byzantine_quorum(count(&sorted));
-        Self { voters: sorted, needed: if weakened { needed.saturating_sub(1).max(1) } else { needed } }
+        let size = byzantine_quorum(count(&sorted));
+        let needed = if weakened { one_vote_short(size) } else { size };
+        Self { voters: sorted, needed }
     }
 
     /// The voters, sorted.
@@ -186,25 +196,30 @@ impl ByzantineQuorum {
         self.voters.get(usize::try_from(turn).ok()?).copied()
     }
 
-    /// Returns the next voter to try if `source` does not respond, skipping `own`.
+    /// Returns the next voter to try if `source` does not respond, skipping `this_node`.
     #[must_use]
-    pub fn after(&self, source: NodeId, own: NodeId) -> NodeId {
-        small_sort::next_peer(&self.voters, source, own)
+    pub fn after(&self, source: NodeId, this_node: NodeId) -> NodeId {
+        small_sort::next_peer(&self.voters, source, this_node)
     }
 
-    /// Whether `named` contains a quorum of voters. Duplicates count once, even if they are not adjacent.
-    pub fn is_quorum(&self, named: impl Iterator<Item = NodeId>) -> bool {
-        self.distinct(named) >= self.needed
+    /// Whether `nodes` contains a quorum of voters. Duplicates count once, even if they are not adjacent.
+    pub fn is_quorum(&self, nodes: impl Iterator<Item = NodeId>) -> bool {
+        self.distinct(nodes) >= self.needed
     }
 
-    /// Counts the distinct voters in `named`.
-    pub fn distinct(&self, named: impl Iterator<Item = NodeId>) -> u32 {
-        let mut seen: SmallVec<[bool; 8]> = SmallVec::from_elem(false, self.voters.len());
-        for position in named.filter_map(|node| self.voters.binary_search(&node).ok()) {
-            seen[position] = true;
+    /// Counts the distinct voters in `nodes`.
+    pub fn distinct(&self, nodes: impl Iterator<Item = NodeId>) -> u32 {
+        let mut is_present: SmallVec<[bool; INLINE_VOTERS]> = SmallVec::from_elem(false, self.voters.len());
+        for position in nodes.filter_map(|node| self.voters.binary_search(&node).ok()) {
+            is_present[position] = true;
         }
-        u32::try_from(seen.into_iter().filter(|named| *named).count()).unwrap_or(u32::MAX)
+        u32::try_from(is_present.into_iter().filter(|is_listed| *is_listed).count()).unwrap_or(u32::MAX)
     }
+}
+
+/// The size of a weakened quorum, which is at least 1.
+fn one_vote_short(quorum_size: u32) -> u32 {
+    quorum_size.saturating_sub(1).max(1)
 }
 
 fn count(voters: &[NodeId]) -> u32 {
@@ -217,16 +232,17 @@ mod tests {
 
     #[test]
     fn byzantine_thresholds_match_papers() {
-        let of = |n| (max_faulty(n), byzantine_quorum(n), one_honest(n));
-        assert_eq!([4, 7, 10, 31, 100].map(of), [(1, 3, 2), (2, 5, 3), (3, 7, 4), (10, 21, 11), (33, 67, 34)]);
-        assert_eq!([1, 2, 3, 5, 6].map(of), [(0, 1, 1), (0, 2, 1), (0, 2, 1), (1, 4, 2), (1, 4, 2)]);
+        let thresholds = |n| (max_faulty(n), byzantine_quorum(n), one_honest(n));
+        assert_eq!([4, 7, 10, 31, 100].map(thresholds), [(1, 3, 2), (2, 5, 3), (3, 7, 4), (10, 21, 11), (33, 67, 34)]);
+        assert_eq!([1, 2, 3, 5, 6].map(thresholds), [(0, 1, 1), (0, 2, 1), (0, 2, 1), (1, 4, 2), (1, 4, 2)]);
     }
 
     /// Checks every cluster size up to 300: two quorums share an honest voter, and the honest voters form a quorum.
     #[test]
     fn byzantine_quorums_intersect_and_are_available() {
         for n in 1..=300 {
-            let (f, q) = (max_faulty(n), byzantine_quorum(n));
+            let f = max_faulty(n);
+            let q = byzantine_quorum(n);
             assert!(2 * q > n + f, "two quorums of {n} share an honest node");
             assert!(n - f >= q, "the honest nodes of {n} form a quorum");
             assert!(2 * (q - 1) <= n + f, "the quorum of {n} is minimal");
@@ -266,36 +282,44 @@ mod tests {
     #[test]
     fn quorum_index_matches_brute_force() {
         let system = Majority::of(&voters(5), false);
-        let holds = [9, 3, 7, 5, 1];
-        let held = system.quorum_index(|node| LogIndex(holds[node.0 as usize - 1]));
-        let brute = (0..=9)
+        let match_indexes = [9, 3, 7, 5, 1];
+        let actual = system.quorum_index(|node| LogIndex(match_indexes[node.0 as usize - 1]));
+        let expected = (0..=9)
             .rev()
             .map(LogIndex)
-            .find(|index| system.is_quorum(|node| holds[node.0 as usize - 1] >= index.0))
+            .find(|index| system.is_quorum(|node| match_indexes[node.0 as usize - 1] >= index.0))
             .expect("every node has index 0");
-        assert_eq!(held, brute);
+        assert_eq!(actual, expected);
     }
 
     /// Raft paper §6: agreement needs separate majorities of the old and of the new configuration.
     #[test]
     fn joint_quorum_requires_both_majorities() {
-        for halves in 1..1u32 << 8 {
-            let half =
-                |shift: u32| (0..4).filter(move |bit| halves >> shift & (1 << bit) != 0).map(|bit| NodeId(bit + 1));
-            let (voters, outgoing): (Vec<_>, Vec<_>) = (half(0).collect(), half(4).collect());
+        // Each bit of a mask selects one of four nodes.
+        let nodes_in = |mask: u32| (0..4).filter(move |bit| mask & (1 << bit) != 0).map(|bit| NodeId(bit + 1));
+        for masks in 1..1u32 << 8 {
+            let voters: Vec<_> = nodes_in(masks).collect();
+            let outgoing: Vec<_> = nodes_in(masks >> 4).collect();
             if voters.is_empty() || outgoing.is_empty() {
                 continue;
             }
             let joint = Membership { voters: voters.clone(), outgoing: outgoing.clone(), ..Membership::default() };
             let system = Majority::of(&joint, false);
             for set in 0..1u32 << 4 {
-                let has = |node: NodeId| set & (1 << (node.0 - 1)) != 0;
-                let most = |half: &[NodeId]| half.iter().filter(|node| has(**node)).count() * 2 > half.len();
-                assert_eq!(system.is_quorum(has), most(&voters) && most(&outgoing), "{joint:?}, set {set:b}");
+                let has_voted = |node: NodeId| set & (1 << (node.0 - 1)) != 0;
+                let has_majority = |voter_set: &[NodeId]| {
+                    voter_set.iter().filter(|node| has_voted(**node)).count() * 2 > voter_set.len()
+                };
+                assert_eq!(
+                    system.is_quorum(has_voted),
+                    has_majority(&voters) && has_majority(&outgoing),
+                    "{joint:?}, set {set:b}"
+                );
             }
-            let holds = |node: NodeId| LogIndex(u64::from(node.0 * 7 % 5));
-            let brute = (0..5).rev().map(LogIndex).find(|index| system.is_quorum(|node| holds(node) >= *index));
-            assert_eq!(Some(system.quorum_index(holds)), brute, "{joint:?}");
+            let match_index = |node: NodeId| LogIndex(u64::from(node.0 * 7 % 5));
+            let expected =
+                (0..5).rev().map(LogIndex).find(|index| system.is_quorum(|node| match_index(node) >= *index));
+            assert_eq!(Some(system.quorum_index(match_index)), expected, "{joint:?}");
         }
     }
 }

@@ -29,11 +29,21 @@ pub fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Bytes, 
         return Bytes::deserialize(deserializer);
     }
     let text = String::deserialize(deserializer)?;
-    let digit = |byte: u8| char::from(byte).to_digit(16).and_then(|digit| u8::try_from(digit).ok());
-    let (pairs, rest) = text.as_bytes().as_chunks::<2>();
-    let read: Option<Vec<u8>> = pairs.iter().map(|[high, low]| Some(digit(*high)? << 4 | digit(*low)?)).collect();
-    match (read, rest.is_empty()) {
-        (Some(bytes), true) => Ok(bytes.into()),
-        (Some(_) | None, _) => Err(de::Error::custom("expected bytes as pairs of hexadecimal digits")),
+    match decode_hex(&text) {
+        Some(bytes) => Ok(bytes.into()),
+        None => Err(de::Error::custom("expected bytes as pairs of hexadecimal digits")),
     }
+}
+
+fn decode_hex(text: &str) -> Option<Vec<u8>> {
+    let (pairs, rest) = text.as_bytes().as_chunks::<2>();
+    if !rest.is_empty() {
+        return None;
+    }
+    pairs.iter().map(|[high, low]| Some(digit_value(*high)? << 4 | digit_value(*low)?)).collect()
+}
+
+fn digit_value(character: u8) -> Option<u8> {
+    let value = char::from(character).to_digit(16)?;
+    u8::try_from(value).ok()
 }

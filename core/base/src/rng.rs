@@ -14,10 +14,10 @@ use crate::types::TimeDelta;
 pub struct Rng(Xoshiro256PlusPlus);
 
 impl Rng {
-    /// Creates a generator from `seed`. Different values of `concern` select independent streams for the same seed.
+    /// Creates a generator from `seed`. Different values of `stream` select independent streams for the same seed.
     #[must_use]
-    pub fn new(seed: u64, concern: u64) -> Self {
-        Self(Xoshiro256PlusPlus::seed_from_u64(seed ^ concern.wrapping_mul(0x9E37_79B9_7F4A_7C15).rotate_left(17)))
+    pub fn new(seed: u64, stream: u64) -> Self {
+        Self(Xoshiro256PlusPlus::seed_from_u64(seed ^ stream.wrapping_mul(0x9E37_79B9_7F4A_7C15).rotate_left(17)))
     }
 
     /// The next 64 random bits.
@@ -30,7 +30,8 @@ impl Rng {
         let bits = self.bits();
         if bound <= u64::from(u32::MAX) {
             // Compute the same result from two 64-bit products, because WebAssembly has no 128-bit multiplication.
-            let (high, low) = (bits >> 32, bits & u64::from(u32::MAX));
+            let high = bits >> 32;
+            let low = bits & u64::from(u32::MAX);
             return (high * bound + ((low * bound) >> 32)) >> 32;
         }
         let product = u128::from(bits) * u128::from(bound);
@@ -38,10 +39,11 @@ impl Rng {
         upper
     }
 
-    /// Returns a uniformly distributed duration in the inclusive range `between`.
-    pub fn duration(&mut self, between: (TimeDelta, TimeDelta)) -> TimeDelta {
-        let (low, high) = between;
-        TimeDelta(low.0 + self.below(high.0.saturating_sub(low.0).saturating_add(1)))
+    /// Returns a uniformly distributed duration in the inclusive `range`.
+    pub fn duration(&mut self, range: (TimeDelta, TimeDelta)) -> TimeDelta {
+        let (low, high) = range;
+        let choices = high.0.saturating_sub(low.0).saturating_add(1);
+        TimeDelta(low.0 + self.below(choices))
     }
 
     /// Returns true with a probability of `ppm` parts per million.
@@ -56,10 +58,12 @@ mod tests {
 
     #[test]
     fn below_returns_high_half_of_wide_product() {
-        let (mut drawn, mut bits) = (Rng::new(3, 1), Rng::new(3, 1));
+        let mut rng = Rng::new(3, 1);
+        let mut reference = Rng::new(3, 1);
         for shift in (0..64).cycle().take(10_000) {
             let bound = u64::MAX >> shift;
-            assert_eq!(u128::from(drawn.below(bound)), (u128::from(bits.bits()) * u128::from(bound)) >> 64);
+            let product = u128::from(reference.bits()) * u128::from(bound);
+            assert_eq!(u128::from(rng.below(bound)), product >> 64);
         }
     }
 }

@@ -128,5 +128,5 @@ impl Owner {
 #[must_use]
 pub fn keyed_hash<const N: usize>(key: u64, bytes: &[u8]) -> [u8; N] {
     let hash = Hasher256::new().number(key).update(bytes).finish();
-    core::array::from_fn(|at| hash.0[at])
+    core::array::from_fn(|index| hash.0[index])
 }

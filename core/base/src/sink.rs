@@ -8,12 +8,13 @@ pub type Sink<'a> = &'a mut dyn FnMut(&[u8]);
 
 /// Serializes `value` to `out`.
 pub fn put(out: Sink<'_>, value: &impl Serialize) {
-    postcard::serialize_with_flavor(value, Passing(out)).expect("all sequences in a state have a known length");
+    postcard::serialize_with_flavor(value, SinkFlavor(out)).expect("all sequences in a state have a known length");
 }
 
-struct Passing<'a>(Sink<'a>);
+/// A postcard output that passes all bytes to a sink.
+struct SinkFlavor<'a>(Sink<'a>);
 
-impl Flavor for Passing<'_> {
+impl Flavor for SinkFlavor<'_> {
     type Output = ();
 
     fn try_extend(&mut self, bytes: &[u8]) -> postcard::Result<()> {

@@ -11,29 +11,29 @@ use litemap::LiteMap;
 pub fn distinct<T: Ord>(items: impl IntoIterator<Item = T>) -> Vec<T> {
     let mut list = Vec::new();
     for item in items {
-        if let Err(at) = list.binary_search(&item) {
-            list.insert(at, item);
+        if let Err(position) = list.binary_search(&item) {
+            list.insert(position, item);
         }
     }
     list
 }
 
-/// Returns the next peer to try if `source` does not respond: its cyclic successor in `list`, skipping `own`. Returns
-/// `source` if there is no other peer.
+/// Returns the next peer to try if `source` does not respond: its cyclic successor in `list`, skipping `this_node`.
+/// Returns `source` if there is no other peer.
 #[must_use]
-pub fn next_peer<T: PartialEq + Copy>(list: &[T], source: T, own: T) -> T {
-    let after = list.iter().position(|item| *item == source).map_or(0, |index| index + 1);
-    let mut around = list.iter().cycle().skip(after).take(list.len());
-    around.find(|item| **item != own).copied().unwrap_or(source)
+pub fn next_peer<T: PartialEq + Copy>(list: &[T], source: T, this_node: T) -> T {
+    let start = list.iter().position(|item| *item == source).map_or(0, |index| index + 1);
+    let mut candidates = list.iter().cycle().skip(start).take(list.len());
+    candidates.find(|item| **item != this_node).copied().unwrap_or(source)
 }
 
 /// Sorts `list` with a stable insertion sort.
 pub fn sort<T>(list: &mut [T], is_before: impl Fn(&T, &T) -> bool) {
     for end in 1..list.len() {
-        let mut at = end;
-        while at > 0 && is_before(&list[at], &list[at - 1]) {
-            list.swap(at, at - 1);
-            at -= 1;
+        let mut position = end;
+        while position > 0 && is_before(&list[position], &list[position - 1]) {
+            list.swap(position, position - 1);
+            position -= 1;
         }
     }
 }

@@ -109,7 +109,10 @@ impl SnapshotAssembler {
     /// as chunks arrive, so a peer cannot force a large allocation just by announcing a large size.
     #[must_use]
     pub fn new(meta: SnapshotMeta, total: u64, limit: u32) -> Option<Self> {
-        (total <= u64::from(limit)).then_some(Self { meta, total, data: Vec::new() })
+        if total > u64::from(limit) {
+            return None;
+        }
+        Some(Self { meta, total, data: Vec::new() })
     }
 
     /// The metadata of the snapshot being assembled.
@@ -133,20 +136,22 @@ impl SnapshotAssembler {
     /// Appends the part of `chunk` that has not been received yet. Ignores a chunk that would leave a gap or exceed the
     /// total size.
     pub fn add(&mut self, offset: u64, chunk: &[u8]) {
-        let end = offset.checked_add(chunk.len() as u64).filter(|end| *end <= self.total);
-        if end.is_none() || offset > self.offset() {
+        let Some(end) = offset.checked_add(chunk.len() as u64) else { return };
+        if end > self.total || offset > self.offset() {
             return;
         }
-        let known = usize::try_from(self.offset() - offset).unwrap_or(usize::MAX);
-        let new = chunk.get(known..).unwrap_or_default();
+        let overlap = usize::try_from(self.offset() - offset).unwrap_or(usize::MAX);
+        let new_bytes = chunk.get(overlap..).unwrap_or_default();
+        let new_length = self.data.len() + new_bytes.len();
+
         // Reallocation copies the data. The last step grows from an eighth to the full size, which keeps peak memory
         // low.
         let mut capacity = self.total as usize;
-        while capacity / GROWTH >= (self.data.len() + new.len()).max(1) {
+        while capacity / GROWTH >= new_length.max(1) {
             capacity /= GROWTH;
         }
         self.data.reserve_exact(capacity - self.data.len());
-        self.data.extend_from_slice(new);
+        self.data.extend_from_slice(new_bytes);
     }
 
     /// Whether all bytes have been received.
@@ -158,7 +163,10 @@ impl SnapshotAssembler {
     /// Returns the snapshot, or `None` if it is incomplete.
     #[must_use]
     pub fn finish(self) -> Option<Snapshot> {
-        self.is_complete().then(|| Snapshot { meta: self.meta, data: self.data.into() })
+        if !self.is_complete() {
+            return None;
+        }
+        Some(Snapshot { meta: self.meta, data: self.data.into() })
     }
 }
 
@@ -169,11 +177,12 @@ mod tests {
 
     fn meta(index: u64) -> SnapshotMeta {
         let membership = Membership::default();
-        let (index, digest) = (LogIndex(index), Digest(index));
+        let digest = Digest(index);
+        let index = LogIndex(index);
         SnapshotMeta { index, term: Term(1), log_time: WallTime(0), membership, digest, subscription: None }
     }
 
-    fn assembly(total: usize) -> SnapshotAssembler {
+    fn assembler(total: usize) -> SnapshotAssembler {
         SnapshotAssembler::new(meta(9), total as u64, u32::MAX).expect("within the limit")
     }
 
@@ -181,53 +190,54 @@ mod tests {
     /// original bytes or stays incomplete.
     #[test]
     fn reordered_chunks_never_corrupt_snapshot() {
-        let (mut whole, mut partial) = (0, 0);
+        let mut complete_runs = 0;
+        let mut partial_runs = 0;
         for seed in crate::testing::sweep::seeds(0..3_000) {
             let mut rng = Rng::new(seed, 7);
             let data: Vec<u8> = (0..rng.below(400)).map(|_| rng.bits() as u8).collect();
             let size = 1 + rng.below(64) as usize;
-            let mut assembly = assembly(data.len());
+            let mut assembler = assembler(data.len());
             for _ in 0..1 + rng.below(120) {
                 // Usually send the next expected chunk, and sometimes an old or a premature one.
-                let at = match rng.below(4) {
+                let start = match rng.below(4) {
                     0 => rng.below(data.len() as u64 + 1) as usize,
-                    _ => assembly.offset() as usize,
+                    _ => assembler.offset() as usize,
                 };
-                let chunk = &data[at..(at + size).min(data.len())];
-                let before = assembly.offset();
-                assembly.add(at as u64, chunk);
-                assert!(assembly.offset() >= before, "seed {seed}: received bytes are kept");
+                let chunk = &data[start..(start + size).min(data.len())];
+                let before = assembler.offset();
+                assembler.add(start as u64, chunk);
+                assert!(assembler.offset() >= before, "seed {seed}: received bytes are kept");
             }
-            let complete = assembly.is_complete();
-            match assembly.finish() {
-                Some(snapshot) => {
-                    assert_eq!((snapshot.data, complete), (data.into(), true), "seed {seed}")
-                }
-                None => partial += 1,
+            let is_complete = assembler.is_complete();
+            let snapshot = assembler.finish();
+            assert_eq!(snapshot.is_some(), is_complete, "seed {seed}");
+            if let Some(snapshot) = snapshot {
+                assert_eq!(snapshot.data, Blob::from(data), "seed {seed}");
+                complete_runs += 1;
+            } else {
+                partial_runs += 1;
             }
-            whole += u32::from(complete);
         }
-        assert!(
-            (whole > 200 && partial > 200) || !crate::testing::sweep::is_whole(),
-            "{whole} whole, {partial} partial"
-        );
+        if crate::testing::sweep::is_whole() {
+            assert!(complete_runs > 200 && partial_runs > 200, "{complete_runs} whole, {partial_runs} partial");
+        }
     }
 
     #[test]
     fn out_of_range_chunk_is_ignored() {
-        let mut assembly = assembly(10);
-        assembly.add(4, &[1; 4]);
-        assembly.add(0, &[1; 11]);
-        assembly.add(u64::MAX, &[1; 4]);
-        assert_eq!(assembly.offset(), 0);
+        let mut assembler = assembler(10);
+        assembler.add(4, &[1; 4]);
+        assembler.add(0, &[1; 11]);
+        assembler.add(u64::MAX, &[1; 4]);
+        assert_eq!(assembler.offset(), 0);
     }
 
     #[test]
     fn overlapping_chunk_appends_only_new_bytes() {
-        let mut assembly = assembly(6);
-        assembly.add(0, &[1, 2, 3, 4]);
-        assembly.add(2, &[3, 4, 5, 6]);
-        assert_eq!(assembly.finish().map(|snapshot| snapshot.data), Some(vec![1, 2, 3, 4, 5, 6].into()));
+        let mut assembler = assembler(6);
+        assembler.add(0, &[1, 2, 3, 4]);
+        assembler.add(2, &[3, 4, 5, 6]);
+        assert_eq!(assembler.finish().map(|snapshot| snapshot.data), Some(vec![1, 2, 3, 4, 5, 6].into()));
     }
 
     #[test]
@@ -238,16 +248,16 @@ mod tests {
 
     #[test]
     fn buffer_grows_with_received_bytes_up_to_total() {
-        let mut assembly = assembly(100_000);
-        while !assembly.is_complete() {
-            assembly.add(assembly.offset(), &[1; 100]);
-            assert!(assembly.data.capacity() < (GROWTH * assembly.data.len()).min(100_001));
+        let mut assembler = assembler(100_000);
+        while !assembler.is_complete() {
+            assembler.add(assembler.offset(), &[1; 100]);
+            assert!(assembler.data.capacity() < (GROWTH * assembler.data.len()).min(100_001));
         }
     }
 
     #[test]
     fn chunk_of_other_snapshot_does_not_match() {
-        let assembly = assembly(6);
-        assert!(assembly.is_of(&meta(9), 6) && !assembly.is_of(&meta(10), 6) && !assembly.is_of(&meta(9), 7));
+        let assembler = assembler(6);
+        assert!(assembler.is_of(&meta(9), 6) && !assembler.is_of(&meta(10), 6) && !assembler.is_of(&meta(9), 7));
     }
 }

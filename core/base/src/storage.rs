@@ -65,13 +65,14 @@ impl<H: Clone> Write<H> {
     where
         H: Into<A>,
     {
-        let told = |snapshot: &Arc<Snapshot>| Arc::new(Snapshot { meta: snapshot.meta.clone(), data: Blob::default() });
+        let without_data =
+            |snapshot: &Arc<Snapshot>| Arc::new(Snapshot { meta: snapshot.meta.clone(), data: Blob::default() });
         Write {
             write_id: self.write_id,
             hard: self.hard.clone().map(Into::into),
             truncate: self.truncate,
             append: self.append.clone(),
-            snapshot: self.snapshot.as_ref().map(told),
+            snapshot: self.snapshot.as_ref().map(without_data),
             compact: self.compact,
         }
     }
@@ -134,12 +135,10 @@ impl<H> DiskImage<H> {
     /// # Errors
     /// Returns the actual and the expected owner if they differ.
     pub fn belongs_to(&self, cluster: u64, node: NodeId) -> Result<(), ForeignStore> {
-        match &self.format {
-            Some(found) if (found.cluster, found.node) != (cluster, node) => {
-                Err(ForeignStore { found: (found.cluster, found.node), expected: (cluster, node) })
-            }
-            Some(_) | None => Ok(()),
-        }
+        let Some(identity) = &self.format else { return Ok(()) };
+        let found = (identity.cluster, identity.node);
+        let expected = (cluster, node);
+        if found == expected { Ok(()) } else { Err(ForeignStore { found, expected }) }
     }
 
     /// The cluster's initial members, or `None` if the store was never formatted or was lost.
@@ -190,9 +189,15 @@ impl<H: Hard> DiskImage<H> {
     /// Returns the synced entries in `from..=through`, or an empty slice unless the log contains all of them.
     #[must_use]
     pub fn entries(&self, from: LogIndex, through: LogIndex) -> &[Arc<Entry>] {
-        let position = |index: LogIndex| usize::try_from(index.0.checked_sub(self.base.index.0)?).ok();
-        let range = position(from.previous()).zip(position(through));
-        range.and_then(|(start, end)| self.log.get(start..end)).unwrap_or_default()
+        let Some(start) = self.count_through(from.previous()) else { return &[] };
+        let Some(end) = self.count_through(through) else { return &[] };
+        self.log.get(start..end).unwrap_or_default()
+    }
+
+    /// The number of indexes after the base, up to and including `index`. `None` if `index` is before the base.
+    fn count_through(&self, index: LogIndex) -> Option<usize> {
+        let count = index.0.checked_sub(self.base.index.0)?;
+        usize::try_from(count).ok()
     }
 }
 
@@ -201,44 +206,56 @@ impl<H: Hard> DiskImage<H> {
 /// # Errors
 /// Rejects a write that would leave a gap. The log is then unchanged.
 pub fn change_log<H>(base: &mut LogBase, log: &mut Vec<Arc<Entry>>, write: &Write<H>) -> Result<(), LogGap> {
-    cut_log(base, log, write)?;
+    compact_and_truncate(base, log, write)?;
     log.extend(write.append.shared());
     Ok(())
 }
 
 /// Checks that the write's entries continue the log, and then applies its compaction and truncation.
-fn cut_log<H>(base: &mut LogBase, log: &mut Vec<Arc<Entry>>, write: &Write<H>) -> Result<(), LogGap> {
-    let last = LogIndex(base.index.0 + log.len() as u64);
-    if let Some(compact) = write.compact.filter(|compact| compact.index >= LogIndex::MAX) {
+fn compact_and_truncate<H>(base: &mut LogBase, log: &mut Vec<Arc<Entry>>, write: &Write<H>) -> Result<(), LogGap> {
+    if let Some(compact) = write.compact
+        && compact.index >= LogIndex::MAX
+    {
         return Err(LogGap { expected: LogIndex::MAX, found: compact.index });
     }
-    let (new_base, dropped) = match write.compact {
-        Some(compact) => (compact, covered(*base, log, compact)),
+
+    // Find the range of entries that remains.
+    let (new_base, compacted_count) = match write.compact {
+        Some(compact) => (compact, count_compacted(*base, log, compact)),
         None => (*base, 0),
     };
-    let last = if dropped == log.len() { new_base.index } else { last };
-    let kept = write.truncate.map_or(last, |from| from.previous().min(last).max(new_base.index));
-    let follows = write.append.iter().zip(kept.0 + 1..).find(|(entry, expected)| entry.index.0 != *expected);
-    if let Some((entry, expected)) = follows {
-        return Err(LogGap { expected: LogIndex(expected), found: entry.index });
+    let mut last_kept =
+        if compacted_count == log.len() { new_base.index } else { LogIndex(base.index.0 + log.len() as u64) };
+    if let Some(from) = write.truncate {
+        last_kept = from.previous().min(last_kept).max(new_base.index);
     }
+
+    for (entry, expected) in write.append.iter().zip(last_kept.0 + 1..) {
+        if entry.index.0 != expected {
+            return Err(LogGap { expected: LogIndex(expected), found: entry.index });
+        }
+    }
+
     *base = new_base;
-    log.drain(..dropped);
-    log.truncate(usize::try_from(kept.0 - base.index.0).unwrap_or(usize::MAX));
+    log.drain(..compacted_count);
+    log.truncate(usize::try_from(last_kept.0 - base.index.0).unwrap_or(usize::MAX));
     Ok(())
 }
 
 /// Returns the number of entries that a compaction removes: those up to `compact`, or all of them if the log does not
 /// contain that entry (Raft paper §7).
-fn covered(base: LogBase, log: &[Arc<Entry>], compact: LogBase) -> usize {
+fn count_compacted(base: LogBase, log: &[Arc<Entry>], compact: LogBase) -> usize {
     if compact == base {
         return 0;
     }
-    let position = compact.index.0.checked_sub(base.index.0 + 1).and_then(|position| usize::try_from(position).ok());
-    match position.and_then(|position| Some((position, log.get(position)?))) {
-        Some((position, entry)) if entry.term == compact.term => position + 1,
-        Some(_) | None => log.len(),
+    if let Some(offset) = compact.index.0.checked_sub(base.index.0 + 1)
+        && let Ok(position) = usize::try_from(offset)
+        && let Some(entry) = log.get(position)
+        && entry.term == compact.term
+    {
+        return position + 1;
     }
+    log.len()
 }
 
 /// The error for a write that would leave a gap in the log.
@@ -277,7 +294,7 @@ mod tests {
         LogBase { index: LogIndex(index), term: Term(term) }
     }
 
-    fn held(image: &DiskImage<u64>) -> Vec<u64> {
+    fn indexes(image: &DiskImage<u64>) -> Vec<u64> {
         image.log.iter().map(|entry| entry.index.0).collect()
     }
 
@@ -296,7 +313,7 @@ mod tests {
     fn compaction_keeps_suffix_after_matching_entry() {
         let mut image = image(&[1, 1, 2, 2]);
         assert_eq!(image.apply(&write(|write| write.compact = Some(base(3, 2)))), Ok(()));
-        assert_eq!((image.base, held(&image), image.last_index()), (base(3, 2), vec![4], LogIndex(4)));
+        assert_eq!((image.base, indexes(&image), image.last_index()), (base(3, 2), vec![4], LogIndex(4)));
     }
 
     /// Raft paper §7: a log that lacks the snapshot's last entry is discarded entirely.
@@ -305,7 +322,7 @@ mod tests {
         for compact in [base(3, 9), base(7, 2)] {
             let mut image = image(&[1, 1, 2, 2]);
             assert_eq!(image.apply(&write(|write| write.compact = Some(compact))), Ok(()));
-            assert_eq!((image.base, held(&image)), (compact, vec![]));
+            assert_eq!((image.base, indexes(&image)), (compact, vec![]));
         }
     }
 
@@ -313,11 +330,12 @@ mod tests {
     fn append_must_directly_follow_base() {
         let mut image = image(&[1, 1]);
         let next = |index| [Arc::new(crate::testing::entries::entry(index, 3))].into_iter().collect::<Entries>();
-        let gap = write(|write| (write.compact, write.append) = (Some(base(5, 2)), next(7)));
+        let compact_and_append = |index| Write { compact: Some(base(5, 2)), append: next(index), ..write(|_| ()) };
+        let gap = compact_and_append(7);
         assert_eq!(image.apply(&gap), Err(LogGap { expected: LogIndex(6), found: LogIndex(7) }));
-        assert_eq!((image.base, held(&image)), (LogBase::NONE, vec![1, 2]));
-        let follows = write(|write| (write.compact, write.append) = (Some(base(5, 2)), next(6)));
-        assert_eq!(image.apply(&follows), Ok(()));
+        assert_eq!((image.base, indexes(&image)), (LogBase::NONE, vec![1, 2]));
+        let contiguous = compact_and_append(6);
+        assert_eq!(image.apply(&contiguous), Ok(()));
         assert_eq!(image.entries(LogIndex(6), LogIndex(6)).len(), 1);
         assert_eq!(image.entries(LogIndex(5), LogIndex(6)).len(), 0, "compacted entries are gone");
     }

@@ -79,6 +79,12 @@ impl fmt::Display for Term {
 const TERM_BITS: u32 = 32;
 const TERM_MASK: u64 = (1 << TERM_BITS) - 1;
 
+/// JavaScript's `Number.MAX_SAFE_INTEGER`.
+const MAX_SAFE_INTEGER: u64 = (1 << 53) - 1;
+
+/// The highest instance number whose terms do not exceed `Term::MAX`.
+const MAX_INSTANCE: u64 = MAX_SAFE_INTEGER >> TERM_BITS;
+
 number!(
     /// A position in the log. The first entry has index 1, and 0 precedes all entries.
     LogIndex(u64), ""
@@ -113,7 +119,7 @@ number!(
 impl Term {
     /// The upper bound on terms accepted from a peer, so that `next` never overflows. No honest node reaches it. It
     /// equals JavaScript's `Number.MAX_SAFE_INTEGER`.
-    pub const MAX: Self = Self((1 << 53) - 1);
+    pub const MAX: Self = Self(MAX_SAFE_INTEGER);
 
     /// The term after this one.
     #[must_use]
@@ -125,7 +131,7 @@ impl Term {
     /// terms within an instance, because each term takes a timeout.
     #[must_use]
     pub fn in_instance(self, instance: u64) -> Self {
-        Self((instance.min(u64::from(u32::MAX) >> 11) << TERM_BITS) | self.0.min(TERM_MASK))
+        Self((instance.min(MAX_INSTANCE) << TERM_BITS) | self.0.min(TERM_MASK))
     }
 
     /// The protocol instance that this term belongs to.
@@ -147,7 +153,7 @@ impl LogIndex {
 
     /// The exclusive upper bound on indexes accepted from a peer, so that `next` never overflows. No honest log reaches
     /// it.
-    pub const MAX: Self = Self((1 << 53) - 1);
+    pub const MAX: Self = Self(MAX_SAFE_INTEGER);
 
     /// The index after this one.
     #[must_use]
@@ -165,7 +171,7 @@ impl LogIndex {
 impl Sequence {
     /// The exclusive upper bound on sequence numbers accepted from a peer, so that `next` never overflows. No honest
     /// replica reaches it.
-    pub const MAX: Self = Self((1 << 53) - 1);
+    pub const MAX: Self = Self(MAX_SAFE_INTEGER);
 
     /// The next sequence number.
     #[must_use]
@@ -193,8 +199,8 @@ macro_rules! clock {
     ($name:ident) => {
         impl Add<TimeDelta> for $name {
             type Output = Self;
-            fn add(self, span: TimeDelta) -> Self {
-                Self(self.0.saturating_add(span.0))
+            fn add(self, duration: TimeDelta) -> Self {
+                Self(self.0.saturating_add(duration.0))
             }
         }
 
@@ -280,8 +286,8 @@ mod tests {
 
     #[test]
     fn client_id_displays_operator_and_nodes() {
-        let written = [ClientId(7), ClientId::OPERATOR, ClientId(ClientId::NODES | 3)].map(|client| client.to_string());
-        assert_eq!(written, ["c7", "the operator", "n3"]);
+        let names = [ClientId(7), ClientId::OPERATOR, ClientId(ClientId::NODES | 3)].map(|client| client.to_string());
+        assert_eq!(names, ["c7", "the operator", "n3"]);
     }
 
     #[test]

@@ -69,8 +69,8 @@ impl Reply {
     /// Whether both replies report the same index, batch and result for the same request.
     #[must_use]
     pub fn agrees_with(&self, other: &Self) -> bool {
-        let of = |reply: &Self| (reply.client, reply.number, reply.index, reply.batch);
-        of(self) == of(other) && self.result == other.result
+        let is_same_request = self.client == other.client && self.number == other.number;
+        is_same_request && self.index == other.index && self.batch == other.batch && self.result == other.result
     }
 
     /// Whether the request closed its client's session, so that the client needs no earlier reply.
@@ -88,20 +88,23 @@ impl Reply {
 
 /// The replies received for one request. Only the latest reply from each replica is kept.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct ReplyQuorum(Vec<Reply>);
+pub struct ReplyQuorum {
+    replies: Vec<Reply>,
+}
 
 impl ReplyQuorum {
     /// Adds a verified reply. Returns it if at least `needed` distinct replicas have sent a matching reply.
     pub fn add(&mut self, reply: Reply, needed: u32) -> Option<&Reply> {
-        self.0.retain(|known| known.by != reply.by);
-        self.0.push(reply);
-        (self.matching() >= needed).then_some(self.0.last()?)
+        self.replies.retain(|earlier| earlier.by != reply.by);
+        self.replies.push(reply);
+        if self.matching() >= needed { self.replies.last() } else { None }
     }
 
     /// The number of distinct replicas whose reply matches the latest reply.
     #[must_use]
     pub fn matching(&self) -> u32 {
-        let agree = |newest| self.0.iter().filter(|known: &&Reply| known.agrees_with(newest)).count();
-        self.0.last().map_or(0, |newest| u32::try_from(agree(newest)).unwrap_or(u32::MAX))
+        let Some(latest) = self.replies.last() else { return 0 };
+        let count = self.replies.iter().filter(|reply| reply.agrees_with(latest)).count();
+        u32::try_from(count).unwrap_or(u32::MAX)
     }
 }

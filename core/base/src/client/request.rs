@@ -21,8 +21,7 @@ const REQUESTS: u8 = 1;
 /// Client ids from this value up denote nodes, which submit requests about the cluster itself.
 const NODES: u64 = ClientId::NODES;
 
-/// The client that requests membership changes (`epoch`). Its id is just below those of the
-/// nodes.
+/// The client that requests membership changes (`epoch`). Its id is just below those of the nodes.
 pub const OPERATOR: ClientId = ClientId::OPERATOR;
 
 /// Returns the client id under which `node` submits requests.
@@ -34,8 +33,12 @@ pub fn client_of(node: NodeId) -> ClientId {
 /// Returns the identity whose key signs this client's requests.
 #[must_use]
 pub fn identity(client: ClientId) -> Identity {
-    let node = client.0.checked_sub(NODES).and_then(|number| u32::try_from(number).ok());
-    node.map_or(Identity::Client(client), |node| Identity::Node(NodeId(node)))
+    if let Some(offset) = client.0.checked_sub(NODES)
+        && let Ok(node) = u32::try_from(offset)
+    {
+        return Identity::Node(NodeId(node));
+    }
+    Identity::Client(client)
 }
 
 /// Whether this client is a node.
@@ -139,16 +142,17 @@ impl Bundle {
     /// increasing request numbers.
     #[must_use]
     pub fn is_well_formed(&self) -> bool {
-        let rising = |pair: &[Proposal]| pair[0].client == pair[1].client && pair[0].number < pair[1].number;
-        (1..=MAX_REQUESTS).contains(&self.proposals.len())
-            && self.client() != ClientId(0)
-            && self.proposals.windows(2).all(rising)
+        let are_in_order =
+            |first: &Proposal, second: &Proposal| first.client == second.client && first.number < second.number;
+        let has_valid_length = (1..=MAX_REQUESTS).contains(&self.proposals.len());
+        has_valid_length && self.client() != ClientId(0) && self.proposals.is_sorted_by(are_in_order)
     }
 
     /// Returns the signature check that must pass before the bundle is trusted.
     #[must_use]
     pub fn claim(&self, cluster: u64) -> SignatureCheck {
-        let (by, statement) = (identity(self.client()), statement(cluster, &self.hash));
+        let by = identity(self.client());
+        let statement = statement(cluster, &self.hash);
         SignatureCheck { by, statement, signature: self.signature }
     }
 }

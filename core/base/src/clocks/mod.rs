@@ -66,9 +66,24 @@ pub struct ClockReading {
     pub floor: WallTime,
 }
 
+/// A wall-clock time that held at a known instant of the monotonic clock.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct Anchor {
+    mono: MonoTime,
+    wall: WallTime,
+}
+
+/// A peer's latest reading.
+#[derive(Clone, Copy, Debug)]
+struct PeerReading {
+    node: NodeId,
+    received_at: MonoTime,
+    reading: ClockReading,
+}
+
 /// The agreed time, as computed by `Clocks::review`. The default uses the node's own clock.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct AgreedTime(Option<(MonoTime, WallTime)>);
+pub struct AgreedTime(Option<Anchor>);
 
 /// One node's view of the cluster's clocks. It is not persisted across restarts.
 ///
@@ -79,21 +94,29 @@ pub struct AgreedTime(Option<(MonoTime, WallTime)>);
 pub struct Clocks {
     node: NodeId,
     /// Whether the protocol's replicas reject a timestamp that is far from their own time.
-    stamps_are_checked: bool,
+    validates_timestamps: bool,
     /// How far a committed timestamp can be ahead of the agreed time.
     margin: TimeDelta,
-    rule_enabled: bool,
-    /// The last reading of each peer, and when it arrived.
-    peers: Vec<(NodeId, MonoTime, ClockReading)>,
+    /// Whether the rule `MajorityConfirmsTime` is on.
+    is_enabled: bool,
+    peers: Vec<PeerReading>,
     /// The agreed time and when it was computed. `None` until readings from a majority have arrived.
-    confirmed: Option<(MonoTime, WallTime)>,
-    floor: (MonoTime, WallTime),
+    confirmed: Option<Anchor>,
+    /// The highest agreed time so far.
+    floor: Anchor,
     /// The latest committed timestamp, and when the node learned of it.
-    committed: (MonoTime, WallTime),
+    committed: Anchor,
     /// The time since which the majority has been behind both the agreed time and this node's clock.
-    contradicted: Option<MonoTime>,
-    reviewed: Now,
+    contradicted_since: Option<MonoTime>,
+    last_review: Now,
     has_new_readings: bool,
+}
+
+impl Anchor {
+    /// Extrapolates the wall-clock time to `now` with the monotonic clock.
+    fn extrapolate(self, now: MonoTime) -> WallTime {
+        self.wall + (now - self.mono)
+    }
 }
 
 impl ClockReading {
@@ -113,10 +136,9 @@ impl AgreedTime {
     #[inline]
     #[must_use]
     pub fn read(self, now: Now) -> Now {
-        match self.0.map(|anchor| extrapolate(anchor, now.mono)) {
-            Some(wall) if abs_diff(wall, now.wall) > SLACK => Now { wall, ..now },
-            Some(_) | None => now,
-        }
+        let Some(anchor) = self.0 else { return now };
+        let wall = anchor.extrapolate(now.mono);
+        if abs_diff(wall, now.wall) > SLACK { Now { wall, ..now } } else { now }
     }
 }
 
@@ -129,15 +151,15 @@ impl Clocks {
     pub fn new(node: NodeId, stamp_tolerance: Option<TimeDelta>, rules: &impl Rules, now: Now) -> Self {
         Self {
             node,
-            stamps_are_checked: stamp_tolerance.is_some(),
+            validates_timestamps: stamp_tolerance.is_some(),
             margin: stamp_tolerance.unwrap_or(SLACK),
-            rule_enabled: rules.on(Rule::MajorityConfirmsTime),
+            is_enabled: rules.on(Rule::MajorityConfirmsTime),
             peers: Vec::new(),
             confirmed: None,
-            floor: (now.mono, WallTime(0)),
-            committed: (now.mono, WallTime(0)),
-            contradicted: None,
-            reviewed: now,
+            floor: Anchor { mono: now.mono, wall: WallTime(0) },
+            committed: Anchor { mono: now.mono, wall: WallTime(0) },
+            contradicted_since: None,
+            last_review: now,
             has_new_readings: true,
         }
     }
@@ -146,7 +168,7 @@ impl Clocks {
     /// may be uncommitted.
     pub fn resume(&mut self, now: MonoTime, log_time: WallTime) {
         // A Byzantine leader must not gain its margin with each restart of an honest node.
-        let time = if self.stamps_are_checked { self.without_margin(log_time) } else { log_time };
+        let time = if self.validates_timestamps { self.without_margin(log_time) } else { log_time };
         self.raise_floor(now, time);
     }
 
@@ -154,8 +176,8 @@ impl Clocks {
     /// is not the latest so far.
     #[inline]
     pub fn on_commit(&mut self, now: MonoTime, log_time: WallTime) {
-        if log_time > self.committed.1 {
-            self.committed = (now, log_time);
+        if log_time > self.committed.wall {
+            self.committed = Anchor { mono: now, wall: log_time };
             self.raise_floor(now, self.without_margin(log_time));
         }
     }
@@ -164,8 +186,8 @@ impl Clocks {
     /// entry, even on a node that has readings from only a few voters.
     #[must_use]
     pub fn log_time(&self, now: Now) -> WallTime {
-        let (learned, committed) = self.committed;
-        let continued = self.without_margin(committed) + slowed(now.mono - learned);
+        let Anchor { mono: learned_at, wall: committed } = self.committed;
+        let continued = self.without_margin(committed) + slowed(now.mono - learned_at);
         self.agreed().read(now).wall.max(committed).max(continued)
     }
 
@@ -180,11 +202,16 @@ impl Clocks {
     /// readings.
     #[inline]
     pub fn on_reading(&mut self, now: MonoTime, from: NodeId, reading: ClockReading) {
-        self.has_new_readings |=
-            self.confirmed.is_none_or(|anchor| abs_diff(extrapolate(anchor, now), reading.vote()) > SLACK);
-        match self.peers.iter_mut().find(|(peer, ..)| *peer == from) {
-            Some(known) => *known = (from, now, reading),
-            None => self.peers.push((from, now, reading)),
+        let is_expected =
+            self.confirmed.is_some_and(|anchor| abs_diff(anchor.extrapolate(now), reading.vote()) <= SLACK);
+        if !is_expected {
+            self.has_new_readings = true;
+        }
+
+        let latest = PeerReading { node: from, received_at: now, reading };
+        match self.peers.iter_mut().find(|peer| peer.node == from) {
+            Some(peer) => *peer = latest,
+            None => self.peers.push(latest),
         }
     }
 
@@ -193,7 +220,7 @@ impl Clocks {
     #[must_use]
     pub fn is_due(&self, now: Now) -> bool {
         self.has_new_readings
-            || now.mono - self.reviewed.mono >= REVIEW_INTERVAL
+            || now.mono - self.last_review.mono >= REVIEW_INTERVAL
             || self.jump_us(now).unsigned_abs() > SLACK.0
     }
 
@@ -201,21 +228,32 @@ impl Clocks {
     #[inline]
     #[must_use]
     pub fn jump_us(&self, now: Now) -> i64 {
-        ahead_us(now.wall, extrapolate((self.reviewed.mono, self.reviewed.wall), now.mono))
+        let expected = self.last_review.wall + (now.mono - self.last_review.mono);
+        ahead_us(now.wall, expected)
     }
 
     /// Recomputes the time that a majority of `voters` has reached. If `voters` is empty, uses the node's own clock.
     pub fn review(&mut self, now: Now, voters: &[NodeId]) {
-        (self.reviewed, self.has_new_readings) = (now, false);
-        let steady = self.confirmed.map(|anchor| extrapolate(anchor, now.mono));
-        let Some(reached) = self.reached(now, voters, steady) else { return };
+        self.last_review = now;
+        self.has_new_readings = false;
+        let expected = self.confirmed.map(|anchor| anchor.extrapolate(now.mono));
+        let Some(mut time) = self.majority_time(now, voters, expected) else { return };
+
         // After a stall, all queued readings are old and look like a backward jump. Distrust them if the node's own
         // clock has not jumped.
-        let doubted = steady.filter(|steady| *steady - reached > SLACK && *steady - now.wall <= SLACK);
-        self.contradicted = doubted.map(|_| self.contradicted.unwrap_or(now.mono));
-        let waits = self.contradicted.is_some_and(|since| now.mono - since < CONTRADICTION_TIMEOUT);
-        let time = doubted.filter(|_| waits).unwrap_or(reached);
-        self.confirmed = Some((now.mono, time));
+        if let Some(expected) = expected
+            && expected - time > SLACK
+            && expected - now.wall <= SLACK
+        {
+            let since = *self.contradicted_since.get_or_insert(now.mono);
+            if now.mono - since < CONTRADICTION_TIMEOUT {
+                time = expected;
+            }
+        } else {
+            self.contradicted_since = None;
+        }
+
+        self.confirmed = Some(Anchor { mono: now.mono, wall: time });
         self.raise_floor(now.mono, time);
     }
 
@@ -226,48 +264,56 @@ impl Clocks {
     #[inline]
     #[must_use]
     pub fn agreed(&self) -> AgreedTime {
-        let at = self.reviewed.mono;
-        let unconfirmed = || (!self.stamps_are_checked).then(|| (at, self.floor_at(at)));
-        AgreedTime(self.confirmed.or_else(unconfirmed).filter(|_| self.rule_enabled))
+        if !self.is_enabled {
+            return AgreedTime(None);
+        }
+        if self.confirmed.is_none() && !self.validates_timestamps {
+            return self.local();
+        }
+        AgreedTime(self.confirmed)
     }
 
     /// Returns the time for a group whose only voter is this node. That is the node's floor, because no peer can
     /// confirm the timestamps of such a log.
     #[must_use]
     pub fn local(&self) -> AgreedTime {
-        let at = self.reviewed.mono;
-        AgreedTime(Some((at, self.floor_at(at))))
+        let mono = self.last_review.mono;
+        AgreedTime(Some(Anchor { mono, wall: self.floor_at(mono) }))
     }
 
     /// The latest time that a majority votes for, or that half of the voters know as confirmed. Both include an honest
     /// voter. The second lets a node with a wrong clock learn the time while another voter is down.
-    fn reached(&self, now: Now, voters: &[NodeId], steady: Option<WallTime>) -> Option<WallTime> {
+    fn majority_time(&self, now: Now, voters: &[NodeId], expected: Option<WallTime>) -> Option<WallTime> {
         if voters.is_empty() {
             return Some(self.reading(now).vote());
         }
-        let oldest = if steady.is_some() { MAX_READING_AGE } else { TimeDelta(u64::MAX) };
+        let max_age = if expected.is_some() { MAX_READING_AGE } else { TimeDelta(u64::MAX) };
         let mut votes = Times::new();
         let mut floors = Times::new();
         for voter in voters {
-            if let Some(reading) = self.reading_of(*voter, now, oldest) {
+            if let Some(reading) = self.reading_of(*voter, now, max_age) {
                 votes.push(reading.vote());
                 floors.push(reading.floor);
-            } else if let Some(steady) = steady {
-                votes.push(steady);
+            } else if let Some(expected) = expected {
+                votes.push(expected);
             }
         }
         let count = voters.len() as u32;
-        let voted = latest(majority(count), &mut votes)?;
-        Some(latest(half(count), &mut floors).map_or(voted, |known| known.max(voted)))
+        let majority_vote = nth_latest(majority(count), &mut votes)?;
+        match nth_latest(half(count), &mut floors) {
+            Some(floor) => Some(floor.max(majority_vote)),
+            None => Some(majority_vote),
+        }
     }
 
-    /// Returns a node's latest reading, extrapolated to `now`, or `None` if it is older than `oldest`.
-    fn reading_of(&self, node: NodeId, now: Now, oldest: TimeDelta) -> Option<ClockReading> {
+    /// Returns a node's latest reading, extrapolated to `now`, or `None` if it is older than `max_age`.
+    fn reading_of(&self, node: NodeId, now: Now, max_age: TimeDelta) -> Option<ClockReading> {
         if node == self.node {
             return Some(self.reading(now));
         }
-        let (_, heard, reading) = self.peers.iter().find(|(peer, ..)| *peer == node)?;
-        Some(now.mono - *heard).filter(|age| *age <= oldest).map(|age| reading.after(age))
+        let peer = self.peers.iter().find(|peer| peer.node == node)?;
+        let age = now.mono - peer.received_at;
+        if age <= max_age { Some(peer.reading.after(age)) } else { None }
     }
 
     fn without_margin(&self, log_time: WallTime) -> WallTime {
@@ -276,36 +322,32 @@ impl Clocks {
 
     fn raise_floor(&mut self, now: MonoTime, time: WallTime) {
         if time > self.floor_at(now) {
-            self.floor = (now, time);
+            self.floor = Anchor { mono: now, wall: time };
         }
     }
 
     fn floor_at(&self, now: MonoTime) -> WallTime {
-        self.floor.1 + slowed(now - self.floor.0)
+        self.floor.wall + slowed(now - self.floor.mono)
     }
 }
 
 /// Returns the `count`-th latest of `times`, or `None` if there are fewer than `count`.
-fn latest(count: u32, times: &mut [WallTime]) -> Option<WallTime> {
+fn nth_latest(count: u32, times: &mut [WallTime]) -> Option<WallTime> {
     small_sort::sort(times, |a, b| a > b);
     times.get((count as usize).checked_sub(1)?).copied()
 }
 
-/// Extrapolates a past wall-clock reading to `now` with the monotonic clock.
-fn extrapolate((at, time): (MonoTime, WallTime), now: MonoTime) -> WallTime {
-    time + (now - at)
+/// Scales `elapsed` to the floor's rate of 90%. This is slower than any clock, so the clocks catch up.
+fn slowed(elapsed: TimeDelta) -> TimeDelta {
+    TimeDelta(elapsed.0 - elapsed.0 / 10)
 }
 
-/// Scales `span` to the floor's rate of 90%. This is slower than any clock, so the clocks catch up.
-fn slowed(span: TimeDelta) -> TimeDelta {
-    TimeDelta(span.0 - span.0 / 10)
+fn abs_diff(time: WallTime, other: WallTime) -> TimeDelta {
+    TimeDelta(time.0.abs_diff(other.0))
 }
 
-fn abs_diff(one: WallTime, other: WallTime) -> TimeDelta {
-    TimeDelta(one.0.abs_diff(other.0))
-}
-
-fn ahead_us(one: WallTime, other: WallTime) -> i64 {
-    let distance = i64::try_from(abs_diff(one, other).0).unwrap_or(i64::MAX);
-    if one < other { -distance } else { distance }
+/// How far `time` is ahead of `other`, in microseconds. Negative if it is behind.
+fn ahead_us(time: WallTime, other: WallTime) -> i64 {
+    let distance = i64::try_from(abs_diff(time, other).0).unwrap_or(i64::MAX);
+    if time < other { -distance } else { distance }
 }

@@ -2,7 +2,7 @@
 //!
 //! A survey reports each clock's skew and whether the skew prevents progress. No protocol decision depends on it.
 
-use super::{Clocks, MAX_READING_AGE, TOLERANCE, Times, ahead_us, latest};
+use super::{Clocks, MAX_READING_AGE, TOLERANCE, Times, ahead_us, nth_latest};
 use crate::quorum::{majority, max_faulty};
 use crate::types::{NodeId, Now, TimeDelta, WallTime};
 
@@ -26,23 +26,47 @@ impl Clocks {
     /// majority.
     #[must_use]
     pub fn survey(&self, now: Now, voters: &[NodeId]) -> Option<ClockSurvey> {
-        let alone = [self.node];
-        let voters = if voters.is_empty() { &alone } else { voters };
-        let heard = |node: &NodeId| Some((*node, self.reading_of(*node, now, MAX_READING_AGE)?));
-        let mut walls: Times = voters.iter().filter_map(heard).map(|(_, reading)| reading.wall).collect();
-        let (needed, time) = (majority(voters.len() as u32), self.agreed().read(now).wall);
-        // If the clocks are split evenly, trust the half that is closer to the agreed time.
-        let earliest = latest(needed, &mut walls)?;
-        let wall = time.min(latest(walls.len() as u32 + 1 - needed, &mut walls)?).max(earliest);
+        let this_node = [self.node];
+        let voters = if voters.is_empty() { &this_node } else { voters };
+        let agreed_time = self.agreed().read(now).wall;
+        let wall = self.majority_wall(now, voters, agreed_time)?;
 
-        let nodes = alone.iter().chain(self.peers.iter().map(|(peer, ..)| peer));
-        let skews_us = nodes.filter_map(heard).map(|(node, reading)| (node, ahead_us(reading.wall, wall))).collect();
-        let others = voters.iter().filter(|voter| **voter != self.node).filter_map(heard);
-        let mut opposed_by: Vec<_> =
-            others.filter(|(_, reading)| reading.floor - time > TOLERANCE).map(|(node, _)| node).collect();
-        if !self.stamps_are_checked || opposed_by.len() as u32 <= max_faulty(voters.len() as u32) {
-            opposed_by.clear();
+        let mut skews_us = Vec::new();
+        let peers = self.peers.iter().map(|peer| peer.node);
+        for node in this_node.into_iter().chain(peers) {
+            if let Some(reading) = self.reading_of(node, now, MAX_READING_AGE) {
+                skews_us.push((node, ahead_us(reading.wall, wall)));
+            }
         }
-        Some(ClockSurvey { wall, skews_us, lead: time - wall, opposed_by })
+
+        let opposed_by = self.opposing_voters(now, voters, agreed_time);
+        Some(ClockSurvey { wall, skews_us, lead: agreed_time - wall, opposed_by })
+    }
+
+    /// The time according to the majority's wall clocks, or `None` without recent readings from a majority.
+    fn majority_wall(&self, now: Now, voters: &[NodeId], agreed_time: WallTime) -> Option<WallTime> {
+        let readings = voters.iter().filter_map(|voter| self.reading_of(*voter, now, MAX_READING_AGE));
+        let mut walls: Times = readings.map(|reading| reading.wall).collect();
+        let needed = majority(voters.len() as u32);
+
+        // If the clocks are split evenly, trust the half that is closer to the agreed time.
+        let earliest = nth_latest(needed, &mut walls)?;
+        let latest = nth_latest(walls.len() as u32 + 1 - needed, &mut walls)?;
+        Some(agreed_time.min(latest).max(earliest))
+    }
+
+    /// Computes [`ClockSurvey::opposed_by`].
+    fn opposing_voters(&self, now: Now, voters: &[NodeId], agreed_time: WallTime) -> Vec<NodeId> {
+        let mut opponents = Vec::new();
+        for &voter in voters {
+            if voter != self.node
+                && let Some(reading) = self.reading_of(voter, now, MAX_READING_AGE)
+                && reading.floor - agreed_time > TOLERANCE
+            {
+                opponents.push(voter);
+            }
+        }
+        let blocks_quorum = self.validates_timestamps && opponents.len() as u32 > max_faulty(voters.len() as u32);
+        if blocks_quorum { opponents } else { Vec::new() }
     }
 }

@@ -26,16 +26,18 @@ impl TestCluster {
 
     fn with_tolerance(offsets: &[i64], stamp_tolerance: Option<TimeDelta>) -> Self {
         let voters: Vec<_> = (0..offsets.len() as u32).map(NodeId).collect();
-        let mut room = Self {
+        let mut cluster = Self {
             mono: MonoTime(0),
             offsets: offsets.to_vec(),
             nodes: vec![None; offsets.len()],
             voters,
             stamp_tolerance,
         };
-        (0..offsets.len()).for_each(|node| room.start(node, WallTime(0)));
-        room.advance(1);
-        room
+        for node in 0..offsets.len() {
+            cluster.start(node, WallTime(0));
+        }
+        cluster.advance(1);
+        cluster
     }
 
     fn start(&mut self, node: usize, log_time: WallTime) {
@@ -51,13 +53,21 @@ impl TestCluster {
     fn advance(&mut self, seconds: u64) {
         for _ in 0..seconds * 10 {
             self.mono = self.mono + REVIEW_INTERVAL;
-            let read = |node: usize| Some((self.voters[node], self.nodes[node].as_ref()?.reading(self.now(node))));
-            let readings: Vec<_> = (0..self.nodes.len()).filter_map(read).collect();
+            let mut readings = Vec::new();
+            for (node, clocks) in self.nodes.iter().enumerate() {
+                if let Some(clocks) = clocks {
+                    readings.push((self.voters[node], clocks.reading(self.now(node))));
+                }
+            }
+
             for node in 0..self.nodes.len() {
                 let now = self.now(node);
                 let Some(clocks) = &mut self.nodes[node] else { continue };
-                let others = readings.iter().filter(|(from, _)| *from != self.voters[node]);
-                others.for_each(|(from, reading)| clocks.on_reading(now.mono, *from, *reading));
+                for &(from, reading) in &readings {
+                    if from != self.voters[node] {
+                        clocks.on_reading(now.mono, from, reading);
+                    }
+                }
                 clocks.review(now, &self.voters);
             }
         }
@@ -65,8 +75,9 @@ impl TestCluster {
 
     /// How far each running node's time is ahead of the true time, in microseconds.
     fn errors(&self) -> Vec<i64> {
-        let time = |node: usize| Some(self.nodes[node].as_ref()?.agreed().read(self.now(node)).wall);
-        (0..self.nodes.len()).filter_map(time).map(|time| ahead_us(time, WallTime(START + self.mono.0))).collect()
+        let true_time = WallTime(START + self.mono.0);
+        let running = (0..self.nodes.len()).filter(|node| self.nodes[*node].is_some());
+        running.map(|node| ahead_us(self.time(node), true_time)).collect()
     }
 
     fn time(&self, node: usize) -> WallTime {
@@ -92,13 +103,13 @@ proptest! {
         voters in 3usize..=5,
         offsets in prop::collection::vec(prop_oneof![-99 * HOUR..99 * HOUR, -2 * SECOND..2 * SECOND], 1..5),
     ) {
-        let mut all = vec![0; voters];
-        all[0] = offsets[0];
-        let mut room = TestCluster::of(&all);
+        let mut initial_offsets = vec![0; voters];
+        initial_offsets[0] = offsets[0];
+        let mut cluster = TestCluster::of(&initial_offsets);
         for offset in offsets {
-            room.offsets[0] = offset;
-            room.advance(2);
-            prop_assert!(room.errors().iter().all(|error| error.unsigned_abs() <= SLACK.0), "{:?}", room.errors());
+            cluster.offsets[0] = offset;
+            cluster.advance(2);
+            prop_assert!(cluster.errors().iter().all(|error| error.unsigned_abs() <= SLACK.0), "{:?}", cluster.errors());
         }
     }
 }
@@ -106,59 +117,63 @@ proptest! {
 #[test]
 fn faulty_clock_is_outvoted_with_one_voter_down() {
     for (voters, offset) in [(3, HOUR), (3, -HOUR), (4, HOUR), (4, -HOUR)] {
-        let mut room = TestCluster::of(&vec![0; voters]);
-        room.nodes[1] = None;
-        room.advance(5);
-        room.offsets[0] = offset;
-        room.advance(20);
-        assert_eq!(room.errors(), vec![0; voters - 1]);
-        assert_eq!(room.survey(2).skews_us[..2], [(NodeId(2), 0), (NodeId(0), offset)]);
+        let mut cluster = TestCluster::of(&vec![0; voters]);
+        cluster.nodes[1] = None;
+        cluster.advance(5);
+        cluster.offsets[0] = offset;
+        cluster.advance(20);
+        assert_eq!(cluster.errors(), vec![0; voters - 1]);
+        assert_eq!(cluster.survey(2).skews_us[..2], [(NodeId(2), 0), (NodeId(0), offset)]);
     }
 }
 
 #[test]
 fn lagging_clock_learns_time_from_half_the_voters() {
-    let mut room = TestCluster::of(&[-HOUR, 0, 0, 0]);
-    room.nodes[1] = None;
-    room.start(0, WallTime(0));
-    room.advance(5);
-    assert!(room.errors().iter().all(|error| error.unsigned_abs() <= SLACK.0), "{:?}", room.errors());
+    let mut cluster = TestCluster::of(&[-HOUR, 0, 0, 0]);
+    cluster.nodes[1] = None;
+    cluster.start(0, WallTime(0));
+    cluster.advance(5);
+    assert!(cluster.errors().iter().all(|error| error.unsigned_abs() <= SLACK.0), "{:?}", cluster.errors());
 }
 
 #[test]
 fn evenly_split_clocks_agree_on_earlier_time() {
-    let room = TestCluster::of(&[0, 0, 3 * SECOND, 3 * SECOND]);
-    assert_eq!(room.errors(), [0; 4]);
-    assert_eq!((room.survey(3).skews_us[0], room.survey(3).opposed_by), ((NodeId(3), 3 * SECOND), vec![]));
+    let cluster = TestCluster::of(&[0, 0, 3 * SECOND, 3 * SECOND]);
+    assert_eq!(cluster.errors(), [0; 4]);
+    assert_eq!(cluster.survey(3).skews_us[0], (NodeId(3), 3 * SECOND));
+    assert!(cluster.survey(3).opposed_by.is_empty());
 }
 
 #[test]
 fn majority_forward_jump_is_followed_immediately() {
-    let mut room = TestCluster::of(&[0; 3]);
-    room.offsets = vec![72 * HOUR, 72 * HOUR, 0];
-    room.advance(1);
-    assert_eq!(room.errors(), [72 * HOUR; 3]);
+    let mut cluster = TestCluster::of(&[0; 3]);
+    cluster.offsets = vec![72 * HOUR, 72 * HOUR, 0];
+    cluster.advance(1);
+    assert_eq!(cluster.errors(), [72 * HOUR; 3]);
 }
 
 #[test]
 fn majority_backward_jump_slews_at_nine_tenths() {
-    let mut room = TestCluster::of(&[10 * SECOND; 4]);
-    room.offsets = vec![0; 4];
-    room.advance(20);
-    room.start(0, WallTime(START));
-    room.advance(30);
-    assert_eq!(room.errors(), [5 * SECOND; 4]);
-    assert_eq!(room.survey(0).lead, TimeDelta::from_secs(5));
-    room.advance(50);
-    assert_eq!(room.errors(), [0; 4]);
+    let mut cluster = TestCluster::of(&[10 * SECOND; 4]);
+    cluster.offsets = vec![0; 4];
+    cluster.advance(20);
+    cluster.start(0, WallTime(START));
+    cluster.advance(30);
+    assert_eq!(cluster.errors(), [5 * SECOND; 4]);
+    assert_eq!(cluster.survey(0).lead, TimeDelta::from_secs(5));
+    cluster.advance(50);
+    assert_eq!(cluster.errors(), [0; 4]);
 }
 
 #[test]
 fn time_resumes_from_log_ahead_of_clocks() {
-    let mut room = TestCluster::with_tolerance(&[0; 3], None);
-    (0..3).for_each(|node| room.start(node, WallTime(START + room.mono.0 + HOUR as u64)));
-    room.advance(10);
-    assert_eq!(room.errors(), [HOUR - SECOND; 3]);
+    let mut cluster = TestCluster::with_tolerance(&[0; 3], None);
+    let log_time = WallTime(START + cluster.mono.0 + HOUR as u64);
+    for node in 0..3 {
+        cluster.start(node, log_time);
+    }
+    cluster.advance(10);
+    assert_eq!(cluster.errors(), [HOUR - SECOND; 3]);
 }
 
 #[test]
@@ -217,19 +232,22 @@ fn one_log_moves_only_estimate_and_local_time() {
 
 #[test]
 fn delayed_readings_do_not_turn_time_back() {
-    let mut room = TestCluster::of(&[0; 3]);
-    let late = room.nodes[1].as_ref().unwrap().reading(room.now(1));
-    room.mono = room.mono + TimeDelta::from_secs(20);
-    let now = room.now(0);
-    let clocks = room.nodes[0].as_mut().unwrap();
-    room.voters[1..].iter().for_each(|peer| clocks.on_reading(now.mono, *peer, late));
-    clocks.review(now, &room.voters);
+    let mut cluster = TestCluster::of(&[0; 3]);
+    let late_reading = cluster.nodes[1].as_ref().unwrap().reading(cluster.now(1));
+    cluster.mono = cluster.mono + TimeDelta::from_secs(20);
+    let now = cluster.now(0);
+    let clocks = cluster.nodes[0].as_mut().unwrap();
+    for peer in &cluster.voters[1..] {
+        clocks.on_reading(now.mono, *peer, late_reading);
+    }
+    clocks.review(now, &cluster.voters);
     assert_eq!(clocks.agreed().read(now), now);
 }
 
 #[test]
 fn leader_without_majority_keeps_log_time() {
-    let (now, voters) = (Now { mono: MonoTime(7), wall: WallTime(START) }, [1, 2, 3].map(NodeId));
+    let now = Now { mono: MonoTime(7), wall: WallTime(START) };
+    let voters = [1, 2, 3].map(NodeId);
     let time = |rules: Switches| {
         let mut clocks = Clocks::new(NodeId(1), None, &rules, now);
         clocks.resume(now.mono, WallTime(5));
@@ -243,11 +261,11 @@ fn leader_without_majority_keeps_log_time() {
 
 #[test]
 fn survey_lists_opposing_voters() {
-    let mut room = TestCluster::of(&[0; 4]);
-    let now = room.now(0);
-    let other = ClockReading { wall: now.wall, floor: WallTime(START + HOUR as u64) };
-    for (peer, opposed) in [(1, vec![]), (2, vec![NodeId(1), NodeId(2)])] {
-        room.nodes[0].as_mut().unwrap().on_reading(now.mono, NodeId(peer), other);
-        assert_eq!(room.survey(0).opposed_by, opposed);
+    let mut cluster = TestCluster::of(&[0; 4]);
+    let now = cluster.now(0);
+    let later_reading = ClockReading { wall: now.wall, floor: WallTime(START + HOUR as u64) };
+    for (peer, opponents) in [(1, vec![]), (2, vec![NodeId(1), NodeId(2)])] {
+        cluster.nodes[0].as_mut().unwrap().on_reading(now.mono, NodeId(peer), later_reading);
+        assert_eq!(cluster.survey(0).opposed_by, opponents);
     }
 }

@@ -12,8 +12,11 @@ use serde::{Deserializer, Serializer};
 const DIGITS: &[u8; 16] = b"0123456789abcdef";
 
 /// The first four bytes, in hexadecimal.
-pub(super) fn short(bytes: &[u8], f: &mut fmt::Formatter<'_>) -> fmt::Result {
-    bytes.iter().take(4).try_for_each(|byte| write!(f, "{byte:02x}"))
+pub(super) fn write_prefix(bytes: &[u8], f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    for byte in bytes.iter().take(4) {
+        write!(f, "{byte:02x}")?;
+    }
+    Ok(())
 }
 
 pub(super) fn serialize<S: Serializer>(bytes: &[u8], serializer: S) -> Result<S::Ok, S::Error> {
@@ -37,6 +40,11 @@ pub(super) fn deserialize<'de, D: Deserializer<'de>, const N: usize>(deserialize
     }
 }
 
+/// The value of a lower case hexadecimal digit.
+fn digit_value(character: u8) -> Option<u8> {
+    DIGITS.iter().position(|digit| *digit == character).map(|value| value as u8)
+}
+
 struct FixedVisitor<const N: usize>;
 
 impl<'de, const N: usize> Visitor<'de> for FixedVisitor<N> {
@@ -47,15 +55,13 @@ impl<'de, const N: usize> Visitor<'de> for FixedVisitor<N> {
     }
 
     fn visit_str<E: serde::de::Error>(self, text: &str) -> Result<Self::Value, E> {
-        let digit =
-            |byte: u8| DIGITS.iter().zip(0..).find(|(digit, _)| **digit == byte).map(|(_, value): (_, u8)| value);
         let mut bytes = [0; N];
         let (pairs, rest) = text.as_bytes().as_chunks::<2>();
         if pairs.len() != N || !rest.is_empty() {
             return Err(E::invalid_length(text.len(), &self));
         }
         for (byte, [high, low]) in bytes.iter_mut().zip(pairs) {
-            let (Some(high), Some(low)) = (digit(*high), digit(*low)) else {
+            let (Some(high), Some(low)) = (digit_value(*high), digit_value(*low)) else {
                 return Err(E::invalid_value(serde::de::Unexpected::Str(text), &self));
             };
             *byte = high << 4 | low;
@@ -65,8 +71,8 @@ impl<'de, const N: usize> Visitor<'de> for FixedVisitor<N> {
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut sequence: A) -> Result<Self::Value, A::Error> {
         let mut bytes = [0; N];
-        for (at, byte) in bytes.iter_mut().enumerate() {
-            *byte = sequence.next_element()?.ok_or_else(|| A::Error::invalid_length(at, &self))?;
+        for (index, byte) in bytes.iter_mut().enumerate() {
+            *byte = sequence.next_element()?.ok_or_else(|| A::Error::invalid_length(index, &self))?;
         }
         Ok(bytes)
     }
@@ -77,13 +83,13 @@ macro_rules! fixed {
     ($name:ident) => {
         impl core::fmt::Display for $name {
             fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
-                $crate::crypto::fixed::short(&self.0, f)
+                $crate::crypto::fixed::write_prefix(&self.0, f)
             }
         }
 
         impl core::fmt::Debug for $name {
             fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
-                $crate::crypto::fixed::short(&self.0, f)
+                $crate::crypto::fixed::write_prefix(&self.0, f)
             }
         }
 

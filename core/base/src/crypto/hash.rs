@@ -79,8 +79,8 @@ mod tests {
         assert_eq!(postcard::to_allocvec(&hash).unwrap(), hash.0);
         assert_eq!(postcard::from_bytes::<Hash256>(&hash.0).unwrap(), hash);
         assert!(postcard::from_bytes::<Hash256>(&hash.0[1..]).is_err());
-        for wrong in ["\"\"", "\"ba\"", "7", &format!("\"{ABC}0\""), &format!("\"{}\"", ABC.replace('b', "B"))] {
-            assert!(serde_json::from_str::<Hash256>(wrong).is_err(), "{wrong}");
+        for malformed in ["\"\"", "\"ba\"", "7", &format!("\"{ABC}0\""), &format!("\"{}\"", ABC.replace('b', "B"))] {
+            assert!(serde_json::from_str::<Hash256>(malformed).is_err(), "{malformed}");
         }
     }
 }

@@ -21,11 +21,11 @@ impl Identity {
     /// A unique encoding: one byte for the kind, then eight for the number.
     #[must_use]
     pub fn bytes(self) -> [u8; 9] {
-        let (sort, number) = match self {
+        let (kind, number) = match self {
             Self::Node(node) => (0, u64::from(node.0)),
             Self::Client(client) => (1, client.0),
         };
-        let mut bytes = [sort; 9];
+        let mut bytes = [kind; 9];
         bytes[1..].copy_from_slice(&number.to_le_bytes());
         bytes
     }
@@ -58,7 +58,8 @@ mod tests {
 
     #[test]
     fn node_and_client_with_same_number_differ() {
-        let (node, client) = (Identity::Node(NodeId(1)), Identity::Client(ClientId(1)));
+        let node = Identity::Node(NodeId(1));
+        let client = Identity::Client(ClientId(1));
         assert_ne!(node, client);
         assert_ne!(node.bytes(), client.bytes());
         assert_eq!((node.to_string(), client.to_string()), ("n1".into(), "c1".into()));
@@ -66,7 +67,7 @@ mod tests {
 
     #[test]
     fn signature_round_trips_as_bytes_and_hex() {
-        let signature = Signature(core::array::from_fn(|at| u8::try_from(at).unwrap() ^ 0xA5));
+        let signature = Signature(core::array::from_fn(|index| u8::try_from(index).unwrap() ^ 0xA5));
         let raw = postcard::to_allocvec(&signature).unwrap();
         assert_eq!(raw, signature.0);
         assert_eq!(postcard::from_bytes::<Signature>(&raw).unwrap(), signature);

@@ -135,21 +135,22 @@ mod tests {
     }
 
     /// Parses a statement into its header and fields.
-    fn read(bytes: &[u8]) -> Option<(Vec<u8>, Vec<Field>)> {
-        let (head, mut rest) = bytes.split_at_checked(PREFIX.len() + 26)?;
+    fn parse(bytes: &[u8]) -> Option<(Vec<u8>, Vec<Field>)> {
+        // The prefix, the domain's three numbers, the family and the kind.
+        let (header, mut rest) = bytes.split_at_checked(PREFIX.len() + 3 * size_of::<u64>() + 2)?;
         let mut fields = Vec::new();
-        while let Some((sort, after)) = rest.split_first() {
-            rest = if *sort == NUMBER {
-                let (number, after) = after.split_first_chunk()?;
+        while let Some((tag, tail)) = rest.split_first() {
+            rest = if *tag == NUMBER {
+                let (number, tail) = tail.split_first_chunk()?;
                 fields.push(Field::Number(u64::from_le_bytes(*number)));
-                after
+                tail
             } else {
-                let (hash, after) = after.split_first_chunk()?;
+                let (hash, tail) = tail.split_first_chunk()?;
                 fields.push(Field::Hash(Hash256(*hash)));
-                after
+                tail
             };
         }
-        Some((head.to_vec(), fields))
+        Some((header.to_vec(), fields))
     }
 
     proptest! {
@@ -157,22 +158,25 @@ mod tests {
 
         #[test]
         fn statement_encoding_is_injective(
-            one in (domain(), 0..3u8, fields()), other in (domain(), 0..3u8, fields()),
+            first in (domain(), 0..3u8, fields()), second in (domain(), 0..3u8, fields()),
         ) {
             // Independent statements nearly always differ in their first bytes, so also vary one part at a time.
-            let (domain, kind, fields) = one.clone();
+            let (domain, kind, fields) = first.clone();
+            let (other_domain, other_kind, other_fields) = second.clone();
             let encoded = statement(&domain, kind, &fields);
-            let similar = [(other.0, kind, fields.clone()), (domain, other.1, fields), (domain, kind, other.2.clone())];
-            for other in similar.into_iter().chain([other]) {
-                prop_assert_eq!(one == other, encoded.bytes() == statement(&other.0, other.1, &other.2).bytes());
+            let others =
+                [(other_domain, kind, fields.clone()), (domain, other_kind, fields), (domain, kind, other_fields), second];
+            for other in others {
+                let (domain, kind, fields) = &other;
+                prop_assert_eq!(first == other, encoded.bytes() == statement(domain, *kind, fields).bytes());
             }
         }
 
         #[test]
         fn statement_parses_unambiguously(domain in domain(), kind in any::<u8>(), fields in fields()) {
-            let (head, found) = read(statement(&domain, kind, &fields).bytes()).expect("the statement decodes");
-            prop_assert_eq!(head, statement(&domain, kind, &[]).bytes().to_vec());
-            prop_assert_eq!(found, fields);
+            let (header, parsed_fields) = parse(statement(&domain, kind, &fields).bytes()).expect("the statement decodes");
+            prop_assert_eq!(header, statement(&domain, kind, &[]).bytes().to_vec());
+            prop_assert_eq!(parsed_fields, fields);
         }
     }
 

@@ -22,9 +22,9 @@ const MAX_MERGE_BATCH: usize = 512;
 pub struct SignatureCache {
     capacity: usize,
     /// The hashes of the cached claims, sorted for binary search.
-    known: Vec<Hash256>,
+    sorted_keys: Vec<Hash256>,
     /// The same hashes, oldest first.
-    order: VecDeque<Hash256>,
+    keys_by_age: VecDeque<Hash256>,
     stats: CacheStats,
 }
 
@@ -41,7 +41,7 @@ impl SignatureCache {
     /// A cache of at most `capacity` claims. 0 disables it.
     #[must_use]
     pub fn new(capacity: usize) -> Self {
-        Self { capacity, known: Vec::new(), order: VecDeque::new(), stats: CacheStats::default() }
+        Self { capacity, sorted_keys: Vec::new(), keys_by_age: VecDeque::new(), stats: CacheStats::default() }
     }
 
     /// Verifies the claims that are not cached, and caches them.
@@ -53,27 +53,32 @@ impl SignatureCache {
             self.stats.verified += claims.len() as u64; // a `usize` always fits in a `u64`
             return verifier.verify(claims);
         }
-        let names: Vec<_> = claims.iter().map(cache_key).collect();
-        let is_new = |name: &Hash256| self.known.binary_search(name).is_err();
-        let new = names.iter().filter(|name| is_new(name)).count();
-        let result = if new == 0 {
-            Ok(())
-        } else if new == claims.len() {
-            verifier.verify(claims)
+        let keys: Vec<_> = claims.iter().map(cache_key).collect();
+        let misses = keys.iter().filter(|key| !self.contains(key)).count();
+        self.stats.verified += misses as u64;
+        self.stats.hits += (claims.len() - misses) as u64;
+        if misses == 0 {
+            return Ok(());
+        }
+
+        if misses == claims.len() {
+            verifier.verify(claims)?;
         } else {
-            let left = claims.iter().zip(&names).filter(|(_, name)| is_new(name)).map(|(claim, _)| claim.clone());
-            verifier.verify(&left.collect::<Vec<_>>())
-        };
-        self.stats.verified += new as u64;
-        self.stats.hits += (claims.len() - new) as u64;
-        if new > 0 && result.is_ok() {
-            if new < MIN_MERGE_BATCH {
-                names.into_iter().for_each(|name| self.insert(name));
-            } else {
-                names.chunks(MAX_MERGE_BATCH).for_each(|names| self.insert_all(names));
+            let uncached = claims.iter().zip(&keys).filter(|(_, key)| !self.contains(key));
+            let uncached: Vec<_> = uncached.map(|(claim, _)| claim.clone()).collect();
+            verifier.verify(&uncached)?;
+        }
+
+        if misses < MIN_MERGE_BATCH {
+            for key in keys {
+                self.insert(key);
+            }
+        } else {
+            for batch in keys.chunks(MAX_MERGE_BATCH) {
+                self.insert_all(batch);
             }
         }
-        result
+        Ok(())
     }
 
     /// Returns the cache statistics.
@@ -82,41 +87,48 @@ impl SignatureCache {
         self.stats
     }
 
-    /// Like [`insert`](Self::insert) for a list. Claims of one list count as equally old.
-    fn insert_all(&mut self, names: &[Hash256]) {
-        let is_new = |name: &&Hash256| self.known.binary_search(name).is_err();
-        let new = small_sort::distinct(names.iter().filter(is_new).copied());
-        self.order.extend(&new);
-        let excess = self.order.len().saturating_sub(self.capacity);
-        let gone = small_sort::distinct(self.order.drain(..excess));
-        let mut merged = Vec::with_capacity(self.order.len());
-        let mut keep = |name: Hash256| {
-            if gone.binary_search(&name).is_err() {
-                merged.push(name);
-            }
-        };
-        let mut new = new.into_iter().peekable();
-        for known in self.known.drain(..) {
-            while let Some(name) = new.next_if(|name| *name < known) {
-                keep(name);
-            }
-            keep(known);
-        }
-        new.for_each(&mut keep);
-        self.known = merged;
+    fn contains(&self, key: &Hash256) -> bool {
+        self.sorted_keys.binary_search(key).is_ok()
     }
 
-    fn insert(&mut self, name: Hash256) {
-        let Err(at) = self.known.binary_search(&name) else { return };
-        self.known.insert(at, name);
-        self.order.push_back(name);
-        if self.order.len() <= self.capacity {
+    /// Like [`insert`](Self::insert) for a list. Claims of one list count as equally old.
+    fn insert_all(&mut self, keys: &[Hash256]) {
+        let new_keys = small_sort::distinct(keys.iter().copied().filter(|key| !self.contains(key)));
+        self.keys_by_age.extend(&new_keys);
+        let excess = self.keys_by_age.len().saturating_sub(self.capacity);
+        let evicted = small_sort::distinct(self.keys_by_age.drain(..excess));
+
+        // Merge the two sorted lists, without the evicted keys.
+        let mut merged = Vec::with_capacity(self.keys_by_age.len());
+        let mut push_unless_evicted = |key: Hash256| {
+            if evicted.binary_search(&key).is_err() {
+                merged.push(key);
+            }
+        };
+        let mut new_keys = new_keys.into_iter().peekable();
+        for old_key in self.sorted_keys.drain(..) {
+            while let Some(new_key) = new_keys.next_if(|key| *key < old_key) {
+                push_unless_evicted(new_key);
+            }
+            push_unless_evicted(old_key);
+        }
+        for new_key in new_keys {
+            push_unless_evicted(new_key);
+        }
+        self.sorted_keys = merged;
+    }
+
+    fn insert(&mut self, key: Hash256) {
+        let Err(position) = self.sorted_keys.binary_search(&key) else { return };
+        self.sorted_keys.insert(position, key);
+        self.keys_by_age.push_back(key);
+        if self.keys_by_age.len() <= self.capacity {
             return;
         }
-        if let Some(oldest) = self.order.pop_front()
-            && let Ok(at) = self.known.binary_search(&oldest)
+        if let Some(oldest) = self.keys_by_age.pop_front()
+            && let Ok(position) = self.sorted_keys.binary_search(&oldest)
         {
-            self.known.remove(at);
+            self.sorted_keys.remove(position);
         }
     }
 }
@@ -152,94 +164,100 @@ mod tests {
         ring
     }
 
-    fn claim(by: u32, says: u64) -> SignatureCheck {
-        SignatureCheck::new(&signer(by), Statement::new(&DOMAIN, 1).number(says))
+    fn claim(by: u32, content: u64) -> SignatureCheck {
+        SignatureCheck::new(&signer(by), Statement::new(&DOMAIN, 1).number(content))
     }
 
-    fn stats(verified: u64, found: u64) -> CacheStats {
-        CacheStats { verified, hits: found }
+    fn stats(verified: u64, hits: u64) -> CacheStats {
+        CacheStats { verified, hits }
     }
 
     #[test]
     fn cached_signature_is_not_verified_again() {
-        let (ring, mut memory) = (ring(), SignatureCache::new(8));
-        let (first, second) = (claim(1, 1), claim(2, 1));
-        assert_eq!(memory.check(&ring, std::slice::from_ref(&first)), Ok(()));
-        assert_eq!(memory.check(&ring, &[first.clone(), second.clone()]), Ok(()));
-        assert_eq!(memory.check(&ring, &[second, first]), Ok(()));
-        assert_eq!(memory.stats(), stats(2, 3));
+        let ring = ring();
+        let mut cache = SignatureCache::new(8);
+        let first = claim(1, 1);
+        let second = claim(2, 1);
+        assert_eq!(cache.check(&ring, std::slice::from_ref(&first)), Ok(()));
+        assert_eq!(cache.check(&ring, &[first.clone(), second.clone()]), Ok(()));
+        assert_eq!(cache.check(&ring, &[second, first]), Ok(()));
+        assert_eq!(cache.stats(), stats(2, 3));
     }
 
     #[test]
     fn forged_signature_is_always_rejected() {
-        let (ring, mut memory) = (ring(), SignatureCache::new(8));
-        let held = claim(1, 1);
-        assert_eq!(memory.check(&ring, std::slice::from_ref(&held)), Ok(()));
-        let mut flipped = held.clone();
+        let ring = ring();
+        let mut cache = SignatureCache::new(8);
+        let valid = claim(1, 1);
+        assert_eq!(cache.check(&ring, std::slice::from_ref(&valid)), Ok(()));
+        let mut flipped = valid.clone();
         flipped.signature.0[40] ^= 1;
-        let stolen = SignatureCheck { by: node(2), ..held.clone() };
-        let moved = SignatureCheck { statement: claim(1, 2).statement, ..held.clone() };
-        for forged in [flipped, stolen, moved] {
+        let stolen = SignatureCheck { by: node(2), ..valid.clone() };
+        let replayed = SignatureCheck { statement: claim(1, 2).statement, ..valid.clone() };
+        for forged in [flipped, stolen, replayed] {
             let by = forged.by;
             for _ in 0..2 {
-                assert_eq!(memory.check(&ring, &[held.clone(), forged.clone()]), Err(InvalidSignature { by }));
+                assert_eq!(cache.check(&ring, &[valid.clone(), forged.clone()]), Err(InvalidSignature { by }));
             }
         }
     }
 
     #[test]
     fn failed_batch_is_not_cached() {
-        let (ring, mut memory) = (ring(), SignatureCache::new(8));
+        let ring = ring();
+        let mut cache = SignatureCache::new(8);
         let unknown = SignatureCheck { by: node(9), ..claim(1, 1) };
-        assert_eq!(memory.check(&ring, &[claim(1, 1), unknown]), Err(InvalidSignature { by: node(9) }));
-        assert_eq!(memory.check(&ring, &[claim(1, 1)]), Ok(()));
-        assert_eq!(memory.stats(), stats(3, 0));
+        assert_eq!(cache.check(&ring, &[claim(1, 1), unknown]), Err(InvalidSignature { by: node(9) }));
+        assert_eq!(cache.check(&ring, &[claim(1, 1)]), Ok(()));
+        assert_eq!(cache.stats(), stats(3, 0));
     }
 
     #[test]
     fn caches_are_independent() {
-        let (ring, mut one, mut other) = (ring(), SignatureCache::new(8), SignatureCache::new(8));
-        for memory in [&mut one, &mut other] {
-            assert_eq!(memory.check(&ring, &[claim(1, 1)]), Ok(()));
-            assert_eq!(memory.stats(), stats(1, 0));
+        let ring = ring();
+        for mut cache in [SignatureCache::new(8), SignatureCache::new(8)] {
+            assert_eq!(cache.check(&ring, &[claim(1, 1)]), Ok(()));
+            assert_eq!(cache.stats(), stats(1, 0));
         }
     }
 
     #[test]
     fn cache_evicts_oldest_first() {
-        let (ring, mut memory) = (ring(), SignatureCache::new(2));
-        for says in [1, 2, 3] {
-            assert_eq!(memory.check(&ring, &[claim(1, says)]), Ok(()));
+        let ring = ring();
+        let mut cache = SignatureCache::new(2);
+        for content in [1, 2, 3] {
+            assert_eq!(cache.check(&ring, &[claim(1, content)]), Ok(()));
         }
-        assert_eq!(memory.check(&ring, &[claim(1, 2), claim(1, 3)]), Ok(()));
-        assert_eq!(memory.stats(), stats(3, 2));
-        assert_eq!(memory.check(&ring, &[claim(1, 1)]), Ok(()));
-        assert_eq!(memory.stats(), stats(4, 2));
+        assert_eq!(cache.check(&ring, &[claim(1, 2), claim(1, 3)]), Ok(()));
+        assert_eq!(cache.stats(), stats(3, 2));
+        assert_eq!(cache.check(&ring, &[claim(1, 1)]), Ok(()));
+        assert_eq!(cache.stats(), stats(4, 2));
     }
 
     #[test]
     fn large_batches_evict_oldest_within_capacity() {
-        let (ring, mut memory) = (ring(), SignatureCache::new(24));
-        let list = |from: u64| -> Vec<SignatureCheck> { (from..from + 12).map(|says| claim(1, says)).collect() };
+        let ring = ring();
+        let mut cache = SignatureCache::new(24);
+        let list = |from: u64| -> Vec<SignatureCheck> { (from..from + 12).map(|content| claim(1, content)).collect() };
         let doubled = [list(0), list(0)].concat();
-        assert_eq!(memory.check(&ring, &doubled), Ok(()));
-        assert_eq!(memory.check(&ring, &list(12)), Ok(()));
-        assert_eq!((memory.known.len(), memory.order.len()), (24, 24));
-        assert_eq!(memory.check(&ring, &list(6)), Ok(()), "half of each");
-        assert_eq!(memory.stats(), stats(36, 12));
-        assert_eq!(memory.check(&ring, &list(24)), Ok(()));
-        assert_eq!((memory.known.len(), memory.order.len()), (24, 24));
-        assert_eq!(memory.check(&ring, &list(12)), Ok(()), "the second list is still cached");
-        assert_eq!(memory.stats(), stats(48, 24));
-        assert_eq!(memory.check(&ring, &list(0)), Ok(()), "the first list was evicted");
-        assert_eq!(memory.stats(), stats(60, 24));
+        assert_eq!(cache.check(&ring, &doubled), Ok(()));
+        assert_eq!(cache.check(&ring, &list(12)), Ok(()));
+        assert_eq!((cache.sorted_keys.len(), cache.keys_by_age.len()), (24, 24));
+        assert_eq!(cache.check(&ring, &list(6)), Ok(()), "half of each");
+        assert_eq!(cache.stats(), stats(36, 12));
+        assert_eq!(cache.check(&ring, &list(24)), Ok(()));
+        assert_eq!((cache.sorted_keys.len(), cache.keys_by_age.len()), (24, 24));
+        assert_eq!(cache.check(&ring, &list(12)), Ok(()), "the second list is still cached");
+        assert_eq!(cache.stats(), stats(48, 24));
+        assert_eq!(cache.check(&ring, &list(0)), Ok(()), "the first list was evicted");
+        assert_eq!(cache.stats(), stats(60, 24));
     }
 
     /// Accepts only `Signature([7; 64])`. It uses no curve, so long sequences are cheap.
     #[derive(Debug)]
-    struct Sevens;
+    struct FakeVerifier;
 
-    impl Verifier for Sevens {
+    impl Verifier for FakeVerifier {
         fn verify(&self, claims: &[SignatureCheck]) -> Result<(), InvalidSignature> {
             match claims.iter().find(|claim| claim.signature.0 != [7; 64]) {
                 Some(claim) => Err(InvalidSignature { by: claim.by }),
@@ -255,16 +273,16 @@ mod tests {
             capacity in 0..6usize,
             lists in proptest::collection::vec(proptest::collection::vec((1..4u32, 0..8u64, any::<bool>()), 0..14), 0..30),
         ) {
-            let mut memory = SignatureCache::new(capacity);
+            let mut cache = SignatureCache::new(capacity);
             for list in lists {
-                let claims: Vec<_> = list.iter().map(|(by, says, holds)| SignatureCheck {
+                let claims: Vec<_> = list.iter().map(|(by, content, is_valid)| SignatureCheck {
                     by: node(*by),
-                    statement: Statement::new(&DOMAIN, 1).number(*says),
-                    signature: Signature([if *holds { 7 } else { 8 }; 64]),
+                    statement: Statement::new(&DOMAIN, 1).number(*content),
+                    signature: Signature([if *is_valid { 7 } else { 8 }; 64]),
                 }).collect();
-                prop_assert_eq!(memory.check(&Sevens, &claims), Sevens.verify(&claims));
-                prop_assert!(memory.known.len() == memory.order.len() && memory.known.len() <= capacity);
-                prop_assert!(memory.known.is_sorted());
+                prop_assert_eq!(cache.check(&FakeVerifier, &claims), FakeVerifier.verify(&claims));
+                prop_assert!(cache.sorted_keys.len() == cache.keys_by_age.len() && cache.sorted_keys.len() <= capacity);
+                prop_assert!(cache.sorted_keys.is_sorted());
             }
         }
     }

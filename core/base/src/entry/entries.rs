@@ -46,7 +46,7 @@ impl Entries {
     #[inline]
     #[must_use]
     pub fn payload_bytes(&self) -> u64 {
-        self.runs().iter().map(EntryRun::all_bytes).sum()
+        self.runs().iter().map(EntryRun::total_bytes).sum()
     }
 
     /// The first entry.
@@ -87,35 +87,40 @@ impl Entries {
 
     /// Adds entries at the end.
     #[inline(always)]
-    pub fn append(&mut self, more: Self) {
+    pub fn append(&mut self, other: Self) {
         if self.is_empty() {
-            *self = more;
+            *self = other;
         } else {
-            self.0.extend(more.0);
+            self.0.extend(other.0);
         }
     }
 
     /// Removes the first `count` entries, or all if there are fewer.
     pub fn skip(&mut self, mut count: usize) {
         self.0.retain(|run| {
-            let (skipped, all) = (count.min(run.count()), run.count());
-            count -= skipped;
-            if skipped < all {
-                run.shrink_to(skipped..all);
+            let length = run.count();
+            if count >= length {
+                count -= length;
+                return false;
             }
-            skipped < all
+            run.shrink_to(count..length);
+            count = 0;
+            true
         });
     }
 
+    /// Packs two or more entries into as few runs as possible.
     #[inline(never)]
-    fn packed(first: Entry, second: Entry, mut rest: impl Iterator<Item = Entry>) -> Self {
-        let (mut all, mut pair) = (Self::new(), Some((first, Some(second))));
-        while let Some((first, second)) = pair {
-            let (run, next) = EntryRun::pack(first, second, &mut rest);
-            all.push(run);
-            pair = next.map(|next| (next, rest.next()));
+    fn packed(mut first: Entry, second: Entry, mut rest: impl Iterator<Item = Entry>) -> Self {
+        let mut list = Self::new();
+        let mut second = Some(second);
+        loop {
+            let (run, leftover) = EntryRun::pack(first, second, &mut rest);
+            list.push(run);
+            let Some(leftover) = leftover else { return list };
+            first = leftover;
+            second = rest.next();
         }
-        all
     }
 }
 
@@ -135,9 +140,11 @@ impl From<Arc<Entry>> for Entries {
 
 impl FromIterator<Arc<Entry>> for Entries {
     fn from_iter<I: IntoIterator<Item = Arc<Entry>>>(entries: I) -> Self {
-        let mut all = Self::new();
-        entries.into_iter().for_each(|entry| all.push(entry));
-        all
+        let mut list = Self::new();
+        for entry in entries {
+            list.push(entry);
+        }
+        list
     }
 }
 

@@ -117,7 +117,7 @@ impl EntryRun {
 
     /// The total payload size in bytes.
     #[inline]
-    pub(crate) fn all_bytes(&self) -> u64 {
+    pub(crate) fn total_bytes(&self) -> u64 {
         match &self.0 {
             Repr::Single(entry) => entry.payload.len() as u64,
             Repr::Part { .. } => self.bytes(0..self.count()),
@@ -129,16 +129,26 @@ impl EntryRun {
     #[doc(hidden)]
     pub fn visit(&self, positions: Range<usize>, mut visit: impl FnMut(EntryRef<'_>)) {
         match &self.0 {
-            Repr::Single(entry) => positions.for_each(|_| visit(entry.borrowed())),
-            Repr::Part { start, pack, .. } => positions.for_each(|at| visit(pack.entry(usize::from(*start) + at))),
+            Repr::Single(entry) => {
+                for _ in positions {
+                    visit(entry.borrowed());
+                }
+            }
+            Repr::Part { start, pack, .. } => {
+                for position in positions {
+                    visit(pack.entry(usize::from(*start) + position));
+                }
+            }
         }
     }
 
     /// The total payload size of the entries in `positions`, in bytes.
     #[inline]
     pub(crate) fn bytes(&self, positions: Range<usize>) -> u64 {
+        if positions.is_empty() {
+            return 0;
+        }
         match &self.0 {
-            _ if positions.is_empty() => 0,
             Repr::Single(entry) => entry.payload.len() as u64,
             Repr::Part { start, pack, .. } => {
                 let payload = |position: usize| &pack.commands[usize::from(*start) + position].payload;
@@ -151,29 +161,28 @@ impl EntryRun {
     #[inline]
     pub(crate) fn shrink_to(&mut self, positions: Range<usize>) {
         if let Repr::Part { start, end, .. } = &mut self.0 {
-            (*start, *end) = (*start + narrow::<u16>(positions.start), *start + narrow::<u16>(positions.end));
+            *end = *start + narrow::<u16>(positions.end);
+            *start += narrow::<u16>(positions.start);
         }
     }
 
     /// Extends the run with `next` if that is the adjacent slice of the same pack. Returns whether it did.
     #[inline]
     pub(crate) fn join(&mut self, next: &Self) -> bool {
-        match (&mut self.0, &next.0) {
-            (Repr::Part { end, pack, .. }, Repr::Part { start, end: last, pack: same })
-                if end == start && Arc::ptr_eq(pack, same) =>
-            {
-                *end = *last;
-                true
-            }
-            (Repr::Single(_) | Repr::Part { .. }, _) => false,
+        let Repr::Part { end, pack, .. } = &mut self.0 else { return false };
+        let Repr::Part { start: next_start, end: next_end, pack: next_pack } = &next.0 else { return false };
+        let is_adjacent = *end == *next_start && Arc::ptr_eq(pack, next_pack);
+        if is_adjacent {
+            *end = *next_end;
         }
+        is_adjacent
     }
 
     /// Copies the entries out of their pack if they use less than half of it, so that the pack can be freed.
     #[inline]
     pub(crate) fn trim(&mut self) {
         if let Repr::Part { start, end, pack } = &self.0
-            && (2 * self.count() < pack.commands.len() || 2 * self.all_bytes() < pack.payloads.len() as u64)
+            && (2 * self.count() < pack.commands.len() || 2 * self.total_bytes() < pack.payloads.len() as u64)
         {
             *self = pack.copy(usize::from(*start)..usize::from(*end));
         }
@@ -188,20 +197,26 @@ impl EntryRun {
         rest: &mut impl Iterator<Item = Entry>,
     ) -> (Self, Option<Entry>) {
         let second = match second {
-            Some(second) if is_packable(first.borrowed()) && follows(first.borrowed(), second.borrowed()) => second,
+            Some(second) if is_packable(first.borrowed()) && can_follow(first.borrowed(), second.borrowed()) => second,
             next => return (Arc::new(first).into(), next),
         };
-        let expected = rest.size_hint().0.saturating_add(2).min(MAX_ENTRIES);
-        let mut pack = Pack::like(first.borrowed(), expected, (expected * first.payload.len()).min(MAX_BYTES));
+        let entry_capacity = rest.size_hint().0.saturating_add(2).min(MAX_ENTRIES);
+        let byte_capacity = (entry_capacity * first.payload.len()).min(MAX_BYTES);
+        let mut pack = Pack::with_capacity(first.borrowed(), entry_capacity, byte_capacity);
         pack.push(first.borrowed());
         pack.push(second.borrowed());
-        let next = rest.find(|entry| !pack.try_push(entry.borrowed()));
-        (pack.close(), next)
+
+        for entry in rest {
+            if !pack.try_push(entry.borrowed()) {
+                return (pack.into_run(), Some(entry));
+            }
+        }
+        (pack.into_run(), None)
     }
 
     /// The payload memory that the run keeps alive, in bytes.
     #[cfg(test)]
-    pub(crate) fn held_bytes(&self) -> usize {
+    pub(crate) fn retained_bytes(&self) -> usize {
         match &self.0 {
             Repr::Single(entry) => entry.payload.len(),
             Repr::Part { pack, .. } => pack.payloads.capacity(),
@@ -211,19 +226,23 @@ impl EntryRun {
 
 impl Pack {
     /// Creates an empty pack with the given capacity and the index and common fields of the given entry.
-    fn like(EntryRef { index, term, log_time, class, .. }: EntryRef<'_>, entries: usize, bytes: usize) -> Self {
-        let (commands, payloads) = (Vec::with_capacity(entries), Vec::with_capacity(bytes));
+    fn with_capacity(
+        EntryRef { index, term, log_time, class, .. }: EntryRef<'_>,
+        entries: usize,
+        bytes: usize,
+    ) -> Self {
+        let commands = Vec::with_capacity(entries);
+        let payloads = Vec::with_capacity(bytes);
         Self { first: index, term, log_time, class, commands, payloads }
     }
 
     /// Appends the entry if it fits and can follow the last one. Returns whether it was appended.
     #[inline]
     fn try_push(&mut self, entry: EntryRef<'_>) -> bool {
-        let has_room = self.commands.len() < MAX_ENTRIES && self.payloads.len() + entry.payload.len() <= MAX_BYTES;
-        let fits = has_room
-            && is_packable(entry)
-            && entry.index.0.checked_sub(self.first.0) == Some(self.commands.len() as u64)
-            && (self.term, self.log_time, self.class) == (entry.term, entry.log_time, entry.class);
+        let has_space = self.commands.len() < MAX_ENTRIES && self.payloads.len() + entry.payload.len() <= MAX_BYTES;
+        let is_next = entry.index.0.checked_sub(self.first.0) == Some(self.commands.len() as u64);
+        let shares_fields = self.term == entry.term && self.log_time == entry.log_time && self.class == entry.class;
+        let fits = has_space && is_packable(entry) && is_next && shares_fields;
         if fits {
             self.push(entry);
         }
@@ -237,7 +256,7 @@ impl Pack {
         self.commands.push(PackedCommand { client, number, payload: start..narrow(self.payloads.len()) });
     }
 
-    fn close(mut self) -> EntryRun {
+    fn into_run(mut self) -> EntryRun {
         self.commands.shrink_to_fit();
         self.payloads.shrink_to_fit();
         EntryRun(Repr::Part { start: 0, end: narrow(self.commands.len()), pack: Arc::new(self) })
@@ -245,9 +264,11 @@ impl Pack {
 
     #[cold]
     fn copy(&self, positions: Range<usize>) -> EntryRun {
-        let mut copy = Self::like(self.entry(positions.start), positions.len(), 0);
-        positions.for_each(|position| copy.push(self.entry(position)));
-        copy.close()
+        let mut copy = Self::with_capacity(self.entry(positions.start), positions.len(), 0);
+        for position in positions {
+            copy.push(self.entry(position));
+        }
+        copy.into_run()
     }
 
     #[inline]
@@ -267,10 +288,10 @@ fn is_packable(entry: EntryRef<'_>) -> bool {
 
 /// Whether `next` can follow `last` in a pack.
 #[inline]
-fn follows(last: EntryRef<'_>, next: EntryRef<'_>) -> bool {
-    is_packable(next)
-        && last.index.0.checked_add(1) == Some(next.index.0)
-        && (last.term, last.log_time, last.class) == (next.term, next.log_time, next.class)
+fn can_follow(last: EntryRef<'_>, next: EntryRef<'_>) -> bool {
+    let is_next = last.index.0.checked_add(1) == Some(next.index.0);
+    let shares_fields = last.term == next.term && last.log_time == next.log_time && last.class == next.class;
+    is_packable(next) && is_next && shares_fields
 }
 
 /// Converts an offset within a pack to a smaller integer type. The size limits of a pack guarantee that it fits.

@@ -14,14 +14,14 @@ use crate::types::{ClientId, LogIndex, NodeId, RequestNumber, WriteId};
 /// A reusable buffer of effects.
 #[derive(Clone, Debug)]
 pub struct Effects<M, H, E> {
-    list: Vec<Effect<M, H, E>>,
+    effects: Vec<Effect<M, H, E>>,
     listening: bool,
     explaining: bool,
 }
 
 impl<M, H, E> Default for Effects<M, H, E> {
     fn default() -> Self {
-        Self { list: Vec::new(), listening: false, explaining: false }
+        Self { effects: Vec::new(), listening: false, explaining: false }
     }
 }
 
@@ -41,14 +41,14 @@ impl<M, H, E> Effects<M, H, E> {
     /// Creates an empty buffer with the same settings, for a protocol that is nested in another.
     #[must_use]
     pub fn empty_like<N, I, F>(&self) -> Effects<N, I, F> {
-        Effects { list: Vec::new(), listening: self.listening, explaining: self.explaining }
+        Effects { effects: Vec::new(), listening: self.listening, explaining: self.explaining }
     }
 
     /// Reserves capacity first, so that the effect is constructed in place. `Vec::push` would copy it, and the copy
     /// would stall on the stores that built it. Used only on the commit path, because a plain push generates less code.
     #[inline(always)]
     fn push(&mut self, effect: impl FnOnce() -> Effect<M, H, E>) {
-        self.list.extend(core::iter::once_with(effect));
+        self.effects.extend(core::iter::once_with(effect));
     }
 
     /// Queues a message. If the message depends on state that is not yet durable, `after` must identify that write.
@@ -72,28 +72,28 @@ impl<M, H, E> Effects<M, H, E> {
     /// Requests a snapshot of the current state.
     #[inline]
     pub fn snapshot(&mut self, index: LogIndex) {
-        self.list.push(Effect::Snapshot { index });
+        self.effects.push(Effect::Snapshot { index });
     }
 
     /// Requests the current state as a tree. See [`Effect::Checkpoint`].
     pub fn checkpoint(&mut self, index: LogIndex, is_final: bool) {
-        self.list.push(Effect::Checkpoint { index, is_final });
+        self.effects.push(Effect::Checkpoint { index, is_final });
     }
 
     /// Requests that a snapshot's file be prepared in the background.
     pub fn stage(&mut self, snapshot: Arc<Snapshot>) {
-        self.list.push(Effect::Stage(snapshot));
+        self.effects.push(Effect::Stage(snapshot));
     }
 
     /// Requests that the state be replaced with the durable snapshot.
     #[inline]
     pub fn restore(&mut self, index: LogIndex) {
-        self.list.push(Effect::Restore { index });
+        self.effects.push(Effect::Restore { index });
     }
 
     /// Requests a snapshot of the key ranges that `edge` subscribes to.
     pub fn project(&mut self, index: LogIndex, edge: Arc<Edge>) {
-        self.list.push(Effect::Project { index, edge });
+        self.effects.push(Effect::Project { index, edge });
     }
 
     /// Queues a response to a client.
@@ -108,14 +108,14 @@ impl<M, H, E> Effects<M, H, E> {
     /// Queues a read of the state machine.
     #[inline]
     pub fn read(&mut self, request: ReadRequest, index: LogIndex, consistency: ReadConsistency) {
-        self.list.push(Effect::Read { request, index, consistency });
+        self.effects.push(Effect::Read { request, index, consistency });
     }
 
     /// Queues an event. The closure runs only if the buffer keeps events.
     #[inline]
     pub fn note(&mut self, event: impl FnOnce() -> E) {
         if self.listening {
-            self.list.push(Effect::Note(event()));
+            self.effects.push(Effect::Note(event()));
         }
     }
 
@@ -143,61 +143,61 @@ impl<M, H, E> Effects<M, H, E> {
     #[cold]
     #[inline(never)]
     pub fn explain_node(&mut self, node: NodeId) {
-        if let Some(Effect::Evaluated(evaluation)) = self.list.last_mut() {
+        if let Some(Effect::Evaluated(evaluation)) = self.effects.last_mut() {
             evaluation.operands.push(node.into());
         }
     }
 
     /// Queues an evaluation, such as one of a nested protocol.
     pub fn evaluated(&mut self, evaluation: Evaluation) {
-        self.list.push(Effect::Evaluated(evaluation));
+        self.effects.push(Effect::Evaluated(evaluation));
     }
 
     /// Queues a response to an operator.
     pub fn respond_to_operator(&mut self, response: OperatorResponse) {
-        self.list.push(Effect::RespondToOperator(response));
+        self.effects.push(Effect::RespondToOperator(response));
     }
 
-    /// Checks an invariant, and halts the node with the message `fact` if `holds` is false. Returns `holds`.
+    /// Halts the node with the message `invariant` if `holds` is false. Returns `holds`.
     #[inline]
-    pub fn check(&mut self, holds: bool, fact: &'static str) -> bool {
+    pub fn check(&mut self, holds: bool, invariant: &'static str) -> bool {
         if !holds {
-            self.fatal(fact);
+            self.fatal(invariant);
         }
         holds
     }
 
-    /// Halts the node like a failed [`check`](Self::check), in a branch that the invariant `fact` rules out.
+    /// Halts the node like a failed [`check`](Self::check), in a branch that `invariant` rules out.
     #[cold]
-    pub fn fatal(&mut self, fact: &'static str) {
-        self.list.push(Effect::Fatal(fact));
+    pub fn fatal(&mut self, invariant: &'static str) {
+        self.effects.push(Effect::Fatal(invariant));
     }
 
     /// Halts the node, because its state at `index` differs from the checkpoint that a quorum signed.
     pub fn diverged(&mut self, index: LogIndex) {
-        self.list.push(Effect::Diverged(index));
+        self.effects.push(Effect::Diverged(index));
     }
 
     /// Removes the effects in order. The buffer keeps its capacity.
     pub fn drain(&mut self) -> std::vec::Drain<'_, Effect<M, H, E>> {
-        self.list.drain(..)
+        self.effects.drain(..)
     }
 
     /// The effects in order, for a protocol that wraps another one.
     #[doc(hidden)]
     pub fn iter_mut(&mut self) -> impl Iterator<Item = &mut Effect<M, H, E>> {
-        self.list.iter_mut()
+        self.effects.iter_mut()
     }
 
     /// The effects so far.
     #[must_use]
     pub fn as_slice(&self) -> &[Effect<M, H, E>] {
-        &self.list
+        &self.effects
     }
 
     /// Whether the buffer is empty.
     #[must_use]
     pub fn is_empty(&self) -> bool {
-        self.list.is_empty()
+        self.effects.is_empty()
     }
 }

@@ -33,8 +33,15 @@ pub enum RuleKind {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Rule(u8);
 
-/// A rule with its name, its kind and the identifier of its constant.
-type Definition = (Rule, &'static str, RuleKind, &'static str);
+/// One line of a table of rules.
+struct Definition {
+    rule: Rule,
+    /// The name in scenario files.
+    name: &'static str,
+    kind: RuleKind,
+    /// The identifier of the rule's constant.
+    identifier: &'static str,
+}
 
 /// Defines rules, each with a number, a constant, a name for scenario files and a kind. A new rule takes the next
 /// number that no protocol uses.
@@ -45,8 +52,14 @@ macro_rules! rules {
             $($(#[$doc])* pub const $rule: Self = Self($number);)*
         }
 
-        pub(super) const RULES: &[$crate::rules::Definition] =
-            &[$(($crate::rules::Rule::$rule, $name, $crate::rules::RuleKind::$kind, stringify!($rule))),*];
+        pub(super) const RULES: &[$crate::rules::Definition] = &[$(
+            $crate::rules::Definition {
+                rule: $crate::rules::Rule::$rule,
+                name: $name,
+                kind: $crate::rules::RuleKind::$kind,
+                identifier: stringify!($rule),
+            }
+        ),*];
     };
 }
 

@@ -21,7 +21,8 @@ const GROUPS: &[&[Definition]] = &[
 ];
 
 const COUNT: usize = {
-    let (mut count, mut group) = (0, 0);
+    let mut count = 0;
+    let mut group = 0;
     while group < GROUPS.len() {
         count += GROUPS[group].len();
         group += 1;
@@ -30,16 +31,24 @@ const COUNT: usize = {
     count
 };
 
-/// Name and kind of each rule, by number.
-static TABLE: [(&str, RuleKind); COUNT] = {
-    let mut table = [("", RuleKind::Safety); COUNT];
+/// The part of a definition that is needed at run time.
+#[derive(Clone, Copy)]
+struct TableRow {
+    name: &'static str,
+    kind: RuleKind,
+}
+
+/// All rules, indexed by number.
+static TABLE: [TableRow; COUNT] = {
+    let mut table = [TableRow { name: "", kind: RuleKind::Safety }; COUNT];
     let mut groups = GROUPS;
     while let [group, other_groups @ ..] = groups {
         let mut rules = *group;
-        while let [(Rule(number), name, kind, _), other_rules @ ..] = rules {
-            assert!((*number as usize) < COUNT, "rule numbers must be contiguous");
-            assert!(table[*number as usize].0.is_empty(), "two rules have the same number");
-            table[*number as usize] = (*name, *kind);
+        while let [definition, other_rules @ ..] = rules {
+            let number = definition.rule.0 as usize;
+            assert!(number < COUNT, "rule numbers must be contiguous");
+            assert!(table[number].name.is_empty(), "two rules have the same number");
+            table[number] = TableRow { name: definition.name, kind: definition.kind };
             rules = other_rules;
         }
         groups = other_groups;
@@ -50,7 +59,8 @@ static TABLE: [(&str, RuleKind); COUNT] = {
 impl Rule {
     /// All rules, in the order of their numbers.
     pub const ALL: [Self; COUNT] = {
-        let (mut all, mut number) = ([Self(0); COUNT], 0);
+        let mut all = [Self(0); COUNT];
+        let mut number = 0;
         while number < COUNT {
             all[number] = Self(number as u8);
             number += 1;
@@ -67,20 +77,20 @@ impl Rule {
     /// The name in scenario files and on the command line.
     #[must_use]
     pub fn name(self) -> &'static str {
-        TABLE[usize::from(self.0)].0
+        TABLE[usize::from(self.0)].name
     }
 
     /// Returns the kind of property that is violated if this rule is disabled.
     #[must_use]
     pub fn kind(self) -> RuleKind {
-        TABLE[usize::from(self.0)].1
+        TABLE[usize::from(self.0)].kind
     }
 }
 
 impl fmt::Debug for Rule {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let definition = GROUPS.iter().copied().flatten().find(|(rule, ..)| rule == self);
-        f.write_str(definition.map_or("", |(.., identifier)| identifier))
+        let definition = GROUPS.iter().copied().flatten().find(|definition| definition.rule == *self);
+        f.write_str(definition.map_or("", |definition| definition.identifier))
     }
 }
 

@@ -35,13 +35,16 @@ impl Clock {
 
     #[inline]
     fn elapsed(&self, now: Time) -> TimeDelta {
-        let span = (now - self.at).0;
+        let micros = (now - self.at).0;
         if self.rate_ppm == TRUE_RATE_PPM {
-            return TimeDelta(span);
+            return TimeDelta(micros);
         }
-        // Computes `span * rate / truth` without 128-bit multiplication, which WebAssembly lacks.
-        let (rate, truth) = (u64::from(self.rate_ppm), u64::from(TRUE_RATE_PPM));
-        TimeDelta((span / truth).saturating_mul(rate).saturating_add(span % truth * rate / truth))
+        // Computes `micros * rate / true_rate` without 128-bit multiplication, which WebAssembly lacks.
+        let rate = u64::from(self.rate_ppm);
+        let true_rate = u64::from(TRUE_RATE_PPM);
+        let whole = (micros / true_rate).saturating_mul(rate);
+        let fraction = micros % true_rate * rate / true_rate;
+        TimeDelta(whole.saturating_add(fraction))
     }
 
     /// Both readings at global time `now`.
@@ -54,25 +57,28 @@ impl Clock {
     /// The first global time at which the monotonic clock reads at least `mono`.
     #[inline]
     pub fn time_of(&self, mono: MonoTime) -> Time {
-        let span = (mono - self.mono).0;
+        let micros = (mono - self.mono).0;
         if self.rate_ppm == TRUE_RATE_PPM {
-            return self.at + TimeDelta(span);
+            return self.at + TimeDelta(micros);
         }
-        let (rate, truth) = (u64::from(self.rate_ppm.max(1)), u64::from(TRUE_RATE_PPM));
-        self.at + TimeDelta((span / rate).saturating_mul(truth).saturating_add((span % rate * truth).div_ceil(rate)))
+        let rate = u64::from(self.rate_ppm.max(1));
+        let true_rate = u64::from(TRUE_RATE_PPM);
+        let whole = (micros / rate).saturating_mul(true_rate);
+        let fraction = (micros % rate * true_rate).div_ceil(rate);
+        self.at + TimeDelta(whole.saturating_add(fraction))
     }
 
     /// Rebases the clock on `now`, so that a later adjustment does not affect time that has already elapsed.
     fn rebase(&mut self, now: Time) {
-        let read = self.read(now);
-        *self = Self { at: now, mono: read.mono, wall: read.wall, ..*self };
+        let reading = self.read(now);
+        *self = Self { at: now, mono: reading.mono, wall: reading.wall, ..*self };
     }
 
     /// Moves both clocks forward.
-    pub fn skew(&mut self, now: Time, by: TimeDelta) {
+    pub fn skew(&mut self, now: Time, offset: TimeDelta) {
         self.rebase(now);
-        self.mono = self.mono + by;
-        self.wall = self.wall + by;
+        self.mono = self.mono + offset;
+        self.wall = self.wall + offset;
     }
 
     /// Moves the monotonic clock forward to `mono`; it never goes back.
@@ -93,7 +99,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn when_returns_first_instant_reaching_deadline() {
+    fn time_of_returns_first_instant_reaching_deadline() {
         for rate in [1, 333_333, 999_999, 1_000_000, 1_000_001, 7_654_321] {
             let mut clock = Clock::default();
             clock.drift(Time(17), rate);

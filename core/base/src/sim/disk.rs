@@ -32,10 +32,10 @@ pub struct Disk<H> {
     /// The number of pending writes that the current sync covers; 0 while the disk is idle.
     syncing: usize,
     /// The start time of the current sync, or of its deferral.
-    since: Time,
+    sync_started_at: Time,
     is_deferred: bool,
     /// The completion time of the current sync.
-    due: Time,
+    sync_ends_at: Time,
     /// The minimum and maximum duration of a sync.
     pub latency: (TimeDelta, TimeDelta),
     /// The last durable write of this incarnation.
@@ -60,15 +60,13 @@ pub struct CompletedSync {
 impl<H: Hard> Disk<H> {
     /// A disk that holds `image`.
     pub fn new(image: DiskImage<H>, latency: (TimeDelta, TimeDelta)) -> Self {
-        let image = Arc::new(image);
-        let (since, due) = (Time(0), Time(0));
         Self {
-            image,
+            image: Arc::new(image),
             pending: VecDeque::new(),
             syncing: 0,
-            since,
+            sync_started_at: Time(0),
             is_deferred: false,
-            due,
+            sync_ends_at: Time(0),
             latency,
             durable: None,
             has_hard: false,
@@ -87,41 +85,43 @@ impl<H: Hard> Disk<H> {
             return None;
         }
         self.syncing = self.pending.len();
-        if !std::mem::take(&mut self.is_deferred) {
-            self.since = now;
+        if !self.is_deferred {
+            self.sync_started_at = now;
         }
-        self.due = now + rng.duration(self.latency);
-        Some(self.due)
+        self.is_deferred = false;
+        self.sync_ends_at = now + rng.duration(self.latency);
+        Some(self.sync_ends_at)
     }
 
     /// Leaves the pending writes to a later [`Self::begin_sync`].
     pub fn defer_sync(&mut self, now: Time) {
         if self.syncing == 0 && !self.is_deferred {
             self.is_deferred = true;
-            self.since = now;
+            self.sync_started_at = now;
         }
     }
 
     /// The time since which no pending write has completed, or `None` if no write is pending.
     pub fn pending_since(&self) -> Option<Time> {
-        (!self.pending.is_empty()).then_some(self.since)
+        if self.pending.is_empty() { None } else { Some(self.sync_started_at) }
     }
 
     /// Sets the sync latency. If the current sync would take longer than the new maximum from now, shortens it and
     /// returns its new completion time.
     pub fn set_latency(&mut self, now: Time, latency: (TimeDelta, TimeDelta)) -> Option<Time> {
         self.latency = latency;
-        let latest = now + latency.1;
-        let is_late = self.syncing > 0 && self.due > latest;
-        is_late.then(|| {
-            self.due = latest;
-            latest
-        })
+        let (_, max_latency) = latency;
+        let latest = now + max_latency;
+        if self.syncing == 0 || self.sync_ends_at <= latest {
+            return None;
+        }
+        self.sync_ends_at = latest;
+        Some(latest)
     }
 
     /// Completes the current sync and makes its writes durable. Returns `None` if no sync is due at `now`.
     pub fn complete(&mut self, now: Time) -> Option<Result<CompletedSync, LogGap>> {
-        if now < self.due {
+        if now < self.sync_ends_at {
             return None;
         }
         let count = std::mem::take(&mut self.syncing);
@@ -132,20 +132,19 @@ impl<H: Hard> Disk<H> {
         let mut last: Option<CompletedSync> = None;
         let image = Arc::make_mut(&mut self.image);
         for PendingWrite { write, began } in self.pending.drain(..count) {
-            let has_hard = write.hard.is_some();
-            self.synced.extend(write.hard.clone());
-            let compacted = write.compact.map(|compact| compact.index.next());
-            let from = lowest_changed(&write).into_iter().chain(compacted).min();
+            if let Some(hard) = &write.hard {
+                self.synced.push(hard.clone());
+            }
             if let Err(gap) = image.apply(&write) {
                 return Some(Err(gap));
             }
-            self.has_hard |= has_hard;
+            self.has_hard |= write.hard.is_some();
             self.durable = Some(write.write_id);
-            let earlier = last.as_ref().and_then(|completed| completed.from);
-            let from = match (from, earlier) {
-                (Some(a), Some(b)) => Some(a.min(b)),
-                (a, b) => a.or(b),
-            };
+
+            let after_compaction = write.compact.map(|compact| compact.index.next());
+            let changed_by_write = lower_index(lowest_changed(&write), after_compaction);
+            let changed_earlier = last.as_ref().and_then(|completed| completed.from);
+            let from = lower_index(changed_by_write, changed_earlier);
             last = Some(CompletedSync { write_id: write.write_id, began, from });
         }
         last.map(Ok)
@@ -160,21 +159,26 @@ impl<H: Hard> Disk<H> {
             return Ok((None, 0));
         }
         let pending = self.pending.len() as u64;
-        let lucky = rng.below(pending + 1);
-        let outcome = self.make_durable(usize::try_from(lucky).unwrap_or(0));
+        let survivors = rng.below(pending + 1);
+        let outcome = self.make_durable(usize::try_from(survivors).unwrap_or(0));
         self.pending.clear();
         match outcome {
             Some(Err(gap)) => Err(gap),
-            Some(Ok(_)) | None => Ok((self.durable, pending - lucky)),
+            Some(Ok(_)) | None => Ok((self.durable, pending - survivors)),
         }
     }
 }
 
 /// The lowest index that a write changes.
 pub fn lowest_changed<H>(write: &Write<H>) -> Option<LogIndex> {
-    match (write.truncate, write.append.first().map(|entry| entry.index)) {
-        (Some(a), Some(b)) => Some(a.min(b)),
-        (a, b) => a.or(b),
+    lower_index(write.truncate, write.append.first().map(|entry| entry.index))
+}
+
+/// The lower of the indexes that are present.
+fn lower_index(first: Option<LogIndex>, second: Option<LogIndex>) -> Option<LogIndex> {
+    match (first, second) {
+        (Some(first), Some(second)) => Some(first.min(second)),
+        _ => first.or(second),
     }
 }
 
@@ -187,23 +191,24 @@ mod tests {
 
     /// A hard state that holds the sequence number of the last write.
     #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-    struct Last(u64);
+    struct LastSequence(u64);
 
-    impl Hard for Last {}
+    impl Hard for LastSequence {}
 
-    fn write(sequence: u64) -> Write<Last> {
+    fn write(sequence: u64) -> Write<LastSequence> {
         let write_id = WriteId { incarnation: Incarnation(1), sequence };
         let append = Entries::new();
-        Write { write_id, hard: Some(Last(sequence)), truncate: None, append, snapshot: None, compact: None }
+        Write { write_id, hard: Some(LastSequence(sequence)), truncate: None, append, snapshot: None, compact: None }
     }
 
-    fn disk() -> Disk<Last> {
+    fn disk() -> Disk<LastSequence> {
         Disk::new(DiskImage::formatted(1, NodeId(1), Membership::of(vec![NodeId(1)])), (TimeDelta(5), TimeDelta(5)))
     }
 
     #[test]
     fn sync_covers_only_writes_queued_before_it() {
-        let (mut disk, mut rng) = (disk(), Rng::new(1, 1));
+        let mut disk = disk();
+        let mut rng = Rng::new(1, 1);
         disk.write(write(1), RecordId::default());
         disk.write(write(2), RecordId::default());
         assert_eq!(disk.begin_sync(Time(1), &mut rng), Some(Time(6)));
@@ -214,13 +219,14 @@ mod tests {
             disk.complete(Time(6)),
             Some(Ok(CompletedSync { write_id: WriteId { sequence: 2, .. }, .. }))
         ));
-        assert_eq!(disk.image.hard, Last(2));
+        assert_eq!(disk.image.hard, LastSequence(2));
         assert_eq!(disk.pending.len(), 1);
     }
 
     #[test]
     fn stalled_sync_completes_after_disk_recovers() {
-        let (mut disk, mut rng) = (disk(), Rng::new(1, 1));
+        let mut disk = disk();
+        let mut rng = Rng::new(1, 1);
         assert_eq!(disk.set_latency(Time(0), (HUNG_LATENCY, HUNG_LATENCY)), None, "no write is in flight");
         disk.write(write(1), RecordId::default());
         assert_eq!(disk.begin_sync(Time(0), &mut rng), Some(Time(HUNG_LATENCY.0)));
@@ -231,15 +237,17 @@ mod tests {
 
     #[test]
     fn crash_keeps_prefix_of_unsynced_writes() {
-        let mut kept = [false; 4];
+        let mut is_prefix_covered = [false; 4];
         for seed in 0..64 {
             let mut disk = disk();
-            (1..4).for_each(|sequence| disk.write(write(sequence), RecordId::default()));
-            let (survived, lost) = disk.crash(&mut Rng::new(seed, 1)).expect("no gap");
-            assert_eq!(survived.map_or(0, |write_id| write_id.sequence), disk.image.hard.0);
+            for sequence in 1..4 {
+                disk.write(write(sequence), RecordId::default());
+            }
+            let (last_survivor, lost) = disk.crash(&mut Rng::new(seed, 1)).expect("no gap");
+            assert_eq!(last_survivor.map_or(0, |write_id| write_id.sequence), disk.image.hard.0);
             assert_eq!(disk.image.hard.0 + lost, 3);
-            kept[usize::try_from(disk.image.hard.0).expect("at most 3")] = true;
+            is_prefix_covered[usize::try_from(disk.image.hard.0).expect("at most 3")] = true;
         }
-        assert_eq!(kept, [true; 4]);
+        assert_eq!(is_prefix_covered, [true; 4]);
     }
 }

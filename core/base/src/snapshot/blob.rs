@@ -74,9 +74,10 @@ impl Blob {
     /// Returns `None` if the data is not available yet. The protocol then sends nothing, as if the message were lost.
     #[must_use]
     pub fn part(&self, offset: u64, limit: u32) -> Option<Bytes> {
-        let Some(start) = usize::try_from(offset).ok().filter(|start| *start < self.length) else {
+        let start = usize::try_from(offset).unwrap_or(usize::MAX);
+        if start >= self.length {
             return Some(Bytes::new());
-        };
+        }
         let mut part = match self.backing() {
             Backing::Memory { bytes, .. } => bytes.slice(start..),
             Backing::Stored(source) => source.try_read(start)?,
@@ -137,12 +138,12 @@ impl Blob {
     /// # Errors
     /// Fails if any part cannot be read.
     pub fn load(&self) -> Result<Bytes, InvalidSnapshot> {
-        let read = || {
-            let mut all = Vec::with_capacity(self.length);
-            self.write_to(&mut |piece| all.extend_from_slice(piece));
-            (all.len() == self.length).then(|| all.into())
-        };
-        self.in_memory().or_else(read).ok_or(InvalidSnapshot)
+        if let Some(bytes) = self.in_memory() {
+            return Ok(bytes);
+        }
+        let mut bytes = Vec::with_capacity(self.length);
+        self.write_to(&mut |piece| bytes.extend_from_slice(piece));
+        if bytes.len() == self.length { Ok(bytes.into()) } else { Err(InvalidSnapshot) }
     }
 
     /// Returns a reader if the data is not in memory. Always `None` in wasm, which has no files and so needs no second
@@ -184,23 +185,23 @@ impl Blob {
         hasher.finish()
     }
 
-    /// Registers `kept` as a stored copy of the data. The memory is freed once the blob is also
-    /// [released](Self::release).
-    pub fn set_stored_copy(&self, kept: Arc<dyn Source>) {
-        self.change(|source, _| *source = Some(kept));
+    /// Registers a stored copy of the data. The memory is freed once the blob is also [released](Self::release).
+    pub fn set_stored_copy(&self, stored_copy: Arc<dyn Source>) {
+        self.update_memory(|source, _| *source = Some(stored_copy));
     }
 
     /// Marks the in-memory data as no longer needed, after the executor has restored the state from it. The memory is
     /// freed for all clones once a stored copy exists.
     pub fn release(&self) {
-        self.change(|_, is_released| *is_released = true);
+        self.update_memory(|_, is_released| *is_released = true);
     }
 
-    fn change(&self, change: impl FnOnce(&mut Option<Arc<dyn Source>>, &mut bool)) {
+    /// Lets `update` change the source and the release flag of in-memory data. Frees the memory once both are set.
+    fn update_memory(&self, update: impl FnOnce(&mut Option<Arc<dyn Source>>, &mut bool)) {
         let mut backing = self.lock();
         let Backing::Memory { source, is_released, .. } = &mut *backing else { return };
-        change(source, is_released);
-        if let Some(source) = source.take_if(|_| *is_released) {
+        update(source, is_released);
+        if *is_released && let Some(source) = source.take() {
             *backing = Backing::Stored(source);
         }
     }
@@ -243,7 +244,10 @@ impl Default for Blob {
 
 impl PartialEq for Blob {
     fn eq(&self, other: &Self) -> bool {
-        Arc::ptr_eq(&self.backing, &other.backing) || self.length == other.length && self.load() == other.load()
+        if Arc::ptr_eq(&self.backing, &other.backing) {
+            return true;
+        }
+        self.length == other.length && self.load() == other.load()
     }
 }
 
@@ -282,9 +286,9 @@ mod tests {
     use super::*;
 
     /// A source whose blocking reads return three bytes at a time and whose non-blocking reads always fail.
-    struct Slow(&'static [u8]);
+    struct SlowSource(&'static [u8]);
 
-    impl Source for Slow {
+    impl Source for SlowSource {
         fn read(&self, offset: usize) -> Option<Bytes> {
             self.0.get(offset..)?.chunks(3).next().map(Bytes::from_static)
         }
@@ -296,7 +300,7 @@ mod tests {
 
     #[test]
     fn memory_is_freed_once_stored_and_restored() {
-        let steps: [fn(&Blob); 2] = [|blob| blob.set_stored_copy(Arc::new(Slow(b"a state"))), Blob::release];
+        let steps: [fn(&Blob); 2] = [|blob| blob.set_stored_copy(Arc::new(SlowSource(b"a state"))), Blob::release];
         for [first, second] in [[0, 1], [1, 0]] {
             let blob = Blob::from(b"a state".to_vec());
             steps[first](&blob.clone());
@@ -309,7 +313,7 @@ mod tests {
 
     #[test]
     fn decode_reads_exactly_one_value() {
-        let stored = |bytes: &'static [u8]| Blob::of(bytes.len(), Arc::new(Slow(bytes)));
+        let stored = |bytes: &'static [u8]| Blob::of(bytes.len(), Arc::new(SlowSource(bytes)));
         let blobs: [fn(&'static [u8]) -> Blob; 2] = [stored, |bytes| bytes.to_vec().into()];
         for blob in blobs {
             assert_eq!(blob(b"\x07a state\x09").decode(), Ok((String::from("a state"), 9u8)));
@@ -320,7 +324,7 @@ mod tests {
 
     #[test]
     fn failing_source_errors_instead_of_truncating() {
-        let blob = Blob::of(9, Arc::new(Slow(b"a state")));
+        let blob = Blob::of(9, Arc::new(SlowSource(b"a state")));
         assert_eq!(blob.load(), Err(InvalidSnapshot));
         assert!(postcard::to_allocvec(&blob).is_err());
     }

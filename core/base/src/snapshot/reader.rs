@@ -43,9 +43,9 @@ impl SnapshotReader {
     /// Fails if the value cannot be read or decoded, or has another length.
     pub fn take_prefixed<T: DeserializeOwned>(&mut self) -> Result<T, InvalidSnapshot> {
         let length: usize = self.take()?;
-        let before = self.remaining();
+        let remaining_before = self.remaining();
         let value = self.take()?;
-        if before - self.remaining() == length { Ok(value) } else { Err(InvalidSnapshot) }
+        if remaining_before - self.remaining() == length { Ok(value) } else { Err(InvalidSnapshot) }
     }
 
     /// Reads the next `count` bytes into memory.
@@ -62,7 +62,8 @@ impl SnapshotReader {
         let mut bytes = Vec::with_capacity(count);
         while bytes.len() < count {
             self.fill()?;
-            bytes.extend_from_slice(&self.part.split_to(self.part.len().min(count - bytes.len())));
+            let length = self.part.len().min(count - bytes.len());
+            bytes.extend_from_slice(&self.part.split_to(length));
         }
         Ok(bytes.into())
     }

@@ -78,8 +78,15 @@ pub struct SnapshotReceiver {
     file: Option<Arc<dyn SpoolFile>>,
     /// The number of bytes passed to `memory` or `file`.
     offset: u64,
-    /// Chunks that wait for an earlier chunk or for the file, each with its offset.
-    waiting: Vec<(u64, Bytes)>,
+    /// Chunks that wait for an earlier chunk or for the file.
+    waiting: Vec<WaitingChunk>,
+}
+
+#[derive(Clone, Debug)]
+struct WaitingChunk {
+    /// The chunk's offset in the snapshot.
+    start: u64,
+    bytes: Bytes,
 }
 
 impl SnapshotReceiver {
@@ -93,6 +100,7 @@ impl SnapshotReceiver {
         Some(Self { memory, spool, file: None, offset: 0, waiting: Vec::new() })
     }
 
+    /// The metadata of the snapshot being received.
     pub fn meta(&self) -> &SnapshotMeta {
         self.memory.meta()
     }
@@ -112,36 +120,50 @@ impl SnapshotReceiver {
     /// Adds a chunk. An empty one only retries the waiting chunks. A chunk that leaves a gap waits if it is within the
     /// sender's window of `window` chunks of `chunk_bytes` each.
     pub fn add(&mut self, start: u64, chunk: &Bytes, window: u32, chunk_bytes: u32) {
-        if self.file.take_if(|file| matches!(file.status(), SpoolStatus::Failed)).is_some() {
+        let has_failed = self.file.as_ref().is_some_and(|file| matches!(file.status(), SpoolStatus::Failed));
+        if has_failed {
+            self.file = None;
             self.offset = 0;
             self.waiting.clear();
         }
+
         let gap = start.saturating_sub(self.offset);
         let is_valid = start.checked_add(chunk.len() as u64).is_some_and(|end| end <= self.memory.total);
-        let is_new = !chunk.is_empty() && self.waiting.iter().all(|(known, _)| *known != start);
+        let is_new = !chunk.is_empty() && self.waiting.iter().all(|waiting| waiting.start != start);
+        let is_in_window = gap < u64::from(window) * u64::from(chunk_bytes);
         // The next chunk has a slot of its own, so that later ones cannot lock it out.
-        let has_slot = self.waiting.len() < window as usize + usize::from(gap == 0);
-        if is_valid && is_new && has_slot && gap < u64::from(window) * u64::from(chunk_bytes) {
-            self.waiting.push((start, chunk.clone()));
+        let slots = if gap == 0 { window as usize + 1 } else { window as usize };
+        if is_valid && is_new && is_in_window && self.waiting.len() < slots {
+            self.waiting.push(WaitingChunk { start, bytes: chunk.clone() });
         }
-        while let Some(position) = self.waiting.iter().position(|(start, _)| *start <= self.offset) {
-            let (start, chunk) = self.waiting.swap_remove(position);
-            let known = usize::try_from(self.offset - start).unwrap_or(usize::MAX);
-            if known < chunk.len() && !self.append(chunk.slice(known..)) {
-                return self.waiting.push((start, chunk));
+
+        self.append_waiting();
+    }
+
+    /// Appends the waiting chunks that leave no gap, until the file is busy.
+    fn append_waiting(&mut self) {
+        while let Some(position) = self.waiting.iter().position(|chunk| chunk.start <= self.offset) {
+            let chunk = self.waiting.swap_remove(position);
+            let overlap = usize::try_from(self.offset - chunk.start).unwrap_or(usize::MAX);
+            if overlap < chunk.bytes.len() && !self.try_append(chunk.bytes.slice(overlap..)) {
+                self.waiting.push(chunk);
+                return;
             }
         }
     }
 
-    fn append(&mut self, bytes: Bytes) -> bool {
+    /// Passes the next bytes to the file or to memory. Returns `false` if the file cannot take them now.
+    fn try_append(&mut self, bytes: Bytes) -> bool {
         if let Some(spool) = self.spool.take() {
             self.file = spool.create(self.memory.meta(), self.memory.total);
         }
         let length = bytes.len() as u64;
-        match &self.file {
-            Some(file) if !file.try_append(bytes.clone()) => return false,
-            Some(_) => {}
-            None => self.memory.add(self.offset, &bytes),
+        if let Some(file) = &self.file {
+            if !file.try_append(bytes.clone()) {
+                return false;
+            }
+        } else {
+            self.memory.add(self.offset, &bytes);
         }
         self.offset += length;
         true
@@ -175,9 +197,14 @@ mod tests {
     const DATA: &[u8] = b"abcdefghijkl";
 
     fn receiver(spool: Option<&TestSpool>) -> SnapshotReceiver {
-        let (index, term, membership) = (LogIndex(9), Term(1), Membership::default());
-        let meta =
-            SnapshotMeta { index, term, log_time: WallTime(0), membership, digest: Digest(9), subscription: None };
+        let meta = SnapshotMeta {
+            index: LogIndex(9),
+            term: Term(1),
+            log_time: WallTime(0),
+            membership: Membership::default(),
+            digest: Digest(9),
+            subscription: None,
+        };
         let spool = spool.map(|spool| Arc::new(spool.clone()) as Arc<dyn Spool>);
         SnapshotReceiver::new(meta, DATA.len() as u64, u32::MAX, spool).unwrap()
     }
@@ -213,10 +240,13 @@ mod tests {
         let mut receiver = receiver(Some(&spool));
         add(&mut receiver, &[0]);
         spool.file().is_busy = true;
-        assert_eq!((add(&mut receiver, &[2, 4, 6, 3, 5, 7, 1]), receiver.waiting.len()), (2, 4));
+        assert_eq!(add(&mut receiver, &[2, 4, 6, 3, 5, 7, 1]), 2);
+        assert_eq!(receiver.waiting.len(), 4);
         spool.file().is_busy = false;
         receiver.add(2, &Bytes::new(), 3, 2);
-        assert_eq!((add(&mut receiver, &[8, 10]), receiver.is_complete(), receiver.memory.offset()), (12, false, 0));
+        assert_eq!(add(&mut receiver, &[8, 10]), 12);
+        assert!(!receiver.is_complete());
+        assert_eq!(receiver.memory.offset(), 0);
         spool.file().is_synced = true;
         assert_eq!(receiver.finish().unwrap().data, DATA.to_vec().into());
     }

@@ -25,9 +25,17 @@ pub struct SendWindow {
     acknowledged: u64,
     /// The stamp at which `acknowledged` last changed.
     acknowledged_at: u64,
-    /// The end position and the stamp of each unacknowledged message, in order.
-    in_flight: VecDeque<(u64, u64)>,
+    /// The unacknowledged messages, in order.
+    in_flight: VecDeque<SentMessage>,
+    /// Whether the receiver has made progress since the last rewind.
     is_open: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct SentMessage {
+    /// The position at which the message ends.
+    end: u64,
+    stamp: u64,
 }
 
 impl SendWindow {
@@ -49,26 +57,33 @@ impl SendWindow {
     /// Returns the position at which the next message starts, or `None` if the window of `limit` messages is full.
     pub fn next(&self, limit: u32) -> Option<u64> {
         let limit = if self.is_open { limit as usize } else { 1 };
-        (self.in_flight.len() < limit).then(|| self.in_flight.back().map_or(self.acknowledged, |(end, _)| *end))
+        if self.in_flight.len() >= limit {
+            return None;
+        }
+        Some(self.in_flight.back().map_or(self.acknowledged, |message| message.end))
     }
 
     /// Records a message that ends at position `end`.
     pub fn on_sent(&mut self, end: u64, stamp: u64) {
-        self.in_flight.push_back((end, stamp));
+        self.in_flight.push_back(SentMessage { end, stamp });
     }
 
     /// Handles an acknowledgement that arrives at `stamp`. It must reflect every message with a stamp below `horizon`
     /// that was not lost. Returns whether the window was rewound, because a message was lost or the receiver restarted.
     pub fn on_ack(&mut self, position: u64, stamp: u64, horizon: u64) -> bool {
         if position > self.acknowledged {
-            (self.acknowledged, self.acknowledged_at, self.is_open) = (position, stamp, true);
-            while self.in_flight.pop_front_if(|(end, _)| *end <= position).is_some() {}
+            self.acknowledged = position;
+            self.acknowledged_at = stamp;
+            self.is_open = true;
+            while self.in_flight.front().is_some_and(|message| message.end <= position) {
+                self.in_flight.pop_front();
+            }
         }
         let is_lost = if position < self.acknowledged {
             // Otherwise a later acknowledgement has merely overtaken this one.
             self.acknowledged_at < horizon
         } else {
-            self.in_flight.front().is_some_and(|(_, sent)| *sent < horizon)
+            self.in_flight.front().is_some_and(|message| message.stamp < horizon)
         };
         if is_lost {
             *self = Self { acknowledged_at: stamp, ..Self::at(position) };
@@ -115,7 +130,9 @@ mod tests {
     fn lower_position_counts_only_if_recent() {
         let mut window = SendWindow::at(0);
         window.on_ack(20, 4, 3);
-        assert_eq!((window.on_ack(10, 5, 4), window.acknowledged()), (false, 20));
-        assert_eq!((window.on_ack(0, 5, 5), window.acknowledged()), (true, 0));
+        assert!(!window.on_ack(10, 5, 4));
+        assert_eq!(window.acknowledged(), 20);
+        assert!(window.on_ack(0, 5, 5));
+        assert_eq!(window.acknowledged(), 0);
     }
 }

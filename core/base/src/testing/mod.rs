@@ -52,7 +52,10 @@ pub struct TestRing;
 impl Verifier for TestRing {
     fn verify(&self, claims: &[SignatureCheck]) -> Result<(), InvalidSignature> {
         let forged = claims.iter().find(|claim| claim.signature != signature(claim.by, &claim.statement));
-        forged.map_or(Ok(()), |claim| Err(InvalidSignature { by: claim.by }))
+        match forged {
+            Some(claim) => Err(InvalidSignature { by: claim.by }),
+            None => Ok(()),
+        }
     }
 }
 

@@ -42,19 +42,23 @@ impl Spool for TestSpool {
 impl SpoolFile for TestSpool {
     fn try_append(&self, bytes: Bytes) -> bool {
         let mut file = self.file();
-        if !file.is_busy {
-            file.bytes.extend_from_slice(&bytes);
+        if file.is_busy {
+            return false;
         }
-        !file.is_busy
+        file.bytes.extend_from_slice(&bytes);
+        true
     }
 
     fn status(&self) -> SpoolStatus {
         let file = self.file();
-        match (file.has_failed, file.is_synced) {
-            (true, _) => SpoolStatus::Failed,
-            (false, true) => SpoolStatus::Complete(file.bytes.clone().into()),
-            (false, false) if file.is_disk_full => SpoolStatus::DiskFull,
-            (false, false) => SpoolStatus::Writing,
+        if file.has_failed {
+            SpoolStatus::Failed
+        } else if file.is_synced {
+            SpoolStatus::Complete(file.bytes.clone().into())
+        } else if file.is_disk_full {
+            SpoolStatus::DiskFull
+        } else {
+            SpoolStatus::Writing
         }
     }
 }

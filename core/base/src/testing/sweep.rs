@@ -1,4 +1,4 @@
-//! Tells every sweep how many seeds it runs.
+//! The number of seeds and cases that randomized tests run.
 //!
 //! `./test` sets `QUORUMSCOPE_QUICK`, and a sweep then runs a twentieth of its seeds. Without it, a sweep runs all.
 
@@ -7,7 +7,7 @@
 use std::ops::Range;
 
 /// The quick tier runs one of this many seeds.
-const SHARE: u32 = 20;
+const QUICK_DIVISOR: u32 = 20;
 
 /// Whether sweeps run all their seeds. A check of coverage counters needs that.
 pub fn is_whole() -> bool {
@@ -16,17 +16,21 @@ pub fn is_whole() -> bool {
 
 /// All seeds, or in the quick tier the first twentieth, rounded up.
 pub fn seeds(all: Range<u64>) -> Range<u64> {
-    if is_whole() { all } else { all.start..all.start + (all.end - all.start).div_ceil(SHARE.into()) }
+    if is_whole() {
+        return all;
+    }
+    let count = (all.end - all.start).div_ceil(QUICK_DIVISOR.into());
+    all.start..all.start + count
 }
 
 /// The number of cases for a property test.
 pub fn cases(all: u32) -> u32 {
-    if is_whole() { all } else { all.div_ceil(SHARE) }
+    if is_whole() { all } else { all.div_ceil(QUICK_DIVISOR) }
 }
 
 /// The step between the cases of a sweep that has no seeds, such as all cuts of a file.
 pub fn stride() -> usize {
-    if is_whole() { 1 } else { SHARE as usize }
+    if is_whole() { 1 } else { QUICK_DIVISOR as usize }
 }
 
 /// The number of cases that a property test may reject: as many as it must pass, which `PROPTEST_CASES` overrides.

@@ -18,6 +18,7 @@ use super::{StateTree, TreeItem};
 /// of sessions starts with them.
 const MAGIC: &[u8] = b"\xff\xff\xff\xff\xff\xff\xff\xff\xff\xfftree 1";
 
+/// The size of an item's three lengths.
 const LENGTHS_BYTES: usize = 12;
 
 impl TreeItem {
@@ -37,11 +38,14 @@ impl TreeItem {
     /// Decodes an item from the start of `bytes`, and advances `bytes` past it. The value is copied, so that it does
     /// not keep the whole buffer alive.
     pub(super) fn read(bytes: &mut &[u8]) -> Option<Self> {
-        let mut length = || take(bytes).map(|length| u32::from_le_bytes(length) as usize);
-        let (key, header, value) = (length()?, length()?, length()?);
-        let key = bytes.split_off(..key)?;
-        let header = bytes.split_off(..header)?;
-        Some(Self::new(key, header, Bytes::copy_from_slice(bytes.split_off(..value)?)))
+        let key_length = u32::from_le_bytes(take(bytes)?) as usize;
+        let header_length = u32::from_le_bytes(take(bytes)?) as usize;
+        let value_length = u32::from_le_bytes(take(bytes)?) as usize;
+
+        let key = bytes.split_off(..key_length)?;
+        let header = bytes.split_off(..header_length)?;
+        let value = bytes.split_off(..value_length)?;
+        Some(Self::new(key, header, Bytes::copy_from_slice(value)))
     }
 }
 

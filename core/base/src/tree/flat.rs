@@ -19,11 +19,16 @@ const MAX_CHUNK_BYTES: usize = 256 << 10;
 /// A chunk ends where the rolling hash has this many leading zeros, on average 32 KiB after the minimum.
 const BOUNDARY_BITS: u32 = 15;
 
+/// 2⁶⁴ divided by the golden ratio. Multiplying by it spreads a byte over all bits of the rolling hash.
+const GOLDEN_RATIO: u64 = 0x9E37_79B9_7F4A_7C15;
+
 impl StateTree {
     /// Builds the tree of a flat state, in time proportional to its size. The tree shares `bytes`.
     #[must_use]
     pub fn of_flat(bytes: &Bytes) -> Self {
-        let (mut tree, mut list, mut rest) = (Self::default(), Vec::new(), bytes.clone());
+        let mut tree = Self::default();
+        let mut list = Vec::new();
+        let mut rest = bytes.clone();
         while !rest.is_empty() {
             let chunk = rest.split_to(chunk_length(&rest));
             let key = Hash256::of(&chunk).0;
@@ -51,11 +56,13 @@ impl StateTree {
 /// The length of the first chunk of `bytes`. The shift makes the hash depend on the last 64 bytes only.
 fn chunk_length(bytes: &[u8]) -> usize {
     let limit = bytes.len().min(MAX_CHUNK_BYTES);
-    let mut hash = 0u64;
-    let is_boundary = |byte: &u8| {
-        hash = (hash << 1).wrapping_add((u64::from(*byte) + 1).wrapping_mul(0x9E37_79B9_7F4A_7C15));
-        hash.leading_zeros() >= BOUNDARY_BITS
-    };
     let candidates = bytes.get(MIN_CHUNK_BYTES..limit).unwrap_or_default();
-    candidates.iter().position(is_boundary).map_or(limit, |position| MIN_CHUNK_BYTES + position + 1)
+    let mut hash = 0u64;
+    for (position, byte) in candidates.iter().enumerate() {
+        hash = (hash << 1).wrapping_add((u64::from(*byte) + 1).wrapping_mul(GOLDEN_RATIO));
+        if hash.leading_zeros() >= BOUNDARY_BITS {
+            return MIN_CHUNK_BYTES + position + 1;
+        }
+    }
+    limit
 }

@@ -67,7 +67,11 @@ impl StateTree {
     /// Removes the item with this key. Returns whether there was one.
     pub fn remove(&mut self, key: &[u8]) -> bool {
         let path = Hash256::of(key);
-        self.root.get(&path).is_some() && Node::set(&mut self.root, 0, &path, None).is_some()
+        // Look first, because `Node::set` copies the shared nodes on the path.
+        if self.root.get(&path).is_none() {
+            return false;
+        }
+        Node::set(&mut self.root, 0, &path, None).is_some()
     }
 
     /// Iterates over the items in the order of their keys' hashes.

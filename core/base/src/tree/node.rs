@@ -84,7 +84,8 @@ pub(super) fn fork_hash(left: &Hash256, right: &Hash256) -> Hash256 {
 
 /// The child, 0 or 1, that `path` leads to from a fork at `depth`.
 pub(super) fn branch(path: &Hash256, depth: u16) -> usize {
-    path.0.get(usize::from(depth / 8)).map_or(0, |byte| usize::from((byte >> (7 - depth % 8)) & 1))
+    let Some(byte) = path.0.get(usize::from(depth / 8)) else { return 0 };
+    usize::from((byte >> (7 - depth % 8)) & 1)
 }
 
 /// A subtree. Paths are distinct and have 256 bits, which bounds the depth of all recursion.
@@ -118,7 +119,8 @@ impl Node {
             (Content::Page(items.to_vec()), items.iter().map(|item| item.bytes()).sum())
         } else {
             let (left, right) = items.split_at(items.partition_point(|item| branch(&item.path, depth) == 0));
-            let (left, right) = (Self::of(left, depth + 1), Self::of(right, depth + 1));
+            let left = Self::of(left, depth + 1);
+            let right = Self::of(right, depth + 1);
             let bytes = left.bytes + right.bytes;
             (Content::Fork([Arc::new(left), Arc::new(right)]), bytes)
         };
@@ -147,20 +149,23 @@ impl Node {
 
     /// Follows `path` from the root for at most `depth` levels. Returns the node reached and its depth.
     pub(super) fn descend(&self, path: &Hash256, depth: u16) -> (&Self, u16) {
-        let (mut node, mut reached) = (self, 0);
-        while reached < depth
+        let mut node = self;
+        let mut node_depth = 0;
+        while node_depth < depth
             && let Content::Fork(children) = &node.content
         {
-            node = &children[branch(path, reached)];
-            reached += 1;
+            node = &children[branch(path, node_depth)];
+            node_depth += 1;
         }
-        (node, reached)
+        (node, node_depth)
     }
 
     /// Looks up an item from the root.
     pub(super) fn get(&self, path: &Hash256) -> Option<&TreeItem> {
-        let Content::Page(items) = &self.descend(path, u16::MAX).0.content else { return None };
-        items.binary_search_by(|item| item.path.cmp(path)).ok().map(|position| &*items[position])
+        let (page, _) = self.descend(path, u16::MAX);
+        let Content::Page(items) = &page.content else { return None };
+        let position = items.binary_search_by(|item| item.path.cmp(path)).ok()?;
+        Some(&*items[position])
     }
 
     /// Sets or removes the item at `path`, and returns the previous one. Copies the shared nodes on the way.
@@ -172,22 +177,33 @@ impl Node {
     ) -> Option<Arc<TreeItem>> {
         let node = Arc::make_mut(node);
         node.hash.take();
-        node.count += usize::from(new.is_some());
-        node.bytes += new.as_ref().map_or(0, |item| item.bytes());
+        if let Some(item) = &new {
+            node.count += 1;
+            node.bytes += item.bytes();
+        }
+
         let old = match &mut node.content {
             Content::Fork(children) => Self::set(&mut children[branch(path, depth)], depth + 1, path, new),
             Content::Page(items) => {
-                let found = items.binary_search_by(|item| item.path.cmp(path));
-                let old = found.ok().map(|position| items.remove(position));
-                if let Some(new) = new {
-                    items.insert(found.unwrap_or_else(|position| position), new);
+                let (position, old) = match items.binary_search_by(|item| item.path.cmp(path)) {
+                    Ok(position) => (position, Some(items.remove(position))),
+                    Err(position) => (position, None),
+                };
+                if let Some(item) = new {
+                    items.insert(position, item);
                 }
                 old
             }
         };
-        node.count -= usize::from(old.is_some());
-        node.bytes -= old.as_ref().map_or(0, |item| item.bytes());
-        if matches!(node.content, Content::Page(_)) != (node.count <= PAGE_ITEMS) {
+        if let Some(item) = &old {
+            node.count -= 1;
+            node.bytes -= item.bytes();
+        }
+
+        // Split a page that has overflowed, or merge a fork that now fits in a page.
+        let is_page = matches!(node.content, Content::Page(_));
+        let fits_in_page = node.count <= PAGE_ITEMS;
+        if is_page != fits_in_page {
             *node = Self::of(&node.items().cloned().collect::<Vec<_>>(), depth);
         }
         old

@@ -34,6 +34,7 @@ const NODE_BYTES: u64 = (2 + PAGE_ITEMS * LISTED_BYTES) as u64;
 /// The largest number of parts in one request, which bounds the peer's work.
 const MAX_PARTS: usize = 4_096;
 
+/// The size of one part in a request: its depth and its path.
 const POSITION_BYTES: usize = 2 + 32;
 
 const FORK: u8 = 0;
@@ -58,9 +59,10 @@ impl Part {
 
     /// A child of this fork, without its hash.
     fn child(mut self, side: u8) -> Option<Self> {
-        *self.path.0.get_mut(usize::from(self.depth / 8))? |= side << (7 - self.depth % 8);
+        let byte = self.path.0.get_mut(usize::from(self.depth / 8))?;
+        *byte |= side << (7 - self.depth % 8);
         self.depth += 1;
-        (self.depth < ITEM_DEPTH).then_some(self)
+        if self.depth < ITEM_DEPTH { Some(self) } else { None }
     }
 
     fn contains(&self, path: &Hash256) -> bool {
@@ -102,9 +104,11 @@ impl StateTree {
                 self.root.get(&path)?.write_to(&mut |piece| out.extend_from_slice(piece));
                 continue;
             }
-            let (node, reached) = self.root.descend(&path, depth);
+            let (node, node_depth) = self.root.descend(&path, depth);
+            if node_depth != depth {
+                return None;
+            }
             match &node.content {
-                _ if reached != depth => return None,
                 Content::Fork(_) => write_child(node, LEVELS, &mut out),
                 Content::Page(items) => {
                     out.extend_from_slice(&[PAGE, items.len() as u8]);
@@ -160,10 +164,10 @@ fn read_description(part: Part, bytes: &mut &[u8]) -> Option<(Description, Hash2
         let hash = item.hash();
         return Some((Description::Item(item), hash));
     }
-    let mut below = Vec::new();
+    let mut children = Vec::new();
     if bytes.first() == Some(&FORK) {
-        let hash = read_child(part, LEVELS, bytes, &mut below)?;
-        return Some((Description::Fork(below), hash));
+        let hash = read_child(part, LEVELS, bytes, &mut children)?;
+        return Some((Description::Fork(children), hash));
     }
     let [PAGE, count] = take(bytes)? else { return None };
     let mut listing = bytes.split_off(..usize::from(count) * LISTED_BYTES)?;
@@ -171,22 +175,23 @@ fn read_description(part: Part, bytes: &mut &[u8]) -> Option<(Description, Hash2
     while !listing.is_empty() {
         let path = Hash256(take(&mut listing)?);
         let hash = Hash256(take(&mut listing)?);
-        below.push(Part { path, depth: ITEM_DEPTH, hash, bytes: u32::from_le_bytes(take(&mut listing)?).into() });
+        let item_bytes = u32::from_le_bytes(take(&mut listing)?);
+        children.push(Part { path, depth: ITEM_DEPTH, hash, bytes: item_bytes.into() });
     }
-    Some((Description::Page(part, below), hash))
+    Some((Description::Page(part, children), hash))
 }
 
 /// Returns the hash of the child, and appends the subtrees at which its description ends.
-fn read_child(part: Part, levels: u16, bytes: &mut &[u8], below: &mut Vec<Part>) -> Option<Hash256> {
+fn read_child(part: Part, levels: u16, bytes: &mut &[u8], children: &mut Vec<Part>) -> Option<Hash256> {
     match take(bytes)? {
         [FORK] if levels > 0 => {
-            let left = read_child(part.child(0)?, levels - 1, bytes, below)?;
-            let right = read_child(part.child(1)?, levels - 1, bytes, below)?;
+            let left = read_child(part.child(0)?, levels - 1, bytes, children)?;
+            let right = read_child(part.child(1)?, levels - 1, bytes, children)?;
             Some(fork_hash(&left, &right))
         }
         [HASH] => {
             let hash = Hash256(take(bytes)?);
-            below.push(Part { hash, ..part });
+            children.push(Part { hash, ..part });
             Some(hash)
         }
         _ => None,
@@ -222,7 +227,8 @@ impl TreeSync {
 
     /// Takes the next parts to request. Their descriptions fit in `limit` bytes, unless there is only one.
     pub fn take_parts(&mut self, limit: u32) -> Vec<Part> {
-        let (mut parts, mut bytes) = (Vec::new(), 0);
+        let mut parts = Vec::new();
+        let mut bytes = 0;
         while parts.len() < MAX_PARTS
             && let Some(part) = self.differing.pop_if(|next| bytes == 0 || bytes + next.bytes <= u64::from(limit))
         {
@@ -234,31 +240,32 @@ impl TreeSync {
 
     /// Applies the description of a part that [`Self::take_parts`] has returned.
     pub fn apply(&mut self, description: Description) {
-        let below = match description {
+        let children = match description {
             Description::Item(item) => {
                 self.verified_bytes += item.bytes();
                 return self.tree.insert(item);
             }
             Description::Page(page, items) => {
-                for old in self.items_in(&page) {
-                    if items.iter().all(|item| item.path != old.path) {
-                        Node::set(&mut self.tree.root, 0, &old.path, None);
+                for local_item in self.items_in(&page) {
+                    if items.iter().all(|item| item.path != local_item.path) {
+                        Node::set(&mut self.tree.root, 0, &local_item.path, None);
                     }
                 }
                 items
             }
             Description::Fork(subtrees) => subtrees,
         };
-        for part in below {
+        for part in children {
             self.compare(part);
         }
     }
 
+    /// Counts `part` as verified if the local tree has the same hash there. Otherwise queues it to be requested.
     fn compare(&mut self, part: Part) {
         let local = if part.depth == ITEM_DEPTH {
             self.tree.root.get(&part.path).map(|item| (item.hash(), item.bytes()))
-        } else if let (node, reached) = self.tree.root.descend(&part.path, part.depth)
-            && reached == part.depth
+        } else if let (node, node_depth) = self.tree.root.descend(&part.path, part.depth)
+            && node_depth == part.depth
         {
             Some((node.hash(), node.bytes))
         } else {

@@ -50,10 +50,15 @@ fn fetch(sync: &mut TreeSync, source: &StateTree, requests: usize) -> usize {
 /// The tree grows, shrinks to a few items and grows again. Its clones keep their content.
 #[test]
 fn root_depends_on_content_alone() {
-    let (mut rng, mut tree, mut map, mut clones) = (Rng::new(1, 0), StateTree::default(), BTreeMap::new(), Vec::new());
+    let mut rng = Rng::new(1, 0);
+    let mut tree = StateTree::default();
+    let mut map = BTreeMap::new();
+    let mut clones = Vec::new();
     for step in 0..3_000 {
         let key = rng.below(200);
-        if rng.below(16) < if (800..2_200).contains(&step) { 15 } else { 2 } {
+        let is_shrinking = (800..2_200).contains(&step);
+        let removals_in_16 = if is_shrinking { 15 } else { 2 };
+        if rng.below(16) < removals_in_16 {
             assert_eq!(tree.remove(&key.to_le_bytes()), map.remove(&key).is_some());
         } else {
             tree.insert(item(key, step));
@@ -83,10 +88,12 @@ fn root_covers_key_header_and_value() {
 
 #[test]
 fn write_after_clone_copies_one_path() {
-    fn copied(new: &Node, old: &Node) -> usize {
+    fn count_copied(new: &Node, old: &Node) -> usize {
         match (&new.content, &old.content) {
             _ if core::ptr::eq(new, old) => 0,
-            (Content::Fork(new), Content::Fork(old)) => 1 + copied(&new[0], &old[0]) + copied(&new[1], &old[1]),
+            (Content::Fork(new), Content::Fork(old)) => {
+                1 + count_copied(&new[0], &old[0]) + count_copied(&new[1], &old[1])
+            }
             _ => 1,
         }
     }
@@ -94,15 +101,17 @@ fn write_after_clone_copies_one_path() {
     let mut new = old.clone();
     new.insert(item(7, 1));
     let (_, depth) = new.root.descend(&item(7, 1).path, u16::MAX);
-    assert_eq!(copied(&new.root, &old.root), usize::from(depth) + 1);
+    assert_eq!(count_copied(&new.root, &old.root), usize::from(depth) + 1);
 }
 
 #[test]
 fn sync_reaches_any_tree_from_any_other() {
     let trees = [0..0, 0..5, 3..40, 0..600, 590..620].map(|keys| tree_of(keys.clone().map(|key| (key, keys.end % 3))));
-    for (local, source) in trees.iter().flat_map(|local| trees.iter().map(move |source| (local, source))) {
-        let mut sync = TreeSync::new(local.clone());
-        fetch(&mut sync, source, usize::MAX);
+    for local in &trees {
+        for source in &trees {
+            let mut sync = TreeSync::new(local.clone());
+            fetch(&mut sync, source, usize::MAX);
+        }
     }
 }
 
@@ -136,11 +145,11 @@ fn any_altered_response_is_rejected() {
     while sync.has_parts() {
         let parts = sync.take_parts(1);
         let response = source.describe(&request(&parts), 1).unwrap();
-        for at in 0..response.len() {
+        for offset in 0..response.len() {
             let mut altered = response.clone();
-            altered[at] ^= 1 << (at % 8);
-            assert!(read_response(&parts, &altered, true).is_none(), "byte {at} is altered");
-            assert!(read_response(&parts, &response[..at], true).is_none(), "truncated at {at}");
+            altered[offset] ^= 1 << (offset % 8);
+            assert!(read_response(&parts, &altered, true).is_none(), "byte {offset} is altered");
+            assert!(read_response(&parts, &response[..offset], true).is_none(), "truncated at {offset}");
         }
         assert!(read_response(&parts, &[&response[..], &[0]].concat(), true).is_none());
         for description in read_response(&parts, &response, true).unwrap() {

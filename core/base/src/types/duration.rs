@@ -12,11 +12,14 @@ impl core::str::FromStr for TimeDelta {
     /// Parses a decimal number and a unit, such as `40us`, `150ms`, `1.5s`, `30m`, `24h` or `90d`. The caller must
     /// check the range.
     fn from_str(text: &str) -> Result<Self, ParseDurationError> {
-        let (number, unit) = text.split_at(text.bytes().take_while(|byte| matches!(byte, b'0'..=b'9' | b'.')).count());
-        let unit = UNITS.iter().find(|(name, _)| *name == unit.trim());
-        unit.and_then(|(_, micros)| scaled_decimal(number, *micros))
-            .map(Self)
-            .ok_or_else(|| ParseDurationError(text.into()))
+        let number_length = text.bytes().take_while(|byte| matches!(byte, b'0'..=b'9' | b'.')).count();
+        let (number, unit) = text.split_at(number_length);
+        if let Some((_, unit_micros)) = UNITS.iter().find(|(suffix, _)| *suffix == unit.trim())
+            && let Some(micros) = scaled_decimal(number, *unit_micros)
+        {
+            return Ok(Self(micros));
+        }
+        Err(ParseDurationError(text.into()))
     }
 }
 
@@ -32,10 +35,25 @@ pub struct ParseDurationError(pub String);
 #[must_use]
 pub fn scaled_decimal(text: &str, scale: u64) -> Option<u64> {
     let (whole, decimals) = text.split_once('.').unwrap_or((text, ""));
+    if whole.is_empty() {
+        return None;
+    }
+
     let decimals = decimals.trim_end_matches('0');
-    let append = |number: u64, digit: char| number.checked_mul(10)?.checked_add(digit.to_digit(10)?.into());
-    let scaled = |digits: &str| digits.chars().try_fold(0, append)?.checked_mul(scale);
     let divisor = 10_u64.checked_pow(decimals.len().try_into().ok()?)?;
-    let fraction = scaled(decimals).filter(|fraction| !whole.is_empty() && fraction.is_multiple_of(divisor))?;
-    scaled(whole)?.checked_add(fraction / divisor)
+    let fraction = parse_digits(decimals)?.checked_mul(scale)?;
+    if !fraction.is_multiple_of(divisor) {
+        return None;
+    }
+    parse_digits(whole)?.checked_mul(scale)?.checked_add(fraction / divisor)
+}
+
+/// Parses decimal digits. Unlike `str::parse`, this rejects a sign and reads an empty string as 0.
+fn parse_digits(digits: &str) -> Option<u64> {
+    let mut number: u64 = 0;
+    for character in digits.chars() {
+        let digit = character.to_digit(10)?;
+        number = number.checked_mul(10)?.checked_add(digit.into())?;
+    }
+    Some(number)
 }

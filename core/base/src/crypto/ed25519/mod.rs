@@ -98,8 +98,8 @@ impl Ed25519Ring {
         if point.is_small_order() {
             return Err(KeyError::SmallOrder(identity));
         }
-        if let Some((other, _)) = self.keys.iter().find(|(_, known)| known.as_ref() == key.0) {
-            return if *other == identity { Ok(()) } else { Err(KeyError::Shared(identity, *other)) };
+        if let Some((owner, _)) = self.keys.iter().find(|(_, registered)| registered.as_ref() == key.0) {
+            return if *owner == identity { Ok(()) } else { Err(KeyError::Shared(identity, *owner)) };
         }
         if self.keys.contains_key(&identity) {
             return Err(KeyError::Changed(identity));
@@ -109,7 +109,8 @@ impl Ed25519Ring {
         Ok(())
     }
 
-    fn signed<'a>(&'a self, claim: &'a SignatureCheck) -> Option<SignedMessage<'a>> {
+    /// Pairs a claim with its signer's key. Returns `None` if the signer is not registered.
+    fn signed_message<'a>(&'a self, claim: &'a SignatureCheck) -> Option<SignedMessage<'a>> {
         let key = self.keys.get(&claim.by)?;
         Some(SignedMessage { key, message: claim.statement.bytes(), signature: &claim.signature })
     }
@@ -118,16 +119,19 @@ impl Ed25519Ring {
 impl Verifier for Ed25519Ring {
     fn verify(&self, claims: &[SignatureCheck]) -> Result<(), InvalidSignature> {
         if claims.len() >= MIN_BATCH_SIZE {
-            let batch: Option<Vec<_>> = claims.iter().map(|claim| self.signed(claim)).collect();
+            let batch: Option<Vec<_>> = claims.iter().map(|claim| self.signed_message(claim)).collect();
             if batch.is_some_and(|batch| verify_batch(&batch)) {
                 return Ok(());
             }
         }
         // A failed batch does not name the invalid claim, so verify each claim in order. A forged claim thus costs one
         // batch more than single verification would.
-        match claims.iter().find(|claim| !self.signed(claim).is_some_and(|signed| signed.verify())) {
-            Some(claim) => Err(InvalidSignature { by: claim.by }),
-            None => Ok(()),
+        for claim in claims {
+            let is_valid = self.signed_message(claim).is_some_and(|message| message.verify());
+            if !is_valid {
+                return Err(InvalidSignature { by: claim.by });
+            }
         }
+        Ok(())
     }
 }

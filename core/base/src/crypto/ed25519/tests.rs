@@ -29,7 +29,7 @@ fn ring(nodes: u32) -> Ed25519Ring {
 
 fn bytes<const N: usize>(text: &str) -> [u8; N] {
     assert_eq!(text.len(), 2 * N);
-    core::array::from_fn(|at| u8::from_str_radix(&text[2 * at..2 * at + 2], 16).unwrap())
+    core::array::from_fn(|index| u8::from_str_radix(&text[2 * index..2 * index + 2], 16).unwrap())
 }
 
 /// RFC 8032, §7.1, TEST 1 to 3.
@@ -68,44 +68,46 @@ fn signatures_match_rfc_8032_vectors() {
 #[test]
 fn signature_is_bound_to_domain_and_kind() {
     let ring = ring(1);
-    let said = |domain: &Domain, kind| Statement::new(domain, kind).number(7);
-    let claim = SignatureCheck::new(&signer(node(1)), said(&DOMAIN, 1));
+    let statement_in = |domain: &Domain, kind| Statement::new(domain, kind).number(7);
+    let claim = SignatureCheck::new(&signer(node(1)), statement_in(&DOMAIN, 1));
     assert_eq!(ring.verify(core::slice::from_ref(&claim)), Ok(()));
-    let elsewhere = [
-        said(&Domain { cluster: 9, ..DOMAIN }, 1),
-        said(&Domain { configuration: 9, ..DOMAIN }, 1),
-        said(&Domain { instance: 9, ..DOMAIN }, 1),
-        said(&Domain { family: Family::HotStuff, ..DOMAIN }, 1),
-        said(&Domain { family: Family::Hybrid, ..DOMAIN }, 1),
-        said(&Domain { family: Family::Session, ..DOMAIN }, 1),
-        said(&DOMAIN, 2),
+    let other_statements = [
+        statement_in(&Domain { cluster: 9, ..DOMAIN }, 1),
+        statement_in(&Domain { configuration: 9, ..DOMAIN }, 1),
+        statement_in(&Domain { instance: 9, ..DOMAIN }, 1),
+        statement_in(&Domain { family: Family::HotStuff, ..DOMAIN }, 1),
+        statement_in(&Domain { family: Family::Hybrid, ..DOMAIN }, 1),
+        statement_in(&Domain { family: Family::Session, ..DOMAIN }, 1),
+        statement_in(&DOMAIN, 2),
         Statement::new(&DOMAIN, 1).number(8),
         Statement::new(&DOMAIN, 1),
     ];
-    for statement in elsewhere {
-        let moved = SignatureCheck { statement, ..claim.clone() };
+    for statement in other_statements {
+        let replayed = SignatureCheck { statement, ..claim.clone() };
         let forged = Err(InvalidSignature { by: node(1) });
-        assert_eq!(ring.verify(core::slice::from_ref(&moved)), forged, "{moved:?}");
-        assert_eq!(ring.verify(&vec![moved; MIN_BATCH_SIZE]), forged);
+        assert_eq!(ring.verify(core::slice::from_ref(&replayed)), forged, "{replayed:?}");
+        assert_eq!(ring.verify(&vec![replayed; MIN_BATCH_SIZE]), forged);
     }
 }
 
 #[test]
 fn register_rejects_small_order_keys() {
     for point in EIGHT_TORSION {
-        let found = Ed25519Ring::default().register(node(1), PublicKey(point.compress().0));
-        assert_eq!(found, Err(KeyError::SmallOrder(node(1))));
+        let result = Ed25519Ring::default().register(node(1), PublicKey(point.compress().0));
+        assert_eq!(result, Err(KeyError::SmallOrder(node(1))));
     }
 }
 
 #[test]
 fn register_rejects_malformed_keys() {
-    let no_point = (0..=255).map(|low| [low; 32]).find(|bytes| VerificationKey::try_from(*bytes).is_err());
-    let mut another_zero = [0xff; 32];
-    (another_zero[0], another_zero[31]) = (0xed, 0x7f); // y = p
-    for key in [no_point.expect("half of all encodings are not curve points"), another_zero] {
-        let found = Ed25519Ring::default().register(node(1), PublicKey(key));
-        assert_eq!(found, Err(KeyError::Malformed(node(1))));
+    let off_curve = (0..=255).map(|low| [low; 32]).find(|bytes| VerificationKey::try_from(*bytes).is_err());
+    let mut non_canonical_zero = [0xff; 32];
+    // y = p
+    non_canonical_zero[0] = 0xed;
+    non_canonical_zero[31] = 0x7f;
+    for key in [off_curve.expect("half of all encodings are not curve points"), non_canonical_zero] {
+        let result = Ed25519Ring::default().register(node(1), PublicKey(key));
+        assert_eq!(result, Err(KeyError::Malformed(node(1))));
     }
 }
 
@@ -149,9 +151,9 @@ fn mixed_order_key_registers_and_forgery_fails() {
 #[test]
 fn debug_output_omits_secret_key() {
     let secret = [0xAB; 32];
-    let shown = format!("{:?}", Ed25519Signer::new(node(1), secret));
+    let output = format!("{:?}", Ed25519Signer::new(node(1), secret));
     let key = Ed25519Signer::new(node(1), secret).public_key();
-    assert_eq!(shown, format!("Ed25519Signer(n1, {key})"));
+    assert_eq!(output, format!("Ed25519Signer(n1, {key})"));
 }
 
 /// A mutation of a valid claim.
@@ -159,16 +161,16 @@ fn debug_output_omits_secret_key() {
 enum Mutation {
     Nothing,
     Flip(u16),
-    By(u32),
-    Says(u64),
+    SignedBy(u32),
+    Content(u64),
 }
 
-fn change() -> impl Strategy<Value = Mutation> {
+fn mutation() -> impl Strategy<Value = Mutation> {
     prop_oneof![
         12 => Just(Mutation::Nothing),
         1 => (0..512u16).prop_map(Mutation::Flip),
-        1 => (1..7u32).prop_map(Mutation::By),
-        1 => (0..3u64).prop_map(Mutation::Says),
+        1 => (1..7u32).prop_map(Mutation::SignedBy),
+        1 => (0..3u64).prop_map(Mutation::Content),
     ]
 }
 
@@ -177,21 +179,21 @@ proptest! {
 
     #[test]
     fn batch_verify_reports_first_forged_signature(
-        made in proptest::collection::vec((1..6u32, 0..3u64, change()), 0..20),
+        recipes in proptest::collection::vec((1..6u32, 0..3u64, mutation()), 0..20),
     ) {
         let ring = ring(5);
         let statement = |number| Statement::new(&DOMAIN, 1).number(number);
-        let claims: Vec<_> = made.iter().map(|(number, says, change)| {
-            let mut claim = SignatureCheck::new(&signer(node(*number)), statement(*says));
-            match change {
+        let claims: Vec<_> = recipes.iter().map(|(number, content, mutation)| {
+            let mut claim = SignatureCheck::new(&signer(node(*number)), statement(*content));
+            match mutation {
                 Mutation::Nothing => {}
                 Mutation::Flip(bit) => claim.signature.0[usize::from(bit / 8)] ^= 1 << (bit % 8),
-                Mutation::By(other) => claim.by = node(*other),
-                Mutation::Says(other) => claim.statement = statement(*other),
+                Mutation::SignedBy(other) => claim.by = node(*other),
+                Mutation::Content(other) => claim.statement = statement(*other),
             }
             claim
         }).collect();
-        let alone = claims.iter().find_map(|claim| ring.verify(core::slice::from_ref(claim)).err());
-        prop_assert_eq!(ring.verify(&claims), alone.map_or(Ok(()), Err));
+        let first_error = claims.iter().find_map(|claim| ring.verify(core::slice::from_ref(claim)).err());
+        prop_assert_eq!(ring.verify(&claims).err(), first_error);
     }
 }

@@ -20,30 +20,31 @@ const ORDER: [u8; 32] = [
 enum Encoding {
     Canonical,
     /// One of three non-canonical encodings of the identity point, which use `y = p + 1`, a negative zero `x`, or both.
-    NeutralAs(u8),
-    /// The non-canonical `y = p + below` (`below` < 19) with a sign bit. This may or may not decode to a point.
-    Above(u8, bool),
+    Identity(u8),
+    /// The non-canonical `y = p + excess` (`excess` < 19) with a sign bit. This may or may not decode to a point.
+    AbovePrime(u8, bool),
 }
 
 impl Encoding {
     fn bytes(self, point: EdwardsPoint) -> [u8; 32] {
         match self {
             Self::Canonical => point.compress().0,
-            Self::NeutralAs(0) => above_the_prime(1, false),
-            Self::NeutralAs(1) => above_the_prime(1, true),
-            Self::NeutralAs(_) => {
+            Self::Identity(0) => above_prime(1, false),
+            Self::Identity(1) => above_prime(1, true),
+            Self::Identity(_) => {
                 let mut bytes = [0; 32];
-                (bytes[0], bytes[31]) = (1, 0x80);
+                bytes[0] = 1;
+                bytes[31] = 0x80;
                 bytes
             }
-            Self::Above(below, sign) => above_the_prime(below, sign),
+            Self::AbovePrime(excess, sign) => above_prime(excess, sign),
         }
     }
 }
 
-fn above_the_prime(below: u8, sign: bool) -> [u8; 32] {
+fn above_prime(excess: u8, sign: bool) -> [u8; 32] {
     let mut bytes = [0xff; 32];
-    bytes[0] = 0xed + below;
+    bytes[0] = 0xed + excess;
     bytes[31] = if sign { 0xff } else { 0x7f };
     bytes
 }
@@ -69,17 +70,17 @@ struct Recipe {
     r_torsion: usize,
     r_encoding: Encoding,
     message: u8,
-    change: Mutation,
+    mutation: Mutation,
 }
 
 #[derive(Debug)]
-struct Crafted {
+struct CraftedSignature {
     key: VerificationKeyBytes,
     message: Vec<u8>,
     signature: Signature,
 }
 
-impl Crafted {
+impl CraftedSignature {
     fn signed<'a>(&'a self, key: &'a VerificationKey) -> SignedMessage<'a> {
         SignedMessage { key, message: &self.message, signature: &self.signature }
     }
@@ -94,11 +95,12 @@ impl Recipe {
         r_torsion: 0,
         r_encoding: Encoding::Canonical,
         message: 1,
-        change: Mutation::Nothing,
+        mutation: Mutation::Nothing,
     };
 
-    fn make(self) -> Crafted {
-        let (secret, nonce) = (Scalar::from(self.secret), Scalar::from(self.nonce));
+    fn craft(self) -> CraftedSignature {
+        let secret = Scalar::from(self.secret);
+        let nonce = Scalar::from(self.nonce);
         let key = self.key_encoding.bytes(EdwardsPoint::mul_base(&secret) + EIGHT_TORSION[self.key_torsion]);
         let r = self.r_encoding.bytes(EdwardsPoint::mul_base(&nonce) + EIGHT_TORSION[self.r_torsion]);
         let mut message = vec![self.message];
@@ -107,13 +109,13 @@ impl Recipe {
         let mut bytes = [0; 64];
         bytes[..32].copy_from_slice(&r);
         bytes[32..].copy_from_slice(s.as_bytes());
-        match self.change {
+        match self.mutation {
             Mutation::Nothing => {}
             Mutation::AddOrder => add_order(&mut bytes),
             Mutation::Flip(bit) => bytes[usize::from(bit / 8)] ^= 1 << (bit % 8),
             Mutation::OtherMessage => message.push(0),
         }
-        Crafted { key: key.into(), message, signature: Signature(bytes) }
+        CraftedSignature { key: key.into(), message, signature: Signature(bytes) }
     }
 }
 
@@ -126,49 +128,47 @@ fn add_order(signature: &mut [u8; 64]) {
     }
 }
 
-fn valid_alone(made: &Crafted) -> bool {
-    let Ok(key) = VerificationKey::try_from(made.key) else { return false };
-    made.signed(&key).verify()
+fn is_valid_alone(sample: &CraftedSignature) -> bool {
+    let Ok(key) = VerificationKey::try_from(sample.key) else { return false };
+    sample.signed(&key).verify()
 }
 
-fn valid_in_batch(made: &[Crafted]) -> bool {
-    let Some(keys) = made.iter().map(|made| VerificationKey::try_from(made.key).ok()).collect::<Option<Vec<_>>>()
-    else {
-        return false;
-    };
-    let batch: Vec<_> = made.iter().zip(&keys).map(|(made, key)| made.signed(key)).collect();
+fn is_valid_in_batch(samples: &[CraftedSignature]) -> bool {
+    let keys: Result<Vec<_>, _> = samples.iter().map(|sample| VerificationKey::try_from(sample.key)).collect();
+    let Ok(keys) = keys else { return false };
+    let batch: Vec<_> = samples.iter().zip(&keys).map(|(sample, key)| sample.signed(key)).collect();
     verify_batch(&batch)
 }
 
 fn encoding() -> impl Strategy<Value = Encoding> {
     prop_oneof![
         8 => Just(Encoding::Canonical),
-        2 => (0..3u8).prop_map(Encoding::NeutralAs),
-        1 => (0..19u8, any::<bool>()).prop_map(|(below, sign)| Encoding::Above(below, sign)),
+        2 => (0..3u8).prop_map(Encoding::Identity),
+        1 => (0..19u8, any::<bool>()).prop_map(|(excess, sign)| Encoding::AbovePrime(excess, sign)),
     ]
 }
 
 fn recipe() -> impl Strategy<Value = Recipe> {
     let scalar = || prop_oneof![1 => Just(0), 4 => 1..9u64];
     let torsion = || prop_oneof![2 => Just(0), 1 => 0..8usize];
-    let change = prop_oneof![
+    let mutation = prop_oneof![
         20 => Just(Mutation::Nothing),
         1 => Just(Mutation::AddOrder),
         1 => (0..512u16).prop_map(Mutation::Flip),
         1 => Just(Mutation::OtherMessage),
     ];
-    (scalar(), torsion(), encoding(), scalar(), torsion(), encoding(), 0..3u8, change).prop_map(
-        |(secret, key_torsion, key_encoding, nonce, r_torsion, r_encoding, message, change)| Recipe {
-            // `NeutralAs` always encodes the identity point, so the scalar and torsion must be zero for a valid
+    (scalar(), torsion(), encoding(), scalar(), torsion(), encoding(), 0..3u8, mutation).prop_map(
+        |(secret, key_torsion, key_encoding, nonce, r_torsion, r_encoding, message, mutation)| Recipe {
+            // `Identity` always encodes the identity point, so the scalar and torsion must be zero for a valid
             // signature.
-            secret: if matches!(key_encoding, Encoding::NeutralAs(_)) { 0 } else { secret },
-            key_torsion: if matches!(key_encoding, Encoding::NeutralAs(_)) { 0 } else { key_torsion },
+            secret: if matches!(key_encoding, Encoding::Identity(_)) { 0 } else { secret },
+            key_torsion: if matches!(key_encoding, Encoding::Identity(_)) { 0 } else { key_torsion },
             key_encoding,
-            nonce: if matches!(r_encoding, Encoding::NeutralAs(_)) { 0 } else { nonce },
-            r_torsion: if matches!(r_encoding, Encoding::NeutralAs(_)) { 0 } else { r_torsion },
+            nonce: if matches!(r_encoding, Encoding::Identity(_)) { 0 } else { nonce },
+            r_torsion: if matches!(r_encoding, Encoding::Identity(_)) { 0 } else { r_torsion },
             r_encoding,
             message,
-            change,
+            mutation,
         },
     )
 }
@@ -180,64 +180,64 @@ proptest! {
     fn batch_and_single_verification_agree(
         recipes in proptest::collection::vec(recipe(), 1..12),
     ) {
-        let made: Vec<_> = recipes.iter().map(|recipe| recipe.make()).collect();
-        for made in &made {
-            prop_assert_eq!(valid_in_batch(core::slice::from_ref(made)), valid_alone(made));
+        let samples: Vec<_> = recipes.iter().map(|recipe| recipe.craft()).collect();
+        for sample in &samples {
+            prop_assert_eq!(is_valid_in_batch(core::slice::from_ref(sample)), is_valid_alone(sample));
         }
-        prop_assert_eq!(valid_in_batch(&made), made.iter().all(valid_alone));
+        prop_assert_eq!(is_valid_in_batch(&samples), samples.iter().all(is_valid_alone));
     }
 }
 
 #[test]
 fn cofactored_signatures_verify_alone_and_in_batch() {
     for torsion in 0..8 {
-        for encoding in [Encoding::Canonical, Encoding::NeutralAs(0), Encoding::NeutralAs(1), Encoding::NeutralAs(2)] {
-            let made = [
-                Recipe { key_torsion: torsion, ..Recipe::HONEST }.make(),
-                Recipe { r_torsion: torsion, ..Recipe::HONEST }.make(),
-                Recipe { nonce: 0, r_encoding: encoding, ..Recipe::HONEST }.make(),
-                Recipe { secret: 0, key_encoding: encoding, ..Recipe::HONEST }.make(),
-                Recipe { secret: 0, key_torsion: torsion, nonce: 0, r_torsion: torsion, ..Recipe::HONEST }.make(),
+        for encoding in [Encoding::Canonical, Encoding::Identity(0), Encoding::Identity(1), Encoding::Identity(2)] {
+            let samples = [
+                Recipe { key_torsion: torsion, ..Recipe::HONEST }.craft(),
+                Recipe { r_torsion: torsion, ..Recipe::HONEST }.craft(),
+                Recipe { nonce: 0, r_encoding: encoding, ..Recipe::HONEST }.craft(),
+                Recipe { secret: 0, key_encoding: encoding, ..Recipe::HONEST }.craft(),
+                Recipe { secret: 0, key_torsion: torsion, nonce: 0, r_torsion: torsion, ..Recipe::HONEST }.craft(),
             ];
-            assert!(made.iter().all(valid_alone) && valid_in_batch(&made), "{made:?}");
+            assert!(samples.iter().all(is_valid_alone) && is_valid_in_batch(&samples), "{samples:?}");
         }
     }
 }
 
 #[test]
 fn non_canonical_scalar_is_rejected() {
-    let twin = Recipe { change: Mutation::AddOrder, ..Recipe::HONEST }.make();
-    assert!(!valid_alone(&twin) && !valid_in_batch(&[Recipe::HONEST.make(), twin]));
+    let malleated = Recipe { mutation: Mutation::AddOrder, ..Recipe::HONEST }.craft();
+    assert!(!is_valid_alone(&malleated) && !is_valid_in_batch(&[Recipe::HONEST.craft(), malleated]));
 }
 
 #[test]
 fn batch_rejects_cancelling_forgeries() {
-    let mut made = [Recipe::HONEST.make(), Recipe { nonce: 12, ..Recipe::HONEST }.make()];
-    assert!(valid_in_batch(&made));
-    for (made, shift) in made.iter_mut().zip([Scalar::ONE, -Scalar::ONE]) {
-        let s: [u8; 32] = made.signature.0[32..].try_into().unwrap();
-        made.signature.0[32..].copy_from_slice((Scalar::from_bytes_mod_order(s) + shift).as_bytes());
+    let mut samples = [Recipe::HONEST.craft(), Recipe { nonce: 12, ..Recipe::HONEST }.craft()];
+    assert!(is_valid_in_batch(&samples));
+    for (sample, shift) in samples.iter_mut().zip([Scalar::ONE, -Scalar::ONE]) {
+        let s: [u8; 32] = sample.signature.0[32..].try_into().unwrap();
+        sample.signature.0[32..].copy_from_slice((Scalar::from_bytes_mod_order(s) + shift).as_bytes());
     }
-    assert!(!made.iter().any(valid_alone) && !valid_in_batch(&made));
+    assert!(!samples.iter().any(is_valid_alone) && !is_valid_in_batch(&samples));
 }
 
 #[test]
 fn batch_coefficients_depend_on_exactly_the_batch() {
-    let key = VerificationKey::try_from(Recipe::HONEST.make().key).unwrap();
-    let coefficient = |made: &[Crafted]| {
-        let batch: Vec<_> = made.iter().map(|made| made.signed(&key)).collect();
+    let key = VerificationKey::try_from(Recipe::HONEST.craft().key).unwrap();
+    let coefficient = |samples: &[CraftedSignature]| {
+        let batch: Vec<_> = samples.iter().map(|sample| sample.signed(&key)).collect();
         CoefficientRng::new(&batch).next_u64()
     };
-    let honest = || [Recipe::HONEST.make(), Recipe { nonce: 12, ..Recipe::HONEST }.make()];
+    let honest = || [Recipe::HONEST.craft(), Recipe { nonce: 12, ..Recipe::HONEST }.craft()];
     assert_eq!(coefficient(&honest()), coefficient(&honest()));
     let [first, second] = honest();
     assert_ne!(coefficient(&[second, first]), coefficient(&honest()));
-    let mut said = honest();
-    said[1].message.push(1);
-    assert_ne!(coefficient(&said), coefficient(&honest()));
-    let mut signed = honest();
-    signed[0].signature.0[32] ^= 1;
-    assert_ne!(coefficient(&signed), coefficient(&honest()));
+    let mut other_message = honest();
+    other_message[1].message.push(1);
+    assert_ne!(coefficient(&other_message), coefficient(&honest()));
+    let mut other_signature = honest();
+    other_signature[0].signature.0[32] ^= 1;
+    assert_ne!(coefficient(&other_signature), coefficient(&honest()));
     let mut rng = CoefficientRng::new(&[]);
     assert_ne!(rng.next_u64(), rng.next_u64());
 }
