@@ -31,7 +31,8 @@ const MAX_SEARCHED_BUNDLES: usize = 2_048;
 
 /// Whether `bundle` is among the first bundles of `batches`. A miss costs only a duplicate in the log.
 pub fn is_among<'a>(bundle: &Bundle, batches: impl Iterator<Item = &'a Batch>) -> bool {
-    batches.flat_map(Batch::bundles).take(MAX_SEARCHED_BUNDLES).any(|known| known.hash() == bundle.hash())
+    let mut candidates = batches.flat_map(Batch::bundles).take(MAX_SEARCHED_BUNDLES);
+    candidates.any(|candidate| candidate.hash() == bundle.hash())
 }
 
 /// An ordered list of request bundles with the proposer's timestamp.
@@ -68,7 +69,10 @@ impl Batch {
     #[must_use]
     pub fn new(log_time: Option<WallTime>, bundles: Vec<Arc<Bundle>>) -> Self {
         let mut hasher = Hasher256::new();
-        hasher.number(u64::from(log_time.is_some())).number(log_time.map_or(0, |time| time.0));
+        match log_time {
+            Some(time) => hasher.number(1).number(time.0),
+            None => hasher.number(0).number(0),
+        };
         hasher.number(bundles.len() as u64);
         for bundle in &bundles {
             hasher.update(&bundle.hash().0);
@@ -139,8 +143,8 @@ impl Batch {
     /// Whether the batch is valid: it has a timestamp unless it is empty, and every bundle is well formed.
     #[must_use]
     pub fn is_well_formed(&self) -> bool {
-        (self.log_time.is_some() || self.bundles.is_empty())
-            && self.bundles.iter().all(|bundle| bundle.is_well_formed())
+        let lacks_timestamp = self.log_time.is_none() && !self.bundles.is_empty();
+        !lacks_timestamp && self.bundles.iter().all(|bundle| bundle.is_well_formed())
     }
 
     /// Whether the batch is well formed and within the size limits. A single bundle may exceed them.
@@ -159,7 +163,9 @@ impl Batch {
 
     /// Appends the signatures to verify: each bundle's signature and those in any embedded evidence.
     pub fn claims(&self, cluster: u64, claims: &mut Vec<SignatureCheck>) {
-        self.bundles.iter().for_each(|bundle| bundle_claims(bundle, cluster, claims));
+        for bundle in &self.bundles {
+            bundle_claims(bundle, cluster, claims);
+        }
     }
 
     /// Converts the batch to log entries that follow index `last`. All honest nodes must pass the same `term`.
@@ -172,16 +178,20 @@ impl Batch {
     /// in a different order than they were proposed.
     #[must_use]
     pub fn entries_after(&self, last: LogIndex, term: Term, previous: WallTime) -> Entries {
-        let Some(log_time) = self.log_time.map(|stamp| stamp.max(previous)) else { return Entries::new() };
-        let indices = (last.next().0..).map(LogIndex);
-        let command = |(index, proposal): (LogIndex, &Proposal)| {
-            let Proposal { client, number, class, tags, payload } = proposal.clone();
-            Arc::new(Entry { index, term, kind: EntryKind::Command, log_time, client, number, class, tags, payload })
-        };
+        let Some(stamp) = self.log_time else { return Entries::new() };
+        let log_time = stamp.max(previous);
         if self.bundles.is_empty() {
-            return core::iter::once(Arc::new(tick(last.next(), term, log_time))).collect();
+            return Arc::new(tick(last.next(), term, log_time)).into();
         }
-        indices.zip(self.proposals()).map(command).collect()
+
+        let mut entries = Entries::new();
+        let indexes = (last.next().0..).map(LogIndex);
+        for (index, proposal) in indexes.zip(self.proposals()) {
+            let Proposal { client, number, class, tags, payload } = proposal.clone();
+            let entry = Entry { index, term, kind: EntryKind::Command, log_time, client, number, class, tags, payload };
+            entries.push(Arc::new(entry));
+        }
+        entries
     }
 }
 

@@ -43,12 +43,14 @@ impl ResponseBudget {
             self.buckets.push(Bucket { peer, bytes: REQUEST_BYTES, drained_at: now });
             return true;
         };
-        let drained = (now - bucket.drained_at).0.saturating_mul(self.bytes_per_second) / TimeDelta::from_secs(1).0;
-        if drained > 0 {
-            bucket.bytes = bucket.bytes.saturating_sub(drained);
+        let elapsed = now - bucket.drained_at;
+        let drained_bytes = elapsed.0.saturating_mul(self.bytes_per_second) / TimeDelta::from_secs(1).0;
+        if drained_bytes > 0 {
+            bucket.bytes = bucket.bytes.saturating_sub(drained_bytes);
             bucket.drained_at = now;
         }
-        if bucket.bytes >= self.bytes_per_second + 2 * self.state_bytes {
+        let capacity = self.bytes_per_second + 2 * self.state_bytes;
+        if bucket.bytes >= capacity {
             return false;
         }
         bucket.bytes += REQUEST_BYTES;

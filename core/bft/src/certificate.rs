@@ -19,8 +19,8 @@ impl Certificate {
     pub fn of(signatures: impl Iterator<Item = (NodeId, Signature)>, needed: u32) -> Self {
         let mut list: Vec<(NodeId, Signature)> = Vec::with_capacity(needed as usize);
         for (voter, signature) in signatures {
-            if let Err(at) = list.binary_search_by_key(&voter, |(known, _)| *known) {
-                list.insert(at, (voter, signature));
+            if let Err(position) = list.binary_search_by_key(&voter, |(signer, _)| *signer) {
+                list.insert(position, (voter, signature));
             }
         }
         list.truncate(needed as usize);
@@ -42,8 +42,8 @@ impl Certificate {
     /// canonical.
     #[must_use]
     pub fn is_quorum(&self, quorum: &ByzantineQuorum) -> bool {
-        let in_order = self.0.windows(2).all(|pair| pair[0].0 < pair[1].0);
-        in_order && self.voters().all(|voter| quorum.is_voter(voter)) && quorum.is_quorum(self.voters())
+        let is_sorted = self.voters().is_sorted_by(|a, b| a < b);
+        is_sorted && self.voters().all(|voter| quorum.is_voter(voter)) && quorum.is_quorum(self.voters())
     }
 
     /// Appends the signatures to verify to `claims`. `statement` returns the statement that a given voter signed.

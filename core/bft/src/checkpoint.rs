@@ -113,7 +113,9 @@ impl Checkpoint {
         let mut differing = 0;
         for vote in votes.filter(|vote| vote.sequence == self.sequence) {
             total += 1;
-            differing += u32::from(vote != *self);
+            if vote != *self {
+                differing += 1;
+            }
         }
         let lacks_agreement = total >= quorum.needed() && total - differing < quorum.needed();
         differing >= quorum.one_honest() || (is_blocking && lacks_agreement)
@@ -140,8 +142,8 @@ impl StableCheckpoint {
     #[must_use]
     pub fn is_proven(&self, quorum: &ByzantineQuorum) -> bool {
         let Checkpoint { sequence, index, term, .. } = self.checkpoint;
-        let possible = sequence < Sequence::MAX && index < LogIndex::MAX && term <= Term::MAX;
-        possible && sequence > Sequence(0) && self.certificate.is_quorum(quorum)
+        let is_in_range = sequence < Sequence::MAX && index < LogIndex::MAX && term <= Term::MAX;
+        is_in_range && sequence > Sequence(0) && self.certificate.is_quorum(quorum)
     }
 
     /// Appends the certificate's signatures to `claims` for verification.
@@ -181,8 +183,8 @@ impl CheckpointVotes {
         if !quorum.is_voter(voter) || !self.insert(voter, checkpoint, signature) {
             return None;
         }
-        let same = self.votes.iter().filter(|vote| vote.checkpoint == checkpoint);
-        quorum.is_quorum(same.map(|vote| vote.voter)).then(|| self.proof(checkpoint, quorum))
+        let voters = self.votes.iter().filter(|vote| vote.checkpoint == checkpoint).map(|vote| vote.voter);
+        if quorum.is_quorum(voters) { Some(self.proof(checkpoint, quorum)) } else { None }
     }
 
     /// Like [`add`](Self::add), for a caller that checks the voter and counts the votes. Returns whether it is new.
@@ -198,16 +200,16 @@ impl CheckpointVotes {
     /// Builds the proof for a checkpoint that a quorum has signed.
     #[must_use]
     pub fn proof(&self, checkpoint: Checkpoint, quorum: &ByzantineQuorum) -> StableCheckpoint {
-        let same = self.votes.iter().filter(|vote| vote.checkpoint == checkpoint);
-        let signatures = same.map(|vote| (vote.voter, vote.signature));
+        let matching_votes = self.votes.iter().filter(|vote| vote.checkpoint == checkpoint);
+        let signatures = matching_votes.map(|vote| (vote.voter, vote.signature));
         StableCheckpoint { checkpoint, certificate: Certificate::of(signatures, quorum.needed()) }
     }
 
     /// Returns the vote of `voter` for `sequence`, if any.
     #[must_use]
     pub fn vote_of(&self, voter: NodeId, sequence: Sequence) -> Option<(Checkpoint, Signature)> {
-        let of = |vote: &&Vote| vote.voter == voter && vote.checkpoint.sequence == sequence;
-        self.votes.iter().find(of).map(|vote| (vote.checkpoint, vote.signature))
+        let vote = self.votes.iter().find(|vote| vote.voter == voter && vote.checkpoint.sequence == sequence)?;
+        Some((vote.checkpoint, vote.signature))
     }
 
     /// The checkpoint of each vote.
@@ -253,22 +255,23 @@ mod tests {
     #[test]
     fn checkpoint_is_stable_with_matching_quorum() {
         let quorum = ByzantineQuorum::of(&[1, 2, 3, 4].map(NodeId), false);
-        let (mut counted, signature) = (CheckpointVotes::default(), Signature([0; 64]));
-        let mut take = |voter, checkpoint| counted.add(NodeId(voter), checkpoint, signature, &quorum);
-        assert_eq!(take(1, checkpoint(8, b"a")), None);
-        assert_eq!(take(2, checkpoint(8, b"a")), None);
-        assert_eq!(take(2, checkpoint(8, b"b")), None, "another state replaces the first vote");
-        assert_eq!(take(3, checkpoint(8, b"b")), None);
-        assert_eq!(take(9, checkpoint(8, b"a")), None, "a non-member");
-        assert_eq!(take(1, checkpoint(8, b"a")), None, "a duplicate voter");
-        assert_eq!(take(4, checkpoint(16, b"a")), None, "another sequence");
-        assert_eq!(take(3, checkpoint(8, b"a")), None);
-        let proof = take(4, checkpoint(8, b"a")).expect("three of four");
+        let mut votes = CheckpointVotes::default();
+        let signature = Signature([0; 64]);
+        let mut add_vote = |voter, checkpoint| votes.add(NodeId(voter), checkpoint, signature, &quorum);
+        assert_eq!(add_vote(1, checkpoint(8, b"a")), None);
+        assert_eq!(add_vote(2, checkpoint(8, b"a")), None);
+        assert_eq!(add_vote(2, checkpoint(8, b"b")), None, "another state replaces the first vote");
+        assert_eq!(add_vote(3, checkpoint(8, b"b")), None);
+        assert_eq!(add_vote(9, checkpoint(8, b"a")), None, "a non-member");
+        assert_eq!(add_vote(1, checkpoint(8, b"a")), None, "a duplicate voter");
+        assert_eq!(add_vote(4, checkpoint(16, b"a")), None, "another sequence");
+        assert_eq!(add_vote(3, checkpoint(8, b"a")), None);
+        let proof = add_vote(4, checkpoint(8, b"a")).expect("three of four");
         assert_eq!(proof.certificate.voters().collect::<Vec<_>>(), [1, 3, 4].map(NodeId));
         assert!(proof.is_proven(&quorum));
-        assert_eq!(counted.len(), 5);
-        counted.drop_through(Sequence(8));
-        assert_eq!(counted.len(), 1);
+        assert_eq!(votes.len(), 5);
+        votes.drop_through(Sequence(8));
+        assert_eq!(votes.len(), 1);
     }
 
     #[test]

@@ -1,12 +1,12 @@
 //! Validation of the timestamps (log time) that proposers put on batches.
 //!
-//! A lying proposer could advance log time to end leases and expire values. A replica therefore accepts a stamp only if
-//! it is close to its own time, which a majority has confirmed ([`clocks`]). While log time is ahead of
+//! A Byzantine proposer could advance log time to end leases and expire values. A replica therefore accepts a stamp
+//! only if it is close to its own time, which a majority has confirmed ([`clocks`]). While log time is ahead of
 //! that, only the previous stamp is valid, so honest nodes agree.
 //!
 //! A stamp ages while its proposal is in flight. So it may be Δ ahead, but Δ plus the replica's current timeout behind.
 //! The timeout grows with each failed view until it covers the message delay. A larger Δ would not do: any fixed bound
-//! halts the cluster at some delay, and it would let a lying proposer expire every key earlier.
+//! halts the cluster at some delay, and it would let a Byzantine proposer expire every key earlier.
 //!
 //! An old stamp does not shorten existing leases. It shortens a lease that its own batch grants, by the stamp's age.
 
@@ -32,20 +32,21 @@ impl Tolerance {
     /// tick that way. See [`Self::stamp`].
     #[must_use]
     pub fn accepts(&self, clock: WallTime, timeout: TimeDelta, previous: Option<WallTime>, stamp: WallTime) -> bool {
-        let not_ahead = stamp - clock <= self.clocks;
+        let is_not_ahead = stamp - clock <= self.clocks;
         let is_recent = clock <= stamp + self.clocks + timeout;
-        let Some(previous) = previous else { return not_ahead && is_recent };
+        let Some(previous) = previous else { return is_not_ahead && is_recent };
         if previous - clock > self.clocks {
             return stamp == previous;
         }
-        stamp >= previous && not_ahead && (is_recent || stamp == previous + self.jump)
+        stamp >= previous && is_not_ahead && (is_recent || stamp == previous + self.jump)
     }
 
     /// Returns the timestamp that an honest proposer uses after `previous`. A slightly late tick advances by exactly
     /// `jump`.
     #[must_use]
     pub fn stamp(&self, clock: WallTime, previous: WallTime) -> WallTime {
-        let step = previous + self.jump;
-        if clock - step > self.clocks.min(clocks::TOLERANCE) { clock } else { clock.max(previous).min(step) }
+        let after_jump = previous + self.jump;
+        let is_far_behind = clock - after_jump > self.clocks.min(clocks::TOLERANCE);
+        if is_far_behind { clock } else { clock.max(previous).min(after_jump) }
     }
 }

@@ -88,7 +88,7 @@ struct PendingBundle {
     /// The arrival number, which increases with each admitted bundle.
     sequence: u64,
     bundle: Arc<Bundle>,
-    arrived: MonoTime,
+    arrived_at: MonoTime,
     is_proposed: bool,
 }
 
@@ -114,13 +114,14 @@ pub struct Pool {
     by_hash: LiteMap<Hash256, u64>,
     clients: LiteMap<ClientId, ClientState>,
     /// The arrival number of the next bundle.
-    next: u64,
+    next_sequence: u64,
     /// All bundles with a lower arrival number are proposed.
     proposed_before: u64,
     requests: u64,
     bytes: u64,
-    /// The number of clients with cached replies. `reply_count` counts all replies ever cached.
+    /// The number of clients with cached replies.
     cached_clients: u32,
+    /// The number of replies ever cached.
     reply_count: u64,
     /// The total size of the cached results.
     reply_bytes: u64,
@@ -135,7 +136,7 @@ impl Pool {
             pending: VecDeque::new(),
             by_hash: LiteMap::new(),
             clients: LiteMap::new(),
-            next: 0,
+            next_sequence: 0,
             proposed_before: 0,
             requests: 0,
             bytes: 0,
@@ -147,10 +148,12 @@ impl Pool {
 
     /// Adds a verified bundle to the pool, or returns the cached replies if it was already executed.
     pub fn admit(&mut self, now: MonoTime, bundle: Arc<Bundle>) -> Admission {
-        match self.replies_to(&bundle) {
-            Some(replies) if bundle.is_well_formed() => Admission::Executed(replies),
-            Some(_) | None => self.admit_again(now, bundle),
+        if let Some(replies) = self.replies_to(&bundle)
+            && bundle.is_well_formed()
+        {
+            return Admission::Executed(replies);
         }
+        self.admit_again(now, bundle)
     }
 
     /// Like `admit`, but bypasses the reply cache. Used when a peer is still waiting for an already executed bundle.
@@ -158,33 +161,45 @@ impl Pool {
         if !bundle.is_well_formed() {
             return Admission::Malformed;
         }
-        let length = |payload: &bytes::Bytes| payload.len() as u64;
-        let longest = u64::from(self.limits.request_bytes);
-        if let Some(long) = bundle.proposals().iter().find(|proposal| length(&proposal.payload) > longest) {
-            return Admission::TooLarge { number: long.number, bytes: length(&long.payload) };
+        for proposal in bundle.proposals() {
+            let bytes = proposal.payload.len() as u64;
+            if bytes > u64::from(self.limits.request_bytes) {
+                return Admission::TooLarge { number: proposal.number, bytes };
+            }
         }
         if self.by_hash.contains_key(&bundle.hash()) {
             return Admission::Known;
         }
-        let (requests, bytes) = (bundle.proposals().len() as u64, bundle.bytes());
-        let client = self.clients.get(&bundle.client());
-        let (own_requests, own_bytes) = client.map_or((0, 0), |client| (client.requests, client.bytes));
-        let has_room =
-            |limit: u32, held: u64, own: u64, new: u64| own + new <= u64::from(limit).saturating_sub(held + new);
-        if !has_room(self.limits.requests, self.requests, own_requests, requests)
-            || !has_room(self.limits.bytes, self.bytes, own_bytes, bytes)
-        {
+        let requests = bundle.proposals().len() as u64;
+        let bytes = bundle.bytes();
+        if !self.has_space_for(bundle.client(), requests, bytes) {
             return Admission::Overloaded;
         }
+
         self.requests += requests;
         self.bytes += bytes;
         let client = self.client(bundle.client());
         client.requests += requests;
         client.bytes += bytes;
-        self.by_hash.insert(bundle.hash(), self.next);
-        self.pending.push_back(PendingBundle { sequence: self.next, bundle, arrived: now, is_proposed: false });
-        self.next += 1;
+        self.by_hash.insert(bundle.hash(), self.next_sequence);
+        self.pending.push_back(PendingBundle {
+            sequence: self.next_sequence,
+            bundle,
+            arrived_at: now,
+            is_proposed: false,
+        });
+        self.next_sequence += 1;
         Admission::Pooled
+    }
+
+    /// Whether the share of `client`, with the new requests, would be at most the space that remains free.
+    fn has_space_for(&self, client: ClientId, requests: u64, bytes: u64) -> bool {
+        let client = self.clients.get(&client);
+        let client_requests = client.map_or(0, |client| client.requests) + requests;
+        let client_bytes = client.map_or(0, |client| client.bytes) + bytes;
+        let free_requests = u64::from(self.limits.requests).saturating_sub(self.requests + requests);
+        let free_bytes = u64::from(self.limits.bytes).saturating_sub(self.bytes + bytes);
+        client_requests <= free_requests && client_bytes <= free_bytes
     }
 
     /// Admits verified bundles from clients. Responds immediately if a bundle is already executed, too large, or does
@@ -242,8 +257,8 @@ impl Pool {
 
     /// Marks a bundle as proposed, if it is pending.
     pub fn mark_proposed(&mut self, bundle: &Hash256) {
-        if let Some(at) = self.position(bundle)
-            && let Some(pending) = self.pending.get_mut(at)
+        if let Some(position) = self.position(bundle)
+            && let Some(pending) = self.pending.get_mut(position)
         {
             pending.is_proposed = true;
         }
@@ -251,8 +266,8 @@ impl Pool {
 
     /// Marks a bundle as not proposed, because its proposal failed.
     pub fn unmark(&mut self, bundle: &Hash256) {
-        if let Some(at) = self.position(bundle)
-            && let Some(pending) = self.pending.get_mut(at)
+        if let Some(position) = self.position(bundle)
+            && let Some(pending) = self.pending.get_mut(position)
         {
             pending.is_proposed = false;
             self.proposed_before = self.proposed_before.min(pending.sequence);
@@ -269,17 +284,18 @@ impl Pool {
 
     /// Removes an executed bundle, if it is pending.
     pub fn executed(&mut self, bundle: &Hash256) {
-        let Some(at) = self.position(bundle) else { return };
-        let Some(PendingBundle { bundle, .. }) = self.pending.remove(at) else { return };
+        let Some(position) = self.position(bundle) else { return };
+        let Some(PendingBundle { bundle, .. }) = self.pending.remove(position) else { return };
         self.by_hash.remove(&bundle.hash());
-        let (requests, bytes) = (bundle.proposals().len() as u64, bundle.bytes());
+        let requests = bundle.proposals().len() as u64;
+        let bytes = bundle.bytes();
         self.requests -= requests;
         self.bytes -= bytes;
         let client = self.client(bundle.client());
         client.requests -= requests;
         client.bytes -= bytes;
-        let is_nobody = client.requests == 0 && client.replies.is_empty();
-        if is_nobody {
+        let is_unused = client.requests == 0 && client.replies.is_empty();
+        if is_unused {
             self.clients.remove(&bundle.client());
         }
     }
@@ -308,23 +324,33 @@ impl Pool {
         self.reply_count += 1;
         self.reply_bytes += result_bytes(&reply);
         let client = self.clients.entry(id).or_default();
-        self.cached_clients += u32::from(client.replies.is_empty());
+        if client.replies.is_empty() {
+            self.cached_clients += 1;
+        }
         client.last_reply = self.reply_count;
-        let duplicate = client.replies.iter().position(|known| known.number == reply.number);
-        if let Some(replaced) = duplicate.and_then(|at| client.replies.remove(at)) {
+        if let Some(position) = client.replies.iter().position(|cached| cached.number == reply.number)
+            && let Some(replaced) = client.replies.remove(position)
+        {
             self.reply_bytes -= result_bytes(&replaced);
         }
         client.replies.push_back(reply);
         if client.replies.len() > self.limits.replies as usize {
             self.evict_oldest_reply(id);
         }
+        self.evict_beyond_limits(id);
+    }
+
+    /// Evicts the least recently served clients until the cache is within its limits. The client `id`, which has just
+    /// got a reply, loses only its oldest replies.
+    fn evict_beyond_limits(&mut self, id: ClientId) {
+        let max_bytes = u64::from(self.limits.reply_bytes);
         while self.cached_clients > self.limits.clients || self.reply_bytes > max_bytes {
             let cached = self.clients.iter().filter(|(_, client)| !client.replies.is_empty());
-            let Some((&idlest, _)) = cached.min_by_key(|(_, client)| client.last_reply) else { return };
-            if idlest == id {
+            let Some((&least_recent, _)) = cached.min_by_key(|(_, client)| client.last_reply) else { return };
+            if least_recent == id {
                 self.evict_oldest_reply(id);
             } else {
-                self.evict_client(idlest);
+                self.evict_client(least_recent);
             }
         }
     }
@@ -374,7 +400,7 @@ impl Pool {
     /// The arrival time of the oldest unexecuted bundle, proposed or not. Timers measure from it.
     #[must_use]
     pub fn oldest(&self) -> Option<MonoTime> {
-        self.pending.front().map(|pending| pending.arrived)
+        self.pending.front().map(|pending| pending.arrived_at)
     }
 
     /// All pending bundles, oldest first.
@@ -386,8 +412,8 @@ impl Pool {
     pub fn to_forward(&self, includes_proposed: bool) -> Vec<Arc<Bundle>> {
         let mut bundles = Vec::new();
         let mut bytes = 0;
-        let wanted = self.pending.iter().filter(|pending| includes_proposed || !pending.is_proposed);
-        for pending in wanted.take(MAX_FORWARDED_BUNDLES) {
+        let candidates = self.pending.iter().filter(|pending| includes_proposed || !pending.is_proposed);
+        for pending in candidates.take(MAX_FORWARDED_BUNDLES) {
             bundles.push(Arc::clone(&pending.bundle));
             bytes += pending.bundle.bytes();
             if bytes > MAX_FORWARDED_BYTES {

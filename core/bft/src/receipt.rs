@@ -76,8 +76,8 @@ pub struct ReceiptCollector {
 impl ReceiptCollector {
     /// Starts with the collecting replica's own signature, which is not verified.
     #[must_use]
-    pub fn new(statement: Statement, own: NodeId, signature: Signature) -> Self {
-        Self { statement, signatures: vec![(own, signature)] }
+    pub fn new(statement: Statement, node: NodeId, signature: Signature) -> Self {
+        Self { statement, signatures: vec![(node, signature)] }
     }
 
     /// Adds the signature of `by`, unless that node has already signed.
@@ -95,9 +95,10 @@ impl ReceiptCollector {
     /// Returns the receipt if f+1 of `voters` have signed.
     #[must_use]
     pub fn receipt(&self, voters: &ByzantineQuorum) -> Option<Certificate> {
-        let counted = self.signatures.iter().copied().filter(|(signer, _)| voters.is_voter(*signer));
-        let receipt = Certificate::of(counted, voters.one_honest());
-        (voters.distinct(receipt.voters()) == voters.one_honest()).then_some(receipt)
+        let voter_signatures = self.signatures.iter().copied().filter(|(signer, _)| voters.is_voter(*signer));
+        let receipt = Certificate::of(voter_signatures, voters.one_honest());
+        let is_complete = voters.distinct(receipt.voters()) == voters.one_honest();
+        is_complete.then_some(receipt)
     }
 }
 
@@ -156,14 +157,14 @@ impl TrustedVoters {
     /// Fails if too few voters have signed, or if a signature is invalid.
     pub fn verify(&self, digest: &Hash256, receipt: &Certificate, keys: &dyn Verifier) -> Result<(), ReceiptError> {
         let needed = self.quorum.one_honest();
-        let of_voters = receipt.signatures().iter().copied().filter(|(signer, _)| self.quorum.is_voter(*signer));
-        let counted = Certificate::of(of_voters, needed);
-        let found = self.quorum.distinct(counted.voters());
+        let voter_signatures = receipt.signatures().iter().copied().filter(|(signer, _)| self.quorum.is_voter(*signer));
+        let certificate = Certificate::of(voter_signatures, needed);
+        let found = self.quorum.distinct(certificate.voters());
         if found < needed {
             return Err(ReceiptError::TooFewSigners { found, needed });
         }
         let mut claims = Vec::new();
-        counted.claims(|_| statement(self.cluster, digest), &mut claims);
+        certificate.claims(|_| statement(self.cluster, digest), &mut claims);
         keys.verify(&claims).map_err(|_| ReceiptError::InvalidSignature)
     }
 }

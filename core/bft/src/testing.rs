@@ -22,6 +22,12 @@ use crate::{ReplicaEvent, Signers};
 /// one statement per key.
 pub type Promise = (Vec<u64>, Hash256);
 
+/// The first element of the key of a vote to end an epoch.
+const END_VOTE_KEY: u64 = 8;
+
+/// The scope of epoch 0. Lower scopes are left to the protocols.
+const EPOCH_SCOPES: u64 = 2_000;
+
 /// A protocol that the test cluster can run.
 pub trait TestProtocol: Protocol<Event = ReplicaEvent<Self::OwnEvent>> {
     /// The events of the protocol itself, without those about evidence and epochs.
@@ -73,9 +79,9 @@ pub fn settings(nodes: u32) -> TestSettings {
 }
 
 /// Scopes a promise to one phase, era or epoch by appending `scope` to its key.
-pub fn within(scope: u64, (mut topic, statement): Promise) -> Promise {
-    topic.push(scope);
-    (topic, statement)
+pub fn within(scope: u64, (mut key, statement): Promise) -> Promise {
+    key.push(scope);
+    (key, statement)
 }
 
 pub fn hash_of(statement: &impl serde::Serialize) -> Hash256 {
@@ -103,8 +109,10 @@ impl<P: EpochProtocol> TestProtocol for Epochs<P> {
     fn promise(message: &P::Message) -> Option<Promise> {
         match P::see(message) {
             ClassifiedRef::Own(message) => P::promise(message),
-            ClassifiedRef::Later(epoch, message) => Some(within(2_000 + epoch, P::promise(message)?)),
-            ClassifiedRef::Epoch(Message::EndVote(vote)) => Some((vec![8, vote.epoch], hash_of(&vote.checkpoint))),
+            ClassifiedRef::Later(epoch, message) => Some(within(EPOCH_SCOPES + epoch, P::promise(message)?)),
+            ClassifiedRef::Epoch(Message::EndVote(vote)) => {
+                Some((vec![END_VOTE_KEY, vote.epoch], hash_of(&vote.checkpoint)))
+            }
             ClassifiedRef::Epoch(_) => None,
         }
     }

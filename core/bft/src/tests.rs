@@ -16,10 +16,9 @@ use super::{Batch, Bundle, Certificate, Reply, ReplyQuorum, Tolerance};
 const CLUSTER: u64 = 5;
 
 fn proposal(client: u64, number: u64, payload: &'static [u8]) -> Proposal {
-    let (client, number) = (ClientId(client), RequestNumber(number));
     Proposal {
-        client,
-        number,
+        client: ClientId(client),
+        number: RequestNumber(number),
         class: DurabilityClass::Critical,
         tags: Tags::new(),
         payload: Bytes::from_static(payload),
@@ -57,8 +56,8 @@ fn bundle_signature_binds_client_and_cluster() {
 fn bundle_round_trips_and_hash_covers_content() {
     let sent = bundle([proposal(1, 1, b"a"), proposal(1, 2, b"b")]);
     let bytes = postcard::to_allocvec(&sent).expect("a bundle encodes");
-    let arrived: Bundle = postcard::from_bytes(&bytes).expect("a bundle decodes");
-    assert_eq!(arrived, sent);
+    let received: Bundle = postcard::from_bytes(&bytes).expect("a bundle decodes");
+    assert_eq!(received, sent);
     let others = [
         bundle([proposal(1, 1, b"a"), proposal(1, 2, b"c")]),
         bundle([proposal(1, 1, b"a"), proposal(1, 3, b"b")]),
@@ -71,24 +70,24 @@ fn bundle_round_trips_and_hash_covers_content() {
 #[test]
 fn bundle_requires_one_client_and_increasing_numbers() {
     assert!(bundle([proposal(1, 1, b"a"), proposal(1, 5, b"b")]).is_well_formed());
-    for wrong in [
+    for malformed in [
         bundle([]),
         bundle([proposal(0, 1, b"a")]),
         bundle([proposal(1, 1, b"a"), proposal(2, 2, b"b")]),
         bundle([proposal(1, 2, b"a"), proposal(1, 2, b"b")]),
         bundle([proposal(1, 2, b"a"), proposal(1, 1, b"b")]),
     ] {
-        assert!(!wrong.is_well_formed(), "{wrong:?}");
+        assert!(!malformed.is_well_formed(), "{malformed:?}");
     }
 }
 
 #[test]
 fn batch_expands_to_commands_tick_or_nothing() {
-    let two = Arc::new(bundle([proposal(1, 1, b"a"), proposal(1, 2, b"b")]));
-    let batch = Batch::new(Some(WallTime(9)), vec![two, Arc::new(bundle([proposal(1, 3, b"c")]))]);
+    let first_bundle = Arc::new(bundle([proposal(1, 1, b"a"), proposal(1, 2, b"b")]));
+    let batch = Batch::new(Some(WallTime(9)), vec![first_bundle, Arc::new(bundle([proposal(1, 3, b"c")]))]);
     let entries = batch.entries(LogIndex(4), Term(2));
-    let told: Vec<_> = entries.iter().map(|entry| (entry.index.0, entry.number.0, entry.log_time.0)).collect();
-    assert_eq!((batch.len(), told), (3, vec![(5, 1, 9), (6, 2, 9), (7, 3, 9)]));
+    let fields: Vec<_> = entries.iter().map(|entry| (entry.index.0, entry.number.0, entry.log_time.0)).collect();
+    assert_eq!((batch.len(), fields), (3, vec![(5, 1, 9), (6, 2, 9), (7, 3, 9)]));
     let tick = Batch::new(Some(WallTime(9)), Vec::new()).entries(LogIndex(4), Term(2));
     assert_eq!(tick.iter().map(|entry| (entry.index.0, entry.kind)).collect::<Vec<_>>(), [(5, EntryKind::Tick)]);
     assert!(Batch::null().is_null() && Batch::null().entries(LogIndex(4), Term(2)).is_empty());
@@ -96,50 +95,50 @@ fn batch_expands_to_commands_tick_or_nothing() {
 
 #[test]
 fn batch_hash_covers_requests_order_and_time() {
-    let one = || Arc::new(bundle([proposal(1, 1, b"a")]));
-    let two = || Arc::new(bundle([proposal(1, 2, b"b")]));
+    let first = || Arc::new(bundle([proposal(1, 1, b"a")]));
+    let second = || Arc::new(bundle([proposal(1, 2, b"b")]));
     let batches = [
         Batch::null(),
         Batch::new(Some(WallTime(0)), Vec::new()),
         Batch::new(Some(WallTime(1)), Vec::new()),
-        Batch::new(Some(WallTime(1)), vec![one(), two()]),
-        Batch::new(Some(WallTime(1)), vec![two(), one()]),
-        Batch::new(Some(WallTime(2)), vec![one(), two()]),
-        Batch::new(Some(WallTime(1)), vec![one()]),
+        Batch::new(Some(WallTime(1)), vec![first(), second()]),
+        Batch::new(Some(WallTime(1)), vec![second(), first()]),
+        Batch::new(Some(WallTime(2)), vec![first(), second()]),
+        Batch::new(Some(WallTime(1)), vec![first()]),
     ];
     let mut hashes: Vec<Hash256> = batches.iter().map(Batch::hash).collect();
     hashes.sort();
     hashes.dedup();
     assert_eq!(hashes.len(), batches.len());
-    assert!(!Batch::new(None, vec![one()]).is_well_formed(), "a batch without a timestamp");
+    assert!(!Batch::new(None, vec![first()]).is_well_formed(), "a batch without a timestamp");
 }
 
 const TOLERANCE: Tolerance = Tolerance { clocks: TimeDelta(100), jump: TimeDelta(1_000) };
 
 #[test]
 fn timestamp_must_be_near_clock_and_monotonic() {
-    let believes = |clock, previous, stamp| {
+    let accepts = |clock, previous, stamp| {
         TOLERANCE.accepts(WallTime(clock), TimeDelta(0), Some(WallTime(previous)), WallTime(stamp))
     };
-    assert!(believes(5_000, 4_950, 5_100) && believes(5_000, 4_950, 4_950));
-    assert!(!believes(5_000, 4_950, 5_101) && !believes(5_000, 4_950, 4_949) && !believes(5_000, 4_000, 4_899));
+    assert!(accepts(5_000, 4_950, 5_100) && accepts(5_000, 4_950, 4_950));
+    assert!(!accepts(5_000, 4_950, 5_101) && !accepts(5_000, 4_950, 4_949) && !accepts(5_000, 4_000, 4_899));
 }
 
 #[test]
 fn log_time_waits_if_ahead_and_jumps_if_behind() {
-    let believes = |clock, previous, stamp| {
+    let accepts = |clock, previous, stamp| {
         TOLERANCE.accepts(WallTime(clock), TimeDelta(0), Some(WallTime(previous)), WallTime(stamp))
     };
-    assert!(believes(5_000, 5_101, 5_101) && !believes(5_000, 5_101, 5_102));
-    assert!(believes(5_000, 3_000, 4_000) && believes(5_000, 3_000, 4_950) && !believes(5_000, 3_000, 3_999));
+    assert!(accepts(5_000, 5_101, 5_101) && !accepts(5_000, 5_101, 5_102));
+    assert!(accepts(5_000, 3_000, 4_000) && accepts(5_000, 3_000, 4_950) && !accepts(5_000, 3_000, 3_999));
     assert_eq!(TOLERANCE.stamp(WallTime(5_000), WallTime(3_000)), WallTime(5_000));
 }
 
 #[test]
 fn timeout_extends_tolerance_only_into_the_past() {
     for previous in [None, Some(WallTime(1_000))] {
-        let believes = |stamp| TOLERANCE.accepts(WallTime(5_000), TimeDelta(500), previous, WallTime(stamp));
-        assert_eq!([4_399, 4_400, 5_100, 5_101].map(believes), [false, true, true, false]);
+        let accepts = |stamp| TOLERANCE.accepts(WallTime(5_000), TimeDelta(500), previous, WallTime(stamp));
+        assert_eq!([4_399, 4_400, 5_100, 5_101].map(accepts), [false, true, true, false]);
     }
 }
 
@@ -155,10 +154,10 @@ proptest! {
     /// If clocks are within Δ of each other, honest nodes accept each other's timestamps. Log time is more than Δ old,
     /// because near that edge one of two clocks may see it as ahead and the other not yet.
     #[test]
-    fn honest_nodes_accept_each_others_timestamps(clock in 10_000u64..20_000, off in 0u64..=100, age in 101u64..3_000) {
+    fn honest_nodes_accept_each_others_timestamps(clock in 10_000u64..20_000, skew in 0u64..=100, age in 101u64..3_000) {
         let previous = WallTime(clock - age);
         let stamp = TOLERANCE.stamp(WallTime(clock), previous);
-        for other in [clock - off, clock + off] {
+        for other in [clock - skew, clock + skew] {
             prop_assert!(TOLERANCE.accepts(WallTime(other), TimeDelta(0), Some(previous), stamp));
         }
     }
@@ -196,7 +195,7 @@ fn client_requires_matching_replies_from_distinct_replicas() {
     assert_eq!(replies.add(reply(1, 4, b"x"), 2), None, "the same replica again");
     assert_eq!(replies.add(reply(2, 4, b"y"), 2), None, "another result");
     assert_eq!(replies.add(reply(3, 5, b"x"), 2), None, "another sequence number");
-    assert_eq!(replies.add(reply(4, 4, b"x"), 2).map(|told| told.result.clone()), Some(Bytes::from_static(b"x")));
+    assert_eq!(replies.add(reply(4, 4, b"x"), 2).map(|reply| reply.result.clone()), Some(Bytes::from_static(b"x")));
 }
 
 #[test]
@@ -240,7 +239,7 @@ fn certificate_yields_one_signature_check_per_voter() {
     let mut claims = Vec::new();
     let statement = |voter: NodeId| Statement::new(&domain, 9).number(u64::from(voter.0));
     Certificate::of(signatures(&[3, 1, 2]), 3).claims(statement, &mut claims);
-    let told: Vec<_> = claims.iter().map(|claim| (claim.by, claim.statement.clone())).collect();
+    let actual: Vec<_> = claims.iter().map(|claim| (claim.by, claim.statement.clone())).collect();
     let expected = [1, 2, 3].map(|id| (Identity::Node(NodeId(id)), statement(NodeId(id))));
-    assert_eq!(told, expected);
+    assert_eq!(actual, expected);
 }

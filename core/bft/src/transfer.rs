@@ -67,8 +67,10 @@ impl FetchChunk {
     /// malformed, too large, or for another tree.
     #[must_use]
     pub fn respond(&self, tree: Option<&StateTree>, chunk_bytes: u32) -> Chunk {
-        let tree = tree.filter(|tree| tree.root() == self.snapshot);
-        let data = tree.and_then(|tree| tree.describe(&self.parts, chunk_bytes)).unwrap_or_default();
+        let data = match tree {
+            Some(tree) if tree.root() == self.snapshot => tree.describe(&self.parts, chunk_bytes).unwrap_or_default(),
+            Some(_) | None => Vec::new(),
+        };
         Chunk { snapshot: self.snapshot, request: self.request, data: data.into() }
     }
 }
@@ -87,7 +89,7 @@ struct Job {
 struct Attempt {
     request: u64,
     source: NodeId,
-    sent: MonoTime,
+    sent_at: MonoTime,
     /// `None` once the request has timed out.
     deadline: Option<MonoTime>,
 }
@@ -95,6 +97,11 @@ struct Attempt {
 impl Job {
     fn in_flight(&self) -> impl Iterator<Item = &Attempt> {
         self.attempts.iter().filter(|attempt| attempt.deadline.is_some())
+    }
+
+    /// Whether the job is finished, and none of its requests is in flight.
+    fn is_over(&self) -> bool {
+        self.is_finished && self.in_flight().next().is_none()
     }
 
     fn needs_source(&self) -> bool {
@@ -181,8 +188,12 @@ impl SnapshotTransfer {
 
     /// The target's tree, once it is complete.
     pub(crate) fn finished(&self) -> Option<&StateTree> {
-        let tree = &self.sync.as_ref().filter(|_| self.is_walk_over())?.tree;
-        (!self.settings.verifies || tree.root() == self.target.proof.checkpoint.snapshot).then_some(tree)
+        if !self.is_walk_over() {
+            return None;
+        }
+        let tree = &self.sync.as_ref()?.tree;
+        let is_accepted = !self.settings.verifies || tree.root() == self.target.proof.checkpoint.snapshot;
+        is_accepted.then_some(tree)
     }
 
     fn is_walk_over(&self) -> bool {
@@ -200,18 +211,33 @@ impl SnapshotTransfer {
             return requests;
         }
         self.expire(now);
-        if !self.is_walking || self.is_walk_over() || self.newer.is_some() && self.sources.are_exhausted() {
+        let must_switch = self.newer.is_some() && self.sources.are_exhausted();
+        if !self.is_walking || self.is_walk_over() || must_switch {
             self.start_walk(now, &mut requests);
         }
-        while let Some(source) = self.sources.choose(now, &|source| self.in_flight(source))
-            && let Some(job) = self.jobs.iter().position(Job::needs_source).or_else(|| self.add_job())
-        {
+
+        while let Some(source) = self.sources.choose(now, &|source| self.in_flight(source)) {
+            let Some(job) = self.next_job() else { break };
             requests.push(self.send(now, job, source));
         }
-        let has_work = self.has_parts() || self.jobs.iter().any(Job::needs_source);
-        let timeouts = self.jobs.iter().flat_map(|job| &job.attempts).filter_map(|attempt| attempt.deadline);
-        self.deadline = timeouts.chain(self.sources.next_resume(now).filter(|_| has_work)).min();
+        self.deadline = self.next_deadline(now);
         requests
+    }
+
+    /// Returns the position of a job that needs a source. Makes a new job if there is none.
+    fn next_job(&mut self) -> Option<usize> {
+        match self.jobs.iter().position(Job::needs_source) {
+            Some(position) => Some(position),
+            None => self.add_job(),
+        }
+    }
+
+    /// The next timeout of a request or, if work waits for a source, the next end of a pause.
+    fn next_deadline(&self, now: MonoTime) -> Option<MonoTime> {
+        let has_work = self.has_parts() || self.jobs.iter().any(Job::needs_source);
+        let resume = if has_work { self.sources.next_resume(now) } else { None };
+        let timeouts = self.jobs.iter().flat_map(|job| &job.attempts).filter_map(|attempt| attempt.deadline);
+        timeouts.chain(resume).min()
     }
 
     /// Starts from the root of the newest checkpoint. All peers get the first request, which makes them keep the
@@ -235,20 +261,19 @@ impl SnapshotTransfer {
         }
     }
 
+    /// Times out the overdue requests, and forgets the oldest finished jobs.
     fn expire(&mut self, now: MonoTime) {
         for attempt in self.jobs.iter_mut().flat_map(|job| &mut job.attempts) {
-            if attempt.deadline.take_if(|deadline| *deadline <= now).is_some() {
-                self.sources.on_timeout(now, attempt.source, now - attempt.sent);
+            if attempt.deadline.is_some_and(|deadline| deadline <= now) {
+                attempt.deadline = None;
+                self.sources.on_timeout(now, attempt.source, now - attempt.sent_at);
             }
         }
         self.jobs.retain(|job| !job.is_finished || !job.attempts.is_empty());
-        let is_over = |job: &Job| job.is_finished && job.in_flight().next().is_none();
-        let mut excess = self.jobs.iter().filter(|job| is_over(job)).count().saturating_sub(MAX_REMEMBERED);
-        self.jobs.retain(|job| {
-            let is_forgotten = excess > 0 && is_over(job);
-            excess -= usize::from(is_forgotten);
-            !is_forgotten
-        });
+        while self.jobs.iter().filter(|job| job.is_over()).count() > MAX_REMEMBERED {
+            let Some(oldest) = self.jobs.iter().position(Job::is_over) else { break };
+            self.jobs.remove(oldest);
+        }
     }
 
     fn in_flight(&self, source: NodeId) -> usize {
@@ -257,7 +282,10 @@ impl SnapshotTransfer {
 
     /// Makes a job of the next differing parts, and returns its position.
     fn add_job(&mut self) -> Option<usize> {
-        let parts = self.sync.as_mut().filter(|sync| sync.has_parts())?.take_parts(self.settings.chunk_bytes);
+        if !self.has_parts() {
+            return None;
+        }
+        let parts = self.sync.as_mut()?.take_parts(self.settings.chunk_bytes);
         let root = self.target.proof.checkpoint.snapshot;
         self.jobs.push(Job { root, parts, attempts: Vec::new(), is_finished: false });
         Some(self.jobs.len() - 1)
@@ -266,22 +294,38 @@ impl SnapshotTransfer {
     fn send(&mut self, now: MonoTime, job: usize, source: NodeId) -> (NodeId, FetchChunk) {
         // The time makes the number differ from those of earlier transfers, whose responses may still arrive.
         self.last_request = self.last_request.saturating_add(1).max(now.0);
-        let (request, job) = (self.last_request, &mut self.jobs[job]);
+        let request = self.last_request;
+        let job = &mut self.jobs[job];
         let timeout = self.sources.timeout(job.parts.iter().map(|part| part.bytes).sum());
         if job.attempts.len() >= MAX_REMEMBERED && job.needs_source() {
             job.attempts.remove(0);
         }
-        job.attempts.push(Attempt { request, source, sent: now, deadline: Some(now + timeout) });
+        job.attempts.push(Attempt { request, source, sent_at: now, deadline: Some(now + timeout) });
         (source, FetchChunk { snapshot: job.root, request, parts: sync::request(&job.parts).into() })
+    }
+
+    /// Returns the positions of the job and of its attempt that `chunk` responds to.
+    fn find_attempt(&self, from: NodeId, chunk: &Chunk) -> Option<(usize, usize)> {
+        let is_answered = |attempt: &Attempt| attempt.request == chunk.request && attempt.source == from;
+        for (position, job) in self.jobs.iter().enumerate() {
+            if job.root == chunk.snapshot
+                && let Some(attempt) = job.attempts.iter().position(is_answered)
+            {
+                return Some((position, attempt));
+            }
+        }
+        None
     }
 
     /// Handles a chunk received from `from`.
     pub(crate) fn on_chunk(&mut self, now: MonoTime, from: NodeId, chunk: &Chunk) -> ChunkOutcome {
-        let is_answered = |attempt: &Attempt| (attempt.request, attempt.source) == (chunk.request, from);
-        let mut jobs = self.jobs.iter_mut().filter(|job| job.root == chunk.snapshot);
-        let found = jobs.find_map(|job| Some((job.attempts.iter().position(is_answered)?, job)));
-        let (Some((attempt, job)), Some(sync)) = (found, &mut self.sync) else { return ChunkOutcome::Ignored };
-        let latency = now - job.attempts.remove(attempt).sent;
+        let Some((job, attempt)) = self.find_attempt(from, chunk) else { return ChunkOutcome::Ignored };
+        let Some(sync) = &mut self.sync else { return ChunkOutcome::Ignored };
+        let job = &mut self.jobs[job];
+        let attempt = job.attempts.remove(attempt);
+        let latency = now - attempt.sent_at;
+
+        // An empty response means that the peer lacks the tree.
         if chunk.data.is_empty() {
             if job.root == self.target.proof.checkpoint.snapshot {
                 self.sources.on_missing(now, from);
@@ -293,7 +337,8 @@ impl SnapshotTransfer {
             return ChunkOutcome::Forged;
         };
         self.sources.on_response(from, latency);
-        if !core::mem::replace(&mut job.is_finished, true) {
+        if !job.is_finished {
+            job.is_finished = true;
             self.received += chunk.data.len() as u64;
             for description in descriptions {
                 sync.apply(description);

@@ -7,6 +7,7 @@
 //!
 //! A replica responds to each peer at most twice per `EpochSettings::pause`, with a bounded number of proofs.
 
+use std::cmp::Ordering;
 use std::sync::Arc;
 
 use quorumscope_base::crypto::SignatureCheck;
@@ -14,10 +15,11 @@ use quorumscope_base::membership::{MAX_MEMBERS, Membership};
 use quorumscope_base::protocol::EffectsOf;
 use quorumscope_base::quorum::ByzantineQuorum;
 use quorumscope_base::rules::Rule;
+use quorumscope_base::small_sort;
 use quorumscope_base::types::{MonoTime, NodeId, Now, TimeDelta};
 
 use super::message::{MAX_PROOFS, Message};
-use super::{EpochProof, EpochSettings, Epochs, Event, Instance, MAX_EPOCH};
+use super::{EpochProof, EpochSettings, Epochs, Event, Instance, MAX_EPOCH, NextEpoch};
 use crate::FetchChunk;
 
 /// Maximum exponent of the backoff between announcements. `EpochSettings::idle` also caps the delay.
@@ -26,21 +28,25 @@ const MAX_BACKOFF_EXPONENT: u32 = 16;
 /// A per-peer rate limiter that stores the time of the last response. The list is short, because peers must have a
 /// registered key.
 #[derive(Clone, Debug, Default)]
-pub(super) struct RateLimiter(Vec<(NodeId, MonoTime)>);
+pub(super) struct RateLimiter {
+    last_responses: Vec<(NodeId, MonoTime)>,
+}
 
 impl RateLimiter {
     /// Returns whether a response to `node` is allowed now, and if so records it.
     fn allow(&mut self, node: NodeId, now: Now, pause: TimeDelta) -> bool {
-        match self.0.iter_mut().find(|(known, _)| *known == node) {
-            Some((_, last)) if now.mono - *last < pause => return false,
-            Some((_, last)) => *last = now.mono,
-            None => {
-                if self.0.len() >= 2 * MAX_MEMBERS {
-                    self.0.remove(0);
-                }
-                self.0.push((node, now.mono));
+        if let Some((_, responded_at)) = self.last_responses.iter_mut().find(|(peer, _)| *peer == node) {
+            let is_allowed = now.mono - *responded_at >= pause;
+            if is_allowed {
+                *responded_at = now.mono;
             }
+            return is_allowed;
         }
+
+        if self.last_responses.len() >= 2 * MAX_MEMBERS {
+            self.last_responses.remove(0);
+        }
+        self.last_responses.push((node, now.mono));
         true
     }
 }
@@ -52,46 +58,53 @@ pub(super) struct Announcer {
     unconfirmed: Vec<NodeId>,
     /// Whether this replica has voted for the epoch's end and waits for a quorum.
     has_vote: bool,
-    at: Option<MonoTime>,
-    times: u32,
+    /// The time of the next announcement.
+    deadline: Option<MonoTime>,
+    /// The number of announcements so far, which determines the backoff.
+    attempts: u32,
 }
 
 impl Announcer {
-    /// Creates an announcer that has not heard from any voter. If `tells` is true, announcements start at `at`.
-    pub(super) fn new(members: &Membership, own: NodeId, tells: bool, at: MonoTime) -> Self {
-        let unheard: Vec<NodeId> = match tells {
-            true => members.voters.iter().copied().filter(|voter| *voter != own).collect(),
-            false => Vec::new(),
+    /// Creates an announcer that has not heard from any voter. If `announces` is true, announcements begin at
+    /// `start`.
+    pub(super) fn new(members: &Membership, this_node: NodeId, announces: bool, start: MonoTime) -> Self {
+        let unconfirmed: Vec<NodeId> = if announces {
+            members.voters.iter().copied().filter(|voter| *voter != this_node).collect()
+        } else {
+            Vec::new()
         };
-        let at = (!unheard.is_empty()).then_some(at);
-        Self { unconfirmed: unheard, has_vote: false, at, times: 0 }
+        let deadline = if unconfirmed.is_empty() { None } else { Some(start) };
+        Self { unconfirmed, has_vote: false, deadline, attempts: 0 }
     }
 
     pub(super) fn deadline(&self) -> Option<MonoTime> {
-        self.at
+        self.deadline
     }
 
     /// Records that `node` has reached this epoch or a later one.
     pub(super) fn confirm(&mut self, node: NodeId) {
-        if !self.unconfirmed.is_empty() {
-            self.unconfirmed.retain(|unheard| *unheard != node);
-            if self.unconfirmed.is_empty() && !self.has_vote {
-                self.at = None;
-            }
+        if self.unconfirmed.is_empty() {
+            return;
+        }
+        self.unconfirmed.retain(|voter| *voter != node);
+        if self.unconfirmed.is_empty() && !self.has_vote {
+            self.deadline = None;
         }
     }
 
     /// Records that this replica has sent its vote.
-    pub(super) fn vote(&mut self, now: Now, setting: &EpochSettings) {
-        (self.has_vote, self.times) = (true, 0);
-        self.at = Some(now.mono + setting.pause);
+    pub(super) fn on_vote_sent(&mut self, now: Now, settings: &EpochSettings) {
+        self.has_vote = true;
+        self.attempts = 0;
+        self.deadline = Some(now.mono + settings.pause);
     }
 
-    fn later(&mut self, now: Now, setting: &EpochSettings) {
-        let pause =
-            TimeDelta(setting.pause.0.saturating_mul(1 << self.times.min(MAX_BACKOFF_EXPONENT)).min(setting.idle.0));
-        self.times = self.times.saturating_add(1);
-        self.at = Some(now.mono + pause.max(setting.pause));
+    /// Schedules the next announcement with exponential backoff.
+    fn back_off(&mut self, now: Now, settings: &EpochSettings) {
+        let factor = 1 << self.attempts.min(MAX_BACKOFF_EXPONENT);
+        let delay = TimeDelta(settings.pause.0.saturating_mul(factor)).min(settings.idle);
+        self.attempts = self.attempts.saturating_add(1);
+        self.deadline = Some(now.mono + delay.max(settings.pause));
     }
 }
 
@@ -138,61 +151,69 @@ impl<P: Instance> Epochs<P> {
 
     /// Sends this replica's epoch number to `to`, subject to the rate limit. Returns whether it was sent.
     fn send_epoch(&mut self, now: Now, to: NodeId, out: &mut EffectsOf<P>) -> bool {
-        let may = self.request_limiter.allow(to, now, TimeDelta(self.settings.pause.0 / 2));
-        if may {
+        let is_allowed = self.request_limiter.allow(to, now, TimeDelta(self.settings.pause.0 / 2));
+        if is_allowed {
             out.send(to, P::about_epochs(Message::Here { epoch: self.epoch() }), self.epoch_write);
         }
-        may
+        is_allowed
     }
 
     /// Handles a chain of epoch proofs. A voter that is one epoch behind waits briefly, because it may reach the final
     /// state through normal execution. Any other lagging node starts the latest proven epoch immediately.
     fn on_proofs(&mut self, now: Now, from: NodeId, proofs: Vec<Arc<EpochProof>>, out: &mut EffectsOf<P>) {
-        let of_quorum = self.on(Rule::EpochLinkOfQuorum);
-        let newest = proofs.iter().take(MAX_PROOFS).map(|proof| proof.epoch).max().unwrap_or(0);
-        let (mut taken, mut quorum, mut epoch) = (Vec::new(), self.quorum.clone(), self.epoch());
+        let requires_quorum = self.on(Rule::EpochLinkOfQuorum);
+        let newest_epoch = proofs.iter().take(MAX_PROOFS).map(|proof| proof.epoch).max().unwrap_or(0);
+
+        // Keep the longest valid chain that continues from the current epoch.
+        let mut chain = Vec::new();
+        let mut quorum = self.quorum.clone();
+        let mut epoch = self.epoch();
         for proof in proofs.into_iter().take(MAX_PROOFS).filter(|proof| proof.epoch > self.epoch()) {
-            if !proof.follows(epoch, &quorum, of_quorum) {
+            if !proof.follows(epoch, &quorum, requires_quorum) {
                 break;
             }
             quorum = ByzantineQuorum::of(&proof.members.voters, false);
             epoch = proof.epoch;
-            taken.push(proof);
+            chain.push(proof);
         }
-        match taken.len() {
-            0 if newest > self.epoch() + 1 => self.request_proofs(now, from, newest, out),
-            0 if newest == self.epoch() + 1 => out.note(|| Event::ProofRejected { from }.into()),
-            0 => _ = self.send_epoch(now, from, out),
-            1 if self.signer.is_some() => {
-                let proof = taken.remove(0);
-                self.next.get_or_insert((proof, now.mono + self.settings.pause));
+
+        if chain.is_empty() {
+            match newest_epoch.cmp(&(self.epoch() + 1)) {
+                Ordering::Greater => self.request_proofs(now, from, newest_epoch, out),
+                Ordering::Equal => out.note(|| Event::ProofRejected { from }.into()),
+                Ordering::Less => {
+                    self.send_epoch(now, from, out);
+                }
             }
-            _ => {
-                self.begin(now, taken, None, out);
-                out.send(from, P::about_epochs(Message::Here { epoch: self.epoch() }), self.epoch_write);
-            }
+        } else if chain.len() == 1 && self.signer.is_some() {
+            let proof = chain.remove(0);
+            self.next.get_or_insert(NextEpoch { proof, deadline: now.mono + self.settings.pause });
+        } else {
+            self.begin(now, chain, None, out);
+            out.send(from, P::about_epochs(Message::Here { epoch: self.epoch() }), self.epoch_write);
         }
     }
 
     /// Sends these nodes the proof of the current epoch.
-    pub(super) fn announce<'a>(&self, whom: impl Iterator<Item = &'a NodeId>, out: &mut EffectsOf<P>) {
+    pub(super) fn announce<'a>(&self, recipients: impl Iterator<Item = &'a NodeId>, out: &mut EffectsOf<P>) {
         let Some(proof) = self.proofs.last() else { return };
-        for to in quorumscope_base::small_sort::distinct(whom.copied()).into_iter().filter(|node| *node != self.id) {
-            out.send(to, P::about_epochs(Message::Proofs(vec![Arc::clone(proof)])), None);
+        for to in small_sort::distinct(recipients.copied()) {
+            if to != self.id {
+                out.send(to, P::about_epochs(Message::Proofs(vec![Arc::clone(proof)])), None);
+            }
         }
     }
 
     /// Retransmits this replica's vote, and the epoch proof to voters that may lack it, if the timer has expired.
     pub(super) fn announce_if_due(&mut self, now: Now, out: &mut EffectsOf<P>) {
-        if self.announcer.at.is_none_or(|at| at > now.mono) {
+        if self.announcer.deadline.is_none_or(|deadline| deadline > now.mono) {
             return;
         }
         if self.announcer.has_vote {
             self.resend_vote(out);
         }
-        let unheard = self.announcer.unconfirmed.clone();
-        self.announce(unheard.iter(), out);
-        self.announcer.later(now, &self.settings);
+        self.announce(self.announcer.unconfirmed.iter(), out);
+        self.announcer.back_off(now, &self.settings);
     }
 
     /// Serves a snapshot chunk from a retired replica.

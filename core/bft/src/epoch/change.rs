@@ -19,7 +19,7 @@ use crate::Bundle;
 use crate::request::OPERATOR;
 
 /// The payload's prefix. No session payload starts with it.
-const MARK: [u8; 8] = *b"members\0";
+const PREFIX: [u8; 8] = *b"members\0";
 
 /// The operator's request for a membership change.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -61,7 +61,7 @@ impl ChangeRequest {
     #[must_use]
     pub fn signed_as(&self, client: ClientId, cluster: u64, number: RequestNumber, signer: &dyn Signer) -> Bundle {
         let encoded = postcard::to_allocvec(self).unwrap_or_default();
-        let payload = [&MARK[..], &encoded].concat().into();
+        let payload = [&PREFIX[..], &encoded].concat().into();
         let proposal = Proposal { client, number, class: DurabilityClass::Critical, tags: Tags::new(), payload };
         Bundle::signed(cluster, core::iter::once(proposal).collect(), signer)
     }
@@ -83,7 +83,7 @@ impl ChangeRequest {
     /// Decodes the request from a log entry's payload.
     #[must_use]
     pub fn in_payload(payload: &[u8]) -> Option<Self> {
-        let (request, rest) = postcard::take_from_bytes(payload.strip_prefix(&MARK)?).ok()?;
+        let (request, rest) = postcard::take_from_bytes(payload.strip_prefix(&PREFIX)?).ok()?;
         rest.is_empty().then_some(request)
     }
 }
@@ -91,13 +91,13 @@ impl ChangeRequest {
 /// Whether a payload is marked as a membership change. The state machine ignores such payloads.
 #[must_use]
 pub fn is_marked(payload: &[u8]) -> bool {
-    payload.starts_with(&MARK)
+    payload.starts_with(&PREFIX)
 }
 
 /// Whether a client other than the operator requests a change. Replicas drop such a bundle.
 #[must_use]
 pub fn is_unauthorized(bundle: &Bundle) -> bool {
-    bundle.client() != OPERATOR && bundle.proposals().iter().any(|proposal| is_marked(&proposal.payload))
+    bundle.client() != OPERATOR && has_change(bundle)
 }
 
 /// Whether a bundle contains a payload that is marked as a membership change.
@@ -155,14 +155,18 @@ pub fn after(members: &Membership, change: &MembershipChange) -> Result<Membersh
     if let Some(node) = remove.iter().find(|node| !members.is_voter(**node)) {
         return Err(InvalidChange::IsNoVoter(*node));
     }
-    let stays = members.voters.iter().filter(|node| !remove.contains(node));
-    let voters = small_sort::distinct(stays.chain(promote).copied());
-    match voters.len() {
-        0 => Err(InvalidChange::NobodyVotes),
-        count if count > MAX_MEMBERS => Err(InvalidChange::TooMany),
-        _ if voters == members.voters => Err(InvalidChange::Nothing),
-        _ => Ok(Membership::of(voters)),
+    let remaining = members.voters.iter().filter(|node| !remove.contains(node));
+    let voters = small_sort::distinct(remaining.chain(promote).copied());
+    if voters.is_empty() {
+        return Err(InvalidChange::NobodyVotes);
     }
+    if voters.len() > MAX_MEMBERS {
+        return Err(InvalidChange::TooMany);
+    }
+    if voters == members.voters {
+        return Err(InvalidChange::Nothing);
+    }
+    Ok(Membership::of(voters))
 }
 
 /// Validates `request` against the current `epoch` and `members`, and returns the resulting membership.
@@ -188,23 +192,28 @@ pub fn ends_epoch(entry: &Entry, epoch: u64, members: &Membership) -> bool {
 
 /// Returns the membership after the first valid change in `bundles`. All replicas compute the same result.
 ///
-/// `void` is called for each invalid change before that one and for every change after it. If `by_anybody` is true,
-/// changes from any client are accepted; the simulator uses this to disable the operator check.
+/// `on_void` is called for each invalid change before that one and for every change after it. If `accepts_any_client`
+/// is true, changes from any client count; the simulator uses this to disable the operator check.
 pub fn first<'a>(
     bundles: impl IntoIterator<Item = &'a Bundle>,
     epoch: u64,
     members: &Membership,
-    by_anybody: bool,
-    mut void: impl FnMut(InvalidChange),
+    accepts_any_client: bool,
+    mut on_void: impl FnMut(InvalidChange),
 ) -> Option<Membership> {
-    let is_heard = |bundle: &&Bundle| by_anybody || bundle.client() == OPERATOR;
-    let requests = bundles.into_iter().filter(is_heard).filter_map(ChangeRequest::in_bundle);
     let mut next = None;
-    for request in requests {
+    for bundle in bundles {
+        if !accepts_any_client && bundle.client() != OPERATOR {
+            continue;
+        }
+        let Some(request) = ChangeRequest::in_bundle(bundle) else { continue };
+        if next.is_some() {
+            on_void(request.late_rejection(epoch));
+            continue;
+        }
         match validate(&request, epoch, members) {
-            _ if next.is_some() => void(request.late_rejection(epoch)),
             Ok(members) => next = Some(members),
-            Err(invalid) => void(invalid),
+            Err(reason) => on_void(reason),
         }
     }
     next
@@ -226,15 +235,15 @@ mod tests {
         MembershipChange { promote: ids(promote), remove: ids(remove), ..MembershipChange::default() }
     }
 
-    fn bundle(by: ClientId, epoch: u64, change: MembershipChange) -> Bundle {
-        let signer = Ed25519Signer::new(Identity::Client(by), [7; 32]);
-        ChangeRequest { epoch, change }.signed_as(by, 1, RequestNumber(1), &signer)
+    fn bundle(client: ClientId, epoch: u64, change: MembershipChange) -> Bundle {
+        let signer = Ed25519Signer::new(Identity::Client(client), [7; 32]);
+        ChangeRequest { epoch, change }.signed_as(client, 1, RequestNumber(1), &signer)
     }
 
     #[test]
     fn change_promotes_and_removes_voters() {
-        let four = voters(&[1, 2, 3, 4]);
-        let after = |promote: &[u32], remove: &[u32]| after(&four, &swap(promote, remove));
+        let members = voters(&[1, 2, 3, 4]);
+        let after = |promote: &[u32], remove: &[u32]| after(&members, &swap(promote, remove));
         assert_eq!(after(&[5, 5], &[1]), Ok(voters(&[2, 3, 4, 5])));
         assert_eq!(after(&[5, 6, 7, 8], &[1, 2, 3, 4]), Ok(voters(&[5, 6, 7, 8])));
         assert_eq!(after(&[4], &[]), Err(InvalidChange::IsVoter(NodeId(4))));
@@ -243,13 +252,13 @@ mod tests {
         assert_eq!(after(&[5], &[5]), Err(InvalidChange::IsNoVoter(NodeId(5))));
         assert_eq!(after(&[], &[1, 2, 3, 4]), Err(InvalidChange::NobodyVotes));
         assert_eq!(after(&[], &[]), Err(InvalidChange::Nothing));
-        let many: Vec<u32> = (5..5 + MAX_MEMBERS as u32).collect();
-        assert_eq!(after(&many, &[]), Err(InvalidChange::TooMany));
+        let too_many: Vec<u32> = (5..5 + MAX_MEMBERS as u32).collect();
+        assert_eq!(after(&too_many, &[]), Err(InvalidChange::TooMany));
     }
 
     #[test]
     fn change_rejects_non_voter_roles() {
-        let four = voters(&[1, 2, 3, 4]);
+        let members = voters(&[1, 2, 3, 4]);
         let node = NodeId(5);
         for change in [
             MembershipChange { add: vec![node], ..swap(&[6], &[1]) },
@@ -257,27 +266,30 @@ mod tests {
             MembershipChange { demote: vec![node], ..swap(&[6], &[1]) },
             MembershipChange { edge: vec![Edge::new(node, [1])], ..swap(&[6], &[1]) },
         ] {
-            assert_eq!(after(&four, &change), Err(InvalidChange::VotersOnly));
+            assert_eq!(after(&members, &change), Err(InvalidChange::VotersOnly));
         }
     }
 
     #[test]
     fn only_first_valid_change_takes_effect() {
-        let four = voters(&[1, 2, 3, 4]);
-        let asked = [
+        let members = voters(&[1, 2, 3, 4]);
+        let requests = [
             bundle(ClientId(7), 3, swap(&[9], &[1])),
             bundle(OPERATOR, 2, swap(&[8], &[1])),
             bundle(OPERATOR, 3, swap(&[], &[9])),
             bundle(OPERATOR, 3, swap(&[5], &[1])),
             bundle(OPERATOR, 3, swap(&[6], &[2])),
         ];
-        let mut void = Vec::new();
-        let next = first(&asked, 3, &four, false, |invalid| void.push(invalid));
+        let mut reasons = Vec::new();
+        let next = first(&requests, 3, &members, false, |invalid| reasons.push(invalid));
         assert_eq!(next, Some(voters(&[2, 3, 4, 5])));
         let late = InvalidChange::OtherEpoch { meant: 3, now: 4 };
-        assert_eq!(void, [InvalidChange::OtherEpoch { meant: 2, now: 3 }, InvalidChange::IsNoVoter(NodeId(9)), late]);
-        assert_eq!(first(&asked, 3, &four, true, |_| ()), Some(voters(&[2, 3, 4, 9])), "any signer");
-        assert!(is_unauthorized(&asked[0]) && !is_unauthorized(&asked[1]) && has_change(&asked[1]));
+        assert_eq!(
+            reasons,
+            [InvalidChange::OtherEpoch { meant: 2, now: 3 }, InvalidChange::IsNoVoter(NodeId(9)), late]
+        );
+        assert_eq!(first(&requests, 3, &members, true, |_| ()), Some(voters(&[2, 3, 4, 9])), "any signer");
+        assert!(is_unauthorized(&requests[0]) && !is_unauthorized(&requests[1]) && has_change(&requests[1]));
     }
 
     #[test]
@@ -286,8 +298,8 @@ mod tests {
             |change| postcard::to_allocvec(&ChangeRequest { epoch: 3, change }).expect("numbers always encode");
         assert_eq!(request(swap(&[5], &[1])), [3, 0, 1, 5, 1, 1, 0, 0]);
         let demoted = bundle(OPERATOR, 3, MembershipChange { demote: vec![NodeId(1)], ..swap(&[5], &[]) });
-        let read = ChangeRequest::in_bundle(&demoted).expect("the bundle holds a change");
-        assert_eq!(validate(&read, 3, &voters(&[1, 2, 3, 4])), Err(InvalidChange::VotersOnly));
+        let decoded = ChangeRequest::in_bundle(&demoted).expect("the bundle holds a change");
+        assert_eq!(validate(&decoded, 3, &voters(&[1, 2, 3, 4])), Err(InvalidChange::VotersOnly));
     }
 
     #[test]
@@ -298,18 +310,18 @@ mod tests {
 
     #[test]
     fn decode_rejects_malformed_change() {
-        let sound = bundle(OPERATOR, 3, swap(&[5], &[1]));
-        assert!(ChangeRequest::in_bundle(&sound).is_some());
-        let changed = |change: fn(&mut Vec<u8>)| {
-            let mut proposal = sound.proposals()[0].clone();
+        let valid = bundle(OPERATOR, 3, swap(&[5], &[1]));
+        assert!(ChangeRequest::in_bundle(&valid).is_some());
+        let decode_changed = |change: fn(&mut Vec<u8>)| {
+            let mut proposal = valid.proposals()[0].clone();
             let mut payload = proposal.payload.to_vec();
             change(&mut payload);
             proposal.payload = payload.into();
             let signer = Ed25519Signer::new(Identity::Client(OPERATOR), [7; 32]);
             ChangeRequest::in_bundle(&Bundle::signed(1, core::iter::once(proposal).collect(), &signer))
         };
-        assert_eq!(changed(|payload| payload.push(0)), None);
-        assert_eq!(changed(|payload| payload.truncate(9)), None);
-        assert_eq!(changed(|payload| payload[0] ^= 1), None);
+        assert_eq!(decode_changed(|payload| payload.push(0)), None);
+        assert_eq!(decode_changed(|payload| payload.truncate(9)), None);
+        assert_eq!(decode_changed(|payload| payload[0] ^= 1), None);
     }
 }

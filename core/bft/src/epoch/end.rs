@@ -10,6 +10,8 @@
 
 use std::sync::Arc;
 
+use quorumscope_base::crypto::Signature;
+use quorumscope_base::entry::Entries;
 use quorumscope_base::protocol::{EffectsOf, Input};
 use quorumscope_base::quorum::ByzantineQuorum;
 use quorumscope_base::rules::Rule;
@@ -19,7 +21,7 @@ use quorumscope_base::types::{LogIndex, NodeId, Now};
 
 use super::catch_up::Announcer;
 use super::message::Message;
-use super::{EndVote, EpochProof, EpochStorage as _, Epochs, Event, HardState, Instance, change, format_of};
+use super::{EndVote, EpochProof, EpochStorage as _, Epochs, Event, HardState, Instance, NextEpoch, change, format_of};
 use crate::{Certificate, Checkpoint};
 
 impl<P: Instance> Epochs<P> {
@@ -36,8 +38,10 @@ impl<P: Instance> Epochs<P> {
 
     /// Signs and broadcasts the final state, once.
     fn send_vote(&mut self, now: Now, out: &mut EffectsOf<P>) {
-        let (Some(signer), Some(index)) = (self.signer.clone(), self.index_of(self.id)) else { return };
-        if self.votes.get(index).is_none_or(Option::is_some) {
+        let Some(signer) = self.signer.clone() else { return };
+        let Some(index) = self.index_of(self.id) else { return };
+        let may_vote = matches!(self.votes.get(index), Some(None));
+        if !may_vote {
             return;
         }
         let Some((checkpoint, _)) = self.instance.final_state() else { return };
@@ -45,13 +49,14 @@ impl<P: Instance> Epochs<P> {
         let signature = signer.sign(&super::proof::statement(&checkpoint, &self.settings.domain_of(epoch)));
         self.votes[index] = Some(EndVote { epoch, checkpoint, signature });
         out.note(|| Event::ProofSigned { epoch, sequence: checkpoint.sequence }.into());
-        self.announcer.vote(now, &self.settings);
+        self.announcer.on_vote_sent(now, &self.settings);
         self.resend_vote(out);
     }
 
     /// Sends this replica's vote to the other voters.
     pub(super) fn resend_vote(&self, out: &mut EffectsOf<P>) {
-        let Some(vote) = self.index_of(self.id).and_then(|index| *self.votes.get(index)?) else { return };
+        let Some(index) = self.index_of(self.id) else { return };
+        let Some(&Some(vote)) = self.votes.get(index) else { return };
         for to in self.quorum.voters().iter().filter(|voter| **voter != self.id) {
             out.send(*to, P::about_epochs(Message::EndVote(Box::new(vote))), None);
         }
@@ -67,38 +72,48 @@ impl<P: Instance> Epochs<P> {
             return self.request_proofs(now, from, vote.epoch - 1, out);
         }
         if let Some(index) = self.index_of(from)
-            && let Some(known) = self.votes.get_mut(index)
+            && let Some(slot) = self.votes.get_mut(index)
         {
-            *known = Some(vote);
+            *slot = Some(vote);
         }
     }
 
     /// Builds the proof once a quorum has signed the same final state.
     fn count_votes(&mut self, now: Now) {
-        let Some(members) = self.instance.ended().map(|(_, members)| members.clone()) else { return };
-        let named = Checkpoint::membership_hash(&members);
-        let known = || {
-            let votes = self.quorum.voters().iter().zip(&self.votes);
-            votes.filter_map(|(voter, vote)| Some((*voter, (*vote)?)))
+        let Some((_, members)) = self.instance.ended() else { return };
+        let members = members.clone();
+        let membership_hash = Checkpoint::membership_hash(&members);
+        let mut candidates = self.votes.iter().flatten().map(|vote| vote.checkpoint);
+        let Some(checkpoint) =
+            candidates.find(|state| state.membership == membership_hash && self.has_enough_votes(*state))
+        else {
+            return;
         };
-        let same = |checkpoint: Checkpoint| known().filter(move |(_, vote)| vote.checkpoint == checkpoint);
-        let of_quorum = self.on(Rule::EpochLinkOfQuorum);
-        let is_enough = |checkpoint: &Checkpoint| {
-            let quorum = self.quorum.is_quorum(same(*checkpoint).map(|(voter, _)| voter));
-            checkpoint.membership == named && (quorum || !of_quorum)
-        };
-        let Some(checkpoint) = known().map(|(_, vote)| vote.checkpoint).find(is_enough) else { return };
-        let signatures = same(checkpoint).map(|(voter, vote)| (voter, vote.signature));
-        let certificate = Certificate::of(signatures, self.quorum.needed());
+
+        let certificate = Certificate::of(self.signatures_of(checkpoint), self.quorum.needed());
         let proof = EpochProof { epoch: self.epoch() + 1, checkpoint, members, certificate };
-        self.next = Some((Arc::new(proof), now.mono + self.settings.pause));
+        self.next = Some(NextEpoch { proof: Arc::new(proof), deadline: now.mono + self.settings.pause });
+    }
+
+    fn has_enough_votes(&self, checkpoint: Checkpoint) -> bool {
+        let signers = self.signatures_of(checkpoint).map(|(voter, _)| voter);
+        self.quorum.is_quorum(signers) || !self.on(Rule::EpochLinkOfQuorum)
+    }
+
+    /// The signatures of the voters whose final state is `checkpoint`.
+    fn signatures_of(&self, checkpoint: Checkpoint) -> impl Iterator<Item = (NodeId, Signature)> {
+        let votes = self.quorum.voters().iter().zip(&self.votes);
+        votes.filter_map(move |(voter, vote)| match vote {
+            Some(vote) if vote.checkpoint == checkpoint => Some((*voter, vote.signature)),
+            Some(_) | None => None,
+        })
     }
 
     /// The index of the final state, if the voters have signed different ones.
     pub(super) fn disputed_end(&self) -> Option<LogIndex> {
-        let (own, _) = self.instance.final_state()?;
+        let (local_state, _) = self.instance.final_state()?;
         let votes = self.votes.iter().flatten().map(|vote| vote.checkpoint);
-        own.is_disputed(votes, &self.quorum, true).then_some(own.index)
+        if local_state.is_disputed(votes, &self.quorum, true) { Some(local_state.index) } else { None }
     }
 
     /// Whether the epoch's whole log is durable, so that the final state waits only for the state machine.
@@ -109,16 +124,15 @@ impl<P: Instance> Epochs<P> {
 
     /// Starts the proven epoch with the final state, or without it after a timeout.
     fn enter_next_epoch(&mut self, now: Now, out: &mut EffectsOf<P>) {
-        let Some((proof, until)) = self.next.clone() else { return };
-        let state = self.instance.final_state();
-        if let Some((checkpoint, snapshot)) = state {
+        let Some(NextEpoch { proof, deadline }) = self.next.clone() else { return };
+        if let Some((checkpoint, snapshot)) = self.instance.final_state() {
             if checkpoint != proof.checkpoint {
                 return out.diverged(checkpoint.index);
             }
             self.begin(now, vec![proof], Some(snapshot), out);
-        } else if until <= now.mono && self.is_computing_final_state() {
-            self.next = Some((proof, now.mono + self.settings.pause));
-        } else if until <= now.mono || self.signer.is_none() {
+        } else if deadline <= now.mono && self.is_computing_final_state() {
+            self.next = Some(NextEpoch { proof, deadline: now.mono + self.settings.pause });
+        } else if deadline <= now.mono || self.signer.is_none() {
             self.begin(now, vec![proof], None, out);
         }
     }
@@ -133,8 +147,12 @@ impl<P: Instance> Epochs<P> {
         out: &mut EffectsOf<P>,
     ) {
         let Some(proof) = proofs.last().cloned() else { return };
-        let (root, waiting, end) = (proof.root(), self.instance.waiting(), self.instance.last_index());
-        let old = std::mem::replace(&mut self.members, proof.members.clone());
+        let root = proof.root();
+        let waiting = self.instance.waiting();
+        let old_last_index = self.instance.last_index();
+        let old_members = std::mem::replace(&mut self.members, proof.members.clone());
+
+        // Replace the instance.
         let config = P::in_epoch(&self.config, proof.epoch, &self.members.voters, Some(Arc::clone(&root)));
         let mut image = P::begin(&config, &root, state.as_ref(), &self.instance);
         image.format = format_of(self.format.as_ref(), &self.members);
@@ -142,15 +160,24 @@ impl<P: Instance> Epochs<P> {
         let mut instance = P::recover(&config, self.id, &image, self.seed.wrapping_add(proof.epoch), now);
         instance.succeed(&self.instance);
         self.instance = instance;
+
+        // Count votes among the new voters.
         self.quorum = ByzantineQuorum::of(&self.members.voters, false);
-        let votes = self.quorum.is_voter(self.id);
-        self.signer = if votes { self.settings.signers.signer(self.id) } else { None };
-        (self.votes, self.next) = (vec![None; self.members.voters.len()], None);
+        let is_voter = self.quorum.is_voter(self.id);
+        self.signer = if is_voter { self.settings.signers.signer(self.id) } else { None };
+        self.votes = vec![None; self.members.voters.len()];
+        self.next = None;
         let with_state = state.is_some();
         out.note(|| {
-            let (epoch, sequence) = (proof.epoch, proof.checkpoint.sequence);
-            let (voters, by) = (proof.members.voters.clone(), proof.certificate.voters().collect());
-            Event::Begun { epoch, sequence, voters, by, with_state, votes }.into()
+            let event = Event::Begun {
+                epoch: proof.epoch,
+                sequence: proof.checkpoint.sequence,
+                voters: proof.members.voters.clone(),
+                by: proof.certificate.voters().collect(),
+                with_state,
+                votes: is_voter,
+            };
+            event.into()
         });
 
         *image.hard.epoch_mut() = HardState { number: proof.epoch, proofs: proofs.clone(), ended: None };
@@ -159,22 +186,28 @@ impl<P: Instance> Epochs<P> {
         // A single write switches epochs. The old log extends beyond the final state only if the simulator has disabled
         // `EpochEndsAtChange`.
         let compact = state.as_ref().map(|state| state.meta.base());
-        let truncate = compact.filter(|base| base.index < end).map(|base| base.index.next());
-        let (hard, append) = (Some(image.hard), Default::default());
-        out.write(|| Write { write_id, hard, truncate, append, snapshot: state, compact });
+        let truncate = match compact {
+            Some(base) if base.index < old_last_index => Some(base.index.next()),
+            Some(_) | None => None,
+        };
+        let hard = Some(image.hard);
+        out.write(|| Write { write_id, hard, truncate, append: Entries::new(), snapshot: state, compact });
         self.epoch_write = Some(write_id);
+
+        // Tell the new voters at once. The others get the proof only if they stay silent.
         self.announcer = Announcer::new(&self.members, self.id, true, now.mono + self.settings.pause);
-        self.announce(proof.members.voters.iter().filter(|voter| !old.is_voter(**voter)), out);
+        self.announce(proof.members.voters.iter().filter(|voter| !old_members.is_voter(**voter)), out);
+
         let (changes, waiting): (Vec<_>, Vec<_>) = waiting.into_iter().partition(|bundle| change::has_change(bundle));
         // Report pending changes as void only if this replica has the final state. Otherwise one of them may be the
         // change that ended the epoch.
-        for request in
-            changes.iter().filter(|_| with_state).filter_map(|bundle| change::ChangeRequest::in_bundle(bundle))
-        {
-            let reason = request.late_rejection(proof.epoch.saturating_sub(1));
-            out.note(|| Event::ChangeVoid { reason }.into());
+        if with_state {
+            for request in changes.iter().filter_map(|bundle| change::ChangeRequest::in_bundle(bundle)) {
+                let reason = request.late_rejection(proof.epoch.saturating_sub(1));
+                out.note(|| Event::ChangeVoid { reason }.into());
+            }
         }
-        if votes && !waiting.is_empty() {
+        if is_voter && !waiting.is_empty() {
             self.step_instance(now, Input::Requests(waiting), out);
         }
     }

@@ -60,22 +60,22 @@ mod tests {
 
     use super::*;
 
-    fn ended(at: u64) -> HardState {
+    fn ended(sequence: u64) -> HardState {
         let next = Membership::of(vec![NodeId(1)]);
-        HardState { ended: Some(Box::new((Sequence(at), next))), ..HardState::default() }
+        HardState { ended: Some(Box::new((Sequence(sequence), next))), ..HardState::default() }
     }
 
     #[test]
-    fn absorb_keeps_epoch_state_until_new_epoch() {
+    fn merge_keeps_epoch_state_until_new_epoch() {
         let mut hard = HardState::default();
         hard.merge(ended(4));
         hard.merge(HardState::default());
         assert_eq!(hard, ended(4));
-        let begins = HardState { number: 1, ..HardState::default() };
-        assert!(hard.ends_with(&begins) && !hard.ends_with(&HardState::default()));
-        hard.merge(begins.clone());
-        assert_eq!(hard, begins);
+        let next_epoch = HardState { number: 1, ..HardState::default() };
+        assert!(hard.ends_with(&next_epoch) && !hard.ends_with(&HardState::default()));
+        hard.merge(next_epoch.clone());
+        assert_eq!(hard, next_epoch);
         hard.merge(HardState::default());
-        assert_eq!(hard, begins);
+        assert_eq!(hard, next_epoch);
     }
 }

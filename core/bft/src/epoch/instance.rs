@@ -69,18 +69,22 @@ pub trait Instance: Protocol<Message: Envelope, Hard: EpochStorage, Event: From<
     /// first epoch. An instance with this configuration ends at a membership change.
     fn in_epoch(config: &Self::Config, epoch: u64, voters: &[NodeId], root: Option<Arc<Root>>) -> Self::Config;
 
-    /// Builds the initial disk image of the epoch that follows the instance `before`, with `root` as its stable
+    /// Builds the initial disk image of the epoch that follows the instance `previous`, with `root` as its stable
     /// checkpoint.
     ///
     /// If `state` is given, the log starts after the root, and everything up to the root counts as executed. Otherwise
-    /// the image keeps the log of `before`, and execution is suspended until the state is fetched. The caller sets the
+    /// the image keeps the log of `previous`, and execution is suspended until the state is fetched. The caller sets the
     /// format and the incarnation.
-    fn begin(config: &Self::Config, root: &Root, state: Option<&Arc<Snapshot>>, before: &Self)
-    -> DiskImage<Self::Hard>;
+    fn begin(
+        config: &Self::Config,
+        root: &Root,
+        state: Option<&Arc<Snapshot>>,
+        previous: &Self,
+    ) -> DiskImage<Self::Hard>;
 
     /// Takes over the disk and the state machine from the previous instance. Write numbering continues, and in-flight
     /// writes and applies are not reissued. Convictions and the next expiry carry over.
-    fn succeed(&mut self, before: &Self);
+    fn succeed(&mut self, previous: &Self);
 
     /// Allocates the instance's next write ID for a write that `Epochs` issues itself.
     fn issue(&mut self) -> WriteId;

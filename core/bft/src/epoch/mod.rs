@@ -64,6 +64,14 @@ use crate::budget::ResponseBudget;
 /// the epoch's terms still fit in a `Term`.
 pub const MAX_EPOCH: u64 = 1 << 16;
 
+/// A proven epoch that the replica has not started yet.
+#[derive(Clone, Debug)]
+struct NextEpoch {
+    proof: Arc<EpochProof>,
+    /// The deadline for reaching the epoch's initial state without a transfer.
+    deadline: MonoTime,
+}
+
 /// A replica that runs one instance of the protocol `P` per epoch.
 #[derive(Clone, Debug)]
 pub struct Epochs<P: Instance> {
@@ -84,8 +92,7 @@ pub struct Epochs<P: Instance> {
 
     /// Votes to end this epoch, indexed by position in the voter list.
     votes: Vec<Option<EndVote>>,
-    /// The proof of the next epoch, and the deadline for reaching its state without a transfer.
-    next: Option<(Arc<EpochProof>, MonoTime)>,
+    next: Option<NextEpoch>,
     /// Announces this epoch to peers, with retries.
     announcer: Announcer,
     /// The write that began this epoch, until it is durable. Messages that reveal the epoch wait for it: they stop the
@@ -105,26 +112,30 @@ impl<P: Instance> Protocol for Epochs<P> {
     type Config = P::Config;
 
     fn recover(config: &P::Config, node: NodeId, image: &DiskImage<P::Hard>, seed: u64, now: Now) -> Self {
-        let first = image.initial_members().cloned();
-        let first = first.unwrap_or_else(|| Membership::of(P::initial_voters(config).to_vec()));
         let proofs = image.hard.epoch().proofs.clone();
-        let members = proofs.last().map_or(first, |proof| proof.members.clone());
-        let setting = P::epoch_settings(config);
+        let members = if let Some(proof) = proofs.last() {
+            proof.members.clone()
+        } else if let Some(members) = image.initial_members() {
+            members.clone()
+        } else {
+            Membership::of(P::initial_voters(config).to_vec())
+        };
+        let settings = P::epoch_settings(config);
         let format = image.format.clone();
         let root = proofs.last().map(|proof| proof.root());
-        let of_epoch = P::in_epoch(config, proofs.len() as u64, &members.voters, root);
-        let own = DiskImage { format: format_of(format.as_ref(), &members), ..image.clone() };
+        let epoch_config = P::in_epoch(config, proofs.len() as u64, &members.voters, root);
+        let epoch_image = DiskImage { format: format_of(format.as_ref(), &members), ..image.clone() };
         let quorum = ByzantineQuorum::of(&members.voters, false);
-        let speaks = format.is_some() && quorum.is_voter(node);
+        let may_sign = format.is_some() && quorum.is_voter(node);
         Self {
             id: node,
-            signer: if speaks { setting.signers.signer(node) } else { None },
-            instance: P::recover(&of_epoch, node, &own, seed, now),
+            signer: if may_sign { settings.signers.signer(node) } else { None },
+            instance: P::recover(&epoch_config, node, &epoch_image, seed, now),
             votes: vec![None; members.voters.len()],
             announcer: Announcer::new(&members, node, !proofs.is_empty() && format.is_some(), now.mono),
             config: Arc::new(config.clone()),
-            budget: ResponseBudget::new(setting.response_bytes),
-            settings: setting,
+            budget: ResponseBudget::new(settings.response_bytes),
+            settings,
             format,
             incarnation: image.incarnation,
             seed,
@@ -154,7 +165,9 @@ impl<P: Instance> Protocol for Epochs<P> {
                 self.step_instance(now, Input::DeadlineReached, out);
             }
             Input::Written(durable) => {
-                self.epoch_write.take_if(|write| *write <= durable);
+                if self.epoch_write.is_some_and(|write| write <= durable) {
+                    self.epoch_write = None;
+                }
                 self.step_instance(now, Input::Written(durable), out);
             }
             input => self.step_instance(now, input, out),
@@ -167,7 +180,7 @@ impl<P: Instance> Protocol for Epochs<P> {
     }
 
     fn next_deadline(&self) -> Option<MonoTime> {
-        let next = self.next.as_ref().map(|(_, until)| *until);
+        let next = self.next.as_ref().map(|next| next.deadline);
         [self.instance.next_deadline(), self.announcer.deadline(), next].into_iter().flatten().min()
     }
 
@@ -223,10 +236,11 @@ impl<P: Instance> Protocol for Epochs<P> {
 
 /// Returns a copy of `format` with the membership replaced by `members`.
 fn format_of(format: Option<&Arc<StoreIdentity>>, members: &Membership) -> Option<Arc<StoreIdentity>> {
-    format.map(|format| match format.members == *members {
-        true => Arc::clone(format),
-        false => Arc::new(StoreIdentity { members: members.clone(), ..(**format).clone() }),
-    })
+    let format = format?;
+    if format.members == *members {
+        return Some(Arc::clone(format));
+    }
+    Some(Arc::new(StoreIdentity { members: members.clone(), ..(**format).clone() }))
 }
 
 impl<P: Instance> Epochs<P> {
@@ -279,9 +293,12 @@ impl<P: Instance> Epochs<P> {
             Ordering::Less => self.send_missing_proofs(now, from, epoch, out),
             Ordering::Equal => {
                 self.announcer.confirm(from);
-                match P::as_fetch(&message).filter(|_| !self.quorum.is_voter(self.id)) {
-                    Some(fetch) => self.serve(now, from, fetch, out),
-                    None => self.step_instance(now, Input::Receive { from, message }, out),
+                if let Some(fetch) = P::as_fetch(&message)
+                    && !self.quorum.is_voter(self.id)
+                {
+                    self.serve(now, from, fetch, out);
+                } else {
+                    self.step_instance(now, Input::Receive { from, message }, out);
                 }
             }
             Ordering::Greater => self.request_proofs(now, from, epoch, out),
@@ -290,13 +307,13 @@ impl<P: Instance> Epochs<P> {
 
     /// Passes an input to the current instance, and tags the outgoing messages with the epoch.
     fn step_instance(&mut self, now: Now, input: Input<P::Message>, out: &mut EffectsOf<P>) {
-        let effects = out.as_slice().len();
+        let earlier_effects = out.as_slice().len();
         self.instance.step(now, input, out);
         let epoch = self.epoch();
         if epoch == 0 {
             return;
         }
-        for effect in out.iter_mut().skip(effects) {
+        for effect in out.iter_mut().skip(earlier_effects) {
             if let Effect::Send { message, after, .. } = effect {
                 *message = P::later(epoch, message.clone());
                 *after = self.epoch_write.max(*after);
@@ -306,14 +323,14 @@ impl<P: Instance> Epochs<P> {
 
     /// Drops membership changes that the operator has not signed.
     fn without_unauthorized(&self, mut bundles: Vec<Arc<Bundle>>, out: &mut EffectsOf<P>) -> Vec<Arc<Bundle>> {
-        if self.on(Rule::EpochChangeByOperatorOnly) {
-            bundles.retain(|bundle| {
-                let is_usurped = change::is_unauthorized(bundle);
-                if is_usurped {
-                    out.note(|| Event::ChangeRejected.into());
-                }
-                !is_usurped
-            });
+        if !self.on(Rule::EpochChangeByOperatorOnly) {
+            return bundles;
+        }
+        let count_before = bundles.len();
+        bundles.retain(|bundle| !change::is_unauthorized(bundle));
+        let rejected = count_before - bundles.len();
+        for _ in 0..rejected {
+            out.note(|| Event::ChangeRejected.into());
         }
         bundles
     }

@@ -63,26 +63,24 @@ pub struct EpochProof {
 
 impl EpochProof {
     /// Whether this is a valid proof for the epoch after `epoch`, whose voters are `quorum`. Does not verify
-    /// signatures. If `of_quorum` is false, a single signature suffices; the simulator uses this to disable the quorum
-    /// check.
+    /// signatures. If `requires_quorum` is false, a single signature suffices; the simulator uses this to disable
+    /// the quorum check.
     #[must_use]
-    pub fn follows(&self, epoch: u64, quorum: &ByzantineQuorum, of_quorum: bool) -> bool {
+    pub fn follows(&self, epoch: u64, quorum: &ByzantineQuorum, requires_quorum: bool) -> bool {
         let Self { checkpoint: Checkpoint { sequence, index, term, membership, .. }, members, certificate, .. } = self;
-        let possible = *sequence > Sequence(0)
+        let is_in_range = *sequence > Sequence(0)
             && *sequence < Sequence::MAX
             && *index < LogIndex::MAX
             && *term <= Term::MAX
             && epoch < super::MAX_EPOCH;
-        let is_signed = match of_quorum {
-            true => certificate.is_quorum(quorum),
-            false => certificate.voters().any(|voter| quorum.is_voter(voter)),
+        let is_signed = if requires_quorum {
+            certificate.is_quorum(quorum)
+        } else {
+            certificate.voters().any(|voter| quorum.is_voter(voter))
         };
-        let of_voters = members.is_well_formed() && *members == Membership::of(members.voters.clone());
-        possible
-            && self.epoch == epoch + 1
-            && is_signed
-            && of_voters
-            && *membership == Checkpoint::membership_hash(members)
+        let has_only_voters = members.is_well_formed() && *members == Membership::of(members.voters.clone());
+        let is_next_epoch = is_in_range && self.epoch == epoch + 1;
+        is_next_epoch && is_signed && has_only_voters && *membership == Checkpoint::membership_hash(members)
     }
 
     /// Lists the signatures to verify. `domain` is that of the new epoch.
@@ -112,9 +110,12 @@ pub struct Root {
 impl Root {
     /// The nodes that may have this checkpoint's state: the voters, and for the root also its signers.
     #[must_use]
-    pub fn sources(root: Option<&Self>, of: Option<&Checkpoint>, voters: &[NodeId]) -> Vec<NodeId> {
-        let others = root.filter(|root| of == Some(&root.stable.checkpoint)).map_or(&[][..], |root| &root.sources);
-        small_sort::distinct(voters.iter().chain(others).copied())
+    pub fn sources(root: Option<&Self>, checkpoint: Option<&Checkpoint>, voters: &[NodeId]) -> Vec<NodeId> {
+        let signers: &[NodeId] = match root {
+            Some(root) if checkpoint == Some(&root.stable.checkpoint) => &root.sources,
+            Some(_) | None => &[],
+        };
+        small_sort::distinct(voters.iter().chain(signers).copied())
     }
 }
 

@@ -31,6 +31,9 @@ use crate::signed::hotstuff::Header;
 /// The number of attestations that a watch keeps per peer, enough for several full pipelines.
 const WATCH_CAPACITY: usize = 256;
 
+/// The space that a request needs in addition to its evidence, in bytes.
+const REQUEST_OVERHEAD_BYTES: usize = 64;
+
 /// Evidence whose conviction is not committed yet.
 #[derive(Clone, Debug)]
 struct PendingEvidence {
@@ -52,25 +55,24 @@ pub struct Accuser {
     max_request_bytes: u32,
     pause: TimeDelta,
     watches: Vec<Watch>,
-    held: Vec<PendingEvidence>,
-    convicted: Vec<Conviction>,
+    pending: Vec<PendingEvidence>,
+    convictions: Vec<Conviction>,
     broadcast_at: Option<MonoTime>,
 }
 
 impl Accuser {
-    /// An accuser that watches these domains if `is_on`.
-    pub fn new(is_on: bool, me: NodeId, domains: &[Domain], longest: u32, pause: TimeDelta) -> Self {
+    /// An accuser that watches these domains if `is_on`. It repeats its broadcasts every `pause`.
+    pub fn new(is_on: bool, me: NodeId, domains: &[Domain], max_request_bytes: u32, pause: TimeDelta) -> Self {
         let cluster = domains.first().map_or(0, |domain| domain.cluster);
-        let (watches, held, convicted) = (Vec::new(), Vec::new(), Vec::new());
         let mut accuser = Self {
             is_on,
             cluster,
             me,
-            max_request_bytes: longest,
+            max_request_bytes,
             pause,
-            watches,
-            held,
-            convicted,
+            watches: Vec::new(),
+            pending: Vec::new(),
+            convictions: Vec::new(),
             broadcast_at: None,
         };
         accuser.watch_domains(domains);
@@ -84,10 +86,10 @@ impl Accuser {
     }
 
     /// Takes over the evidence and convictions of the previous instance.
-    pub fn succeed(&mut self, before: &Self) {
-        self.held.clone_from(&before.held);
-        self.convicted.clone_from(&before.convicted);
-        self.broadcast_at = before.broadcast_at;
+    pub fn succeed(&mut self, previous: &Self) {
+        self.pending.clone_from(&previous.pending);
+        self.convictions.clone_from(&previous.convictions);
+        self.broadcast_at = previous.broadcast_at;
     }
 
     /// Whether evidence is collected.
@@ -99,10 +101,14 @@ impl Accuser {
     /// `watches`.
     pub fn scan(&mut self, index: usize, attestations: impl FnOnce(&mut dyn FnMut(NodeId, SignedAttestation))) {
         let Some(watch) = self.watches.get_mut(index) else { return };
-        let mut found = Vec::new();
-        attestations(&mut |by, signed| found.extend(watch.record(by, signed)));
-        for evidence in found {
-            self.hold(Arc::new(evidence), None);
+        let mut new_evidence = Vec::new();
+        attestations(&mut |by, signed| {
+            if let Some(evidence) = watch.record(by, signed) {
+                new_evidence.push(evidence);
+            }
+        });
+        for evidence in new_evidence {
+            self.add_pending(Arc::new(evidence), None);
         }
     }
 
@@ -116,8 +122,7 @@ impl Accuser {
     /// Whether this evidence would be ignored, so that its signatures need not be verified. Once true, this stays true.
     pub fn is_obsolete(&self, evidence: &Evidence) -> bool {
         let culprit = evidence.culprit();
-        let is_held = || self.held.iter().any(|held| held.conviction.culprit == culprit);
-        !self.is_on || culprit == self.me || is_held() || self.has_convicted(culprit)
+        !self.is_on || culprit == self.me || self.has_evidence_against(culprit) || self.has_convicted(culprit)
     }
 
     /// Handles evidence from a peer. The caller must have verified its signatures, unless `is_obsolete` is true.
@@ -131,22 +136,22 @@ impl Accuser {
         if self.is_obsolete(&evidence) {
             return true;
         }
-        let convicts = evidence.verified().is_ok();
-        if convicts {
-            self.hold(evidence, Some(from));
+        let is_valid = evidence.verified().is_ok();
+        if is_valid {
+            self.add_pending(evidence, Some(from));
         } else {
             out.note(|| Event::Unfounded { from }.into());
         }
-        convicts
+        is_valid
     }
 
-    fn hold(&mut self, evidence: Arc<Evidence>, from: Option<NodeId>) {
-        let is_short = evidence.encode().len() + 64 <= self.max_request_bytes as usize;
+    fn add_pending(&mut self, evidence: Arc<Evidence>, from: Option<NodeId>) {
+        let fits_in_request = evidence.encode().len() + REQUEST_OVERHEAD_BYTES <= self.max_request_bytes as usize;
         if let Ok(conviction) = evidence.verified()
-            && is_short
+            && fits_in_request
             && !self.is_obsolete(&evidence)
         {
-            self.held.push(PendingEvidence { evidence, conviction, from, request: None, is_reported: false });
+            self.pending.push(PendingEvidence { evidence, conviction, from, request: None, is_reported: false });
             self.broadcast_at = Some(MonoTime(0));
         }
     }
@@ -161,27 +166,29 @@ impl Accuser {
         if self.broadcast_at.is_none_or(|at| at > now) {
             return Vec::new();
         }
-        self.broadcast_at = (!self.held.is_empty()).then(|| now + self.pause);
+        self.broadcast_at = if self.pending.is_empty() { None } else { Some(now + self.pause) };
         let Some(signer) = signer else { return Vec::new() };
-        let mut attestations = Vec::new();
-        for held in &mut self.held {
-            let PendingEvidence { evidence, conviction, from, request, is_reported: is_noted } = held;
-            if !std::mem::replace(is_noted, true) {
+
+        let mut submissions = Vec::new();
+        for PendingEvidence { evidence, conviction, from, request, is_reported } in &mut self.pending {
+            if !*is_reported {
+                *is_reported = true;
                 let conviction = *conviction;
                 out.note(|| match *from {
                     None => Event::Found(conviction).into(),
                     Some(from) => Event::Received { from, conviction }.into(),
                 });
             }
-            let ask = || Arc::new(submission::request(self.cluster, self.me, evidence, signer));
-            attestations.push((Arc::clone(evidence), Arc::clone(request.get_or_insert_with(ask))));
+            let request =
+                request.get_or_insert_with(|| Arc::new(submission::request(self.cluster, self.me, evidence, signer)));
+            submissions.push((Arc::clone(evidence), Arc::clone(request)));
         }
-        attestations
+        submissions
     }
 
     /// Makes the pending evidence due at once.
     pub fn expedite(&mut self, now: MonoTime) {
-        if !self.held.is_empty() {
+        if !self.pending.is_empty() {
             self.broadcast_at = Some(now);
         }
     }
@@ -193,18 +200,18 @@ impl Accuser {
 
     /// The size of the largest pending piece of evidence. There is one piece per voter at most.
     pub fn usage(&self) -> BufferUsage {
-        let bytes = self.held.iter().map(|held| held.evidence.encode().len() as u64).max().unwrap_or(0);
+        let bytes = self.pending.iter().map(|pending| pending.evidence.encode().len() as u64).max().unwrap_or(0);
         BufferUsage { name: "evidence against one voter", bytes, limit_bytes: self.max_request_bytes.into() }
     }
 
     /// The convictions that the pending evidence would produce.
     pub fn open(&self) -> impl Iterator<Item = &Conviction> {
-        self.held.iter().map(|held| &held.conviction)
+        self.pending.iter().map(|pending| &pending.conviction)
     }
 
     /// The evidence of an offence in `instance` or a later one whose conviction is not committed yet, if any.
     pub fn evidence_since(&self, instance: u64) -> Option<&Arc<Evidence>> {
-        self.held.iter().find(|held| held.conviction.instance >= instance).map(|held| &held.evidence)
+        self.pending.iter().find(|pending| pending.conviction.instance >= instance).map(|pending| &pending.evidence)
     }
 
     /// Records the state machine's list of convictions. Returns the new ones.
@@ -213,27 +220,32 @@ impl Accuser {
         convictions: &[Conviction],
         out: &mut Effects<M, H, E>,
     ) -> Vec<Conviction> {
-        let is_new = |conviction: &&Conviction| !self.has_convicted(conviction.culprit);
-        let new: Vec<Conviction> = convictions.iter().filter(is_new).copied().collect();
+        let new: Vec<Conviction> =
+            convictions.iter().copied().filter(|conviction| !self.has_convicted(conviction.culprit)).collect();
         for conviction in &new {
             out.note(|| Event::Convicted(*conviction).into());
         }
-        self.convicted.extend(&new);
-        let convicted = &self.convicted;
-        let is_open = |held: &PendingEvidence| convicted.iter().all(|known| known.culprit != held.conviction.culprit);
-        self.held.retain(is_open);
-        if self.held.is_empty() {
+        self.convictions.extend(&new);
+        self.pending.retain(|pending| {
+            let culprit = pending.conviction.culprit;
+            self.convictions.iter().all(|conviction| conviction.culprit != culprit)
+        });
+        if self.pending.is_empty() {
             self.broadcast_at = None;
         }
         new
     }
 
+    fn has_evidence_against(&self, node: NodeId) -> bool {
+        self.pending.iter().any(|pending| pending.conviction.culprit == node)
+    }
+
     fn has_convicted(&self, node: NodeId) -> bool {
-        self.convicted.iter().any(|known| known.culprit == node)
+        self.convictions.iter().any(|conviction| conviction.culprit == node)
     }
 
     /// The convictions, in log order.
     pub fn convictions(&self) -> &[Conviction] {
-        &self.convicted
+        &self.convictions
     }
 }

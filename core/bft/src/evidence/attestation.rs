@@ -122,6 +122,7 @@ pub struct SignedAttestation {
     pub signature: Signature,
 }
 
+/// The placeholder in a message that is rebuilt only to compute its statement.
 const UNSIGNED: Signature = Signature([0; 64]);
 
 impl PreparedState {
@@ -135,7 +136,7 @@ impl PreparedState {
     }
 
     /// Rebuilds the view-change message for this state with empty certificates, which the signature does not cover.
-    pub(super) fn bare(&self, view: Term, replica: NodeId) -> ViewChange {
+    pub(super) fn to_view_change(&self, view: Term, replica: NodeId) -> ViewChange {
         let checkpoint = Checkpoint {
             sequence: self.low,
             index: LogIndex::ZERO,
@@ -151,9 +152,9 @@ impl PreparedState {
         // canonical.
         let has_stable = self.low > Sequence(0) || self.snapshot != Hash256::ZERO;
         let stable = has_stable.then(|| Arc::new(StableCheckpoint { checkpoint, certificate }));
-        let prepared =
+        let without_certificate =
             |subject: &VoteTarget| Arc::new(Prepared { subject: *subject, certificate: Certificate::default() });
-        let prepared = self.prepared.iter().map(prepared).collect();
+        let prepared = self.prepared.iter().map(without_certificate).collect();
         ViewChange { view, replica, stable, prepared, signature: UNSIGNED }
     }
 }
@@ -169,15 +170,15 @@ impl NewViewSummary {
     }
 
     /// Rebuilds the view-change messages with empty certificates.
-    pub(super) fn bare_changes(&self) -> Vec<Arc<ViewChange>> {
-        self.changes.iter().map(|(replica, known)| Arc::new(known.bare(self.view, *replica))).collect()
+    pub(super) fn to_view_changes(&self) -> Vec<Arc<ViewChange>> {
+        self.changes.iter().map(|(replica, state)| Arc::new(state.to_view_change(self.view, *replica))).collect()
     }
 
     fn content(&self) -> Hash256 {
         let assigned =
             |(sequence, hash): &(Sequence, Hash256)| Assigned { sequence: *sequence, hash: *hash, signature: UNSIGNED };
         let pre_prepares = self.assigned.iter().map(assigned).collect();
-        NewView { view: self.view, view_changes: self.bare_changes(), pre_prepares, signature: UNSIGNED }.content()
+        NewView { view: self.view, view_changes: self.to_view_changes(), pre_prepares, signature: UNSIGNED }.content()
     }
 }
 
@@ -204,8 +205,8 @@ impl Attestation {
             Self::PrePrepare(subject) => subject.pre_prepare(domain),
             Self::Prepare(subject) => subject.prepare(domain),
             Self::Commit(subject) => subject.commit(domain),
-            Self::ViewChange(left) => left.known.bare(left.view, left.replica).statement(domain),
-            Self::NewView(begun) => pbft::new_view_statement(domain, begun.view, &begun.content()),
+            Self::ViewChange(change) => change.known.to_view_change(change.view, change.replica).statement(domain),
+            Self::NewView(new_view) => pbft::new_view_statement(domain, new_view.view, &new_view.content()),
             Self::Began { view, content } => pbft::new_view_statement(domain, *view, content),
             Self::Proposal(BlockId { view, block }) => hotstuff::proposal_statement(domain, *view, block),
             Self::Vote(BlockId { view, block }) => hotstuff::vote_statement(domain, *view, block, true),

@@ -67,13 +67,13 @@ impl Evidence {
     pub fn of(
         culprit: NodeId,
         domain: &Domain,
-        one: SignedAttestation,
+        attestation: SignedAttestation,
         other: Option<SignedAttestation>,
     ) -> Option<Self> {
         let Domain { configuration, instance, .. } = *domain;
         let (first, second) = match other {
-            Some(other) if encoded(&one) > encoded(&other) => (other, Some(one)),
-            other => (one, other),
+            Some(other) if encoded(&attestation) > encoded(&other) => (other, Some(attestation)),
+            other => (attestation, other),
         };
         let evidence = Self { culprit, configuration, instance, first, second };
         evidence.offence().is_ok().then_some(evidence)
@@ -90,11 +90,12 @@ impl Evidence {
     /// # Errors
     /// Fails if the evidence is malformed, or if an honest node could have signed the attestations.
     pub fn offence(&self) -> Result<Offence, InvalidEvidence> {
-        let attestations = || [Some(&self.first), self.second.as_ref()].into_iter().flatten();
-        let own = attestations()
-            .all(|signed| claimed_signer(&signed.attestation).is_none_or(|speaker| speaker == self.culprit));
-        let in_order = self.second.as_ref().is_none_or(|second| encoded(&self.first) < encoded(second));
-        if !own || !in_order {
+        let names_other_signer = self
+            .attestations()
+            .filter_map(|signed| claimed_signer(&signed.attestation))
+            .any(|signer| signer != self.culprit);
+        let is_sorted = self.second.as_ref().is_none_or(|second| encoded(&self.first) < encoded(second));
+        if names_other_signer || !is_sorted {
             return Err(InvalidEvidence::Malformed);
         }
         let offence = match &self.second {
@@ -107,14 +108,18 @@ impl Evidence {
     /// The one or two signatures to verify.
     #[must_use]
     pub fn claims(&self, cluster: u64) -> Vec<SignatureCheck> {
-        let Self { culprit, configuration, instance, first, second } = self;
-        let claim = |signed: &SignedAttestation| {
-            let family = signed.attestation.family();
-            let domain = Domain { cluster, configuration: *configuration, instance: *instance, family };
+        let Self { culprit, configuration, instance, .. } = *self;
+        let mut claims = Vec::new();
+        for signed in self.attestations() {
+            let domain = Domain { cluster, configuration, instance, family: signed.attestation.family() };
             let statement = signed.attestation.statement(&domain);
-            SignatureCheck { by: Identity::Node(*culprit), statement, signature: signed.signature }
-        };
-        [Some(first), second.as_ref()].into_iter().flatten().map(claim).collect()
+            claims.push(SignatureCheck { by: Identity::Node(culprit), statement, signature: signed.signature });
+        }
+        claims
+    }
+
+    fn attestations(&self) -> impl Iterator<Item = &SignedAttestation> {
+        core::iter::once(&self.first).chain(&self.second)
     }
 
     /// Checks the evidence for `cluster`, including its signatures, and returns the resulting conviction.
@@ -132,8 +137,8 @@ impl Evidence {
     /// # Errors
     /// Fails if the evidence is malformed or proves no offence.
     pub fn verified(&self) -> Result<Conviction, InvalidEvidence> {
-        let (culprit, instance, offence) = (self.culprit, self.instance, self.offence()?);
-        Ok(Conviction { culprit, offence, evidence: self.hash(), instance })
+        let offence = self.offence()?;
+        Ok(Conviction { culprit: self.culprit, offence, evidence: self.hash(), instance: self.instance })
     }
 
     /// The protocol instance of the attestations.
@@ -169,8 +174,8 @@ impl Evidence {
 
 /// The replica ID inside an attestation. Only view changes and stop statements contain one.
 fn claimed_signer(attestation: &Attestation) -> Option<NodeId> {
-    if let Attestation::ViewChange(left) = attestation {
-        Some(left.replica)
+    if let Attestation::ViewChange(change) = attestation {
+        Some(change.replica)
     } else if let Attestation::Stopped { replica, .. } = attestation {
         Some(*replica)
     } else {

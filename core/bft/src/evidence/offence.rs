@@ -24,30 +24,35 @@ pub const MAX_WINDOW: u64 = 1 << 16;
 
 /// The offence that two attestations of one node in one domain prove, in either order.
 #[must_use]
-pub fn proven_by_pair(one: &Attestation, other: &Attestation) -> Option<Offence> {
-    let hid = || hides(one, other) || hides(other, one);
-    let kept_back = || understates_qc(one, other) || understates_qc(other, one);
-    [
-        two_values(one, other).then_some(Offence::TwoValues),
-        two_new_views(one, other).then_some(Offence::TwoNewViews),
-        two_blocks(one, other).then_some(Offence::TwoBlocks),
-        hid().then_some(Offence::HidPrepared),
-        kept_back().then_some(Offence::HidCertificate),
-        two_histories(one, other).then_some(Offence::TwoHistories),
-        two_stops(one, other).then_some(Offence::TwoStops),
-        (forgets(one, other) || forgets(other, one)).then_some(Offence::HidHistory),
-    ]
-    .into_iter()
-    .flatten()
-    .next()
+pub fn proven_by_pair(first: &Attestation, second: &Attestation) -> Option<Offence> {
+    if are_two_values(first, second) {
+        Some(Offence::TwoValues)
+    } else if are_two_new_views(first, second) {
+        Some(Offence::TwoNewViews)
+    } else if are_two_blocks(first, second) {
+        Some(Offence::TwoBlocks)
+    } else if hides_prepared(first, second) || hides_prepared(second, first) {
+        Some(Offence::HidPrepared)
+    } else if understates_qc(first, second) || understates_qc(second, first) {
+        Some(Offence::HidCertificate)
+    } else if are_two_histories(first, second) {
+        Some(Offence::TwoHistories)
+    } else if are_two_stops(first, second) {
+        Some(Offence::TwoStops)
+    } else if hides_history(first, second) || hides_history(second, first) {
+        Some(Offence::HidHistory)
+    } else {
+        None
+    }
 }
 
 /// The offence that one attestation proves by itself.
 #[must_use]
 pub fn proven_by_one(attestation: &Attestation) -> Option<Offence> {
     match attestation {
-        Attestation::NewView(begun) => {
-            (is_possible(begun) && !is_justified(begun)).then_some(Offence::UnfoundedNewView)
+        Attestation::NewView(new_view) => {
+            let is_unfounded = is_in_range(new_view) && !is_justified(new_view);
+            is_unfounded.then_some(Offence::UnfoundedNewView)
         }
         Attestation::PrePrepare(_)
         | Attestation::Prepare(_)
@@ -79,46 +84,51 @@ pub(super) fn block(attestation: &Attestation) -> Option<&BlockId> {
 }
 
 /// The view and content hash of a new-view message. Only the short form, `Attestation::Began`, counts.
-pub(super) fn began(attestation: &Attestation) -> Option<(Term, Hash256)> {
+pub(super) fn new_view_content(attestation: &Attestation) -> Option<(Term, Hash256)> {
     if let Attestation::Began { view, content } = attestation { Some((*view, *content)) } else { None }
 }
 
-fn two_values(one: &Attestation, other: &Attestation) -> bool {
-    let (Some(one), Some(other)) = (subject(one), subject(other)) else { return false };
-    (one.view, one.sequence) == (other.view, other.sequence) && one.hash != other.hash
+fn are_two_values(first: &Attestation, second: &Attestation) -> bool {
+    let Some(first) = subject(first) else { return false };
+    let Some(second) = subject(second) else { return false };
+    first.view == second.view && first.sequence == second.sequence && first.hash != second.hash
 }
 
-fn two_new_views(one: &Attestation, other: &Attestation) -> bool {
-    let (Some((view, content)), Some((of, instead))) = (began(one), began(other)) else { return false };
-    view == of && content != instead
+fn are_two_new_views(first: &Attestation, second: &Attestation) -> bool {
+    let Some((view, content)) = new_view_content(first) else { return false };
+    let Some((other_view, other_content)) = new_view_content(second) else { return false };
+    view == other_view && content != other_content
 }
 
-fn two_blocks(one: &Attestation, other: &Attestation) -> bool {
-    let (Some(one), Some(other)) = (block(one), block(other)) else { return false };
-    one.view == other.view && one.block != other.block
+fn are_two_blocks(first: &Attestation, second: &Attestation) -> bool {
+    let Some(first) = block(first) else { return false };
+    let Some(second) = block(second) else { return false };
+    first.view == second.view && first.block != second.block
 }
 
 /// Whether a view change omits a value that its sender signed a commit for in an earlier view. Only the signed numbers
 /// count, because a forwarder could corrupt the proofs.
-fn hides(commit: &Attestation, change: &Attestation) -> bool {
-    let (Attestation::Commit(commit), Attestation::ViewChange(left)) = (commit, change) else { return false };
-    left.view > commit.view && !covers(&left.known, commit)
+fn hides_prepared(commit: &Attestation, change: &Attestation) -> bool {
+    let Attestation::Commit(commit) = commit else { return false };
+    let Attestation::ViewChange(change) = change else { return false };
+    change.view > commit.view && !covers(&change.known, commit)
 }
 
 /// Whether this state accounts for an earlier commit: by a checkpoint, a proof of the value, or a proof from a later
 /// view.
-fn covers(known: &PreparedState, commit: &VoteTarget) -> bool {
-    let takes_its_place = |prepared: &VoteTarget| {
-        let later = prepared.view > commit.view;
-        prepared.sequence == commit.sequence && (later || prepared == commit)
+fn covers(state: &PreparedState, commit: &VoteTarget) -> bool {
+    let supersedes_commit = |prepared: &VoteTarget| {
+        let is_later_view = prepared.view > commit.view;
+        prepared.sequence == commit.sequence && (is_later_view || prepared == commit)
     };
-    known.low >= commit.sequence || known.prepared.iter().any(takes_its_place)
+    state.low >= commit.sequence || state.prepared.iter().any(supersedes_commit)
 }
 
 /// Whether a timeout reports a lower QC than the one in a block that its signer voted for earlier. A vote in a view
 /// precedes the timeouts of that view and of all later ones.
 fn understates_qc(vote: &Attestation, timeout: &Attestation) -> bool {
-    let (Attestation::VoteFor(header), Attestation::Timeout { view, high }) = (vote, timeout) else { return false };
+    let Attestation::VoteFor(header) = vote else { return false };
+    let Attestation::Timeout { view, high } = timeout else { return false };
     *view >= header.view && *high < header.justify.view
 }
 
@@ -127,41 +137,45 @@ pub(super) fn acknowledged(attestation: &Attestation) -> Option<Mark> {
     if let Attestation::Acknowledged { mark, .. } = attestation { Some(*mark) } else { None }
 }
 
-fn two_histories(one: &Attestation, other: &Attestation) -> bool {
-    let (Some(one), Some(other)) = (acknowledged(one), acknowledged(other)) else { return false };
-    one.rank() == other.rank() && one.hash != other.hash
+fn are_two_histories(first: &Attestation, second: &Attestation) -> bool {
+    let Some(first) = acknowledged(first) else { return false };
+    let Some(second) = acknowledged(second) else { return false };
+    first.rank() == second.rank() && first.hash != second.hash
 }
 
-fn two_stops(one: &Attestation, other: &Attestation) -> bool {
-    matches!((one, other), (Attestation::Stopped { .. }, Attestation::Stopped { .. })) && one != other
+fn are_two_stops(first: &Attestation, second: &Attestation) -> bool {
+    matches!((first, second), (Attestation::Stopped { .. }, Attestation::Stopped { .. })) && first != second
 }
 
 /// Whether a stop statement, or a vote in a later term, reports a lower certificate than the acknowledgement did.
-fn forgets(ack: &Attestation, leave: &Attestation) -> bool {
+fn hides_history(ack: &Attestation, report: &Attestation) -> bool {
     let Attestation::Acknowledged { mark, named: Some(named) } = ack else { return false };
-    let shown = if let Attestation::Stopped { prepared, .. } = leave {
+    let reported = if let Attestation::Stopped { prepared, .. } = report {
         prepared
-    } else if let Attestation::VotedIn { term, prepared } = leave
+    } else if let Attestation::VotedIn { term, prepared } = report
         && mark.term < *term
     {
         prepared
     } else {
         return false;
     };
-    shown.is_none_or(|shown| shown.rank() < named.rank())
+    reported.is_none_or(|reported| reported.rank() < named.rank())
 }
 
 /// Whether all sequence numbers are in range, so that recomputing the proposals is cheap.
-fn is_possible(begun: &NewViewSummary) -> bool {
-    begun.changes.iter().all(|(_, known)| {
-        let high = Sequence(known.low.0.saturating_add(MAX_WINDOW));
-        let fits = |prepared: &VoteTarget| known.low < prepared.sequence && prepared.sequence <= high;
-        known.low < Sequence::MAX && known.prepared.iter().all(fits)
-    })
+fn is_in_range(new_view: &NewViewSummary) -> bool {
+    new_view.changes.iter().all(|(_, state)| is_within_window(state))
+}
+
+fn is_within_window(state: &PreparedState) -> bool {
+    let high = Sequence(state.low.0.saturating_add(MAX_WINDOW));
+    let fits = |prepared: &VoteTarget| state.low < prepared.sequence && prepared.sequence <= high;
+    state.low < Sequence::MAX && state.prepared.iter().all(fits)
 }
 
 /// Whether the proposals follow from the view changes (§4.4). Replicas use the same function.
-fn is_justified(begun: &NewViewSummary) -> bool {
-    let plan = plan_new_view(&begun.bare_changes(), Value::null().hash(), true);
-    plan.values.iter().map(|(sequence, hash, _)| (*sequence, *hash)).eq(begun.assigned.iter().copied())
+fn is_justified(new_view: &NewViewSummary) -> bool {
+    let plan = plan_new_view(&new_view.to_view_changes(), Value::null().hash(), true);
+    let expected = plan.values.iter().map(|(sequence, hash, _)| (*sequence, *hash));
+    expected.eq(new_view.assigned.iter().copied())
 }

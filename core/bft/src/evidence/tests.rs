@@ -31,22 +31,26 @@ fn evidence(one: Attestation, other: Option<Attestation>) -> Option<Evidence> {
 }
 
 fn verdict(one: Attestation, other: Attestation) -> Option<Offence> {
-    let found = evidence(one.clone(), Some(other.clone()));
-    assert_eq!(found, evidence(other, Some(one)), "the order makes no difference");
-    found.map(|evidence| evidence.judge(CLUSTER, &TestRing).expect("signed").offence)
+    let proof = evidence(one.clone(), Some(other.clone()));
+    assert_eq!(proof, evidence(other, Some(one)), "the order makes no difference");
+    proof.map(|evidence| evidence.judge(CLUSTER, &TestRing).expect("signed").offence)
 }
 
 fn hash(byte: u8) -> Hash256 {
     Hash256([byte; 32])
 }
 
-fn at(view: u64, sequence: u64, value: u8) -> VoteTarget {
+fn target(view: u64, sequence: u64, value: u8) -> VoteTarget {
     VoteTarget { view: Term(view), sequence: Sequence(sequence), hash: hash(value) }
 }
 
-fn left(view: u64, low: u64, prepared: &[VoteTarget]) -> Attestation {
+fn prepared_state(low: u64, prepared: &[VoteTarget]) -> PreparedState {
     let snapshot = if low == 0 { Hash256::ZERO } else { hash(200) };
-    let known = PreparedState { low: Sequence(low), snapshot, prepared: prepared.to_vec() };
+    PreparedState { low: Sequence(low), snapshot, prepared: prepared.to_vec() }
+}
+
+fn view_change(view: u64, low: u64, prepared: &[VoteTarget]) -> Attestation {
+    let known = prepared_state(low, prepared);
     Attestation::ViewChange(Box::new(ViewChangeSummary { view: Term(view), replica: NodeId(1), known }))
 }
 
@@ -78,17 +82,17 @@ fn stopped(prepared: Option<Mark>) -> Attestation {
 /// Covers the offences of the two-round protocol (docs/reference/hybrid.md, sections 1, 2 and 4).
 #[test]
 fn rounds_convict_equivocation_and_hidden_certificate() {
-    let named = acknowledged(mark(2, 7, 1), Some(mark(2, 6, 1)));
+    let acknowledgement = acknowledged(mark(2, 7, 1), Some(mark(2, 6, 1)));
     for honest in [voted_in(3, Some(mark(2, 6, 1))), voted_in(4, Some(mark(3, 1, 1))), voted_in(2, None)] {
-        assert_eq!(verdict(named.clone(), honest), None);
+        assert_eq!(verdict(acknowledgement.clone(), honest), None);
     }
-    assert_eq!(verdict(named.clone(), stopped(Some(mark(2, 6, 1)))), None);
-    assert_eq!(verdict(named.clone(), acknowledged(mark(3, 7, 2), None)), None, "another term");
-    assert_eq!(verdict(named.clone(), acknowledged(mark(2, 8, 2), None)), None, "another sequence number");
+    assert_eq!(verdict(acknowledgement.clone(), stopped(Some(mark(2, 6, 1)))), None);
+    assert_eq!(verdict(acknowledgement.clone(), acknowledged(mark(3, 7, 2), None)), None, "another term");
+    assert_eq!(verdict(acknowledgement.clone(), acknowledged(mark(2, 8, 2), None)), None, "another sequence number");
     let voted_again = verdict(voted_in(3, None), voted_in(3, Some(mark(2, 6, 1))));
     assert_eq!(voted_again, None, "it may have learned of a certificate since");
-    assert_eq!(verdict(named.clone(), voted_in(3, None)), Some(Offence::HidHistory));
-    assert_eq!(verdict(named, stopped(Some(mark(2, 5, 1)))), Some(Offence::HidHistory));
+    assert_eq!(verdict(acknowledgement.clone(), voted_in(3, None)), Some(Offence::HidHistory));
+    assert_eq!(verdict(acknowledgement, stopped(Some(mark(2, 5, 1)))), Some(Offence::HidHistory));
 }
 
 fn timeout(view: u64, high: u64) -> Attestation {
@@ -99,10 +103,12 @@ fn timeout(view: u64, high: u64) -> Attestation {
 fn conflicting_values_convict_in_any_phase() {
     let phases: [fn(VoteTarget) -> Attestation; 3] =
         [Attestation::PrePrepare, Attestation::Prepare, Attestation::Commit];
-    for (one, other) in phases.iter().flat_map(|one| phases.iter().map(move |other| (one, other))) {
-        assert_eq!(verdict(one(at(3, 7, 1)), other(at(3, 7, 2))), Some(Offence::TwoValues));
-        for innocent in [at(3, 7, 1), at(4, 7, 2), at(3, 8, 2)] {
-            assert_eq!(verdict(one(at(3, 7, 1)), other(innocent)), None);
+    for one in phases {
+        for other in phases {
+            assert_eq!(verdict(one(target(3, 7, 1)), other(target(3, 7, 2))), Some(Offence::TwoValues));
+            for innocent in [target(3, 7, 1), target(4, 7, 2), target(3, 8, 2)] {
+                assert_eq!(verdict(one(target(3, 7, 1)), other(innocent)), None);
+            }
         }
     }
 }
@@ -111,79 +117,81 @@ fn conflicting_values_convict_in_any_phase() {
 /// checkpoint ≥ n.
 #[test]
 fn view_change_hiding_committed_value_convicts() {
-    let commit = || Attestation::Commit(at(3, 7, 1));
-    for hiding in [left(4, 0, &[]), left(9, 6, &[at(3, 8, 1)]), left(4, 6, &[at(2, 7, 1)]), left(4, 6, &[at(3, 7, 2)])]
-    {
+    let commit = || Attestation::Commit(target(3, 7, 1));
+    for hiding in [
+        view_change(4, 0, &[]),
+        view_change(9, 6, &[target(3, 8, 1)]),
+        view_change(4, 6, &[target(2, 7, 1)]),
+        view_change(4, 6, &[target(3, 7, 2)]),
+    ] {
         assert_eq!(verdict(commit(), hiding), Some(Offence::HidPrepared));
     }
     for honest in [
-        left(3, 0, &[]),
-        left(2, 0, &[]),
-        left(4, 7, &[]),
-        left(4, 8, &[]),
-        left(4, 0, &[at(1, 2, 9), at(3, 7, 1)]),
-        left(9, 6, &[at(8, 7, 2)]),
+        view_change(3, 0, &[]),
+        view_change(2, 0, &[]),
+        view_change(4, 7, &[]),
+        view_change(4, 8, &[]),
+        view_change(4, 0, &[target(1, 2, 9), target(3, 7, 1)]),
+        view_change(9, 6, &[target(8, 7, 2)]),
     ] {
         assert_eq!(verdict(commit(), honest), None);
     }
     assert_eq!(
-        verdict(Attestation::Prepare(at(3, 7, 1)), left(4, 0, &[])),
+        verdict(Attestation::Prepare(target(3, 7, 1)), view_change(4, 0, &[])),
         None,
         "an unprepared batch need not be reported"
     );
-    assert_eq!(verdict(left(4, 0, &[]), left(4, 8, &[])), None, "it may have restarted in between");
+    assert_eq!(verdict(view_change(4, 0, &[]), view_change(4, 8, &[])), None, "it may have restarted in between");
 }
 
 #[test]
 fn unfounded_or_conflicting_new_view_convicts_primary() {
     let changes = || {
-        let known = |low: u64, prepared: &[VoteTarget]| match left(0, low, prepared) {
-            Attestation::ViewChange(left) => left.known,
-            other => panic!("{other:?}"),
-        };
         vec![
-            (NodeId(1), known(0, &[at(1, 1, 1), at(2, 4, 1)])),
-            (NodeId(2), known(2, &[at(3, 4, 2), at(1, 5, 5)])),
-            (NodeId(3), known(0, &[])),
+            (NodeId(1), prepared_state(0, &[target(1, 1, 1), target(2, 4, 1)])),
+            (NodeId(2), prepared_state(2, &[target(3, 4, 2), target(1, 5, 5)])),
+            (NodeId(3), prepared_state(0, &[])),
         ]
     };
-    let begun = |assigned: &[(u64, Hash256)]| {
+    let new_view = |assigned: &[(u64, Hash256)]| {
         let assigned = assigned.iter().map(|(sequence, hash)| (Sequence(*sequence), *hash)).collect();
         Attestation::NewView(Box::new(NewViewSummary { view: Term(4), changes: changes(), assigned }))
     };
     let null = Value::null().hash();
-    let founded = [(3, null), (4, hash(2)), (5, hash(5))];
-    assert_eq!(evidence(begun(&founded), None), None);
-    let unfounded: [&[(u64, Hash256)]; 4] =
-        [&[], &founded[..2], &[(3, null), (4, hash(1)), (5, hash(5))], &[(3, hash(1)), (4, hash(2)), (5, hash(5))]];
-    for assigned in unfounded {
-        let found = evidence(begun(assigned), None).expect("the new view is unjustified");
-        assert_eq!(found.judge(CLUSTER, &TestRing).map(|verdict| verdict.offence), Ok(Offence::UnfoundedNewView));
-        assert_eq!(found.claims(CLUSTER).len(), 1);
+    let justified = [(3, null), (4, hash(2)), (5, hash(5))];
+    assert_eq!(evidence(new_view(&justified), None), None);
+    let unjustified: [&[(u64, Hash256)]; 4] =
+        [&[], &justified[..2], &[(3, null), (4, hash(1)), (5, hash(5))], &[(3, hash(1)), (4, hash(2)), (5, hash(5))]];
+    for assigned in unjustified {
+        let proof = evidence(new_view(assigned), None).expect("the new view is unjustified");
+        assert_eq!(proof.judge(CLUSTER, &TestRing).map(|verdict| verdict.offence), Ok(Offence::UnfoundedNewView));
+        assert_eq!(proof.claims(CLUSTER).len(), 1);
     }
-    let began = |view, content| Attestation::Began { view: Term(view), content: hash(content) };
-    assert_eq!(verdict(began(4, 1), began(4, 2)), Some(Offence::TwoNewViews));
-    assert_eq!(verdict(began(4, 1), began(5, 2)), None);
-    assert_eq!(verdict(began(4, 1), began(4, 1)), None);
+    let short_new_view = |view, content| Attestation::Began { view: Term(view), content: hash(content) };
+    assert_eq!(verdict(short_new_view(4, 1), short_new_view(4, 2)), Some(Offence::TwoNewViews));
+    assert_eq!(verdict(short_new_view(4, 1), short_new_view(5, 2)), None);
+    assert_eq!(verdict(short_new_view(4, 1), short_new_view(4, 1)), None);
 }
 
 /// Checking evidence examines at most [`super::MAX_WINDOW`] sequence numbers per view change, for any input.
 #[test]
 fn new_view_outside_any_window_is_not_evidence() {
-    for prepared in [at(1, u64::MAX - 1, 1), at(1, super::MAX_WINDOW + 8, 1), at(1, 3, 1)] {
+    for prepared in [target(1, u64::MAX - 1, 1), target(1, super::MAX_WINDOW + 8, 1), target(1, 3, 1)] {
         let known = PreparedState { low: Sequence(7), snapshot: hash(1), prepared: vec![prepared] };
-        let begun = NewViewSummary { view: Term(2), changes: vec![(NodeId(1), known)], assigned: Vec::new() };
-        assert_eq!(evidence(Attestation::NewView(Box::new(begun)), None), None);
+        let new_view = NewViewSummary { view: Term(2), changes: vec![(NodeId(1), known)], assigned: Vec::new() };
+        assert_eq!(evidence(Attestation::NewView(Box::new(new_view)), None), None);
     }
 }
 
 #[test]
 fn two_blocks_in_one_view_convict_signer() {
     let roles: [fn(BlockId) -> Attestation; 2] = [Attestation::Proposal, Attestation::Vote];
-    for (one, other) in roles.iter().flat_map(|one| roles.iter().map(move |other| (one, other))) {
-        assert_eq!(verdict(one(block(3, 1)), other(block(3, 2))), Some(Offence::TwoBlocks));
-        assert_eq!(verdict(one(block(3, 1)), other(block(3, 1))), None);
-        assert_eq!(verdict(one(block(3, 1)), other(block(4, 2))), None);
+    for one in roles {
+        for other in roles {
+            assert_eq!(verdict(one(block(3, 1)), other(block(3, 2))), Some(Offence::TwoBlocks));
+            assert_eq!(verdict(one(block(3, 1)), other(block(3, 1))), None);
+            assert_eq!(verdict(one(block(3, 1)), other(block(4, 2))), None);
+        }
     }
 }
 
@@ -202,43 +210,46 @@ fn timeout_hiding_known_qc_convicts() {
 /// Altering a signed attestation, or attributing it to another node or domain, never leads to a conviction.
 #[test]
 fn tampered_evidence_is_rejected_as_forged() {
-    let (one, other) = (signed(Attestation::Prepare(at(3, 7, 1))), signed(Attestation::Prepare(at(3, 7, 2))));
+    let one = signed(Attestation::Prepare(target(3, 7, 1)));
+    let other = signed(Attestation::Prepare(target(3, 7, 2)));
     let pbft = domain(Family::Pbft);
     let judge = |evidence: Option<Evidence>| evidence.expect("a contradiction").judge(CLUSTER, &TestRing);
     let forged = |node| Err(InvalidEvidence::Forged(InvalidSignature { by: Identity::Node(NodeId(node)) }));
     assert!(judge(Evidence::of(NodeId(1), &pbft, one.clone(), Some(other.clone()))).is_ok());
-    for changed in
-        [Attestation::Prepare(at(3, 7, 9)), Attestation::Commit(at(3, 7, 2)), Attestation::PrePrepare(at(3, 7, 2))]
-    {
+    for changed in [
+        Attestation::Prepare(target(3, 7, 9)),
+        Attestation::Commit(target(3, 7, 2)),
+        Attestation::PrePrepare(target(3, 7, 2)),
+    ] {
         let changed = SignedAttestation { attestation: changed, ..other.clone() };
         assert_eq!(judge(Evidence::of(NodeId(1), &pbft, one.clone(), Some(changed))), forged(1));
     }
     assert_eq!(judge(Evidence::of(NodeId(2), &pbft, one.clone(), Some(other.clone()))), forged(2), "wrong signer");
-    for moved in [Domain { configuration: 0, ..pbft }, Domain { instance: 4, ..pbft }] {
-        assert_eq!(judge(Evidence::of(NodeId(1), &moved, one.clone(), Some(other.clone()))), forged(1));
+    for other_domain in [Domain { configuration: 0, ..pbft }, Domain { instance: 4, ..pbft }] {
+        assert_eq!(judge(Evidence::of(NodeId(1), &other_domain, one.clone(), Some(other.clone()))), forged(1));
     }
-    let there = Evidence::of(NodeId(1), &pbft, one, Some(other)).expect("a contradiction");
-    assert_eq!(there.judge(CLUSTER + 1, &TestRing), forged(1), "another cluster");
+    let valid = Evidence::of(NodeId(1), &pbft, one, Some(other)).expect("a contradiction");
+    assert_eq!(valid.judge(CLUSTER + 1, &TestRing), forged(1), "another cluster");
 }
 
 #[test]
 fn view_change_of_other_replica_is_not_evidence() {
-    let Attestation::ViewChange(mut other) = left(4, 0, &[]) else { panic!("a view change") };
+    let Attestation::ViewChange(mut other) = view_change(4, 0, &[]) else { panic!("a view change") };
     other.replica = NodeId(2);
-    assert_eq!(evidence(Attestation::Commit(at(3, 7, 1)), Some(Attestation::ViewChange(other))), None);
+    assert_eq!(evidence(Attestation::Commit(target(3, 7, 1)), Some(Attestation::ViewChange(other))), None);
 }
 
 #[test]
 fn evidence_encoding_is_canonical() {
-    let found = evidence(Attestation::Vote(block(3, 1)), Some(Attestation::Vote(block(3, 2)))).expect("two votes");
-    let bytes = found.encode();
+    let proof = evidence(Attestation::Vote(block(3, 1)), Some(Attestation::Vote(block(3, 2)))).expect("two votes");
+    let bytes = proof.encode();
     assert!(bytes.len() < 300, "{}", bytes.len());
-    assert_eq!(Evidence::decode(&bytes), Ok(found.clone()));
-    assert_eq!(found.hash(), Hash256::of(&bytes));
+    assert_eq!(Evidence::decode(&bytes), Ok(proof.clone()));
+    assert_eq!(proof.hash(), Hash256::of(&bytes));
     let swapped = Evidence {
-        first: found.second.clone().expect("two statements"),
-        second: Some(found.first.clone()),
-        ..found.clone()
+        first: proof.second.clone().expect("two statements"),
+        second: Some(proof.first.clone()),
+        ..proof.clone()
     };
     assert_eq!(swapped.judge(CLUSTER, &TestRing), Err(InvalidEvidence::Malformed));
     assert_eq!(Evidence::decode(&[&bytes[..], &[0]].concat()), Err(InvalidEvidence::Malformed), "trailing bytes");
@@ -250,38 +261,42 @@ fn evidence_encoding_is_canonical() {
 #[test]
 fn flood_evicts_only_senders_own_statements() {
     let mut watch = Watch::new(domain(Family::Pbft), 8);
-    assert_eq!(watch.record(NodeId(2), signed(Attestation::Prepare(at(1, 1, 1)))), None);
+    assert_eq!(watch.record(NodeId(2), signed(Attestation::Prepare(target(1, 1, 1)))), None);
     for sequence in 1..1_000 {
-        assert_eq!(watch.record(NodeId(1), signed(Attestation::Prepare(at(1, sequence, 1)))), None);
+        assert_eq!(watch.record(NodeId(1), signed(Attestation::Prepare(target(1, sequence, 1)))), None);
         assert!(watch.len() <= 9);
     }
-    assert!(watch.record(NodeId(2), signed(Attestation::Commit(at(1, 1, 2)))).is_some());
-    assert_eq!(watch.record(NodeId(1), signed(Attestation::Commit(at(1, 1, 2)))), None, "the statement was evicted");
-    assert!(watch.record(NodeId(1), signed(Attestation::Commit(at(1, 999, 2)))).is_some());
-    assert_eq!(watch.record(NodeId(1), signed(Attestation::Commit(at(1, 999, 2)))), None, "once");
+    assert!(watch.record(NodeId(2), signed(Attestation::Commit(target(1, 1, 2)))).is_some());
+    assert_eq!(
+        watch.record(NodeId(1), signed(Attestation::Commit(target(1, 1, 2)))),
+        None,
+        "the statement was evicted"
+    );
+    assert!(watch.record(NodeId(1), signed(Attestation::Commit(target(1, 999, 2)))).is_some());
+    assert_eq!(watch.record(NodeId(1), signed(Attestation::Commit(target(1, 999, 2)))), None, "once");
 }
 
 #[test]
 fn watch_detects_every_offence_in_either_order() {
-    let known = PreparedState { prepared: vec![at(1, 1, 1)], ..PreparedState::default() };
-    let begun = NewViewSummary { view: Term(2), changes: vec![(NodeId(1), known)], assigned: Vec::new() };
+    let known = PreparedState { prepared: vec![target(1, 1, 1)], ..PreparedState::default() };
+    let new_view = NewViewSummary { view: Term(2), changes: vec![(NodeId(1), known)], assigned: Vec::new() };
     let Attestation::VoteFor(header) = vote_for(5, 4) else { panic!("a vote") };
-    let short = Attestation::Vote(BlockId { view: Term(5), block: header.hash() });
+    let short_vote = Attestation::Vote(BlockId { view: Term(5), block: header.hash() });
     let pairs = [
-        (Offence::TwoValues, Attestation::Prepare(at(3, 7, 1)), Attestation::Commit(at(3, 7, 2))),
-        (Offence::HidPrepared, Attestation::Commit(at(3, 7, 1)), left(4, 0, &[])),
+        (Offence::TwoValues, Attestation::Prepare(target(3, 7, 1)), Attestation::Commit(target(3, 7, 2))),
+        (Offence::HidPrepared, Attestation::Commit(target(3, 7, 1)), view_change(4, 0, &[])),
         (Offence::TwoNewViews, Attestation::Began { view: Term(1), content: hash(1) }, {
             Attestation::Began { view: Term(1), content: hash(2) }
         }),
         (Offence::TwoBlocks, Attestation::Vote(block(3, 1)), Attestation::Proposal(block(3, 2))),
-        (Offence::HidCertificate, short, timeout(6, 3)),
-        (Offence::UnfoundedNewView, Attestation::NewView(Box::new(begun)), Attestation::Prepare(at(3, 7, 1))),
+        (Offence::HidCertificate, short_vote, timeout(6, 3)),
+        (Offence::UnfoundedNewView, Attestation::NewView(Box::new(new_view)), Attestation::Prepare(target(3, 7, 1))),
         (Offence::TwoHistories, acknowledged(mark(2, 7, 1), None), acknowledged(mark(2, 7, 2), None)),
         (Offence::HidHistory, acknowledged(mark(2, 7, 1), Some(mark(2, 6, 1))), voted_in(3, Some(mark(2, 5, 1)))),
         (Offence::HidHistory, acknowledged(mark(2, 7, 1), Some(mark(2, 6, 1))), stopped(None)),
         (Offence::TwoStops, stopped(None), stopped(Some(mark(2, 5, 1)))),
     ];
-    let mut found = BTreeSet::new();
+    let mut detected = BTreeSet::new();
     for (offence, one, other) in pairs {
         for attestations in [[&one, &other], [&other, &one]] {
             let mut watch = Watch::new(domain(one.family()), 8);
@@ -290,45 +305,41 @@ fn watch_detects_every_offence_in_either_order() {
                 attestations.into_iter().find_map(|attestation| watch.record(NodeId(1), signed(attestation.clone())));
             let verdict = evidence.expect("the offence is detected").judge(CLUSTER, &TestRing).expect("signed");
             assert_eq!(verdict.offence, offence);
-            found.insert(offence);
+            detected.insert(offence);
         }
     }
-    assert_eq!(found, Offence::VARIANTS.iter().copied().collect());
+    assert_eq!(detected, Offence::VARIANTS.iter().copied().collect());
 }
 
-fn some_subject() -> impl Strategy<Value = VoteTarget> {
-    (0..3u64, 1..4u64, 0..3u8).prop_map(|(view, sequence, value)| at(view, sequence, value))
+fn any_target() -> impl Strategy<Value = VoteTarget> {
+    (0..3u64, 1..4u64, 0..3u8).prop_map(|(view, sequence, value)| target(view, sequence, value))
 }
 
-fn some_word() -> impl Strategy<Value = Attestation> {
+fn any_attestation() -> impl Strategy<Value = Attestation> {
     let known = || {
-        (0..3u64, proptest::collection::vec(some_subject(), 0..3)).prop_map(|(low, prepared)| {
-            match left(0, low, &prepared) {
-                Attestation::ViewChange(left) => left.known,
-                other => panic!("{other:?}"),
-            }
-        })
+        (0..3u64, proptest::collection::vec(any_target(), 0..3))
+            .prop_map(|(low, prepared)| prepared_state(low, &prepared))
     };
     let assigned = proptest::collection::vec((1..4u64, 0..3u8), 0..3);
-    let begun = (1..3u64, proptest::collection::vec(known(), 0..3), assigned).prop_map(|(view, known, assigned)| {
+    let new_view = (1..3u64, proptest::collection::vec(known(), 0..3), assigned).prop_map(|(view, known, assigned)| {
         NewViewSummary {
             view: Term(view),
             changes: (1..).map(NodeId).zip(known).collect(),
             assigned: assigned.into_iter().map(|(sequence, value)| (Sequence(sequence), hash(value))).collect(),
         }
     });
-    let some_block = || (1..4u64, 0..3u8).prop_map(|(view, name)| block(view, name));
+    let any_block = || (1..4u64, 0..3u8).prop_map(|(view, name)| block(view, name));
     prop_oneof![
-        some_subject().prop_map(Attestation::PrePrepare),
-        some_subject().prop_map(Attestation::Prepare),
-        some_subject().prop_map(Attestation::Commit),
+        any_target().prop_map(Attestation::PrePrepare),
+        any_target().prop_map(Attestation::Prepare),
+        any_target().prop_map(Attestation::Commit),
         (1..4u64, known()).prop_map(|(view, known)| {
             Attestation::ViewChange(Box::new(ViewChangeSummary { view: Term(view), replica: NodeId(1), known }))
         }),
-        begun.prop_map(|begun| Attestation::NewView(Box::new(begun))),
+        new_view.prop_map(|new_view| Attestation::NewView(Box::new(new_view))),
         (1..3u64, 0..3u8).prop_map(|(view, content)| Attestation::Began { view: Term(view), content: hash(content) }),
-        some_block().prop_map(Attestation::Proposal),
-        some_block().prop_map(Attestation::Vote),
+        any_block().prop_map(Attestation::Proposal),
+        any_block().prop_map(Attestation::Vote),
         (1..5u64, 0..4u64).prop_map(|(view, justify)| vote_for(view, justify)),
         (1..5u64, 0..4u64).prop_map(|(view, high)| timeout(view, high)),
     ]
@@ -337,15 +348,15 @@ fn some_word() -> impl Strategy<Value = Attestation> {
 /// Two attestations that together prove an offence, of each kind that needs two.
 fn conflict() -> impl Strategy<Value = (Attestation, Attestation)> {
     (2..300u64, 1..300u64, any::<u8>()).prop_flat_map(|(view, sequence, value)| {
-        let target = at(view, sequence, value);
-        let rival = at(view, sequence, !value);
+        let value_target = target(view, sequence, value);
+        let rival = target(view, sequence, !value);
         let history = mark(view, sequence, value);
-        let began = |content| Attestation::Began { view: Term(view), content: hash(content) };
+        let short_new_view = |content| Attestation::Began { view: Term(view), content: hash(content) };
         prop::sample::select(vec![
-            (Attestation::PrePrepare(target), Attestation::PrePrepare(rival)),
-            (Attestation::Prepare(target), Attestation::Commit(rival)),
-            (Attestation::Commit(target), left(view + 1, sequence - 1, &[rival])),
-            (began(value), began(!value)),
+            (Attestation::PrePrepare(value_target), Attestation::PrePrepare(rival)),
+            (Attestation::Prepare(value_target), Attestation::Commit(rival)),
+            (Attestation::Commit(value_target), view_change(view + 1, sequence - 1, &[rival])),
+            (short_new_view(value), short_new_view(!value)),
             (Attestation::Proposal(block(view, value)), Attestation::Vote(block(view, !value))),
             (vote_for(view, view - 1), timeout(view, view - 2)),
             (acknowledged(history, None), acknowledged(mark(view, sequence, !value), None)),
@@ -362,16 +373,16 @@ fn convicts(bytes: &[u8]) -> bool {
 proptest! {
     #![proptest_config(quorumscope_base::property_config!(quorumscope_base::testing::sweep::cases(256)))]
     #[test]
-    fn repeated_statement_is_not_an_offence(statement in some_word()) {
+    fn repeated_statement_is_not_an_offence(statement in any_attestation()) {
         prop_assert_eq!(offence::proven_by_pair(&statement, &statement), None);
     }
 
     #[test]
     fn evidence_is_symmetric_and_round_trips((one, other) in conflict()) {
-        let found = evidence(one.clone(), Some(other.clone())).expect("the attestations conflict");
-        prop_assert_eq!(evidence(other, Some(one)), Some(found.clone()));
-        prop_assert!(convicts(&found.encode()));
-        prop_assert_eq!(Evidence::decode(&found.encode()), Ok(found));
+        let proof = evidence(one.clone(), Some(other.clone())).expect("the attestations conflict");
+        prop_assert_eq!(evidence(other, Some(one)), Some(proof.clone()));
+        prop_assert!(convicts(&proof.encode()));
+        prop_assert_eq!(Evidence::decode(&proof.encode()), Ok(proof));
     }
 
     #[test]
@@ -396,8 +407,8 @@ proptest! {
 #[test]
 fn zero_signature_convicts_nobody() {
     let unsigned = |attestation| SignedAttestation { attestation, signature: Signature([0; 64]) };
-    let attestations = (unsigned(Attestation::Vote(block(3, 1))), unsigned(Attestation::Vote(block(3, 2))));
-    let framed =
-        Evidence::of(NodeId(1), &domain(Family::HotStuff), attestations.0, Some(attestations.1)).expect("two votes");
+    let first = unsigned(Attestation::Vote(block(3, 1)));
+    let second = unsigned(Attestation::Vote(block(3, 2)));
+    let framed = Evidence::of(NodeId(1), &domain(Family::HotStuff), first, Some(second)).expect("two votes");
     assert!(matches!(framed.judge(CLUSTER, &TestRing), Err(InvalidEvidence::Forged(_))));
 }

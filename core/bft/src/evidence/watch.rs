@@ -16,7 +16,7 @@ use quorumscope_base::types::{NodeId, Sequence, Term};
 
 use super::Evidence;
 use super::attestation::{Attestation, SignedAttestation};
-use super::offence::{self, acknowledged, began, block, subject};
+use super::offence::{self, acknowledged, block, new_view_content, subject};
 use crate::signed::hotstuff::Header;
 
 /// The recent attestations of all peers in one domain.
@@ -27,8 +27,24 @@ pub struct Watch {
     capacity: usize,
     peers: LiteMap<NodeId, Peer>,
     /// Headers of proposed blocks, by view.
-    headers: Vec<(Term, Hash256, Header)>,
+    headers: Vec<HashedHeader>,
 }
+
+/// A block's header with its hash.
+#[derive(Clone, Debug)]
+struct HashedHeader {
+    hash: Hash256,
+    header: Header,
+}
+
+impl HashedHeader {
+    fn sort_key(&self) -> (Term, Hash256) {
+        (self.header.view, self.hash)
+    }
+}
+
+/// The attestations that prove an offence. Only an unfounded new view needs no second one.
+type Contradiction = (SignedAttestation, Option<SignedAttestation>);
 
 /// One peer's recent attestations.
 #[derive(Clone, Debug, Default)]
@@ -50,11 +66,15 @@ type SlotKey = (Term, Sequence);
 
 /// The view and sequence number of a short attestation.
 fn slot_key(attestation: &Attestation) -> Option<SlotKey> {
-    let of_value = subject(attestation).map(|subject| (subject.view, subject.sequence));
-    let of_view = || block(attestation).map(|block| (block.view, Sequence(0)));
-    let of_begin = || began(attestation).map(|(view, _)| (view, Sequence(0)));
-    let of_place = || acknowledged(attestation).map(|mark| mark.rank());
-    of_value.or_else(of_view).or_else(of_begin).or_else(of_place)
+    if let Some(target) = subject(attestation) {
+        Some((target.view, target.sequence))
+    } else if let Some(block) = block(attestation) {
+        Some((block.view, Sequence(0)))
+    } else if let Some((view, _)) = new_view_content(attestation) {
+        Some((view, Sequence(0)))
+    } else {
+        acknowledged(attestation).map(|mark| mark.rank())
+    }
 }
 
 impl Watch {
@@ -69,14 +89,16 @@ impl Watch {
         if self.peers.get(&by).is_none() {
             self.peers.insert(by, Peer::default());
         }
-        let peer = self.peers.get_mut(&by).filter(|peer| !peer.is_exposed)?;
-        let found = peer.contradiction(&signed, &self.headers);
-        let Some((one, other)) = found else {
+        let peer = self.peers.get_mut(&by)?;
+        if peer.is_exposed {
+            return None;
+        }
+        let Some((first, second)) = peer.contradiction(&signed, &self.headers) else {
             peer.store(signed, self.capacity);
             return None;
         };
         *peer = Peer { is_exposed: true, ..Peer::default() };
-        Evidence::of(by, &self.domain, one, other)
+        Evidence::of(by, &self.domain, first, second)
     }
 
     /// Records a proposed block's header. Call this before passing in the block's votes: the header is needed to prove
@@ -89,11 +111,8 @@ impl Watch {
     /// Like `record_header`, with a precomputed hash.
     pub(super) fn record_hashed_header(&mut self, hash: Hash256, header: Header) {
         let key = (header.view, hash);
-        let index = self.headers.partition_point(|(view, hash, _)| (*view, *hash) < key);
-        if self.headers.get(index).is_some_and(|(view, hash, _)| (*view, *hash) == key) {
-            return;
-        }
-        self.headers.insert(index, (key.0, key.1, header));
+        let Err(index) = self.headers.binary_search_by_key(&key, HashedHeader::sort_key) else { return };
+        self.headers.insert(index, HashedHeader { hash, header });
         if self.headers.len() > self.capacity {
             self.headers.remove(0);
         }
@@ -102,9 +121,7 @@ impl Watch {
     /// The number of stored attestations.
     #[must_use]
     pub fn len(&self) -> usize {
-        let others = |peer: &Peer| [&peer.view_change, &peer.stop, &peer.timeout].into_iter().flatten().count();
-        let kept = |peer: &Peer| peer.attestations.len() + others(peer);
-        self.peers.iter().map(|(_, peer)| kept(peer)).sum()
+        self.peers.iter().map(|(_, peer)| peer.attestation_count()).sum()
     }
 
     /// Whether no attestations are stored.
@@ -115,30 +132,30 @@ impl Watch {
 }
 
 impl Peer {
+    fn attestation_count(&self) -> usize {
+        let latest = [&self.view_change, &self.stop, &self.timeout];
+        self.attestations.len() + latest.into_iter().flatten().count()
+    }
+
     /// The attestations that prove an offence, if `new` is one of them.
-    fn contradiction(
-        &self,
-        new: &SignedAttestation,
-        headers: &[(Term, Hash256, Header)],
-    ) -> Option<(SignedAttestation, Option<SignedAttestation>)> {
+    fn contradiction(&self, new: &SignedAttestation, headers: &[HashedHeader]) -> Option<Contradiction> {
         if offence::proven_by_one(&new.attestation).is_some() {
             return Some((new.clone(), None));
         }
-        let against =
-            |known: &SignedAttestation| offence::proven_by_pair(&known.attestation, &new.attestation).is_some();
-        let pair = |known: &SignedAttestation| (known.clone(), Some(new.clone()));
-        let voted_for = |vote: &SignedAttestation| with_header(vote, headers);
         match &new.attestation {
             // These can conflict with a vote from any earlier view, so scan all stored attestations.
             Attestation::ViewChange(_) | Attestation::VotedIn { .. } | Attestation::Stopped { .. } => {
-                let attestations = self.attestations.iter().map(|(_, known)| known);
-                attestations.chain(&self.stop).find(|known| against(known)).map(pair)
+                let mut candidates = self.attestations.iter().map(|(_, stored)| stored).chain(&self.stop);
+                let stored = candidates.find(|stored| are_in_conflict(stored, new))?;
+                Some((stored.clone(), Some(new.clone())))
             }
             Attestation::Timeout { high, .. } => {
                 // Only the vote for a block with a higher QC can conflict, and there is rarely such a block.
-                let higher = headers.iter().filter(|(_, _, header)| header.justify.view > *high);
-                let known = higher.flat_map(|(view, ..)| self.at_slot((*view, Sequence(0))));
-                known.filter_map(|(_, known)| voted_for(known)).find(against).map(|vote| pair(&vote))
+                let blocks = headers.iter().filter(|block| block.header.justify.view > *high);
+                let votes = blocks.flat_map(|block| self.at_slot((block.header.view, Sequence(0))));
+                let vote =
+                    votes.filter_map(|vote| with_header(vote, headers)).find(|vote| are_in_conflict(vote, new))?;
+                Some((vote, Some(new.clone())))
             }
             Attestation::PrePrepare(_)
             | Attestation::Prepare(_)
@@ -149,51 +166,63 @@ impl Peer {
             | Attestation::Vote(_)
             | Attestation::VoteFor(_)
             | Attestation::Acknowledged { .. } => {
-                let beside = self.at_slot(slot_key(&new.attestation)?).map(|(_, known)| known);
-                let found = beside.chain(&self.view_change).chain(&self.stop).find(|known| against(known)).map(pair);
-                let hidden = || {
-                    let (vote, timeout) = (voted_for(new)?, self.timeout.as_ref()?);
-                    offence::proven_by_pair(&vote.attestation, &timeout.attestation)?;
-                    Some((vote, Some(timeout.clone())))
-                };
-                found.or_else(hidden)
+                let same_slot = self.at_slot(slot_key(&new.attestation)?);
+                let mut candidates = same_slot.chain(&self.view_change).chain(&self.stop);
+                match candidates.find(|stored| are_in_conflict(stored, new)) {
+                    Some(stored) => Some((stored.clone(), Some(new.clone()))),
+                    None => self.conflict_with_timeout(new, headers),
+                }
             }
         }
     }
 
+    /// Checks whether the peer's timeout hides the QC in the block that `vote` is for.
+    fn conflict_with_timeout(&self, vote: &SignedAttestation, headers: &[HashedHeader]) -> Option<Contradiction> {
+        let vote = with_header(vote, headers)?;
+        let timeout = self.timeout.as_ref()?;
+        if are_in_conflict(&vote, timeout) { Some((vote, Some(timeout.clone()))) } else { None }
+    }
+
     /// The peer's attestations for this view and sequence number.
-    fn at_slot(&self, of: SlotKey) -> impl Iterator<Item = &(SlotKey, SignedAttestation)> {
-        let first = self.attestations.partition_point(|(known, _)| *known < of);
-        self.attestations.range(first..).take_while(move |(known, _)| *known == of)
+    fn at_slot(&self, slot: SlotKey) -> impl Iterator<Item = &SignedAttestation> {
+        let first = self.attestations.partition_point(|(key, _)| *key < slot);
+        self.attestations.range(first..).take_while(move |(key, _)| *key == slot).map(|(_, stored)| stored)
     }
 
     fn store(&mut self, new: SignedAttestation, capacity: usize) {
         match &new.attestation {
-            Attestation::ViewChange(left) => {
-                let view = |known: &SignedAttestation| {
-                    if let Attestation::ViewChange(left) = &known.attestation { left.view } else { Term(0) }
+            Attestation::ViewChange(change) => {
+                let stored_view = match self.view_change.as_ref().map(|stored| &stored.attestation) {
+                    Some(Attestation::ViewChange(stored)) => stored.view,
+                    Some(_) | None => Term(0),
                 };
-                if self.view_change.as_ref().is_none_or(|known| view(known) <= left.view) {
+                if change.view >= stored_view {
                     self.view_change = Some(new);
                 }
             }
             Attestation::Timeout { view, .. } => {
-                let of = |known: &SignedAttestation| {
-                    if let Attestation::Timeout { view, .. } = known.attestation { view } else { Term(0) }
+                let stored_view = match self.timeout.as_ref().map(|stored| &stored.attestation) {
+                    Some(Attestation::Timeout { view, .. }) => *view,
+                    Some(_) | None => Term(0),
                 };
-                if self.timeout.as_ref().is_none_or(|known| of(known) <= *view) {
+                if *view >= stored_view {
                     self.timeout = Some(new);
                 }
             }
             Attestation::VotedIn { term, .. } => {
-                let of = |known: &SignedAttestation| {
-                    if let Attestation::VotedIn { term, .. } = known.attestation { term } else { Term(0) }
+                let stored_term = match self.view_change.as_ref().map(|stored| &stored.attestation) {
+                    Some(Attestation::VotedIn { term, .. }) => *term,
+                    Some(_) | None => Term(0),
                 };
-                if self.view_change.as_ref().is_none_or(|known| of(known) <= *term) {
+                if *term >= stored_term {
                     self.view_change = Some(new);
                 }
             }
-            Attestation::Stopped { .. } => drop(self.stop.get_or_insert(new)),
+            Attestation::Stopped { .. } => {
+                if self.stop.is_none() {
+                    self.stop = Some(new);
+                }
+            }
             Attestation::PrePrepare(_)
             | Attestation::Prepare(_)
             | Attestation::Commit(_)
@@ -207,22 +236,26 @@ impl Peer {
     }
 
     fn store_short(&mut self, new: SignedAttestation, capacity: usize) {
-        let Some(of) = slot_key(&new.attestation) else { return };
-        if self.at_slot(of).any(|(_, known)| known.attestation == new.attestation) {
+        let Some(slot) = slot_key(&new.attestation) else { return };
+        if self.at_slot(slot).any(|stored| stored.attestation == new.attestation) {
             return;
         }
-        let index = self.attestations.partition_point(|(known, _)| *known <= of);
-        self.attestations.insert(index, (of, new));
+        let index = self.attestations.partition_point(|(key, _)| *key <= slot);
+        self.attestations.insert(index, (slot, new));
         if self.attestations.len() > capacity {
             self.attestations.pop_front();
         }
     }
 }
 
+fn are_in_conflict(first: &SignedAttestation, second: &SignedAttestation) -> bool {
+    offence::proven_by_pair(&first.attestation, &second.attestation).is_some()
+}
+
 /// The long form of a vote, if its block's header is known.
-fn with_header(vote: &SignedAttestation, headers: &[(Term, Hash256, Header)]) -> Option<SignedAttestation> {
+fn with_header(vote: &SignedAttestation, headers: &[HashedHeader]) -> Option<SignedAttestation> {
     let Attestation::Vote(block) = &vote.attestation else { return None };
-    let at = headers.binary_search_by(|(view, hash, _)| (*view, *hash).cmp(&(block.view, block.block))).ok()?;
-    let (_, _, header) = headers.get(at)?;
+    let index = headers.binary_search_by_key(&(block.view, block.block), HashedHeader::sort_key).ok()?;
+    let header = &headers.get(index)?.header;
     Some(SignedAttestation { attestation: Attestation::VoteFor(Box::new(header.clone())), signature: vote.signature })
 }

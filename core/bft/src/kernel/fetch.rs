@@ -62,16 +62,20 @@ impl Snapshots {
 
     /// A signer of an epoch's root; `None` while another snapshot is being fetched or installed.
     pub fn root_source(&self, root: &Root, me: NodeId) -> Option<NodeId> {
-        let idle = self.transfer.is_none() && self.arrived.is_none() && self.installing.is_none();
-        root.sources.iter().copied().find(|source| idle && *source != me)
+        if self.transfer.is_some() || self.arrived.is_some() || self.installing.is_some() {
+            return None;
+        }
+        root.sources.iter().copied().find(|source| *source != me)
     }
 
     /// Starts a transfer, or tells the current one about a newer checkpoint. Returns whether a transfer has started.
     /// Ignores a checkpoint that exceeds the size limit or has other `members`.
     pub fn fetch(&mut self, target: Target, members: &Membership) -> bool {
         let Checkpoint { sequence, bytes, membership, .. } = target.proof.checkpoint;
-        let is_possible = bytes <= self.settings.max_bytes.into() && membership == Checkpoint::membership_hash(members);
-        if !is_possible || self.fetching() >= Some(sequence) || self.arrived.is_some() || self.installing.is_some() {
+        let is_acceptable =
+            bytes <= self.settings.max_bytes.into() && membership == Checkpoint::membership_hash(members);
+        let is_installing = self.arrived.is_some() || self.installing.is_some();
+        if !is_acceptable || is_installing || self.fetching() >= Some(sequence) {
             return false;
         }
         if let Some(transfer) = &mut self.transfer {
@@ -85,7 +89,11 @@ impl Snapshots {
 
     /// Ends the transfer if its checkpoint is not ahead of `executed`.
     pub fn cancel_transfer_through(&mut self, executed: Sequence) {
-        self.transfer.take_if(|transfer| transfer.target().proof.checkpoint.sequence <= executed);
+        if let Some(transfer) = &self.transfer
+            && transfer.target().proof.checkpoint.sequence <= executed
+        {
+            self.transfer = None;
+        }
     }
 
     /// Advances the transfer at the end of a step. `wrap` makes the protocol's message. A complete snapshot is held in
@@ -100,7 +108,8 @@ impl Snapshots {
         let Some(transfer) = &mut self.transfer else { return };
         // A checkpoint that is being taken supplies the local tree too. After a restart, the log is replayed first.
         let is_settled = self.taking.is_none() && kernel.apply_requested == kernel.applied;
-        if transfer.lacks_local_tree() && is_settled && !core::mem::replace(&mut self.has_requested_local_tree, true) {
+        if transfer.lacks_local_tree() && is_settled && !self.has_requested_local_tree {
+            self.has_requested_local_tree = true;
             out.checkpoint(kernel.applied, false);
         }
         for (to, request) in transfer.poll(now.mono) {
@@ -114,13 +123,17 @@ impl Snapshots {
         let Some(tree) = transfer.finished() else { return };
         let Target { proof, chain, .. } = transfer.target();
         let snapshot = Arc::new(Snapshot { meta: proof.checkpoint.meta(members.clone()), data: tree.clone().into() });
-        self.arrived =
-            Some((Checkpointed { checkpoint: proof.checkpoint, chain: *chain, snapshot }, Arc::clone(proof)));
+        let state = Checkpointed { checkpoint: proof.checkpoint, chain: *chain, snapshot };
+        self.arrived = Some((state, Arc::clone(proof)));
         self.transfer = None;
     }
 
+    /// Passes a peer's response to the current transfer.
     pub fn on_chunk(&mut self, now: Now, from: NodeId, chunk: &Chunk) -> ChunkOutcome {
-        self.transfer.as_mut().map_or(ChunkOutcome::Ignored, |transfer| transfer.on_chunk(now.mono, from, chunk))
+        match &mut self.transfer {
+            Some(transfer) => transfer.on_chunk(now.mono, from, chunk),
+            None => ChunkOutcome::Ignored,
+        }
     }
 
     /// Responds to a peer's request, and pins the checkpoint for it. Returns `None` if the peer has used up its budget.
@@ -140,10 +153,10 @@ impl Snapshots {
 
     /// Called for each new stable checkpoint.
     pub(super) fn age_pins(&mut self) {
-        self.pins.retain_mut(|pin| {
+        for pin in &mut self.pins {
             pin.age += 1;
-            pin.age <= PIN_INTERVALS
-        });
+        }
+        self.pins.retain(|pin| pin.age <= PIN_INTERVALS);
     }
 
     /// The oldest checkpoint that a peer is fetching.

@@ -18,11 +18,11 @@ impl<H> Kernel<H> {
         bundles: Vec<Arc<Bundle>>,
         out: &mut Effects<M, H, E>,
     ) -> Vec<Arc<Bundle>> {
-        let mut new = bundles.clone();
-        new.retain(|bundle| self.pool.get(&bundle.hash()).is_none());
+        let mut new_bundles = bundles.clone();
+        new_bundles.retain(|bundle| self.pool.get(&bundle.hash()).is_none());
         self.pool.admit_requests(now.mono, bundles, out);
-        new.retain(|bundle| self.pool.get(&bundle.hash()).is_some());
-        new
+        new_bundles.retain(|bundle| self.pool.get(&bundle.hash()).is_some());
+        new_bundles
     }
 
     /// Forwards new `bundles` to `leader`. `wrap` makes the protocol's message.
@@ -53,7 +53,9 @@ impl<H> Kernel<H> {
         }
         let event = KernelEvent::RequestsRelayed { leader, bundles: bundles.len() as u64 };
         let bytes = bundles.iter().map(|bundle| wire_bytes(bundle)).sum();
-        if self.retransmitter.send(leader, Retransmission::of(Stream::Requests, 0, bytes, wrap(bundles)), None, out) {
+        let messages = Retransmission::of(Stream::Requests, 0, bytes, wrap(bundles));
+        let is_sent = self.retransmitter.send(leader, messages, None, out);
+        if is_sent {
             out.note(|| event.into());
         }
     }

@@ -39,10 +39,11 @@ impl Snapshots {
     /// obsolete. But if that happens repeatedly, it is compared and stored: the slowest replica would otherwise never
     /// compact its log under constant load.
     fn checkpoint_to_compare(&mut self, stable: Option<Checkpoint>) -> Option<Checkpoint> {
-        let own = self.certified_in_progress().or(stable);
+        let certified = self.certified_in_progress().or(stable);
+        let was_previous_late = self.was_late;
+        self.was_late = certified != stable;
         self.certified = stable;
-        let was_late = std::mem::replace(&mut self.was_late, own != stable);
-        if was_late { own } else { stable }
+        if was_previous_late { certified } else { stable }
     }
 
     /// The stable checkpoint whose snapshot the executor is taking.
@@ -60,11 +61,11 @@ impl Snapshots {
     ) {
         let sequence = proof.checkpoint.sequence;
         self.certified = self.certified_in_progress().or(Some(proof.checkpoint));
-        let own = self.stabilize(sequence);
-        let by = || proof.certificate.voters().collect();
-        out.note(|| KernelEvent::CheckpointStable { sequence, by: by(), held: own.is_some() }.into());
-        if let Some(own) = own {
-            self.store_own(kernel, own, Some(proof.checkpoint), out);
+        let local_state = self.stabilize(sequence);
+        let signers = || proof.certificate.voters().collect();
+        out.note(|| KernelEvent::CheckpointStable { sequence, by: signers(), held: local_state.is_some() }.into());
+        if let Some(local_state) = local_state {
+            self.store_own(kernel, local_state, Some(proof.checkpoint), out);
         }
     }
 

@@ -49,17 +49,18 @@ pub struct LeaderMonitor {
     recent_bytes: u64,
     /// When the backup forwarded a request while it had no proposal to work on.
     waiting_since: Option<MonoTime>,
-    /// The sum, in microseconds, and the number of the waits that have ended since the last round.
-    waited_us: u64,
-    waits: u64,
+    /// The total duration of the waits that have ended since the last round, in microseconds.
+    total_wait_us: u64,
+    wait_count: u64,
     /// Consecutive rounds in which the leader was slow. All peers are probed while this is positive.
     slow_rounds: u32,
     healthy_rounds: u32,
     /// The leader's delay in the last round, if that was slow compared with the other peers.
     delay: Option<TimeDelta>,
-    /// The number of consecutive earlier leaders that were slow, and the delay of the last one.
+    /// The number of consecutive earlier leaders that were slow.
     slow_leaders: u32,
-    tolerated: TimeDelta,
+    /// Twice the delay of the last slow leader.
+    tolerated_delay: TimeDelta,
 }
 
 impl LeaderMonitor {
@@ -84,8 +85,8 @@ impl LeaderMonitor {
         if let Some(since) = self.waiting_since.take()
             && batch.bytes().max(pending_bytes) <= MAX_SAMPLED_BYTES
         {
-            self.waited_us = self.waited_us.saturating_add((now.mono - since).0);
-            self.waits += 1;
+            self.total_wait_us = self.total_wait_us.saturating_add((now.mono - since).0);
+            self.wait_count += 1;
         }
     }
 
@@ -93,11 +94,12 @@ impl LeaderMonitor {
     pub fn on_view_change(&mut self) {
         if let Some(delay) = self.delay {
             self.slow_leaders = self.slow_leaders.saturating_add(1);
-            self.tolerated = TimeDelta(delay.0.saturating_mul(2));
+            self.tolerated_delay = TimeDelta(delay.0.saturating_mul(2));
         }
         self.prober.cancel();
         let prober = std::mem::take(&mut self.prober);
-        *self = Self { prober, slow_leaders: self.slow_leaders, tolerated: self.tolerated, ..Self::default() };
+        *self =
+            Self { prober, slow_leaders: self.slow_leaders, tolerated_delay: self.tolerated_delay, ..Self::default() };
     }
 
     /// Evaluates the round once it has lasted for one request timeout. Returns the leader's delay if the leader should
@@ -118,18 +120,17 @@ impl LeaderMonitor {
         let period = request_timeout.after(0);
         let round = self.prober.finish(now, period, timeout)?;
         let delay = self.take_delay(&round, leader, now);
-        // The leader's links may share one uplink. The factor for a slow peer covers three of its 3f copies.
-        let copies = u64::from(quorum.max_faulty().max(1));
-        let queued_bytes = copies * std::mem::take(&mut self.ahead_bytes).max(std::mem::take(&mut self.peak_bytes));
-        self.recent_bytes = queued_bytes.max(self.recent_bytes - self.recent_bytes / 4);
+        let queued_bytes = self.take_queued_bytes(quorum);
+
         if self.slow_rounds == 0 && delay > negligible(timeout) {
             // Only the leader was probed, so there is nothing to compare with yet.
             self.slow_rounds = 1;
             return None;
         }
         let has_slow_disk = round.is_padded() && round.has_slow_disk(leader, timeout);
-        self.delay = (has_slow_disk || round.is_slow(delay, queued_bytes, timeout)).then_some(delay);
-        if self.delay.is_none() {
+        let is_slow = has_slow_disk || round.is_slow(delay, queued_bytes, timeout);
+        if !is_slow {
+            self.delay = None;
             self.slow_rounds = 0;
             self.healthy_rounds = self.healthy_rounds.saturating_add(1);
             if self.healthy_rounds >= HEALTHY_ROUNDS {
@@ -137,15 +138,32 @@ impl LeaderMonitor {
             }
             return None;
         }
+        self.delay = Some(delay);
         self.healthy_rounds = 0;
         self.slow_rounds = self.slow_rounds.saturating_add(1);
-        let may_improve = self.slow_leaders < quorum.max_faulty() || delay > self.tolerated;
-        (self.slow_rounds >= SLOW_ROUNDS && may_improve).then_some(delay)
+        let may_improve = self.slow_leaders < quorum.max_faulty() || delay > self.tolerated_delay;
+        if self.slow_rounds >= SLOW_ROUNDS && may_improve { Some(delay) } else { None }
     }
 
+    /// Returns the leader's delay in this round, and resets the waits.
     fn take_delay(&mut self, round: &ProbeRound, leader: NodeId, now: Now) -> TimeDelta {
-        let mean_wait = std::mem::take(&mut self.waited_us) / std::mem::take(&mut self.waits).max(1);
-        round.round_trip(leader, now).max(TimeDelta(mean_wait))
+        let mean_wait = TimeDelta(self.total_wait_us / self.wait_count.max(1));
+        self.total_wait_us = 0;
+        self.wait_count = 0;
+        round.round_trip(leader, now).max(mean_wait)
+    }
+
+    /// Estimates the bytes that delayed the leader's reply in this round, and resets the counters.
+    fn take_queued_bytes(&mut self, quorum: &ByzantineQuorum) -> u64 {
+        // The leader's links may share one uplink. The factor for a slow peer covers three of its 3f copies.
+        let copies = u64::from(quorum.max_faulty().max(1));
+        let queued_bytes = copies * self.ahead_bytes.max(self.peak_bytes);
+        self.ahead_bytes = 0;
+        self.peak_bytes = 0;
+
+        let decayed_bytes = self.recent_bytes - self.recent_bytes / 4;
+        self.recent_bytes = queued_bytes.max(decayed_bytes);
+        queued_bytes
     }
 
     /// Starts a round if one is due. It includes the other peers of the backup `me` only if the leader seems slow.
@@ -157,17 +175,19 @@ impl LeaderMonitor {
         quorum: &ByzantineQuorum,
         out: &mut Effects<M, H, E>,
     ) {
-        let to_all = self.slow_rounds > 0;
-        if !self.prober.is_idle() || self.proposals < if to_all { 1 } else { PROPOSALS_PER_PROBE } {
+        let probes_all_peers = self.slow_rounds > 0;
+        let proposals_needed = if probes_all_peers { 1 } else { PROPOSALS_PER_PROBE };
+        if !self.prober.is_idle() || self.proposals < proposals_needed {
             return;
         }
         self.proposals = 0;
-        let padded = self.prober.start(now, if to_all { self.recent_bytes } else { 0 });
+        let queued_bytes = if probes_all_peers { self.recent_bytes } else { 0 };
+        let padded_request = self.prober.start(now, queued_bytes);
         for peer in quorum.voters().iter().copied() {
             if peer == leader {
                 out.send(peer, Probe::Request { sent: now.mono, padding: 0 }.into(), None);
-            } else if to_all && peer != me {
-                out.send(peer, padded.clone().into(), None);
+            } else if probes_all_peers && peer != me {
+                out.send(peer, padded_request.clone().into(), None);
             }
         }
     }

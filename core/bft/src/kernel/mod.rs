@@ -92,12 +92,16 @@ impl<H: Default> Kernel<H> {
         let snapshot = image.snapshot.as_ref().map(|snapshot| &snapshot.meta);
         let applied = snapshot.map_or(LogIndex::ZERO, |meta| meta.index);
         let log = Log::after(image.base, &image.log);
+        let log_time = match log.last() {
+            Some(last) => Some(last.log_time),
+            None => snapshot.map(|meta| meta.log_time),
+        };
         Self {
             id,
             domain,
             members,
             signer,
-            log_time: log.last().map(|last| last.log_time).or_else(|| Some(snapshot?.log_time)),
+            log_time,
             persist: Persist::new(image.incarnation, log.last_index()),
             log,
             pool: Pool::new(limits),
@@ -119,22 +123,30 @@ impl<H: Default> Kernel<H> {
     /// Appends a committed batch that was first proposed in `view`. No entry gets a log time below `floor`. Returns the
     /// number of entries.
     pub fn append(&mut self, batch: &Batch, view: Term, floor: Option<WallTime>) -> u64 {
-        let before = self.log.last_index();
-        let entries = batch.entries_after(before, view.in_instance(self.domain.instance), floor.unwrap_or_default());
+        let previous_index = self.log.last_index();
+        let entries =
+            batch.entries_after(previous_index, view.in_instance(self.domain.instance), floor.unwrap_or_default());
         self.log.extend(&entries);
-        self.log_time = entries.last().map(|last| last.log_time).or(self.log_time);
+        if let Some(last) = entries.last() {
+            self.log_time = Some(last.log_time);
+        }
         self.persist.append(entries);
         for bundle in batch.bundles() {
             self.pool.executed(&bundle.hash());
         }
-        self.log.last_index().0 - before.0
+        self.log.last_index().0 - previous_index.0
     }
 
-    /// Returns the next epoch's members if the batch contains a valid membership change. `void` is called for each
+    /// Returns the next epoch's members if the batch contains a valid membership change. `on_void` is called for each
     /// change that has no effect.
-    pub fn successors(&self, batch: &Batch, by_anybody: bool, void: impl FnMut(InvalidChange)) -> Option<Membership> {
+    pub fn successors(
+        &self,
+        batch: &Batch,
+        accepts_any_client: bool,
+        on_void: impl FnMut(InvalidChange),
+    ) -> Option<Membership> {
         let bundles = batch.bundles().iter().map(|bundle| &**bundle);
-        change::first(bundles, self.domain.configuration, &self.members, by_anybody, void)
+        change::first(bundles, self.domain.configuration, &self.members, accepts_any_client, on_void)
     }
 
     /// Asks the executor to apply the log up to `through`.
@@ -153,9 +165,9 @@ impl<H: Default> Kernel<H> {
         after: Option<WriteId>,
         out: &mut Effects<M, H, E>,
     ) {
-        let before = self.retransmitter.sent_bytes(to);
+        let bytes_before = self.retransmitter.sent_bytes(to);
         self.retransmitter.send(to, messages, after, out);
-        self.budget.charge(to, self.retransmitter.sent_bytes(to) - before);
+        self.budget.charge(to, self.retransmitter.sent_bytes(to) - bytes_before);
     }
 
     /// Signs and sends a reply for each applied request. A client waits for f+1 matching replies.
@@ -168,16 +180,28 @@ impl<H: Default> Kernel<H> {
     ) {
         self.applied = self.applied.max(through);
         for ApplyResult { index, client, number, result } in results {
-            while self.awaiting_reply.pop_front_if(|(_, execution)| execution.last < index).is_some() {}
-            let batch = self.awaiting_reply.front().filter(|(after, _)| *after < index);
-            let (Some((_, execution)), Some(signer)) = (batch, &self.signer) else { continue };
+            while self.awaiting_reply.front().is_some_and(|(_, execution)| execution.last < index) {
+                self.awaiting_reply.pop_front();
+            }
+            let Some(signer) = &self.signer else { continue };
+            let Some((preceding_index, execution)) = self.awaiting_reply.front() else { continue };
+            if index <= *preceding_index {
+                continue;
+            }
+
             let signature = Signature([0; 64]);
-            let reply = Reply { by: self.id, view, client, number, index, batch: execution.hash, result, signature };
-            let reply = if signer.signs_replies() { reply.signed(self.domain.cluster, &**signer) } else { reply };
+            let mut reply =
+                Reply { by: self.id, view, client, number, index, batch: execution.hash, result, signature };
+            if signer.signs_replies() {
+                reply = reply.signed(self.domain.cluster, &**signer);
+            }
             self.pool.cache_reply(reply.clone());
             out.respond(client, number, Outcome::Replied(Box::new(reply)));
         }
-        while self.awaiting_reply.pop_front_if(|(_, execution)| execution.last <= through).is_some() {}
+
+        while self.awaiting_reply.front().is_some_and(|(_, execution)| execution.last <= through) {
+            self.awaiting_reply.pop_front();
+        }
     }
 
     /// The next expiry in the state machine, unless an executed entry has already reached its time.
@@ -195,7 +219,11 @@ impl<H: Default> Kernel<H> {
 
     /// Returns when a leader must next advance log time from `time`: at the next expiry, or after `jump` at the latest.
     pub fn tick_due(&self, time: WallTime, jump: TimeDelta) -> WallTime {
-        self.expiry.filter(|expiry| *expiry > time).map_or(time + jump, |expiry| expiry.min(time + jump))
+        let latest = time + jump;
+        match self.expiry {
+            Some(expiry) if expiry > time => expiry.min(latest),
+            Some(_) | None => latest,
+        }
     }
 }
 
@@ -203,8 +231,12 @@ impl<H: Default> Kernel<H> {
 pub fn reject_unsigned<M, H, E>(input: &Input<M>, out: &mut Effects<M, H, E>) {
     let mut reject = |client, number| out.respond(client, number, Outcome::NotLeader { leader: None });
     if let Input::Propose(proposals) = input {
-        proposals.iter().for_each(|proposal| reject(proposal.client, proposal.number));
+        for proposal in proposals {
+            reject(proposal.client, proposal.number);
+        }
     } else if let Input::Read(reads) = input {
-        reads.iter().for_each(|read| reject(read.client, read.number));
+        for read in reads {
+            reject(read.client, read.number);
+        }
     }
 }

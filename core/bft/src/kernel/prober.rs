@@ -36,10 +36,16 @@ pub struct Prober {
     limiter: RateLimiter,
     /// The padding that a quorum can deliver in a negligible time, in bytes. More would delay its votes.
     padding_limit: u64,
-    /// The write of a reply that is being timed, with its start.
-    write: Option<(WriteId, MonoTime)>,
+    timed_write: Option<TimedWrite>,
     /// The duration of the last timed write.
     write_time: TimeDelta,
+}
+
+/// The write of a reply, whose duration is being measured.
+#[derive(Clone, Copy, Debug)]
+struct TimedWrite {
+    write_id: WriteId,
+    started_at: MonoTime,
 }
 
 /// The replies to the requests that were sent at one time.
@@ -51,7 +57,7 @@ pub struct ProbeRound {
     /// At most one measurement for each voter, in order of arrival.
     replies: Vec<Measurement>,
     /// The time after which the peers that had replied formed a quorum with this replica.
-    quorum: Option<TimeDelta>,
+    quorum_round_trip: Option<TimeDelta>,
     /// The time within which each peer of a quorum delivered the padding, without the latency.
     padding_time: Option<TimeDelta>,
     /// The shortest `padding_time` from which to extrapolate, because jitter can hide a shorter one.
@@ -70,6 +76,7 @@ struct Measurement {
 }
 
 impl Prober {
+    /// Whether no round is in progress.
     pub fn is_idle(&self) -> bool {
         self.round.is_none()
     }
@@ -90,21 +97,28 @@ impl Prober {
     /// Ends the round if it has lasted for `period`. `timeout` is the initial timeout.
     pub fn finish(&mut self, now: Now, period: TimeDelta, timeout: TimeDelta) -> Option<ProbeRound> {
         let mut round = self.round.take_if(|round| now.mono - round.sent >= period)?;
-        round.resolution = round.quorum.unwrap_or(period).min(TimeDelta(negligible(timeout).0 / MIN_GROWTH));
+        let negligible_delay = negligible(timeout);
+        let round_trip = round.quorum_round_trip.unwrap_or(period);
+        round.resolution = round_trip.min(TimeDelta(negligible_delay.0 / MIN_GROWTH));
         if round.is_padded() {
-            let time = (*round.padding_time.get_or_insert(period)).max(round.resolution);
-            self.padding_limit = round.padding.saturating_mul(negligible(timeout).0) / time.0.max(1);
+            let padding_time = *round.padding_time.get_or_insert(period);
+            let padding_us = padding_time.max(round.resolution).0.max(1);
+            self.padding_limit = round.padding.saturating_mul(negligible_delay.0) / padding_us;
         }
         Some(round)
     }
 
     /// Records the duration of the timed write, if it is complete.
     pub fn time_write<H: Default>(&mut self, now: Now, kernel: &Kernel<H>) {
-        if let Some((_, began)) = self.write.take_if(|(write, _)| kernel.persist.is_complete(*write)) {
-            self.write_time = now.mono - began;
+        if let Some(write) = self.timed_write
+            && kernel.persist.is_complete(write.write_id)
+        {
+            self.timed_write = None;
+            self.write_time = now.mono - write.started_at;
         }
     }
 
+    /// Discards the current round.
     pub fn cancel(&mut self) {
         self.round = None;
     }
@@ -120,30 +134,51 @@ impl Prober {
         let voters = quorum.voters();
         let Ok(index) = voters.binary_search(&from) else { return };
         match probe {
-            // An honest peer sends at most one request per timeout.
             Probe::Request { sent, padding } => {
+                // An honest peer sends at most one request per timeout.
                 if self.limiter.allow(index, voters.len(), now, TimeDelta(timeout.0 / 2)) {
-                    kernel.persist.hard();
-                    let after = kernel.persist.barrier();
-                    self.write = self.write.or(after.map(|write| (write, now.mono)));
-                    let reply =
-                        |bytes| Probe::Reply { sent, write_time: self.write_time, padding: vec![0; bytes].into() };
-                    out.send(from, reply(0).into(), after);
-                    if padding > 0 && kernel.budget.admit(now.mono, from) {
-                        kernel.budget.charge(from, padding.min(MAX_PADDING_BYTES));
-                        out.send(from, reply(padding.min(MAX_PADDING_BYTES) as usize).into(), after);
-                    }
+                    self.on_request(now, from, sent, padding, kernel, out);
                 }
             }
             Probe::Marker(marker) => out.send(from, Probe::Echo(marker).into(), None),
             Probe::Echo(marker) => kernel.retransmitter.on_echo(from, marker),
             Probe::Reply { sent, write_time, padding } => {
-                if let Some(round) = self.round.as_mut().filter(|round| round.sent == sent) {
+                if let Some(round) = &mut self.round
+                    && round.sent == sent
+                {
                     let round_trip = now.mono - sent;
-                    let padding_time = (!padding.is_empty()).then_some(round_trip);
+                    let padding_time = if padding.is_empty() { None } else { Some(round_trip) };
                     round.add(Measurement { peer: from, round_trip, padding_time, write_time }, kernel.id, quorum);
                 }
             }
+        }
+    }
+
+    /// Replies after one write to the disk. Replies a second time if the peer has requested `padding` bytes.
+    fn on_request<M: From<Probe>, H: Default, E>(
+        &mut self,
+        now: Now,
+        from: NodeId,
+        sent: MonoTime,
+        padding: u64,
+        kernel: &mut Kernel<H>,
+        out: &mut Effects<M, H, E>,
+    ) {
+        // Accessing the hard state makes this step issue a write.
+        kernel.persist.hard();
+        let after = kernel.persist.barrier();
+        if self.timed_write.is_none()
+            && let Some(write_id) = after
+        {
+            self.timed_write = Some(TimedWrite { write_id, started_at: now.mono });
+        }
+
+        let reply = |bytes| Probe::Reply { sent, write_time: self.write_time, padding: vec![0; bytes].into() };
+        out.send(from, reply(0).into(), after);
+        if padding > 0 && kernel.budget.admit(now.mono, from) {
+            let padding = padding.min(MAX_PADDING_BYTES);
+            kernel.budget.charge(from, padding);
+            out.send(from, reply(padding as usize).into(), after);
         }
     }
 }
@@ -163,15 +198,19 @@ impl ProbeRound {
                 _ => return,
             },
         }
-        let suffices = |limit: &TimeDelta| {
-            let timely = self.replies.iter().filter(|reply| reply.padding_time.is_some_and(|time| time <= *limit));
-            // This replica is part of the quorum.
-            timely.count() + 1 >= quorum.needed() as usize
-        };
-        self.padding_time = self.replies.iter().filter_map(|reply| reply.padding_time).filter(suffices).min();
-        if self.quorum.is_none() && quorum.is_quorum(self.replies.iter().map(|reply| reply.peer).chain([me])) {
-            self.quorum = Some(reply.round_trip);
+        let padding_times = self.replies.iter().filter_map(|reply| reply.padding_time);
+        self.padding_time = padding_times.filter(|limit| self.is_quorum_within(*limit, quorum)).min();
+
+        let repliers = self.replies.iter().map(|reply| reply.peer);
+        if self.quorum_round_trip.is_none() && quorum.is_quorum(repliers.chain([me])) {
+            self.quorum_round_trip = Some(reply.round_trip);
         }
+    }
+
+    /// Whether the peers that delivered the padding within `limit` form a quorum with this replica.
+    fn is_quorum_within(&self, limit: TimeDelta, quorum: &ByzantineQuorum) -> bool {
+        let timely = self.replies.iter().filter(|reply| reply.padding_time.is_some_and(|time| time <= limit));
+        timely.count() + 1 >= quorum.needed() as usize
     }
 
     pub fn is_padded(&self) -> bool {
@@ -186,30 +225,37 @@ impl ProbeRound {
     /// The time that a quorum would take to reply behind `bytes`, or `None` if no quorum has replied. A round without
     /// padding cannot tell the bandwidth from the latency, so its result errs high.
     pub fn transfer_time(&self, bytes: u64) -> Option<TimeDelta> {
-        let round_trip = self.quorum?;
-        let Some(padding_time) = self.padding_time.filter(|_| self.is_padded()) else {
-            return Some(TimeDelta(round_trip.0.saturating_mul(bytes) / NEGLIGIBLE_BYTES).max(round_trip));
+        let round_trip = self.quorum_round_trip?;
+        let padding_time = match self.padding_time {
+            Some(time) if self.is_padded() => time,
+            Some(_) | None => {
+                let scaled = TimeDelta(round_trip.0.saturating_mul(bytes) / NEGLIGIBLE_BYTES);
+                return Some(scaled.max(round_trip));
+            }
         };
+
         let measured = padding_time.0.saturating_mul(bytes.min(self.padding));
         let extrapolated = padding_time.max(self.resolution).0.saturating_mul(bytes.saturating_sub(self.padding));
-        Some(TimeDelta(round_trip.0.saturating_add(measured.saturating_add(extrapolated) / self.padding)))
+        let sending_us = measured.saturating_add(extrapolated) / self.padding;
+        Some(TimeDelta(round_trip.0.saturating_add(sending_us)))
     }
 
     /// Whether `delay` is far above the time that a quorum would take to reply behind `queued_bytes`. A quorum
     /// includes f honest peers, so Byzantine peers cannot lower its round trip below theirs.
     pub fn is_slow(&self, delay: TimeDelta, queued_bytes: u64, timeout: TimeDelta) -> bool {
-        self.transfer_time(queued_bytes).is_some_and(|usual| is_far_above(delay, usual, timeout))
+        self.transfer_time(queued_bytes).is_some_and(|baseline| is_far_above(delay, baseline, timeout))
     }
 
     /// Whether a write of `peer` takes longer than the round trip of a quorum, and far longer than its writes.
     pub fn has_slow_disk(&self, peer: NodeId, timeout: TimeDelta) -> bool {
-        let Some((reply, round_trip)) = self.reply(peer).zip(self.quorum) else { return false };
-        let quorum = self.replies.iter().filter(|other| other.round_trip <= round_trip);
-        let usual = quorum.map(|other| other.write_time.min(round_trip)).max().unwrap_or_default();
-        reply.write_time > round_trip && is_far_above(reply.write_time, usual, timeout)
+        let Some(reply) = self.reply(peer) else { return false };
+        let Some(round_trip) = self.quorum_round_trip else { return false };
+        let quorum_replies = self.replies.iter().filter(|other| other.round_trip <= round_trip);
+        let baseline = quorum_replies.map(|other| other.write_time.min(round_trip)).max().unwrap_or_default();
+        reply.write_time > round_trip && is_far_above(reply.write_time, baseline, timeout)
     }
 }
 
-fn is_far_above(delay: TimeDelta, usual: TimeDelta, timeout: TimeDelta) -> bool {
-    delay > negligible(timeout) && delay.0 > usual.0.saturating_mul(SLOW_FACTOR)
+fn is_far_above(delay: TimeDelta, baseline: TimeDelta, timeout: TimeDelta) -> bool {
+    delay > negligible(timeout) && delay.0 > baseline.0.saturating_mul(SLOW_FACTOR)
 }

@@ -26,23 +26,31 @@ pub struct Retransmission<M> {
     stream: Stream,
     /// The highest position of the stream that this replica has reached.
     latest: u64,
-    /// Each message with its position and its approximate size in bytes.
-    messages: Vec<(u64, u64, M)>,
+    messages: Vec<MissingMessage<M>>,
+}
+
+struct MissingMessage<M> {
+    /// The message's position in its stream.
+    position: u64,
+    /// The message's approximate size.
+    bytes: u64,
+    message: M,
 }
 
 impl<M> Retransmission<M> {
+    /// An empty list for a stream that has reached the position `latest`.
     pub fn new(stream: Stream, latest: u64) -> Self {
         Self { stream, latest, messages: Vec::new() }
     }
 
     /// A single message at the stream's latest position.
     pub fn of(stream: Stream, position: u64, bytes: u64, message: M) -> Self {
-        Self { stream, latest: position, messages: vec![(position, bytes, message)] }
+        Self { stream, latest: position, messages: vec![MissingMessage { position, bytes, message }] }
     }
 
     /// Adds a message that counts as lost once the peer has echoed a marker at `position` or later.
     pub fn push(&mut self, position: u64, bytes: u64, message: M) {
-        self.messages.push((position.min(self.latest), bytes, message));
+        self.messages.push(MissingMessage { position: position.min(self.latest), bytes, message });
     }
 }
 
@@ -50,16 +58,17 @@ impl<M> Retransmission<M> {
 #[derive(Clone, Copy, Debug, Default)]
 struct Flow {
     /// All bytes retransmitted so far.
-    sent: u64,
+    sent_bytes: u64,
     /// The highest `bytes` and `position` of the echoed markers.
     echoed_bytes: u64,
     echoed_position: u64,
-    unanswered: u32,
+    /// The number of markers sent since the last echo.
+    unanswered_markers: u32,
 }
 
 impl Flow {
     fn in_flight(&self) -> u64 {
-        self.sent - self.echoed_bytes
+        self.sent_bytes - self.echoed_bytes
     }
 
     /// Whether a marker is due. Asking early keeps small messages from ever waiting.
@@ -70,7 +79,16 @@ impl Flow {
 
 /// A replica's retransmissions in flight. Has at most one element per voter.
 #[derive(Clone, Debug, Default)]
-pub struct Retransmitter(Vec<(NodeId, [Flow; Stream::COUNT])>);
+pub struct Retransmitter {
+    peers: Vec<PeerFlows>,
+}
+
+/// The streams to one peer, indexed by `Stream`.
+#[derive(Clone, Debug)]
+struct PeerFlows {
+    node: NodeId,
+    flows: [Flow; Stream::COUNT],
+}
 
 impl Retransmitter {
     /// Sends the voter `to` the messages that are small or known to be lost, once the write `after` is durable. The
@@ -86,26 +104,26 @@ impl Retransmitter {
             return true;
         }
         if self.flow(to, stream).is_none() {
-            self.0.push((to, Default::default()));
+            self.peers.push(PeerFlows { node: to, flows: Default::default() });
         }
         let Some(flow) = self.flow(to, stream) else { return false };
-        if flow.unanswered >= MAX_UNANSWERED_MARKERS {
-            *flow = Flow { echoed_bytes: flow.sent, echoed_position: latest, unanswered: 0, ..*flow };
+        if flow.unanswered_markers >= MAX_UNANSWERED_MARKERS {
+            *flow = Flow { echoed_bytes: flow.sent_bytes, echoed_position: latest, unanswered_markers: 0, ..*flow };
         }
         let is_drained = !flow.is_busy();
         let mut is_complete = true;
-        for (position, bytes, message) in messages {
+        for MissingMessage { position, bytes, message } in messages {
             let is_lost = is_drained && position <= flow.echoed_position;
             if !is_lost && flow.in_flight() + bytes > SPECULATIVE_BYTES {
                 is_complete = false;
                 break;
             }
-            flow.sent += bytes;
+            flow.sent_bytes += bytes;
             out.send(to, message, after);
         }
         if !is_complete || flow.is_busy() {
-            flow.unanswered += 1;
-            out.send(to, Probe::Marker(Marker { stream, bytes: flow.sent, position: latest }).into(), after);
+            flow.unanswered_markers += 1;
+            out.send(to, Probe::Marker(Marker { stream, bytes: flow.sent_bytes, position: latest }).into(), after);
         }
         is_complete
     }
@@ -113,9 +131,9 @@ impl Retransmitter {
     /// Records an echo. It may be false, or of a marker from before a restart.
     pub fn on_echo(&mut self, from: NodeId, marker: Marker) {
         if let Some(flow) = self.flow(from, marker.stream) {
-            flow.echoed_bytes = flow.echoed_bytes.max(marker.bytes.min(flow.sent));
+            flow.echoed_bytes = flow.echoed_bytes.max(marker.bytes.min(flow.sent_bytes));
             flow.echoed_position = flow.echoed_position.max(marker.position);
-            flow.unanswered = 0;
+            flow.unanswered_markers = 0;
         }
     }
 
@@ -126,12 +144,13 @@ impl Retransmitter {
 
     /// All bytes retransmitted to `peer` so far.
     pub(super) fn sent_bytes(&self, peer: NodeId) -> u64 {
-        let flows = self.0.iter().find(|(known, _)| *known == peer);
-        flows.map_or(0, |(_, flows)| flows.iter().map(|flow| flow.sent).sum())
+        let Some(state) = self.peers.iter().find(|state| state.node == peer) else { return 0 };
+        state.flows.iter().map(|flow| flow.sent_bytes).sum()
     }
 
     fn flow(&mut self, peer: NodeId, stream: Stream) -> Option<&mut Flow> {
-        self.0.iter_mut().find(|(known, _)| *known == peer)?.1.get_mut(stream as usize)
+        let state = self.peers.iter_mut().find(|state| state.node == peer)?;
+        state.flows.get_mut(stream as usize)
     }
 }
 
@@ -155,6 +174,12 @@ mod tests {
         (is_sent, marker)
     }
 
+    /// Offers a large message. Returns whether it was sent.
+    fn offer_large(sender: &mut Retransmitter, stream: Stream, position: u64) -> bool {
+        let (is_sent, _) = offer(sender, stream, position, LARGE);
+        is_sent
+    }
+
     #[test]
     fn large_message_is_sent_once_per_echo() {
         let mut sender = Retransmitter::default();
@@ -162,8 +187,8 @@ mod tests {
             let (is_sent, marker) = offer(&mut sender, Stream::Proposals, 5, LARGE);
             assert!(!is_sent, "the previous copy may be queued");
             sender.on_echo(PEER, marker.unwrap());
-            assert!(!offer(&mut sender, Stream::Proposals, 6, LARGE).0, "proposed after the marker");
-            assert!(offer(&mut sender, Stream::Proposals, 5, LARGE).0);
+            assert!(!offer_large(&mut sender, Stream::Proposals, 6), "proposed after the marker");
+            assert!(offer_large(&mut sender, Stream::Proposals, 5));
             sender.on_echo(PEER, marker.unwrap());
         }
     }
@@ -172,24 +197,31 @@ mod tests {
     fn small_messages_wait_only_without_echoes() {
         for (echoes, expected) in [(true, 20), (false, 4)] {
             let mut sender = Retransmitter::default();
-            let mut sent = 0;
+            let mut sent_count = 0;
             for position in 1..=20 {
                 let (is_sent, marker) = offer(&mut sender, Stream::Commits, position, 1_000);
-                sent += u32::from(is_sent);
-                if let Some(marker) = marker.filter(|_| echoes) {
+                if is_sent {
+                    sent_count += 1;
+                }
+                if echoes && let Some(marker) = marker {
                     sender.on_echo(PEER, marker);
                 }
             }
-            assert_eq!(sent, expected);
-            assert!(offer(&mut sender, Stream::Requests, 0, LARGE).0, "streams are independent");
+            assert_eq!(sent_count, expected);
+            assert!(offer_large(&mut sender, Stream::Requests, 0), "streams are independent");
         }
     }
 
     #[test]
     fn one_way_link_still_gets_retransmissions() {
         let mut sender = Retransmitter::default();
-        let attempts = 0..=3 * MAX_UNANSWERED_MARKERS;
-        assert_eq!(attempts.filter(|_| offer(&mut sender, Stream::ViewChanges, 1, LARGE).0).count(), 3);
+        let mut sent_count = 0;
+        for _ in 0..=3 * MAX_UNANSWERED_MARKERS {
+            if offer_large(&mut sender, Stream::ViewChanges, 1) {
+                sent_count += 1;
+            }
+        }
+        assert_eq!(sent_count, 3);
     }
 
     #[test]
@@ -197,6 +229,7 @@ mod tests {
         let mut sender = Retransmitter::default();
         offer(&mut sender, Stream::Commits, 1, LARGE);
         sender.on_echo(PEER, Marker { stream: Stream::Commits, bytes: u64::MAX, position: u64::MAX });
-        assert_eq!([(); 2].map(|()| offer(&mut sender, Stream::Commits, 1, LARGE).0), [true, false]);
+        assert!(offer_large(&mut sender, Stream::Commits, 1));
+        assert!(!offer_large(&mut sender, Stream::Commits, 1));
     }
 }

@@ -56,7 +56,8 @@ impl Snapshots {
 
     /// Like [`Self::is_window_full`], for a peer whose stable checkpoint is `low`.
     pub fn is_window_full_after(&self, low: Sequence) -> bool {
-        self.schedule.unstable.iter().filter(|due| **due > low).count() as u64 >= WINDOW_INTERVALS
+        let unstable_checkpoints = self.schedule.unstable.iter().filter(|sequence| **sequence > low).count();
+        unstable_checkpoints as u64 >= WINDOW_INTERVALS
     }
 
     /// The number of windows that the bytes executed after the stable checkpoint would fill.
@@ -77,10 +78,10 @@ impl Snapshots {
     /// Returns the sequence number after which batches stay in memory for lagging peers: one checkpoint interval before
     /// `sequence`, or a pinned checkpoint.
     pub fn retained_after(&self, sequence: Sequence, batch_bytes: BatchBytes<'_>) -> Sequence {
-        let usual = self.intervals_before(sequence, 1, 0, batch_bytes);
-        let Some(pinned) = self.oldest_pin() else { return usual };
+        let one_interval_back = self.intervals_before(sequence, 1, 0, batch_bytes);
+        let Some(pinned) = self.oldest_pin() else { return one_interval_back };
         let oldest = self.intervals_before(sequence, PIN_INTERVALS, pinned.bytes, batch_bytes);
-        usual.min(pinned.sequence).max(oldest)
+        one_interval_back.min(pinned.sequence).max(oldest)
     }
 
     /// Returns the sequence number up to which a replica behind the `stable` checkpoint has no use for batches. A

@@ -52,6 +52,14 @@ pub struct Installing {
     restore_requested: bool,
 }
 
+/// An executed batch whose entries are not applied yet.
+#[derive(Clone, Copy, Debug)]
+struct UnappliedBatch {
+    execution: Execution,
+    /// The write that records the execution.
+    write: Option<WriteId>,
+}
+
 /// The checkpoints of one replica.
 #[derive(Clone, Debug, Default)]
 pub struct Snapshots {
@@ -59,8 +67,8 @@ pub struct Snapshots {
     pub(super) schedule: Schedule,
     /// The log time of the last compacted entry.
     pub(super) base_time: Option<WallTime>,
-    /// Batches that are not applied yet, in order, each with the write that records its execution.
-    unapplied: VecDeque<(Execution, Option<WriteId>)>,
+    /// Batches that are not applied yet, in order.
+    unapplied: VecDeque<UnappliedBatch>,
     /// The batch whose snapshot the executor is taking.
     pub(super) taking: Option<Execution>,
     /// The latest stable checkpoint, or an earlier one while its snapshot is still being taken.
@@ -87,8 +95,10 @@ pub struct Snapshots {
 impl Snapshots {
     /// Also converts the `stored` snapshot to a tree, whose values the state machine then shares.
     pub fn new(settings: CheckpointSettings, stored: Option<&Snapshot>) -> Self {
-        // If the data cannot be read, the executor fails to restore it and stops the node.
-        drop(stored.map(|snapshot| snapshot.data.tree()));
+        if let Some(snapshot) = stored {
+            // If the data cannot be read, the executor fails to restore it and stops the node.
+            drop(snapshot.data.tree());
+        }
         let base_time = stored.map(|snapshot| snapshot.meta.log_time);
         Self { settings, base_time, ..Self::default() }
     }
@@ -106,7 +116,9 @@ impl Snapshots {
     /// The index of the oldest pending checkpoint that [is disputed](Checkpoint::is_disputed).
     pub fn disputed(&self, quorum: &ByzantineQuorum, is_blocking: bool) -> Option<LogIndex> {
         let mut pending = self.pending.iter().map(|state| state.checkpoint);
-        pending.find(|own| own.is_disputed(self.votes.checkpoints(), quorum, is_blocking)).map(|own| own.index)
+        let disputed =
+            pending.find(|checkpoint| checkpoint.is_disputed(self.votes.checkpoints(), quorum, is_blocking))?;
+        Some(disputed.index)
     }
 
     /// Whether no snapshot is being taken or installed.
@@ -126,8 +138,10 @@ impl Snapshots {
         execution: Execution,
         replies_after: Option<LogIndex>,
     ) {
-        self.unapplied.push_back((execution, kernel.persist.barrier()));
-        kernel.awaiting_reply.extend(replies_after.map(|after| (after, execution)));
+        self.unapplied.push_back(UnappliedBatch { execution, write: kernel.persist.barrier() });
+        if let Some(index) = replies_after {
+            kernel.awaiting_reply.push_back((index, execution));
+        }
     }
 
     /// Applies the entries up to `limit`, but stops at the next checkpoint and requests a snapshot there. `low` is the
@@ -146,36 +160,41 @@ impl Snapshots {
         if self.installing.is_some() {
             return;
         }
-        while let Some((first, write)) = self.unapplied.front().copied()
-            && first.last <= kernel.applied
+        while let Some(UnappliedBatch { execution, write }) = self.unapplied.front().copied()
+            && execution.last <= kernel.applied
         {
-            if self.wants(first.sequence, low, end) {
+            if self.needs_snapshot(execution.sequence, low, end) {
                 if write.is_some_and(|write| !kernel.persist.is_complete(write)) {
                     return;
                 }
                 match self.taking {
-                    Some(other) if other.sequence != first.sequence => return,
+                    Some(other) if other.sequence != execution.sequence => return,
                     Some(_) => {}
-                    None => self.take(first, end == Some(first.sequence), out),
+                    None => self.take(execution, end == Some(execution.sequence), out),
                 }
             }
             self.unapplied.pop_front();
         }
-        kernel.apply_through(self.next_snapshot(low, end).map_or(limit, |index| index.min(limit)), out);
+        let through = match self.next_snapshot(low, end) {
+            Some(index) => index.min(limit),
+            None => limit,
+        };
+        kernel.apply_through(through, out);
     }
 
     /// The first executed index whose snapshot [`Self::apply_ready`] has yet to request.
     pub fn next_snapshot(&self, low: Sequence, end: Option<Sequence>) -> Option<LogIndex> {
-        let (due, _) = self.unapplied.iter().find(|(execution, _)| self.wants(execution.sequence, low, end))?;
-        Some(due.last)
+        let batch = self.unapplied.iter().find(|batch| self.needs_snapshot(batch.execution.sequence, low, end))?;
+        Some(batch.execution.last)
     }
 
     /// Asks the executor for the state after this batch. `is_final` is true if the instance ends with the batch.
-    pub fn take<M, H, E>(&mut self, after: Execution, is_final: bool, out: &mut Effects<M, H, E>) {
-        out.checkpoint(self.taking.insert(after).last, is_final);
+    pub fn take<M, H, E>(&mut self, batch: Execution, is_final: bool, out: &mut Effects<M, H, E>) {
+        self.taking = Some(batch);
+        out.checkpoint(batch.last, is_final);
     }
 
-    fn wants(&self, sequence: Sequence, low: Sequence, end: Option<Sequence>) -> bool {
+    fn needs_snapshot(&self, sequence: Sequence, low: Sequence, end: Option<Sequence>) -> bool {
         let is_due = self.is_checkpoint(sequence) || sequence == low || end == Some(sequence);
         is_due && sequence >= low && self.get(sequence).is_none()
     }
@@ -198,7 +217,10 @@ impl Snapshots {
         }
         let term = kernel.log.term_at(index)?;
         let log_time = kernel.log.get(index).map(|entry| entry.log_time).or(self.base_time).unwrap_or_default();
-        let membership = end.filter(|(end, _)| *end == sequence).map_or(&kernel.members, |(_, next)| next).clone();
+        let membership = match end {
+            Some((last_sequence, next_members)) if last_sequence == sequence => next_members.clone(),
+            Some(_) | None => kernel.members.clone(),
+        };
         let meta = SnapshotMeta { index, term, log_time, membership, digest, subscription: None };
         let snapshot = Arc::new(Snapshot { meta, data });
         let checkpoint = Checkpoint::of(sequence, &snapshot);
@@ -209,10 +231,10 @@ impl Snapshots {
     /// them.
     pub fn stabilize(&mut self, sequence: Sequence) -> Option<Checkpointed> {
         self.votes.drop_through(sequence);
-        self.schedule.unstable.retain(|due| *due > sequence);
-        let own = self.pending.iter().find(|state| state.checkpoint.sequence == sequence).cloned();
+        self.schedule.unstable.retain(|unstable| *unstable > sequence);
+        let local_state = self.pending.iter().find(|state| state.checkpoint.sequence == sequence).cloned();
         self.pending.retain(|state| state.checkpoint.sequence > sequence);
-        own
+        local_state
     }
 
     /// Replaces the log with a fetched snapshot once no entries are being applied. Discards a snapshot that is not
@@ -222,15 +244,22 @@ impl Snapshots {
         kernel: &mut Kernel<H>,
         executed: Sequence,
     ) -> Option<(Checkpoint, Hash256)> {
-        let idle = kernel.apply_requested == kernel.applied && self.installing.is_none();
-        let (state, _) = self.arrived.take_if(|_| idle).filter(|(state, _)| state.checkpoint.sequence > executed)?;
+        let is_idle = kernel.apply_requested == kernel.applied && self.installing.is_none();
+        if !is_idle {
+            return None;
+        }
+        let (state, _) = self.arrived.take()?;
+        if state.checkpoint.sequence <= executed {
+            return None;
+        }
+
         let Checkpointed { checkpoint, chain, .. } = state;
         self.unapplied.clear();
         self.schedule = Schedule::default();
         kernel.awaiting_reply.clear();
         kernel.log_time = Some(checkpoint.log_time);
-        self.installing =
-            Some(Installing { write_id: self.store(kernel, state), index: checkpoint.index, restore_requested: false });
+        let write_id = self.store(kernel, state);
+        self.installing = Some(Installing { write_id, index: checkpoint.index, restore_requested: false });
         Some((checkpoint, chain))
     }
 
@@ -248,6 +277,11 @@ impl Snapshots {
 
     /// Ends the installation if the state machine has reached the snapshot.
     pub fn restored(&mut self, through: LogIndex) {
-        self.installing.take_if(|installing| installing.restore_requested && through >= installing.index);
+        if let Some(installing) = self.installing
+            && installing.restore_requested
+            && through >= installing.index
+        {
+            self.installing = None;
+        }
     }
 }

@@ -32,21 +32,21 @@ pub(super) struct DeferredStore {
     /// Whether the next stable checkpoint is stored regardless of the log's size.
     is_requested: bool,
     /// The index of the last snapshot that did not fit on the disk.
-    too_large: Option<LogIndex>,
+    too_large_index: Option<LogIndex>,
     /// The number of batches since the last snapshot or restart.
     batches: u64,
 }
 
 impl Snapshots {
-    /// Keeps the replica's own state at the `proven` checkpoint. Stops the replica if the two differ.
+    /// Keeps the replica's own state at the `certified` checkpoint. Stops the replica if the two differ.
     pub fn store_own<M, H: Default, E>(
         &mut self,
         kernel: &mut Kernel<H>,
         state: Checkpointed,
-        proven: Option<Checkpoint>,
+        certified: Option<Checkpoint>,
         out: &mut Effects<M, H, E>,
     ) {
-        if proven.is_some_and(|proven| proven != state.checkpoint) {
+        if certified.is_some_and(|certified| certified != state.checkpoint) {
             return out.diverged(state.checkpoint.index);
         }
         if self.settings.log_bytes == 0 {
@@ -88,20 +88,26 @@ impl Snapshots {
 
     /// Whether an attempt to stage the newest stable checkpoint has failed for lack of disk space.
     pub fn is_newest_too_large(&self) -> bool {
-        self.served.last().is_some_and(|state| Some(state.checkpoint.index) == self.deferred.too_large)
+        self.served.last().is_some_and(|state| Some(state.checkpoint.index) == self.deferred.too_large_index)
     }
 
     /// Asks the executor to stage the newest stable checkpoint, if it is due to be stored.
     pub fn stage_if_due<M, H, E>(&mut self, kernel: &Kernel<H>, out: &mut Effects<M, H, E>) {
-        let (log, deferred) = (&kernel.log, &mut self.deferred);
-        let Some(state) = self.served.last().filter(|state| state.checkpoint.index > log.base().index) else { return };
+        let log = &kernel.log;
+        let deferred = &mut self.deferred;
+        let Some(state) = self.served.last() else { return };
+        if state.checkpoint.index <= log.base().index {
+            return;
+        }
+
         // A payload may be written twice: in its batch, and in its entry.
         let entries = log.last_index().0 - log.base().index.0;
         let log_bytes = 2 * log.bytes() + entries * ENTRY_BYTES + deferred.batches * BATCH_BYTES;
-        let is_long = log_bytes >= state.checkpoint.bytes.max(self.settings.log_bytes.into());
-        if deferred.staging.is_none() && (is_long || deferred.is_requested) {
+        let is_log_large = log_bytes >= state.checkpoint.bytes.max(self.settings.log_bytes.into());
+        if deferred.staging.is_none() && (is_log_large || deferred.is_requested) {
             out.stage(Arc::clone(&state.snapshot));
-            (deferred.staging, deferred.is_requested) = (Some(state.clone()), false);
+            deferred.staging = Some(state.clone());
+            deferred.is_requested = false;
         }
     }
 
@@ -110,7 +116,7 @@ impl Snapshots {
     pub fn on_staged<H: Default>(&mut self, kernel: &mut Kernel<H>, index: LogIndex, fits: bool) {
         let Some(state) = self.deferred.staging.take_if(|state| state.checkpoint.index == index) else { return };
         if !fits {
-            self.deferred.too_large = Some(index);
+            self.deferred.too_large_index = Some(index);
             self.request_store();
         } else if index > kernel.log.base().index {
             self.replace_log(kernel, &state);

@@ -15,6 +15,9 @@ const MARGIN: u64 = 4;
 /// The number of consecutive quick successes after which the timeout halves.
 const QUICK_PER_HALVING: u32 = 32;
 
+/// A bound on the exponent, which keeps the shift from overflowing.
+const MAX_DOUBLINGS: u32 = 40;
+
 /// The timeout of a view that follows a successful one.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct AdaptiveTimeout {
@@ -22,14 +25,15 @@ pub struct AdaptiveTimeout {
     base: TimeDelta,
     cap: TimeDelta,
     /// The number of doublings that are kept.
-    kept: u32,
-    /// Consecutive quick successes since `kept` last changed.
-    quick: u32,
+    kept_doublings: u32,
+    /// Consecutive quick successes since `kept_doublings` last changed.
+    quick_successes: u32,
 }
 
 impl AdaptiveTimeout {
+    /// Creates a timeout that starts at `base` and never exceeds `cap`.
     pub fn new((base, cap): (TimeDelta, TimeDelta)) -> Self {
-        Self { base, cap, kept: 0, quick: 0 }
+        Self { base, cap, kept_doublings: 0, quick_successes: 0 }
     }
 
     /// The timeout without any doubling.
@@ -39,25 +43,25 @@ impl AdaptiveTimeout {
 
     /// The timeout after `doublings` further doublings, up to the cap.
     pub fn after(&self, doublings: u32) -> TimeDelta {
-        let doublings = self.kept.saturating_add(doublings).min(40);
+        let doublings = self.kept_doublings.saturating_add(doublings).min(MAX_DOUBLINGS);
         TimeDelta(self.base.0.saturating_mul(1 << doublings).min(self.cap.0))
     }
 
-    /// Records a success that took `needed`, after `failures` failed views.
-    pub fn record(&mut self, failures: u32, needed: TimeDelta) {
-        let ample = TimeDelta(needed.0.saturating_mul(MARGIN));
-        if ample < self.after(0) {
-            self.quick += 1;
-            if self.quick == QUICK_PER_HALVING {
-                self.kept = self.kept.saturating_sub(1);
-                self.quick = 0;
+    /// Records a success that took `duration`, after `failures` failed views.
+    pub fn record(&mut self, failures: u32, duration: TimeDelta) {
+        let with_margin = TimeDelta(duration.0.saturating_mul(MARGIN));
+        if with_margin < self.after(0) {
+            self.quick_successes += 1;
+            if self.quick_successes == QUICK_PER_HALVING {
+                self.kept_doublings = self.kept_doublings.saturating_sub(1);
+                self.quick_successes = 0;
             }
             return;
         }
-        self.quick = 0;
-        let limit = self.kept.saturating_add(failures);
-        while self.kept < limit && self.after(0) <= ample && self.after(0) < self.after(1) {
-            self.kept += 1;
+        self.quick_successes = 0;
+        let max_kept = self.kept_doublings.saturating_add(failures);
+        while self.kept_doublings < max_kept && self.after(0) <= with_margin && self.after(0) < self.after(1) {
+            self.kept_doublings += 1;
         }
     }
 }
@@ -66,32 +70,34 @@ impl AdaptiveTimeout {
 mod tests {
     use super::*;
 
-    fn after(successes: &[(u32, u64)]) -> u64 {
+    fn timeout_after(successes: &[(u32, u64)]) -> u64 {
         let mut timeout = AdaptiveTimeout::new((TimeDelta(100), TimeDelta(1_000)));
-        for (failures, needed) in successes {
-            timeout.record(*failures, TimeDelta(*needed));
+        for (failures, duration) in successes {
+            timeout.record(*failures, TimeDelta(*duration));
         }
         timeout.after(0).0
     }
 
     #[test]
     fn timeout_keeps_only_needed_doublings() {
-        assert_eq!(after(&[(5, 10)]), 100, "the leaders failed, but the network is fast");
-        assert_eq!(after(&[(5, 60)]), 400);
-        assert_eq!(after(&[(1, 60)]), 200, "one doubling for each failure");
-        assert_eq!(after(&[(u32::MAX, u64::MAX)]), 1_000);
+        assert_eq!(timeout_after(&[(5, 10)]), 100, "the leaders failed, but the network is fast");
+        assert_eq!(timeout_after(&[(5, 60)]), 400);
+        assert_eq!(timeout_after(&[(1, 60)]), 200, "one doubling for each failure");
+        assert_eq!(timeout_after(&[(u32::MAX, u64::MAX)]), 1_000);
     }
 
     #[test]
     fn slow_successes_never_raise_timeout() {
-        assert_eq!(after(&[(0, 99); 100]), 100);
+        assert_eq!(timeout_after(&[(0, 99); 100]), 100);
     }
 
     #[test]
     fn timeout_halves_after_consecutive_quick_successes() {
-        let (raise, quick, slow): (&[_], _, &[_]) = (&[(2, 90)], [(0, 10); 32], &[(0, 100)]);
-        assert_eq!(after(&[raise, &quick[1..], slow, &quick[1..]].concat()), 400);
-        assert_eq!(after(&[raise, &quick].concat()), 200);
-        assert_eq!(after(&[raise, &quick, &quick, &quick].concat()), 100);
+        let raise: &[_] = &[(2, 90)];
+        let quick = [(0, 10); 32];
+        let slow: &[_] = &[(0, 100)];
+        assert_eq!(timeout_after(&[raise, &quick[1..], slow, &quick[1..]].concat()), 400);
+        assert_eq!(timeout_after(&[raise, &quick].concat()), 200);
+        assert_eq!(timeout_after(&[raise, &quick, &quick, &quick].concat()), 100);
     }
 }

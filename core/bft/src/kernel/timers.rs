@@ -19,6 +19,9 @@ use crate::log_time::Tolerance;
 /// The polling interval doubles after this many polls without progress.
 const ROUNDS_PER_DOUBLING: u64 = 4;
 
+/// A bound on the exponent of the polling backoff.
+const MAX_POLL_DOUBLINGS: u64 = 16;
+
 /// A state machine lags once it has had entries to apply for this long. Half of the grace period of an expiry leaves a
 /// lagging leader the time for a tick.
 const MACHINE_LAG: TimeDelta = TimeDelta(clocks::TOLERANCE.0 / 2);
@@ -27,9 +30,9 @@ const MACHINE_LAG: TimeDelta = TimeDelta(clocks::TOLERANCE.0 / 2);
 #[derive(Clone, Copy, Debug)]
 enum Sample {
     /// The oldest pending bundle.
-    Request(Hash256, MonoTime),
+    Request { hash: Hash256, since: MonoTime },
     /// An accepted batch. A backup that gets no requests from clients has nothing else to measure.
-    Batch(Sequence, MonoTime),
+    Batch { sequence: Sequence, since: MonoTime },
 }
 
 /// Work that the leader must complete before the request timer expires.
@@ -50,8 +53,10 @@ pub struct Timers {
     sample: Option<Sample>,
     /// When the replica last entered a view.
     entered_at: MonoTime,
-    /// The polling intervals while waiting for messages and while idle, respectively.
-    polling: (TimeDelta, TimeDelta),
+    /// The initial polling interval while the replica waits for messages.
+    min_poll_interval: TimeDelta,
+    /// The polling interval of an idle replica, which also caps the backoff.
+    idle_poll_interval: TimeDelta,
     pub request: Option<Timer>,
     /// When the request timer was paused.
     paused_since: Option<MonoTime>,
@@ -77,12 +82,15 @@ impl Timers {
     /// Creates the timers. The first poll is due immediately, unless the store is empty (`is_blank`).
     pub fn new(now: Now, timeout: (TimeDelta, TimeDelta), polling: (TimeDelta, TimeDelta), is_blank: bool) -> Self {
         let timeout = AdaptiveTimeout::new(timeout);
-        Self { timeout, polling, poll_at: if is_blank { now.mono + polling.1 } else { now.mono }, ..Self::default() }
+        let (min_poll_interval, idle_poll_interval) = polling;
+        let poll_at = if is_blank { now.mono + idle_poll_interval } else { now.mono };
+        Self { timeout, min_poll_interval, idle_poll_interval, poll_at, ..Self::default() }
     }
 
     /// The current request timeout, whether or not the timer runs.
     pub fn request_timeout(&self, grows: bool) -> TimeDelta {
-        self.timeout.after(if grows { self.attempts.saturating_sub(1) } else { 0 })
+        let doublings = if grows { self.attempts.saturating_sub(1) } else { 0 };
+        self.timeout.after(doublings)
     }
 
     /// Measures one request or batch at a time, and adapts the timeout when it is executed. `executed` and `accepted`
@@ -91,22 +99,29 @@ impl Timers {
     /// A measurement continues during a view change. Work that then completes in the old view shows that the timeout
     /// was too short.
     pub fn adapt(&mut self, now: Now, pool: &Pool, executed: Sequence, accepted: Sequence) {
-        let needed = match self.sample {
-            Some(Sample::Request(hash, _)) if pool.get(&hash).is_some() => return,
-            Some(Sample::Request(_, since)) => Some(now.mono - since),
+        let duration = match self.sample {
+            Some(Sample::Request { hash, .. }) if pool.get(&hash).is_some() => return,
+            Some(Sample::Request { since, .. }) => Some(now.mono - since),
             // Other batches must not end the backoff while a request is pending: the leader may be censoring it.
-            Some(Sample::Batch(..)) if !pool.is_empty() => None,
-            Some(Sample::Batch(sequence, _)) if executed < sequence => return,
+            Some(Sample::Batch { .. }) if !pool.is_empty() => None,
+            Some(Sample::Batch { sequence, .. }) if executed < sequence => return,
             // A request also travels to the leader and back, which can take as long as the voting.
-            Some(Sample::Batch(_, since)) => Some(TimeDelta((now.mono - since).0.saturating_mul(2))),
+            Some(Sample::Batch { since, .. }) => Some(TimeDelta((now.mono - since).0.saturating_mul(2))),
             None => None,
         };
-        if let Some(needed) = needed {
-            self.timeout.record(std::mem::take(&mut self.attempts), needed);
+        if let Some(duration) = duration {
+            self.timeout.record(self.attempts, duration);
+            self.attempts = 0;
         }
-        self.sample = match pool.waiting().next().zip(pool.oldest()) {
-            Some((bundle, arrived)) => Some(Sample::Request(bundle.hash(), arrived.max(self.entered_at))),
-            None => (accepted > executed).then_some(Sample::Batch(accepted, now.mono)),
+
+        self.sample = if let Some(bundle) = pool.waiting().next()
+            && let Some(arrived_at) = pool.oldest()
+        {
+            Some(Sample::Request { hash: bundle.hash(), since: arrived_at.max(self.entered_at) })
+        } else if accepted > executed {
+            Some(Sample::Batch { sequence: accepted, since: now.mono })
+        } else {
+            None
         };
     }
 
@@ -136,11 +151,13 @@ impl Timers {
         if self.paused_since.is_some() { None } else { self.request }
     }
 
+    /// Stops the request timer, and counts the view as failed.
     pub fn left_view(&mut self) {
         self.request = None;
         self.attempts = self.attempts.saturating_add(1);
     }
 
+    /// Stops the request timer, and restarts the measurement for the new view.
     pub fn entered_view(&mut self, now: Now) {
         self.request = None;
         self.sample = None;
@@ -149,35 +166,47 @@ impl Timers {
 
     /// Schedules the next poll as early as the minimum interval allows. Called when a peer appears to be ahead.
     pub fn poll_soon(&mut self, now: Now) {
-        let soon = self.polled_at.map_or(now.mono, |polled| now.mono.max(polled + self.polling.0));
-        self.poll_at = self.poll_at.min(soon);
+        let earliest = match self.polled_at {
+            Some(polled_at) => now.mono.max(polled_at + self.min_poll_interval),
+            None => now.mono,
+        };
+        self.poll_at = self.poll_at.min(earliest);
     }
 
     /// Records a poll and schedules the next one.
-    pub fn polled(&mut self, now: Now, waits: bool) {
+    pub fn polled(&mut self, now: Now, is_waiting: bool) {
         self.polled_at = Some(now.mono);
         self.rounds += 1;
-        self.poll_at = now.mono + self.interval(waits);
+        self.poll_at = now.mono + self.poll_interval(is_waiting);
     }
 
     /// Resets the backoff if the replica made progress, or started or stopped waiting. In that case, returns the time
     /// of the next poll.
-    pub fn reset_polling(&mut self, now: Now, progressed: bool, waits: bool) -> Option<MonoTime> {
-        let changed = std::mem::replace(&mut self.was_waiting, waits) != waits;
-        let first_is_due = self.polled_at.is_none() && self.poll_at <= now.mono;
-        ((progressed || changed) && !first_is_due).then(|| {
-            self.rounds = 0;
-            now.mono + self.interval(waits)
-        })
+    pub fn reset_polling(&mut self, now: Now, has_progressed: bool, is_waiting: bool) -> Option<MonoTime> {
+        let has_changed = has_progressed || self.was_waiting != is_waiting;
+        self.was_waiting = is_waiting;
+        let is_first_poll_due = self.polled_at.is_none() && self.poll_at <= now.mono;
+        if !has_changed || is_first_poll_due {
+            return None;
+        }
+        self.rounds = 0;
+        Some(now.mono + self.poll_interval(is_waiting))
     }
 
-    fn interval(&self, waits: bool) -> TimeDelta {
-        if waits { backed_off(self.polling, (self.rounds / ROUNDS_PER_DOUBLING).min(16)) } else { self.polling.1 }
+    fn poll_interval(&self, is_waiting: bool) -> TimeDelta {
+        if !is_waiting {
+            return self.idle_poll_interval;
+        }
+        let doublings = (self.rounds / ROUNDS_PER_DOUBLING).min(MAX_POLL_DOUBLINGS);
+        TimeDelta(self.min_poll_interval.0.saturating_mul(1 << doublings)).min(self.idle_poll_interval)
     }
 
     /// Schedules a wake-up for when log time must advance.
     pub fn schedule_tick(&mut self, now: Now, due: Option<WallTime>) {
-        self.tick_at = due.filter(|due| *due > now.wall).map(|due| now.mono + (due - now.wall));
+        self.tick_at = match due {
+            Some(due) if due > now.wall => Some(now.mono + (due - now.wall)),
+            Some(_) | None => None,
+        };
     }
 
     fn is_machine_lagging(&self, now: Now) -> bool {
@@ -197,7 +226,12 @@ impl Timers {
     /// The expiry becomes overdue after a grace period, because the clock of an honest leader may be behind.
     pub fn track_expiry<H: Default>(&mut self, now: Now, kernel: &Kernel<H>, tolerance: &Tolerance) {
         let is_applying = kernel.applied < kernel.persist.durable().max(kernel.apply_requested);
-        self.applying_since = is_applying.then(|| self.applying_since.unwrap_or(now.mono));
+        if is_applying {
+            self.applying_since.get_or_insert(now.mono);
+        } else {
+            self.applying_since = None;
+        }
+
         self.overdue_expiry = None;
         self.overdue_at = None;
         if self.is_machine_lagging(now) {
@@ -225,29 +259,28 @@ impl Timers {
         }
     }
 
+    /// The earliest deadline of all timers.
     pub fn next(&self) -> MonoTime {
         let request = self.running().map(|timer| timer.deadline);
-        request.into_iter().chain(self.tick_at).chain(self.overdue_at).fold(self.poll_at, MonoTime::min)
+        [request, self.tick_at, self.overdue_at].into_iter().flatten().fold(self.poll_at, MonoTime::min)
     }
-}
-
-fn backed_off((base, cap): (TimeDelta, TimeDelta), doublings: u64) -> TimeDelta {
-    TimeDelta(base.0.saturating_mul(1 << doublings).min(cap.0))
 }
 
 /// A per-peer rate limiter that stores the time of the last response to each voter.
 #[derive(Clone, Debug, Default)]
-pub struct RateLimiter(Vec<Option<MonoTime>>);
+pub struct RateLimiter {
+    last_responses: Vec<Option<MonoTime>>,
+}
 
 impl RateLimiter {
     /// Returns whether a response to the voter at `index` is allowed now, and if so records it.
     pub fn allow(&mut self, index: usize, voters: usize, now: Now, pause: TimeDelta) -> bool {
-        self.0.resize(voters, None);
-        let Some(last) = self.0.get_mut(index) else { return false };
-        let may = last.is_none_or(|last| now.mono - last >= pause);
-        if may {
+        self.last_responses.resize(voters, None);
+        let Some(last) = self.last_responses.get_mut(index) else { return false };
+        let is_allowed = last.is_none_or(|last| now.mono - last >= pause);
+        if is_allowed {
             *last = Some(now.mono);
         }
-        may
+        is_allowed
     }
 }

@@ -7,6 +7,7 @@ use quorumscope_base::types::Sequence;
 pub struct Watermarks {
     /// The sequence number of the stable checkpoint.
     pub low: Sequence,
+    /// The highest sequence number that the replica accepts.
     pub high: Sequence,
 }
 
@@ -16,6 +17,7 @@ impl Watermarks {
         Self { low, high: Sequence(low.0.saturating_add(window)) }
     }
 
+    /// Whether `sequence` is within the window.
     pub fn contains(self, sequence: Sequence) -> bool {
         self.low < sequence && sequence <= self.high && sequence < Sequence::MAX
     }

@@ -36,8 +36,8 @@ fn numbers(bundles: &[Arc<Bundle>]) -> Vec<(u64, u64)> {
 #[test]
 fn bundles_are_taken_once_in_arrival_order() {
     let mut pool = pool(100, 1_000);
-    for (at, (client, number)) in [(1, 1), (2, 1), (1, 2), (3, 1)].into_iter().enumerate() {
-        assert_eq!(pool.admit(MonoTime(at as u64), bundle(client, &[number], 5)), Admission::Pooled);
+    for (position, (client, number)) in [(1, 1), (2, 1), (1, 2), (3, 1)].into_iter().enumerate() {
+        assert_eq!(pool.admit(MonoTime(position as u64), bundle(client, &[number], 5)), Admission::Pooled);
     }
     assert_eq!(pool.admit(MonoTime(9), bundle(2, &[1], 5)), Admission::Known);
     assert_eq!(numbers(&pool.take(3, 1_000)), [(1, 1), (2, 1), (1, 2)]);
@@ -59,7 +59,7 @@ fn take_respects_limits_but_returns_at_least_one() {
 }
 
 #[test]
-fn undone_bundle_keeps_queue_position() {
+fn unmarked_bundle_keeps_queue_position() {
     let mut pool = pool(100, 1_000);
     let bundles = [1, 2, 3, 4].map(|client| bundle(client, &[1], 1));
     for bundle in &bundles {
@@ -77,22 +77,22 @@ fn undone_bundle_keeps_queue_position() {
 #[test]
 fn executed_request_gets_cached_reply() {
     let mut pool = pool(100, 1_000);
-    let asked = bundle(1, &[1, 2], 1);
-    pool.admit(MonoTime(0), Arc::clone(&asked));
+    let request = bundle(1, &[1, 2], 1);
+    pool.admit(MonoTime(0), Arc::clone(&request));
     pool.cache_reply(reply(1, 1));
-    pool.executed(&asked.hash());
+    pool.executed(&request.hash());
     assert!(pool.is_empty() && pool.oldest().is_none());
-    assert_eq!(pool.admit(MonoTime(1), Arc::clone(&asked)), Admission::Pooled, "one of two replies is not enough");
+    assert_eq!(pool.admit(MonoTime(1), Arc::clone(&request)), Admission::Pooled, "one of two replies is not enough");
     pool.cache_reply(reply(1, 2));
-    pool.executed(&asked.hash());
+    pool.executed(&request.hash());
     assert_eq!(pool.admit(MonoTime(2), bundle(1, &[2], 1)), Admission::Executed(vec![reply(1, 2)]));
     let mut out: Effects<(), (), ()> = Effects::new();
-    pool.admit_requests(MonoTime(2), vec![asked], &mut out);
-    let answered = |effect: &Effect<(), (), ()>| match effect {
+    pool.admit_requests(MonoTime(2), vec![request], &mut out);
+    let as_response = |effect: &Effect<(), (), ()>| match effect {
         Effect::Respond { number, outcome: Outcome::Replied(reply), .. } => Some((*number, reply.number)),
         _ => None,
     };
-    let responses: Vec<_> = out.as_slice().iter().filter_map(answered).collect();
+    let responses: Vec<_> = out.as_slice().iter().filter_map(as_response).collect();
     assert_eq!(responses, [1, 2].map(|number| (RequestNumber(number), RequestNumber(number))));
 }
 
@@ -102,12 +102,15 @@ fn reply_cache_evicts_oldest_client_and_request() {
     for number in 1..=4 {
         pool.cache_reply(reply(1, number));
     }
-    let known = |pool: &Pool, client, number| pool.reply(ClientId(client), RequestNumber(number)).is_some();
-    assert!(!known(&pool, 1, 1) && [2, 3, 4].into_iter().all(|number| known(&pool, 1, number)));
+
+    assert!(!is_cached(&pool, 1, 1) && [2, 3, 4].into_iter().all(|number| is_cached(&pool, 1, number)));
     pool.cache_reply(reply(2, 1));
     pool.cache_reply(reply(1, 5));
     pool.cache_reply(reply(3, 1));
-    assert!(known(&pool, 1, 5) && !known(&pool, 2, 1) && known(&pool, 3, 1), "client 2 is the least recently served");
+    assert!(
+        is_cached(&pool, 1, 5) && !is_cached(&pool, 2, 1) && is_cached(&pool, 3, 1),
+        "client 2 is the least recently served"
+    );
 }
 
 fn is_cached(pool: &Pool, client: u64, number: u64) -> bool {
@@ -131,7 +134,9 @@ fn greedy_clients_leave_capacity_for_others() {
     let mut rejected = 0;
     for number in 1..=64 {
         for greedy in 1..=3 {
-            rejected += u32::from(pool.admit(MonoTime(0), bundle(greedy, &[number], 1)) == Admission::Overloaded);
+            if pool.admit(MonoTime(0), bundle(greedy, &[number], 1)) == Admission::Overloaded {
+                rejected += 1;
+            }
         }
     }
     assert_eq!((pool.requests(), rejected), (48, 144), "each share is limited by the free space");
@@ -165,89 +170,117 @@ fn admit_rejects_malformed_bundles() {
 
 #[derive(Clone, Debug)]
 enum PoolOp {
-    Admit(u64, u64, u8, usize),
-    Take(u32, u32),
+    Admit { client: u64, first_number: u64, count: u8, bytes: usize },
+    Take { requests: u32, bytes: u32 },
     Mark(usize),
-    Undo(usize),
-    UndoAll,
+    Unmark(usize),
+    UnmarkAll,
     Execute(usize),
 }
 
-fn change() -> impl Strategy<Value = PoolOp> {
+fn operation() -> impl Strategy<Value = PoolOp> {
     prop_oneof![
-        6 => (1..5_u64, 1..12_u64, 1..4_u8, 0..30_usize).prop_map(|(a, b, c, d)| PoolOp::Admit(a, b, c, d)),
-        2 => (0..9_u32, 0..90_u32).prop_map(|(requests, bytes)| PoolOp::Take(requests, bytes)),
+        6 => (1..5_u64, 1..12_u64, 1..4_u8, 0..30_usize).prop_map(|(client, first_number, count, bytes)| {
+            PoolOp::Admit { client, first_number, count, bytes }
+        }),
+        2 => (0..9_u32, 0..90_u32).prop_map(|(requests, bytes)| PoolOp::Take { requests, bytes }),
         1 => (0..40_usize).prop_map(PoolOp::Mark),
-        1 => (0..40_usize).prop_map(PoolOp::Undo),
-        1 => Just(PoolOp::UndoAll),
+        1 => (0..40_usize).prop_map(PoolOp::Unmark),
+        1 => Just(PoolOp::UnmarkAll),
         4 => (0..40_usize).prop_map(PoolOp::Execute),
     ]
 }
 
-/// A bundle, its arrival time, and whether it is proposed.
-type Listed = (Arc<Bundle>, MonoTime, bool);
+/// A pending bundle in the reference model.
+struct ModelBundle {
+    bundle: Arc<Bundle>,
+    arrived_at: MonoTime,
+    is_proposed: bool,
+}
 
 /// A reference model of the pool: a list and a map, with totals recomputed on demand.
 #[derive(Default)]
 struct ModelPool {
-    list: Vec<Listed>,
+    list: Vec<ModelBundle>,
     replies: BTreeMap<u64, Vec<u64>>,
     /// Clients in the order of their latest reply, oldest first.
     order: Vec<u64>,
 }
 
 impl ModelPool {
-    fn sums(&self, of: Option<u64>) -> (u64, u64) {
-        let wanted = self.list.iter().filter(|(bundle, ..)| of.is_none_or(|client| bundle.client().0 == client));
-        wanted.fold((0, 0), |(requests, bytes), (bundle, ..)| {
-            (requests + bundle.proposals().len() as u64, bytes + bundle.bytes())
-        })
+    /// The pending requests and bytes of one client, or of all clients.
+    fn totals(&self, client: Option<u64>) -> (u64, u64) {
+        let mut requests = 0;
+        let mut bytes = 0;
+        for ModelBundle { bundle, .. } in &self.list {
+            if client.is_none_or(|client| bundle.client().0 == client) {
+                requests += bundle.proposals().len() as u64;
+                bytes += bundle.bytes();
+            }
+        }
+        (requests, bytes)
+    }
+
+    fn hash_at(&self, position: usize) -> Hash256 {
+        self.list.get(position).map_or(Hash256::ZERO, |pending| pending.bundle.hash())
+    }
+
+    fn set_proposed(&mut self, position: usize, is_proposed: bool) {
+        if let Some(pending) = self.list.get_mut(position) {
+            pending.is_proposed = is_proposed;
+        }
     }
 
     fn admit(&mut self, limits: Limits, now: MonoTime, bundle: &Arc<Bundle>) -> Admission {
         let client = bundle.client().0;
-        let known = self.replies.get(&client).cloned().unwrap_or_default();
-        let asked: Vec<u64> = bundle.proposals().iter().map(|proposal| proposal.number.0).collect();
-        if asked.iter().all(|number| known.contains(number)) {
-            return Admission::Executed(asked.into_iter().map(|number| reply(client, number)).collect());
+        let cached = self.replies.get(&client).cloned().unwrap_or_default();
+        let numbers: Vec<u64> = bundle.proposals().iter().map(|proposal| proposal.number.0).collect();
+        if numbers.iter().all(|number| cached.contains(number)) {
+            return Admission::Executed(numbers.into_iter().map(|number| reply(client, number)).collect());
         }
-        if self.list.iter().any(|(known, ..)| known.hash() == bundle.hash()) {
+        if self.list.iter().any(|pending| pending.bundle.hash() == bundle.hash()) {
             return Admission::Known;
         }
-        let ((all, all_bytes), (own, own_bytes)) = (self.sums(None), self.sums(Some(client)));
-        let (new, new_bytes) = (asked.len() as u64, bundle.bytes());
-        let fits = |limit: u32, all: u64, own: u64, new: u64| own + new + all + new <= u64::from(limit);
-        if !fits(limits.requests, all, own, new) || !fits(limits.bytes, all_bytes, own_bytes, new_bytes) {
+        let (pool_requests, pool_bytes) = self.totals(None);
+        let (client_requests, client_bytes) = self.totals(Some(client));
+        let requests_fit = pool_requests + client_requests + 2 * numbers.len() as u64 <= u64::from(limits.requests);
+        let bytes_fit = pool_bytes + client_bytes + 2 * bundle.bytes() <= u64::from(limits.bytes);
+        if !requests_fit || !bytes_fit {
             return Admission::Overloaded;
         }
-        self.list.push((Arc::clone(bundle), now, false));
+        self.list.push(ModelBundle { bundle: Arc::clone(bundle), arrived_at: now, is_proposed: false });
         Admission::Pooled
     }
 
     fn take(&mut self, max_requests: u32, max_bytes: u32) -> Vec<Arc<Bundle>> {
-        let (mut taken, mut requests, mut bytes) = (Vec::new(), 0, 0);
-        for (bundle, _, proposed) in self.list.iter_mut().filter(|(.., proposed)| !proposed) {
+        let mut taken = Vec::new();
+        let mut requests = 0;
+        let mut bytes = 0;
+        for ModelBundle { bundle, is_proposed, .. } in self.list.iter_mut().filter(|pending| !pending.is_proposed) {
             requests += bundle.proposals().len() as u64;
             bytes += bundle.bytes();
             if !taken.is_empty() && (requests > u64::from(max_requests) || bytes > u64::from(max_bytes)) {
                 break;
             }
-            *proposed = true;
+            *is_proposed = true;
             taken.push(Arc::clone(bundle));
         }
         taken
     }
 
-    fn execute(&mut self, limits: Limits, at: usize) -> Option<Arc<Bundle>> {
-        let bundle = (at < self.list.len()).then(|| self.list.remove(at).0)?;
+    fn execute(&mut self, limits: Limits, position: usize) -> Option<Arc<Bundle>> {
+        if position >= self.list.len() {
+            return None;
+        }
+        let bundle = self.list.remove(position).bundle;
         let client = bundle.client().0;
         for proposal in bundle.proposals() {
-            let known = self.replies.entry(client).or_default();
-            known.retain(|number| *number != proposal.number.0);
-            known.push(proposal.number.0);
-            let surplus = known.len().saturating_sub(limits.replies as usize);
-            known.drain(..surplus);
-            self.order.retain(|named| *named != client);
+            let cached = self.replies.entry(client).or_default();
+            cached.retain(|number| *number != proposal.number.0);
+            cached.push(proposal.number.0);
+            let surplus = cached.len().saturating_sub(limits.replies as usize);
+            cached.drain(..surplus);
+            self.order.retain(|other| *other != client);
             self.order.push(client);
             if self.order.len() > limits.clients as usize {
                 self.replies.remove(&self.order.remove(0));
@@ -260,46 +293,50 @@ impl ModelPool {
 proptest! {
     #![proptest_config(quorumscope_base::property_config!(quorumscope_base::testing::sweep::cases(256)))]
     #[test]
-    fn pool_matches_reference_model(changes in prop::collection::vec(change(), 0..80)) {
+    fn pool_matches_reference_model(operations in prop::collection::vec(operation(), 0..80)) {
         let limits = Limits { requests: 24, bytes: 400, request_bytes: 50, replies: 3, clients: 2, ..Limits::default() };
-        let (mut pool, mut plain) = (Pool::new(limits), ModelPool::default());
-        for (at, change) in changes.into_iter().enumerate() {
-            let hash = |plain: &ModelPool, at: usize| plain.list.get(at).map_or(Hash256::ZERO, |(bundle, ..)| bundle.hash());
-            match change {
-                PoolOp::Admit(client, first, count, bytes) => {
-                    let numbers: Vec<u64> = (first..first + u64::from(count)).collect();
-                    let (now, bundle) = (MonoTime(at as u64), bundle(client, &numbers, bytes));
-                    prop_assert_eq!(pool.admit(now, Arc::clone(&bundle)), plain.admit(limits, now, &bundle));
+        let mut pool = Pool::new(limits);
+        let mut model = ModelPool::default();
+        for (step, operation) in operations.into_iter().enumerate() {
+            match operation {
+                PoolOp::Admit { client, first_number, count, bytes } => {
+                    let numbers: Vec<u64> = (first_number..first_number + u64::from(count)).collect();
+                    let now = MonoTime(step as u64);
+                    let bundle = bundle(client, &numbers, bytes);
+                    prop_assert_eq!(pool.admit(now, Arc::clone(&bundle)), model.admit(limits, now, &bundle));
                 }
-                PoolOp::Take(requests, bytes) => {
-                    prop_assert_eq!(pool.take(requests, bytes), plain.take(requests, bytes));
+                PoolOp::Take { requests, bytes } => {
+                    prop_assert_eq!(pool.take(requests, bytes), model.take(requests, bytes));
                 }
-                PoolOp::Mark(at) => {
-                    pool.mark_proposed(&hash(&plain, at));
-                    plain.list.get_mut(at).into_iter().for_each(|listed| listed.2 = true);
+                PoolOp::Mark(position) => {
+                    pool.mark_proposed(&model.hash_at(position));
+                    model.set_proposed(position, true);
                 }
-                PoolOp::Undo(at) => {
-                    pool.unmark(&hash(&plain, at));
-                    plain.list.get_mut(at).into_iter().for_each(|listed| listed.2 = false);
+                PoolOp::Unmark(position) => {
+                    pool.unmark(&model.hash_at(position));
+                    model.set_proposed(position, false);
                 }
-                PoolOp::UndoAll => {
+                PoolOp::UnmarkAll => {
                     pool.unmark_all();
-                    plain.list.iter_mut().for_each(|listed| listed.2 = false);
+                    for pending in &mut model.list {
+                        pending.is_proposed = false;
+                    }
                 }
-                PoolOp::Execute(at) => {
-                    let executed = plain.execute(limits, at);
+                PoolOp::Execute(position) => {
+                    let executed = model.execute(limits, position);
                     for proposal in executed.iter().flat_map(|bundle| bundle.proposals()) {
                         pool.cache_reply(reply(proposal.client.0, proposal.number.0));
                     }
                     pool.executed(&executed.map_or(Hash256::ZERO, |bundle| bundle.hash()));
                 }
             }
-            prop_assert_eq!((pool.requests(), pool.bytes()), plain.sums(None));
-            prop_assert_eq!(pool.oldest(), plain.list.first().map(|(_, arrived, _)| *arrived));
-            prop_assert_eq!(pool.has_unproposed(), plain.list.iter().any(|(.., proposed)| !proposed));
-            let names: Vec<u64> = pool.clients.iter().map(|(name, _)| name.0).collect();
-            let waits = |name: &u64| plain.list.iter().any(|(bundle, ..)| bundle.client().0 == *name);
-            prop_assert!(names.iter().all(|name| waits(name) || plain.replies.contains_key(name)), "no stale client remains");
+            prop_assert_eq!((pool.requests(), pool.bytes()), model.totals(None));
+            prop_assert_eq!(pool.oldest(), model.list.first().map(|pending| pending.arrived_at));
+            prop_assert_eq!(pool.has_unproposed(), model.list.iter().any(|pending| !pending.is_proposed));
+            for (client, _) in pool.clients.iter() {
+                let is_waiting = model.list.iter().any(|pending| pending.bundle.client() == *client);
+                prop_assert!(is_waiting || model.replies.contains_key(&client.0), "no stale client remains");
+            }
         }
     }
 }

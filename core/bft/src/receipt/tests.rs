@@ -3,7 +3,7 @@
 use quorumscope_base::crypto::{Ed25519Ring, Ed25519Signer, Signer as _};
 use quorumscope_base::membership::Membership;
 use quorumscope_base::snapshot::{Snapshot, SnapshotMeta};
-use quorumscope_base::types::Sequence;
+use quorumscope_base::types::{Digest, Sequence, Term, WallTime};
 
 use super::*;
 use crate::Checkpoint;
@@ -40,8 +40,14 @@ fn verify(trusted: &TrustedVoters, signers: &[u32]) -> Result<(), ReceiptError> 
 /// The proof of an epoch whose voters are n3 to n6.
 fn epoch_proof(cluster: u64, epoch: u64, signers: &[u32]) -> EpochProof {
     let members = Membership::of([3, 4, 5, 6].map(NodeId).into());
-    let (index, term, log_time, digest, subscription) = Default::default();
-    let meta = SnapshotMeta { index, term, log_time, membership: members.clone(), digest, subscription };
+    let meta = SnapshotMeta {
+        index: LogIndex::ZERO,
+        term: Term(0),
+        log_time: WallTime(0),
+        membership: members.clone(),
+        digest: Digest(0),
+        subscription: None,
+    };
     let checkpoint = Checkpoint::of(Sequence(1), &Snapshot { meta, data: Default::default() });
     let domain = Domain { cluster, configuration: epoch, instance: epoch, family: Family::Pbft };
     EpochProof { epoch, checkpoint, members, certificate: signed_by(signers, &proof::statement(&checkpoint, &domain)) }
@@ -57,9 +63,12 @@ fn receipt_needs_two_distinct_voters_of_four() {
 
 #[test]
 fn receipt_binds_cluster_request_index_and_result() {
-    let of = |request, index, result| digest(&[execution_hash(&Hash256([request; 32]), LogIndex(index), &[result])]);
-    let expected = of(1, 1, 1);
-    for (cluster, signed) in [(8, expected), (CLUSTER, of(2, 1, 1)), (CLUSTER, of(1, 2, 1)), (CLUSTER, of(1, 1, 2))] {
+    let digest_of =
+        |request, index, result| digest(&[execution_hash(&Hash256([request; 32]), LogIndex(index), &[result])]);
+    let expected = digest_of(1, 1, 1);
+    for (cluster, signed) in
+        [(8, expected), (CLUSTER, digest_of(2, 1, 1)), (CLUSTER, digest_of(1, 2, 1)), (CLUSTER, digest_of(1, 1, 2))]
+    {
         let receipt = signed_by(&[1, 2], &statement(cluster, &signed));
         assert_eq!(first_voters().verify(&expected, &receipt, &keys()), Err(ReceiptError::InvalidSignature));
     }

@@ -31,21 +31,14 @@ impl Mark {
         (self.term, self.sequence)
     }
 
-    /// The statement that a replica signs to acknowledge this history. `named` is the replica's highest prepare
+    /// The statement that a replica signs to acknowledge this history. `prepared` is the replica's highest prepare
     /// certificate. The statement covers the whole prefix: an honest replica never acknowledges two conflicting
     /// histories in one term.
     #[must_use]
-    pub fn acknowledge(&self, domain: &Domain, named: Option<Self>) -> Statement {
-        let none = Self { term: Term(0), sequence: Sequence(0), hash: Hash256::ZERO };
-        let (is_named, named) = (u64::from(named.is_some()), named.unwrap_or(none));
-        Statement::new(domain, ACKNOWLEDGE)
-            .number(self.term.0)
-            .number(self.sequence.0)
-            .hash(&self.hash)
-            .number(is_named)
-            .number(named.term.0)
-            .number(named.sequence.0)
-            .hash(&named.hash)
+    pub fn acknowledge(&self, domain: &Domain, prepared: Option<Self>) -> Statement {
+        let statement =
+            Statement::new(domain, ACKNOWLEDGE).number(self.term.0).number(self.sequence.0).hash(&self.hash);
+        append_mark(statement, prepared)
     }
 
     /// Whether the term and the sequence number are in range.
@@ -58,13 +51,7 @@ impl Mark {
 /// The statement that a replica signs to vote in `term` and report the prepare certificate `prepared`.
 #[must_use]
 pub fn vote_statement(domain: &Domain, term: Term, prepared: Option<Mark>) -> Statement {
-    let named = prepared.unwrap_or(Mark { term: Term(0), sequence: Sequence(0), hash: Hash256::ZERO });
-    Statement::new(domain, VOTE)
-        .number(term.0)
-        .number(u64::from(prepared.is_some()))
-        .number(named.term.0)
-        .number(named.sequence.0)
-        .hash(&named.hash)
+    append_mark(Statement::new(domain, VOTE).number(term.0), prepared)
 }
 
 /// The statement that a replica signs when it stops. It reports the replica's checkpoint (sequence number and chain
@@ -76,13 +63,14 @@ pub fn stop_statement(
     (sequence, chain): (Sequence, Hash256),
     prepared: Option<Mark>,
 ) -> Statement {
-    let mark = prepared.unwrap_or(Mark { term: Term(0), sequence: Sequence(0), hash: Hash256::ZERO });
-    Statement::new(domain, STOP)
-        .number(u64::from(replica.0))
-        .number(sequence.0)
-        .hash(&chain)
-        .number(u64::from(prepared.is_some()))
-        .number(mark.term.0)
-        .number(mark.sequence.0)
-        .hash(&mark.hash)
+    let statement = Statement::new(domain, STOP).number(u64::from(replica.0)).number(sequence.0).hash(&chain);
+    append_mark(statement, prepared)
+}
+
+/// Appends an optional mark with a fixed width: a flag for its presence, and then its fields or zeros.
+fn append_mark(statement: Statement, mark: Option<Mark>) -> Statement {
+    match mark {
+        Some(mark) => statement.number(1).number(mark.term.0).number(mark.sequence.0).hash(&mark.hash),
+        None => statement.number(0).number(0).number(0).hash(&Hash256::ZERO),
+    }
 }

@@ -37,8 +37,9 @@ impl Prepared {
     /// Appends the signatures to verify to `claims`.
     pub fn claims(&self, domain: &Domain, quorum: &ByzantineQuorum, claims: &mut Vec<SignatureCheck>) {
         let primary = quorum.primary_of(self.subject.view);
-        let (ordered, prepared) = (self.subject.pre_prepare(domain), self.subject.prepare(domain));
-        let statement = |voter| if Some(voter) == primary { ordered.clone() } else { prepared.clone() };
+        let pre_prepare = self.subject.pre_prepare(domain);
+        let prepare = self.subject.prepare(domain);
+        let statement = |voter| if Some(voter) == primary { pre_prepare.clone() } else { prepare.clone() };
         self.certificate.claims(statement, claims);
     }
 }
@@ -69,7 +70,8 @@ impl ViewChange {
     fn content(&self) -> Hash256 {
         let mut hasher = Hasher256::new();
         hasher.number(self.low().0);
-        hasher.update(&self.stable.as_ref().map_or(Hash256::ZERO, |stable| stable.checkpoint.snapshot).0);
+        let snapshot = self.stable.as_ref().map_or(Hash256::ZERO, |stable| stable.checkpoint.snapshot);
+        hasher.update(&snapshot.0);
         hasher.number(self.prepared.len() as u64);
         for VoteTarget { view, sequence, hash } in self.prepared.iter().map(|prepared| prepared.subject) {
             hasher.number(view.0).number(sequence.0).update(&hash.0);
@@ -100,8 +102,9 @@ impl ViewChange {
     /// checkpoint. `root` is the instance's initial state.
     #[must_use]
     pub fn is_well_formed(&self, quorum: &ByzantineQuorum, window: u64, root: Option<&Root>) -> bool {
-        let (low, high) = (self.low(), Sequence(self.low().0.saturating_add(window)));
-        let fits = |prepared: &Arc<Prepared>| {
+        let low = self.low();
+        let high = Sequence(low.0.saturating_add(window));
+        let is_valid_certificate = |prepared: &Arc<Prepared>| {
             let VoteTarget { view, sequence, .. } = prepared.subject;
             view < self.view && low < sequence && sequence <= high && prepared.is_quorum(quorum)
         };
@@ -110,7 +113,7 @@ impl ViewChange {
             && self.prepared.len() as u64 <= window
             && self.stable.as_ref().is_none_or(|stable| stable.is_proven_after(root, quorum))
             && self.prepared.is_sorted_by(|a, b| a.subject.sequence < b.subject.sequence)
-            && self.prepared.iter().all(fits)
+            && self.prepared.iter().all(is_valid_certificate)
     }
 }
 
@@ -197,26 +200,31 @@ pub struct NewViewPlan {
 /// The view changes must be well formed and verified.
 #[must_use]
 pub fn plan_new_view(view_changes: &[Arc<ViewChange>], null: Hash256, with_null: bool) -> NewViewPlan {
-    let stable = view_changes.iter().filter_map(|change| change.stable.as_ref()).max_by_key(|stable| {
-        // Two proofs of one checkpoint cover the same state, so either will do.
-        stable.checkpoint.sequence
-    });
+    // min-s. Two proofs of one checkpoint cover the same state, so either will do.
+    let checkpoints = view_changes.iter().filter_map(|change| change.stable.as_ref());
+    let stable = checkpoints.max_by_key(|stable| stable.checkpoint.sequence);
     let low = stable.map_or(Sequence(0), |stable| stable.checkpoint.sequence);
-    let mut best: Vec<Option<&Arc<Prepared>>> = Vec::new();
+
+    // The certificate from the highest view, for each sequence number up to max-s.
+    let mut highest: Vec<Option<&Arc<Prepared>>> = Vec::new();
     for prepared in view_changes.iter().flat_map(|change| &change.prepared) {
         let Some(index) = prepared.subject.sequence.0.checked_sub(low.0 + 1) else { continue };
         let Ok(index) = usize::try_from(index) else { continue };
-        if index >= best.len() {
-            best.resize(index + 1, None);
+        if index >= highest.len() {
+            highest.resize(index + 1, None);
         }
-        let newer = |known: &&Arc<Prepared>| known.subject.view < prepared.subject.view;
-        if best[index].as_ref().is_none_or(newer) {
-            best[index] = Some(prepared);
+        if highest[index].is_none_or(|other| other.subject.view < prepared.subject.view) {
+            highest[index] = Some(prepared);
         }
     }
-    let values = (low.next().0..).map(Sequence).zip(best).filter_map(|(sequence, prepared)| match prepared {
-        Some(prepared) => Some((sequence, prepared.subject.hash, Some(Arc::clone(prepared)))),
-        None => with_null.then_some((sequence, null, None)),
-    });
-    NewViewPlan { values: values.collect(), stable: stable.cloned() }
+
+    let mut values = Vec::new();
+    for (sequence, prepared) in (low.next().0..).map(Sequence).zip(highest) {
+        if let Some(prepared) = prepared {
+            values.push((sequence, prepared.subject.hash, Some(Arc::clone(prepared))));
+        } else if with_null {
+            values.push((sequence, null, None));
+        }
+    }
+    NewViewPlan { values, stable: stable.cloned() }
 }

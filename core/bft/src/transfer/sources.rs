@@ -36,65 +36,77 @@ struct Source {
     lacks_state: bool,
 }
 
+impl Source {
+    /// The number of requests that may be in flight to this peer.
+    fn window(&self) -> usize {
+        if self.failures == 0 && self.latency.is_some() { WINDOW } else { 1 }
+    }
+
+    /// The peer with the lowest rank is the first choice.
+    fn rank(&self) -> u64 {
+        let latency_us = self.latency.map_or(LAST_RANK, |latency| latency.0);
+        latency_us.saturating_add(self.penalty)
+    }
+}
+
 /// The peers of one transfer.
 #[derive(Clone, Debug)]
 pub(super) struct Sources {
     /// The shortest timeout and the shortest pause.
     retry: TimeDelta,
-    list: Vec<Source>,
+    peers: Vec<Source>,
 }
 
 impl Sources {
     pub(super) fn new(retry: TimeDelta) -> Self {
-        Self { retry, list: Vec::new() }
+        Self { retry, peers: Vec::new() }
     }
 
     /// Sets the peers for another checkpoint. Keeps their ranks, and forgets their failures.
     pub(super) fn reset(&mut self, nodes: &[NodeId]) {
-        let fresh = |node: &NodeId| {
-            let known = self.list.iter().find(|source| source.node == *node).copied().unwrap_or_default();
-            Source { node: *node, latency: known.latency, penalty: known.penalty, ..Source::default() }
-        };
-        self.list = nodes.iter().map(fresh).collect();
+        let old_sources = core::mem::take(&mut self.peers);
+        for &node in nodes {
+            let old = old_sources.iter().find(|source| source.node == node).copied().unwrap_or_default();
+            self.peers.push(Source { node, latency: old.latency, penalty: old.penalty, ..Source::default() });
+        }
     }
 
     /// The best peer that can take another request.
     pub(super) fn choose(&self, now: MonoTime, in_flight: &dyn Fn(NodeId) -> usize) -> Option<NodeId> {
-        let is_free = |source: &&Source| {
-            let window = if source.failures == 0 && source.latency.is_some() { WINDOW } else { 1 };
-            source.paused_until <= now && in_flight(source.node) < window
-        };
-        let rank = |source: &&Source| source.latency.map_or(LAST_RANK, |it| it.0).saturating_add(source.penalty);
-        self.list.iter().filter(is_free).min_by_key(rank).map(|source| source.node)
+        let available =
+            self.peers.iter().filter(|source| source.paused_until <= now && in_flight(source.node) < source.window());
+        available.min_by_key(|source| source.rank()).map(|source| source.node)
     }
 
     /// The timeout for a response of `bytes`. The usual latency is that of the (f+1)-th fastest peer, so f Byzantine
     /// peers can neither shorten the timeout nor stretch it. If at most 2f peers have responded, the f slowest are still
     /// left out: a timeout that is too short only repeats requests, because late responses are used.
     pub(super) fn timeout(&self, bytes: u64) -> TimeDelta {
-        let mut latencies: Vec<u64> = self.list.iter().filter_map(|source| Some(source.latency?.0)).collect();
+        let mut latencies: Vec<u64> =
+            self.peers.iter().filter_map(|source| source.latency).map(|latency| latency.0).collect();
         small_sort::sort(&mut latencies, |a, b| a < b);
-        let position = self.faulty().min(latencies.len().saturating_sub(self.faulty() + 1));
-        let usual = latencies.get(position).copied().unwrap_or(0);
-        TimeDelta(usual.saturating_mul(TIMEOUT_FACTOR).max(self.retry.0).saturating_add(bytes / SLOW_RATE))
+        let position = self.max_faulty_peers().min(latencies.len().saturating_sub(self.max_faulty_peers() + 1));
+        let usual_latency = latencies.get(position).copied().unwrap_or(0);
+        let latency_allowance = usual_latency.saturating_mul(TIMEOUT_FACTOR).max(self.retry.0);
+        TimeDelta(latency_allowance.saturating_add(bytes / SLOW_RATE))
     }
 
     /// The next end of a pause.
     pub(super) fn next_resume(&self, now: MonoTime) -> Option<MonoTime> {
-        self.list.iter().map(|source| source.paused_until).filter(|until| *until > now).min()
+        self.peers.iter().map(|source| source.paused_until).filter(|resume_at| *resume_at > now).min()
     }
 
     /// Whether the checkpoint should be given up for a newer one: more than f peers lack it or keep failing, and one
     /// of them lacks it. f Byzantine peers alone cannot make a transfer start over. Neither can timeouts alone: on a
     /// slow link, each restart would discard the responses in flight.
     pub(super) fn are_exhausted(&self) -> bool {
-        let gone = self.list.iter().filter(|source| source.lacks_state || source.failures > MAX_DOUBLINGS).count();
-        gone > self.faulty() && self.list.iter().any(|source| source.lacks_state)
+        let unusable = self.peers.iter().filter(|source| source.lacks_state || source.failures > MAX_DOUBLINGS).count();
+        unusable > self.max_faulty_peers() && self.peers.iter().any(|source| source.lacks_state)
     }
 
     /// The number of peers that may be Byzantine.
-    fn faulty(&self) -> usize {
-        quorum::max_faulty(self.list.len() as u32 + 1) as usize
+    fn max_faulty_peers(&self) -> usize {
+        quorum::max_faulty(self.peers.len() as u32 + 1) as usize
     }
 
     pub(super) fn on_response(&mut self, node: NodeId, latency: TimeDelta) {
@@ -125,12 +137,13 @@ impl Sources {
         let Some(source) = self.get_mut(node) else { return };
         source.penalty = source.penalty.saturating_add(penalty);
         if source.paused_until <= now {
-            source.paused_until = now + TimeDelta(retry.0.saturating_mul(1 << source.failures.min(MAX_DOUBLINGS)));
+            let doublings = source.failures.min(MAX_DOUBLINGS);
+            source.paused_until = now + TimeDelta(retry.0.saturating_mul(1 << doublings));
             source.failures = source.failures.saturating_add(1);
         }
     }
 
     fn get_mut(&mut self, node: NodeId) -> Option<&mut Source> {
-        self.list.iter_mut().find(|source| source.node == node)
+        self.peers.iter_mut().find(|source| source.node == node)
     }
 }

@@ -16,7 +16,7 @@ const SETTINGS: TransferSettings =
     TransferSettings { chunk_bytes: 2_000, retry: TimeDelta::from_millis(100), verifies: true };
 
 /// The round-trip time of an honest peer, in milliseconds.
-const NEAR: u64 = 10;
+const HONEST_RTT_MS: u64 = 10;
 
 fn state(version: u8) -> StateTree {
     let mut tree = StateTree::default();
@@ -31,14 +31,20 @@ fn members() -> Membership {
 }
 
 fn target(sequence: u64, tree: &StateTree) -> Target {
-    let (index, term, log_time, digest) = (LogIndex(sequence), Term(1), WallTime(5), tree.digest());
-    let meta = SnapshotMeta { index, term, log_time, membership: members(), digest, subscription: None };
+    let meta = SnapshotMeta {
+        index: LogIndex(sequence),
+        term: Term(1),
+        log_time: WallTime(5),
+        membership: members(),
+        digest: tree.digest(),
+        subscription: None,
+    };
     let checkpoint = Checkpoint::of(Sequence(sequence), &Snapshot { meta, data: tree.clone().into() });
     let proof = Arc::new(StableCheckpoint { checkpoint, certificate: Certificate::default() });
     Target { proof, chain: Hash256::ZERO, sources: (1..=3).map(NodeId).collect() }
 }
 
-fn honest(fetch: &FetchChunk, tree: &StateTree) -> Chunk {
+fn honest_response(fetch: &FetchChunk, tree: &StateTree) -> Chunk {
     fetch.respond(Some(tree), SETTINGS.chunk_bytes)
 }
 
@@ -56,7 +62,10 @@ struct Run {
 fn run(mut peer: impl FnMut(u32, &FetchChunk) -> Option<(Chunk, u64)>) -> Run {
     let mut transfer = SnapshotTransfer::new(SETTINGS, target(1, &state(1)));
     transfer.set_local_tree(StateTree::default());
-    let (mut now, mut bytes, mut forgers, mut arrivals) = (MonoTime(1), 0, Vec::new(), BTreeMap::new());
+    let mut now = MonoTime(1);
+    let mut bytes = 0;
+    let mut forgers = Vec::new();
+    let mut arrivals = BTreeMap::new();
     let newer = target(2, &state(2));
     loop {
         for (to, fetch) in transfer.poll(now) {
@@ -77,11 +86,16 @@ fn run(mut peer: impl FnMut(u32, &FetchChunk) -> Option<(Chunk, u64)>) -> Run {
         let deadline = transfer.deadline().filter(|deadline| *deadline > now).expect("an unfinished transfer waits");
         now = deadline;
         assert!(now < MonoTime(600_000_000), "the transfer makes no progress");
-        if let Some(arrival) = arrivals.first_entry().filter(|arrival| arrival.key().0 <= deadline) {
-            now = arrival.key().0;
+        if let Some(arrival) = arrivals.first_entry()
+            && let (arrives_at, _) = *arrival.key()
+            && arrives_at <= deadline
+        {
+            now = arrives_at;
             let (from, chunk) = arrival.remove();
             bytes += chunk.data.len();
-            forgers.extend((transfer.on_chunk(now, from, &chunk) == ChunkOutcome::Forged).then_some(from));
+            if transfer.on_chunk(now, from, &chunk) == ChunkOutcome::Forged {
+                forgers.push(from);
+            }
         }
     }
 }
@@ -90,8 +104,8 @@ fn run(mut peer: impl FnMut(u32, &FetchChunk) -> Option<(Chunk, u64)>) -> Run {
 fn run_against(mut first: impl FnMut(Chunk) -> Option<(Chunk, u64)>) -> Run {
     let tree = state(1);
     let run = run(|peer, fetch| match peer {
-        1 => first(honest(fetch, &tree)),
-        _ => Some((honest(fetch, &tree), NEAR)),
+        1 => first(honest_response(fetch, &tree)),
+        _ => Some((honest_response(fetch, &tree), HONEST_RTT_MS)),
     });
     assert_eq!(run.root, tree.root(), "one peer cannot make the transfer change its checkpoint");
     run
@@ -104,9 +118,9 @@ fn bound_millis() -> u64 {
 
 #[test]
 fn requests_are_pipelined_over_all_peers() {
-    let run = run_against(|chunk| Some((chunk, NEAR)));
+    let run = run_against(|chunk| Some((chunk, HONEST_RTT_MS)));
     let chunks = state(1).bytes() / u64::from(SETTINGS.chunk_bytes);
-    assert!(run.millis < chunks * NEAR / 2, "{} ms", run.millis);
+    assert!(run.millis < chunks * HONEST_RTT_MS / 2, "{} ms", run.millis);
 }
 
 #[test]
@@ -122,7 +136,11 @@ fn forged_chunks_are_discarded_and_retry_succeeds() {
     let mut responses = 0..;
     let run = run_against(|chunk| {
         let mut data = chunk.data.to_vec();
-        *data.last_mut()? ^= u8::from(responses.next()? > 20);
+        let is_forged = responses.next()? > 20;
+        let last_byte = data.last_mut()?;
+        if is_forged {
+            *last_byte ^= 1;
+        }
         Some((Chunk { data: data.into(), ..chunk }, 1))
     });
     assert_eq!(run.forgers, [NodeId(1)]);
@@ -131,7 +149,7 @@ fn forged_chunks_are_discarded_and_retry_succeeds() {
 
 /// The peer earns the first rank, and then responds just before the timeout, or ever more slowly.
 #[test]
-fn slow_source_is_left() {
+fn transfer_abandons_slow_source() {
     for growth in [0, 30] {
         let mut delays = [1, 1].into_iter().chain((0..).map(|step| 95 + step * growth));
         let run = run_against(|chunk| Some((chunk, delays.next()?)));
@@ -148,7 +166,8 @@ fn peer_that_denies_the_state_causes_no_restart() {
 #[test]
 fn timeout_adapts_to_slow_links() {
     let trees = [state(1), state(2)];
-    let run = run(|_, fetch| Some((honest(fetch, trees.iter().find(|tree| tree.root() == fetch.snapshot)?), 3_000)));
+    let run =
+        run(|_, fetch| Some((honest_response(fetch, trees.iter().find(|tree| tree.root() == fetch.snapshot)?), 3_000)));
     assert!((run.bytes as u64) < state(1).bytes() * 3 / 2, "{} bytes", run.bytes);
 }
 
@@ -157,8 +176,8 @@ fn timeout_adapts_to_slow_links() {
 fn late_responses_cause_no_restart() {
     let trees = [state(1), state(2)];
     let run = run(|_, fetch| {
-        let chunk = honest(fetch, trees.iter().find(|tree| tree.root() == fetch.snapshot)?);
-        let delay = NEAR + chunk.data.len() as u64;
+        let chunk = honest_response(fetch, trees.iter().find(|tree| tree.root() == fetch.snapshot)?);
+        let delay = HONEST_RTT_MS + chunk.data.len() as u64;
         Some((chunk, delay))
     });
     assert_eq!(run.root, trees[0].root());
@@ -168,7 +187,7 @@ fn late_responses_cause_no_restart() {
 fn slow_peer_cannot_stretch_timeout_if_another_is_silent() {
     let mut sources = Sources::new(SETTINGS.retry);
     sources.reset(&[1, 2, 3].map(NodeId));
-    sources.on_response(NodeId(1), TimeDelta::from_millis(NEAR));
+    sources.on_response(NodeId(1), TimeDelta::from_millis(HONEST_RTT_MS));
     sources.on_response(NodeId(2), TimeDelta::from_secs(60));
     assert_eq!(sources.timeout(0), SETTINGS.retry);
 }
@@ -202,32 +221,39 @@ fn missed_writes_cost_at_most_three_megabytes() {
 
 #[test]
 fn newer_checkpoint_keeps_verified_items() {
-    let (old, new, mut responses) = (state(1), state(2), 0..70);
-    let run = run(|_, fetch| Some((honest(fetch, if responses.next().is_some() { &old } else { &new }), NEAR)));
+    let old = state(1);
+    let new = state(2);
+    let mut responses = 0;
+    let run = run(|_, fetch| {
+        responses += 1;
+        let tree = if responses <= 70 { &old } else { &new };
+        Some((honest_response(fetch, tree), HONEST_RTT_MS))
+    });
     assert_eq!(run.root, new.root());
     assert!((run.bytes as u64) < new.bytes() * 8 / 5, "{} bytes", run.bytes);
 }
 
 #[test]
 fn unsolicited_and_repeated_chunks_are_ignored() {
-    let (tree, now) = (state(1), MonoTime(1));
+    let tree = state(1);
+    let now = MonoTime(1);
     let mut transfer = SnapshotTransfer::new(SETTINGS, target(1, &tree));
     transfer.set_local_tree(StateTree::default());
     let (to, fetch) = transfer.poll(now).remove(0);
-    let outcomes = [NodeId(9), to, to].map(|from| transfer.on_chunk(now, from, &honest(&fetch, &tree)));
+    let outcomes = [NodeId(9), to, to].map(|from| transfer.on_chunk(now, from, &honest_response(&fetch, &tree)));
     assert_eq!(outcomes, [ChunkOutcome::Ignored, ChunkOutcome::Accepted, ChunkOutcome::Ignored]);
 }
 
 #[test]
 fn transfer_rejects_oversized_snapshot_or_wrong_membership() {
     let tree = state(1);
-    let begins = |max_bytes, members: &Membership| {
+    let starts_transfer = |max_bytes, members: &Membership| {
         let settings =
             CheckpointSettings { interval: 1, interval_bytes: 1, max_bytes, log_bytes: 0, transfer: SETTINGS };
         Snapshots::new(settings, None).fetch(target(1, &tree), members)
     };
     let bytes = tree.bytes() as u32;
-    assert!(begins(bytes, &members()));
-    assert!(!begins(bytes - 1, &members()));
-    assert!(!begins(bytes, &Membership::of(vec![NodeId(9)])));
+    assert!(starts_transfer(bytes, &members()));
+    assert!(!starts_transfer(bytes - 1, &members()));
+    assert!(!starts_transfer(bytes, &Membership::of(vec![NodeId(9)])));
 }
