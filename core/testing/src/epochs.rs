@@ -41,8 +41,8 @@ impl<P: EpochProtocol> Cluster<Epochs<P>> {
         self.newest_epoch() == epoch && self.honest().all(|node| node.protocol().epoch() == epoch)
     }
 
-    /// Counts the node's epoch events that satisfy `wanted`.
-    pub fn epoch_events(&self, node: u32, wanted: impl Fn(&Event) -> bool) -> usize {
-        self.events(node).iter().filter(|event| matches!(event, ReplicaEvent::Epoch(event) if wanted(event))).count()
+    /// Counts the node's epoch events that satisfy `predicate`.
+    pub fn epoch_events(&self, node: u32, predicate: impl Fn(&Event) -> bool) -> usize {
+        self.events(node).iter().filter(|event| matches!(event, ReplicaEvent::Epoch(event) if predicate(event))).count()
     }
 }

@@ -9,30 +9,36 @@ use quorumscope_bft::signed::hotstuff::Header;
 
 use super::TestRing;
 
+/// The number of attestations per peer that the tested `Watch` keeps.
+const WATCH_CAPACITY: usize = 64;
+
 /// The distinct attestations of each node in a run, without the forged ones.
 #[derive(Default)]
 pub struct Gathered {
-    said: BTreeMap<NodeId, BTreeMap<Vec<u8>, SignedAttestation>>,
+    /// Each signer's attestations, keyed by their encoding.
+    by_signer: BTreeMap<NodeId, BTreeMap<Vec<u8>, SignedAttestation>>,
     headers: BTreeMap<Hash256, Header>,
     /// All attestations, in the order in which they were sent.
-    order: Vec<(NodeId, SignedAttestation)>,
+    in_order: Vec<(NodeId, SignedAttestation)>,
 }
 
 impl Gathered {
+    /// Records an attestation, unless it is forged or a duplicate.
     pub fn take(&mut self, domain: &Domain, by: NodeId, signed: SignedAttestation) {
-        let known = self.said.entry(by).or_default();
-        let name = postcard::to_allocvec(&signed.attestation).expect("an attestation always encodes");
-        let claim = || SignatureCheck {
-            by: Identity::Node(by),
-            statement: signed.attestation.statement(domain),
-            signature: signed.signature,
-        };
-        if !known.contains_key(&name) && TestRing.verify(&[claim()]).is_ok() {
-            known.insert(name, signed.clone());
-            self.order.push((by, signed));
+        let attestations = self.by_signer.entry(by).or_default();
+        let encoding = postcard::to_allocvec(&signed.attestation).expect("an attestation always encodes");
+        if attestations.contains_key(&encoding) {
+            return;
+        }
+        let statement = signed.attestation.statement(domain);
+        let claim = SignatureCheck { by: Identity::Node(by), statement, signature: signed.signature };
+        if TestRing.verify(&[claim]).is_ok() {
+            attestations.insert(encoding, signed.clone());
+            self.in_order.push((by, signed));
         }
     }
 
+    /// Records the header of a proposed block.
     pub fn show(&mut self, header: Header) {
         self.headers.insert(header.hash(), header);
     }
@@ -40,40 +46,41 @@ impl Gathered {
     /// Asserts that the attestations convict only `byzantine_nodes`, and adds the verdicts to `tally`.
     #[track_caller]
     pub fn judge(&self, domain: &Domain, byzantine_nodes: &[NodeId], seed: u64, tally: &mut Tally) {
-        let (verdicts, found) = (self.convicted(domain), self.watched(domain, 64));
-        assert!(!self.order.is_empty(), "seed {seed}");
+        let verdicts = self.convicted(domain);
+        let detected = self.detected_by_watch(domain, WATCH_CAPACITY);
+        assert!(!self.in_order.is_empty(), "seed {seed}");
         assert!(
             verdicts.keys().all(|node| byzantine_nodes.contains(node)),
             "seed {seed}: {verdicts:?} of {byzantine_nodes:?}"
         );
-        assert!(found.iter().all(|node| verdicts.contains_key(node)), "seed {seed}: {found:?}");
-        tally.attestations += self.order.len();
+        assert!(detected.iter().all(|node| verdicts.contains_key(node)), "seed {seed}: {detected:?}");
+        tally.attestations += self.in_order.len();
         tally.convicted += verdicts.len();
-        tally.watched += found.len();
+        tally.detected_by_watch += detected.len();
         tally.offences.extend(verdicts.into_values().flatten());
     }
 
     /// The offences that one or two attestations prove, by culprit. Checks the signatures of each verdict.
     pub fn convicted(&self, domain: &Domain) -> BTreeMap<NodeId, BTreeSet<Offence>> {
         let mut convicted: BTreeMap<NodeId, BTreeSet<Offence>> = BTreeMap::new();
-        for (by, said) in &self.said {
-            let long = said.values().filter_map(|signed| self.with_header(signed));
-            let attestations: Vec<SignedAttestation> = said.values().cloned().chain(long).collect();
-            let mut found = |one: &SignedAttestation, other: Option<&SignedAttestation>, offence: Offence| {
+        for (by, distinct) in &self.by_signer {
+            let long_votes = distinct.values().filter_map(|signed| self.with_header(signed));
+            let attestations: Vec<SignedAttestation> = distinct.values().cloned().chain(long_votes).collect();
+            let mut convict = |first: &SignedAttestation, second: Option<&SignedAttestation>, offence: Offence| {
                 if convicted.entry(*by).or_default().insert(offence) {
-                    let evidence = Evidence::of(*by, domain, one.clone(), other.cloned()).expect("a contradiction");
-                    let again = Evidence::decode(&evidence.encode()).expect("its own encoding");
-                    let verdict = again.judge(domain.cluster, &TestRing).expect("valid signatures");
+                    let evidence = Evidence::of(*by, domain, first.clone(), second.cloned()).expect("a contradiction");
+                    let decoded = Evidence::decode(&evidence.encode()).expect("its own encoding");
+                    let verdict = decoded.judge(domain.cluster, &TestRing).expect("valid signatures");
                     assert_eq!((verdict.culprit, verdict.offence), (*by, offence));
                 }
             };
-            for (at, one) in attestations.iter().enumerate() {
-                if let Some(offence) = offence::proven_by_one(&one.attestation) {
-                    found(one, None, offence);
+            for (position, first) in attestations.iter().enumerate() {
+                if let Some(offence) = offence::proven_by_one(&first.attestation) {
+                    convict(first, None, offence);
                 }
-                for other in &attestations[at + 1..] {
-                    if let Some(offence) = offence::proven_by_pair(&one.attestation, &other.attestation) {
-                        found(one, Some(other), offence);
+                for second in &attestations[position + 1..] {
+                    if let Some(offence) = offence::proven_by_pair(&first.attestation, &second.attestation) {
+                        convict(first, Some(second), offence);
                     }
                 }
             }
@@ -88,18 +95,20 @@ impl Gathered {
     }
 
     /// Returns the culprits that a `Watch` with this `capacity` detects if it receives every attestation.
-    fn watched(&self, domain: &Domain, capacity: usize) -> BTreeSet<NodeId> {
+    fn detected_by_watch(&self, domain: &Domain, capacity: usize) -> BTreeSet<NodeId> {
         let mut watch = Watch::new(*domain, capacity);
-        self.headers.values().for_each(|header| watch.record_header(header.clone()));
-        let mut found = BTreeSet::new();
-        for (by, signed) in &self.order {
+        for header in self.headers.values() {
+            watch.record_header(header.clone());
+        }
+        let mut detected = BTreeSet::new();
+        for (by, signed) in &self.in_order {
             if let Some(evidence) = watch.record(*by, signed.clone()) {
                 assert!(evidence.judge(domain.cluster, &TestRing).is_ok());
-                assert!(found.insert(evidence.culprit()), "once");
+                assert!(detected.insert(evidence.culprit()), "once");
             }
-            assert!(watch.len() <= self.said.len() * (capacity + 3));
+            assert!(watch.len() <= self.by_signer.len() * (capacity + 3));
         }
-        found
+        detected
     }
 }
 
@@ -108,7 +117,7 @@ impl Gathered {
 pub struct Tally {
     attestations: usize,
     convicted: usize,
-    watched: usize,
+    detected_by_watch: usize,
     pub offences: BTreeSet<Offence>,
 }
 
@@ -117,6 +126,6 @@ impl Tally {
     #[track_caller]
     pub fn assert_above(&self, attestations: usize, convicted: usize) {
         assert!(self.attestations > attestations && self.convicted > convicted, "{self:?}");
-        assert!(self.watched * 10 >= self.convicted * 9, "{self:?}");
+        assert!(self.detected_by_watch * 10 >= self.convicted * 9, "{self:?}");
     }
 }

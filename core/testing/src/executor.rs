@@ -100,14 +100,13 @@ impl<P: Protocol, M: LogApplier + Clone> TestNode<P, M> {
         now: Now,
     ) -> Self {
         disk.incarnation.0 += 1;
-        let (events, sent, reads, applied, restored) = Default::default();
         let probe = Probe {
             disk: disk.clone(),
-            events,
-            sent,
-            reads,
-            applied,
-            restored,
+            events: Vec::new(),
+            sent: Vec::new(),
+            reads: Vec::new(),
+            applied: Vec::new(),
+            restored: Vec::new(),
             may_halt: false,
             written: None,
             has_applied_unsynced: false,
@@ -124,7 +123,10 @@ impl<P: Protocol, M: LogApplier + Clone> TestNode<P, M> {
 
     /// Makes the oldest write durable. The test passes the write ID to the node, unless the node crashes.
     pub fn sync(&mut self) -> Option<WriteId> {
-        let write = (!self.outbox.writes.is_empty()).then(|| self.outbox.writes.remove(0))?;
+        if self.outbox.writes.is_empty() {
+            return None;
+        }
+        let write = self.outbox.writes.remove(0);
         self.hook.disk.apply(&write).expect("a write continues the log");
         Some(write.write_id)
     }
@@ -149,7 +151,10 @@ impl LogApplier for RecordingMachine {
     fn apply(&mut self, EntryRef { index, term, client, number, .. }: EntryRef<'_>) -> Option<ApplyResult> {
         self.last = index;
         self.applied.push((index, term));
-        (client != ClientId(0)).then(|| ApplyResult { index, client, number, result: Bytes::new() })
+        if client == ClientId(0) {
+            return None;
+        }
+        Some(ApplyResult { index, client, number, result: Bytes::new() })
     }
 
     fn read(&self, _: &[u8]) -> Bytes {

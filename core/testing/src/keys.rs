@@ -18,8 +18,10 @@ impl RealKeys {
     /// The public keys of the first seven nodes and clients.
     pub(crate) fn ring() -> Ed25519Ring {
         let mut ring = Ed25519Ring::default();
-        for identity in (1..=7).flat_map(|id| [Identity::Node(NodeId(id)), Identity::Client(ClientId(id.into()))]) {
-            ring.register(identity, Self::secret(identity).public_key()).expect("a fresh key");
+        for id in 1..=7 {
+            for identity in [Identity::Node(NodeId(id)), Identity::Client(ClientId(id.into()))] {
+                ring.register(identity, Self::secret(identity).public_key()).expect("a fresh key");
+            }
         }
         ring
     }

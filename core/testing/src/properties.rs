@@ -16,35 +16,37 @@ use crate::sweep;
 /// Asserts that four replicas agree under `script`, and diverge if `rule` is disabled.
 #[track_caller]
 pub fn breaks_without<S: TestProtocol>(rule: Rule, script: impl Fn(&mut Cluster<S>)) {
-    let [with, without] = with_and_without(rule, script);
-    with.assert_agreement();
-    assert!(!without.agrees(), "{}: disabling this rule should break agreement", rule.name());
+    let [with_rule, without_rule] = with_and_without(rule, script);
+    with_rule.assert_agreement();
+    assert!(!without_rule.agrees(), "{}: disabling this rule should break agreement", rule.name());
 }
 
 /// Asserts that four replicas complete all requests of `script`, and stall if `rule` is disabled.
 #[track_caller]
 pub fn stops_without<S: TestProtocol>(rule: Rule, script: impl Fn(&mut Cluster<S>)) {
-    let [with, without] = with_and_without(rule, script);
-    with.assert_agreement();
-    assert!(with.all_done(), "{}: the cluster should be live with this rule", rule.name());
-    assert!(!without.all_done(), "{}: disabling this rule should stall the cluster", rule.name());
+    let [with_rule, without_rule] = with_and_without(rule, script);
+    with_rule.assert_agreement();
+    assert!(with_rule.all_done(), "{}: the cluster should be live with this rule", rule.name());
+    assert!(!without_rule.all_done(), "{}: disabling this rule should stall the cluster", rule.name());
 }
 
 fn with_and_without<S: TestProtocol>(rule: Rule, script: impl Fn(&mut Cluster<S>)) -> [Cluster<S>; 2] {
-    let mut both = [Cluster::new(4, 1), Cluster::without(4, 1, rule)];
-    both.iter_mut().for_each(script);
-    both
+    let mut clusters = [Cluster::new(4, 1), Cluster::without(4, 1, rule)];
+    for cluster in &mut clusters {
+        script(cluster);
+    }
+    clusters
 }
 
 /// Asserts that replicas agree under random faults and make progress afterwards. A full sweep must also emit every
 /// event named in `kinds`.
 pub fn rough_runs<S: TestProtocol>(seeds: u64, rounds: u64, start: impl Fn(u64) -> Cluster<S>, kinds: &[&str]) {
-    let mut missing: BTreeSet<&str> = kinds.iter().copied().filter(|_| sweep::is_whole()).collect();
+    let mut missing: BTreeSet<&str> = if sweep::is_whole() { kinds.iter().copied().collect() } else { BTreeSet::new() };
     for mut cluster in costly_seeds(0..seeds).map(start) {
         cluster.rough_run(rounds);
         if !missing.is_empty() {
-            let seen = cluster.kinds_of_events();
-            missing.retain(|kind| !seen.contains(*kind));
+            let emitted = cluster.kinds_of_events();
+            missing.retain(|kind| !emitted.contains(*kind));
         }
     }
     assert!(missing.is_empty(), "no run covered {missing:?}");
@@ -54,7 +56,9 @@ pub fn rough_runs<S: TestProtocol>(seeds: u64, rounds: u64, start: impl Fn(u64) 
 pub fn a_crash_at_any_point_loses_nothing<S: TestProtocol>(node: u32, points: u64) {
     for point in sample(0..points) {
         let mut cluster = Cluster::<S>::new(4, 5);
-        (1..=6).for_each(|number| cluster.submit_at(&[n(1), n(3)], 1, &[number]));
+        for number in 1..=6 {
+            cluster.submit_at(&[n(1), n(3)], 1, &[number]);
+        }
         cluster.tick(point);
         cluster.restart(node);
         assert!(cluster.run_until(20_000, Cluster::all_done), "after {point} events");
@@ -67,7 +71,9 @@ pub fn a_crash_of_the_next_leader_loses_nothing<S: TestProtocol>(points: u64) {
     for point in sample((0..points).step_by(3)) {
         let mut cluster = Cluster::<S>::new(4, 5);
         cluster.crash(1);
-        (1..=3).for_each(|number| cluster.submit_at(&[2, 3, 4].map(n), 1, &[number]));
+        for number in 1..=3 {
+            cluster.submit_at(&[2, 3, 4].map(n), 1, &[number]);
+        }
         cluster.tick(point);
         cluster.restart(2);
         assert!(cluster.run_until(20_000, Cluster::all_done), "after {point} events");
@@ -126,11 +132,11 @@ pub fn expiry_outlives_the_leader<S: TestProtocol>(cluster: &mut Cluster<S>) {
     cluster.complete_all();
     cluster.run(100);
     cluster.crash(1);
-    let due = cluster.clock(200_000).wall;
+    let expiry = cluster.clock(200_000).wall;
     for node in 2..=4 {
-        cluster.step(n(node), Input::ExpiryAt(Some(due)));
+        cluster.step(n(node), Input::ExpiryAt(Some(expiry)));
     }
     cluster.settle(4_000);
-    assert_eq!(cluster.applied.values().filter(|entry| entry.log_time >= due).count(), 1);
+    assert_eq!(cluster.applied.values().filter(|entry| entry.log_time >= expiry).count(), 1);
     assert!(cluster.honest().all(|node| node.protocol().status().timer.is_none()), "no work is pending");
 }

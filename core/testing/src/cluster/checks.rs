@@ -11,7 +11,11 @@ impl<S: TestProtocol> Cluster<S> {
     /// Compares the entries that a replica has just applied with those of the others.
     pub(super) fn check_applied(&mut self, node: NodeId) {
         for entry in std::mem::take(&mut self.node_mut(node).hook.applied) {
-            if !self.byzantine.contains(&node) && *self.applied.entry(entry.index).or_insert(entry.clone()) != entry {
+            if self.byzantine.contains(&node) {
+                continue;
+            }
+            let first_applied = self.applied.entry(entry.index).or_insert(entry.clone());
+            if *first_applied != entry {
                 self.contradictions.push(format!("{node} applied a different entry at {}", entry.index));
             }
         }
@@ -29,8 +33,9 @@ impl<S: TestProtocol> Cluster<S> {
     /// Checks that a message does not conflict with any earlier one from its sender, including those before a restart.
     pub(super) fn check_promise(&mut self, from: NodeId, message: &S::Message) {
         let promise = S::promise(message).or_else(|| S::leaders_promise(message, from, &self.settings.voters));
-        let Some((topic, statement)) = promise else { return };
-        if *self.promised.entry((from, topic)).or_insert(statement) != statement && !self.byzantine.contains(&from) {
+        let Some((key, statement)) = promise else { return };
+        let first_statement = *self.promised.entry((from, key)).or_insert(statement);
+        if first_statement != statement && !self.byzantine.contains(&from) {
             self.contradictions.push(format!("{from} contradicted itself: {message:?}"));
         }
     }
@@ -42,19 +47,21 @@ impl<S: TestProtocol> Cluster<S> {
 
     #[track_caller]
     pub fn assert_agreement(&self) {
-        let broken: Vec<_> = self.nodes.iter().filter_map(|(id, node)| Some((id, node.stop_reason()?))).collect();
-        assert!(self.agrees(), "seed {}: {:?}, stopped: {broken:?}", self.seed, self.contradictions);
+        let halted: Vec<_> = self.nodes.iter().filter_map(|(id, node)| Some((id, node.stop_reason()?))).collect();
+        assert!(self.agrees(), "seed {}: {:?}, stopped: {halted:?}", self.seed, self.contradictions);
     }
 
     /// Whether all honest voters that are up have the same state.
     pub fn has_one_state(&self) -> bool {
-        self.honest().map(|node| node.machine().digest()).collect::<BTreeSet<_>>().len() == 1
+        let digests: BTreeSet<_> = self.honest().map(|node| node.machine().digest()).collect();
+        digests.len() == 1
     }
 
     /// Like `has_one_state`, but also compares applied indexes, because a request without a session leaves the state
     /// unchanged.
     pub fn has_converged(&self) -> bool {
-        self.honest().map(|node| node.applied()).collect::<BTreeSet<_>>().len() == 1 && self.has_one_state()
+        let applied_indexes: BTreeSet<_> = self.honest().map(|node| node.applied()).collect();
+        applied_indexes.len() == 1 && self.has_one_state()
     }
 
     /// Runs for `millis` milliseconds, then asserts that the replicas agree and have identical state.
@@ -77,7 +84,8 @@ impl<S: TestProtocol> Cluster<S> {
     /// the client's retry.
     pub(super) fn liveness_timeout(&self) -> u64 {
         let faulty = (self.voters().len() as u64 - 1) / 3;
-        (2 * faulty + 3) * self.settings.request_timeout.1.0 / 1_000 + 1_000
+        let (_, max_timeout) = self.settings.request_timeout;
+        (2 * faulty + 3) * max_timeout.0 / 1_000 + 1_000
     }
 
     /// Asserts that all requests complete within the liveness bound (see `liveness_timeout`).
@@ -88,10 +96,10 @@ impl<S: TestProtocol> Cluster<S> {
 
     /// Asserts that each acknowledged request is still at its log index on every honest voter.
     #[track_caller]
-    pub fn assert_acks_retained(&self, believed: &[Reply]) {
-        for reply in believed {
-            let ordered = self.applied.get(&reply.index).map(|entry| (entry.client, entry.number));
-            assert_eq!(ordered, Some((reply.client, reply.number)), "seed {}: {reply:?}", self.seed);
+    pub fn assert_acks_retained(&self, accepted: &[Reply]) {
+        for reply in accepted {
+            let applied_request = self.applied.get(&reply.index).map(|entry| (entry.client, entry.number));
+            assert_eq!(applied_request, Some((reply.client, reply.number)), "seed {}: {reply:?}", self.seed);
             assert!(self.honest().all(|node| node.log().last_index() >= reply.index), "seed {}", self.seed);
         }
     }

@@ -23,6 +23,10 @@ pub(super) struct SubmittedBundle {
 }
 
 impl SubmittedBundle {
+    fn contains(&self, number: u64) -> bool {
+        self.bundle.proposals().iter().any(|request| request.number.0 == number)
+    }
+
     fn is_done(&self) -> bool {
         self.accepted.len() == self.bundle.proposals().len()
     }
@@ -38,7 +42,9 @@ impl<S: TestProtocol> Cluster<S> {
     pub fn submit_at(&mut self, to: &[NodeId], client: u64, numbers: &[u64]) {
         let bundle = self.bundle(client, numbers);
         self.await_replies(&bundle);
-        to.iter().for_each(|to| self.request(*to, &bundle));
+        for replica in to {
+            self.request(*replica, &bundle);
+        }
     }
 
     /// A client sends one request to all voters over the network.
@@ -82,7 +88,9 @@ impl<S: TestProtocol> Cluster<S> {
     }
 
     fn broadcast(&mut self, bundle: &Arc<Bundle>) {
-        self.voters().into_iter().for_each(|to| self.transmit(SimEvent::Request { to, bundle: Arc::clone(bundle) }));
+        for to in self.voters() {
+            self.transmit(SimEvent::Request { to, bundle: Arc::clone(bundle) });
+        }
     }
 
     /// Request 1 opens the client's session, and the others set keys.
@@ -123,16 +131,15 @@ impl<S: TestProtocol> Cluster<S> {
     pub(super) fn on_response(&mut self, outcome: Outcome) {
         let Outcome::Replied(reply) = outcome else { return };
         self.verifier.verify(&[reply.claim(CLUSTER)]).expect("replicas sign their replies");
-        if *self.batches.entry(reply.index).or_insert(reply.batch) != reply.batch {
+        let first_batch = *self.batches.entry(reply.index).or_insert(reply.batch);
+        if first_batch != reply.batch {
             self.contradictions.push(format!("{} reports a different batch for entry {}", reply.by, reply.index));
         }
-        let (needed, client, number) = (one_honest(self.voters().len() as u32), reply.client.0, reply.number.0);
-        let mut earlier =
-            self.submitted.range_mut((client, 0)..=(client, number)).rev().map(|(_, submitted)| submitted);
-        let holds = |submitted: &&mut SubmittedBundle| {
-            submitted.bundle.proposals().iter().any(|request| request.number.0 == number)
-        };
-        if let Some(submitted) = earlier.find(holds)
+        let needed = one_honest(self.voters().len() as u32);
+        let client = reply.client.0;
+        let number = reply.number.0;
+        let mut candidates = self.submitted.range_mut((client, 0)..=(client, number)).rev();
+        if let Some((_, submitted)) = candidates.find(|(_, submitted)| submitted.contains(number))
             && let Some(accepted) = submitted.replies.entry(number).or_default().add(*reply, needed)
         {
             // A request that is ordered twice gets two results. Keep the first.

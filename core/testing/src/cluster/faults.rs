@@ -5,6 +5,9 @@ use quorumscope_base::types::NodeId;
 
 use super::{Cluster, FAULT_FREE, FAULTY, SimEvent, TestProtocol, n};
 
+/// The number of messages that Byzantine nodes keep to replay them.
+const MAX_REPLAYABLE_MESSAGES: usize = 200;
+
 /// A protocol whose messages the tests can falsify.
 pub trait Falsifiable: TestProtocol<Message: 'static> {
     /// Replaces a message with falsified ones, signed with the key of `by`.
@@ -19,27 +22,33 @@ pub trait Falsifiable: TestProtocol<Message: 'static> {
 /// Selects the Byzantine nodes: one of four, or two of seven. Successive seeds rotate them through all positions.
 pub fn pick_byzantine(nodes: u32, seed: u64) -> Vec<NodeId> {
     let first = seed % u64::from(nodes);
-    let places = [first, first + 1 + seed / 7 % 5].map(|index| n(1 + index as u32 % nodes));
-    places[..(nodes as usize - 1) / 3].to_vec()
+    let second = first + 1 + seed / 7 % 5;
+    let candidates = [first, second].map(|index| n(1 + index as u32 % nodes));
+    let max_faulty = (nodes as usize - 1) / 3;
+    candidates[..max_faulty].to_vec()
 }
 
 impl<S: Falsifiable + 'static> Cluster<S> {
     /// Makes `byzantine_nodes` Byzantine: they drop, falsify and replay messages at random.
     pub fn with_byzantine(mut self, byzantine_nodes: Vec<NodeId>) -> Self {
         self.byzantine.extend(&byzantine_nodes);
-        let (mut rng, mut old) = (Rng::new(self.seed, 99), Vec::new());
+        let mut rng = Rng::new(self.seed, 99);
+        let mut history = Vec::new();
         self.tamper = Some(Box::new(move |from, _, message| {
             if !byzantine_nodes.contains(&from) {
                 return vec![message];
             }
-            if old.len() < 200 {
-                old.push(message.clone());
+            if history.len() < MAX_REPLAYABLE_MESSAGES {
+                history.push(message.clone());
             }
-            match rng.below(10) {
-                _ if S::is_rare(&message) => S::falsify(&mut rng, from, message),
+            let attack = rng.below(10);
+            if S::is_rare(&message) {
+                return S::falsify(&mut rng, from, message);
+            }
+            match attack {
                 0..=2 => vec![],
                 3..=5 => S::falsify(&mut rng, from, message),
-                6 => vec![message, old[rng.below(old.len() as u64) as usize].clone()],
+                6 => vec![message, history[rng.below(history.len() as u64) as usize].clone()],
                 _ => vec![message],
             }
         }));
@@ -56,7 +65,9 @@ impl<S: Falsifiable + 'static> Cluster<S> {
 impl<S: TestProtocol> Cluster<S> {
     /// Crashes a node. A random prefix of its unsynced writes survives.
     pub fn crash(&mut self, node: u32) {
-        for _ in 0..self.rng.below(self.node(node).outbox.writes.len() as u64 + 1) {
+        let unsynced = self.node(node).outbox.writes.len() as u64;
+        let survivors = self.rng.below(unsynced + 1);
+        for _ in 0..survivors {
             self.node_mut(n(node)).sync();
         }
         self.crash_and_lose(node);
@@ -88,7 +99,10 @@ impl<S: TestProtocol> Cluster<S> {
     /// Partitions `group` from the other nodes.
     pub fn cut_off(&mut self, group: &[u32]) {
         for other in self.nodes.keys().filter(|other| !group.contains(&other.0)) {
-            self.cut.extend(group.iter().flat_map(|node| [(n(*node), *other), (*other, n(*node))]));
+            for node in group {
+                self.cut.insert((n(*node), *other));
+                self.cut.insert((*other, n(*node)));
+            }
         }
     }
 
@@ -119,7 +133,8 @@ impl<S: TestProtocol> Cluster<S> {
 
     /// Crashes a random node, and restarts it after a random delay of less than `millis` milliseconds.
     pub fn crash_any(&mut self, millis: u64) {
-        let (node, delay) = (self.any_node(), self.rng.below(millis * 1_000));
+        let node = self.any_node();
+        let delay = self.rng.below(millis * 1_000);
         if !self.nodes[&node].is_down {
             self.restart_later(node.0, delay);
         }
@@ -158,7 +173,9 @@ impl<S: TestProtocol> Cluster<S> {
     pub fn heal(&mut self) {
         self.network = FAULT_FREE;
         self.cut.clear();
-        self.down().into_iter().for_each(|node| self.restart(node.0));
+        for node in self.down() {
+            self.restart(node.0);
+        }
     }
 
     /// Heals the cluster, then asserts that all requests complete and the replicas converge.

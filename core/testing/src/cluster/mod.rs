@@ -32,6 +32,9 @@ use super::adapters::{TestProtocol, TestSettings};
 use super::{CLUSTER, RealKeys, TestRing, TestSigner};
 use crate::executor::TestNode;
 
+/// A node's wall clock is less than this far ahead of the cluster's time.
+const MAX_SKEW_US: u64 = 50_000;
+
 /// Replaces a message from one node to another with any number of messages.
 pub type Tamper<M> = Box<dyn FnMut(NodeId, NodeId, M) -> Vec<M>>;
 
@@ -42,7 +45,7 @@ pub struct TestReplica<S: TestProtocol> {
     /// How far the node's wall clock is ahead of the cluster's time, in microseconds.
     skew: u64,
     /// The deadline for which a wake-up is queued.
-    wake: Option<MonoTime>,
+    wake_at: Option<MonoTime>,
     /// The number of writes whose completion is queued.
     syncing: usize,
     /// The delivery time of the last queued executor report, used to keep reports in order.
@@ -73,6 +76,7 @@ pub struct MachineFaults {
     pub noise: Option<u8>,
 }
 
+/// Simulated replicas of the protocol `S`, with their clients, disks and network.
 pub struct Cluster<S: TestProtocol> {
     pub nodes: BTreeMap<NodeId, TestReplica<S>>,
     pub config: S::Config,
@@ -193,7 +197,8 @@ impl<S: TestProtocol> Cluster<S> {
 
     /// Starts `count` more nodes with empty disks. Nodes beyond the initial voters are spares.
     pub fn with_new_nodes(mut self, count: u32) -> Self {
-        for node in (1..).skip(self.nodes.len()).take(count as usize).map(n) {
+        let first = self.nodes.len() as u32 + 1;
+        for node in (first..first + count).map(n) {
             self.start(node, DiskImage::formatted(CLUSTER, node, Membership::of(self.settings.voters.clone())));
         }
         self
@@ -201,21 +206,26 @@ impl<S: TestProtocol> Cluster<S> {
 
     /// Changes to Ed25519 signatures. The configuration must hold [`RealKeys`].
     pub fn with_real_keys(self) -> Self {
-        let (verifier, client_key) = (Arc::new(RealKeys::ring()), |identity| Arc::new(RealKeys::secret(identity)) as _);
-        Self { verifier, client_key, ..self }
+        Self {
+            verifier: Arc::new(RealKeys::ring()),
+            client_key: |identity| Arc::new(RealKeys::secret(identity)),
+            ..self
+        }
     }
 
     /// Starts a node from this disk.
     pub fn start(&mut self, node: NodeId, disk: DiskImage<S::Hard>) {
-        let skew = self.rng.below(50_000);
+        let skew = self.rng.below(MAX_SKEW_US);
         let mut executor = TestNode::start(&self.config, node, disk, blank_machine(), 7, self.clock(skew));
         executor.hook.written = Some(executor.disk().clone());
         // With a rule disabled, a replica may violate an invariant and halt. `agrees` reports that.
         executor.hook.may_halt = true;
-        let fresh = TestReplica { executor, is_down: false, skew, wake: None, syncing: 0, reported_at: 0 };
-        if let Some(mut before) = self.nodes.insert(node, fresh) {
-            self.contradictions.extend(before.stop_reason().map(|reason| format!("{node} halted: {reason}")));
-            self.past_events.append(&mut before.executor.hook.events);
+        let replica = TestReplica { executor, is_down: false, skew, wake_at: None, syncing: 0, reported_at: 0 };
+        if let Some(mut previous) = self.nodes.insert(node, replica) {
+            if let Some(reason) = previous.stop_reason() {
+                self.contradictions.push(format!("{node} halted: {reason}"));
+            }
+            self.past_events.append(&mut previous.executor.hook.events);
         }
         self.dispatch(node);
     }
@@ -240,7 +250,10 @@ impl<S: TestProtocol> Cluster<S> {
     /// The voters of the latest epoch that any node has started. Clients learn of them immediately.
     pub fn voters(&self) -> Vec<NodeId> {
         let newest = self.nodes.values().filter_map(|node| node.protocol().epoch_and_voters()).max();
-        newest.map_or(&self.settings.voters[..], |(_, voters)| voters).to_vec()
+        match newest {
+            Some((_, voters)) => voters.to_vec(),
+            None => self.settings.voters.clone(),
+        }
     }
 
     /// The honest voters that are running.
@@ -261,14 +274,15 @@ impl<S: TestProtocol> Cluster<S> {
 
     /// The protocol's own events at a node since its last start.
     pub fn own_events(&self, node: u32) -> impl Iterator<Item = S::OwnEvent> {
-        let own = |note: &ReplicaEvent<S::OwnEvent>| {
-            if let ReplicaEvent::Own(event) = note { Some(event.clone()) } else { None }
-        };
-        self.node(node).hook.events.iter().filter_map(own)
+        self.node(node).hook.events.iter().filter_map(|event| match event {
+            ReplicaEvent::Own(event) => Some(event.clone()),
+            ReplicaEvent::Evidence(_) | ReplicaEvent::Epoch(_) => None,
+        })
     }
 
-    pub fn noted(&self, node: u32, wanted: impl Fn(&S::OwnEvent) -> bool) -> bool {
-        self.own_events(node).any(|event| wanted(&event))
+    /// Whether a node has emitted an event of the protocol that satisfies `predicate`, since its last start.
+    pub fn noted(&self, node: u32, predicate: impl Fn(&S::OwnEvent) -> bool) -> bool {
+        self.own_events(node).any(|event| predicate(&event))
     }
 }
 

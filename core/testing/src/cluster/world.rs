@@ -11,6 +11,15 @@ use quorumscope_bft::Bundle;
 
 use super::{Cluster, TestProtocol, blank_machine};
 
+/// The downtime of a node that `Cluster::crash_after` crashes.
+const RESTART_DELAY_US: u64 = 5_000;
+
+/// The duration of a write on a slow disk.
+const SLOW_SYNC_US: u64 = 10_000_000;
+
+/// The range of the delay with which the executor reports a finished task.
+const REPORT_DELAY_US: (u64, u64) = (10, 410);
+
 /// An event in the cluster's queue.
 pub(super) enum SimEvent<M> {
     Message { from: NodeId, to: NodeId, message: M },
@@ -38,9 +47,9 @@ impl<S: TestProtocol> Cluster<S> {
         self.run_for(TimeDelta(micros), |_| false);
     }
 
-    fn run_for(&mut self, span: TimeDelta, done: impl Fn(&Self) -> bool) -> bool {
-        let end = self.now + span.0;
-        while self.queue.first_key_value().is_some_and(|((at, _), _)| *at <= end) {
+    fn run_for(&mut self, duration: TimeDelta, done: impl Fn(&Self) -> bool) -> bool {
+        let end = self.now + duration.0;
+        while self.queue.first_key_value().is_some_and(|((time, _), _)| *time <= end) {
             if done(self) {
                 return true;
             }
@@ -53,8 +62,8 @@ impl<S: TestProtocol> Cluster<S> {
     /// Handles the next `count` events of the queue.
     pub fn tick(&mut self, count: u64) {
         for _ in 0..count {
-            let Some(((at, _), event)) = self.queue.pop_first() else { return };
-            self.now = self.now.max(at);
+            let Some(((time, _), event)) = self.queue.pop_first() else { return };
+            self.now = self.now.max(time);
             self.handle(event);
         }
     }
@@ -70,8 +79,8 @@ impl<S: TestProtocol> Cluster<S> {
                 self.step(node, Input::Written(write_id));
             }
             SimEvent::Report { node, incarnation, input } if is_alive(&node, incarnation) => self.step(node, *input),
-            SimEvent::Wake { node, deadline } if self.nodes[&node].wake == Some(deadline) => {
-                self.node_mut(node).wake = None;
+            SimEvent::Wake { node, deadline } if self.nodes[&node].wake_at == Some(deadline) => {
+                self.node_mut(node).wake_at = None;
                 self.step(node, Input::DeadlineReached);
             }
             SimEvent::Synced { .. } | SimEvent::Report { .. } | SimEvent::Wake { .. } => {}
@@ -97,13 +106,15 @@ impl<S: TestProtocol> Cluster<S> {
         }
         self.node_mut(node).step_once(now, input);
         self.dispatch(node);
-        match self.crash_after {
-            Some((doomed, 1)) if doomed == node => {
+        if let Some((victim, steps_left)) = self.crash_after
+            && victim == node
+        {
+            if steps_left == 1 {
                 self.crash_after = None;
-                self.restart_later(node.0, 5_000);
+                self.restart_later(node.0, RESTART_DELAY_US);
+            } else {
+                self.crash_after = Some((node, steps_left - 1));
             }
-            Some((doomed, steps)) if doomed == node => self.crash_after = Some((node, steps - 1)),
-            _ => {}
         }
     }
 
@@ -123,12 +134,18 @@ impl<S: TestProtocol> Cluster<S> {
         }
         self.check_applied(node);
         self.schedule_syncs(node);
-        for sent in take(&mut self.node_mut(node).outbox.messages) {
-            self.send(node, sent.to, sent.message);
+        for outgoing in take(&mut self.node_mut(node).outbox.messages) {
+            self.send(node, outgoing.to, outgoing.message);
         }
         for response in take(&mut self.node_mut(node).outbox.responses) {
             self.on_response(response.outcome);
         }
+        self.schedule_reports(node);
+        self.schedule_wake(node);
+    }
+
+    /// Runs the tasks of a replica's state machine, and queues their reports.
+    fn schedule_reports(&mut self, node: NodeId) {
         let faults = self.machines.get(&node).copied().unwrap_or_default();
         while let Some(report) = self.node_mut(node).next_report() {
             if let Input::Applied { results, .. } = &report {
@@ -149,18 +166,26 @@ impl<S: TestProtocol> Cluster<S> {
             self.occupy_machine(node, faults.checkpoint_ms);
             self.schedule_report(node, Input::SnapshotTaken(Box::new(taken)));
         }
-        let next = self.nodes[&node].next_deadline();
-        if std::mem::replace(&mut self.node_mut(node).wake, next) != next
-            && let Some(deadline) = next
-        {
-            self.schedule(deadline.0.saturating_sub(self.now).max(1), SimEvent::Wake { node, deadline });
+    }
+
+    /// Queues a wake-up if a replica's deadline has changed.
+    fn schedule_wake(&mut self, node: NodeId) {
+        let next_deadline = self.nodes[&node].next_deadline();
+        if self.nodes[&node].wake_at == next_deadline {
+            return;
+        }
+        self.node_mut(node).wake_at = next_deadline;
+        if let Some(deadline) = next_deadline {
+            let delay = deadline.0.saturating_sub(self.now).max(1);
+            self.schedule(delay, SimEvent::Wake { node, deadline });
         }
     }
 
     fn schedule_syncs(&mut self, node: NodeId) {
         while let Some(write) = self.nodes[&node].outbox.writes.get(self.nodes[&node].syncing) {
-            let is_slow = self.slow.contains(&node) && !(self.slow_after_first_write && write.write_id.sequence == 1);
-            let delay = if is_slow { 10_000_000 } else { self.sample(self.network.sync) };
+            let is_exempt = self.slow_after_first_write && write.write_id.sequence == 1;
+            let is_slow = self.slow.contains(&node) && !is_exempt;
+            let delay = if is_slow { SLOW_SYNC_US } else { self.sample(self.network.sync) };
             self.node_mut(node).syncing += 1;
             self.schedule(delay, SimEvent::Synced { node, incarnation: self.nodes[&node].disk().incarnation });
         }
@@ -172,10 +197,10 @@ impl<S: TestProtocol> Cluster<S> {
     }
 
     fn schedule_report(&mut self, node: NodeId, input: Input<S::Message>) {
-        let at = (self.now + self.sample((10, 410))).max(self.nodes[&node].reported_at + 1);
-        self.node_mut(node).reported_at = at;
+        let time = (self.now + self.sample(REPORT_DELAY_US)).max(self.nodes[&node].reported_at + 1);
+        self.node_mut(node).reported_at = time;
         let incarnation = self.nodes[&node].disk().incarnation;
-        self.schedule(at - self.now, SimEvent::Report { node, incarnation, input: Box::new(input) });
+        self.schedule(time - self.now, SimEvent::Report { node, incarnation, input: Box::new(input) });
     }
 
     fn send(&mut self, from: NodeId, to: NodeId, message: S::Message) {
@@ -192,7 +217,8 @@ impl<S: TestProtocol> Cluster<S> {
 
     /// Puts a message on the network.
     pub fn post(&mut self, from: NodeId, to: NodeId, message: S::Message) {
-        let copies = 1 + usize::from(self.rng.chance_ppm(self.network.duplicate_ppm));
+        let is_duplicated = self.rng.chance_ppm(self.network.duplicate_ppm);
+        let copies = if is_duplicated { 2 } else { 1 };
         for message in std::iter::repeat_n(message, copies) {
             if !self.cut.contains(&(from, to)) {
                 self.transmit(SimEvent::Message { from, to, message });
@@ -202,12 +228,16 @@ impl<S: TestProtocol> Cluster<S> {
 
     /// Schedules a message or request after a random delay, or drops it at the network's loss rate.
     pub(super) fn transmit(&mut self, event: SimEvent<S::Message>) {
-        if !self.rng.chance_ppm(self.network.loss_ppm) {
-            let delay = self.sample(self.network.delay);
-            let added =
-                if let SimEvent::Message { from, to, .. } = &event { self.delays.get(&(*from, *to)) } else { None };
-            self.schedule(delay + added.copied().unwrap_or(0), event);
+        if self.rng.chance_ppm(self.network.loss_ppm) {
+            return;
         }
+        let mut delay = self.sample(self.network.delay);
+        if let SimEvent::Message { from, to, .. } = &event
+            && let Some(link_delay) = self.delays.get(&(*from, *to))
+        {
+            delay += *link_delay;
+        }
+        self.schedule(delay, event);
     }
 
     /// Verifies the signatures of a message and passes it to a replica at once.
@@ -215,8 +245,11 @@ impl<S: TestProtocol> Cluster<S> {
         let Some(node) = self.nodes.get(&to).filter(|node| !node.is_down) else { return };
         let mut claims = Vec::new();
         node.protocol().claims(from, &message, &mut claims);
-        let is_valid = self.verifier.verify(&claims).is_ok();
-        self.forged += u64::from(!is_valid);
-        self.step(to, if is_valid { Input::Receive { from, message } } else { Input::Forged { from } });
+        if self.verifier.verify(&claims).is_ok() {
+            self.step(to, Input::Receive { from, message });
+        } else {
+            self.forged += 1;
+            self.step(to, Input::Forged { from });
+        }
     }
 }
