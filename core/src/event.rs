@@ -1,6 +1,8 @@
 //! The events of all protocols.
 //!
 //! Each protocol defines its own events. [`Event`] wraps them all for use in records.
+//!
+//! Events only explain a protocol's decisions to the user. They affect no digest, and no checker reads them.
 
 use serde::{Deserialize, Serialize};
 

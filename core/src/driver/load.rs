@@ -1,6 +1,9 @@
 //! Measures a state machine that runs beside the event loop, and derives how many commands may be in flight.
 //!
 //! A committed command cannot be withdrawn. Excess commands therefore wait in the gateway, which can still reject them.
+//!
+//! Each gateway keeps about 200 ms of work in flight, and a busy leader announces its load to the followers. A Raft or
+//! Paxos node whose backlog is full accepts no entries, but still handles heartbeats and votes (`Protocol::throttle`).
 
 use serde::{Deserialize, Serialize};
 

@@ -13,6 +13,8 @@
 //! membership changes, and `goal` plans them. `reclaim` reacts to `disk_pressure`, and `backpressure` to the state
 //! machine's `load`.
 //! `pacing` limits the log that is retained for a lagging peer.
+//!
+//! A wasm module contains the driver only if it calls the laboratory's `sim::link_driver`.
 
 mod availability;
 mod backpressure;

@@ -3,6 +3,8 @@
 //! A status has at most one *table*: a Raft leader's followers, PBFT's slots, HotStuff's blocks or the hybrid's links.
 //! A step changes few of its rows, and a record holds only those. All other fields are always complete, so a reader
 //! that needs only the role or the term does not have to fold.
+//!
+//! Code that drops a status record must merge it into the next one, or resynchronize.
 
 use core::mem;
 

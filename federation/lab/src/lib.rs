@@ -7,6 +7,8 @@
 //! 3. [`scenario`]: the file format for simulated runs.
 //! 4. [`map`]: the engine of `map.html`.
 //!
+//! This simulator is separate from the laboratory's, in which a node has one protocol, one log and one disk.
+//!
 //! # Examples
 //!
 //! A rule's witness passes with all rules enabled. Without the rule, a paused host serves a stale read as fresh.

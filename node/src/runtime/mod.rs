@@ -9,6 +9,9 @@
 //! application's state machine.
 //!
 //! `admin`, `health`, `metrics` and `offline` are the operations that the library and the servers share.
+//!
+//! A state machine reaches the loop behind one dynamic call, so the loop is compiled once for each protocol. Shards and
+//! federation add an `Extension`, which the loop calls once per turn.
 
 pub mod admin;
 pub mod byzantine;

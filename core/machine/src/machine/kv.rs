@@ -6,6 +6,9 @@
 //!
 //! `update` adds conditions, `revisions` numbers the changes, `page` lists keys, and `watch` reads the `history`.
 //! `tree` maps the store to a Byzantine replica's state tree.
+//!
+//! A watcher has no queue. It reads the bounded history with a cursor, and a `hold` keeps its unread changes. The
+//! shards' state machine uses the same types.
 
 use bytes::Bytes;
 use quorumscope_base::entry::Tags;

@@ -2,6 +2,8 @@
 //!
 //! The machine is built, used and dropped on that thread (`worker`). The event loop sends it the executor's tasks
 //! (`replica`), and sees only a `summary`. Reads go straight to the thread, and run between two batches of tasks.
+//!
+//! The results return in batches of about 10 ms. The servers' built-in state machines run on the event loop instead.
 
 mod lock;
 mod replica;
