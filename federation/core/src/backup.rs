@@ -24,10 +24,13 @@ pub struct Mismatch;
 /// # Errors
 /// Returns `Mismatch` if `data` was copied after `old`, or if only one of the two cluster groups is global.
 pub fn join(old: &ClusterState, new: &mut ClusterGroup, data: &mut DataGroup) -> Result<(), Mismatch> {
-    let is_dropped = old.own_agents().any(|(id, _)| data.rejects(id));
-    if is_dropped || data.last_agent() > Some(old.born) || old.is_global() != new.state().is_global() {
+    let has_dropped_agent = old.own_agents().any(|(id, _)| data.rejects(id));
+    let has_unknown_agent = data.last_agent() > Some(old.born);
+    let levels_differ = old.is_global() != new.state().is_global();
+    if has_dropped_agent || has_unknown_agent || levels_differ {
         return Err(Mismatch);
     }
+
     new.restore_from(old);
     data.restore_from(|agent| new.state().agents.contains_key(&agent));
     Ok(())

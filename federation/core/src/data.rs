@@ -17,6 +17,7 @@ mod mail;
 mod requests;
 mod restore;
 
+use core::cmp::Ordering;
 use core::ops::Bound::{Excluded, Unbounded};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -185,7 +186,7 @@ struct History {
 }
 
 impl History {
-    fn acquire(&mut self, (agent, epoch, host): (AgentId, Epoch, NodeId), name: String, mail: &mut Mail) {
+    fn acquire(&mut self, agent: AgentId, epoch: Epoch, host: NodeId, name: String, mail: &mut Mail) {
         self.epoch = epoch;
         if self.name.is_empty() && is_name(&name) {
             self.name = name;
@@ -197,73 +198,116 @@ impl History {
 
     fn append(
         &mut self,
-        (agent, epoch): (AgentId, Epoch),
-        record: Record,
+        agent: AgentId,
+        epoch: Epoch,
+        mut record: Record,
         mail: &mut Mail,
         limits: Limits,
         rules: Rules,
     ) -> Outcome {
-        let Record { seq, client, number, seen, request, mut change, answer: mut response, mut effects, .. } = record;
+        let Record { seq, client, number, .. } = record;
         if !rules.on(Rule::EffectsWithRecord) {
-            mail.post((agent, epoch, seq), core::mem::take(&mut effects));
+            mail.post((agent, epoch, seq), core::mem::take(&mut record.effects));
         }
-        if epoch != self.epoch && rules.on(Rule::FenceRecords) || self.used_up == Some((client, number)) {
-            self.used_up = (!rules.on(Rule::RefusalFreesNumber)).then_some((client, number));
+
+        // 1. Reject a host whose epoch is not the acquired one.
+        let is_fenced = epoch != self.epoch && rules.on(Rule::FenceRecords);
+        if is_fenced || self.used_up == Some((client, number)) {
+            self.used_up = if rules.on(Rule::RefusalFreesNumber) { None } else { Some((client, number)) };
             return Outcome::Fenced;
         }
-        if client == MAILBOX {
-            match &self.effect {
-                Some(last) if (last.epoch, last.seq, last.number) == (epoch, seq, number) => {
-                    return Outcome::Recorded(last.clone());
-                }
-                _ if mail.first(&self.name) != Some(number) && rules.on(Rule::TakeFirst) => return Outcome::Outdated,
-                Some(_) | None => {}
-            }
+
+        // 2. Run each request at most once.
+        let duplicate_outcome = if client == MAILBOX {
+            self.deduplicate_message(epoch, &record, mail, rules)
         } else {
-            match self.sessions.get(&client).filter(|last| last.epoch == epoch || rules.on(Rule::ClientsSession)) {
-                Some(last) if last.number == number && self.requests.differs(client, &request) => {
-                    return Outcome::Outdated;
-                }
-                Some(last) if last.number == number => return Outcome::Recorded(last.clone()),
-                Some(last) if last.number > number => return Outcome::Outdated,
-                None if seen < self.expired && rules.on(Rule::ExpireSafely) => {
-                    return Outcome::Expired(self.stored.seq);
-                }
-                Some(_) | None => {}
-            }
+            self.deduplicate_request(epoch, &record, rules)
+        };
+        if let Some(outcome) = duplicate_outcome {
+            return outcome;
         }
+
+        // 3. The record must extend the history.
         if seq != self.stored.seq.next() {
             return Outcome::Diverged;
         }
-        let fits = match client {
-            MAILBOX => mail.take(&self.name, (response.as_ref().err().copied(), &effects), limits.mailbox_bytes, rules),
-            _ => mail.fits(&effects, limits.mailbox_bytes, rules),
-        };
-        // A record that does not fit still uses its sequence number. Otherwise a delayed duplicate could be accepted
-        // later without the host's knowledge.
-        if !fits || agent.is_global() && !effects.is_empty() {
-            (response, change) = (Err(if fits { Fault::Global } else { Fault::Full }), WriteSet::default());
+
+        // 4. Enqueue the outgoing messages. A record whose messages do not fit still uses its sequence number.
+        //    Otherwise a delayed duplicate could be accepted later without the host's knowledge.
+        let Record { request, mut change, answer: mut response, effects: messages, .. } = record;
+        let messages_fit = if client == MAILBOX {
+            let fault = response.as_ref().err().copied();
+            mail.dequeue(&self.name, fault, &messages, limits.mailbox_bytes, rules)
         } else {
-            mail.post((agent, epoch, seq), effects);
+            mail.fits(&messages, limits.mailbox_bytes, rules)
+        };
+        if !messages_fit {
+            response = Err(Fault::Full);
+            change = WriteSet::default();
+        } else if agent.is_global() && !messages.is_empty() {
+            response = Err(Fault::Global);
+            change = WriteSet::default();
+        } else {
+            mail.post((agent, epoch, seq), messages);
         }
+
+        // 5. Apply the writes and cache the response.
         self.stored.append(change, limits.chunk_bytes);
         let receipt = Receipt { number, epoch, seq, answer: response };
-        match client {
-            MAILBOX => self.effect = Some(receipt.clone()),
-            _ => {
-                self.sessions.insert(client, receipt.clone());
-                self.requests.remember(client, &request);
-            }
+        if client == MAILBOX {
+            self.effect = Some(receipt.clone());
+        } else {
+            self.sessions.insert(client, receipt.clone());
+            self.requests.remember(client, &request);
         }
-        let mut bytes: usize = self.sessions.values().map(Receipt::response_bytes).sum();
-        while (self.sessions.len() > limits.sessions || bytes > MAX_SESSION_BYTES)
-            && let Some((seq, oldest)) = self.sessions.iter().map(|(client, last)| (last.seq, *client)).min()
+        self.evict_sessions(limits.sessions);
+        Outcome::Recorded(receipt)
+    }
+
+    /// Returns the outcome for the record of a mailbox message that must not run, or `None` if it may run.
+    fn deduplicate_message(&self, epoch: Epoch, record: &Record, mail: &Mail, rules: Rules) -> Option<Outcome> {
+        if let Some(last) = &self.effect
+            && (last.epoch, last.seq, last.number) == (epoch, record.seq, record.number)
         {
-            bytes -= self.sessions.remove(&oldest).map_or(0, |evicted| evicted.response_bytes());
-            self.requests.forget(oldest);
+            return Some(Outcome::Recorded(last.clone()));
+        }
+        let is_first = mail.first_number(&self.name) == Some(record.number);
+        if !is_first && rules.on(Rule::TakeFirst) {
+            return Some(Outcome::Outdated);
+        }
+        None
+    }
+
+    /// Returns the outcome for the record of a client request that must not run, or `None` if it may run.
+    fn deduplicate_request(&self, epoch: Epoch, record: &Record, rules: Rules) -> Option<Outcome> {
+        let session = self.sessions.get(&record.client);
+        let Some(last) = session.filter(|last| last.epoch == epoch || rules.on(Rule::ClientsSession)) else {
+            let may_have_run = record.seen < self.expired;
+            if may_have_run && rules.on(Rule::ExpireSafely) {
+                return Some(Outcome::Expired(self.stored.seq));
+            }
+            return None;
+        };
+        match record.number.cmp(&last.number) {
+            Ordering::Less => Some(Outcome::Outdated),
+            Ordering::Equal if self.requests.differs(record.client, &record.request) => Some(Outcome::Outdated),
+            Ordering::Equal => Some(Outcome::Recorded(last.clone())),
+            Ordering::Greater => None,
+        }
+    }
+
+    /// Evicts the oldest sessions until both their number and the size of their responses are within the limits.
+    fn evict_sessions(&mut self, max_sessions: usize) {
+        let mut cached_bytes: usize = self.sessions.values().map(Receipt::response_bytes).sum();
+        while self.sessions.len() > max_sessions || cached_bytes > MAX_SESSION_BYTES {
+            let oldest = self.sessions.iter().map(|(client, last)| (last.seq, *client)).min();
+            let Some((seq, client)) = oldest else { break };
+            if let Some(evicted) = self.sessions.remove(&client) {
+                cached_bytes -= evicted.response_bytes();
+            }
+            self.requests.forget(client);
             self.expired = seq;
         }
-        Outcome::Recorded(receipt)
     }
 }
 
@@ -276,17 +320,23 @@ struct Denylist {
 }
 
 impl Denylist {
-    fn has(&self, agent: AgentId) -> bool {
+    fn contains(&self, agent: AgentId) -> bool {
         self.agents.range(..=agent).next_back().is_some_and(|(_, last)| agent <= *last)
     }
 
     fn add(&mut self, agent: AgentId) {
-        if !self.has(agent) {
-            let before = self.agents.range(..agent).next_back().filter(|(_, last)| last.0 + 1 == agent.0);
-            let first = before.map_or(agent, |(first, _)| *first);
-            let last = self.agents.remove(&AgentId(agent.0.saturating_add(1))).unwrap_or(agent);
-            self.agents.insert(first, last);
+        if self.contains(agent) {
+            return;
         }
+
+        // Merge with the ranges that end just before and start just after the agent.
+        let first = match self.agents.range(..agent).next_back() {
+            Some((first, last)) if last.0 + 1 == agent.0 => *first,
+            Some(_) | None => agent,
+        };
+        let next_agent = AgentId(agent.0.saturating_add(1));
+        let last = self.agents.remove(&next_agent).unwrap_or(agent);
+        self.agents.insert(first, last);
     }
 }
 
@@ -309,8 +359,8 @@ impl DataGroup {
 
     /// Sets the session limit per agent, so that short runs reach it. Must be the same on all replicas.
     #[must_use]
-    pub fn with_sessions(self, most: usize) -> Self {
-        Self { limits: Limits { sessions: most, ..self.limits }, ..self }
+    pub fn with_sessions(self, max_sessions: usize) -> Self {
+        Self { limits: Limits { sessions: max_sessions, ..self.limits }, ..self }
     }
 
     /// Sets the chunk size, so that small states need several chunks. Must be the same on all replicas.
@@ -334,12 +384,20 @@ impl DataGroup {
     /// Returns the next message of each agent that is not blocked on a full mailbox, round-robin after `last`.
     pub fn due_after(&self, last: AgentId) -> impl Iterator<Item = DueMessage<'_>> {
         let agents = self.mail.due.range((Excluded(last), Unbounded)).chain(self.mail.due.range(..=last));
-        agents.filter_map(|agent| {
-            let history = self.histories.get(agent).filter(|history| self.mail.waits_for(&history.name).is_none())?;
-            let attempt = (history.epoch, history.effect.as_ref().map_or(Seq(0), |last| last.seq));
-            let mailbox = self.mail.get(&history.name)?;
-            Some(DueMessage { agent: *agent, host: mailbox.receiver?.1, attempt, message: mailbox.effects.front()? })
-        })
+        agents.filter_map(|agent| self.due_message(*agent))
+    }
+
+    /// Returns the first message in the mailbox of `agent`, unless that message is blocked.
+    fn due_message(&self, agent: AgentId) -> Option<DueMessage<'_>> {
+        let history = self.histories.get(&agent)?;
+        if self.mail.waits_for(&history.name).is_some() {
+            return None;
+        }
+        let mailbox = self.mail.get(&history.name)?;
+        let (_, host) = mailbox.receiver?;
+        let message = mailbox.effects.front()?;
+        let last_delivery = history.effect.as_ref().map_or(Seq(0), |receipt| receipt.seq);
+        Some(DueMessage { agent, host, attempt: (history.epoch, last_delivery), message })
     }
 
     /// Returns whether a history is stored for `agent`.
@@ -381,19 +439,17 @@ impl DataGroup {
                 return Outcome::Done;
             }
             Operation::Acknowledge(name, number) => return self.mail.acknowledge(&name, number, self.rules),
-            _ if self.denylist.has(agent) && self.rules.on(Rule::EndForGood) => return Outcome::Fenced,
+            _ if self.denylist.contains(agent) && self.rules.on(Rule::EndForGood) => return Outcome::Fenced,
             _ => self.histories.entry(agent).or_default(),
         };
         match operation {
-            Operation::Append(record) => {
-                history.append((agent, epoch), record, &mut self.mail, self.limits, self.rules)
-            }
+            Operation::Append(record) => history.append(agent, epoch, record, &mut self.mail, self.limits, self.rules),
             Operation::Acquire(name) if epoch >= history.epoch => {
-                history.acquire((agent, epoch, from), name, &mut self.mail);
+                history.acquire(agent, epoch, from, name, &mut self.mail);
                 Outcome::Done
             }
             Operation::Resume(name, load) if epoch >= history.epoch => {
-                history.acquire((agent, epoch, from), name, &mut self.mail);
+                history.acquire(agent, epoch, from, name, &mut self.mail);
                 Outcome::Resumed(history.stored.load(load, self.limits.chunk_bytes))
             }
             Operation::Checkpoint { seq, digest } if epoch == history.epoch => {
@@ -415,21 +471,27 @@ impl DataGroup {
     /// Returns the next chunk of an agent's state.
     #[must_use]
     pub fn load(&self, load: LoadRequest) -> LoadResponse {
-        let (empty, chunk_bytes) = (StoredState::default(), self.limits.chunk_bytes);
-        self.histories.get(&load.agent).map_or(&empty, |history| &history.stored).load(load, chunk_bytes)
+        match self.histories.get(&load.agent) {
+            Some(history) => history.stored.load(load, self.limits.chunk_bytes),
+            None => StoredState::default().load(load, self.limits.chunk_bytes),
+        }
     }
 }
 
 impl LogApplier for DataGroup {
     fn apply(&mut self, entry: EntryRef<'_>) -> Option<ApplyResult> {
-        (entry.kind == EntryKind::Command).then(|| {
-            let from = sender(entry.client);
-            let outcome = match self.denylist.nodes.contains(&from) && self.rules.on(Rule::BanInData) {
-                true => Outcome::Fenced,
-                false => decode(entry.payload).map_or(Outcome::Malformed, |command| self.execute(from, command)),
-            };
-            ApplyResult { index: entry.index, client: entry.client, number: entry.number, result: encode(&outcome) }
-        })
+        if entry.kind != EntryKind::Command {
+            return None;
+        }
+        let from = sender(entry.client);
+        let outcome = if self.denylist.nodes.contains(&from) && self.rules.on(Rule::BanInData) {
+            Outcome::Fenced
+        } else if let Some(command) = decode(entry.payload) {
+            self.execute(from, command)
+        } else {
+            Outcome::Malformed
+        };
+        Some(ApplyResult { index: entry.index, client: entry.client, number: entry.number, result: encode(&outcome) })
     }
 
     fn read(&self, query: &[u8]) -> Bytes {
@@ -458,36 +520,34 @@ mod tests {
 
     const AGENT: AgentId = AgentId(1);
 
-    fn append(group: &mut DataGroup, seq: u64, client: u64, bytes: usize) -> (WriteSet, Outcome) {
-        let change = WriteSet([(Bytes::from(vec![seq as u8 % 3]), Some(Bytes::from(vec![seq as u8; bytes])))].into());
-        let (seq, client, number) = (Seq(seq), ClientId(client), RequestNumber(seq));
-        let (request, response, effects) = (Bytes::new(), Ok(vec![0; bytes].into()), Vec::new());
+    /// Appends the record `seq`, whose value and response are both `bytes` long.
+    fn append(group: &mut DataGroup, seq: u64, client: u64, bytes: usize) -> Outcome {
+        let key = Bytes::from(vec![seq as u8 % 3]);
+        let value = Bytes::from(vec![seq as u8; bytes]);
         let record = Record {
-            seq,
+            seq: Seq(seq),
             before: Digest(0),
-            client,
-            number,
+            client: ClientId(client),
+            number: RequestNumber(seq),
             seen: Seq(0),
-            request,
-            change: change.clone(),
-            answer: response,
-            effects,
+            request: Bytes::new(),
+            change: WriteSet([(key, Some(value))].into()),
+            answer: Ok(vec![0; bytes].into()),
+            effects: Vec::new(),
         };
-        (
-            change,
-            group.execute(NodeId(1), Command { agent: AGENT, epoch: Epoch(0), operation: Operation::Append(record) }),
-        )
+        group.execute(NodeId(1), Command { agent: AGENT, epoch: Epoch(0), operation: Operation::Append(record) })
     }
 
     #[test]
     fn evicted_session_cannot_rerun_its_request() {
-        let (mut group, most) = (DataGroup::default(), MAX_SESSIONS as u64);
-        for client in 1..=most + 1 {
-            assert!(matches!(append(&mut group, client, client, 0).1, Outcome::Recorded(_)));
+        let mut group = DataGroup::default();
+        let max_sessions = MAX_SESSIONS as u64;
+        for client in 1..=max_sessions + 1 {
+            assert!(matches!(append(&mut group, client, client, 0), Outcome::Recorded(_)));
         }
         assert_eq!(group.histories[&AGENT].sessions.len(), MAX_SESSIONS);
-        assert_eq!(append(&mut group, 1, 1, 0).1, Outcome::Expired(Seq(most + 1)));
-        assert!(matches!(append(&mut group, 2, 2, 0).1, Outcome::Recorded(Receipt { seq: Seq(2), .. })));
+        assert_eq!(append(&mut group, 1, 1, 0), Outcome::Expired(Seq(max_sessions + 1)));
+        assert!(matches!(append(&mut group, 2, 2, 0), Outcome::Recorded(Receipt { seq: Seq(2), .. })));
     }
 
     #[test]
@@ -496,17 +556,19 @@ mod tests {
         let last = (MAX_SESSION_BYTES / MAX_MESSAGE_BYTES) as u64 + 2;
         for client in 1..=last {
             let bytes = if client <= 2 { 1 } else { MAX_MESSAGE_BYTES };
-            assert!(matches!(append(&mut group, client, client, bytes).1, Outcome::Recorded(_)));
+            assert!(matches!(append(&mut group, client, client, bytes), Outcome::Recorded(_)));
         }
-        assert_eq!(append(&mut group, 2, 2, 1).1, Outcome::Expired(Seq(last)));
-        assert!(matches!(append(&mut group, 3, 3, 1).1, Outcome::Recorded(Receipt { seq: Seq(3), .. })));
+        assert_eq!(append(&mut group, 2, 2, 1), Outcome::Expired(Seq(last)));
+        assert!(matches!(append(&mut group, 3, 3, 1), Outcome::Recorded(Receipt { seq: Seq(3), .. })));
     }
 
     #[test]
     fn adjacent_dropped_agent_ids_merge_into_ranges() {
         let mut denylist = Denylist::default();
-        [2, 4, 7, 3, 1, 3].into_iter().for_each(|agent| denylist.add(AgentId(agent)));
-        assert_eq!((0..9).filter(|agent| denylist.has(AgentId(*agent))).collect::<Vec<_>>(), [1, 2, 3, 4, 7]);
+        for agent in [2, 4, 7, 3, 1, 3] {
+            denylist.add(AgentId(agent));
+        }
+        assert_eq!((0..9).filter(|agent| denylist.contains(AgentId(*agent))).collect::<Vec<_>>(), [1, 2, 3, 4, 7]);
         assert_eq!(denylist.agents.len(), 2);
     }
 }

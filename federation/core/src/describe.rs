@@ -6,17 +6,17 @@ use crate::cluster::{AbortCause, CompletedStep, DataTask, Decision, PlacementRea
 use crate::detector::{Cause, Verdict};
 use crate::join::Departure;
 use crate::node::Event;
-use crate::scheduler::Explanation;
+use crate::scheduler::{Explanation, Score};
 
 impl Display for Verdict {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         let Self { node, by, .. } = self;
         match self.cause {
             Cause::Silent { phi, silence, helpers } => {
-                let ms = silence.0 / 1_000;
+                let millis = silence.0 / 1_000;
                 write!(
                     f,
-                    "{by} has not heard from {node} for {ms} ms ({phi}), directly or through {helpers} other nodes"
+                    "{by} has not heard from {node} for {millis} ms ({phi}), directly or through {helpers} other nodes"
                 )
             }
             Cause::NoLease => write!(f, "{node} responds to {by}, but has had no lease for two lease periods"),
@@ -42,9 +42,8 @@ impl Display for Decision {
                     Role::Leaving => write!(f, "{agent} leaves {node}"),
                 }?;
                 match choice {
-                    PlacementReason::Scheduled(explanation) => {
-                        explanation.iter().try_for_each(|explanation| explanation.fmt(f))
-                    }
+                    PlacementReason::Scheduled(Some(explanation)) => explanation.fmt(f),
+                    PlacementReason::Scheduled(None) => Ok(()),
                     PlacementReason::Named => f.write_str(", at the operator's request"),
                     PlacementReason::Promoted(Role::Target) => f.write_str(": it was moving there"),
                     PlacementReason::Promoted(_) => f.write_str(": its standby is there"),
@@ -52,7 +51,10 @@ impl Display for Decision {
             }
             Self::Pending(agent, explanation) => {
                 write!(f, "{agent} is pending: no node can host it")?;
-                explanation.iter().try_for_each(|explanation| explanation.fmt(f))
+                match explanation {
+                    Some(explanation) => explanation.fmt(f),
+                    None => Ok(()),
+                }
             }
             Self::Reported(node, agent, CompletedStep::Quiesced(_)) => write!(f, "{node} has stopped serving {agent}"),
             Self::Reported(node, agent, CompletedStep::Serialized(_)) => {
@@ -64,12 +66,12 @@ impl Display for Decision {
             }
             Self::Resumed(node, agent, epoch) => write!(f, "{agent} has moved to {node} in {epoch}"),
             Self::Aborted(agent, epoch, cause) => {
-                let why = match cause {
+                let reason = match cause {
                     AbortCause::TargetLost => "the target node was lost",
                     AbortCause::Deadline => "the move timed out",
                     AbortCause::Operator => "the operator aborted the move",
                 };
-                write!(f, "{agent} stays on its host, in {epoch}: {why}")
+                write!(f, "{agent} stays on its host, in {epoch}: {reason}")
             }
             Self::Ended(agent) => write!(f, "{agent} was terminated"),
             Self::Done(task) => write!(f, "the data group has recorded that {task}"),
@@ -100,8 +102,8 @@ impl Display for DataTask {
 impl Display for Explanation {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         for (node, score) in &self.ranked {
-            let (total, data, zone, affinity, load) =
-                (score.total(), score.data, score.zone, score.affinity, score.load);
+            let Score { data, zone, affinity, load, .. } = score;
+            let total = score.total();
             write!(f, "\n{node} scores {total}: data {data}, zone {zone}, affinity {affinity}, load {load}")?;
             if score.copies_in_zone > 0 {
                 write!(f, "; copies in its zone: {}", score.copies_in_zone)?;

@@ -53,20 +53,20 @@ macro_rules! rules {
         /// The set of enabled rules. All are enabled by default.
         #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
         pub struct Rules {
-            off: u128,
+            disabled: u128,
         }
 
         impl Rules {
             /// Returns this set with `rule` disabled.
             #[must_use]
             pub fn without(self, rule: Rule) -> Self {
-                Self { off: self.off | 1 << rule as u32 }
+                Self { disabled: self.disabled | (1 << rule as u32) }
             }
 
             /// Returns whether `rule` is enabled.
             #[must_use]
             pub fn on(self, rule: Rule) -> bool {
-                self.off & 1 << rule as u32 == 0
+                self.disabled & (1 << rule as u32) == 0
             }
         }
     };

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use strum::IntoStaticStr;
 
 use crate::detector::{DetectorSettings, Verdict};
-use crate::types::{MAX_NODES, NodeKind, NodeProfile, digest};
+use crate::types::{MAX_NODES, NodeKind, NodeProfile, Zone, digest};
 
 /// The number of nodes that each node monitors in the gossip topology.
 const MONITORED: usize = 5;
@@ -61,26 +61,42 @@ impl Topology {
     /// Returns the neighbours of `node` among the live `nodes`.
     #[must_use]
     pub fn links(self, node: NodeId, mut nodes: Vec<(NodeId, NodeProfile)>) -> Neighbours {
-        let Some((_, own)) = nodes.iter().copied().find(|(id, _)| *id == node) else { return Neighbours::default() };
+        let Some((_, local_profile)) = nodes.iter().copied().find(|(id, _)| *id == node) else {
+            return Neighbours::default();
+        };
         nodes.retain(|(id, _)| *id != node);
-        let ids = |nodes: &[(NodeId, NodeProfile)]| nodes.iter().map(|(id, _)| *id).collect::<Vec<_>>();
         match self {
-            Self::HubAndSpoke if own.kind != NodeKind::Voter => Neighbours::default(),
-            Self::Mesh | Self::HubAndSpoke => Neighbours { watched: ids(&nodes), peers: ids(&nodes) },
-            Self::Gossip => {
-                // The nodes form a ring, ordered by hash. Gossip via the peers at distances 1, 2, 4, … reaches every
-                // node.
-                let start = digest(&node).0;
-                nodes.sort_by_cached_key(|(id, _)| digest(id).0.wrapping_sub(start));
-                let elsewhere = nodes.iter().filter(|(_, profile)| profile.zone != own.zone).take(MONITORED_REMOTE);
-                let mut watched: Vec<NodeId> = elsewhere.map(|(id, _)| *id).collect();
-                let nearest = nodes.iter().map(|(id, _)| *id).filter(|id| !watched.contains(id));
-                watched.extend(nearest.take(MONITORED - watched.len()).collect::<Vec<_>>());
-                let peers = (0..usize::BITS).map_while(|power| nodes.get((1 << power) - 1));
-                Neighbours { watched, peers: peers.map(|(id, _)| *id).collect() }
+            Self::HubAndSpoke if local_profile.kind != NodeKind::Voter => Neighbours::default(),
+            Self::Mesh | Self::HubAndSpoke => {
+                let peers: Vec<NodeId> = nodes.iter().map(|(id, _)| *id).collect();
+                Neighbours { watched: peers.clone(), peers }
             }
+            Self::Gossip => gossip_neighbours(node, local_profile.zone, nodes),
         }
     }
+}
+
+/// Returns the neighbours of `node`, which is in `zone`, among the `other_nodes` of the gossip topology.
+fn gossip_neighbours(node: NodeId, zone: Zone, mut other_nodes: Vec<(NodeId, NodeProfile)>) -> Neighbours {
+    // The nodes form a ring, ordered by hash.
+    let ring_position = digest(&node).0;
+    other_nodes.sort_by_cached_key(|(id, _)| digest(id).0.wrapping_sub(ring_position));
+
+    // Monitor the nearest nodes of other zones, and then the nearest of the rest.
+    let remote_nodes = other_nodes.iter().filter(|(_, profile)| profile.zone != zone);
+    let mut watched: Vec<NodeId> = remote_nodes.take(MONITORED_REMOTE).map(|(id, _)| *id).collect();
+    for (id, _) in &other_nodes {
+        if watched.len() == MONITORED {
+            break;
+        }
+        if !watched.contains(id) {
+            watched.push(*id);
+        }
+    }
+
+    // Gossip via the peers at distances 1, 2, 4, … reaches every node.
+    let peers = (0..usize::BITS).map_while(|power| other_nodes.get((1 << power) - 1));
+    Neighbours { watched, peers: peers.map(|(id, _)| *id).collect() }
 }
 
 /// The timing parameters of a cluster. They must be the same on all nodes.
@@ -94,12 +110,13 @@ pub struct Timing {
 
 impl Timing {
     /// The timing for clusters of up to 49 nodes.
-    pub const SMALL: Self = Self::of(250, 50, 2_000);
+    pub const SMALL: Self = Self::from_millis(250, 50, 2_000);
     /// The timing for clusters of 50 nodes or more.
-    pub const LARGE: Self = Self::of(1_000, 100, 10_000);
+    pub const LARGE: Self = Self::from_millis(1_000, 100, 10_000);
 
-    const fn of(probe_ms: u64, deviation_ms: u64, lease_ms: u64) -> Self {
-        let (probe, least_deviation) = (TimeDelta::from_millis(probe_ms), TimeDelta::from_millis(deviation_ms));
+    const fn from_millis(probe_ms: u64, deviation_ms: u64, lease_ms: u64) -> Self {
+        let probe = TimeDelta::from_millis(probe_ms);
+        let least_deviation = TimeDelta::from_millis(deviation_ms);
         let detection = DetectorSettings { probe, allowed_pause: probe, least_deviation, history: 100, helpers: 3 };
         Self { detection, lease: TimeDelta::from_millis(lease_ms) }
     }
@@ -127,32 +144,43 @@ impl Timing {
 /// The verdicts that a node has received. Each is gossiped once to each peer.
 #[derive(Clone, Debug, Default)]
 pub struct GossipState {
-    /// The latest verdict on each node, and the number of peers it has been sent to.
-    known: BTreeMap<NodeId, (Verdict, usize)>,
+    /// The latest verdict on each node.
+    rumours: BTreeMap<NodeId, Rumour>,
     /// Round-robin index into the peers.
-    turn: usize,
+    peer_index: usize,
     next_round: MonoTime,
+}
+
+#[derive(Clone, Debug)]
+struct Rumour {
+    verdict: Verdict,
+    /// The number of peers that the verdict has been sent to.
+    send_count: usize,
 }
 
 impl GossipState {
     /// Records a verdict. Returns whether it is new.
     pub fn record(&mut self, verdict: Verdict) -> bool {
-        let known = self.known.get(&verdict.node);
-        let news = known.map_or(self.known.len() < MAX_NODES, |(known, _)| known.since < verdict.since);
-        if news {
-            self.known.insert(verdict.node, (verdict, 0));
+        let is_new = match self.rumours.get(&verdict.node) {
+            Some(rumour) => rumour.verdict.since < verdict.since,
+            None => self.rumours.len() < MAX_NODES,
+        };
+        if is_new {
+            self.rumours.insert(verdict.node, Rumour { verdict, send_count: 0 });
         }
-        news
+        is_new
     }
 
     /// Schedules the verdict on `node` to be sent to all peers again.
     pub fn resend(&mut self, node: NodeId) {
-        self.known.entry(node).and_modify(|(_, verdicts)| *verdicts = 0);
+        if let Some(rumour) = self.rumours.get_mut(&node) {
+            rumour.send_count = 0;
+        }
     }
 
     /// The latest verdict on each node.
     pub fn verdicts(&self) -> impl Iterator<Item = Verdict> {
-        self.known.values().map(|(verdict, _)| *verdict)
+        self.rumours.values().map(|rumour| rumour.verdict)
     }
 
     /// Runs a gossip round if one is due.
@@ -162,16 +190,18 @@ impl GossipState {
         }
         self.next_round = now + GOSSIP_INTERVAL;
         for _ in 0..FANOUT {
-            let mut rumours = Vec::new();
-            for (verdict, verdicts) in
-                self.known.values_mut().filter(|(_, verdicts)| *verdicts < peers.len()).take(MAX_RUMOURS)
-            {
-                rumours.push(*verdict);
-                *verdicts += 1;
+            let mut verdicts = Vec::new();
+            let unsent_rumours = self.rumours.values_mut().filter(|rumour| rumour.send_count < peers.len());
+            for rumour in unsent_rumours.take(MAX_RUMOURS) {
+                verdicts.push(rumour.verdict);
+                rumour.send_count += 1;
             }
-            self.turn = (self.turn + 1) % peers.len().max(1);
-            if let Some(peer) = peers.get(self.turn).filter(|_| !rumours.is_empty()) {
-                send(*peer, rumours);
+
+            self.peer_index = (self.peer_index + 1) % peers.len().max(1);
+            if !verdicts.is_empty()
+                && let Some(peer) = peers.get(self.peer_index)
+            {
+                send(*peer, verdicts);
             }
         }
     }
@@ -183,7 +213,7 @@ mod tests {
 
     use super::*;
     use crate::detector::{Cause, Phi};
-    use crate::types::{Resources, Zone, encode};
+    use crate::types::{Resources, encode};
 
     #[test]
     fn gossip_node_watches_five_and_has_cross_zone_watcher() {
@@ -191,28 +221,29 @@ mod tests {
             |id: u32| NodeProfile { zone: Zone(id % 3), kind: NodeKind::Observer, capacity: Resources::default() };
         let nodes: Vec<_> = (1..=60).map(|id| (NodeId(id), profile(id))).collect();
         let links: Vec<_> = nodes.iter().map(|(id, _)| (*id, Topology::Gossip.links(*id, nodes.clone()))).collect();
-        for (id, own) in &links {
-            assert_eq!((own.watched.len(), own.peers.len()), (5, 6));
+        for (id, neighbours) in &links {
+            assert_eq!((neighbours.watched.len(), neighbours.peers.len()), (5, 6));
             assert!(links.iter().any(|(other, links)| other.0 % 3 != id.0 % 3 && links.watched.contains(id)), "{id}");
         }
     }
 
     #[test]
     fn rumours_reach_each_peer_once_within_datagram_size() {
-        let (mut rumours, peers) = (GossipState::default(), [1, 2, 3, 4, 5].map(NodeId));
+        let mut gossip = GossipState::default();
+        let peers = [1, 2, 3, 4, 5].map(NodeId);
         let cause = Cause::Silent { phi: Phi::MAX, silence: TimeDelta(u64::MAX), helpers: 3 };
-        for node in (0..100).map(|below| NodeId(u32::MAX - below)) {
+        for node in (0..100).map(|offset| NodeId(u32::MAX - offset)) {
             let verdict = Verdict { node, since: LogIndex::MAX, by: node, cause };
-            assert!(rumours.record(verdict) && !rumours.record(verdict));
+            assert!(gossip.record(verdict) && !gossip.record(verdict));
         }
-        let mut told = Vec::new();
+        let mut deliveries = Vec::new();
         for round in 0..20 {
-            rumours.tick(MonoTime(round * GOSSIP_INTERVAL.0), &peers, |peer, verdicts| {
+            gossip.tick(MonoTime(round * GOSSIP_INTERVAL.0), &peers, |peer, verdicts| {
                 assert!(encode(&verdicts).len() < 1_400);
-                told.extend(verdicts.iter().map(|verdict| (peer, verdict.node)));
+                deliveries.extend(verdicts.iter().map(|verdict| (peer, verdict.node)));
             });
         }
-        told.sort();
-        assert!(told.len() == 500 && told.is_sorted_by(|a, b| a < b));
+        deliveries.sort();
+        assert!(deliveries.len() == 500 && deliveries.is_sorted_by(|a, b| a < b));
     }
 }

@@ -10,6 +10,9 @@ use serde::{Deserialize, Serialize};
 /// The maximum number of nodes in a cluster. Each lease renewal iterates over all nodes.
 pub const MAX_NODES: usize = 4_096;
 
+/// A client ID has 52 bits: 32 for the sending node, followed by this many for its incarnation.
+pub(crate) const INCARNATION_BITS: u32 = 20;
+
 macro_rules! number {
     ($(#[$doc:meta])* $name:ident($inner:ty) $(, $prefix:literal)?) => {
         $(#[$doc])*
@@ -92,8 +95,8 @@ impl Epoch {
     #[must_use]
     pub fn number(self) -> String {
         match self.parts() {
-            (Self(0), own) => own.to_string(),
-            (Self(global), own) => format!("{global}.{own}"),
+            (Self(0), regional) => regional.to_string(),
+            (Self(global), regional) => format!("{global}.{regional}"),
         }
     }
 
@@ -195,11 +198,11 @@ pub struct NodeProfile {
 
 /// Returns the node that sent a command. The voter that accepted the command encodes this in the entry's client ID.
 pub fn sender(client: ClientId) -> NodeId {
-    NodeId((client.0 >> 20) as u32)
+    NodeId((client.0 >> INCARNATION_BITS) as u32)
 }
 
-/// Computes a non-cryptographic digest that is identical on native and wasm targets. It may change with the compiler, so
-/// use [`Digest::of`] for a digest that is stored.
+/// Computes a non-cryptographic digest that is identical on native and wasm targets. It may change with the compiler,
+/// so use [`Digest::of`] for a digest that is stored.
 pub fn digest(value: &impl Hash) -> Digest {
     let mut chain = DigestChain::new();
     value.hash(&mut chain);

@@ -90,8 +90,8 @@ pub fn message_bytes(bytes: &[u8]) -> u64 {
 /// Returns whether `name` is a valid receiver name: 1 to 64 ASCII letters, digits, `-` or `_`.
 #[must_use]
 pub fn is_name(name: &str) -> bool {
-    let plain = name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte));
-    plain && (1..=MAX_NAME_BYTES).contains(&name.len())
+    let has_valid_length = (1..=MAX_NAME_BYTES).contains(&name.len());
+    has_valid_length && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte))
 }
 
 /// A program's response to a request.
@@ -131,7 +131,7 @@ impl WriteSet {
     /// Returns the size that the change counts towards the limits.
     #[must_use]
     pub fn bytes(&self) -> u64 {
-        self.0.iter().map(|(key, value)| size(key, value.as_deref().unwrap_or_default())).sum()
+        self.0.iter().map(|(key, value)| entry_bytes(key, value.as_deref().unwrap_or_default())).sum()
     }
 }
 
@@ -159,8 +159,9 @@ impl State {
 
     /// Iterates in key order over the entries after `last` (all if `None`), yielding key, value and entry size.
     pub fn keys_after(&self, last: Option<&Bytes>) -> impl Iterator<Item = (&Bytes, &Bytes, u64)> + use<'_> {
-        let range = self.values.range::<Bytes, _>((last.map_or(Bound::Unbounded, Bound::Excluded), Bound::Unbounded));
-        range.map(|(key, value)| (key, value, size(key, value)))
+        let start = last.map_or(Bound::Unbounded, Bound::Excluded);
+        let range = self.values.range::<Bytes, _>((start, Bound::Unbounded));
+        range.map(|(key, value)| (key, value, entry_bytes(key, value)))
     }
 
     /// Returns a digest that depends only on the keys and values.
@@ -171,7 +172,7 @@ impl State {
 
     /// Applies a change.
     pub fn apply(&mut self, change: &WriteSet) {
-        (self.bytes, self.digest) = self.after(change);
+        (self.bytes, self.digest) = self.size_and_digest_after(change);
         for (key, value) in &change.0 {
             let values = Arc::make_mut(&mut self.values);
             match value {
@@ -183,37 +184,48 @@ impl State {
 
     /// Runs a request and enforces the size limits. On a fault, the writes and messages are discarded.
     pub fn run(&self, runtime: &dyn Runtime, program: &str, request: &Bytes) -> RunResult {
-        let ran = runtime.call(program, self, request);
-        let fits = |response: &Bytes| {
-            let sent = ran.messages.iter().map(|effect| &effect.bytes);
-            sent.clone().chain([response]).all(|bytes| bytes.len() <= MAX_MESSAGE_BYTES)
-                && ran.change.bytes() + sent.map(|bytes| message_bytes(bytes)).sum::<u64>() <= MAX_CHANGE_BYTES
-                && self.after(&ran.change).0 <= MAX_STATE_BYTES
-        };
-        let fault = match &ran.response {
-            Ok(response) if !fits(response) => Fault::TooLarge,
-            Ok(_) if !ran.messages.iter().all(|effect| is_name(&effect.to)) => Fault::NoName,
-            Ok(_) => return ran,
+        let result = runtime.call(program, self, request);
+        let fault = match &result.response {
+            Ok(response) if !self.is_within_limits(response, &result) => Fault::TooLarge,
+            Ok(_) if !result.messages.iter().all(|message| is_name(&message.to)) => Fault::NoName,
+            Ok(_) => return result,
             Err(fault) => *fault,
         };
-        RunResult { fuel: ran.fuel, ..RunResult::with_response(Err(fault)) }
+        RunResult { fuel: result.fuel, ..RunResult::with_response(Err(fault)) }
+    }
+
+    /// Returns whether the response, the messages, the change and the resulting state are within their size limits.
+    fn is_within_limits(&self, response: &Bytes, result: &RunResult) -> bool {
+        let has_oversized_message = result.messages.iter().any(|message| message.bytes.len() > MAX_MESSAGE_BYTES);
+        if has_oversized_message || response.len() > MAX_MESSAGE_BYTES {
+            return false;
+        }
+        let sent_bytes: u64 = result.messages.iter().map(|message| message_bytes(&message.bytes)).sum();
+        if result.change.bytes() + sent_bytes > MAX_CHANGE_BYTES {
+            return false;
+        }
+        let (state_bytes, _) = self.size_and_digest_after(&result.change);
+        state_bytes <= MAX_STATE_BYTES
     }
 
     /// The size and the digest that the state would have after a change.
-    fn after(&self, change: &WriteSet) -> (u64, Digest) {
-        let (mut bytes, mut sum) = (self.bytes, self.digest.0);
+    fn size_and_digest_after(&self, change: &WriteSet) -> (u64, Digest) {
+        let mut bytes = self.bytes;
+        let mut sum = self.digest.0;
         for (key, value) in &change.0 {
             if let Some(old) = self.values.get(key) {
-                (bytes, sum) = (bytes.saturating_sub(size(key, old)), sum.wrapping_sub(Digest::of(&(key, old)).0));
+                bytes = bytes.saturating_sub(entry_bytes(key, old));
+                sum = sum.wrapping_sub(Digest::of(&(key, old)).0);
             }
             if let Some(new) = value {
-                (bytes, sum) = (bytes.saturating_add(size(key, new)), sum.wrapping_add(Digest::of(&(key, new)).0));
+                bytes = bytes.saturating_add(entry_bytes(key, new));
+                sum = sum.wrapping_add(Digest::of(&(key, new)).0);
             }
         }
         (bytes, Digest(sum))
     }
 }
 
-fn size(key: &[u8], value: &[u8]) -> u64 {
+fn entry_bytes(key: &[u8], value: &[u8]) -> u64 {
     KEY_OVERHEAD_BYTES + key.len() as u64 + value.len() as u64
 }

@@ -3,8 +3,9 @@
 use super::*;
 
 /// Runs the requests in order. Returns the responses and the final state.
-fn session(runtime: &Wasm, program: &str, requests: &[&[u8]]) -> (Vec<AgentResponse>, State) {
-    let (mut responses, mut state) = (Vec::new(), State::default());
+fn run_requests(runtime: &Wasm, program: &str, requests: &[&[u8]]) -> (Vec<AgentResponse>, State) {
+    let mut responses = Vec::new();
+    let mut state = State::default();
     for request in requests {
         let RunResult { response, change, .. } = state.run(runtime, program, &Bytes::copy_from_slice(request));
         state.apply(&change);
@@ -14,11 +15,11 @@ fn session(runtime: &Wasm, program: &str, requests: &[&[u8]]) -> (Vec<AgentRespo
 }
 
 fn responses(program: &str, requests: &[&[u8]]) -> Vec<Bytes> {
-    session(&Wasm::builtin(), program, requests).0.into_iter().map(Result::unwrap).collect()
+    run_requests(&Wasm::builtin(), program, requests).0.into_iter().map(Result::unwrap).collect()
 }
 
 /// Runs a program that stores a key and then does `body`.
-fn after_a_write(body: &str) -> (AgentResponse, State) {
+fn run_after_write(body: &str) -> (AgentResponse, State) {
     let mut runtime = Wasm::builtin();
     let text = format!(
         r#"(module (import "agent" "set" (func $set (param i32 i32 i32 i32))) (memory (export "memory") 1)
@@ -26,7 +27,7 @@ fn after_a_write(body: &str) -> (AgentResponse, State) {
            (func (export "handle") (call $write (i32.const 1)) {body}))"#
     );
     runtime.install("test", text.as_bytes()).unwrap();
-    let (mut responses, state) = session(&runtime, "test", &[b""]);
+    let (mut responses, state) = run_requests(&runtime, "test", &[b""]);
     (responses.remove(0), state)
 }
 
@@ -39,23 +40,25 @@ fn counter_adds_requests() {
 #[test]
 fn queue_pops_jobs_in_fifo_order() {
     let [zero, one, two] = [0, 1, 2].map(u64::to_le_bytes);
-    let given = responses("queue", &[b"+wash", b"+dry", b"-", b"?", b"-", b"-", b"?"]);
-    assert_eq!(given, [&one[..], &two, b"wash", &one, b"dry", b"", &zero]);
+    let actual = responses("queue", &[b"+wash", b"+dry", b"-", b"?", b"-", b"-", b"?"]);
+    assert_eq!(actual, [&one[..], &two, b"wash", &one, b"dry", b"", &zero]);
 }
 
 #[test]
 fn cache_evicts_key_on_slot_collision() {
-    let given = responses("cache", &[b"Aa", b"Aa=1", b"b=22", b"Aa", b"BB", b"BB=3", b"Aa", b"BB", b"b"]);
-    assert_eq!(given, ["", "", "", "1", "", "", "", "3", "22"]);
+    let actual = responses("cache", &[b"Aa", b"Aa=1", b"b=22", b"Aa", b"BB", b"BB=3", b"Aa", b"BB", b"b"]);
+    assert_eq!(actual, ["", "", "", "1", "", "", "", "3", "22"]);
 }
 
 #[test]
 fn relay_forwards_payload_and_rejects_invalid_messages() {
     let runtime = Wasm::builtin();
     let run = |request: String| {
-        let ran = State::default().run(&runtime, "relay", &request.into());
-        assert!(ran.response.is_ok() || ran.change.0.is_empty() && ran.messages.is_empty());
-        ran.response.map(|_| ran.messages.into_iter().map(|effect| (effect.to, effect.bytes)).collect::<Vec<_>>())
+        let result = State::default().run(&runtime, "relay", &request.into());
+        assert!(result.response.is_ok() || result.change.0.is_empty() && result.messages.is_empty());
+        result
+            .response
+            .map(|_| result.messages.into_iter().map(|message| (message.to, message.bytes)).collect::<Vec<_>>())
     };
     assert_eq!(run("a,b-2 c d".into()), Ok(["a", "b-2"].map(|name| (name.into(), "c d".into())).into()));
     assert_eq!(run("a".into()), Ok(Vec::new()));
@@ -67,7 +70,7 @@ fn relay_forwards_payload_and_rejects_invalid_messages() {
 
 #[test]
 fn failed_request_leaves_state_unchanged() {
-    assert_ne!(after_a_write("").1, State::default());
+    assert_ne!(run_after_write("").1, State::default());
     for (body, fault) in [
         ("(loop (memory.fill (i32.const 0) (i32.const 0) (i32.const 65536)) (br 0))", Fault::OutOfFuel),
         ("unreachable", Fault::Trap),
@@ -75,16 +78,16 @@ fn failed_request_leaves_state_unchanged() {
         ("(loop (call $write (i32.const 65536)) (br 0))", Fault::TooLarge),
         ("(if (i32.lt_s (memory.grow (i32.const 256)) (i32.const 0)) (then unreachable))", Fault::Trap),
     ] {
-        assert_eq!(after_a_write(body), (Err(fault), State::default()), "{body}");
+        assert_eq!(run_after_write(body), (Err(fault), State::default()), "{body}");
     }
-    assert_eq!(session(&Wasm::builtin(), "absent", &[b""]).0, [Err(Fault::NoProgram)]);
+    assert_eq!(run_requests(&Wasm::builtin(), "absent", &[b""]).0, [Err(Fault::NoProgram)]);
 }
 
 #[test]
 fn install_rejects_invalid_program_with_one_line_error() {
     let handle = r#"(func (export "handle"))"#;
-    let (foreign, greedy) =
-        (format!(r#"(module (import "os" "exit" (func)) {handle})"#), format!("(module (memory 257) {handle})"));
+    let foreign = format!(r#"(module (import "os" "exit" (func)) {handle})"#);
+    let greedy = format!("(module (memory 257) {handle})");
     for text in ["hello", "(module)", &foreign, &greedy] {
         let error = Wasm::builtin().install("test", text.as_bytes()).unwrap_err();
         assert_eq!(error.to_string().lines().count(), 1);
@@ -102,13 +105,16 @@ fn syntax_error_reports_line_and_column() {
 
 #[test]
 fn counter_traps_on_malformed_number() {
-    assert_eq!(session(&Wasm::builtin(), "counter", &[b"5", b"123456789"]).0, [Err(Fault::Trap), Err(Fault::Trap)]);
+    assert_eq!(
+        run_requests(&Wasm::builtin(), "counter", &[b"5", b"123456789"]).0,
+        [Err(Fault::Trap), Err(Fault::Trap)]
+    );
 }
 
 #[test]
 fn state_digest_is_independent_of_history() {
     let runtime = Wasm::builtin();
-    let state = |requests: &[&[u8]]| session(&runtime, "cache", requests).1;
+    let state = |requests: &[&[u8]]| run_requests(&runtime, "cache", requests).1;
     assert_eq!(state(&[b"a=1", b"b=2"]), state(&[b"b=77", b"a=1", b"b=2"]));
     assert_ne!(state(&[b"a=1", b"b=2"]).digest(), state(&[b"a=2", b"b=1"]).digest());
 }

@@ -66,14 +66,18 @@ struct Call {
     response: Bytes,
     change: WriteSet,
     messages: Vec<AgentMessage>,
-    written: u64,
+    written_bytes: u64,
     limits: StoreLimits,
 }
 
 impl Call {
-    fn count(&mut self, bytes: u64) -> Result<(), Error> {
-        self.written += bytes;
-        if self.written > MAX_CHANGE_BYTES { Err(Error::new("the state change is too large")) } else { Ok(()) }
+    /// Counts `bytes` towards the size limit of the change.
+    fn charge(&mut self, bytes: u64) -> Result<(), Error> {
+        self.written_bytes += bytes;
+        if self.written_bytes > MAX_CHANGE_BYTES {
+            return Err(Error::new("the state change is too large"));
+        }
+        Ok(())
     }
 }
 
@@ -124,7 +128,7 @@ impl Wasm {
             return Err(ProgramError::TooLong);
         }
         let invalid = |error: &dyn ToString| ProgramError::Invalid(error.to_string().lines().take(1).collect());
-        let binary = wat::parse_bytes(program).map_err(|error| in_one_line(&error))?;
+        let binary = wat::parse_bytes(program).map_err(|error| one_line_error(&error))?;
         let module = Module::new(self.linker.engine(), &binary[..]).map_err(|error| invalid(&error))?;
         self.instantiate(&module, State::default(), Bytes::new()).map_err(|error| invalid(&error))?;
         self.programs.insert(name.into(), (module, binary.len()));
@@ -140,21 +144,22 @@ impl Wasm {
             response: Bytes::new(),
             change: WriteSet::default(),
             messages: Vec::new(),
-            written: 0,
+            written_bytes: 0,
             limits: limits.build(),
         };
         let mut store = Store::new(self.linker.engine(), call);
         store.limiter(|call| &mut call.limits);
         store.set_fuel(FUEL)?;
         let instance = self.linker.instantiate_and_start(&mut store, module)?;
-        let (handle, memory) = (instance.get_typed_func(&store, "handle")?, instance.get_memory(&store, "memory"));
+        let handle = instance.get_typed_func(&store, "handle")?;
+        let memory = instance.get_memory(&store, "memory");
         Ok((store, handle, memory))
     }
 }
 
 /// Formats a `wat` error as a single line. `wat` exposes the position only in its error text: on a separate line, or
 /// after the message if the source line is long.
-fn in_one_line(error: &wat::Error) -> ProgramError {
+fn one_line_error(error: &wat::Error) -> ProgramError {
     let text = error.to_string();
     let (before, after) = text.split_once("<anon>:").unwrap_or((&text, ""));
     let message = before.lines().next().unwrap_or_default().trim_end_matches(" at ");
@@ -166,84 +171,115 @@ fn in_one_line(error: &wat::Error) -> ProgramError {
 
 impl Runtime for Wasm {
     fn call(&self, program: &str, state: &State, request: &Bytes) -> RunResult {
-        let Some((module, length)) = self.programs.get(program) else {
+        let Some((module, program_bytes)) = self.programs.get(program) else {
             return RunResult::with_response(Err(Fault::NoProgram));
         };
         let Ok((mut store, handle, memory)) = self.instantiate(module, state.clone(), request.clone()) else {
             return RunResult { fuel: FUEL, ..RunResult::with_response(Err(Fault::Trap)) };
         };
-        let ended = handle.call(&mut store, ());
+        let outcome = handle.call(&mut store, ());
+
         // The size of a non-exported memory is unknown, so charge for the maximum.
-        let bytes = length + memory.map_or(MAX_MEMORY_BYTES, |memory| memory.data_size(&store));
-        let fuel = FUEL.saturating_sub(store.get_fuel().unwrap_or(0)) + INSTANCE_FUEL + (bytes / BYTES_PER_FUEL) as u64;
-        let Call { response, change, messages: effects, written, .. } = store.into_data();
-        let response = match ended {
+        let instance_bytes = program_bytes + memory.map_or(MAX_MEMORY_BYTES, |memory| memory.data_size(&store));
+        let execution_fuel = FUEL.saturating_sub(store.get_fuel().unwrap_or(0));
+        let fuel = execution_fuel + INSTANCE_FUEL + (instance_bytes / BYTES_PER_FUEL) as u64;
+
+        let Call { response, change, messages, written_bytes, .. } = store.into_data();
+        let response = match outcome {
             Ok(()) => Ok(response),
-            Err(_) if written > MAX_CHANGE_BYTES => Err(Fault::TooLarge),
+            Err(_) if written_bytes > MAX_CHANGE_BYTES => Err(Fault::TooLarge),
             Err(error) if error.as_trap_code() == Some(TrapCode::OutOfFuel) => Err(Fault::OutOfFuel),
             Err(_) => Err(Fault::Trap),
         };
-        RunResult { response, change, messages: effects, fuel }
+        RunResult { response, change, messages, fuel }
     }
 }
 
-type Program<'a> = Caller<'a, Call>;
+type ProgramCaller<'a> = Caller<'a, Call>;
 
 fn imports(engine: &Engine) -> Result<Linker<Call>, Error> {
     let mut linker = Linker::new(engine);
-    linker.func_wrap("agent", "request", |mut program: Program, at: u32, capacity: u32| {
+    linker.func_wrap("agent", "request", |mut program: ProgramCaller, address: u32, capacity: u32| {
         let request = program.data().request.clone();
-        give(&mut program, at, capacity, &request)
+        copy_to_memory(&mut program, address, capacity, &request)
     })?;
-    linker.func_wrap("agent", "get", |mut program: Program, key: u32, length: u32, at: u32, capacity: u32| {
-        let key = take(&mut program, key, length)?;
-        let Call { change, state, .. } = program.data();
-        let value = change.0.get(&key).cloned().unwrap_or_else(|| state.get(&key).cloned());
-        value.map_or(Ok(-1), |value| give(&mut program, at, capacity, &value))
+    linker.func_wrap(
+        "agent",
+        "get",
+        |mut program: ProgramCaller, key: u32, length: u32, address: u32, capacity: u32| {
+            let key = copy_from_memory(&mut program, key, length)?;
+            let Call { change, state, .. } = program.data();
+            // A request reads its own writes.
+            let value = match change.0.get(&key) {
+                Some(new_value) => new_value.clone(),
+                None => state.get(&key).cloned(),
+            };
+            match value {
+                Some(value) => copy_to_memory(&mut program, address, capacity, &value),
+                None => Ok(-1),
+            }
+        },
+    )?;
+    linker.func_wrap(
+        "agent",
+        "set",
+        |mut program: ProgramCaller, key: u32, length: u32, address: u32, bytes: u32| {
+            let value = copy_from_memory(&mut program, address, bytes)?;
+            write_key(&mut program, key, length, Some(value))
+        },
+    )?;
+    linker.func_wrap("agent", "delete", |mut program: ProgramCaller, key: u32, length: u32| {
+        write_key(&mut program, key, length, None)
     })?;
-    linker.func_wrap("agent", "set", |mut program: Program, key: u32, length: u32, at: u32, bytes: u32| {
-        let value = take(&mut program, at, bytes)?;
-        write(&mut program, key, length, Some(value))
-    })?;
-    linker.func_wrap("agent", "delete", |mut program: Program, key: u32, length: u32| {
-        write(&mut program, key, length, None)
-    })?;
-    linker.func_wrap("agent", "send", |mut program: Program, name: u32, length: u32, at: u32, bytes: u32| {
-        // Read one byte past the limit, so that an overlong name is detected.
-        let name = take(&mut program, name, length.min(MAX_NAME_BYTES as u32 + 1))?;
-        let effect = AgentMessage { to: String::from_utf8_lossy(&name).into(), bytes: take(&mut program, at, bytes)? };
-        let call = program.data_mut();
-        call.count(message_bytes(&effect.bytes)).map(|()| call.messages.push(effect))
-    })?;
-    linker.func_wrap("agent", "answer", |mut program: Program, at: u32, length: u32| {
-        take(&mut program, at, length).map(|response| program.data_mut().response = response)
+    linker.func_wrap(
+        "agent",
+        "send",
+        |mut program: ProgramCaller, name: u32, length: u32, address: u32, bytes: u32| {
+            // Read one byte past the limit, so that an overlong name is detected.
+            let name = copy_from_memory(&mut program, name, length.min(MAX_NAME_BYTES as u32 + 1))?;
+            let message = AgentMessage {
+                to: String::from_utf8_lossy(&name).into(),
+                bytes: copy_from_memory(&mut program, address, bytes)?,
+            };
+            let call = program.data_mut();
+            call.charge(message_bytes(&message.bytes))?;
+            call.messages.push(message);
+            Ok::<(), Error>(())
+        },
+    )?;
+    linker.func_wrap("agent", "answer", |mut program: ProgramCaller, address: u32, length: u32| {
+        let response = copy_from_memory(&mut program, address, length)?;
+        program.data_mut().response = response;
+        Ok::<(), Error>(())
     })?;
     Ok(linker)
 }
 
-fn write(program: &mut Program, key: u32, length: u32, value: Option<Bytes>) -> Result<(), Error> {
-    let key = take(program, key, length)?;
+fn write_key(program: &mut ProgramCaller, key: u32, length: u32, value: Option<Bytes>) -> Result<(), Error> {
+    let key = copy_from_memory(program, key, length)?;
     let call = program.data_mut();
-    call.count(KEY_OVERHEAD_BYTES + u64::from(length) + value.as_ref().map_or(0, |value| value.len() as u64))?;
+    let value_bytes = value.as_ref().map_or(0, |value| value.len() as u64);
+    call.charge(KEY_OVERHEAD_BYTES + u64::from(length) + value_bytes)?;
     call.change.0.insert(key, value);
     Ok(())
 }
 
-fn take(program: &mut Program, at: u32, length: u32) -> Result<Bytes, Error> {
-    Ok(Bytes::copy_from_slice(window(program, at, length as usize)?))
+fn copy_from_memory(program: &mut ProgramCaller, address: u32, length: u32) -> Result<Bytes, Error> {
+    Ok(Bytes::copy_from_slice(memory_slice(program, address, length as usize)?))
 }
 
-fn give(program: &mut Program, at: u32, capacity: u32, bytes: &[u8]) -> Result<i32, Error> {
-    let fitting = bytes.get(..capacity as usize).unwrap_or(bytes);
-    window(program, at, fitting.len())?.copy_from_slice(fitting);
+/// Copies as much of `bytes` as fits into the program's buffer. Returns the full length of `bytes`.
+fn copy_to_memory(program: &mut ProgramCaller, address: u32, capacity: u32, bytes: &[u8]) -> Result<i32, Error> {
+    let prefix = bytes.get(..capacity as usize).unwrap_or(bytes);
+    memory_slice(program, address, prefix.len())?.copy_from_slice(prefix);
     Ok(i32::try_from(bytes.len()).unwrap_or(i32::MAX))
 }
 
 /// Returns a slice of the program's memory and charges fuel for the access.
-fn window<'a>(program: &'a mut Program, at: u32, length: usize) -> Result<&'a mut [u8], Error> {
+fn memory_slice<'a>(program: &'a mut ProgramCaller, address: u32, length: usize) -> Result<&'a mut [u8], Error> {
     let fuel = program.get_fuel()?.checked_sub(KEY_OVERHEAD_BYTES + length as u64).ok_or(TrapCode::OutOfFuel)?;
     program.set_fuel(fuel)?;
     let memory = program.get_export("memory").and_then(Extern::into_memory).ok_or(TrapCode::MemoryOutOfBounds)?;
-    let window = memory.data_mut(program).get_mut(at as usize..).and_then(|rest| rest.get_mut(..length));
-    Ok(window.ok_or(TrapCode::MemoryOutOfBounds)?)
+    let slice = memory.data_mut(program).get_mut(address as usize..).and_then(|rest| rest.get_mut(..length));
+    Ok(slice.ok_or(TrapCode::MemoryOutOfBounds)?)
 }

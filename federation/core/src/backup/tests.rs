@@ -23,7 +23,7 @@ struct Federation {
     data: DataGroup,
 }
 
-fn founded(nonce: u64) -> ClusterGroup {
+fn new_cluster(nonce: u64) -> ClusterGroup {
     let profile =
         NodeProfile { zone: Zone(1), kind: NodeKind::Voter, capacity: Resources { cpu_milli: 9, memory_mib: 9 } };
     let founder =
@@ -36,7 +36,7 @@ fn spawn(name: &str) -> Command {
 }
 
 impl Federation {
-    fn decide(&mut self, command: Command) {
+    fn apply_cluster_command(&mut self, command: Command) {
         self.cluster.execute(self.cluster.state().index.next(), WallTime(0), Some(command)).unwrap();
     }
 
@@ -45,10 +45,11 @@ impl Federation {
     }
 
     /// Applies the command as a log entry, so that bans are enforced.
-    fn tell(&mut self, from: NodeId, agent: AgentId, operation: Operation) -> Outcome {
+    fn apply_data_command(&mut self, from: NodeId, agent: AgentId, operation: Operation) -> Outcome {
         let epoch = self.cluster.state().agents[&agent].epoch;
         let (index, term, log_time, number, class, tags) = Default::default();
-        let (kind, client) = (EntryKind::Command, ClientId(u64::from(from.0) << 20));
+        let kind = EntryKind::Command;
+        let client = ClientId(u64::from(from.0) << 20);
         let payload = encode(&data::Command { agent, epoch, operation });
         let entry = Entry { index, term, kind, log_time, client, number, class, tags, payload };
         decode(&self.data.apply(entry.borrowed()).unwrap().result).unwrap()
@@ -56,8 +57,9 @@ impl Federation {
 
     /// Makes the agent's holder store the record's sequence number and send one message to the device `lamp`.
     fn write(&mut self, agent: AgentId) {
-        let (host, name) = (self.holder(agent), self.cluster.state().agents[&agent].spec.name.clone());
-        assert_eq!(self.tell(host, agent, Operation::Acquire(name)), Outcome::Done);
+        let host = self.holder(agent);
+        let name = self.cluster.state().agents[&agent].spec.name.clone();
+        assert_eq!(self.apply_data_command(host, agent, Operation::Acquire(name)), Outcome::Done);
         let seq = self.data.seq(agent).next();
         let record = Record {
             seq,
@@ -70,61 +72,74 @@ impl Federation {
             answer: Ok(Bytes::new()),
             effects: vec![AgentMessage { to: "lamp".into(), bytes: Bytes::new() }],
         };
-        assert!(matches!(self.tell(host, agent, Operation::Append(record)), Outcome::Recorded(it) if it.seq == seq));
+        let outcome = self.apply_data_command(host, agent, Operation::Append(record));
+        assert!(matches!(outcome, Outcome::Recorded(receipt) if receipt.seq == seq));
     }
 
-    fn clean(&mut self, agent: AgentId) {
+    fn report_cleaned(&mut self, agent: AgentId) {
         let state = &self.cluster.state().agents[&agent];
         let node = state.nodes(Role::Leaving).next().unwrap();
-        self.decide(Command::Report(node, agent, CompletedStep::Cleaned(state.copy(node).unwrap().index)));
+        self.apply_cluster_command(Command::Report(
+            node,
+            agent,
+            CompletedStep::Cleaned(state.copy(node).unwrap().index),
+        ));
     }
 
-    fn effects(&self) -> Vec<RequestNumber> {
-        self.data.mail().get("lamp").iter().flat_map(|lamp| &lamp.effects).map(|effect| effect.number).collect()
+    fn lamp_messages(&self) -> Vec<RequestNumber> {
+        self.data.mail().get("lamp").iter().flat_map(|lamp| &lamp.effects).map(|message| message.number).collect()
     }
 }
 
 fn history() -> Vec<Federation> {
-    let mut now = Federation { cluster: founded(1), data: DataGroup::default() };
-    now.decide(Command::Up(NodeId(1), ProcessId::default()));
+    let mut current = Federation { cluster: new_cluster(1), data: DataGroup::default() };
+    current.apply_cluster_command(Command::Up(NodeId(1), ProcessId::default()));
     let steps: [fn(&mut Federation); 20] = [
-        |it| it.decide(spawn("moved")),
-        |it| it.decide(spawn("ended")),
-        |it| it.write(MOVED),
-        |it| it.write(ENDED),
-        |it| it.decide(Command::Up(NodeId(2), ProcessId::default())),
-        |it| assert_eq!(it.tell(NodeId(1), MOVED, Operation::Ban(NodeId(3))), Outcome::Done),
-        |it| {
-            it.decide(Command::Migrate {
+        |federation| federation.apply_cluster_command(spawn("moved")),
+        |federation| federation.apply_cluster_command(spawn("ended")),
+        |federation| federation.write(MOVED),
+        |federation| federation.write(ENDED),
+        |federation| federation.apply_cluster_command(Command::Up(NodeId(2), ProcessId::default())),
+        |federation| {
+            assert_eq!(federation.apply_data_command(NodeId(1), MOVED, Operation::Ban(NodeId(3))), Outcome::Done)
+        },
+        |federation| {
+            federation.apply_cluster_command(Command::Migrate {
                 agent: MOVED,
                 epoch: Epoch(1),
                 to: Some(NodeId(2)),
                 mode: MigrationMode::Live,
             })
         },
-        |it| it.write(MOVED),
-        |it| it.decide(Command::Report(NodeId(1), MOVED, CompletedStep::Serialized(Epoch(1)))),
-        |it| it.decide(Command::Report(NodeId(2), MOVED, CompletedStep::Ready(Epoch(1)))),
-        |it| it.decide(Command::Report(NodeId(1), MOVED, CompletedStep::Quiesced(Epoch(1)))),
-        |it| it.write(MOVED),
-        |it| it.clean(MOVED),
-        |it| it.decide(Command::End(ENDED)),
-        |it| it.clean(ENDED),
-        |it| assert_eq!(it.tell(NodeId(1), ENDED, Operation::Drop), Outcome::Done),
-        |it| it.decide(Command::Done(NodeId(1), DataTask::Drop(ENDED))),
-        |it| it.decide(spawn("ended")),
-        |it| it.write(AgentId(3)),
-        |it| it.write(MOVED),
+        |federation| federation.write(MOVED),
+        |federation| {
+            federation.apply_cluster_command(Command::Report(NodeId(1), MOVED, CompletedStep::Serialized(Epoch(1))))
+        },
+        |federation| {
+            federation.apply_cluster_command(Command::Report(NodeId(2), MOVED, CompletedStep::Ready(Epoch(1))))
+        },
+        |federation| {
+            federation.apply_cluster_command(Command::Report(NodeId(1), MOVED, CompletedStep::Quiesced(Epoch(1))))
+        },
+        |federation| federation.write(MOVED),
+        |federation| federation.report_cleaned(MOVED),
+        |federation| federation.apply_cluster_command(Command::End(ENDED)),
+        |federation| federation.report_cleaned(ENDED),
+        |federation| assert_eq!(federation.apply_data_command(NodeId(1), ENDED, Operation::Drop), Outcome::Done),
+        |federation| federation.apply_cluster_command(Command::Done(NodeId(1), DataTask::Drop(ENDED))),
+        |federation| federation.apply_cluster_command(spawn("ended")),
+        |federation| federation.write(AgentId(3)),
+        |federation| federation.write(MOVED),
     ];
-    let after = |step: fn(&mut Federation)| {
-        step(&mut now);
-        now.clone()
+    let apply_step = |step: fn(&mut Federation)| {
+        step(&mut current);
+        current.clone()
     };
-    steps.map(after).into()
+    steps.map(apply_step).into()
 }
 
 fn restore(data: &Federation, cluster: &Federation) -> Result<Federation, Mismatch> {
-    let mut new = Federation { cluster: founded(2), data: data.data.clone() };
+    let mut new = Federation { cluster: new_cluster(2), data: data.data.clone() };
     join(cluster.cluster.state(), &mut new.cluster, &mut new.data).map(|()| new)
 }
 
@@ -132,28 +147,29 @@ fn restore(data: &Federation, cluster: &Federation) -> Result<Federation, Mismat
 fn restore_keeps_each_agent_with_state_and_messages() {
     let history = history();
     let last = history.last().unwrap();
-    for (start, began) in history.iter().enumerate() {
+    for (start, backup_start) in history.iter().enumerate() {
         for later in &history[start..] {
-            let mut new = restore(began, later).unwrap();
-            assert_eq!(new.effects(), began.effects());
+            let mut new = restore(backup_start, later).unwrap();
+            assert_eq!(new.lamp_messages(), backup_start.lamp_messages());
             // The old federation had banned this node ID.
-            new.decide(Command::Up(NodeId(3), ProcessId::default()));
-            let living = later.cluster.state().agents.iter().filter(|(_, agent)| !agent.ended);
-            let living: Vec<_> = living.map(|(id, _)| *id).collect();
-            assert!(new.cluster.state().agents.keys().eq(&living));
-            assert!(!new.data.has_history(ENDED) || living.contains(&ENDED));
-            for id in living {
+            new.apply_cluster_command(Command::Up(NodeId(3), ProcessId::default()));
+            let live_agents = later.cluster.state().agents.iter().filter(|(_, agent)| !agent.ended);
+            let live_agents: Vec<_> = live_agents.map(|(id, _)| *id).collect();
+            assert!(new.cluster.state().agents.keys().eq(&live_agents));
+            assert!(!new.data.has_history(ENDED) || live_agents.contains(&ENDED));
+            for id in live_agents {
                 let agent = new.cluster.state().agents[&id].clone();
                 assert_eq!((agent.copies.len(), agent.holder(), agent.moving), (1, Some(NodeId(3)), None));
                 assert_eq!(new.cluster.state().named(&agent.spec.name), Some(id));
                 assert!(last.cluster.state().agents.get(&id).is_none_or(|old| old.epoch < agent.epoch));
-                let (mut memory, seq) = (LoadedState::default(), began.data.seq(id));
+                let mut memory = LoadedState::default();
+                let seq = backup_start.data.seq(id);
                 assert!(memory.apply_chunk(new.data.load(memory.next_load(id))));
                 assert_eq!(memory.state.get(&[]).and_then(|bytes| decode(bytes)).unwrap_or(Seq(0)), seq);
                 new.write(id);
-                assert!(new.effects().last() > last.effects().last(), "a device would skip this message");
+                assert!(new.lamp_messages().last() > last.lamp_messages().last(), "a device would skip this message");
             }
-            new.decide(spawn("further"));
+            new.apply_cluster_command(spawn("further"));
             assert!(new.cluster.state().named("further") > Some(later.cluster.state().born));
         }
     }
@@ -170,7 +186,7 @@ fn restore_rejects_data_newer_than_cluster_state() {
 fn region_restore_leaves_global_agents_to_global_level() {
     let mut region = history().remove(0);
     let agents = [(AgentId::global(1), (Epoch(1), "relay".into(), Resources::default()))].into();
-    region.decide(Command::Mirror(Mirror { agents, ..Mirror::default() }));
+    region.apply_cluster_command(Command::Mirror(Mirror { agents, ..Mirror::default() }));
     assert!(restore(&region, &region).unwrap().cluster.state().agents.keys().eq(&[MOVED]));
-    assert_eq!(join(region.cluster.state(), &mut founded(2).of_regions(), &mut region.data), Err(Mismatch));
+    assert_eq!(join(region.cluster.state(), &mut new_cluster(2).of_regions(), &mut region.data), Err(Mismatch));
 }

@@ -23,10 +23,13 @@ impl ClusterGroup {
         let suspect = Health::Suspect(self.state.index, self.state.log_time);
         match command {
             Command::Join(application) => {
-                let known = self.state.roster.members().contains_key(&application.applicant.node);
+                let node = application.applicant.node;
+                let was_member = self.state.roster.members().contains_key(&node);
                 self.state.roster.admit(&application, self.state.log_time, self.rules)?;
-                self.decisions.extend((!known).then_some(Decision::Joined(application.applicant.node)));
-                self.review(application.applicant.node);
+                if !was_member {
+                    self.decisions.push(Decision::Joined(node));
+                }
+                self.refresh_node(node);
             }
             Command::Up(node, process) => self.on_up(node, process)?,
             Command::Refute(node, suspicion) => {
@@ -34,22 +37,22 @@ impl ClusterGroup {
                 require(self.suspicion(node) == Some(suspicion))?;
                 self.set_health(node, Health::Up, Decision::Refuted(node));
             }
-            Command::Report(node, agent, fact) => self.on_report(node, agent, fact)?,
+            Command::Report(node, agent, step) => self.on_report(node, agent, step)?,
             Command::Suspect(verdict) => {
                 let member = self.state.members.get(&verdict.node);
                 require(member.is_some_and(|member| member.health == Health::Up && member.since == verdict.since))?;
                 self.set_health(verdict.node, suspect, Decision::Suspected(verdict));
             }
             Command::Confirm(node, suspicion) => {
-                let by_index = self.rules.on(Rule::ConfirmByIndex);
-                require(self.suspicion(node).is_some_and(|present| present == suspicion || !by_index))?;
+                let current_suspicion = self.suspicion(node).ok_or(ClusterRejection::Outdated)?;
+                require(current_suspicion == suspicion || !self.rules.on(Rule::ConfirmByIndex))?;
                 self.set_health(node, Health::Down, Decision::Confirmed(node));
                 self.drop_copies(node, false);
             }
             Command::Spawn(specs) => self.on_spawn(specs)?,
             Command::Migrate { agent, epoch, to, mode } => self.on_migrate(agent, epoch, to, mode)?,
             Command::Abort(id, epoch) => {
-                let agent = self.living(id)?;
+                let agent = self.live_agent(id)?;
                 require(agent.epoch == epoch && agent.moving.is_some())?;
                 self.abort(id, AbortCause::Operator);
             }
@@ -58,9 +61,10 @@ impl ClusterGroup {
                 self.demote_for_quarantine(node)?;
                 self.state.roster.quarantine(node);
                 self.queue_task(DataTask::Ban(node));
-                match self.state.is_up(node) {
-                    true => self.set_health(node, suspect, Decision::Quarantined(node)),
-                    false => self.decisions.push(Decision::Quarantined(node)),
+                if self.state.is_up(node) {
+                    self.set_health(node, suspect, Decision::Quarantined(node));
+                } else {
+                    self.decisions.push(Decision::Quarantined(node));
                 }
             }
             Command::End(agent) => self.on_end(agent)?,
@@ -79,7 +83,7 @@ impl ClusterGroup {
             }
             Command::Knows(node, version) => {
                 self.check_trusted(node)?;
-                self.on_knows(node, version)?;
+                self.on_version_report(node, version)?;
             }
             Command::Done(node, task) => {
                 self.check_trusted(node)?;
@@ -98,13 +102,15 @@ impl ClusterGroup {
     /// to expire.
     fn on_up(&mut self, node: NodeId, process: ProcessId) -> Result<(), ClusterRejection> {
         self.check_trusted(node)?;
-        let disk = self.state.members.get(&node).map_or(process.disk, |member| member.process.disk);
-        if disk != process.disk && self.rules.on(Rule::SameDisk) {
-            return Err(ClusterRejection::OtherDisk(node));
+        if let Some(member) = self.state.members.get(&node) {
+            if member.process.disk != process.disk && self.rules.on(Rule::SameDisk) {
+                return Err(ClusterRejection::OtherDisk(node));
+            }
+            if member.process >= process {
+                return require(member.process == process);
+            }
         }
-        if let Some(member) = self.state.members.get(&node).filter(|member| member.process >= process) {
-            return require(member.process == process);
-        }
+
         self.state.members.insert(node, Member { process, ..Member::default() });
         self.set_health(node, Health::Up, Decision::Up(node, process));
         // A gateway's restart does not end the leases of its region's hosts.
@@ -114,20 +120,20 @@ impl ClusterGroup {
         Ok(())
     }
 
-    fn on_report(&mut self, node: NodeId, id: AgentId, fact: CompletedStep) -> Result<(), ClusterRejection> {
+    fn on_report(&mut self, node: NodeId, id: AgentId, step: CompletedStep) -> Result<(), ClusterRejection> {
         self.check_trusted(node)?;
         let agent = self.state.agents.get(&id).ok_or(ClusterRejection::NoAgent(id))?;
-        let (copy, mut moving) = (agent.copy(node).ok_or(ClusterRejection::Outdated)?, agent.moving);
-        let news = |done: &mut bool| require(!core::mem::replace(done, true));
-        match (fact, copy.role, &mut moving) {
+        let copy = agent.copy(node).ok_or(ClusterRejection::Outdated)?;
+        let mut moving = agent.moving;
+        match (step, copy.role, &mut moving) {
             (CompletedStep::Quiesced(epoch), Role::Holder, Some(moving)) if epoch == agent.epoch => {
-                news(&mut moving.quiesced)?
+                mark_completed(&mut moving.quiesced)?
             }
             (CompletedStep::Serialized(epoch), Role::Holder, Some(moving)) if epoch == agent.epoch => {
-                news(&mut moving.serialized)?
+                mark_completed(&mut moving.serialized)?
             }
             (CompletedStep::Ready(epoch), Role::Target, Some(moving)) if epoch == agent.epoch => {
-                news(&mut moving.ready)?
+                mark_completed(&mut moving.ready)?
             }
             (CompletedStep::Cleaned(index), Role::Leaving, _) if index == copy.index => {}
             (
@@ -140,76 +146,100 @@ impl ClusterGroup {
                 return Err(ClusterRejection::Outdated);
             }
         }
-        self.decisions.push(Decision::Reported(node, id, fact));
+
+        self.decisions.push(Decision::Reported(node, id, step));
         self.edit(id, |agent| {
             agent.moving = moving;
-            agent.copies.retain(|(host, _)| *host != node || copy.role != Role::Leaving);
+            if copy.role == Role::Leaving {
+                agent.copies.retain(|(host, _)| *host != node);
+            }
         });
         Ok(())
     }
 
     fn on_spawn(&mut self, specs: Vec<Spec>) -> Result<(), ClusterRejection> {
-        let (state, mut batch) = (&mut self.state, BTreeMap::new());
+        let state = &mut self.state;
+
+        // Validate the whole batch first, so that it applies atomically. A repeated spec is not an error.
+        let mut new_specs = BTreeMap::new();
         for spec in &specs {
-            let named = [&spec.name, &spec.program].iter().all(|name| (1..=MAX_NAME_BYTES).contains(&name.len()));
-            if !named
-                || !(1..=MAX_REPLICAS).contains(&spec.replicas)
-                || spec.data.len().max(spec.related.len()) > MAX_HINTS
-            {
+            if !is_valid_spec(spec) {
                 return Err(ClusterRejection::BadSpec);
             }
-            let taken = match state.named(&spec.name).and_then(|id| state.agents.get(&id)) {
-                Some(namesake) => namesake.ended || namesake.spec != *spec,
-                None => batch.insert(&spec.name, spec).is_some_and(|other| other != spec),
+            let is_name_taken = match state.named(&spec.name).and_then(|id| state.agents.get(&id)) {
+                Some(existing_agent) => existing_agent.ended || existing_agent.spec != *spec,
+                None => {
+                    let earlier_spec = new_specs.insert(&spec.name, spec);
+                    earlier_spec.is_some_and(|earlier_spec| earlier_spec != spec)
+                }
             };
-            if taken {
+            if is_name_taken {
                 return Err(ClusterRejection::NameTaken);
             }
         }
-        if state.agents.len() + batch.len() > if state.is_global() { MAX_GLOBAL_AGENTS } else { MAX_AGENTS } {
+        let max_agents = if state.is_global() { MAX_GLOBAL_AGENTS } else { MAX_AGENTS };
+        if state.agents.len() + new_specs.len() > max_agents {
             return Err(ClusterRejection::TooManyAgents);
         }
+
         for spec in specs {
-            let id = AgentId(state.born.0 + 1);
-            if *state.names.entry(spec.name.clone()).or_insert(id) == id {
-                state.born = id;
-                state.agents.insert(id, Agent { spec, ..Agent::default() });
-                state.due.insert((PlacementNeed::Holder, id));
+            if state.names.contains_key(&spec.name) {
+                continue;
             }
+            let id = AgentId(state.born.0 + 1);
+            state.born = id;
+            state.names.insert(spec.name.clone(), id);
+            state.agents.insert(id, Agent { spec, ..Agent::default() });
+            state.due.insert((PlacementNeed::Holder, id));
         }
         Ok(())
     }
 
     /// Starts a new epoch, which fences off the old program's records. Idempotent.
     fn on_upgrade(&mut self, id: AgentId, epoch: Epoch, program: String) -> Result<(), ClusterRejection> {
-        let agent = self.living(id)?;
-        match agent.moving {
-            _ if self.state.adopts(id) => return Err(ClusterRejection::Global(id)),
-            _ if !(1..=MAX_NAME_BYTES).contains(&program.len()) => return Err(ClusterRejection::BadSpec),
-            _ if agent.spec.program == program => return Ok(()),
-            Some(_) => return Err(ClusterRejection::NotSettled(id)),
-            None => require(agent.epoch == epoch)?,
+        let agent = self.live_agent(id)?;
+        if self.state.adopts(id) {
+            return Err(ClusterRejection::Global(id));
         }
-        self.edit(id, |agent| (agent.spec.program, agent.epoch) = (program, epoch.next()));
+        if !has_valid_length(&program) {
+            return Err(ClusterRejection::BadSpec);
+        }
+        if agent.spec.program == program {
+            return Ok(());
+        }
+        if agent.moving.is_some() {
+            return Err(ClusterRejection::NotSettled(id));
+        }
+        require(agent.epoch == epoch)?;
+
+        self.edit(id, |agent| {
+            agent.spec.program = program;
+            agent.epoch = epoch.next();
+        });
         Ok(())
     }
 
     /// Idempotent, even after the agent has been removed from the state.
     fn on_end(&mut self, id: AgentId) -> Result<(), ClusterRejection> {
-        match self.living(id) {
-            _ if self.state.adopts(id) => return Err(ClusterRejection::Global(id)),
+        if self.state.adopts(id) {
+            return Err(ClusterRejection::Global(id));
+        }
+        match self.live_agent(id) {
             Ok(_) => self.decisions.push(Decision::Ended(id)),
             Err(ClusterRejection::Ended(_)) => return Ok(()),
             Err(rejection) => return Err(rejection),
         }
-        self.end(id);
+        self.terminate(id);
         Ok(())
     }
 
-    pub(super) fn end(&mut self, id: AgentId) {
+    pub(super) fn terminate(&mut self, id: AgentId) {
         self.edit(id, |agent| {
-            (agent.ended, agent.moving) = (true, None);
-            agent.copies.iter_mut().for_each(|(_, copy)| copy.role = Role::Leaving);
+            agent.ended = true;
+            agent.moving = None;
+            for (_, copy) in &mut agent.copies {
+                copy.role = Role::Leaving;
+            }
         });
     }
 
@@ -222,6 +252,7 @@ impl ClusterGroup {
         if admission.applicant.profile.kind == NodeKind::Voter {
             return Err(ClusterRejection::Votes(node));
         }
+
         self.state.roster.depart(node, Departure::Leaving);
         self.decisions.push(Decision::Departed(node, Departure::Leaving));
         if !self.rules.on(Rule::DrainFirst) {
@@ -229,19 +260,27 @@ impl ClusterGroup {
         }
         for id in self.state.hosted(node).collect::<Vec<_>>() {
             self.edit(id, |agent| {
-                let spare = agent.copies.iter_mut().filter(|(host, copy)| *host == node && copy.role != Role::Holder);
-                spare.for_each(|(_, copy)| copy.role = Role::Leaving);
+                for (host, copy) in &mut agent.copies {
+                    if *host == node && copy.role != Role::Holder {
+                        copy.role = Role::Leaving;
+                    }
+                }
             });
         }
-        self.review(node);
+        self.refresh_node(node);
         Ok(())
     }
 
-    pub(super) fn living(&self, id: AgentId) -> Result<&Agent, ClusterRejection> {
-        let first = if self.state.is_global() { AgentId::global(1) } else { AgentId(1) };
-        let was_born = (first..=self.state.born).contains(&id);
-        let agent = self.state.agents.get(&id).filter(|agent| !agent.ended);
-        agent.ok_or(if was_born { ClusterRejection::Ended(id) } else { ClusterRejection::NoAgent(id) })
+    /// Returns the agent, or an error if it was terminated or never existed.
+    pub(super) fn live_agent(&self, id: AgentId) -> Result<&Agent, ClusterRejection> {
+        if let Some(agent) = self.state.agents.get(&id)
+            && !agent.ended
+        {
+            return Ok(agent);
+        }
+        let first_id = if self.state.is_global() { AgentId::global(1) } else { AgentId(1) };
+        let was_spawned = (first_id..=self.state.born).contains(&id);
+        if was_spawned { Err(ClusterRejection::Ended(id)) } else { Err(ClusterRejection::NoAgent(id)) }
     }
 
     /// Returns an error if the node is not a member, is quarantined or has left.
@@ -263,24 +302,46 @@ impl ClusterGroup {
 
     fn set_health(&mut self, node: NodeId, health: Health, decision: Decision) {
         let Some(member) = self.state.members.get_mut(&node) else { return };
-        (member.health, member.changed) = (health, self.state.index);
+        member.health = health;
+        member.changed = self.state.index;
         if health == Health::Up {
-            (member.since, member.up_at) = (self.state.index, self.state.log_time);
+            member.since = self.state.index;
+            member.up_at = self.state.log_time;
         }
         self.decisions.push(decision);
-        self.review(node);
+        self.refresh_node(node);
     }
 
     /// Releases the reservations of a node that has lost its in-memory state.
     fn drop_copies(&mut self, node: NodeId, keep_holders: bool) {
         for id in self.state.hosted(node).collect::<Vec<_>>() {
             self.edit(id, |agent| {
-                agent.copies.retain(|(host, copy)| *host != node || keep_holders && copy.role == Role::Holder)
+                agent.copies.retain(|(host, copy)| *host != node || (keep_holders && copy.role == Role::Holder));
             });
         }
     }
 }
 
-pub(super) fn require(still_true: bool) -> Result<(), ClusterRejection> {
-    if still_true { Ok(()) } else { Err(ClusterRejection::Outdated) }
+/// Rejects a command as outdated unless its precondition holds.
+pub(super) fn require(precondition: bool) -> Result<(), ClusterRejection> {
+    if precondition { Ok(()) } else { Err(ClusterRejection::Outdated) }
+}
+
+/// Marks a migration step as completed. A second report of the same step is outdated.
+fn mark_completed(is_completed: &mut bool) -> Result<(), ClusterRejection> {
+    require(!*is_completed)?;
+    *is_completed = true;
+    Ok(())
+}
+
+fn is_valid_spec(spec: &Spec) -> bool {
+    has_valid_length(&spec.name)
+        && has_valid_length(&spec.program)
+        && (1..=MAX_REPLICAS).contains(&spec.replicas)
+        && spec.data.len() <= MAX_HINTS
+        && spec.related.len() <= MAX_HINTS
+}
+
+fn has_valid_length(name: &str) -> bool {
+    (1..=MAX_NAME_BYTES).contains(&name.len())
 }

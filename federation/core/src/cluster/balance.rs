@@ -27,63 +27,82 @@ pub const AGENTS_PER_MOVE: usize = 50;
 const REBALANCE_INTERVAL: TimeDelta = TimeDelta::from_secs(10);
 
 impl ClusterGroup {
-    pub(super) fn on_knows(&mut self, node: NodeId, version: Version) -> Result<(), ClusterRejection> {
-        let known = self.state.knows.get_mut(&node).ok_or(ClusterRejection::Outdated)?;
-        require(version > *known)?;
-        *known = version;
-        self.upgrade();
+    pub(super) fn on_version_report(&mut self, node: NodeId, version: Version) -> Result<(), ClusterRejection> {
+        let supported_version = self.state.knows.get_mut(&node).ok_or(ClusterRejection::Outdated)?;
+        require(version > *supported_version)?;
+        *supported_version = version;
+        self.upgrade_scheduler();
         Ok(())
     }
 
-    pub(super) fn upgrade(&mut self) {
-        if let Some(least) = self.state.knows.values().copied().min().filter(|least| *least > self.state.scheduler) {
-            self.state.scheduler = least;
-            self.decisions.push(Decision::Upgraded(least));
+    /// Raises the scheduler version to the latest one that all voters support.
+    pub(super) fn upgrade_scheduler(&mut self) {
+        let Some(common_version) = self.state.knows.values().copied().min() else { return };
+        if common_version > self.state.scheduler {
+            self.state.scheduler = common_version;
+            self.decisions.push(Decision::Upgraded(common_version));
         }
     }
 
     /// Returns the log time of the next rebalancing round, or `None` if rebalancing is inactive.
     pub(super) fn next_round(&self) -> Option<WallTime> {
         let version = if self.rules.on(Rule::SchedulerVersion) { self.state.scheduler } else { self.program };
-        (version >= Version::BALANCING && !self.state.agents.is_empty()).then_some(self.state.round.0)
+        if version < Version::BALANCING || self.state.agents.is_empty() {
+            return None;
+        }
+        let (round_time, _) = self.state.round;
+        Some(round_time)
     }
 
     pub(super) fn rebalance(&mut self) {
-        if !self.state.due.is_empty() || self.next_round().is_none_or(|round| self.state.log_time < round) {
+        let is_due = self.next_round().is_some_and(|round_time| self.state.log_time >= round_time);
+        if !is_due || !self.state.due.is_empty() {
             return;
         }
-        let next = self.state.agents.range(self.state.round.1..).take(MAX_PLACEMENTS + 1);
-        let ids: Vec<AgentId> = next.map(|(id, _)| *id).collect();
-        self.state.round =
-            (self.state.log_time + REBALANCE_INTERVAL, ids.get(MAX_PLACEMENTS).copied().unwrap_or_default());
-        let most = (self.state.agents.len() / AGENTS_PER_MOVE).max(1);
+
+        // The agent after this round's last one starts the next round.
+        let (_, first_agent) = self.state.round;
+        let ids: Vec<AgentId> =
+            self.state.agents.range(first_agent..).take(MAX_PLACEMENTS + 1).map(|(id, _)| *id).collect();
+        let next_round_time = self.state.log_time + REBALANCE_INTERVAL;
+        self.state.round = (next_round_time, ids.get(MAX_PLACEMENTS).copied().unwrap_or_default());
+
+        let max_migrations = (self.state.agents.len() / AGENTS_PER_MOVE).max(1);
         for id in ids.into_iter().take(MAX_PLACEMENTS) {
-            if self.state.moving.len() >= most && self.rules.on(Rule::NoRushBack) {
-                self.state.round.1 = id;
+            if self.state.moving.len() >= max_migrations && self.rules.on(Rule::NoRushBack) {
+                self.state.round = (next_round_time, id);
                 return;
             }
-            if let Some((gain, place)) = self.state.agents.get(&id).and_then(|agent| self.better_node(agent)) {
+            if let Some((gain, placement)) = self.state.agents.get(&id).and_then(|agent| self.better_node(agent)) {
                 self.decisions.push(Decision::Rebalanced(id, gain));
-                self.begin_move(id, place, MigrationMode::Live, MigrationReason::Balance);
+                self.begin_move(id, placement, MigrationMode::Live, MigrationReason::Balance);
             }
         }
     }
 
     /// Returns the score gain and the best node for the holder, if the gain justifies a migration.
     fn better_node(&self, agent: &Agent) -> Option<(u32, Placement)> {
-        let waited =
-            |since: WallTime, span: TimeDelta| self.state.log_time >= since + span || !self.rules.on(Rule::NoRushBack);
-        let holder = agent
-            .holder()
-            .filter(|_| self.can_move(agent) && !agent.pinned && waited(agent.epoch_began, MOVE_COOLDOWN))?;
-        let present = self.state.demand(agent, Role::Target, |demand| self.board.score_in_place(holder, demand))?;
-        let (node, score) = self.state.demand(agent, Role::Target, |demand| self.board.choose(demand))?;
-        let gain = score.total().saturating_sub(present.total());
-        let steady = waited(self.state.members.get(&node)?.up_at, MIN_UPTIME);
-        if !steady || gain < MIN_GAIN || score.copies_in_zone > present.copies_in_zone {
+        let holder = agent.holder()?;
+        if !self.can_move(agent) || agent.pinned || !self.has_elapsed(MOVE_COOLDOWN, agent.epoch_began) {
             return None;
         }
+
+        let current_score =
+            self.state.with_demand(agent, Role::Target, |demand| self.scheduler.score_in_place(holder, demand))?;
+        let (node, score) = self.state.with_demand(agent, Role::Target, |demand| self.scheduler.choose(demand))?;
+        let gain = score.total().saturating_sub(current_score.total());
+        let is_stable = self.has_elapsed(MIN_UPTIME, self.state.members.get(&node)?.up_at);
+        let reduces_zone_spread = score.copies_in_zone > current_score.copies_in_zone;
+        if !is_stable || gain < MIN_GAIN || reduces_zone_spread {
+            return None;
+        }
+
         // Explanations are expensive, so compute one only for a migration that will start.
-        Some((gain, self.choose(&self.board, agent, Role::Target)?))
+        Some((gain, self.choose(&self.scheduler, agent, Role::Target)?))
+    }
+
+    /// Returns whether `delay` has passed since `start`, in log time. Always true without the rule `no-rush-back`.
+    fn has_elapsed(&self, delay: TimeDelta, start: WallTime) -> bool {
+        self.state.log_time >= start + delay || !self.rules.on(Rule::NoRushBack)
     }
 }

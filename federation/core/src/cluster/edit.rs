@@ -1,7 +1,7 @@
 //! Keeps the secondary indexes consistent with the cluster state.
 //!
-//! Every change to an agent goes through `edit`, and every change to a node through `review`. The cost of applying an
-//! entry is therefore proportional to what it changes rather than to the cluster size.
+//! Every change to an agent goes through `edit`, and every change to a node through `refresh_node`. The cost of
+//! applying an entry is therefore proportional to what it changes rather than to the cluster size.
 
 use quorumscope_core::types::NodeId;
 
@@ -16,9 +16,11 @@ impl ClusterState {
     #[must_use]
     pub fn board(&self, rules: Rules) -> Scheduler {
         let candidates = self.roster.members().keys().filter_map(|node| {
-            let empty = self.candidate(*node)?;
-            let needs = self.hosted(*node).filter_map(|id| Some(self.agents.get(&id)?.spec.need));
-            Some((*node, Candidate { free: needs.fold(empty.free, |free, need| free.saturating_sub(need)), ..empty }))
+            let mut candidate = self.candidate(*node)?;
+            for agent in self.hosted(*node).filter_map(|id| self.agents.get(&id)) {
+                candidate.free = candidate.free.saturating_sub(agent.spec.need);
+            }
+            Some((*node, candidate))
         });
         Scheduler::new(candidates, rules)
     }
@@ -26,18 +28,18 @@ impl ClusterState {
     /// Returns the node as a scheduling candidate with its full capacity free.
     fn candidate(&self, node: NodeId) -> Option<Candidate> {
         let admission = self.roster.members().get(&node)?;
-        let (profile, hosts) = (admission.applicant.profile, admission.applicant.permissions.host);
+        let profile = admission.applicant.profile;
         Some(Candidate {
             profile,
             free: profile.capacity,
             up: self.is_up(node),
-            may_host: hosts,
+            may_host: admission.applicant.permissions.host,
             is_leaving: admission.departure.is_some(),
         })
     }
 
-    pub(super) fn wants(&self, agent: &Agent, want: PlacementNeed) -> bool {
-        match (want, agent.holder()) {
+    pub(super) fn needs_placement(&self, agent: &Agent, need: PlacementNeed) -> bool {
+        match (need, agent.holder()) {
             (PlacementNeed::Holder, holder) => holder.is_none() && !agent.ended,
             (PlacementNeed::Drain, Some(holder)) => agent.moving.is_none() && self.roster.departure(holder).is_some(),
             (PlacementNeed::Standby, Some(_)) => agent.nodes(Role::Standby).count() + 1 < agent.spec.replicas.into(),
@@ -60,69 +62,81 @@ impl ClusterState {
 impl ClusterGroup {
     /// Modifies an agent and updates the indexes.
     pub(super) fn edit(&mut self, id: AgentId, change: impl FnOnce(&mut Agent)) {
-        let nodes = |agent: &Agent| agent.copies.iter().map(|(node, _)| *node).collect::<Vec<_>>();
+        let hosts_of = |agent: &Agent| agent.copies.iter().map(|(node, _)| *node).collect::<Vec<_>>();
         let state = &mut self.state;
         let Some(agent) = state.agents.get_mut(&id) else { return };
-        let (before, epoch) = (nodes(agent), agent.epoch);
+        let old_hosts = hosts_of(agent);
+        let old_epoch = agent.epoch;
         change(agent);
-        if agent.epoch != epoch {
+        if agent.epoch != old_epoch {
             agent.epoch_began = state.log_time;
         }
-        let (after, need) = (nodes(agent), agent.spec.need);
+        let new_hosts = hosts_of(agent);
+        let resources = agent.spec.need;
+
         let Some(agent) = state.agents.get(&id) else { return };
         // Keep the history while copies remain: a host with a lease could still load the agent and serve an empty
         // state.
-        let droppable = agent.ended && (after.is_empty() || !self.rules.on(Rule::DropLast));
+        let is_droppable = agent.ended && (new_hosts.is_empty() || !self.rules.on(Rule::DropLast));
         match agent.moving {
             Some(_) => state.moving.insert(id),
             None => state.moving.remove(&id),
         };
-        let wants = PlacementNeed::ALL.map(|want| state.wants(agent, want).then_some((want, id)));
-        state.due.extend(wants.into_iter().flatten());
-        for node in &after {
-            state.mark_changed(*node);
-            if state.hosted.insert((*node, id)) {
-                self.board.reserve(*node, need);
+        for need in PlacementNeed::ALL {
+            if state.needs_placement(agent, need) {
+                state.due.insert((need, id));
             }
         }
-        for node in before.into_iter().filter(|node| !after.contains(node)) {
-            self.state.hosted.remove(&(node, id));
-            self.board.release(node, need);
-            self.review(node);
+
+        for node in &new_hosts {
+            state.mark_changed(*node);
+            if state.hosted.insert((*node, id)) {
+                self.scheduler.reserve(*node, resources);
+            }
         }
-        if droppable && self.state.adopts(id) {
+        for node in old_hosts.into_iter().filter(|node| !new_hosts.contains(node)) {
+            self.state.hosted.remove(&(node, id));
+            self.scheduler.release(node, resources);
+            self.refresh_node(node);
+        }
+
+        if is_droppable && self.state.adopts(id) {
             self.remove_agent(id);
-        } else if droppable {
+        } else if is_droppable {
             self.queue_task(DataTask::Drop(id));
         }
     }
 
     /// Updates derived state after a node's admission, health or free capacity has changed.
-    pub(super) fn review(&mut self, node: NodeId) {
+    pub(super) fn refresh_node(&mut self, node: NodeId) {
         let state = &mut self.state;
         if state.roster.departure(node) == Some(Departure::Leaving) && state.hosted(node).next().is_none() {
             state.roster.depart(node, Departure::Left);
-            state.members.entry(node).and_modify(|member| member.health = Health::Down);
+            if let Some(member) = state.members.get_mut(&node) {
+                member.health = Health::Down;
+            }
             state.mark_changed(node);
             self.decisions.push(Decision::Departed(node, Departure::Left));
         }
-        let Some(empty) = state.candidate(node) else { return };
-        self.board.set(node, Candidate { free: self.board.get(node).unwrap_or(empty).free, ..empty });
-        if empty.up {
+
+        let Some(mut candidate) = state.candidate(node) else { return };
+        if let Some(previous) = self.scheduler.get(node) {
+            candidate.free = previous.free;
+        }
+        self.scheduler.set(node, candidate);
+        if candidate.up {
             state.retry_waiting();
         }
     }
 
     /// Queues a decision for the voters to forward to the data group.
     pub(super) fn queue_task(&mut self, task: DataTask) {
-        if self.state.chores.insert(task) {
-            self.state
-                .knows
-                .keys()
-                .copied()
-                .collect::<Vec<_>>()
-                .into_iter()
-                .for_each(|voter| self.state.mark_changed(voter));
+        let is_new = self.state.chores.insert(task);
+        if is_new {
+            let voters: Vec<NodeId> = self.state.knows.keys().copied().collect();
+            for voter in voters {
+                self.state.mark_changed(voter);
+            }
         }
     }
 
@@ -132,8 +146,8 @@ impl ClusterGroup {
             && let Some(agent) = self.state.agents.remove(&id)
         {
             self.state.names.remove(&agent.spec.name);
-            for want in PlacementNeed::ALL {
-                self.state.waiting.remove(&(want, id));
+            for need in PlacementNeed::ALL {
+                self.state.waiting.remove(&(need, id));
             }
         }
     }

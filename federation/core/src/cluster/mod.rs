@@ -269,8 +269,11 @@ impl ClusterState {
     /// Returns the configured topology, or the default for the cluster's size.
     #[must_use]
     pub fn topology(&self) -> Topology {
-        let present = self.roster.members().values().filter(|member| member.departure != Some(Departure::Left));
-        self.topology.unwrap_or_else(|| Topology::for_size(present.count()))
+        if let Some(topology) = self.topology {
+            return topology;
+        }
+        let members = self.roster.members().values().filter(|member| member.departure != Some(Departure::Left));
+        Topology::for_size(members.count())
     }
 
     /// Looks up an agent by name.
@@ -293,28 +296,17 @@ impl ClusterState {
     /// Returns the part of the state that concerns `node`, or `None` if the node has never been up.
     #[must_use]
     pub fn view(&self, node: NodeId) -> Option<LocalView> {
-        let (member, admitted, topology) = (self.members.get(&node)?, self.roster.members(), self.topology());
-        let living = self.members.iter().filter(|(_, member)| member.health != Health::Down);
-        let living = living.filter_map(|(id, _)| Some((*id, admitted.get(id)?.applicant.profile)));
-        let links = topology.links(node, living.collect());
-        let assignments = self.hosted(node).filter_map(|id| {
-            let agent = self.agents.get(&id)?;
-            let Reservation { role, index: reservation, .. } = agent.copy(node)?;
-            let (program, holder) = (agent.spec.program.clone(), agent.holder());
-            Some(Assignment {
-                agent: id,
-                name: agent.spec.name.clone(),
-                program,
-                need: agent.spec.need,
-                role,
-                reservation,
-                epoch: agent.epoch,
-                holder,
-                moving: agent.moving,
-            })
-        });
-        let admission = admitted.get(&node)?;
-        let does_chores = admission.applicant.profile.kind == NodeKind::Voter && !admission.quarantined;
+        let member = self.members.get(&node)?;
+        let admissions = self.roster.members();
+        let admission = admissions.get(&node)?;
+
+        let topology = self.topology();
+        let live_members = self.members.iter().filter(|(_, member)| member.health != Health::Down);
+        let profiles = live_members.filter_map(|(id, _)| Some((*id, admissions.get(id)?.applicant.profile)));
+        let links = topology.links(node, profiles.collect());
+
+        let forwards_tasks = admission.applicant.profile.kind == NodeKind::Voter && !admission.quarantined;
+        let max_tasks = if forwards_tasks { MAX_TASKS } else { 0 };
         Some(LocalView {
             process: member.process,
             health: member.health,
@@ -324,10 +316,27 @@ impl ClusterState {
             topology,
             watched: links.watched.iter().filter_map(|id| Some((*id, self.members.get(id)?.since))).collect(),
             peers: links.peers,
-            assignments: assignments.collect(),
+            assignments: self.hosted(node).filter_map(|id| self.assignment(node, id)).collect(),
             knows: self.knows.get(&node).copied(),
             left: admission.departure == Some(Departure::Left),
-            chores: self.chores.iter().copied().take(if does_chores { MAX_TASKS } else { 0 }).collect(),
+            chores: self.chores.iter().copied().take(max_tasks).collect(),
+        })
+    }
+
+    /// Describes the copy of agent `id` on `node`, if there is one.
+    fn assignment(&self, node: NodeId, id: AgentId) -> Option<Assignment> {
+        let agent = self.agents.get(&id)?;
+        let copy = agent.copy(node)?;
+        Some(Assignment {
+            agent: id,
+            name: agent.spec.name.clone(),
+            program: agent.spec.program.clone(),
+            need: agent.spec.need,
+            role: copy.role,
+            reservation: copy.index,
+            epoch: agent.epoch,
+            holder: agent.holder(),
+            moving: agent.moving,
         })
     }
 }
@@ -344,7 +353,7 @@ pub struct ClusterGroup {
     pub program: Version,
     state: ClusterState,
     /// A cache of [`ClusterState::board`], which would otherwise scan all agents.
-    board: Scheduler,
+    scheduler: Scheduler,
     decisions: Vec<Decision>,
 }
 
@@ -380,7 +389,7 @@ impl ClusterGroup {
             explains: false,
             groups: 2,
             program: Version::LATEST,
-            board: state.board(rules),
+            scheduler: state.board(rules),
             state,
             decisions: Vec::new(),
         }
@@ -415,9 +424,13 @@ impl ClusterGroup {
         log_time: WallTime,
         command: Option<Command>,
     ) -> Result<(), ClusterRejection> {
-        (self.state.index, self.state.log_time) = (index, log_time);
+        self.state.index = index;
+        self.state.log_time = log_time;
         self.decisions.clear();
-        let response = command.map_or(Err(ClusterRejection::Malformed), |command| self.on_command(command));
+        let response = match command {
+            Some(command) => self.on_command(command),
+            None => Err(ClusterRejection::Malformed),
+        };
         self.reconcile();
         response
     }
@@ -425,14 +438,15 @@ impl ClusterGroup {
 
 impl LogApplier for ClusterGroup {
     fn apply(&mut self, entry: EntryRef<'_>) -> Option<ApplyResult> {
-        let payload = (entry.kind == EntryKind::Command).then_some(entry.payload);
-        let response = self.execute(entry.index, entry.log_time, payload.and_then(decode));
-        payload.map(|_| ApplyResult {
-            index: entry.index,
-            client: entry.client,
-            number: entry.number,
-            result: encode(&response),
-        })
+        let is_command = entry.kind == EntryKind::Command;
+        let command = if is_command { decode(entry.payload) } else { None };
+
+        // Every entry advances log time, but only a command has a result.
+        let response = self.execute(entry.index, entry.log_time, command);
+        if !is_command {
+            return None;
+        }
+        Some(ApplyResult { index: entry.index, client: entry.client, number: entry.number, result: encode(&response) })
     }
 
     fn read(&self, query: &[u8]) -> Bytes {
@@ -453,12 +467,14 @@ impl LogApplier for ClusterGroup {
 
     fn restore(&mut self, snapshot: &Snapshot) -> Result<(), InvalidSnapshot> {
         self.state = decode(&snapshot.data.load()?).ok_or(InvalidSnapshot)?;
-        self.board = self.state.board(self.rules);
+        self.scheduler = self.state.board(self.rules);
         Ok(())
     }
 
     fn next_expiry(&self) -> Option<WallTime> {
         let deadlines = self.state.moving.iter().filter_map(|id| Some(self.state.agents.get(id)?.moving?.deadline));
-        deadlines.chain(self.next_round()).chain(self.state.backlog.then_some(self.state.log_time + TimeDelta(1))).min()
+        // Deferred placements need another entry as soon as possible.
+        let backlog_deadline = if self.state.backlog { Some(self.state.log_time + TimeDelta(1)) } else { None };
+        deadlines.chain(self.next_round()).chain(backlog_deadline).min()
     }
 }

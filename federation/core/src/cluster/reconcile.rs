@@ -18,44 +18,58 @@ pub(super) const MAX_PLACEMENTS: usize = 1_024;
 pub(super) type Placement = (NodeId, Score, PlacementReason);
 
 impl ClusterState {
-    /// Calls `judge` with the placement requirements of one more copy. A target replaces the holder, so the holder's
+    /// Calls `evaluate` with the placement requirements of one more copy. A target replaces the holder, so the holder's
     /// zone is ignored when placing a target.
-    pub(super) fn demand<T>(&self, agent: &Agent, role: Role, judge: impl FnOnce(&Demand) -> T) -> T {
+    pub(super) fn with_demand<T>(&self, agent: &Agent, role: Role, evaluate: impl FnOnce(&Demand) -> T) -> T {
         let spec = &agent.spec;
-        let stays = |copy: Role| copy == Role::Standby || role != Role::Target && copy != Role::Leaving;
-        let staying = agent.copies.iter().filter(|(_, copy)| stays(copy.role));
-        let zones = staying.filter_map(|(node, _)| Some(self.roster.members().get(node)?.applicant.profile.zone));
-        judge(&Demand {
+        let copy_stays = |copy_role: Role| match copy_role {
+            Role::Standby => true,
+            Role::Holder | Role::Target => role != Role::Target,
+            Role::Leaving => false,
+        };
+        let staying_copies = agent.copies.iter().filter(|(_, copy)| copy_stays(copy.role));
+        let admissions = staying_copies.filter_map(|(node, _)| self.roster.members().get(node));
+        let zones: Vec<_> = admissions.map(|admission| admission.applicant.profile.zone).collect();
+        let related_holders: Vec<_> = spec.related.iter().filter_map(|id| self.agents.get(id)?.holder()).collect();
+        let hosts: Vec<_> = agent.copies.iter().map(|(node, _)| *node).collect();
+        evaluate(&Demand {
             need: spec.need,
             kind: spec.kind,
             zone: spec.zone,
             data: &spec.data,
-            related: &spec.related.iter().filter_map(|id| self.agents.get(id)?.holder()).collect::<Vec<_>>(),
-            taken: &agent.copies.iter().map(|(node, _)| *node).collect::<Vec<_>>(),
-            zones: &zones.collect::<Vec<_>>(),
+            related: &related_holders,
+            taken: &hosts,
+            zones: &zones,
         })
     }
 }
 
 impl Agent {
-    fn recast(&mut self, from: Role, to: Role) {
-        self.copies.iter_mut().filter(|(_, copy)| copy.role == from).for_each(|(_, copy)| copy.role = to);
+    fn change_role(&mut self, from: Role, to: Role) {
+        for (_, copy) in &mut self.copies {
+            if copy.role == from {
+                copy.role = to;
+            }
+        }
     }
 }
 
 impl ClusterGroup {
     pub(super) fn reconcile(&mut self) {
         for id in self.state.moving.clone() {
-            self.promote(id);
+            self.promote_successor(id);
             self.advance_move(id);
         }
-        let unreserved = (!self.rules.on(Rule::ReserveFirst)).then(|| self.board.clone());
+
+        // Without the rule, all placements of this entry see the capacity that was free before the first one.
+        let stale_scheduler = if self.rules.on(Rule::ReserveFirst) { None } else { Some(self.scheduler.clone()) };
         for _ in 0..MAX_PLACEMENTS {
-            let Some((want, id)) = self.state.due.pop_first() else { break };
-            if !self.try_place(id, want, unreserved.as_ref()) {
-                self.state.waiting.insert((want, id));
+            let Some((need, id)) = self.state.due.pop_first() else { break };
+            if !self.try_place(id, need, stale_scheduler.as_ref()) {
+                self.state.waiting.insert((need, id));
             }
         }
+
         self.rebalance();
         self.state.backlog = !self.state.due.is_empty();
     }
@@ -67,38 +81,42 @@ impl ClusterGroup {
         to: Option<NodeId>,
         mode: MigrationMode,
     ) -> Result<(), ClusterRejection> {
-        let agent = self.living(id)?;
+        let agent = self.live_agent(id)?;
         require(agent.epoch == epoch)?;
         if !self.can_move(agent) {
             return Err(ClusterRejection::NotSettled(id));
         }
         let target = match to {
-            None => self.choose(&self.board, agent, Role::Target).ok_or(ClusterRejection::NoTarget)?,
-            // A standby has its reservation and most of the state.
-            Some(node) => match agent.copy(node).filter(|copy| copy.role == Role::Standby && self.state.is_up(node)) {
-                Some(copy) => (node, copy.score, PlacementReason::Named),
-                None => {
-                    let judged = self.state.demand(agent, Role::Target, |demand| self.board.evaluate(node, demand));
-                    (
-                        node,
-                        judged.map_err(|filtered| ClusterRejection::BadTarget(node, filtered))?,
-                        PlacementReason::Named,
-                    )
-                }
-            },
+            None => self.choose(&self.scheduler, agent, Role::Target).ok_or(ClusterRejection::NoTarget)?,
+            Some(node) => (node, self.target_score(agent, node)?, PlacementReason::Named),
         };
         self.begin_move(id, target, mode, MigrationReason::Operator);
         Ok(())
     }
 
+    /// Returns the score of a target that the operator has named, or the reason why the node is not eligible.
+    fn target_score(&self, agent: &Agent, node: NodeId) -> Result<Score, ClusterRejection> {
+        // A standby has its reservation and most of the state.
+        if let Some(copy) = agent.copy(node)
+            && copy.role == Role::Standby
+            && self.state.is_up(node)
+        {
+            return Ok(copy.score);
+        }
+        let evaluation = self.state.with_demand(agent, Role::Target, |demand| self.scheduler.evaluate(node, demand));
+        evaluation.map_err(|reason| ClusterRejection::BadTarget(node, reason))
+    }
+
     /// Aborts a migration and starts a new epoch. The source's `Quiesced` report may still be in flight, and in the old
     /// epoch it would be attributed to the next migration.
     pub(super) fn abort(&mut self, id: AgentId, cause: AbortCause) {
-        let (renews, mut epoch) = (self.rules.on(Rule::AbortNewEpoch), Epoch(0));
+        let starts_new_epoch = self.rules.on(Rule::AbortNewEpoch);
+        let mut epoch = Epoch(0);
         self.edit(id, |agent| {
-            epoch = if renews { agent.epoch.next() } else { agent.epoch };
-            (agent.moving, agent.epoch) = (None, epoch);
-            agent.recast(Role::Target, Role::Leaving);
+            epoch = if starts_new_epoch { agent.epoch.next() } else { agent.epoch };
+            agent.moving = None;
+            agent.epoch = epoch;
+            agent.change_role(Role::Target, Role::Leaving);
         });
         self.decisions.push(Decision::Aborted(id, epoch, cause));
     }
@@ -115,14 +133,14 @@ impl ClusterGroup {
     }
 
     /// If a migrating agent has lost its holder, promotes the target or a standby.
-    fn promote(&mut self, id: AgentId) {
+    fn promote_successor(&mut self, id: AgentId) {
         let Some(agent) = self.state.agents.get(&id).filter(|agent| agent.holder().is_none()) else { return };
         if let Some(successor) = self.successor(agent) {
             self.assign(id, Role::Holder, successor);
         }
         self.edit(id, |agent| {
             agent.moving = None;
-            agent.recast(Role::Target, Role::Leaving);
+            agent.change_role(Role::Target, Role::Leaving);
         });
     }
 
@@ -133,57 +151,67 @@ impl ClusterGroup {
     }
 
     fn advance_move(&mut self, id: AgentId) {
-        let Some((agent, moving)) = self.state.agents.get(&id).and_then(|agent| Some((agent, agent.moving?))) else {
-            return;
-        };
+        let Some(agent) = self.state.agents.get(&id) else { return };
+        let Some(migration) = agent.moving else { return };
         let Some(target) = agent.nodes(Role::Target).find(|target| self.state.is_up(*target)) else {
             return self.abort(id, AbortCause::TargetLost);
         };
-        let source_lost = !agent.holder().is_some_and(|source| self.state.is_up(source));
-        if moving.quiesced && moving.ready {
+        let is_source_lost = !agent.holder().is_some_and(|source| self.state.is_up(source));
+        if migration.quiesced && migration.ready {
             self.resume(id, target);
-        } else if self.state.log_time >= moving.deadline {
+        } else if self.state.log_time >= migration.deadline {
             self.abort(id, AbortCause::Deadline);
-        } else if moving.quiesced && source_lost && !moving.serialized {
+        } else if migration.quiesced && is_source_lost && !migration.serialized {
             // The data group has every record, so the target need not wait for a checkpoint or for lease expiry.
-            self.edit(id, |agent| agent.moving = Some(Migration { serialized: true, ..moving }));
+            self.edit(id, |agent| agent.moving = Some(Migration { serialized: true, ..migration }));
         }
     }
 
     /// Makes the target the holder (step 4). The source keeps its reservation while its copy is still in memory.
     fn resume(&mut self, id: AgentId, target: NodeId) {
-        let (frees_last, mut epoch) = (self.rules.on(Rule::FreeLast), Epoch(0));
+        let frees_last = self.rules.on(Rule::FreeLast);
+        let mut epoch = Epoch(0);
         self.edit(id, |agent| {
-            agent.copies.retain(|(_, copy)| frees_last || copy.role != Role::Holder);
-            agent.recast(Role::Holder, Role::Leaving);
-            agent.recast(Role::Target, Role::Holder);
+            if !frees_last {
+                agent.copies.retain(|(_, copy)| copy.role != Role::Holder);
+            }
+            agent.change_role(Role::Holder, Role::Leaving);
+            agent.change_role(Role::Target, Role::Holder);
             epoch = agent.epoch.next();
-            (agent.moving, agent.epoch) = (None, epoch);
+            agent.moving = None;
+            agent.epoch = epoch;
         });
         self.decisions.push(Decision::Resumed(target, id, epoch));
     }
 
     /// Attempts one placement for an agent. Returns false if it must be retried later.
-    fn try_place(&mut self, id: AgentId, want: PlacementNeed, unreserved: Option<&Scheduler>) -> bool {
-        let Some(agent) = self.state.agents.get(&id).filter(|agent| self.state.wants(agent, want)) else { return true };
-        let board = unreserved.unwrap_or(&self.board);
-        let placement = match want {
-            PlacementNeed::Holder => self.successor(agent).or_else(|| self.choose(board, agent, Role::Holder)),
+    fn try_place(&mut self, id: AgentId, need: PlacementNeed, stale_scheduler: Option<&Scheduler>) -> bool {
+        let Some(agent) = self.state.agents.get(&id).filter(|agent| self.state.needs_placement(agent, need)) else {
+            return true;
+        };
+        let scheduler = stale_scheduler.unwrap_or(&self.scheduler);
+        let placement = match need {
+            PlacementNeed::Holder => self.successor(agent).or_else(|| self.choose(scheduler, agent, Role::Holder)),
             PlacementNeed::Drain if !self.can_move(agent) => None,
-            PlacementNeed::Drain => self.choose(board, agent, Role::Target).or_else(|| self.successor(agent)),
-            PlacementNeed::Standby => self.choose(board, agent, Role::Standby),
+            PlacementNeed::Drain => self.choose(scheduler, agent, Role::Target).or_else(|| self.successor(agent)),
+            PlacementNeed::Standby => self.choose(scheduler, agent, Role::Standby),
         };
         let Some(placement) = placement else {
-            if want == PlacementNeed::Holder && !agent.told_pending {
-                let explain = || self.state.demand(agent, Role::Holder, |demand| board.explain(demand));
-                let pending = Decision::Pending(id, self.explains.then(explain));
-                self.decisions.push(pending);
+            if need == PlacementNeed::Holder && !agent.told_pending {
+                let explanation = if self.explains {
+                    Some(self.state.with_demand(agent, Role::Holder, |demand| scheduler.explain(demand)))
+                } else {
+                    None
+                };
+                self.decisions.push(Decision::Pending(id, explanation));
                 // Bypass `edit`, which would requeue the agent. No index depends on this flag.
-                self.state.agents.entry(id).and_modify(|agent| agent.told_pending = true);
+                if let Some(agent) = self.state.agents.get_mut(&id) {
+                    agent.told_pending = true;
+                }
             }
             return false;
         };
-        match want {
+        match need {
             PlacementNeed::Holder => self.assign(id, Role::Holder, placement),
             PlacementNeed::Drain => self.begin_move(id, placement, MigrationMode::Live, MigrationReason::Drain),
             PlacementNeed::Standby => self.assign(id, Role::Standby, placement),
@@ -191,24 +219,30 @@ impl ClusterGroup {
         true
     }
 
-    pub(super) fn choose(&self, board: &Scheduler, agent: &Agent, role: Role) -> Option<Placement> {
-        self.state.demand(agent, role, |demand| {
-            let (node, score) = board.choose(demand)?;
-            Some((node, score, PlacementReason::Scheduled(self.explains.then(|| board.explain(demand)))))
+    pub(super) fn choose(&self, scheduler: &Scheduler, agent: &Agent, role: Role) -> Option<Placement> {
+        self.state.with_demand(agent, role, |demand| {
+            let (node, score) = scheduler.choose(demand)?;
+            let explanation = if self.explains { Some(scheduler.explain(demand)) } else { None };
+            Some((node, score, PlacementReason::Scheduled(explanation)))
         })
     }
 
     fn assign(&mut self, id: AgentId, role: Role, (node, score, choice): Placement) {
-        let (now, mut epoch, named) = (self.state.index, Epoch(0), choice == PlacementReason::Named);
+        let entry_index = self.state.index;
+        let mut epoch = Epoch(0);
+        let is_named = choice == PlacementReason::Named;
         self.edit(id, |agent| {
-            let index = agent.copy(node).map_or(now, |copy| copy.index);
+            let index = agent.copy(node).map_or(entry_index, |copy| copy.index);
             agent.copies.retain(|(host, _)| *host != node);
             agent.copies.push((node, Reservation { role, index, score }));
             agent.copies.sort_by_key(|(host, _)| *host);
             if role == Role::Holder {
-                (agent.epoch, agent.told_pending) = (agent.epoch.next(), false);
+                agent.epoch = agent.epoch.next();
+                agent.told_pending = false;
             }
-            agent.pinned = if role == Role::Standby { agent.pinned } else { named };
+            if role != Role::Standby {
+                agent.pinned = is_named;
+            }
             epoch = agent.epoch;
         });
         self.decisions.push(Decision::Placed { agent: id, node, role, epoch, choice });

@@ -56,13 +56,19 @@ impl ClusterGroup {
         }
         require(index >= self.state.mirrored || !self.rules.on(Rule::MirrorByIndex))?;
         self.state.mirrored = index;
-        let listed = |id, agent: &Agent| agents.get(id).is_some_and(|(epoch, ..)| *epoch == agent.epoch.parts().0);
-        let unlisted =
-            self.state.agents.range(AgentId::GLOBAL..).filter(|(id, agent)| !agent.ended && !listed(*id, agent));
-        for id in unlisted.map(|(id, _)| *id).collect::<Vec<_>>() {
+
+        let is_listed = |id: &AgentId, agent: &Agent| {
+            let (global_epoch, _) = agent.epoch.parts();
+            agents.get(id).is_some_and(|(epoch, ..)| *epoch == global_epoch)
+        };
+        let global_agents = self.state.agents.range(AgentId::GLOBAL..);
+        let unlisted_agents = global_agents.filter(|(id, agent)| !agent.ended && !is_listed(id, agent));
+        let unlisted_ids: Vec<AgentId> = unlisted_agents.map(|(id, _)| *id).collect();
+        for id in unlisted_ids {
             self.decisions.push(Decision::Released(id));
-            self.end(id);
+            self.terminate(id);
         }
+
         for (id, (epoch, program, need)) in agents {
             if let Entry::Vacant(vacant) = self.state.agents.entry(id) {
                 let spec = Spec { program, need, replicas: 1, ..Spec::default() };
@@ -71,7 +77,10 @@ impl ClusterGroup {
                 self.decisions.push(Decision::Adopted(id, epoch));
             }
         }
-        let releasing = self.state.agents.range(AgentId::GLOBAL..).find(|(_, agent)| agent.ended);
-        releasing.map_or(Ok(()), |(id, _)| Err(ClusterRejection::Releasing(*id)))
+
+        match self.state.agents.range(AgentId::GLOBAL..).find(|(_, agent)| agent.ended) {
+            Some((id, _)) => Err(ClusterRejection::Releasing(*id)),
+            None => Ok(()),
+        }
     }
 }

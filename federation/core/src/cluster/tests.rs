@@ -10,9 +10,9 @@ use crate::types::NodeProfile;
 
 const FIRST: AgentId = AgentId(1);
 
-/// Returns a cluster of three live nodes, each with capacity for `room` agents. n3 is the only voter.
-fn group(room: u32) -> ClusterGroup {
-    let capacity = Resources { cpu_milli: room, memory_mib: room };
+/// Returns a cluster of three live nodes, each with capacity for `agents_per_node` agents. n3 is the only voter.
+fn group(agents_per_node: u32) -> ClusterGroup {
+    let capacity = Resources { cpu_milli: agents_per_node, memory_mib: agents_per_node };
     let profile = |node| NodeProfile {
         zone: Zone(1),
         kind: if node == 3 { NodeKind::Voter } else { NodeKind::Observer },
@@ -26,7 +26,9 @@ fn group(room: u32) -> ClusterGroup {
     };
     let genesis = Genesis { nonce: 1, founders: [1, 2, 3].map(founder).into(), topology: None };
     let mut group = ClusterGroup::new(&genesis, Rules::default());
-    (1..=3).for_each(|node| run(&mut group, Command::Up(NodeId(node), ProcessId::default())).unwrap());
+    for node in 1..=3 {
+        run(&mut group, Command::Up(NodeId(node), ProcessId::default())).unwrap();
+    }
     group
 }
 
@@ -52,7 +54,9 @@ fn spawn_is_atomic_and_idempotent() {
         Err(ClusterRejection::NameTaken)
     );
     assert!(group.state.agents.is_empty());
-    (0..2).for_each(|_| run(&mut group, Command::Spawn(vec![spec("a"), spec("b")])).unwrap());
+    for _ in 0..2 {
+        run(&mut group, Command::Spawn(vec![spec("a"), spec("b")])).unwrap();
+    }
     assert_eq!(group.state.agents.len(), 2);
 }
 
@@ -61,7 +65,9 @@ fn upgrade_starts_epoch_and_ignores_late_duplicate() {
     let mut group = group(9);
     run(&mut group, Command::Spawn(vec![spec("a")])).unwrap();
     let upgrade = |epoch, program: &str| Command::Upgrade(FIRST, Epoch(epoch), program.into());
-    (0..2).for_each(|_| run(&mut group, upgrade(1, "cache")).unwrap());
+    for _ in 0..2 {
+        run(&mut group, upgrade(1, "cache")).unwrap();
+    }
     run(&mut group, upgrade(2, "queue")).unwrap();
     assert_eq!(run(&mut group, upgrade(1, "cache")), Err(ClusterRejection::Outdated));
     let agent = &group.state.agents[&FIRST];
@@ -73,11 +79,11 @@ fn upgrade_starts_epoch_and_ignores_late_duplicate() {
 #[test]
 fn placement_is_limited_to_1024_agents_per_entry() {
     let mut group = group(1_000);
-    let placed = |group: &ClusterGroup| group.state.agents.values().filter_map(Agent::holder).count();
+    let placed_count = |group: &ClusterGroup| group.state.agents.values().filter_map(Agent::holder).count();
     run(&mut group, Command::Spawn((0..1_500).map(spec).collect())).unwrap();
-    assert_eq!((placed(&group), group.next_expiry()), (1_024, Some(WallTime(1))));
+    assert_eq!((placed_count(&group), group.next_expiry()), (1_024, Some(WallTime(1))));
     run(&mut group, None).unwrap_err();
-    assert_eq!((placed(&group), group.next_expiry()), (1_500, None));
+    assert_eq!((placed_count(&group), group.next_expiry()), (1_500, None));
 }
 
 #[test]
@@ -92,11 +98,13 @@ fn migrate_needs_current_epoch_settled_agent_and_capacity() {
 
 #[test]
 fn quarantined_node_cannot_refute_restart_or_report() {
-    let (mut group, node) = (group(1), NodeId(1));
+    let mut group = group(1);
+    let node = NodeId(1);
     for command in [Command::Spawn(vec![spec("a")]), migrate(1, 2), Command::Quarantine(node)] {
         run(&mut group, command).unwrap();
     }
-    let (suspicion, process) = (group.state.index, ProcessId { deaths: 1, ..ProcessId::default() });
+    let suspicion = group.state.index;
+    let process = ProcessId { deaths: 1, ..ProcessId::default() };
     for command in [
         Command::Refute(node, suspicion),
         Command::Up(node, process),
@@ -140,19 +148,20 @@ fn ended_agent_frees_capacity_and_name_but_not_id() {
 
 #[test]
 fn leave_drains_agents_is_final_and_rejects_voters() {
-    let (mut group, node) = (group(1), NodeId(1));
+    let mut group = group(1);
+    let node = NodeId(1);
     assert_eq!(run(&mut group, Command::Leave(NodeId(3))), Err(ClusterRejection::Votes(NodeId(3))));
     run(&mut group, Command::Spawn(vec![Spec { replicas: 3, ..spec("a") }])).unwrap();
     let reservation = group.state.index;
     run(&mut group, Command::Leave(node)).unwrap();
     // No other node fits, so a standby is the target.
-    for (reporter, fact) in [
+    for (reporter, step) in [
         (2, CompletedStep::Ready(Epoch(1))),
         (1, CompletedStep::Quiesced(Epoch(1))),
         (1, CompletedStep::Cleaned(reservation)),
     ] {
         assert_eq!(group.state.roster.departure(node), Some(Departure::Leaving));
-        run(&mut group, Command::Report(NodeId(reporter), FIRST, fact)).unwrap();
+        run(&mut group, Command::Report(NodeId(reporter), FIRST, step)).unwrap();
     }
     assert_eq!(group.state.agents[&FIRST].holder(), Some(NodeId(2)));
     assert_eq!(
@@ -172,66 +181,77 @@ fn unplaceable_agents_wait_without_ticks() {
 
 #[test]
 fn rebalancing_waits_for_stability_cooldown_and_previous_move() {
-    let (mut group, home, minutes) = (group(9), NodeId(3), |count: u64| WallTime(0) + TimeDelta::from_secs(60 * count));
-    let mut moving = |time, command: Option<Command>| {
+    let mut group = group(9);
+    let home = NodeId(3);
+    let minutes = |count: u64| WallTime(0) + TimeDelta::from_secs(60 * count);
+    // Applies an entry at this log time, and returns the agents that are migrating afterwards.
+    let mut apply_at = |time, command: Option<Command>| {
         let _ = group.execute(group.state.index.next(), time, command);
         group.state.moving.iter().map(|agent| agent.0).collect::<Vec<_>>()
     };
     let up = |deaths| Some(Command::Up(home, ProcessId { deaths, ..ProcessId::default() }));
-    let homely = |name| Spec { data: vec![home], ..spec(name) };
-    moving(minutes(0), Some(Command::Resign(home, ProcessId::default())));
-    moving(minutes(0), Some(Command::Spawn(["a", "b", "c"].map(homely).into())));
+    let spec_with_data_at_home = |name| Spec { data: vec![home], ..spec(name) };
+    apply_at(minutes(0), Some(Command::Resign(home, ProcessId::default())));
+    apply_at(minutes(0), Some(Command::Spawn(["a", "b", "c"].map(spec_with_data_at_home).into())));
     // The operator puts the first agent on n2.
-    moving(minutes(0), Some(migrate(1, 2)));
-    moving(minutes(0), Some(Command::Report(NodeId(2), FIRST, CompletedStep::Ready(Epoch(1)))));
-    moving(minutes(0), Some(Command::Report(NodeId(1), FIRST, CompletedStep::Quiesced(Epoch(1)))));
-    moving(minutes(0), up(1));
-    assert_eq!(moving(minutes(11), None), [0; 0], "the first scheduler moves nothing");
-    moving(minutes(11), up(2));
-    assert_eq!(moving(minutes(15), Some(Command::Knows(home, Version::BALANCING))), [0; 0], "n3 is not stable yet");
-    assert_eq!(moving(minutes(16), None), [2], "a1 stays where the operator put it, and a3 waits for a2");
-    assert_eq!(moving(minutes(17), None), [3], "the move of a2 is aborted");
-    moving(minutes(18), None);
-    moving(minutes(18), up(3));
-    assert_eq!(moving(minutes(26), None), [0; 0], "both agents are cooling down");
-    assert_eq!(moving(minutes(27), None), [2]);
+    apply_at(minutes(0), Some(migrate(1, 2)));
+    apply_at(minutes(0), Some(Command::Report(NodeId(2), FIRST, CompletedStep::Ready(Epoch(1)))));
+    apply_at(minutes(0), Some(Command::Report(NodeId(1), FIRST, CompletedStep::Quiesced(Epoch(1)))));
+    apply_at(minutes(0), up(1));
+    assert_eq!(apply_at(minutes(11), None), [0; 0], "the first scheduler moves nothing");
+    apply_at(minutes(11), up(2));
+    assert_eq!(apply_at(minutes(15), Some(Command::Knows(home, Version::BALANCING))), [0; 0], "n3 is not stable yet");
+    assert_eq!(apply_at(minutes(16), None), [2], "a1 stays where the operator put it, and a3 waits for a2");
+    assert_eq!(apply_at(minutes(17), None), [3], "the move of a2 is aborted");
+    apply_at(minutes(18), None);
+    apply_at(minutes(18), up(3));
+    assert_eq!(apply_at(minutes(26), None), [0; 0], "both agents are cooling down");
+    assert_eq!(apply_at(minutes(27), None), [2]);
 }
 
 /// Reports, from n3, that `groups` have applied the latest membership change.
 fn align(group: &mut ClusterGroup, groups: core::ops::Range<u8>) {
     let index = group.state.voters.index;
-    groups.for_each(|number| run(group, Command::Aligned(NodeId(3), index, number)).unwrap());
+    for number in groups {
+        run(group, Command::Aligned(NodeId(3), index, number)).unwrap();
+    }
 }
 
 #[test]
 fn membership_change_ends_when_all_groups_report() {
-    let (mut group, [one, two, three]) = (group(1).with_groups(3), [1, 2, 3].map(NodeId));
-    run(&mut group, Command::Promote(one)).unwrap();
+    let mut group = group(1).with_groups(3);
+    let [n1, n2, n3] = [1, 2, 3].map(NodeId);
+    run(&mut group, Command::Promote(n1)).unwrap();
     assert_eq!(
-        run(&mut group, Command::Demote(three)),
-        Err(ClusterRejection::NoMajority(three)),
+        run(&mut group, Command::Demote(n3)),
+        Err(ClusterRejection::NoMajority(n3)),
         "n1 may not have caught up"
     );
     let first = group.state.voters.index;
     align(&mut group, 0..2);
-    [Command::Promote(two), Command::Demote(one)].into_iter().for_each(|command| run(&mut group, command).unwrap());
-    assert_eq!(run(&mut group, Command::Aligned(three, first, 2)), Err(ClusterRejection::Outdated));
+    for command in [Command::Promote(n2), Command::Demote(n1)] {
+        run(&mut group, command).unwrap();
+    }
+    assert_eq!(run(&mut group, Command::Aligned(n3, first, 2)), Err(ClusterRejection::Outdated));
     align(&mut group, 1..3);
-    assert_eq!(run(&mut group, Command::Leave(one)), Err(ClusterRejection::Votes(one)));
+    assert_eq!(run(&mut group, Command::Leave(n1)), Err(ClusterRejection::Votes(n1)));
     align(&mut group, 0..1);
-    assert_eq!((group.state.voters.counted(), group.state.voters.are_changing()), (vec![two, three], false));
-    run(&mut group, Command::Leave(one)).unwrap();
-    assert_eq!(run(&mut group, Command::Promote(one)), Err(ClusterRejection::Left(one)));
+    assert_eq!((group.state.voters.counted(), group.state.voters.are_changing()), (vec![n2, n3], false));
+    run(&mut group, Command::Leave(n1)).unwrap();
+    assert_eq!(run(&mut group, Command::Promote(n1)), Err(ClusterRejection::Left(n1)));
 }
 
 #[test]
 fn quarantine_demotes_voter_and_rejects_concurrent_second() {
-    let (mut group, [one, two, three]) = (group(1), [1, 2, 3].map(NodeId));
-    [one, two].into_iter().for_each(|node| run(&mut group, Command::Promote(node)).unwrap());
+    let mut group = group(1);
+    let [n1, n2, n3] = [1, 2, 3].map(NodeId);
+    for node in [n1, n2] {
+        run(&mut group, Command::Promote(node)).unwrap();
+    }
     align(&mut group, 0..2);
-    run(&mut group, Command::Quarantine(one)).unwrap();
-    assert_eq!(run(&mut group, Command::Quarantine(two)), Err(ClusterRejection::NoMajority(two)));
+    run(&mut group, Command::Quarantine(n1)).unwrap();
+    assert_eq!(run(&mut group, Command::Quarantine(n2)), Err(ClusterRejection::NoMajority(n2)));
     align(&mut group, 0..2);
-    assert_eq!(group.state.voters.counted(), [two, three]);
-    assert!(group.state.is_up(two));
+    assert_eq!(group.state.voters.counted(), [n2, n3]);
+    assert!(group.state.is_up(n2));
 }

@@ -68,24 +68,26 @@ impl Voters {
     /// Returns whether a membership change is in progress.
     #[must_use]
     pub fn are_changing(&self) -> bool {
-        self.votes.values().any(|vote| matches!(vote, VoterStatus::Gaining | VoterStatus::Losing))
+        self.votes.values().any(|status| matches!(status, VoterStatus::Gaining | VoterStatus::Losing))
     }
 
     /// Returns whether the other live voters still form a majority if `node` is demoted.
     ///
-    /// Learners do not count, because a group removes a voter without waiting for them to catch up. Set `at_once` for a
-    /// quarantined node, which stops immediately, possibly before the groups have removed it. The others must then form
-    /// a majority of all current voters.
+    /// Learners do not count, because a group removes a voter without waiting for them to catch up. Set
+    /// `stops_immediately` for a quarantined node, which stops immediately, possibly before the groups have removed it.
+    /// The others must then form a majority of all current voters.
     #[must_use]
-    pub fn can_spare(&self, node: NodeId, at_once: bool, is_up: impl Fn(NodeId) -> bool) -> bool {
-        let others = self.with(&[VoterStatus::Held]).into_iter().filter(|voter| *voter != node);
-        let all = if at_once { self.counted().len() } else { others.clone().count() };
-        others.filter(|voter| is_up(*voter)).count() > all / 2
+    pub fn can_spare(&self, node: NodeId, stops_immediately: bool, is_up: impl Fn(NodeId) -> bool) -> bool {
+        let mut other_voters = self.with(&[VoterStatus::Held]);
+        other_voters.retain(|voter| *voter != node);
+        let voter_count = if stops_immediately { self.counted().len() } else { other_voters.len() };
+        let live_count = other_voters.iter().filter(|voter| is_up(**voter)).count();
+        live_count > voter_count / 2
     }
 
-    /// Returns the nodes whose status is one of `votes`.
-    pub fn with(&self, votes: &[VoterStatus]) -> Vec<NodeId> {
-        self.votes.iter().filter(|(_, vote)| votes.contains(vote)).map(|(node, _)| *node).collect()
+    /// Returns the nodes whose status is one of `statuses`.
+    pub fn with(&self, statuses: &[VoterStatus]) -> Vec<NodeId> {
+        self.votes.iter().filter(|(_, status)| statuses.contains(status)).map(|(node, _)| *node).collect()
     }
 }
 
@@ -99,14 +101,14 @@ impl ClusterGroup {
 
     pub(super) fn on_promote(&mut self, node: NodeId) -> Result<(), ClusterRejection> {
         self.check_trusted(node)?;
-        let wanted = self.state.voters.wanted();
-        if wanted.contains(&node) {
+        let target_voters = self.state.voters.wanted();
+        if target_voters.contains(&node) {
             return Ok(());
         }
         if !self.state.is_up(node) || self.state.roster.departure(node).is_some() {
             return Err(ClusterRejection::CannotVote(node));
         }
-        if wanted.len() >= MAX_VOTERS {
+        if target_voters.len() >= MAX_VOTERS {
             return Err(ClusterRejection::TooManyVoters);
         }
         self.state.knows.entry(node).or_insert(self.state.scheduler);
@@ -115,9 +117,11 @@ impl ClusterGroup {
     }
 
     pub(super) fn on_demote(&mut self, node: NodeId) -> Result<(), ClusterRejection> {
-        self.state.roster.members().get(&node).ok_or(ClusterRejection::NotAMember(node))?;
+        if !self.state.roster.members().contains_key(&node) {
+            return Err(ClusterRejection::NotAMember(node));
+        }
         if self.state.voters.wanted().contains(&node) {
-            self.keep_majority(node, false)?;
+            self.check_majority(node, false)?;
             self.set_voter_status(node, VoterStatus::Losing);
         }
         Ok(())
@@ -125,7 +129,7 @@ impl ClusterGroup {
 
     pub(super) fn demote_for_quarantine(&mut self, node: NodeId) -> Result<(), ClusterRejection> {
         if self.state.voters.counted().contains(&node) {
-            self.keep_majority(node, true)?;
+            self.check_majority(node, true)?;
             self.set_voter_status(node, VoterStatus::Losing);
         }
         Ok(())
@@ -134,7 +138,10 @@ impl ClusterGroup {
     pub(super) fn on_aligned(&mut self, node: NodeId, index: LogIndex, group: u8) -> Result<(), ClusterRejection> {
         let voters = &self.state.voters;
         require(index == voters.index && voters.are_changing() && voters.wanted().contains(&node))?;
-        require(group < self.groups && self.state.aligned.insert(group))?;
+        require(group < self.groups)?;
+        let is_first_report = self.state.aligned.insert(group);
+        require(is_first_report)?;
+
         if self.state.aligned.len() == usize::from(self.groups) {
             for node in self.state.voters.with(&[VoterStatus::Gaining]) {
                 self.set_voter_status(node, VoterStatus::Held);
@@ -143,25 +150,29 @@ impl ClusterGroup {
                 self.state.knows.remove(&node);
                 self.set_voter_status(node, VoterStatus::Lost);
             }
-            self.upgrade();
+            self.upgrade_scheduler();
         }
         Ok(())
     }
 
-    fn keep_majority(&self, node: NodeId, at_once: bool) -> Result<(), ClusterRejection> {
-        let is_kept = self.state.voters.can_spare(node, at_once, |voter| self.state.is_up(voter));
-        if is_kept || !self.rules.on(Rule::KeepMajority) { Ok(()) } else { Err(ClusterRejection::NoMajority(node)) }
+    fn check_majority(&self, node: NodeId, stops_immediately: bool) -> Result<(), ClusterRejection> {
+        let keeps_majority = self.state.voters.can_spare(node, stops_immediately, |voter| self.state.is_up(voter));
+        if !keeps_majority && self.rules.on(Rule::KeepMajority) {
+            return Err(ClusterRejection::NoMajority(node));
+        }
+        Ok(())
     }
 
-    fn set_voter_status(&mut self, node: NodeId, vote: VoterStatus) {
-        if self.state.voters.votes.insert(node, vote) != Some(vote) {
-            self.state.voters.index = self.state.index;
-            self.state.aligned.clear();
-            self.state
-                .roster
-                .set_kind(node, if vote == VoterStatus::Lost { NodeKind::Observer } else { NodeKind::Voter });
-            self.decisions.push(Decision::Vote(node, vote));
-            self.review(node);
+    fn set_voter_status(&mut self, node: NodeId, status: VoterStatus) {
+        let old_status = self.state.voters.votes.insert(node, status);
+        if old_status == Some(status) {
+            return;
         }
+        self.state.voters.index = self.state.index;
+        self.state.aligned.clear();
+        let kind = if status == VoterStatus::Lost { NodeKind::Observer } else { NodeKind::Voter };
+        self.state.roster.set_kind(node, kind);
+        self.decisions.push(Decision::Vote(node, status));
+        self.refresh_node(node);
     }
 }

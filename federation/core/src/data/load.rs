@@ -18,6 +18,10 @@ use crate::types::{AgentId, Seq};
 pub(super) const CHUNK_BYTES: u64 = 512 << 10;
 /// The fixed overhead charged per change, so that the size limits also bound the number of empty changes.
 const CHANGE_BYTES: u64 = 64;
+/// The size limit of the tail of recent changes lies between `1 / TAIL_CHUNKS` and `TAIL_CHUNKS` chunks.
+const TAIL_CHUNKS: u64 = 8;
+/// Within those bounds, the tail may be this many times as large as the state.
+const TAIL_TO_STATE_RATIO: u64 = 4;
 
 /// A read request for the next chunk of an agent's state.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -61,13 +65,16 @@ impl LoadedState {
     }
 
     /// Applies the response to [`Self::next_load`]. Returns whether the copy is now complete and up to date.
-    pub fn apply_chunk(&mut self, loaded: LoadResponse) -> bool {
-        if loaded.restart {
+    pub fn apply_chunk(&mut self, response: LoadResponse) -> bool {
+        if response.restart {
             self.state = State::default();
         }
-        loaded.changes.iter().for_each(|change| self.state.apply(change));
-        (self.seq, self.last_key) = (loaded.seq, loaded.last_key);
-        !loaded.behind && self.last_key.is_none()
+        for change in &response.changes {
+            self.state.apply(change);
+        }
+        self.seq = response.seq;
+        self.last_key = response.last_key;
+        !response.behind && self.last_key.is_none()
     }
 }
 
@@ -87,38 +94,52 @@ impl StoredState {
     pub(super) fn append(&mut self, change: WriteSet, chunk_bytes: u64) {
         self.seq = self.seq.next();
         self.state.apply(&change);
-        self.tail_bytes += cost(&change);
+        self.tail_bytes += charged_bytes(&change);
         self.tail.push_back(change);
-        let most = (4 * self.state.bytes()).clamp(chunk_bytes / 8, chunk_bytes.saturating_mul(8));
-        while let Some(oldest) = self.tail.pop_front_if(|_| self.tail_bytes > most) {
-            self.tail_bytes -= cost(&oldest);
+        let min_tail_bytes = chunk_bytes / TAIL_CHUNKS;
+        let max_tail_bytes = chunk_bytes.saturating_mul(TAIL_CHUNKS);
+        let tail_limit = (TAIL_TO_STATE_RATIO * self.state.bytes()).clamp(min_tail_bytes, max_tail_bytes);
+        while self.tail_bytes > tail_limit
+            && let Some(oldest) = self.tail.pop_front()
+        {
+            self.tail_bytes -= charged_bytes(&oldest);
         }
     }
 
     pub(super) fn load(&self, LoadRequest { after, last_key, .. }: LoadRequest, chunk_bytes: u64) -> LoadResponse {
-        let missing = self.seq.0.checked_sub(after.0).and_then(|missing| usize::try_from(missing).ok());
-        let first = missing.and_then(|missing| self.tail.len().checked_sub(missing));
-        let mut loaded = match first.filter(|_| after > Seq(0)) {
+        let mut response = match self.tail_index_after(after) {
             Some(first) => {
                 let changes: Vec<_> =
-                    chunk(self.tail.range(first..), chunk_bytes, |change| cost(change)).cloned().collect();
+                    chunk(self.tail.range(first..), chunk_bytes, |change| charged_bytes(change)).cloned().collect();
                 let seq = Seq(after.0 + changes.len() as u64);
                 LoadResponse { restart: false, changes, seq, last_key, behind: seq < self.seq }
             }
             None => LoadResponse { restart: true, seq: self.seq, ..LoadResponse::default() },
         };
+
         // The stored keys reflect the latest record, so only send them to a reader that has caught up.
-        if !loaded.behind && (loaded.restart || loaded.last_key.is_some()) {
-            let keys = chunk(self.state.keys_after(loaded.last_key.as_ref()), chunk_bytes, |(.., bytes)| *bytes);
-            let keys = WriteSet(keys.map(|(key, value, _)| (key.clone(), Some(value.clone()))).collect());
-            loaded.last_key = keys.0.keys().next_back().filter(|_| keys.bytes() >= chunk_bytes).cloned();
-            loaded.changes.push(keys);
+        if !response.behind && (response.restart || response.last_key.is_some()) {
+            let remaining_entries = self.state.keys_after(response.last_key.as_ref());
+            let entries = chunk(remaining_entries, chunk_bytes, |(.., bytes)| *bytes);
+            let keys = WriteSet(entries.map(|(key, value, _)| (key.clone(), Some(value.clone()))).collect());
+            let is_chunk_full = keys.bytes() >= chunk_bytes;
+            response.last_key = if is_chunk_full { keys.0.keys().next_back().cloned() } else { None };
+            response.changes.push(keys);
         }
-        loaded
+        response
+    }
+
+    /// Returns the index in `tail` of the change that follows record `after`, or `None` if the reader must start over.
+    fn tail_index_after(&self, after: Seq) -> Option<usize> {
+        if after == Seq(0) {
+            return None;
+        }
+        let missing_records = self.seq.0.checked_sub(after.0)?;
+        self.tail.len().checked_sub(usize::try_from(missing_records).ok()?)
     }
 }
 
-fn cost(change: &WriteSet) -> u64 {
+fn charged_bytes(change: &WriteSet) -> u64 {
     CHANGE_BYTES + change.bytes()
 }
 
@@ -126,9 +147,9 @@ fn cost(change: &WriteSet) -> u64 {
 fn chunk<T>(items: impl Iterator<Item = T>, chunk_bytes: u64, bytes: impl Fn(&T) -> u64) -> impl Iterator<Item = T> {
     let mut sum = 0;
     items.take_while(move |item| {
-        let has_room = sum < chunk_bytes;
+        let fits = sum < chunk_bytes;
         sum += bytes(item);
-        has_room
+        fits
     })
 }
 
@@ -141,29 +162,57 @@ mod tests {
 
     const CHUNK: u64 = 400;
 
+    /// Sets or deletes one of 50 keys.
+    fn write_random_key(stored: &mut StoredState, rng: &mut Rng) {
+        let is_delete = rng.below(4) == 0;
+        let value = if is_delete { None } else { Some(Bytes::from(vec![rng.bits() as u8; rng.below(40) as usize])) };
+        let key = Bytes::from(vec![rng.below(50) as u8]);
+        stored.append(WriteSet([(key, value)].into()), CHUNK);
+    }
+
     #[test]
     fn chunked_load_converges_under_concurrent_writes() {
-        let (mut restarts, mut behind, mut partial) = (0, 0, 0);
+        let mut restarts = 0;
+        let mut lagging_loads = 0;
+        let mut partial_loads = 0;
         for seed in crate::sweep::seeds(0..100) {
-            let (mut rng, mut stored, mut memory) = (Rng::new(seed, 1), StoredState::default(), LoadedState::default());
-            let write = |stored: &mut StoredState, rng: &mut Rng| {
-                let value = (rng.below(4) > 0).then(|| Bytes::from(vec![rng.bits() as u8; rng.below(40) as usize]));
-                stored.append(WriteSet([(Bytes::from(vec![rng.below(50) as u8]), value)].into()), CHUNK);
-            };
-            (0..100).for_each(|_| write(&mut stored, &mut rng));
-            let is_whole = (0..1_000).any(|round| {
+            let mut rng = Rng::new(seed, 1);
+            let mut stored = StoredState::default();
+            let mut memory = LoadedState::default();
+            for _ in 0..100 {
+                write_random_key(&mut stored, &mut rng);
+            }
+
+            let mut is_complete = false;
+            for round in 0..1_000 {
                 let writes = if round == 3 { rng.below(40) } else { rng.below(4) };
-                (0..writes).for_each(|_| write(&mut stored, &mut rng));
-                let loaded = stored.load(memory.next_load(AgentId(1)), CHUNK);
-                assert!((encode(&loaded).len() as u64) < 2 * CHUNK);
-                restarts += u32::from(loaded.restart && round > 0);
-                (behind, partial) = (behind + u32::from(loaded.behind), partial + u32::from(loaded.last_key.is_some()));
-                memory.apply_chunk(loaded)
-            });
-            assert!(is_whole && (memory.seq, &memory.state) == (stored.seq, &stored.state), "seed {seed}");
+                for _ in 0..writes {
+                    write_random_key(&mut stored, &mut rng);
+                }
+                let response = stored.load(memory.next_load(AgentId(1)), CHUNK);
+                assert!((encode(&response).len() as u64) < 2 * CHUNK);
+                if response.restart && round > 0 {
+                    restarts += 1;
+                }
+                if response.behind {
+                    lagging_loads += 1;
+                }
+                if response.last_key.is_some() {
+                    partial_loads += 1;
+                }
+                is_complete = memory.apply_chunk(response);
+                if is_complete {
+                    break;
+                }
+            }
+            assert!(is_complete, "seed {seed}");
+            assert_eq!((memory.seq, &memory.state), (stored.seq, &stored.state), "seed {seed}");
         }
         if crate::sweep::is_whole() {
-            assert!(restarts > 10 && behind > 10 && partial > 100, "{restarts} {behind} {partial}");
+            assert!(
+                restarts > 10 && lagging_loads > 10 && partial_loads > 100,
+                "{restarts} {lagging_loads} {partial_loads}"
+            );
         }
     }
 }

@@ -28,7 +28,7 @@ pub const MAILBOX: ClientId = ClientId(0);
 /// twice as much, so that clients cannot fill up a cycle of agents that forward each message.
 pub const MAILBOX_BYTES: u64 = 1 << 20;
 /// The total capacity of all mailboxes, as a multiple of [`MAILBOX_BYTES`]. Each voter keeps them in memory.
-const ALL_MAILBOXES: u64 = 256;
+const TOTAL_CAPACITY_FACTOR: u64 = 256;
 
 /// A message queued in a mailbox.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -97,10 +97,10 @@ impl Mail {
     #[must_use]
     pub fn waits_for(&self, name: &str) -> Option<&str> {
         let wait = self.get(name)?.wait.as_ref()?;
-        (self.first(&wait.name) == wait.first).then_some(&wait.name)
+        (self.first_number(&wait.name) == wait.first).then_some(&wait.name)
     }
 
-    pub(super) fn first(&self, name: &str) -> Option<RequestNumber> {
+    pub(super) fn first_number(&self, name: &str) -> Option<RequestNumber> {
         Some(self.get(name)?.effects.front()?.number)
     }
 
@@ -109,67 +109,89 @@ impl Mail {
         self.edit(name, |mailbox| {
             mailbox.receiver = receiver;
             if receiver.is_none() {
-                (mailbox.wait, mailbox.failed, mailbox.fault) = (None, 0, None);
+                mailbox.wait = None;
+                mailbox.failed = 0;
+                mailbox.fault = None;
             }
         });
     }
 
-    pub(super) fn post(&mut self, (from, epoch, seq): (AgentId, Epoch, Seq), effects: Vec<AgentMessage>) {
-        for AgentMessage { to, bytes } in effects {
+    pub(super) fn post(&mut self, (from, epoch, seq): (AgentId, Epoch, Seq), messages: Vec<AgentMessage>) {
+        for AgentMessage { to, bytes } in messages {
             self.posted.0 += 1;
-            let posted = QueuedMessage { number: self.posted, from, epoch, seq, bytes };
+            let message = QueuedMessage { number: self.posted, from, epoch, seq, bytes };
             self.edit(&to, |mailbox| {
-                mailbox.bytes += message_bytes(&posted.bytes);
-                mailbox.effects.push_back(posted);
+                mailbox.bytes += message_bytes(&message.bytes);
+                mailbox.effects.push_back(message);
             });
         }
     }
 
     /// Returns whether the messages sent by a client request fit.
-    pub(super) fn fits(&self, effects: &[AgentMessage], limit: u64, rules: Rules) -> bool {
-        let is_full = |effect: &AgentMessage| self.get(&effect.to).is_some_and(|mailbox| mailbox.bytes >= limit);
-        !effects.iter().any(is_full) && self.fits_all(effects, 0, limit) || !rules.on(Rule::BoundMailbox)
+    pub(super) fn fits(&self, messages: &[AgentMessage], limit: u64, rules: Rules) -> bool {
+        if !rules.on(Rule::BoundMailbox) {
+            return true;
+        }
+        let is_receiver_full =
+            |message: &AgentMessage| self.get(&message.to).is_some_and(|mailbox| mailbox.bytes >= limit);
+        !messages.iter().any(is_receiver_full) && self.fits_total_limit(messages, 0, limit)
     }
 
     /// Dequeues the mailbox's first message, which has run with the given fault or outgoing messages, unless it must
     /// block. Returns whether the outgoing messages fit.
-    pub(super) fn take(
+    pub(super) fn dequeue(
         &mut self,
         name: &str,
-        (fault, effects): (Option<Fault>, &[AgentMessage]),
+        fault: Option<Fault>,
+        messages: &[AgentMessage],
         limit: u64,
         rules: Rules,
     ) -> bool {
-        let Some(own) = self.get(name) else { return true };
-        let freed = own.effects.front().map_or(0, |first| message_bytes(&first.bytes));
-        let since = own.wait.as_ref().map_or(self.posted, |wait| wait.since);
-        let is_full = |to: &&str| {
+        let Some(mailbox) = self.get(name) else { return true };
+        let freed_bytes = mailbox.effects.front().map_or(0, |first| message_bytes(&first.bytes));
+        let waiting_since = mailbox.wait.as_ref().map_or(self.posted, |wait| wait.since);
+
+        let is_full = |receiver: &str| {
+            let mut queued_bytes = self.get(receiver).map_or(0, |mailbox| mailbox.bytes);
+            if receiver == name {
+                queued_bytes -= freed_bytes;
+            }
             // For fairness, a full mailbox accepts one record from each sender that has waited longer than all queued
             // messages. Otherwise a sender close to the leader would always win the free space.
-            let has_turn = self.first(to) > Some(since) && rules.on(Rule::WaitHasTurn);
-            let bytes = self.get(to).map_or(0, |mailbox| mailbox.bytes) - if *to == name { freed } else { 0 };
-            bytes >= 2 * limit && !has_turn && rules.on(Rule::BoundMailbox)
+            let has_turn = self.first_number(receiver) > Some(waiting_since) && rules.on(Rule::WaitHasTurn);
+            queued_bytes >= 2 * limit && !has_turn && rules.on(Rule::BoundMailbox)
         };
-        let full = effects.iter().map(|effect| effect.to.as_str()).find(is_full);
-        // The wait-for graph is acyclic, so this walk terminates.
-        let closes_circle = |full: &str| successors(Some(full), |next| self.waits_for(next)).any(|next| next == name);
-        if let Some(full) = full
+        let full_receiver = messages.iter().map(|message| message.to.as_str()).find(|receiver| is_full(receiver));
+
+        if let Some(receiver) = full_receiver
             && rules.on(Rule::WaitForRoom)
-            && !(rules.on(Rule::NoCircularWait) && closes_circle(full))
         {
-            let wait = Wait { name: full.into(), first: self.first(full), since };
-            self.edit(name, |mailbox| mailbox.wait = Some(wait));
-            return false;
+            let would_deadlock = rules.on(Rule::NoCircularWait) && self.would_deadlock(name, receiver);
+            if !would_deadlock {
+                let wait = Wait { name: receiver.into(), first: self.first_number(receiver), since: waiting_since };
+                self.edit(name, |mailbox| mailbox.wait = Some(wait));
+                return false;
+            }
         }
-        let fits = full.is_none() && self.fits_all(effects, freed, limit);
+
+        let messages_fit = full_receiver.is_none() && self.fits_total_limit(messages, freed_bytes, limit);
+        let fault = if messages_fit { fault } else { Some(Fault::Full) };
         self.edit(name, |mailbox| {
             mailbox.effects.pop_front();
-            (mailbox.bytes, mailbox.wait) = (mailbox.bytes - freed, None);
-            if let Some(fault) = if fits { fault } else { Some(Fault::Full) } {
-                (mailbox.failed, mailbox.fault) = (mailbox.failed + 1, Some(fault));
+            mailbox.bytes -= freed_bytes;
+            mailbox.wait = None;
+            if fault.is_some() {
+                mailbox.failed += 1;
+                mailbox.fault = fault;
             }
         });
-        fits
+        messages_fit
+    }
+
+    /// Returns whether blocking `sender` on the mailbox of `receiver` would close a cycle in the wait-for graph.
+    fn would_deadlock(&self, sender: &str, receiver: &str) -> bool {
+        // The graph is acyclic, so this walk terminates.
+        successors(Some(receiver), |name| self.waits_for(name)).any(|name| name == sender)
     }
 
     /// Removes a device's messages up to and including `number`.
@@ -181,17 +203,18 @@ impl Mail {
             return Outcome::Diverged;
         }
         self.edit(name, |mailbox| {
-            let is_named = |first: &mut QueuedMessage| first.number <= number || !rules.on(Rule::AcknowledgeByNumber);
-            while let Some(first) = mailbox.effects.pop_front_if(is_named) {
+            let is_acknowledged =
+                |first: &mut QueuedMessage| first.number <= number || !rules.on(Rule::AcknowledgeByNumber);
+            while let Some(first) = mailbox.effects.pop_front_if(is_acknowledged) {
                 mailbox.bytes -= message_bytes(&first.bytes);
             }
         });
         Outcome::Done
     }
 
-    fn fits_all(&self, effects: &[AgentMessage], freed: u64, limit: u64) -> bool {
-        let sent: u64 = effects.iter().map(|effect| message_bytes(&effect.bytes)).sum();
-        sent <= freed || self.bytes - freed + sent <= ALL_MAILBOXES * limit
+    fn fits_total_limit(&self, messages: &[AgentMessage], freed_bytes: u64, limit: u64) -> bool {
+        let sent_bytes: u64 = messages.iter().map(|message| message_bytes(&message.bytes)).sum();
+        sent_bytes <= freed_bytes || self.bytes - freed_bytes + sent_bytes <= TOTAL_CAPACITY_FACTOR * limit
     }
 
     /// Modifies a mailbox. All modifications go through here to keep `bytes` and `due` consistent.
@@ -202,20 +225,21 @@ impl Mail {
             self.due.remove(&agent);
         }
         change(&mut mailbox);
-        self.keep(name, mailbox);
+        self.put_back(name, mailbox);
     }
 
-    fn keep(&mut self, name: String, mut mailbox: Mailbox) {
+    fn put_back(&mut self, name: String, mut mailbox: Mailbox) {
         self.bytes += mailbox.bytes;
         if 4 * mailbox.effects.len() < mailbox.effects.capacity() {
             mailbox.effects.shrink_to_fit();
         }
-        match (mailbox.receiver, mailbox.effects.is_empty()) {
-            (None, true) => return,
-            (Some((agent, _)), false) => drop(self.due.insert(agent)),
-            (None, false) | (Some(_), true) => {}
+        let has_messages = !mailbox.effects.is_empty();
+        if has_messages && let Some((agent, _)) = mailbox.receiver {
+            self.due.insert(agent);
         }
-        self.boxes.insert(name, mailbox);
+        if has_messages || mailbox.receiver.is_some() {
+            self.boxes.insert(name, mailbox);
+        }
     }
 }
 
@@ -225,32 +249,35 @@ mod tests {
 
     const ORIGIN: (AgentId, Epoch, Seq) = (AgentId(1), Epoch(1), Seq(1));
 
-    fn effects(names: &[&str]) -> Vec<AgentMessage> {
+    fn messages_to(names: &[&str]) -> Vec<AgentMessage> {
         names.iter().map(|name| AgentMessage { to: (*name).into(), bytes: Bytes::new() }).collect()
     }
 
     #[test]
     fn total_mailbox_limit_still_allows_forwarding() {
-        let (mut mail, limit, rules) = (Mail::default(), message_bytes(&[]), Rules::default());
-        for name in (0..ALL_MAILBOXES).map(|number| number.to_string()) {
-            assert!(mail.fits(&effects(&[&name]), limit, rules));
-            mail.post(ORIGIN, effects(&[&name]));
+        let mut mail = Mail::default();
+        let limit = message_bytes(&[]);
+        let rules = Rules::default();
+        for name in (0..TOTAL_CAPACITY_FACTOR).map(|number| number.to_string()) {
+            assert!(mail.fits(&messages_to(&[&name]), limit, rules));
+            mail.post(ORIGIN, messages_to(&[&name]));
         }
-        assert!(!mail.fits(&effects(&["new"]), limit, rules) && mail.fits(&[], limit, rules));
-        assert!(!mail.take("0", (None, &effects(&["new", "other"])), limit / 2, rules));
-        assert!(mail.take("1", (None, &effects(&["new"])), limit / 2, rules));
+        assert!(!mail.fits(&messages_to(&["new"]), limit, rules) && mail.fits(&[], limit, rules));
+        assert!(!mail.dequeue("0", None, &messages_to(&["new", "other"]), limit / 2, rules));
+        assert!(mail.dequeue("1", None, &messages_to(&["new"]), limit / 2, rules));
     }
 
     #[test]
     fn mailbox_accepts_ack_only_after_receiver_ends() {
-        let (mut mail, rules) = (Mail::default(), Rules::default());
-        mail.post(ORIGIN, effects(&["a", "a"]));
+        let mut mail = Mail::default();
+        let rules = Rules::default();
+        mail.post(ORIGIN, messages_to(&["a", "a"]));
         mail.set_receiver("a", Some((AgentId(2), NodeId(1))));
         assert_eq!((mail.acknowledge("a", RequestNumber(1), rules), mail.due.len()), (Outcome::Fenced, 1));
         mail.set_receiver("a", None);
         assert_eq!(mail.acknowledge("a", RequestNumber(3), rules), Outcome::Diverged);
         assert_eq!(mail.acknowledge("a", RequestNumber(1), rules), Outcome::Done);
-        assert_eq!((mail.first("a"), mail.due.len()), (Some(RequestNumber(2)), 0));
+        assert_eq!((mail.first_number("a"), mail.due.len()), (Some(RequestNumber(2)), 0));
         mail.acknowledge("a", RequestNumber(2), rules);
         assert_eq!((mail.boxes.len(), mail.bytes), (0, 0));
     }

@@ -54,7 +54,7 @@ mod tests {
         group.execute(NodeId(1), Command { agent: AgentId(1), epoch: Epoch(0), operation: Operation::Append(record) })
     }
 
-    fn restored(data: Bytes) -> DataGroup {
+    fn restore_group(data: Bytes) -> DataGroup {
         let mut group = DataGroup::default();
         let (index, term, log_time, digest, subscription) = Default::default();
         let meta =
@@ -67,7 +67,7 @@ mod tests {
     fn reused_number_is_rejected_after_snapshot() {
         let mut group = DataGroup::default();
         let first = append(&mut group, "+wash");
-        let mut group = restored(group.snapshot(None).1);
+        let mut group = restore_group(group.snapshot(None).1);
         assert_eq!([append(&mut group, "+dry"), append(&mut group, "+wash")], [Outcome::Outdated, first]);
     }
 }

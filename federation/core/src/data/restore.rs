@@ -9,7 +9,7 @@ const RESTORE_MESSAGE_OFFSET: u64 = 1 << 32;
 
 impl DataGroup {
     pub(crate) fn rejects(&self, agent: AgentId) -> bool {
-        self.denylist.has(agent)
+        self.denylist.contains(agent)
     }
 
     pub(crate) fn last_agent(&self) -> Option<AgentId> {
@@ -17,8 +17,8 @@ impl DataGroup {
     }
 
     /// Drops the agents terminated since the copy was taken. Clears the bans, because new nodes reuse the old IDs.
-    pub(crate) fn restore_from(&mut self, lives: impl Fn(AgentId) -> bool) {
-        for (agent, history) in self.histories.extract_if(.., |agent, _| !lives(*agent)) {
+    pub(crate) fn restore_from(&mut self, is_live: impl Fn(AgentId) -> bool) {
+        for (agent, history) in self.histories.extract_if(.., |agent, _| !is_live(*agent)) {
             self.mail.set_receiver(&history.name, None);
             self.denylist.add(agent);
         }

@@ -11,7 +11,7 @@ use quorumscope_core::types::TimeDelta;
 use serde::{Deserialize, Serialize};
 
 /// φ in thousandths, from −3 to 8 standard deviations in steps of a quarter.
-const TABLE: [u64; 45] = [
+const PHI_TABLE: [u64; 45] = [
     1, 1, 3, 5, 10, 18, 30, 48, 75, 112, 160, 223, 301, 397, 511, 645, 800, 976, 1175, 1397, 1643, 1913, 2207, 2526,
     2870, 3239, 3633, 4053, 4499, 4971, 5469, 5993, 6543, 7119, 7721, 8350, 9006, 9688, 10396, 11131, 11893, 12681,
     13496, 14338, 15206,
@@ -64,7 +64,7 @@ pub struct Accrual {
     settings: DetectorSettings,
     intervals: VecDeque<u64>,
     sum: u64,
-    squares: u64,
+    sum_of_squares: u64,
     /// The mean interval plus the allowed pause, in microseconds.
     expected: u64,
     deviation: u64,
@@ -74,7 +74,8 @@ impl Accrual {
     /// Creates an estimator seeded with the probe interval, so that it also works for a node that never responds.
     #[must_use]
     pub fn new(settings: DetectorSettings) -> Self {
-        let mut accrual = Self { settings, intervals: VecDeque::new(), sum: 0, squares: 0, expected: 0, deviation: 1 };
+        let mut accrual =
+            Self { settings, intervals: VecDeque::new(), sum: 0, sum_of_squares: 0, expected: 0, deviation: 1 };
         accrual.push(settings.probe);
         accrual
     }
@@ -89,14 +90,16 @@ impl Accrual {
     /// Returns φ for the given time since the last ack.
     #[must_use]
     pub fn phi(&self, silence: TimeDelta) -> Phi {
-        let Some(above) = silence.0.saturating_add(self.deviation.saturating_mul(3)).checked_sub(self.expected) else {
-            return Phi(0);
-        };
-        // The position in the table, in thousandths of a row.
-        let offset = above.saturating_mul(4_000) / self.deviation;
-        let row = usize::try_from(offset / 1_000).ok().and_then(|row| TABLE.get(row..));
-        let Some([low, high, ..]) = row else { return Phi::MAX };
-        Phi((low + (high - low) * (offset % 1_000) / 1_000) as u16).min(Phi::MAX)
+        // The table starts three standard deviations before the expected time.
+        let shifted_silence = silence.0.saturating_add(self.deviation.saturating_mul(3));
+        let Some(since_table_start) = shifted_silence.checked_sub(self.expected) else { return Phi(0) };
+
+        // The position in the table, in thousandths of a row. There are four rows per standard deviation.
+        let offset = since_table_start.saturating_mul(4_000) / self.deviation;
+        let rows = usize::try_from(offset / 1_000).ok().and_then(|row| PHI_TABLE.get(row..));
+        let Some([low, high, ..]) = rows else { return Phi::MAX };
+        let interpolated = low + (high - low) * (offset % 1_000) / 1_000;
+        Phi(interpolated as u16).min(Phi::MAX)
     }
 
     /// Returns the time since the last ack at which φ reaches [`Phi::DOUBT`].
@@ -109,14 +112,18 @@ impl Accrual {
         if self.intervals.len() >= usize::from(self.settings.history.min(MAX_HISTORY))
             && let Some(oldest) = self.intervals.pop_front()
         {
-            (self.sum, self.squares) = (self.sum - oldest, self.squares - oldest * oldest);
+            self.sum -= oldest;
+            self.sum_of_squares -= oldest * oldest;
         }
         let interval = interval.min(MAX_INTERVAL).0;
         self.intervals.push_back(interval);
-        (self.sum, self.squares) = (self.sum + interval, self.squares + interval * interval);
+        self.sum += interval;
+        self.sum_of_squares += interval * interval;
+
         let count = self.intervals.len() as u64;
         let mean = self.sum / count;
         self.expected = mean.saturating_add(self.settings.allowed_pause.0);
-        self.deviation = (self.squares / count - mean * mean).isqrt().max(self.settings.least_deviation.0).max(1);
+        let variance = self.sum_of_squares / count - mean * mean;
+        self.deviation = variance.isqrt().max(self.settings.least_deviation.0).max(1);
     }
 }

@@ -83,16 +83,27 @@ struct Watch {
     silent_since: MonoTime,
     /// The time of the last direct ack, if it can be used to sample the next interval.
     last_ack: Option<MonoTime>,
-    /// When indirect probing began, and the number of helpers asked.
-    doubted: Option<(MonoTime, u8)>,
+    indirect_probing: Option<IndirectProbing>,
     /// When the current run of acks without a lease began.
-    unleased: Option<MonoTime>,
+    no_lease_since: Option<MonoTime>,
     cause: Option<Cause>,
+}
+
+/// The indirect probes of a node that has stopped responding.
+#[derive(Clone, Copy, Debug)]
+struct IndirectProbing {
+    started_at: MonoTime,
+    /// The number of nodes that were asked for the first probe.
+    helpers: u8,
 }
 
 impl Watch {
     fn reset(&mut self, now: MonoTime) {
-        (self.silent_since, self.last_ack, self.doubted, self.unleased, self.cause) = (now, None, None, None, None);
+        self.silent_since = now;
+        self.last_ack = None;
+        self.indirect_probing = None;
+        self.no_lease_since = None;
+        self.cause = None;
     }
 }
 
@@ -106,17 +117,27 @@ pub struct Detector {
     watches: BTreeMap<NodeId, Watch>,
     peers: Vec<NodeId>,
     /// Round-robin index for choosing helpers from `peers`.
-    turn: usize,
+    helper_index: usize,
     next_probe: MonoTime,
-    awake: MonoTime,
+    /// The time of the last tick or message, used to detect a local pause.
+    last_active: MonoTime,
 }
 
 impl Detector {
     /// Creates a detector that monitors no nodes yet. `lease` is the cluster's lease duration.
     #[must_use]
     pub fn new(id: NodeId, settings: DetectorSettings, lease: TimeDelta, rules: Rules, now: MonoTime) -> Self {
-        let (watches, peers) = (BTreeMap::new(), Vec::new());
-        Self { id, rules, settings, lease, watches, peers, turn: 0, next_probe: now, awake: now }
+        Self {
+            id,
+            rules,
+            settings,
+            lease,
+            watches: BTreeMap::new(),
+            peers: Vec::new(),
+            helper_index: 0,
+            next_probe: now,
+            last_active: now,
+        }
     }
 
     /// Sets the nodes to monitor, each with the index that marked it as up, and the peers to use for indirect probes.
@@ -125,7 +146,15 @@ impl Detector {
         for &(node, since) in nodes {
             let watch = self.watches.entry(node).or_insert_with(|| {
                 let accrual = Accrual::new(self.settings);
-                Watch { since, accrual, silent_since: now, last_ack: None, doubted: None, unleased: None, cause: None }
+                Watch {
+                    since,
+                    accrual,
+                    silent_since: now,
+                    last_ack: None,
+                    indirect_probing: None,
+                    no_lease_since: None,
+                    cause: None,
+                }
             });
             if watch.since != since {
                 watch.since = since;
@@ -157,33 +186,45 @@ impl Detector {
     /// Sends the probes that are due and updates the verdict on each monitored node.
     pub fn tick(&mut self, now: MonoTime, mut send: impl FnMut(NodeId, Probe)) {
         self.detect_local_pause(now);
-        let probe = self.settings.probe;
-        let due = now >= self.next_probe;
-        if due {
-            self.next_probe = Some(self.next_probe + probe).filter(|next| *next > now).unwrap_or(now + probe);
+        let probe_interval = self.settings.probe;
+        let is_probe_due = now >= self.next_probe;
+        if is_probe_due {
+            // Keep a steady rate, but do not make up for missed probes.
+            let next_probe = self.next_probe + probe_interval;
+            self.next_probe = if next_probe > now { next_probe } else { now + probe_interval };
         }
-        let wanted = if self.rules.on(Rule::IndirectProbes) { self.settings.helpers } else { 0 };
+
+        let max_helpers = if self.rules.on(Rule::IndirectProbes) { self.settings.helpers } else { 0 };
+        let lease_timeout = TimeDelta(self.lease.0.saturating_mul(2));
         for (&node, watch) in &mut self.watches {
-            if due {
+            if is_probe_due {
                 send(node, Probe::Ping { origin: None });
             }
+
+            // A node that responds is suspect only if it stays without a lease.
             let silence = now - watch.silent_since;
             if silence < watch.accrual.timeout() {
-                let stranded = watch
-                    .unleased
-                    .is_some_and(|since| watch.silent_since - since >= TimeDelta(self.lease.0.saturating_mul(2)));
-                watch.cause = (stranded && self.rules.on(Rule::NoLeaseIsSuspect)).then_some(Cause::NoLease);
+                let lacks_lease = watch.no_lease_since.is_some_and(|since| watch.silent_since - since >= lease_timeout);
+                watch.cause =
+                    if lacks_lease && self.rules.on(Rule::NoLeaseIsSuspect) { Some(Cause::NoLease) } else { None };
                 continue;
             }
-            if due || watch.doubted.is_none() {
-                self.turn = (self.turn + 1) % self.peers.len().max(1);
-                let peers = self.peers.iter().cycle().skip(self.turn).take(self.peers.len());
-                let helpers = peers.filter(|peer| **peer != node).take(wanted.into());
-                let asked = helpers.map(|helper| send(*helper, Probe::PingFor(node))).count();
-                watch.doubted.get_or_insert((now, asked as u8));
+
+            // Ask other nodes to probe a silent node.
+            if is_probe_due || watch.indirect_probing.is_none() {
+                self.helper_index = (self.helper_index + 1) % self.peers.len().max(1);
+                let rotated_peers = self.peers.iter().cycle().skip(self.helper_index).take(self.peers.len());
+                let mut helpers = 0;
+                for helper in rotated_peers.filter(|peer| **peer != node).take(max_helpers.into()) {
+                    send(*helper, Probe::PingFor(node));
+                    helpers += 1;
+                }
+                watch.indirect_probing.get_or_insert(IndirectProbing { started_at: now, helpers });
             }
-            if let Some((since, helpers)) = watch.doubted
-                && (helpers == 0 || now - since >= probe)
+
+            // Issue a verdict once the helpers have had one probe interval.
+            if let Some(IndirectProbing { started_at, helpers }) = watch.indirect_probing
+                && (helpers == 0 || now - started_at >= probe_interval)
             {
                 watch.cause = Some(Cause::Silent { phi: watch.accrual.phi(silence), silence, helpers });
             }
@@ -203,26 +244,34 @@ impl Detector {
         None
     }
 
-    fn on_ack(&mut self, now: MonoTime, node: NodeId, leased: bool, direct: bool) {
+    fn on_ack(&mut self, now: MonoTime, node: NodeId, has_lease: bool, is_direct: bool) {
         let Some(watch) = self.watches.get_mut(&node) else { return };
-        if direct && let Some(before) = watch.last_ack.replace(now) {
+        if is_direct && let Some(previous_ack) = watch.last_ack.replace(now) {
             // Cap the sample. Uncapped, a single outage would make the detector insensitive. If long samples were
             // discarded instead, a link that has become slow would stay suspect forever.
-            let (interval, timeout) = (now - before, watch.accrual.timeout());
+            let interval = now - previous_ack;
+            let timeout = watch.accrual.timeout();
             if interval < timeout || self.rules.on(Rule::LearnCapped) {
                 watch.accrual.add_sample(interval.min(timeout));
             }
         }
-        (watch.silent_since, watch.doubted) = (now, None);
-        watch.unleased = if leased { None } else { watch.unleased.or(Some(now)) };
-        watch.cause = watch.cause.filter(|cause| *cause == Cause::NoLease && !leased);
+
+        watch.silent_since = now;
+        watch.indirect_probing = None;
+        watch.no_lease_since = if has_lease { None } else { watch.no_lease_since.or(Some(now)) };
+        let is_verdict_valid = watch.cause == Some(Cause::NoLease) && !has_lease;
+        if !is_verdict_valid {
+            watch.cause = None;
+        }
     }
 
     /// Resets the timers after a local pause, which says nothing about other nodes (Lifeguard, Dadgar et al. 2018).
     fn detect_local_pause(&mut self, now: MonoTime) {
-        if now - self.awake > self.settings.probe && self.rules.on(Rule::OwnPause) {
-            self.watches.values_mut().for_each(|watch| watch.reset(now));
+        if now - self.last_active > self.settings.probe && self.rules.on(Rule::OwnPause) {
+            for watch in self.watches.values_mut() {
+                watch.reset(now);
+            }
         }
-        self.awake = now;
+        self.last_active = now;
     }
 }

@@ -17,13 +17,15 @@ fn detector() -> Detector {
     detector
 }
 
-/// Ticks every 50 ms starting at `from`, with no acks. Returns the time of the verdict in milliseconds.
-fn verdict_after(detector: &mut Detector, from: u64) -> u64 {
-    let judged = |millis: &u64| {
-        detector.tick(at(*millis), |_, _| ());
-        detector.verdicts().next().is_some()
-    };
-    (from..from + 100_000).step_by(50).find(judged).unwrap()
+/// Ticks every 50 ms starting at `start_ms`, with no acks. Returns the time of the verdict in milliseconds.
+fn tick_until_verdict(detector: &mut Detector, start_ms: u64) -> u64 {
+    for millis in (start_ms..start_ms + 100_000).step_by(50) {
+        detector.tick(at(millis), |_, _| ());
+        if detector.verdicts().next().is_some() {
+            return millis;
+        }
+    }
+    panic!("the detector issued no verdict");
 }
 
 #[test]
@@ -51,14 +53,14 @@ fn phi_is_monotonic_and_reaches_threshold_at_timeout() {
 #[test]
 fn silent_node_gets_verdict_one_interval_after_suspicion() {
     let mut detector = detector();
-    assert_eq!(verdict_after(&mut detector, 0), 1_050);
+    assert_eq!(tick_until_verdict(&mut detector, 0), 1_050);
     assert!(matches!(detector.verdicts().next().unwrap().cause, Cause::Silent { helpers: 3, phi: Phi::MAX, .. }));
 }
 
 #[test]
 fn indirect_ack_clears_verdict() {
     let mut detector = detector();
-    let now = at(verdict_after(&mut detector, 0));
+    let now = at(tick_until_verdict(&mut detector, 0));
     detector.receive(now, NodeId(3), Probe::AckFor { node: WATCHED, leased: true }, true);
     assert_eq!((detector.verdicts().count(), detector.phi(now, WATCHED)), (0, Some(Phi(0))));
 }
@@ -72,18 +74,18 @@ fn long_outage_does_not_delay_next_verdict() {
             detector.receive(at(millis), WATCHED, ACK, true);
         }
     }
-    assert!(verdict_after(&mut detector, 90_000) <= 91_100);
+    assert!(tick_until_verdict(&mut detector, 90_000) <= 91_100);
 }
 
 #[test]
 fn local_pause_resets_silence_timer() {
-    assert_eq!(verdict_after(&mut detector(), 10_000), 11_050);
+    assert_eq!(tick_until_verdict(&mut detector(), 10_000), 11_050);
 }
 
 #[test]
 fn node_declared_up_starts_without_verdict() {
     let mut detector = detector();
-    let now = verdict_after(&mut detector, 0);
+    let now = tick_until_verdict(&mut detector, 0);
     detector.watch(at(now), &[(WATCHED, LogIndex(7))], &[NodeId(3)]);
-    assert_eq!(verdict_after(&mut detector, now), now + 1_050);
+    assert_eq!(tick_until_verdict(&mut detector, now), now + 1_050);
 }

@@ -28,8 +28,8 @@ use crate::types::{MAX_NODES, NodeKind, NodeProfile, encode};
 pub const MAX_TOKEN_LIFE: TimeDelta = TimeDelta::from_secs(24 * 3_600);
 
 /// Domain-separation tags of the two signed statements. The core's own tags start at 1.
-const TOKEN: u8 = 200;
-const PROOF: u8 = 201;
+const TOKEN_TAG: u8 = 200;
+const PROOF_TAG: u8 = 201;
 
 /// A member's permissions. A member without any can only observe.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -116,14 +116,14 @@ impl Token {
     #[must_use]
     pub fn issue(grant: Grant, issuer: &dyn Signer, secret: [u8; 32]) -> Self {
         let key = Ed25519Signer::new(Identity::Node(grant.issuer), secret).public_key();
-        Self { grant, key, signature: issuer.sign(&statement(TOKEN, &(grant, key))) }
+        Self { grant, key, signature: issuer.sign(&statement(TOKEN_TAG, &(grant, key))) }
     }
 
     /// Creates a join request signed with the token's secret.
     #[must_use]
     pub fn redeem(self, secret: [u8; 32], applicant: Applicant) -> JoinRequest {
         let holder = Ed25519Signer::new(Identity::Node(applicant.node), secret);
-        JoinRequest { token: self, applicant, proof: holder.sign(&statement(PROOF, &(self, applicant))) }
+        JoinRequest { token: self, applicant, proof: holder.sign(&statement(PROOF_TAG, &(self, applicant))) }
     }
 }
 
@@ -235,39 +235,43 @@ impl Roster {
     ///
     /// # Errors
     /// Returns the first check that fails.
-    pub fn admit(&mut self, application: &JoinRequest, log_time: WallTime, rules: Rules) -> Result<(), JoinRejection> {
-        let JoinRequest { token, applicant, proof } = *application;
+    pub fn admit(&mut self, request: &JoinRequest, log_time: WallTime, rules: Rules) -> Result<(), JoinRejection> {
+        let JoinRequest { token, applicant, proof } = *request;
         self.check_issuer(&token)?;
-        if rules.on(Rule::TokenProof) && !signed(token.key, statement(PROOF, &(token, applicant)), proof) {
+        if rules.on(Rule::TokenProof) && !is_signed_by(token.key, statement(PROOF_TAG, &(token, applicant)), proof) {
             return Err(JoinRejection::NoProof);
         }
-        if let Some(user) = self.members.values().find(|member| member.token == Some(token.key)) {
+
+        if let Some(token_holder) = self.members.values().find(|member| member.token == Some(token.key)) {
             // Ignore the kind, because the node may have been promoted since it joined.
-            let profile = NodeProfile { kind: user.applicant.profile.kind, ..applicant.profile };
-            return if user.applicant == (Applicant { profile, ..applicant }) {
-                Ok(())
-            } else {
-                Err(JoinRejection::Reused(user.applicant.node))
-            };
+            let profile = NodeProfile { kind: token_holder.applicant.profile.kind, ..applicant.profile };
+            let is_retry = token_holder.applicant == Applicant { profile, ..applicant };
+            return if is_retry { Ok(()) } else { Err(JoinRejection::Reused(token_holder.applicant.node)) };
         }
-        let mut members = self.members.values().map(|member| member.applicant);
-        let rival = members.find(|member| member.node == applicant.node || member.key == applicant.key);
-        Err(if log_time >= token.grant.expires {
-            JoinRejection::Expired
-        } else if token.grant.expires - log_time > MAX_TOKEN_LIFE {
-            JoinRejection::TooLong
-        } else if !token.grant.permissions.include(applicant.permissions) {
-            JoinRejection::NotPermitted
-        } else if applicant.profile.kind == NodeKind::Voter {
-            JoinRejection::NoVote
-        } else if let Some(rival) = rival {
-            JoinRejection::Taken(rival.node)
-        } else if self.members.len() >= MAX_NODES {
-            JoinRejection::Full
-        } else {
-            self.members.insert(applicant.node, Admission::new(applicant, Some(token.key)));
-            return Ok(());
-        })
+
+        if log_time >= token.grant.expires {
+            return Err(JoinRejection::Expired);
+        }
+        if token.grant.expires - log_time > MAX_TOKEN_LIFE {
+            return Err(JoinRejection::TooLong);
+        }
+        if !token.grant.permissions.include(applicant.permissions) {
+            return Err(JoinRejection::NotPermitted);
+        }
+        if applicant.profile.kind == NodeKind::Voter {
+            return Err(JoinRejection::NoVote);
+        }
+        for Admission { applicant: member, .. } in self.members.values() {
+            if member.node == applicant.node || member.key == applicant.key {
+                return Err(JoinRejection::Taken(member.node));
+            }
+        }
+        if self.members.len() >= MAX_NODES {
+            return Err(JoinRejection::Full);
+        }
+
+        self.members.insert(applicant.node, Admission::new(applicant, Some(token.key)));
+        Ok(())
     }
 
     /// Permanently bans a member and revokes its unused tokens. Nodes that it has already invited remain members.
@@ -284,11 +288,15 @@ impl Roster {
     }
 
     pub(crate) fn depart(&mut self, node: NodeId, departure: Departure) {
-        self.members.entry(node).and_modify(|member| member.departure = Some(departure));
+        if let Some(member) = self.members.get_mut(&node) {
+            member.departure = Some(departure);
+        }
     }
 
     pub(crate) fn set_kind(&mut self, node: NodeId, kind: NodeKind) {
-        self.members.entry(node).and_modify(|member| member.applicant.profile.kind = kind);
+        if let Some(member) = self.members.get_mut(&node) {
+            member.applicant.profile.kind = kind;
+        }
     }
 
     fn check_issuer(&self, token: &Token) -> Result<(), JoinRejection> {
@@ -297,7 +305,7 @@ impl Roster {
             return Err(JoinRejection::OtherCluster);
         }
         let issuer = self.members.get(&grant.issuer).ok_or(JoinRejection::Forged)?;
-        if !signed(issuer.applicant.key, statement(TOKEN, &(grant, token.key)), token.signature) {
+        if !is_signed_by(issuer.applicant.key, statement(TOKEN_TAG, &(grant, token.key)), token.signature) {
             return Err(JoinRejection::Forged);
         }
         if issuer.quarantined {
@@ -306,9 +314,11 @@ impl Roster {
         if issuer.departure == Some(Departure::Left) {
             return Err(JoinRejection::IssuerLeft(grant.issuer));
         }
+
         // A voter may grant any permission. Otherwise no node could invite once the founders are gone.
-        let votes = issuer.applicant.profile.kind == NodeKind::Voter;
-        if !votes && !issuer.applicant.permissions.include(Permissions { invite: true, ..grant.permissions }) {
+        let is_voter = issuer.applicant.profile.kind == NodeKind::Voter;
+        let required_permissions = Permissions { invite: true, ..grant.permissions };
+        if !is_voter && !issuer.applicant.permissions.include(required_permissions) {
             return Err(JoinRejection::IssuerNotEntitled(grant.issuer));
         }
         Ok(())
@@ -321,7 +331,11 @@ fn statement(kind: u8, content: &impl Serialize) -> Statement {
     Statement::new(&domain, kind).hash(&Hash256::of(&encode(content)))
 }
 
-fn signed(key: PublicKey, statement: Statement, signature: Signature) -> bool {
-    let (mut ring, by) = (Ed25519Ring::default(), Identity::Node(NodeId(0)));
-    ring.register(by, key).is_ok() && ring.verify(&[SignatureCheck { by, statement, signature }]).is_ok()
+fn is_signed_by(key: PublicKey, statement: Statement, signature: Signature) -> bool {
+    let mut ring = Ed25519Ring::default();
+    let signer = Identity::Node(NodeId(0));
+    if ring.register(signer, key).is_err() {
+        return false;
+    }
+    ring.verify(&[SignatureCheck { by: signer, statement, signature }]).is_ok()
 }

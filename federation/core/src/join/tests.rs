@@ -35,20 +35,22 @@ fn token(grant: Grant) -> Token {
 }
 
 /// Sends the request to a new cluster, and checks that the roster changes only on success.
-fn ask(application: JoinRequest) -> Result<(), JoinRejection> {
+fn admit(request: JoinRequest) -> Result<(), JoinRejection> {
     let mut roster = Roster::new(&genesis(1));
-    let response = roster.admit(&application, NOW, Rules::default());
+    let response = roster.admit(&request, NOW, Rules::default());
     assert_eq!(response.is_err(), roster == Roster::new(&genesis(1)));
     response
 }
 
 fn join(token: Token) -> Result<(), JoinRejection> {
-    ask(token.redeem(SECRET, applicant(9, HOST)))
+    admit(token.redeem(SECRET, applicant(9, HOST)))
 }
 
 #[test]
 fn token_admits_one_node_idempotently() {
-    let (mut roster, token, rules) = (Roster::new(&genesis(1)), token(grant()), Rules::default());
+    let mut roster = Roster::new(&genesis(1));
+    let token = token(grant());
+    let rules = Rules::default();
     let first = token.redeem(SECRET, applicant(9, HOST));
     assert_eq!(roster.admit(&first, NOW, rules), Ok(()));
     assert_eq!(roster.admit(&first, WallTime(9_000), rules), Ok(()));
@@ -61,10 +63,10 @@ fn token_admits_one_node_idempotently() {
 
 #[test]
 fn token_expires_and_has_maximum_lifetime() {
-    let until = |expires| join(token(Grant { expires, ..grant() }));
-    assert_eq!(until(NOW), Err(JoinRejection::Expired));
-    assert_eq!(until(NOW + MAX_TOKEN_LIFE), Ok(()));
-    assert_eq!(until(NOW + MAX_TOKEN_LIFE + TimeDelta(1)), Err(JoinRejection::TooLong));
+    let join_with_expiry = |expires| join(token(Grant { expires, ..grant() }));
+    assert_eq!(join_with_expiry(NOW), Err(JoinRejection::Expired));
+    assert_eq!(join_with_expiry(NOW + MAX_TOKEN_LIFE), Ok(()));
+    assert_eq!(join_with_expiry(NOW + MAX_TOKEN_LIFE + TimeDelta(1)), Err(JoinRejection::TooLong));
 }
 
 #[test]
@@ -72,8 +74,8 @@ fn join_rejects_altered_or_wrongly_signed_token() {
     let genuine = token(grant());
     let raised = Token { grant: Grant { permissions: Permissions::ALL, ..grant() }, ..genuine };
     let rekeyed = Token { key: signer(5).public_key(), ..genuine };
-    let (misnamed, unknown) =
-        (Token::issue(grant(), &signer(7), SECRET), token(Grant { issuer: NodeId(7), ..grant() }));
+    let misnamed = Token::issue(grant(), &signer(7), SECRET);
+    let unknown = token(Grant { issuer: NodeId(7), ..grant() });
     assert_eq!([raised, rekeyed, misnamed, unknown].map(join), [Err(JoinRejection::Forged); 4]);
 }
 
@@ -87,7 +89,7 @@ fn join_rejects_permissions_beyond_grant() {
     assert_eq!(join(token(Grant { permissions: Permissions::default(), ..grant() })), Err(JoinRejection::NotPermitted));
     let mut voter = applicant(9, HOST);
     voter.profile.kind = NodeKind::Voter;
-    assert_eq!(ask(token(grant()).redeem(SECRET, voter)), Err(JoinRejection::NoVote));
+    assert_eq!(admit(token(grant()).redeem(SECRET, voter)), Err(JoinRejection::NoVote));
 }
 
 #[test]
@@ -99,16 +101,19 @@ fn issuer_cannot_grant_beyond_own_permissions() {
 
 #[test]
 fn join_rejects_proof_replayed_by_other_applicant() {
-    let seen = token(grant()).redeem(SECRET, applicant(9, HOST));
-    assert_eq!(ask(JoinRequest { applicant: applicant(8, HOST), ..seen }), Err(JoinRejection::NoProof));
+    let intercepted_request = token(grant()).redeem(SECRET, applicant(9, HOST));
+    assert_eq!(
+        admit(JoinRequest { applicant: applicant(8, HOST), ..intercepted_request }),
+        Err(JoinRejection::NoProof)
+    );
 }
 
 #[test]
 fn join_rejects_id_or_key_of_existing_member() {
-    for rival in
+    for duplicate in
         [Applicant { node: NodeId(2), ..applicant(9, HOST) }, Applicant { node: NodeId(9), ..applicant(2, HOST) }]
     {
-        assert_eq!(ask(token(grant()).redeem(SECRET, rival)), Err(JoinRejection::Taken(NodeId(2))));
+        assert_eq!(admit(token(grant()).redeem(SECRET, duplicate)), Err(JoinRejection::Taken(NodeId(2))));
     }
 }
 
@@ -122,7 +127,8 @@ fn quarantine_invalidates_issued_tokens() {
 
 #[test]
 fn leaving_invalidates_issued_tokens() {
-    let (mut roster, application) = (Roster::new(&genesis(1)), token(grant()).redeem(SECRET, applicant(4, HOST)));
+    let mut roster = Roster::new(&genesis(1));
+    let request = token(grant()).redeem(SECRET, applicant(4, HOST));
     roster.depart(NodeId(1), Departure::Left);
-    assert_eq!(roster.admit(&application, NOW, Rules::default()), Err(JoinRejection::IssuerLeft(NodeId(1))));
+    assert_eq!(roster.admit(&request, NOW, Rules::default()), Err(JoinRejection::IssuerLeft(NodeId(1))));
 }

@@ -39,7 +39,7 @@ pub(super) struct Context<'a> {
 
 /// The in-flight request to the data group.
 #[derive(Clone, Debug)]
-enum Awaited {
+enum InFlight {
     Acquire,
     Load,
     Checkpoint,
@@ -72,13 +72,13 @@ pub(super) struct AgentCopy {
     /// `None` once the copy is deleted.
     memory: Option<LoadedState>,
     queue: VecDeque<Request>,
-    awaited: Option<Awaited>,
+    in_flight: Option<InFlight>,
     progress: Progress,
 }
 
 impl AgentCopy {
     pub(super) fn new(assignment: Assignment) -> Self {
-        Self { assignment, memory: None, queue: VecDeque::new(), awaited: None, progress: Progress::default() }
+        Self { assignment, memory: None, queue: VecDeque::new(), in_flight: None, progress: Progress::default() }
     }
 
     pub(super) fn has_memory(&self) -> bool {
@@ -94,7 +94,7 @@ impl AgentCopy {
         let Assignment { agent, role, epoch, reservation, holder, .. } = self.assignment;
         if (old.role, old.epoch, old.reservation) != (role, epoch, reservation) {
             // Requeue the in-flight request. If its record is still accepted, the session deduplicates the retry.
-            if let Some(Awaited::Record(request, _)) = self.awaited.take() {
+            if let Some(InFlight::Record(request, _)) = self.in_flight.take() {
                 self.queue.push_front(request);
             }
             cx.link.cancel(|topic| topic == Topic::History(agent));
@@ -103,14 +103,19 @@ impl AgentCopy {
         if self.assignment.moving.is_none() && role != Role::Leaving {
             self.progress.moving = MoveProgress::default();
         }
+
         match (old.role, role) {
-            (Role::Target, Role::Holder) => self.begin(MigrationStep::Resume, cx),
-            (Role::Holder, Role::Leaving) => self.begin(MigrationStep::Reroute, cx),
+            (Role::Target, Role::Holder) => self.note_step(MigrationStep::Resume, cx),
+            (Role::Holder, Role::Leaving) => self.note_step(MigrationStep::Reroute, cx),
             _ => {}
         }
         if role == Role::Leaving {
-            let forward = |request| Some(Effect::Send(holder?, Message::Request(request)));
-            cx.out.extend(self.queue.drain(..).filter_map(forward));
+            // Forward the queued requests to the new holder. Without one, the clients retry.
+            for request in self.queue.drain(..) {
+                if let Some(holder) = holder {
+                    cx.out.push(Effect::Send(holder, Message::Request(request)));
+                }
+            }
         } else {
             self.memory.get_or_insert_default();
         }
@@ -118,78 +123,110 @@ impl AgentCopy {
     }
 
     pub(super) fn tick(&mut self, cx: &mut Context) {
-        if self.assignment.role == Role::Leaving && self.memory.take().is_some() {
-            self.begin(MigrationStep::CleanUp, cx);
+        if self.assignment.role == Role::Leaving && self.has_memory() {
+            self.memory = None;
+            self.note_step(MigrationStep::CleanUp, cx);
         }
         self.drive(cx);
     }
 
-    /// Promotes a standby locally if its holder is in `dead`. That list is empty unless `decide-by-log` is off.
-    pub(super) fn promote_standby(&mut self, dead: &[NodeId], cx: &mut Context) {
+    /// Promotes a standby locally if its holder is in `suspected_nodes`. That list is empty unless `decide-by-log` is
+    /// off.
+    pub(super) fn promote_standby(&mut self, suspected_nodes: &[NodeId], cx: &mut Context) {
         let Assignment { role, epoch, holder, .. } = self.assignment;
-        if role == Role::Standby && holder.is_some_and(|holder| dead.contains(&holder)) {
+        if role == Role::Standby && holder.is_some_and(|holder| suspected_nodes.contains(&holder)) {
             self.assign(Assignment { role: Role::Holder, epoch: epoch.next(), ..self.assignment.clone() }, cx);
         }
     }
 
     pub(super) fn on_request(&mut self, request: Request, cx: &mut Context) {
         // A retry keeps its queue position. Otherwise requests would starve if queueing took longer than their timeout.
-        let index = self.queue.iter().position(|waiting| *waiting == request).unwrap_or(usize::MAX);
+        let old_position = self.queue.iter().position(|queued| *queued == request);
         // A new request supersedes the same client's earlier ones.
-        self.queue.retain(|waiting| waiting.client != request.client || waiting.number > request.number);
+        self.queue.retain(|queued| queued.client != request.client || queued.number > request.number);
+
         if self.progress.fenced || matches!(self.assignment.role, Role::Standby | Role::Leaving) {
-            let holder: Option<NodeId> = self.assignment.holder.filter(|holder| *holder != cx.config.id);
-            reply(&request, Reply::Elsewhere(holder), cx);
-        } else if request.read && self.serves() && cx.turn.admits(request.agent) {
-            self.run(request, cx);
-        } else if self.queue.len() >= MAX_QUEUE + usize::from(request.client == MAILBOX) {
-            reply(&request, Reply::Overloaded, cx);
-        } else if !matches!(&self.awaited, Some(Awaited::Record(open, _)) if *open == request) {
-            self.queue.insert(index.min(self.queue.len()), request);
-            self.drive(cx);
+            let other_holder = self.assignment.holder.filter(|holder| *holder != cx.config.id);
+            return reply(&request, Reply::Elsewhere(other_holder), cx);
         }
+        if request.read && self.is_serving() && cx.turn.admits(request.agent) {
+            return self.run(request, cx);
+        }
+        let capacity = if request.client == MAILBOX { MAX_QUEUE + 1 } else { MAX_QUEUE };
+        if self.queue.len() >= capacity {
+            return reply(&request, Reply::Overloaded, cx);
+        }
+        if let Some(InFlight::Record(running_request, _)) = &self.in_flight
+            && *running_request == request
+        {
+            return;
+        }
+
+        let queue_end = self.queue.len();
+        self.queue.insert(old_position.unwrap_or(queue_end).min(queue_end), request);
+        self.drive(cx);
     }
 
     /// Handles the data group's response. If it cannot be decoded, `drive` issues the next request.
     pub(super) fn on_response(&mut self, bytes: &[u8], cx: &mut Context) {
         let was_loaded = self.progress.acquired && self.progress.loaded;
-        match self.awaited.take() {
-            Some(Awaited::Load) => decode(bytes).into_iter().for_each(|loaded| self.on_loaded(loaded, bytes.len(), cx)),
-            Some(awaited) => self.on_outcome(awaited, decode(bytes).unwrap_or(Outcome::Malformed), cx),
+        match self.in_flight.take() {
+            Some(InFlight::Load) => {
+                if let Some(chunk) = decode(bytes) {
+                    self.on_loaded(chunk, bytes.len(), cx);
+                }
+            }
+            Some(in_flight) => self.on_outcome(in_flight, decode(bytes).unwrap_or(Outcome::Malformed), cx),
             None => {}
         }
-        if let Some(LoadedState { seq, .. }) = self.memory.as_ref().filter(|_| !was_loaded && self.serves()) {
+        if !was_loaded
+            && self.is_serving()
+            && let Some(LoadedState { seq, .. }) = &self.memory
+        {
             cx.out.push(Effect::Note(Event::Serving(self.assignment.agent, self.assignment.epoch, *seq)));
         }
         self.drive(cx);
     }
 
-    fn on_loaded(&mut self, loaded: LoadResponse, bytes: usize, cx: &Context) {
-        if !self.memory.as_mut().is_some_and(|memory| memory.apply_chunk(loaded)) {
+    fn on_loaded(&mut self, chunk: LoadResponse, response_bytes: usize, cx: &Context) {
+        let is_complete = self.apply_chunk(chunk);
+        if !is_complete {
             return;
         }
-        (self.progress.loaded, self.progress.next_load) = (true, cx.now + cx.config.timing.renewal());
-        self.progress.moving.caught_up |= self.progress.moving.transferring && bytes <= CAUGHT_UP_BYTES;
+        self.progress.loaded = true;
+        self.progress.next_load = cx.now + cx.config.timing.renewal();
+        if self.progress.moving.transferring && response_bytes <= CAUGHT_UP_BYTES {
+            self.progress.moving.caught_up = true;
+        }
     }
 
-    fn on_outcome(&mut self, awaited: Awaited, outcome: Outcome, cx: &mut Context) {
-        match (outcome, awaited) {
-            (Outcome::Done, Awaited::Acquire) => self.progress.acquired = true,
-            (Outcome::Resumed(loaded), Awaited::Acquire) => {
+    /// Applies a chunk to the in-memory state. Returns whether that state is now complete and up to date.
+    fn apply_chunk(&mut self, chunk: LoadResponse) -> bool {
+        let Some(memory) = &mut self.memory else { return false };
+        memory.apply_chunk(chunk)
+    }
+
+    fn on_outcome(&mut self, in_flight: InFlight, outcome: Outcome, cx: &mut Context) {
+        match (outcome, in_flight) {
+            (Outcome::Done, InFlight::Acquire) => self.progress.acquired = true,
+            (Outcome::Resumed(chunk), InFlight::Acquire) => {
                 self.progress.acquired = true;
-                self.progress.loaded = self.memory.as_mut().is_some_and(|memory| memory.apply_chunk(loaded));
+                self.progress.loaded = self.apply_chunk(chunk);
             }
-            (Outcome::Done, Awaited::Checkpoint) => self.progress.moving.checkpointed = true,
-            (Outcome::Recorded(receipt), Awaited::Record(request, change)) => {
+            (Outcome::Done, InFlight::Checkpoint) => self.progress.moving.checkpointed = true,
+            (Outcome::Recorded(receipt), InFlight::Record(request, change)) => {
                 self.on_recorded(receipt, &request, &change, cx)
             }
-            (Outcome::Expired(seq), Awaited::Record(request, _)) => reply(&request, Reply::Expired(seq), cx),
-            (Outcome::Outdated, Awaited::Record(request, _)) => reply(&request, Reply::Outdated, cx),
+            (Outcome::Expired(seq), InFlight::Record(request, _)) => reply(&request, Reply::Expired(seq), cx),
+            (Outcome::Outdated, InFlight::Record(request, _)) => reply(&request, Reply::Outdated, cx),
             (Outcome::Fenced, _) => {
                 self.progress.fenced = true;
                 cx.out.push(Effect::Note(Event::Fenced(self.assignment.agent, self.assignment.epoch)));
             }
-            (Outcome::Diverged, _) => (self.memory, self.progress.loaded) = (Some(Default::default()), false),
+            (Outcome::Diverged, _) => {
+                self.memory = Some(LoadedState::default());
+                self.progress.loaded = false;
+            }
             (
                 Outcome::Done
                 | Outcome::Resumed(_)
@@ -204,14 +241,14 @@ impl AgentCopy {
 
     /// Handles a receipt. It may be for an earlier record of the same request, whose change was already applied.
     fn on_recorded(&mut self, receipt: Receipt, request: &Request, change: &WriteSet, cx: &mut Context) {
-        let Some(LoadedState { seq: last, state, .. }) = &mut self.memory else { return };
+        let Some(LoadedState { seq: last_seq, state, .. }) = &mut self.memory else { return };
         let Receipt { epoch, seq, answer: response, .. } = receipt;
-        if (epoch, seq) == (self.assignment.epoch, last.next()) || !cx.config.rules.on(Rule::AnswerNamesRecord) {
+        if (epoch, seq) == (self.assignment.epoch, last_seq.next()) || !cx.config.rules.on(Rule::AnswerNamesRecord) {
             // The data group turns a record into a fault if its messages do not fit.
             if response.is_ok() {
                 state.apply(change);
             }
-            *last = last.next();
+            *last_seq = last_seq.next();
         }
         reply(request, Reply::Completed { answer: response, seq, epoch, stale: false }, cx);
     }
@@ -221,24 +258,27 @@ impl AgentCopy {
         self.progress.loaded || self.memory.as_ref().is_some_and(|memory| memory.seq > Seq(0))
     }
 
-    fn serves(&self) -> bool {
+    fn is_serving(&self) -> bool {
         let progress = &self.progress;
         progress.acquired && progress.loaded && !progress.fenced && !progress.moving.quiesced
     }
 
+    /// Takes the next actions that the assignment requires, and reports a completed migration step.
     pub(super) fn drive(&mut self, cx: &mut Context) {
         let moving = self.assignment.moving;
         let must_stop = moving.is_some_and(|moving| moving.mode == MigrationMode::StopStart || moving.ready);
         if self.assignment.role == Role::Holder && must_stop && !self.progress.moving.quiesced {
             self.progress.moving.quiesced = true;
-            self.begin(MigrationStep::Quiesce, cx);
+            self.note_step(MigrationStep::Quiesce, cx);
         }
-        if self.awaited.is_none() && !self.progress.fenced {
+
+        if self.in_flight.is_none() && !self.progress.fenced {
             match self.assignment.role {
                 Role::Holder => self.drive_holder(cx),
                 Role::Target if moving.is_some_and(|moving| moving.serialized) && !self.progress.moving.caught_up => {
-                    if !core::mem::replace(&mut self.progress.moving.transferring, true) {
-                        self.begin(MigrationStep::Transfer, cx);
+                    if !self.progress.moving.transferring {
+                        self.progress.moving.transferring = true;
+                        self.note_step(MigrationStep::Transfer, cx);
                     }
                     self.load(cx);
                 }
@@ -248,104 +288,133 @@ impl AgentCopy {
                 Role::Target | Role::Standby | Role::Leaving => {}
             }
         }
-        if let Some(fact) = self.completed_step().filter(|fact| self.progress.moving.reported != Some(*fact)) {
+
+        if let Some(step) = self.completed_step()
+            && self.progress.moving.reported != Some(step)
+        {
             let agent = self.assignment.agent;
-            self.progress.moving.reported = Some(fact);
-            cx.link.command(cx.now, Topic::Report(agent), &cluster::Command::Report(cx.config.id, agent, fact), cx.out);
+            self.progress.moving.reported = Some(step);
+            cx.link.command(cx.now, Topic::Report(agent), &cluster::Command::Report(cx.config.id, agent, step), cx.out);
         }
     }
 
     fn drive_holder(&mut self, cx: &mut Context) {
-        let wants_checkpoint =
-            self.assignment.moving.is_some_and(|moving| moving.mode == MigrationMode::Live || moving.quiesced);
         // Acquire the epoch before loading. Until then the old host can still write, and a load would miss the write.
-        if !self.progress.acquired && (self.progress.loaded || cx.config.rules.on(Rule::AcquireFirst)) {
-            let begun = self.memory.as_ref().filter(|memory| memory.seq > Seq(0) && !self.progress.loaded);
-            if cx.link.may_start() {
-                let operation = match (self.assignment.name.clone(), begun) {
-                    (name, Some(memory)) => Operation::Resume(name, memory.next_load(self.assignment.agent)),
-                    (name, None) => Operation::Acquire(name),
-                };
-                self.command(operation, Awaited::Acquire, cx);
-            }
+        let may_acquire = self.progress.loaded || cx.config.rules.on(Rule::AcquireFirst);
+        if !self.progress.acquired && may_acquire {
+            self.acquire(cx);
         } else if !self.progress.loaded {
             self.load(cx);
-        } else if let Some(LoadedState { seq, state, .. }) =
-            self.memory.as_ref().filter(|_| wants_checkpoint && !self.progress.moving.checkpointed)
+        } else if self.needs_checkpoint()
+            && let Some(LoadedState { seq, state, .. }) = &self.memory
         {
-            self.command(Operation::Checkpoint { seq: *seq, digest: state.digest() }, Awaited::Checkpoint, cx);
-            self.begin(MigrationStep::Serialize, cx);
+            self.send_command(Operation::Checkpoint { seq: *seq, digest: state.digest() }, InFlight::Checkpoint, cx);
+            self.note_step(MigrationStep::Serialize, cx);
         }
-        while self.awaited.is_none()
-            && self.serves()
-            && !(cx.config.runtime.is_fetching(&self.assignment.program) && cx.config.rules.on(Rule::WaitForProgram))
+
+        while self.in_flight.is_none()
+            && self.is_serving()
+            && !self.waits_for_program(cx)
             && let Some(request) = self.queue.pop_front_if(|request| cx.turn.admits(request.agent))
         {
             self.run(request, cx);
         }
     }
 
+    /// Acquires the epoch. A copy that has part of the state loads the next chunk in the same request.
+    fn acquire(&mut self, cx: &mut Context) {
+        if !cx.link.may_start() {
+            return;
+        }
+        let name = self.assignment.name.clone();
+        let operation = match &self.memory {
+            Some(memory) if memory.seq > Seq(0) && !self.progress.loaded => {
+                Operation::Resume(name, memory.next_load(self.assignment.agent))
+            }
+            Some(_) | None => Operation::Acquire(name),
+        };
+        self.send_command(operation, InFlight::Acquire, cx);
+    }
+
+    fn needs_checkpoint(&self) -> bool {
+        let Some(migration) = self.assignment.moving else { return false };
+        let is_due = migration.mode == MigrationMode::Live || migration.quiesced;
+        is_due && !self.progress.moving.checkpointed
+    }
+
+    fn waits_for_program(&self, cx: &Context) -> bool {
+        cx.config.runtime.is_fetching(&self.assignment.program) && cx.config.rules.on(Rule::WaitForProgram)
+    }
+
     /// Returns the migration step that this node has completed but the cluster group has not recorded.
     fn completed_step(&self) -> Option<CompletedStep> {
-        let (Assignment { role, epoch, reservation, .. }, done) = (&self.assignment, &self.progress.moving);
+        let Assignment { role, epoch, reservation, .. } = &self.assignment;
+        let progress = &self.progress.moving;
         match (role, self.assignment.moving) {
             (Role::Leaving, _) => self.memory.is_none().then_some(CompletedStep::Cleaned(*reservation)),
-            (Role::Holder, Some(moving)) if done.quiesced && !moving.quiesced => Some(CompletedStep::Quiesced(*epoch)),
-            (Role::Holder, Some(moving)) if done.checkpointed && !moving.serialized => {
+            (Role::Holder, Some(moving)) if progress.quiesced && !moving.quiesced => {
+                Some(CompletedStep::Quiesced(*epoch))
+            }
+            (Role::Holder, Some(moving)) if progress.checkpointed && !moving.serialized => {
                 Some(CompletedStep::Serialized(*epoch))
             }
-            (Role::Target, Some(moving)) if done.caught_up && !moving.ready => Some(CompletedStep::Ready(*epoch)),
+            (Role::Target, Some(moving)) if progress.caught_up && !moving.ready => Some(CompletedStep::Ready(*epoch)),
             (Role::Holder | Role::Target | Role::Standby, _) => None,
         }
     }
 
     fn run(&mut self, request: Request, cx: &mut Context) {
-        let Some(LoadedState { seq: last, state, .. }) = &self.memory else { return };
+        let Some(LoadedState { seq: last_seq, state, .. }) = &self.memory else { return };
         let RunResult { response, change, messages: effects, fuel } =
             state.run(&*cx.config.runtime, &self.assignment.program, &request.bytes);
         cx.turn.spend(fuel);
-        let (epoch, seq) = (self.assignment.epoch, last.next());
+        let epoch = self.assignment.epoch;
+        let seq = last_seq.next();
+
         if request.read {
-            let covered = cx.global_lease.covers(cx.now, self.assignment.agent, epoch);
-            let stale = !cx.leased || !covered && cx.config.rules.on(Rule::RegionLease);
-            return reply(&request, Reply::Completed { answer: response, seq: *last, epoch, stale }, cx);
+            let has_global_lease = cx.global_lease.covers(cx.now, self.assignment.agent, epoch);
+            let stale = !cx.leased || (!has_global_lease && cx.config.rules.on(Rule::RegionLease));
+            return reply(&request, Reply::Completed { answer: response, seq: *last_seq, epoch, stale }, cx);
         }
+
         if !cx.config.rules.on(Rule::AcceptFirst) {
             reply(&request, Reply::Completed { answer: response.clone(), seq, epoch, stale: false }, cx);
         }
-        let (client, number, before) = (request.client, request.number, state.digest());
         let record = Record {
             seq,
-            before,
-            client,
-            number,
+            before: state.digest(),
+            client: request.client,
+            number: request.number,
             seen: request.seen,
             request: request.bytes.clone(),
             change: change.clone(),
             answer: response,
             effects,
         };
-        self.command(Operation::Append(record), Awaited::Record(request, change), cx);
+        self.send_command(Operation::Append(record), InFlight::Record(request, change), cx);
     }
 
-    fn command(&mut self, operation: Operation, awaited: Awaited, cx: &mut Context) {
+    fn send_command(&mut self, operation: Operation, in_flight: InFlight, cx: &mut Context) {
         let Assignment { agent, epoch, .. } = self.assignment;
         cx.link.command(cx.now, Topic::History(agent), &Command { agent, epoch, operation }, cx.out);
-        self.awaited = Some(awaited);
+        self.in_flight = Some(in_flight);
     }
 
     fn load(&mut self, cx: &mut Context) {
-        let (agent, Some(memory)) = (self.assignment.agent, &self.memory) else { return };
+        let Some(memory) = &self.memory else { return };
+        let agent = self.assignment.agent;
         cx.link.read(cx.now, Topic::History(agent), &memory.next_load(agent), cx.out);
-        self.awaited = Some(Awaited::Load);
+        self.in_flight = Some(InFlight::Load);
     }
 
-    fn begin(&self, step: MigrationStep, cx: &mut Context) {
+    fn note_step(&self, step: MigrationStep, cx: &mut Context) {
         cx.out.push(Effect::Note(Event::Began(self.assignment.agent, step)));
     }
 }
 
 /// Replies to the client. Mailbox messages get no reply.
 pub(super) fn reply(request: &Request, reply: Reply, cx: &mut Context) {
-    cx.out.extend((request.client != MAILBOX).then_some(Effect::Reply(request.client, request.number, reply)));
+    if request.client != MAILBOX {
+        cx.out.push(Effect::Reply(request.client, request.number, reply));
+    }
 }

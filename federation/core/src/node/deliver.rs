@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use quorumscope_core::types::{MonoTime, TimeDelta};
 
 use super::{AgentHost, Effect, Message, Request};
-use crate::data::{DataGroup, MAILBOX};
+use crate::data::{DataGroup, DueMessage, MAILBOX};
 use crate::rules::Rule;
 use crate::types::{AgentId, Epoch, Seq};
 
@@ -19,29 +19,44 @@ const WINDOW: usize = 128;
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Deliveries {
-    /// The in-flight attempt for each receiver, and when to retry it.
-    sent: BTreeMap<AgentId, ((Epoch, Seq), MonoTime)>,
-    last: AgentId,
+    /// The in-flight delivery to each receiver.
+    in_flight: BTreeMap<AgentId, Delivery>,
+    last_receiver: AgentId,
+}
+
+#[derive(Clone, Debug)]
+struct Delivery {
+    /// See [`DueMessage::attempt`].
+    attempt: (Epoch, Seq),
+    resend_at: MonoTime,
 }
 
 impl AgentHost {
     /// Delivers mailbox messages. A voter of the data group calls this after each tick and after applying entries.
     /// `data` is the applied state if this node is the leader, and `None` otherwise.
     pub fn deliver(&mut self, now: MonoTime, data: Option<&DataGroup>, out: &mut Vec<Effect>) {
-        let (Deliveries { sent, last }, repeats) = (&mut self.deliveries, self.config.rules.on(Rule::RepeatEffects));
-        sent.retain(|_, (_, repetition)| now < *repetition || !repeats);
-        let (Some(data), end) = (data, out.len() + WINDOW) else { return };
-        for due in data.due_after(*last) {
-            if out.len() == end {
+        let Deliveries { in_flight, last_receiver } = &mut self.deliveries;
+        if self.config.rules.on(Rule::RepeatEffects) {
+            in_flight.retain(|_, delivery| now < delivery.resend_at);
+        }
+        let Some(data) = data else { return };
+
+        let mut sent_count = 0;
+        for DueMessage { agent, host, attempt, message } in data.due_after(*last_receiver) {
+            if sent_count == WINDOW {
                 break;
             }
-            if sent.get(&due.agent).is_none_or(|(attempt, _)| *attempt != due.attempt) {
-                let (agent, number, bytes) = (due.agent, due.message.number, due.message.bytes.clone());
-                let request = Request { agent, client: MAILBOX, number, seen: Seq(0), read: false, bytes };
-                out.push(Effect::Send(due.host, Message::Request(request)));
-                sent.insert(agent, (due.attempt, now + RESEND_TIMEOUT));
-                *last = agent;
+            let is_duplicate = in_flight.get(&agent).is_some_and(|delivery| delivery.attempt == attempt);
+            if is_duplicate {
+                continue;
             }
+
+            let bytes = message.bytes.clone();
+            let request = Request { agent, client: MAILBOX, number: message.number, seen: Seq(0), read: false, bytes };
+            out.push(Effect::Send(host, Message::Request(request)));
+            in_flight.insert(agent, Delivery { attempt, resend_at: now + RESEND_TIMEOUT });
+            *last_receiver = agent;
+            sent_count += 1;
         }
     }
 }

@@ -6,6 +6,8 @@
 //! If the region's cluster group stops responding, the gateway reports itself as suspect and stays down until the group
 //! responds again.
 
+use std::collections::BTreeMap;
+
 use quorumscope_core::types::{LogIndex, MonoTime, NodeId, TimeDelta};
 
 use super::link::Topic;
@@ -22,7 +24,7 @@ pub(super) struct Gateway {
     /// The agents that the region should run. `None` before the first view.
     mirror: Option<Mirror>,
     /// Whether the region has fully applied `mirror`.
-    mirrored: bool,
+    is_mirrored: bool,
     next_mirror: MonoTime,
     /// The time of the region's last response.
     last_response: MonoTime,
@@ -40,9 +42,9 @@ impl AgentHost {
     }
 
     pub(super) fn region_is_silent(&self, now: MonoTime) -> bool {
+        let Some(gateway) = &self.gateway else { return false };
         let timeout = TimeDelta(self.config.timing.lease.0.saturating_mul(2));
-        self.gateway.as_ref().is_some_and(|gateway| now >= gateway.last_response + timeout)
-            && self.config.rules.on(Rule::SilentRegionIsSuspect)
+        now >= gateway.last_response + timeout && self.config.rules.on(Rule::SilentRegionIsSuspect)
     }
 
     pub(super) fn maintain_region(&mut self, now: MonoTime, out: &mut Vec<Effect>) {
@@ -50,12 +52,17 @@ impl AgentHost {
             // The region has left the global group or is quarantined. No more views will arrive, so release all agents.
             self.set_mirror(Mirror { index: LogIndex::MAX, ..Mirror::default() });
         }
-        let (Some(gateway), timing) = (&mut self.gateway, self.config.timing) else { return };
+        let Some(gateway) = &mut self.gateway else { return };
+        let timing = self.config.timing;
+
         if now >= gateway.next_read && !self.link.is_open(Topic::Region) {
             gateway.next_read = now + timing.renewal();
             self.link.read(now, Topic::Region, &(), out);
         }
-        if let Some(mirror) = gateway.mirror.as_ref().filter(|_| !gateway.mirrored && now >= gateway.next_mirror)
+
+        let is_mirror_due = !gateway.is_mirrored && now >= gateway.next_mirror;
+        if is_mirror_due
+            && let Some(mirror) = &gateway.mirror
             && !self.link.is_open(Topic::Mirror)
         {
             gateway.next_mirror = now + TimeDelta(timing.renewal().0 / 4);
@@ -68,18 +75,32 @@ impl AgentHost {
         if self.gateway.is_none() {
             return;
         }
-        let (id, index, assignments) = (self.config.id, view.changed, core::mem::take(&mut view.assignments));
-        let running = assignments.iter().filter(|it| it.role == Role::Holder && !must_stop(it));
-        let agents = running.map(|it| (it.agent, (it.epoch, it.program.clone(), it.need)));
-        self.set_mirror(Mirror { index, agents: agents.collect() });
+        let id = self.config.id;
+        let index = view.changed;
+        let assignments = core::mem::take(&mut view.assignments);
+        let mut agents = BTreeMap::new();
+        for assignment in &assignments {
+            if assignment.role == Role::Holder && !must_stop(assignment) {
+                agents.insert(assignment.agent, (assignment.epoch, assignment.program.clone(), assignment.need));
+            }
+        }
+        self.set_mirror(Mirror { index, agents });
         self.maintain_region(now, out);
+
         if self.region_is_silent(now) && view.health == Health::Up {
             let verdict = Verdict { node: id, since: view.since, by: id, cause: Cause::RegionSilent };
             self.link.command(now, Topic::Registration, &Command::Suspect(verdict), out);
         }
-        if self.gateway.as_ref().is_some_and(|gateway| gateway.mirrored) || !self.config.rules.on(Rule::ReleaseFirst) {
-            for (agent, fact) in assignments.iter().filter_map(|it| Some((it.agent, completed_step(it)?))) {
-                self.link.command(now, Topic::Report(agent), &Command::Report(id, agent, fact), out);
+
+        // Report steps only after the region has applied the mirror, because its hosts serve until then.
+        let is_mirrored = self.gateway.as_ref().is_some_and(|gateway| gateway.is_mirrored);
+        if !is_mirrored && self.config.rules.on(Rule::ReleaseFirst) {
+            return;
+        }
+        for assignment in &assignments {
+            if let Some(step) = completed_step(assignment) {
+                let agent = assignment.agent;
+                self.link.command(now, Topic::Report(agent), &Command::Report(id, agent, step), out);
             }
         }
     }
@@ -88,7 +109,7 @@ impl AgentHost {
         let Some(gateway) = &mut self.gateway else { return };
         gateway.last_response = now;
         if topic == Topic::Mirror && decode::<Result<(), ClusterRejection>>(response) == Some(Ok(())) {
-            gateway.mirrored = true;
+            gateway.is_mirrored = true;
             self.renew_now(now, out);
         }
     }
@@ -96,8 +117,10 @@ impl AgentHost {
     /// Replaces the mirror if its index differs, and cancels the request for the previous one.
     fn set_mirror(&mut self, mirror: Mirror) {
         let Some(gateway) = &mut self.gateway else { return };
-        if gateway.mirror.as_ref().is_none_or(|former| former.index != mirror.index) {
-            (gateway.mirror, gateway.mirrored, gateway.next_mirror) = (Some(mirror), false, MonoTime(0));
+        if gateway.mirror.as_ref().is_none_or(|old_mirror| old_mirror.index != mirror.index) {
+            gateway.mirror = Some(mirror);
+            gateway.is_mirrored = false;
+            gateway.next_mirror = MonoTime(0);
             self.link.cancel(|topic| topic == Topic::Mirror);
         }
     }

@@ -17,9 +17,17 @@ use crate::rules::Rule;
 pub(super) struct Leadership {
     since: MonoTime,
     /// The index up to which nodes have been notified of changes.
-    hinted: LogIndex,
-    /// For each suspect node, the index of the suspicion and the latest time at which its lease can expire.
-    waits: BTreeMap<NodeId, (LogIndex, MonoTime)>,
+    notified_index: LogIndex,
+    /// The wait for the lease of each suspect node.
+    waits: BTreeMap<NodeId, LeaseWait>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct LeaseWait {
+    /// The index of the entry that made the node suspect.
+    suspicion: LogIndex,
+    /// The latest time at which the node's lease can expire.
+    end: MonoTime,
 }
 
 impl AgentHost {
@@ -33,53 +41,62 @@ impl AgentHost {
             return;
         };
         self.on_voters_announced(now.mono, &cluster.voters);
-        let (rules, timing) = (self.config.rules, self.config.timing);
+        let rules = self.config.rules;
+        let timing = self.config.timing;
         let leadership = self.leadership.get_or_insert(Leadership {
             since: now.mono,
-            hinted: cluster.index,
+            notified_index: cluster.index,
             waits: BTreeMap::new(),
         });
+
+        // Notify the nodes whose views have changed, and confirm the suspicions whose waits have ended.
         let mut commands = Vec::new();
         for (&node, member) in &cluster.members {
-            if member.changed > leadership.hinted {
+            if member.changed > leadership.notified_index {
                 out.push(Effect::Send(node, Message::Hint));
             }
             let Health::Suspect(suspicion, log_time) = member.health else { continue };
             // Every lease that the node holds was requested before this replica applied the suspicion.
-            let fresh = (suspicion, now.mono + timing.wait());
-            let wait = leadership.waits.entry(node).or_insert(fresh);
-            if wait.0 != suspicion && rules.on(Rule::ConfirmByIndex) {
-                *wait = fresh;
+            let new_wait = LeaseWait { suspicion, end: now.mono + timing.wait() };
+            let wait = leadership.waits.entry(node).or_insert(new_wait);
+            if wait.suspicion != suspicion && rules.on(Rule::ConfirmByIndex) {
+                *wait = new_wait;
             }
-            let over =
-                if rules.on(Rule::WaitByMono) { now.mono >= wait.1 } else { now.wall >= log_time + timing.wait() };
-            if over {
-                commands.push((node, Command::Confirm(node, wait.0)));
+            let has_lease_expired =
+                if rules.on(Rule::WaitByMono) { now.mono >= wait.end } else { now.wall >= log_time + timing.wait() };
+            if has_lease_expired {
+                commands.push((node, Command::Confirm(node, wait.suspicion)));
             }
         }
-        leadership.hinted = cluster.index;
-        let suspect =
-            |node: &NodeId| cluster.members.get(node).is_some_and(|it| matches!(it.health, Health::Suspect(..)));
-        leadership.waits.retain(|node, (_, end)| now.mono < *end || suspect(node));
+        leadership.notified_index = cluster.index;
+        leadership.waits.retain(|node, wait| now.mono < wait.end || is_suspect(cluster, *node));
 
         // A leader that is itself marked down gets no peers from views or gossip, so it monitors all nodes directly.
         if cluster.members.get(&self.config.id).is_some_and(|member| member.health == Health::Down) {
-            let up = cluster.members.iter().filter(|(_, member)| member.health == Health::Up);
-            let watched: Vec<_> = up.map(|(node, member)| (*node, member.since)).collect();
-            self.detector.watch(now.mono, &watched, &watched.iter().map(|(node, _)| *node).collect::<Vec<_>>());
+            let live_members = cluster.members.iter().filter(|(_, member)| member.health == Health::Up);
+            let watched: Vec<_> = live_members.map(|(node, member)| (*node, member.since)).collect();
+            let peers: Vec<_> = watched.iter().map(|(node, _)| *node).collect();
+            self.detector.watch(now.mono, &watched, &peers);
         }
+
         // No node could renew its lease without a leader, so a new leader initially ignores `NoLease` verdicts.
-        let leases_were_given = now.mono - leadership.since >= TimeDelta(timing.lease.0.saturating_mul(2));
+        let could_renew_leases = now.mono - leadership.since >= TimeDelta(timing.lease.0.saturating_mul(2));
         for verdict in self.detector.verdicts().chain(self.gossip.verdicts()) {
-            let current = cluster.members.get(&verdict.node).is_some_and(|member| member.since == verdict.since);
-            if current && cluster.is_up(verdict.node) && (verdict.cause != Cause::NoLease || leases_were_given) {
+            let is_current = cluster.members.get(&verdict.node).is_some_and(|member| member.since == verdict.since);
+            let is_credible = verdict.cause != Cause::NoLease || could_renew_leases;
+            if is_current && cluster.is_up(verdict.node) && is_credible {
                 commands.push((verdict.node, Command::Suspect(verdict)));
             }
         }
+
         for (node, command) in commands {
             if !self.link.is_open(Topic::Health(node)) {
                 self.link.command(now.mono, Topic::Health(node), &command, out);
             }
         }
     }
+}
+
+fn is_suspect(cluster: &ClusterState, node: NodeId) -> bool {
+    cluster.members.get(&node).is_some_and(|member| matches!(member.health, Health::Suspect(..)))
 }

@@ -21,6 +21,12 @@ const RETRY_TIMEOUT: TimeDelta = TimeDelta::from_millis(300);
 /// retries at most this many per tick. Otherwise thousands of retries would keep a slow data group from catching up.
 const WINDOW: usize = 128;
 
+/// Indexes into [`GroupClient::groups`].
+const LOCAL_CLUSTER: usize = 0;
+const LOCAL_DATA: usize = 1;
+const REMOTE_CLUSTER: usize = 2;
+const REMOTE_DATA: usize = 3;
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Topic {
     /// The node's own `Join`, `Up` or `Refute`.
@@ -56,8 +62,17 @@ pub(super) enum Topic {
 }
 
 impl Topic {
-    /// Returns the kind of group that handles this topic, and its index in [`GroupClient::groups`].
-    fn group(self) -> (Group, usize) {
+    fn is_remote(self) -> bool {
+        matches!(self.group_index(), REMOTE_CLUSTER | REMOTE_DATA)
+    }
+
+    /// Returns the kind of group that handles this topic.
+    fn group(self) -> Group {
+        if matches!(self.group_index(), LOCAL_DATA | REMOTE_DATA) { Group::Data } else { Group::Cluster }
+    }
+
+    /// Returns the index in [`GroupClient::groups`] of the group that handles this topic.
+    fn group_index(self) -> usize {
         match self {
             Self::Registration
             | Self::View
@@ -67,10 +82,10 @@ impl Topic {
             | Self::Version
             | Self::Voters
             | Self::Aligned(_)
-            | Self::Done(_) => (Group::Cluster, 0),
-            Self::History(agent) if agent.is_global() => (Group::Data, 3),
-            Self::History(_) | Self::DataTask(_) | Self::Reach => (Group::Data, 1),
-            Self::GlobalView | Self::Mirror | Self::Region => (Group::Cluster, 2),
+            | Self::Done(_) => LOCAL_CLUSTER,
+            Self::History(agent) if agent.is_global() => REMOTE_DATA,
+            Self::History(_) | Self::DataTask(_) | Self::Reach => LOCAL_DATA,
+            Self::GlobalView | Self::Mirror | Self::Region => REMOTE_CLUSTER,
         }
     }
 }
@@ -80,9 +95,17 @@ struct PendingRequest {
     request: GroupRequest,
     first_sent: MonoTime,
     to: NodeId,
-    retry: MonoTime,
+    retry_at: MonoTime,
     /// Whether a redirect was followed since the last retry. Prevents a loop if two voters redirect to each other.
     redirected: bool,
+}
+
+/// A request to which a group has returned a result.
+pub(super) struct CompletedRequest {
+    pub topic: Topic,
+    /// The time of the first attempt.
+    pub first_sent: MonoTime,
+    pub response: Bytes,
 }
 
 #[derive(Clone, Debug)]
@@ -103,51 +126,57 @@ pub(super) struct GroupClient {
     start: Incarnation,
     last_number: u64,
     /// The number of agents that may still start before the next tick.
-    starts: usize,
+    start_budget: usize,
     /// The node's own cluster and data groups, then the remote ones: a host's global groups or a gateway's region.
     groups: [GroupVoters; 4],
-    open: BTreeMap<Topic, PendingRequest>,
+    pending_requests: BTreeMap<Topic, PendingRequest>,
 }
 
 impl GroupClient {
-    /// `voters` are those of the cluster group and of the data group.
-    pub(super) fn new(start: Incarnation, voters: [Vec<NodeId>; 2]) -> Self {
-        let [cluster, data] = voters;
-        let groups = [cluster, data, Vec::new(), Vec::new()].map(GroupVoters::of);
-        Self { start, last_number: 0, starts: WINDOW, groups, open: BTreeMap::new() }
+    pub(super) fn new(start: Incarnation, cluster_voters: Vec<NodeId>, data_voters: Vec<NodeId>) -> Self {
+        let groups = [cluster_voters, data_voters, Vec::new(), Vec::new()].map(GroupVoters::of);
+        Self { start, last_number: 0, start_budget: WINDOW, groups, pending_requests: BTreeMap::new() }
     }
 
     /// Sets the voters of the remote cluster group and data group.
     pub(super) fn connect(&mut self, cluster: Vec<NodeId>, data: Vec<NodeId>) {
-        (self.groups[2], self.groups[3]) = (GroupVoters::of(cluster), GroupVoters::of(data));
+        self.groups[REMOTE_CLUSTER] = GroupVoters::of(cluster);
+        self.groups[REMOTE_DATA] = GroupVoters::of(data);
     }
 
     /// Updates the voters of the node's own two groups.
     pub(super) fn replace_voters(&mut self, all: &[NodeId]) {
-        for voters in self.groups.iter_mut().take(2) {
-            let kept = Some(voters.leader_hint).filter(|guess| all.contains(guess));
+        for index in [LOCAL_CLUSTER, LOCAL_DATA] {
+            let voters = &mut self.groups[index];
+            let old_hint = voters.leader_hint;
             *voters = GroupVoters::of(all.to_vec());
-            voters.leader_hint = kept.unwrap_or(voters.leader_hint);
+            if all.contains(&old_hint) {
+                voters.leader_hint = old_hint;
+            }
         }
     }
 
     pub(super) fn is_open(&self, topic: Topic) -> bool {
-        self.open.contains_key(&topic)
+        self.pending_requests.contains_key(&topic)
     }
 
     /// Returns whether request `number` is in flight to a remote group.
     pub(super) fn is_remote_request(&self, number: RequestNumber) -> bool {
-        self.open.iter().any(|(topic, pending)| pending.request.number == number && topic.group().1 >= 2)
+        self.pending_requests.iter().any(|(topic, pending)| pending.request.number == number && topic.is_remote())
     }
 
     /// Returns when the oldest in-flight request to the node's own data group was first sent.
     pub(super) fn awaits_data_since(&self) -> Option<MonoTime> {
-        self.open.iter().filter(|(topic, _)| topic.group().1 == 1).map(|(_, pending)| pending.first_sent).min()
+        self.pending_requests
+            .iter()
+            .filter(|(topic, _)| topic.group_index() == LOCAL_DATA)
+            .map(|(_, pending)| pending.first_sent)
+            .min()
     }
 
     /// Cancels the requests of the matching topics. A cancelled command may still be applied.
-    pub(super) fn cancel(&mut self, topics: impl Fn(Topic) -> bool) {
-        self.open.retain(|topic, _| !topics(*topic));
+    pub(super) fn cancel(&mut self, is_cancelled: impl Fn(Topic) -> bool) {
+        self.pending_requests.retain(|topic, _| !is_cancelled(*topic));
     }
 
     pub(super) fn command(&mut self, now: MonoTime, topic: Topic, command: &impl Serialize, out: &mut Vec<Effect>) {
@@ -160,44 +189,65 @@ impl GroupClient {
 
     /// Takes one agent start from this tick's budget. On `false`, the agent must try again at the next tick.
     pub(super) fn may_start(&mut self) -> bool {
-        self.starts.checked_sub(1).map(|left| self.starts = left).is_some()
+        if self.start_budget == 0 {
+            return false;
+        }
+        self.start_budget -= 1;
+        true
     }
 
     pub(super) fn tick(&mut self, now: MonoTime, out: &mut Vec<Effect>) {
-        let is_history = |topic: &Topic| matches!(topic, Topic::History(_));
-        self.starts = WINDOW.saturating_sub(self.open.keys().filter(|topic| is_history(topic)).count()).max(1);
-        let mut repeats = 0..WINDOW;
-        for (topic, pending) in self.open.iter_mut().filter(|(_, pending)| now >= pending.retry) {
-            if is_history(topic) && repeats.next().is_none() {
-                continue;
+        let history_requests = self.pending_requests.keys().filter(|topic| matches!(topic, Topic::History(_))).count();
+        self.start_budget = WINDOW.saturating_sub(history_requests).max(1);
+
+        let mut history_retries = 0;
+        for (topic, pending) in self.pending_requests.iter_mut().filter(|(_, pending)| now >= pending.retry_at) {
+            if matches!(topic, Topic::History(_)) {
+                if history_retries == WINDOW {
+                    continue;
+                }
+                history_retries += 1;
             }
-            let voters = &mut self.groups[topic.group().1];
+
+            // Try the next voter, unless another request has already found a new hint.
+            let voters = &mut self.groups[topic.group_index()];
             if voters.leader_hint == pending.to {
                 let next = voters.all.iter().skip_while(|voter| **voter != pending.to).nth(1);
                 voters.leader_hint = next.or(voters.all.first()).copied().unwrap_or_default();
             }
-            (pending.to, pending.retry, pending.redirected) = (voters.leader_hint, now + RETRY_TIMEOUT, false);
+            pending.to = voters.leader_hint;
+            pending.retry_at = now + RETRY_TIMEOUT;
+            pending.redirected = false;
             out.push(Effect::Submit(pending.to, pending.request.clone()));
         }
     }
 
-    /// Handles a response. If it completes a request, returns the topic, the time of the first attempt, and the result.
+    /// Handles a response. Returns the request that it completes, if any.
     pub(super) fn on_response(
         &mut self,
         now: MonoTime,
-        (start, number): (u32, RequestNumber),
+        start: u32,
+        number: RequestNumber,
         outcome: Outcome,
         out: &mut Vec<Effect>,
-    ) -> Option<(Topic, MonoTime, Bytes)> {
-        let own = u64::from(start) == u64::from(self.start.0) & START_MASK;
-        let (&topic, pending) = self.open.iter_mut().find(|(_, pending)| own && pending.request.number == number)?;
+    ) -> Option<CompletedRequest> {
+        let is_for_this_incarnation = u64::from(start) == (u64::from(self.start.0) & START_MASK);
+        if !is_for_this_incarnation {
+            return None;
+        }
+        let (&topic, pending) =
+            self.pending_requests.iter_mut().find(|(_, pending)| pending.request.number == number)?;
         match outcome {
             Outcome::Applied { result, .. } | Outcome::Read { result, .. } => {
-                return Some((topic, self.open.remove(&topic)?.first_sent, result));
+                let first_sent = pending.first_sent;
+                self.pending_requests.remove(&topic);
+                return Some(CompletedRequest { topic, first_sent, response: result });
             }
             Outcome::NotLeader { leader: Some(leader) } if !pending.redirected => {
-                self.groups[topic.group().1].leader_hint = leader;
-                (pending.to, pending.retry, pending.redirected) = (leader, now + RETRY_TIMEOUT, true);
+                self.groups[topic.group_index()].leader_hint = leader;
+                pending.to = leader;
+                pending.retry_at = now + RETRY_TIMEOUT;
+                pending.redirected = true;
                 out.push(Effect::Submit(leader, pending.request.clone()));
             }
             // `tick` retries the request after its timeout.
@@ -212,14 +262,14 @@ impl GroupClient {
     }
 
     fn submit(&mut self, now: MonoTime, topic: Topic, read: bool, bytes: Bytes, out: &mut Vec<Effect>) {
-        let (group, index) = topic.group();
+        let group = topic.group();
         self.last_number += 1;
         let request = GroupRequest { group, start: self.start, number: RequestNumber(self.last_number), read, bytes };
-        let to = self.groups[index].leader_hint;
+        let to = self.groups[topic.group_index()].leader_hint;
         out.push(Effect::Submit(to, request.clone()));
-        self.open.insert(
+        self.pending_requests.insert(
             topic,
-            PendingRequest { request, first_sent: now, to, retry: now + RETRY_TIMEOUT, redirected: false },
+            PendingRequest { request, first_sent: now, to, retry_at: now + RETRY_TIMEOUT, redirected: false },
         );
     }
 }
@@ -230,8 +280,11 @@ mod tests {
 
     #[test]
     fn retries_to_silent_group_are_bounded_per_tick() {
-        let (mut link, mut out) = (GroupClient::new(Incarnation(1), [vec![NodeId(1)], vec![NodeId(1)]]), Vec::new());
-        (0..1_000).for_each(|agent| link.read(MonoTime(0), Topic::History(AgentId(agent)), &(), &mut Vec::new()));
+        let mut link = GroupClient::new(Incarnation(1), vec![NodeId(1)], vec![NodeId(1)]);
+        let mut out = Vec::new();
+        for agent in 0..1_000 {
+            link.read(MonoTime(0), Topic::History(AgentId(agent)), &(), &mut Vec::new());
+        }
         link.read(MonoTime(0), Topic::Reach, &(), &mut Vec::new());
         link.tick(MonoTime(0) + RETRY_TIMEOUT, &mut out);
         assert_eq!((out.len(), link.may_start(), link.may_start()), (WINDOW + 1, true, false));

@@ -10,7 +10,7 @@ use strum::Display;
 use crate::agent::AgentResponse;
 use crate::cluster::{ClusterRejection, Voters};
 use crate::detector::{Probe, Verdict};
-use crate::types::{AgentId, Epoch, Seq, sender};
+use crate::types::{AgentId, Epoch, INCARNATION_BITS, Seq, sender};
 
 /// One of the consensus groups.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -47,16 +47,18 @@ impl GroupRequest {
     /// Converts the request to protocol input. The client ID encodes the sender's process, for [`Message::response`].
     #[must_use]
     pub fn input<M>(self, from: NodeId) -> Input<M> {
-        let client = ClientId(u64::from(from.0) << 20 | u64::from(self.start.0) & START_MASK);
-        match self.read {
-            true => Input::Read(vec![ReadRequest::linearizable(client, self.number, self.bytes)]),
-            false => Input::Propose(vec![Proposal::new(client, self.number, self.bytes)]),
+        let incarnation = u64::from(self.start.0) & START_MASK;
+        let client = ClientId((u64::from(from.0) << INCARNATION_BITS) | incarnation);
+        if self.read {
+            Input::Read(vec![ReadRequest::linearizable(client, self.number, self.bytes)])
+        } else {
+            Input::Propose(vec![Proposal::new(client, self.number, self.bytes)])
         }
     }
 }
 
-/// A client ID has 52 bits: 32 for the node and 20 for its incarnation. No response is delayed by a million restarts.
-pub(super) const START_MASK: u64 = (1 << 20) - 1;
+/// Selects the incarnation in a client ID. No response is delayed by a million restarts.
+pub(super) const START_MASK: u64 = (1 << INCARNATION_BITS) - 1;
 
 /// A message to a node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

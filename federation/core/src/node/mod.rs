@@ -41,7 +41,7 @@ use copy::{AgentCopy, Context, reply};
 use deliver::Deliveries;
 use gateway::Gateway;
 use lead::Leadership;
-use link::{GroupClient, Topic};
+use link::{CompletedRequest, GroupClient, Topic};
 use reach::Reachability;
 use region::GlobalLease;
 use turn::Turn;
@@ -94,7 +94,7 @@ pub struct AgentHost {
     link: GroupClient,
     detector: Detector,
     /// The nodes on which the detector had a verdict at the last tick.
-    judged: Vec<NodeId>,
+    suspected_nodes: Vec<NodeId>,
     gossip: GossipState,
     /// Empty unless the topology is gossip.
     gossip_peers: Vec<NodeId>,
@@ -120,9 +120,9 @@ impl AgentHost {
             next_renewal: now,
             next_tick: now,
             copies: BTreeMap::new(),
-            link: GroupClient::new(start, [config.cluster_voters.clone(), config.data_voters.clone()]),
+            link: GroupClient::new(start, config.cluster_voters.clone(), config.data_voters.clone()),
             detector: Detector::new(config.id, config.timing.detection, config.timing.lease, config.rules, now),
-            judged: Vec::new(),
+            suspected_nodes: Vec::new(),
             gossip: GossipState::default(),
             gossip_peers: Vec::new(),
             leadership: None,
@@ -176,15 +176,17 @@ impl AgentHost {
         self.next_tick = now + self.config.timing.tick();
         self.was_leased = now < self.lease_end;
         self.link.tick(now, out);
-        self.detect(now, out);
+        self.detect_failures(now, out);
         self.check_reach(now, out);
         self.renew_global(now, out);
         self.maintain_region(now, out);
-        self.renew(now, out);
-        let dead = if self.config.rules.on(Rule::DecideByLog) { Vec::new() } else { self.judged.clone() };
+        self.renew_lease(now, out);
+
+        let suspected_nodes =
+            if self.config.rules.on(Rule::DecideByLog) { Vec::new() } else { self.suspected_nodes.clone() };
         let (copies, mut cx) = self.context(now, out);
         for copy in copies.values_mut() {
-            copy.promote_standby(&dead, &mut cx);
+            copy.promote_standby(&suspected_nodes, &mut cx);
             copy.tick(&mut cx);
         }
     }
@@ -193,12 +195,18 @@ impl AgentHost {
     pub fn receive(&mut self, now: MonoTime, from: NodeId, message: Message, out: &mut Vec<Effect>) {
         match message {
             Message::Probe(probe) => {
-                let response = self.detector.receive(now, from, probe, now < self.lease_end);
-                out.extend(response.map(|(to, probe)| Effect::Send(to, Message::Probe(probe))));
+                let has_lease = now < self.lease_end;
+                if let Some((to, response)) = self.detector.receive(now, from, probe, has_lease) {
+                    out.push(Effect::Send(to, Message::Probe(response)));
+                }
             }
             Message::Rumours(verdicts) => {
-                let news = verdicts.into_iter().filter(|verdict| self.gossip.record(*verdict));
-                out.extend(news.map(|verdict| Effect::Note(Event::Gossiped(verdict))));
+                for verdict in verdicts {
+                    let is_new = self.gossip.record(verdict);
+                    if is_new {
+                        out.push(Effect::Note(Event::Gossiped(verdict)));
+                    }
+                }
             }
             Message::Hint => self.renew_now(now, out),
             Message::TryData => self.on_try_data(now, from, out),
@@ -213,62 +221,73 @@ impl AgentHost {
                 }
             }
             Message::Response { start, number, outcome } => {
-                match self.link.on_response(now, (start, number), outcome, out) {
-                    Some((Topic::Registration, _, response)) => self.on_registration(now, decode(&response), out),
-                    Some((Topic::View, sent, response)) => {
-                        decode::<Option<LocalView>>(&response)
-                            .flatten()
-                            .into_iter()
-                            .for_each(|view| self.on_view(now, sent, view, out));
-                        self.renew(now, out);
-                    }
-                    Some((Topic::History(agent), _, response)) => {
-                        let (copies, mut cx) = self.context(now, out);
-                        copies.entry(agent).and_modify(|copy| copy.on_response(&response, &mut cx));
-                    }
-                    Some((Topic::DataTask(task), _, response)) => self.on_task_response(now, task, &response, out),
-                    Some((Topic::GlobalView, sent, response)) => self.on_global_view(sent, &response),
-                    Some((topic @ (Topic::Mirror | Topic::Region), _, response)) => {
-                        self.on_region_response(now, topic, &response, out)
-                    }
-                    Some((Topic::Voters, sent, response)) => self.on_voters_read(sent, &response),
-                    Some((Topic::Aligned(_), ..)) => {}
-                    Some((Topic::Reach, ..)) => self.on_reached(now, out),
-                    Some((
-                        Topic::Report(_) | Topic::Health(_) | Topic::Resign | Topic::Version | Topic::Done(_),
-                        ..,
-                    ))
-                    | None => {}
+                if let Some(completed) = self.link.on_response(now, start, number, outcome, out) {
+                    self.on_request_completed(now, completed, out);
                 }
             }
         }
     }
 
-    fn detect(&mut self, now: MonoTime, out: &mut Vec<Effect>) {
+    /// Passes a group's response to the part of the node that sent the request.
+    fn on_request_completed(&mut self, now: MonoTime, completed: CompletedRequest, out: &mut Vec<Effect>) {
+        let CompletedRequest { topic, first_sent, response } = completed;
+        match topic {
+            Topic::Registration => self.on_registration(now, decode(&response), out),
+            Topic::View => {
+                if let Some(view) = decode::<Option<LocalView>>(&response).flatten() {
+                    self.on_view(now, first_sent, view, out);
+                }
+                self.renew_lease(now, out);
+            }
+            Topic::History(agent) => {
+                let (copies, mut cx) = self.context(now, out);
+                if let Some(copy) = copies.get_mut(&agent) {
+                    copy.on_response(&response, &mut cx);
+                }
+            }
+            Topic::DataTask(task) => self.on_task_response(now, task, &response, out),
+            Topic::GlobalView => self.on_global_view(first_sent, &response),
+            Topic::Mirror | Topic::Region => self.on_region_response(now, topic, &response, out),
+            Topic::Voters => self.on_voters_read(first_sent, &response),
+            Topic::Reach => self.on_reached(now, out),
+            Topic::Aligned(_)
+            | Topic::Report(_)
+            | Topic::Health(_)
+            | Topic::Resign
+            | Topic::Version
+            | Topic::Done(_) => {}
+        }
+    }
+
+    fn detect_failures(&mut self, now: MonoTime, out: &mut Vec<Effect>) {
         self.detector.tick(now, |to, probe| out.push(Effect::Send(to, Message::Probe(probe))));
         let verdicts: Vec<Verdict> = self.detector.verdicts().collect();
         for verdict in &verdicts {
-            if !self.judged.contains(&verdict.node) {
+            if !self.suspected_nodes.contains(&verdict.node) {
                 out.push(Effect::Note(Event::Detected(*verdict)));
             }
+            if self.gossip_peers.is_empty() {
+                continue;
+            }
             // Gossip the verdict again while it is not in the log, since it may not have reached the leader.
-            if !self.gossip_peers.is_empty() && !self.gossip.record(*verdict) && now >= self.next_renewal {
+            let is_new = self.gossip.record(*verdict);
+            if !is_new && now >= self.next_renewal {
                 self.gossip.resend(verdict.node);
             }
         }
-        self.judged = verdicts.iter().map(|verdict| verdict.node).collect();
+        self.suspected_nodes = verdicts.iter().map(|verdict| verdict.node).collect();
         self.gossip
             .tick(now, &self.gossip_peers, |to, verdicts| out.push(Effect::Send(to, Message::Rumours(verdicts))));
     }
 
     fn renew_now(&mut self, now: MonoTime, out: &mut Vec<Effect>) {
         self.next_renewal = now;
-        self.renew(now, out);
+        self.renew_lease(now, out);
     }
 
     /// Sends the next request needed for a lease: `Join`, `Up` or a view read. Only one read is in flight at a time, so
     /// that views arrive in order.
-    fn renew(&mut self, now: MonoTime, out: &mut Vec<Effect>) {
+    fn renew_lease(&mut self, now: MonoTime, out: &mut Vec<Effect>) {
         let topic = if self.registration == Registration::Started { Topic::View } else { Topic::Registration };
         if now < self.next_renewal || self.link.is_open(topic) {
             return;
@@ -302,11 +321,13 @@ impl AgentHost {
             }
             (Registration::Started | Registration::Stranded | Registration::Rejected, _) | (_, None) => return,
         };
-        self.voter_view.accepted |= self.registration == Registration::Started;
+        if self.registration == Registration::Started {
+            self.voter_view.accepted = true;
+        }
         self.renew_now(now, out);
     }
 
-    fn on_view(&mut self, now: MonoTime, sent: MonoTime, mut view: LocalView, out: &mut Vec<Effect>) {
+    fn on_view(&mut self, now: MonoTime, sent_at: MonoTime, mut view: LocalView, out: &mut Vec<Effect>) {
         self.forward_view(now, &mut view, out);
         if view.left {
             out.push(Effect::Note(Event::Rejected(ClusterRejection::Left(self.config.id))));
@@ -317,10 +338,13 @@ impl AgentHost {
             out.push(Effect::Note(Event::FoundDead));
             return self.become_new_process(now, Registration::Starting);
         }
+
         match view.health {
             // Start the lease at the send time. The response may be delayed, and the leader can only assume that the
             // read happened after the request was sent.
-            Health::Up if self.config.rules.on(Rule::LeaseFromSend) => self.lease_end = sent + self.config.timing.lease,
+            Health::Up if self.config.rules.on(Rule::LeaseFromSend) => {
+                self.lease_end = sent_at + self.config.timing.lease
+            }
             Health::Up => self.lease_end = now + self.config.timing.lease,
             Health::Suspect(suspicion, _) if !view.quarantined && !self.region_is_silent(now) => {
                 self.link.command(now, Topic::Registration, &Command::Refute(self.config.id, suspicion), out);
@@ -328,32 +352,36 @@ impl AgentHost {
             Health::Suspect(..) | Health::Down => {}
         }
         self.was_leased = now < self.lease_end;
+
         self.detector.watch(now, &view.watched, &view.peers);
         self.gossip_peers = if view.topology == Topology::Gossip { view.peers } else { Vec::new() };
         self.run_tasks(now, &view.chores, out);
-        if view.knows.is_some_and(|known| known < self.program) && !view.quarantined {
+        if view.knows.is_some_and(|reported_version| reported_version < self.program) && !view.quarantined {
             self.link.command(now, Topic::Version, &Command::Knows(self.config.id, self.program), out);
         }
 
         let (copies, mut cx) = self.context(now, out);
-        let mut former = core::mem::take(copies);
+        let mut old_copies = core::mem::take(copies);
         for assignment in view.assignments {
             let agent = assignment.agent;
-            let mut copy = former.remove(&agent).unwrap_or_else(|| AgentCopy::new(assignment.clone()));
+            let mut copy = old_copies.remove(&agent).unwrap_or_else(|| AgentCopy::new(assignment.clone()));
             copy.assign(assignment, &mut cx);
             copies.insert(agent, copy);
         }
         cx.link.cancel(
-            |topic| matches!(topic, Topic::History(agent) | Topic::Report(agent) if former.contains_key(&agent)),
+            |topic| matches!(topic, Topic::History(agent) | Topic::Report(agent) if old_copies.contains_key(&agent)),
         );
     }
 
     /// Resets the node after it was declared down. Its reservations were released, so it discards all copies.
-    fn become_new_process(&mut self, now: MonoTime, standing: Registration) {
+    fn become_new_process(&mut self, now: MonoTime, registration: Registration) {
         self.copies.clear();
         self.link.cancel(|topic| !matches!(topic, Topic::Health(_) | Topic::Aligned(_)));
         self.process.deaths = self.process.deaths.saturating_add(1);
-        (self.registration, self.lease_end, self.was_leased, self.next_renewal) = (standing, now, false, now);
+        self.registration = registration;
+        self.lease_end = now;
+        self.was_leased = false;
+        self.next_renewal = now;
     }
 
     fn context<'a>(

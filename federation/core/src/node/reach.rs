@@ -22,7 +22,7 @@ use crate::types::{AgentId, Epoch, MAX_NODES, decode};
 pub(super) struct Reachability {
     /// When this node's last check succeeded.
     last_success: MonoTime,
-    next_try: MonoTime,
+    next_check: MonoTime,
     /// When this node first learned, during the current outage, that another node can reach the group.
     peers_reached_at: Option<MonoTime>,
     /// The nodes that are waiting for the result of this node's check.
@@ -50,26 +50,33 @@ impl AgentHost {
     }
 
     pub(super) fn check_reach(&mut self, now: MonoTime, out: &mut Vec<Effect>) {
-        let (rules, timing) = (self.config.rules, self.config.timing);
-        let silent =
+        let rules = self.config.rules;
+        let timing = self.config.timing;
+        let is_data_group_silent =
             self.link.awaits_data_since().is_some_and(|since| now >= since.max(self.reach.last_success) + timing.lease);
-        if !silent || self.copies.is_empty() || !rules.on(Rule::NoDataResigns) {
+        if !is_data_group_silent || self.copies.is_empty() || !rules.on(Rule::NoDataResigns) {
             self.reach.peers_reached_at = None;
-        } else if self
-            .reach
-            .peers_reached_at
-            .map_or(!rules.on(Rule::AskBeforeResign), |since| now >= since + timing.lease)
-        {
-            let resign = cluster::Command::Resign(self.config.id, self.process);
+            return;
+        }
+
+        let must_resign = match self.reach.peers_reached_at {
+            Some(reached_at) => now >= reached_at + timing.lease,
+            None => !rules.on(Rule::AskBeforeResign),
+        };
+        if must_resign {
+            let resignation = cluster::Command::Resign(self.config.id, self.process);
             out.push(Effect::Note(Event::Stranded));
             self.become_new_process(now, Registration::Stranded);
-            self.link.command(now, Topic::Resign, &resign, out);
-            self.try_data(now, out);
-        } else if now >= self.reach.next_try {
-            self.reach.next_try = now + timing.renewal();
-            self.try_data(now, out);
-            let others = self.config.cluster_voters.iter().filter(|voter| **voter != self.config.id);
-            out.extend(others.map(|voter| Effect::Send(*voter, Message::TryData)));
+            self.link.command(now, Topic::Resign, &resignation, out);
+            self.probe_data_group(now, out);
+        } else if now >= self.reach.next_check {
+            self.reach.next_check = now + timing.renewal();
+            self.probe_data_group(now, out);
+            for &voter in &self.config.cluster_voters {
+                if voter != self.config.id {
+                    out.push(Effect::Send(voter, Message::TryData));
+                }
+            }
         }
     }
 
@@ -77,7 +84,7 @@ impl AgentHost {
         if self.reach.requesters.len() < MAX_NODES {
             self.reach.requesters.insert(from);
         }
-        self.try_data(now, out);
+        self.probe_data_group(now, out);
     }
 
     pub(super) fn on_data_reachable(&mut self, now: MonoTime) {
@@ -85,18 +92,17 @@ impl AgentHost {
     }
 
     pub(super) fn on_reached(&mut self, now: MonoTime, out: &mut Vec<Effect>) {
-        (self.reach.last_success, self.reach.peers_reached_at) = (now, None);
-        out.extend(
-            core::mem::take(&mut self.reach.requesters)
-                .into_iter()
-                .map(|asker| Effect::Send(asker, Message::DataAnswers)),
-        );
+        self.reach.last_success = now;
+        self.reach.peers_reached_at = None;
+        for requester in core::mem::take(&mut self.reach.requesters) {
+            out.push(Effect::Send(requester, Message::DataAnswers));
+        }
         if self.registration == Registration::Stranded {
             self.registration = Registration::Starting;
         }
     }
 
-    fn try_data(&mut self, now: MonoTime, out: &mut Vec<Effect>) {
+    fn probe_data_group(&mut self, now: MonoTime, out: &mut Vec<Effect>) {
         if !self.link.is_open(Topic::Reach) {
             self.link.read(now, Topic::Reach, &(), out);
         }

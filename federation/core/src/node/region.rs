@@ -30,6 +30,7 @@ pub struct GlobalConfig {
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct GlobalLease {
+    /// The region's node ID in the global group, and that group's timing. `None` outside a region.
     global: Option<(NodeId, Timing)>,
     end: MonoTime,
     next_renewal: MonoTime,
@@ -40,7 +41,11 @@ pub(super) struct GlobalLease {
 impl GlobalLease {
     /// Returns whether it is guaranteed that no other region serves `agent`.
     pub(super) fn covers(&self, now: MonoTime, agent: AgentId, epoch: Epoch) -> bool {
-        !agent.is_global() || now < self.end && self.epochs.get(&agent) == Some(&epoch.parts().0)
+        if !agent.is_global() {
+            return true;
+        }
+        let (global_epoch, _) = epoch.parts();
+        now < self.end && self.epochs.get(&agent) == Some(&global_epoch)
     }
 }
 
@@ -62,18 +67,23 @@ impl AgentHost {
 
     pub(super) fn renew_global(&mut self, now: MonoTime, out: &mut Vec<Effect>) {
         let Some((region, timing)) = self.global_lease.global else { return };
-        let needed = self.copies.last_key_value().is_some_and(|(agent, _)| agent.is_global());
-        if needed && now >= self.global_lease.next_renewal && !self.link.is_open(Topic::GlobalView) {
+        let hosts_global_agent = self.copies.last_key_value().is_some_and(|(agent, _)| agent.is_global());
+        if hosts_global_agent && now >= self.global_lease.next_renewal && !self.link.is_open(Topic::GlobalView) {
             self.global_lease.next_renewal = now + timing.renewal();
             self.link.read(now, Topic::GlobalView, &region, out);
         }
     }
 
-    pub(super) fn on_global_view(&mut self, sent: MonoTime, response: &[u8]) {
-        let (lease, view) = (&mut self.global_lease, decode::<Option<LocalView>>(response).flatten());
-        if let (Some((_, timing)), Some(LocalView { health: Health::Up, assignments, .. })) = (lease.global, view) {
-            let held = assignments.iter().filter(|assignment| assignment.role == Role::Holder);
-            (lease.end, lease.epochs) = (sent + timing.lease, held.map(|held| (held.agent, held.epoch)).collect());
+    pub(super) fn on_global_view(&mut self, sent_at: MonoTime, response: &[u8]) {
+        let lease = &mut self.global_lease;
+        let Some((_, timing)) = lease.global else { return };
+        let Some(view) = decode::<Option<LocalView>>(response).flatten() else { return };
+        if view.health != Health::Up {
+            return;
         }
+
+        let held_agents = view.assignments.iter().filter(|assignment| assignment.role == Role::Holder);
+        lease.epochs = held_agents.map(|assignment| (assignment.agent, assignment.epoch)).collect();
+        lease.end = sent_at + timing.lease;
     }
 }

@@ -19,24 +19,35 @@ pub(super) struct Turn {
     fuel: Option<u64>,
     /// The agents whose requests wait for fuel.
     waiting: BTreeSet<AgentId>,
-    last: AgentId,
+    last_served: AgentId,
 }
 
 impl Turn {
     /// Returns whether a request may start. If not, schedules `agent` for a later turn.
     pub(super) fn admits(&mut self, agent: AgentId) -> bool {
-        self.waiting.extend((self.fuel == Some(0)).then_some(agent));
-        self.fuel != Some(0)
+        if self.is_exhausted() {
+            self.waiting.insert(agent);
+            return false;
+        }
+        true
     }
 
     pub(super) fn spend(&mut self, fuel: u64) {
-        self.fuel = self.fuel.map(|left| left.saturating_sub(fuel));
+        self.fuel = self.fuel.map(|remaining| remaining.saturating_sub(fuel));
     }
 
-    fn next(&mut self) -> Option<AgentId> {
-        let next = self.waiting.range((Excluded(self.last), Unbounded)).next().or(self.waiting.first());
-        self.last = *next.filter(|_| self.fuel != Some(0))?;
-        self.waiting.take(&self.last)
+    fn is_exhausted(&self) -> bool {
+        self.fuel == Some(0)
+    }
+
+    /// Removes and returns the next waiting agent in round-robin order, unless the fuel is used up.
+    fn pop_waiting(&mut self) -> Option<AgentId> {
+        if self.is_exhausted() {
+            return None;
+        }
+        let successor = self.waiting.range((Excluded(self.last_served), Unbounded)).next();
+        self.last_served = *successor.or(self.waiting.first())?;
+        self.waiting.take(&self.last_served)
     }
 }
 
@@ -47,8 +58,10 @@ impl AgentHost {
     pub fn begin_turn(&mut self, now: MonoTime, out: &mut Vec<Effect>) {
         let (copies, mut cx) = self.context(now, out);
         cx.turn.fuel = Some(FUEL);
-        while let Some(agent) = cx.turn.next() {
-            copies.entry(agent).and_modify(|copy| copy.drive(&mut cx));
+        while let Some(agent) = cx.turn.pop_waiting() {
+            if let Some(copy) = copies.get_mut(&agent) {
+                copy.drive(&mut cx);
+            }
         }
     }
 
@@ -94,7 +107,8 @@ mod tests {
             rules: Default::default(),
             runtime: Arc::new(runtime),
         };
-        let (mut node, mut out) = (AgentHost::start(config, Incarnation(1), NOW), Vec::new());
+        let mut node = AgentHost::start(config, Incarnation(1), NOW);
+        let mut out = Vec::new();
         let (copies, mut cx) = node.context(NOW, &mut out);
         for (agent, program) in (1..).map(AgentId).zip(programs) {
             let assignment = Assignment {
@@ -117,15 +131,24 @@ mod tests {
 
     /// Returns a read whose request number equals the agent ID.
     fn read(client: u64, agent: u64) -> Message {
-        let (agent, client, number) = (AgentId(agent), ClientId(client), RequestNumber(agent));
-        Message::Request(Request { agent, client, number, seen: Seq(0), read: true, bytes: Bytes::new() })
+        Message::Request(Request {
+            agent: AgentId(agent),
+            client: ClientId(client),
+            number: RequestNumber(agent),
+            seen: Seq(0),
+            read: true,
+            bytes: Bytes::new(),
+        })
     }
 
     /// Sends a read to each of `agents` in one turn. Returns the agents that responded in each turn.
     fn turns(mut node: AgentHost, agents: &[u64]) -> Vec<Vec<u64>> {
-        let (mut turns, mut out) = (Vec::<Vec<u64>>::new(), Vec::new());
+        let mut turns = Vec::<Vec<u64>>::new();
+        let mut out = Vec::new();
         node.begin_turn(NOW, &mut out);
-        (1..).zip(agents).for_each(|(client, agent)| node.receive(NOW, HOST, read(client, *agent), &mut out));
+        for (client, agent) in (1..).zip(agents) {
+            node.receive(NOW, HOST, read(client, *agent), &mut out);
+        }
         while !out.is_empty() {
             let number = |effect| if let Effect::Reply(_, number, _) = effect { number.0 } else { 0 };
             turns.push(out.drain(..).map(number).collect());
@@ -143,10 +166,15 @@ mod tests {
 
     #[test]
     fn duplicate_request_keeps_queue_position() {
-        let (mut node, mut out) = (host(&["spin"]), Vec::new());
+        let mut node = host(&["spin"]);
+        let mut out = Vec::new();
         node.begin_turn(NOW, &mut out);
-        [1, 2, 3, 2].into_iter().for_each(|client| node.receive(NOW, HOST, read(client, 1), &mut out));
-        (0..3).for_each(|_| node.begin_turn(NOW, &mut out));
+        for client in [1, 2, 3, 2] {
+            node.receive(NOW, HOST, read(client, 1), &mut out);
+        }
+        for _ in 0..3 {
+            node.begin_turn(NOW, &mut out);
+        }
         let client = |effect| if let Effect::Reply(client, ..) = effect { client.0 } else { 0 };
         assert_eq!(out.into_iter().map(client).collect::<Vec<_>>(), [1, 2, 3]);
     }

@@ -33,10 +33,10 @@ pub(super) struct VoterView {
     /// When a configuration was last learned other than by a linearizable read.
     learned_at: MonoTime,
     /// The send time of the latest completed read of the voters.
-    read: MonoTime,
+    last_read_at: MonoTime,
     next_announcement: MonoTime,
     /// The latest term in which this node led each group.
-    terms: BTreeMap<u8, Tenure>,
+    tenures: BTreeMap<u8, Tenure>,
     /// Whether the cluster group has accepted this process's `Up` command.
     pub(super) accepted: bool,
 }
@@ -46,7 +46,7 @@ struct Tenure {
     term: Term,
     since: MonoTime,
     /// The index of the last configuration reported as applied.
-    reported: LogIndex,
+    reported_index: LogIndex,
 }
 
 /// Returns whether a replica may process `message` before the cluster group has accepted its node's disk.
@@ -85,10 +85,11 @@ impl AgentHost {
     pub fn announcement(&mut self, now: MonoTime) -> Option<Message> {
         let VoterView { voters, next_announcement, .. } = &mut self.voter_view;
         let is_due = now >= *next_announcement && voters.of(self.config.id).is_some();
-        (is_due && self.config.rules.on(Rule::AnnounceVoters)).then(|| {
-            *next_announcement = now + self.config.timing.renewal();
-            Message::Voters(voters.clone())
-        })
+        if !is_due || !self.config.rules.on(Rule::AnnounceVoters) {
+            return None;
+        }
+        *next_announcement = now + self.config.timing.renewal();
+        Some(Message::Voters(voters.clone()))
     }
 
     /// Returns the next membership change for `group`, if this node leads it. Call this for each replica after each
@@ -98,38 +99,45 @@ impl AgentHost {
         if raft.role() != Role::Leader {
             return None;
         }
-        let VoterView { voters, learned_at: heard, read, terms, .. } = &mut self.voter_view;
-        let fresh = Tenure { term: raft.current_term(), since: now, reported: LogIndex::ZERO };
-        let tenure = terms.entry(group).or_insert(fresh);
-        if tenure.term != fresh.term {
-            *tenure = fresh;
+        let VoterView { voters, learned_at, last_read_at, tenures, .. } = &mut self.voter_view;
+        let new_tenure = Tenure { term: raft.current_term(), since: now, reported_index: LogIndex::ZERO };
+        let tenure = tenures.entry(group).or_insert(new_tenure);
+        if tenure.term != new_tenure.term {
+            *tenure = new_tenure;
         }
-        let wanted = if group == Group::Cluster as u8 { &self.config.cluster_voters } else { &self.config.data_voters };
-        let change = next_change(raft.membership(), wanted);
-        if change.is_none() && (!voters.are_changing() || tenure.reported == voters.index) {
+
+        let target_voters =
+            if group == Group::Cluster as u8 { &self.config.cluster_voters } else { &self.config.data_voters };
+        let change = next_change(raft.membership(), target_voters);
+        let needs_report = voters.are_changing() && tenure.reported_index != voters.index;
+        if change.is_none() && !needs_report {
             return None;
         }
+
         // Read the voters first, because a previous leader may have acted on a newer decision than this node knows.
-        if *read < tenure.since.max(*heard) && self.config.rules.on(Rule::ReadVotersFirst) {
+        if *last_read_at < tenure.since.max(*learned_at) && self.config.rules.on(Rule::ReadVotersFirst) {
             if !self.link.is_open(Topic::Voters) {
                 self.link.read(now, Topic::Voters, &(), out);
             }
             return None;
         }
+
         if change.is_none() && members_are_committed(raft) {
-            tenure.reported = voters.index;
+            tenure.reported_index = voters.index;
             self.link.command(now, Topic::Aligned(group), &Command::Aligned(self.config.id, voters.index, group), out);
         }
         change
     }
 
     /// A read overrides all earlier announcements, even a false one with a higher index.
-    pub(super) fn on_voters_read(&mut self, sent: MonoTime, response: &[u8]) {
-        if let Some(voters) = decode::<Voters>(response).filter(|_| sent >= self.voter_view.learned_at) {
-            self.voter_view.read = sent;
-            if voters.index != self.voter_view.voters.index {
-                self.adopt_voters(&voters);
-            }
+    pub(super) fn on_voters_read(&mut self, sent_at: MonoTime, response: &[u8]) {
+        if sent_at < self.voter_view.learned_at {
+            return;
+        }
+        let Some(voters) = decode::<Voters>(response) else { return };
+        self.voter_view.last_read_at = sent_at;
+        if voters.index != self.voter_view.voters.index {
+            self.adopt_voters(&voters);
         }
     }
 
@@ -141,19 +149,21 @@ impl AgentHost {
     }
 
     fn adopt_voters(&mut self, voters: &Voters) {
-        (self.config.cluster_voters, self.config.data_voters) = (voters.wanted(), voters.wanted());
+        self.config.cluster_voters = voters.wanted();
+        self.config.data_voters = voters.wanted();
         self.link.replace_voters(&voters.counted());
-        (self.voter_view.voters, self.voter_view.next_announcement) = (voters.clone(), MonoTime(0));
+        self.voter_view.voters = voters.clone();
+        self.voter_view.next_announcement = MonoTime(0);
     }
 }
 
 /// Removals come first, because a failed voter reduces fault tolerance and a learner may take long to catch up.
-fn next_change(members: &Membership, wanted: &[NodeId]) -> Option<MembershipChange> {
-    if members.voters == wanted && members.learners.is_empty() {
+fn next_change(members: &Membership, target_voters: &[NodeId]) -> Option<MembershipChange> {
+    if members.voters == target_voters && members.learners.is_empty() {
         return None;
     }
-    let remove: Vec<_> = members.members().filter(|node| !wanted.contains(node)).collect();
-    let add: Vec<_> = wanted.iter().copied().filter(|node| !members.contains(*node)).collect();
+    let remove: Vec<_> = members.members().filter(|node| !target_voters.contains(node)).collect();
+    let add: Vec<_> = target_voters.iter().copied().filter(|node| !members.contains(*node)).collect();
     let promote = if remove.is_empty() && add.is_empty() { members.learners.clone() } else { Vec::new() };
     Some(MembershipChange { add, promote, remove, ..MembershipChange::default() })
 }
@@ -161,9 +171,10 @@ fn next_change(members: &Membership, wanted: &[NodeId]) -> Option<MembershipChan
 /// Returns whether the configuration is final. Until a leader has committed an entry in its own term, a previous
 /// leader's uncommitted change may still take effect.
 fn members_are_committed(raft: &Raft) -> bool {
-    let (log, commit) = (raft.log(), raft.commit_index());
-    let mut open = log.between(commit.next(), log.last_index());
+    let log = raft.log();
+    let commit = raft.commit_index();
+    let mut uncommitted_entries = log.between(commit.next(), log.last_index());
     !raft.membership().is_joint()
         && log.term_at(commit) == Some(raft.current_term())
-        && open.all(|entry| entry.kind != EntryKind::Configuration)
+        && uncommitted_entries.all(|entry| entry.kind != EntryKind::Configuration)
 }

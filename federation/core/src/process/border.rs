@@ -54,8 +54,9 @@ impl Border {
     /// Returns the next hop towards `node`. A gateway sends all of a region's traffic to that region's leader; other
     /// processes send directly.
     pub(super) fn next_hop(&self, node: NodeId, platform: &dyn Platform) -> NodeId {
-        let (Origin::Region(region) | Origin::Gateway(region)) = platform.origin(node) else {
-            return self.leaders.get(&node).copied().unwrap_or(node);
+        let region = match platform.origin(node) {
+            Origin::Region(region) | Origin::Gateway(region) => region,
+            Origin::Home => node,
         };
         self.leaders.get(&region).copied().unwrap_or(node)
     }
@@ -72,17 +73,29 @@ impl Border {
 impl Process {
     /// Announces the region's leader to the gateways, so that they need not track the region's voters.
     pub(super) fn notify_gateways(&mut self, cx: &mut Context) {
-        if cx.leads(Group::Cluster) {
-            self.border.gateways().to_vec().into_iter().for_each(|gateway| self.send(gateway, Packet::Leads, cx));
+        if !cx.leads(Group::Cluster) {
+            return;
+        }
+        let gateways = self.border.gateways().to_vec();
+        for gateway in gateways {
+            self.send(gateway, Packet::Leads, cx);
         }
     }
 
-    pub(super) fn on_packet_from_gateway(&mut self, (from, of): (NodeId, NodeId), packet: Packet, cx: &mut Context) {
+    pub(super) fn on_packet_from_gateway(
+        &mut self,
+        from: NodeId,
+        sender_region: NodeId,
+        packet: Packet,
+        cx: &mut Context,
+    ) {
         let Level::Region(GlobalConfig { region, .. }, _) = self.border.level else { return };
         match packet {
             Packet::Node(message) => self.on_remote_response(from, message, cx),
-            Packet::Ask(ask) if self.guard(Rule::GatewayMayAsk, of == region && gateway_may_request(&ask)) => {
-                cx.submit(from, ask);
+            Packet::Ask(request)
+                if self.guard(Rule::GatewayMayAsk, sender_region == region && gateway_may_request(&request)) =>
+            {
+                cx.submit(from, request);
             }
             Packet::Call(request) if self.guard(Rule::GlobalCallsOnly, request.agent.is_global()) => {
                 self.relay(from, request, cx);
@@ -97,20 +110,30 @@ impl Process {
         }
     }
 
-    pub(super) fn on_packet_from_region(&mut self, (from, region): (NodeId, NodeId), packet: Packet, cx: &mut Context) {
+    pub(super) fn on_packet_from_region(&mut self, from: NodeId, region: NodeId, packet: Packet, cx: &mut Context) {
         let Level::Gateway(_) = self.border.level else { return };
-        let held = |agent| self.holder(agent, cx).filter(|(holder, _)| *holder == region).map(|(_, epoch)| epoch);
+        let held_epoch = |agent| match self.holder(agent, cx) {
+            Some((holder, epoch)) if holder == region => Some(epoch),
+            Some(_) | None => None,
+        };
         match packet {
             Packet::Node(message) if region == self.id => self.on_remote_response(from, message, cx),
-            Packet::Ask(request) if self.guard(Rule::RegionMayAsk, region_may_request(region, held, &request)) => {
+            Packet::Ask(request)
+                if self.guard(Rule::RegionMayAsk, region_may_request(region, held_epoch, &request)) =>
+            {
                 cx.submit(from, request);
             }
             Packet::Reply(client, number, reply)
-                if self.guard(Rule::RepliesFromHolder, self.calls.agent((client, number)).and_then(held).is_some()) =>
+                if self.guard(
+                    Rule::RepliesFromHolder,
+                    self.calls.agent((client, number)).and_then(held_epoch).is_some(),
+                ) =>
             {
                 self.on_reply(from, (client, number), reply, cx);
             }
-            Packet::Leads => drop(self.border.leaders.insert(region, from)),
+            Packet::Leads => {
+                self.border.leaders.insert(region, from);
+            }
             Packet::Fetch(name) => self.on_fetch(from, &name, cx),
             Packet::Node(_)
             | Packet::Ask(_)
@@ -134,39 +157,42 @@ impl Process {
     fn relay(&mut self, gateway: NodeId, request: Request, cx: &mut Context) {
         match self.holder(request.agent, cx) {
             None => self.on_call(gateway, request, cx),
-            Some((host, _)) if self.reaches(host, cx) => self.send(host, Packet::Relayed(gateway, request), cx),
+            Some((host, _)) if self.is_reachable(host, cx) => self.send(host, Packet::Relayed(gateway, request), cx),
             Some(_) => self.send(gateway, Packet::Reply(request.client, request.number, Reply::Elsewhere(None)), cx),
         }
     }
 }
 
-/// Authorizes a request from `region` to the global groups. `held` returns the global epoch of an agent that it holds.
+/// Authorizes a request from `region` to the global groups. `held_epoch` returns an agent's global epoch if the region
+/// holds that agent.
 pub(super) fn region_may_request(
     region: NodeId,
-    held: impl Fn(AgentId) -> Option<Epoch>,
+    held_epoch: impl Fn(AgentId) -> Option<Epoch>,
     request: &GroupRequest,
 ) -> bool {
     match (request.group, request.read) {
         (Group::Cluster, true) => decode(&request.bytes) == Some(region),
         (Group::Cluster, false) | (Group::Programs, _) => false,
-        (Group::Data, true) => decode(&request.bytes).is_some_and(|load: LoadRequest| held(load.agent).is_some()),
-        (Group::Data, false) => decode(&request.bytes).is_some_and(|data::Command { agent, epoch, operation }| {
-            let is_own = match operation {
+        (Group::Data, true) => decode(&request.bytes).is_some_and(|load: LoadRequest| held_epoch(load.agent).is_some()),
+        (Group::Data, false) => {
+            let Some(data::Command { agent, epoch, operation }) = decode(&request.bytes) else { return false };
+            let affects_only_agent = match operation {
                 Operation::Acquire(_) | Operation::Append(_) | Operation::Checkpoint { .. } => true,
                 Operation::Resume(_, load) => load.agent == agent,
                 Operation::Drop | Operation::Ban(_) | Operation::Acknowledge(..) => false,
             };
-            is_own && held(agent) == Some(epoch.parts().0)
-        }),
+            let (global_epoch, _) = epoch.parts();
+            affects_only_agent && held_epoch(agent) == Some(global_epoch)
+        }
     }
 }
 
 /// Authorizes a request from a region's own gateway to the region's groups.
 fn gateway_may_request(request: &GroupRequest) -> bool {
-    let fits = if request.read {
+    let is_allowed = if request.read {
         request.bytes.is_empty()
     } else {
         matches!(decode(&request.bytes), Some(Command::Mirror(_)))
     };
-    request.group == Group::Cluster && fits
+    request.group == Group::Cluster && is_allowed
 }

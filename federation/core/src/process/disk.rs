@@ -20,22 +20,24 @@ pub const SLOW_DISK: TimeDelta = TimeDelta::from_secs(1);
 
 /// The voters that have acked a probe since this leader's disk became slow, which shows that their disks are healthy.
 #[derive(Debug, Default)]
-pub(super) struct LeaderTransfer(BTreeSet<NodeId>);
+pub(super) struct LeaderTransfer {
+    healthy_voters: BTreeSet<NodeId>,
+}
 
 impl Process {
     pub(super) fn ignores_probes(&self, cx: &Context) -> bool {
-        is_slow(cx) && self.rules.on(Rule::SlowDiskIsSilent)
+        is_disk_slow(cx) && self.rules.on(Rule::SlowDiskIsSilent)
     }
 
     /// Returns whether to drop the host's request because the disk is slow.
     pub(super) fn withholds(&self, request: &GroupRequest, cx: &Context) -> bool {
-        request.group == Group::Cluster && is_slow(cx) && self.rules.on(Rule::SlowDiskNoLease)
+        request.group == Group::Cluster && is_disk_slow(cx) && self.rules.on(Rule::SlowDiskNoLease)
     }
 
     /// Probes potential successors after each tick, since the detector does not probe all voters in a gossip topology.
     pub(super) fn probe_successors(&mut self, cx: &mut Context) {
         if !self.must_transfer(cx) {
-            return self.transfer.0.clear();
+            return self.transfer.healthy_voters.clear();
         }
         for voter in self.voters.clone() {
             if voter != self.id && self.node.detector().phi(cx.now.mono, voter).is_none() {
@@ -47,22 +49,29 @@ impl Process {
     /// Transfers leadership once the healthy voters form a majority without this node, which may fail to persist a
     /// vote.
     pub(super) fn on_probe_ack(&mut self, from: NodeId, cx: &mut Context) {
-        let platform = cx.platform;
-        let Some(raft) = platform.raft(Group::Cluster).filter(|_| self.must_transfer(cx)) else { return };
-        if raft.membership().is_voter(from) {
-            self.transfer.0.insert(from);
-            if 2 * self.transfer.0.len() > raft.membership().voters.len() {
-                self.transfer.0.clear();
-                cx.out.push(Output::Submit(Group::Cluster, Input::TransferLeadership { to: from }));
-            }
+        if !self.must_transfer(cx) {
+            return;
+        }
+        let Some(raft) = cx.platform.raft(Group::Cluster) else { return };
+        let membership = raft.membership();
+        if !membership.is_voter(from) {
+            return;
+        }
+
+        let healthy_voters = &mut self.transfer.healthy_voters;
+        healthy_voters.insert(from);
+        let is_majority = 2 * healthy_voters.len() > membership.voters.len();
+        if is_majority {
+            healthy_voters.clear();
+            cx.out.push(Output::Submit(Group::Cluster, Input::TransferLeadership { to: from }));
         }
     }
 
     fn must_transfer(&self, cx: &Context) -> bool {
-        cx.leads(Group::Cluster) && is_slow(cx) && self.rules.on(Rule::SlowLeaderYields)
+        cx.leads(Group::Cluster) && is_disk_slow(cx) && self.rules.on(Rule::SlowLeaderYields)
     }
 }
 
-fn is_slow(cx: &Context) -> bool {
+fn is_disk_slow(cx: &Context) -> bool {
     cx.platform.disk_wait() >= SLOW_DISK
 }

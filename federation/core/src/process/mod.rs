@@ -54,8 +54,10 @@ pub struct Process {
     id: NodeId,
     rules: Rules,
     node: AgentHost,
-    /// The initial voters of the cluster group and of the other groups.
-    founders: [Vec<NodeId>; 2],
+    /// The initial voters of the cluster group.
+    initial_cluster_voters: Vec<NodeId>,
+    /// The initial voters of the other groups.
+    initial_data_voters: Vec<NodeId>,
     /// The nodes that are trusted as voters, sorted.
     voters: Vec<NodeId>,
     border: Border,
@@ -86,13 +88,16 @@ impl Process {
         now: MonoTime,
         platform: &dyn Platform,
     ) -> Self {
-        let (id, rules) = (config.id, config.rules);
-        let founders = [config.cluster_voters.clone(), config.data_voters.clone()];
+        let id = config.id;
+        let rules = config.rules;
+        let initial_cluster_voters = config.cluster_voters.clone();
+        let initial_data_voters = config.data_voters.clone();
         let mut process = Self {
             id,
             rules,
             node: level.connect(AgentHost::start(config, start, now).on_disk(disk)),
-            founders,
+            initial_cluster_voters,
+            initial_data_voters,
             voters: Vec::new(),
             border: Border::new(level),
             calls: Calls::default(),
@@ -102,7 +107,7 @@ impl Process {
             effects: Vec::new(),
             local: VecDeque::new(),
         };
-        process.voters = process.count_voters(platform);
+        process.voters = process.trusted_voters(platform);
         process
     }
 
@@ -122,14 +127,17 @@ impl Process {
     /// Returns the local replica of the cluster state, or `None` if this node is not a voter.
     #[must_use]
     pub fn cluster<'a>(&self, platform: &'a dyn Platform) -> Option<&'a ClusterState> {
-        platform.cluster().filter(|_| self.is_voter(platform))
+        if self.is_voter(platform) { platform.cluster() } else { None }
     }
 
     /// Returns when the process next needs [`Input::Time`].
     #[must_use]
     pub fn next_deadline(&self) -> MonoTime {
-        let tick = self.node.next_tick();
-        if self.node.wants_turn() { MonoTime(0) } else { self.calls.next_retry().map_or(tick, |retry| retry.min(tick)) }
+        if self.node.wants_turn() {
+            return MonoTime(0);
+        }
+        let next_tick = self.node.next_tick();
+        self.calls.next_retry().map_or(next_tick, |next_retry| next_retry.min(next_tick))
     }
 
     /// Handles one input, and all packets that this node then sends to itself.
@@ -153,6 +161,7 @@ impl Process {
             Input::Turn => self.node.begin_turn(now.mono, &mut self.effects),
             Input::Time => self.on_time(cx),
         }
+
         while !self.effects.is_empty() || !self.local.is_empty() {
             for effect in core::mem::take(&mut self.effects) {
                 self.on_effect(effect, cx);
@@ -182,31 +191,35 @@ impl Process {
     }
 
     fn lead(&mut self, cx: &Context) {
-        self.node.lead(cx.now, cx.platform.cluster().filter(|_| cx.leads(Group::Cluster)), &mut self.effects);
+        let cluster = if cx.leads(Group::Cluster) { cx.platform.cluster() } else { None };
+        self.node.lead(cx.now, cluster, &mut self.effects);
     }
 
     /// Delivers mailbox messages. They may add data, so they stay queued while disk space is low.
     fn deliver(&mut self, cx: &Context) {
-        let data = cx.platform.data().filter(|_| cx.leads(Group::Data) && cx.platform.has_free_space());
+        let may_deliver = cx.leads(Group::Data) && cx.platform.has_free_space();
+        let data = if may_deliver { cx.platform.data() } else { None };
         self.node.deliver(cx.now.mono, data, &mut self.effects);
     }
 
     fn on_effect(&mut self, effect: Effect, cx: &mut Context) {
         match effect {
-            Effect::Send(to, Message::Request(effect)) if effect.client == MAILBOX => {
-                self.send(to, Packet::Call(effect), cx);
+            Effect::Send(to, Message::Request(request)) if request.client == MAILBOX => {
+                self.send(to, Packet::Call(request), cx);
             }
             // Redirect instead of forwarding, so that the client's voter resends and gets the reply directly.
             Effect::Send(to, Message::Request(request)) => {
                 self.reply((request.client, request.number), Reply::Elsewhere(Some(to)), cx);
             }
             Effect::Send(to, message) => self.send(to, Packet::Node(message), cx),
-            Effect::Submit(_, ask) if self.withholds(&ask, cx) => {}
-            Effect::Submit(to, ask) if cx.platform.origin(to) != Origin::Home => {
-                self.send(self.border.next_hop(to, cx.platform), Packet::Ask(ask), cx);
+            Effect::Submit(_, request) if self.withholds(&request, cx) => {}
+            Effect::Submit(to, request) if cx.platform.origin(to) != Origin::Home => {
+                self.send(self.border.next_hop(to, cx.platform), Packet::Ask(request), cx);
             }
             // Prefer the leader known to the local replica over the host's guess.
-            Effect::Submit(guess, ask) => self.send(cx.leader(ask.group).unwrap_or(guess), Packet::Ask(ask), cx),
+            Effect::Submit(leader_hint, request) => {
+                self.send(cx.leader(request.group).unwrap_or(leader_hint), Packet::Ask(request), cx)
+            }
             Effect::Reply(client, number, reply) => self.reply((client, number), reply, cx),
             Effect::Note(event) => cx.out.push(Output::Note(event)),
         }
@@ -217,7 +230,7 @@ impl Process {
     }
 
     /// Returns whether `node` is this node or a connected peer.
-    fn reaches(&self, node: NodeId, cx: &Context) -> bool {
+    fn is_reachable(&self, node: NodeId, cx: &Context) -> bool {
         node == self.id || cx.platform.is_linked(node)
     }
 }

@@ -41,16 +41,17 @@ pub struct Programs(pub BTreeMap<String, Bytes>);
 
 impl LogApplier for Programs {
     fn apply(&mut self, entry: EntryRef<'_>) -> Option<ApplyResult> {
-        (entry.kind == EntryKind::Command).then(|| {
-            let all =
-                self.0.values().map(Bytes::len).chain([entry.payload.len()]).map(|bytes| bytes.max(MIN_CHARGED_BYTES));
-            let name = program_name(entry.payload);
-            if all.sum::<usize>() <= MAX_STORED_BYTES {
-                self.0.insert(name.clone(), Bytes::copy_from_slice(entry.payload));
-            }
-            let result = encode(&self.0.contains_key(&name));
-            ApplyResult { index: entry.index, client: entry.client, number: entry.number, result }
-        })
+        if entry.kind != EntryKind::Command {
+            return None;
+        }
+        let stored_bytes: usize = self.0.values().map(|program| program.len().max(MIN_CHARGED_BYTES)).sum();
+        let new_bytes = entry.payload.len().max(MIN_CHARGED_BYTES);
+        let name = program_name(entry.payload);
+        if stored_bytes + new_bytes <= MAX_STORED_BYTES {
+            self.0.insert(name.clone(), Bytes::copy_from_slice(entry.payload));
+        }
+        let is_stored = self.0.contains_key(&name);
+        Some(ApplyResult { index: entry.index, client: entry.client, number: entry.number, result: encode(&is_stored) })
     }
 
     fn read(&self, _: &[u8]) -> Bytes {
@@ -74,15 +75,22 @@ impl LogApplier for Programs {
 /// Tracks the programs that this host has requested.
 #[derive(Debug, Default)]
 pub(super) struct Fetches {
-    /// For each missing program, the time and number of the last attempt.
-    missing: BTreeMap<String, (MonoTime, usize)>,
+    /// The last attempt to fetch each missing program.
+    missing: BTreeMap<String, FetchAttempt>,
     /// The programs that have been passed to the compiler.
-    found: BTreeSet<String>,
+    installed: BTreeSet<String>,
+}
+
+#[derive(Debug)]
+struct FetchAttempt {
+    sent_at: MonoTime,
+    /// The number of earlier attempts, which selects the node to ask.
+    number: usize,
 }
 
 impl Process {
     pub(super) fn on_fetch(&mut self, from: NodeId, name: &str, cx: &mut Context) {
-        if let Some(program) = stored(name, cx) {
+        if let Some(program) = stored_program(name, cx) {
             self.send(from, Packet::Program(program), cx);
         }
     }
@@ -90,44 +98,55 @@ impl Process {
     /// Prefetches the programs of all local copies, so that a standby has its program before its first request.
     pub(super) fn fetch_missing(&mut self, cx: &mut Context) {
         let programs: BTreeSet<_> = self.node.copies().filter_map(|agent| self.node.program_of(agent)).collect();
-        let missing: Vec<_> = programs.into_iter().filter(|it| !cx.platform.can_run(it)).map(str::to_owned).collect();
-        missing.iter().for_each(|program| self.fetch(program, cx));
+        let missing: Vec<_> =
+            programs.into_iter().filter(|program| !cx.platform.can_run(program)).map(str::to_owned).collect();
+        for program in &missing {
+            self.fetch(program, cx);
+        }
     }
 
     /// Requests a missing program, unless it was requested recently or is already being compiled.
     pub(super) fn fetch(&mut self, name: &str, cx: &mut Context) {
-        let (now, last) = (cx.now.mono, self.fetches.missing.get(name).copied());
-        if self.fetches.found.contains(name) || last.is_some_and(|(since, _)| now - since < FETCH_INTERVAL) {
+        if self.fetches.installed.contains(name) {
             return;
         }
-        let tries = last.map_or(0, |(_, tries)| tries + 1);
-        self.fetches.missing.insert(name.into(), (now, tries));
-        if let Some(program) = stored(name, cx) {
+        let now = cx.now.mono;
+        let attempt_number = match self.fetches.missing.get(name) {
+            Some(last_attempt) if now - last_attempt.sent_at < FETCH_INTERVAL => return,
+            Some(last_attempt) => last_attempt.number + 1,
+            None => 0,
+        };
+        self.fetches.missing.insert(name.into(), FetchAttempt { sent_at: now, number: attempt_number });
+
+        if let Some(program) = stored_program(name, cx) {
             return self.install(program, cx);
         }
+        if let Some(voter) = round_robin(&self.voters, attempt_number) {
+            self.send(voter, Packet::Fetch(name.into()), cx);
+        }
         // The global level stores the programs of global agents.
-        for source in [in_turn(&self.voters, tries), in_turn(self.border.gateways(), tries)].into_iter().flatten() {
-            self.send(source, Packet::Fetch(name.into()), cx);
+        if let Some(gateway) = round_robin(self.border.gateways(), attempt_number) {
+            self.send(gateway, Packet::Fetch(name.into()), cx);
         }
     }
 
     /// Installs a program only if this host requested it, because compilation costs time and memory.
     pub(super) fn install(&mut self, program: Bytes, cx: &mut Context) {
         let name = program_name(&program);
-        let is_wanted = self.fetches.missing.remove(&name).is_some();
-        if self.guard(Rule::InstallOnDemand, is_wanted) {
-            self.fetches.found.insert(name.clone());
+        let was_requested = self.fetches.missing.remove(&name).is_some();
+        if self.guard(Rule::InstallOnDemand, was_requested) {
+            self.fetches.installed.insert(name.clone());
             cx.out.push(Output::Install(name, program));
         }
     }
 }
 
-fn stored(name: &str, cx: &Context) -> Option<Bytes> {
+fn stored_program(name: &str, cx: &Context) -> Option<Bytes> {
     cx.platform.programs()?.0.get(name).cloned()
 }
 
-fn in_turn(nodes: &[NodeId], tries: usize) -> Option<NodeId> {
-    nodes.get(tries.checked_rem(nodes.len())?).copied()
+fn round_robin(nodes: &[NodeId], attempt_number: usize) -> Option<NodeId> {
+    nodes.get(attempt_number.checked_rem(nodes.len())?).copied()
 }
 
 #[cfg(test)]
@@ -139,12 +158,11 @@ fn full_store_rejects_new_program_but_accepts_duplicate() {
     let mut programs = Programs(names.collect());
     let stores = |program: &'static str| {
         let (index, term, log_time, client, number, class, tags) = Default::default();
-        let (kind, payload) = (EntryKind::Command, program.into());
-        decode(
-            &programs
-                .apply(Entry { index, term, kind, log_time, client, number, class, tags, payload }.borrowed())?
-                .result,
-        )
+        let kind = EntryKind::Command;
+        let payload = program.into();
+        let entry = Entry { index, term, kind, log_time, client, number, class, tags, payload };
+        let applied = programs.apply(entry.borrowed())?;
+        decode(&applied.result)
     };
     assert_eq!(["last", "further", "last"].map(stores), [Some(true), Some(false), Some(true)]);
 }

@@ -27,44 +27,45 @@ impl Process {
     pub(super) fn on_packet(&mut self, from: NodeId, packet: Packet, cx: &mut Context) {
         match cx.platform.origin(from) {
             Origin::Home => self.on_local_packet(from, packet, cx),
-            Origin::Gateway(region) => self.on_packet_from_gateway((from, region), packet, cx),
-            Origin::Region(region) => self.on_packet_from_region((from, region), packet, cx),
+            Origin::Gateway(region) => self.on_packet_from_gateway(from, region, packet, cx),
+            Origin::Region(region) => self.on_packet_from_region(from, region, packet, cx),
         }
     }
 
     /// Returns whether a check passes, or is skipped because its rule is disabled.
-    pub(super) fn guard(&self, rule: Rule, holds: bool) -> bool {
-        holds || !self.rules.on(rule)
+    pub(super) fn guard(&self, rule: Rule, is_allowed: bool) -> bool {
+        is_allowed || !self.rules.on(rule)
     }
 
     fn on_local_packet(&mut self, from: NodeId, packet: Packet, cx: &mut Context) {
-        let votes = self.voters.contains(&from);
+        let is_voter = self.voters.contains(&from);
         // A non-voter has no roster, so it accepts probes from any authenticated node. Probes cannot decide anything.
-        let is_member = self.cluster(cx.platform).map(|cluster| is_trusted(&cluster.roster, from));
-        let trusted = is_member != Some(false);
+        let is_member = self.cluster(cx.platform).map(|cluster| is_in_good_standing(&cluster.roster, from));
+        let is_trusted = is_member != Some(false);
         // Accept calls only from voters, because only they verify client tokens.
-        let may_call = self.guard(Rule::CallsFromVoters, votes && trusted);
+        let may_call = self.guard(Rule::CallsFromVoters, is_voter && is_trusted);
+
         match packet {
             Packet::Node(Message::Probe(Probe::Ping { .. })) if self.ignores_probes(cx) => {}
             Packet::Node(Message::Request(_)) => {}
             Packet::Node(Message::Voters(voters)) => self.on_announcement(from, voters, cx),
             Packet::Node(message @ (Message::Response { .. } | Message::Hint)) => {
-                if self.guard(Rule::AnswersFromVoters, votes) {
+                if self.guard(Rule::AnswersFromVoters, is_voter) {
                     self.node.receive(cx.now.mono, from, message, &mut self.effects);
                 }
             }
             Packet::Node(
                 message @ (Message::Probe(_) | Message::Rumours(_) | Message::TryData | Message::DataAnswers),
             ) => {
-                if self.guard(Rule::ProbesFromMembers, trusted) {
+                if self.guard(Rule::ProbesFromMembers, is_trusted) {
                     if matches!(message, Message::Probe(Probe::Ack { origin: None, .. })) {
                         self.on_probe_ack(from, cx);
                     }
                     self.node.receive(cx.now.mono, from, message, &mut self.effects);
                 }
             }
-            Packet::Ask(ask) if self.guard(Rule::MayAsk, may_request(from, votes, trusted, &ask)) => {
-                cx.submit(from, ask)
+            Packet::Ask(request) if self.guard(Rule::MayAsk, may_request(from, is_voter, is_trusted, &request)) => {
+                cx.submit(from, request)
             }
             Packet::Call(request) if may_call => self.on_call(from, request, cx),
             Packet::Relayed(gateway, request) if may_call => self.on_call(gateway, request, cx),
@@ -72,10 +73,10 @@ impl Process {
             Packet::Reply(client, number, reply) if self.guard(Rule::RepliesFromMembers, is_member == Some(true)) => {
                 self.on_reply(from, (client, number), reply, cx);
             }
-            Packet::Fetch(name) if self.guard(Rule::ProgramsForMembers, trusted) && self.is_voter(cx.platform) => {
+            Packet::Fetch(name) if self.guard(Rule::ProgramsForMembers, is_trusted) && self.is_voter(cx.platform) => {
                 self.on_fetch(from, &name, cx);
             }
-            Packet::Program(program) if votes => self.install(program, cx),
+            Packet::Program(program) if is_voter => self.install(program, cx),
             Packet::Ask(_)
             | Packet::Call(_)
             | Packet::Relayed(..)
@@ -87,16 +88,23 @@ impl Process {
     }
 }
 
-fn is_trusted(roster: &Roster, node: NodeId) -> bool {
-    roster.members().get(&node).is_some_and(|it| !it.quarantined && it.departure != Some(Departure::Left))
+fn is_in_good_standing(roster: &Roster, node: NodeId) -> bool {
+    roster
+        .members()
+        .get(&node)
+        .is_some_and(|admission| !admission.quarantined && admission.departure != Some(Departure::Left))
 }
 
 /// Authorizes a peer's request to a group. A node may act only for itself, and operator commands must use the API.
 ///
 /// An untrusted node may still send requests about itself, so that it learns why the cluster rejects it.
-pub(super) fn may_request(from: NodeId, votes: bool, trusted: bool, request: &GroupRequest) -> bool {
+pub(super) fn may_request(from: NodeId, is_voter: bool, is_trusted: bool, request: &GroupRequest) -> bool {
     match (request.group, request.read) {
-        (Group::Cluster, true) => decode(&request.bytes) == Some(from) || votes && request.bytes.is_empty(),
+        (Group::Cluster, true) => {
+            let reads_own_view = decode(&request.bytes) == Some(from);
+            let reads_voters = request.bytes.is_empty();
+            reads_own_view || (is_voter && reads_voters)
+        }
         (Group::Cluster, false) => decode(&request.bytes).is_some_and(|command| match command {
             Command::Up(node, _)
             | Command::Refute(node, _)
@@ -105,9 +113,9 @@ pub(super) fn may_request(from: NodeId, votes: bool, trusted: bool, request: &Gr
             | Command::Knows(node, _)
             | Command::Done(node, _) => node == from,
             // A gateway reports itself as suspect if its region is unresponsive.
-            Command::Suspect(verdict) => votes || (verdict.node, verdict.by) == (from, from),
-            Command::Confirm(..) => votes,
-            Command::Aligned(node, ..) => votes && node == from,
+            Command::Suspect(verdict) => is_voter || (verdict.node, verdict.by) == (from, from),
+            Command::Confirm(..) => is_voter,
+            Command::Aligned(node, ..) => is_voter && node == from,
             Command::Join(_)
             | Command::Promote(_)
             | Command::Demote(_)
@@ -120,16 +128,19 @@ pub(super) fn may_request(from: NodeId, votes: bool, trusted: bool, request: &Gr
             | Command::Upgrade(..)
             | Command::Leave(_) => false,
         }),
-        (Group::Data, true) => trusted,
+        (Group::Data, true) => is_trusted,
         (Group::Data, false) => {
-            let allowed = |command: data::Command| match command.operation {
+            if !is_trusted {
+                return false;
+            }
+            let Some(command) = decode::<data::Command>(&request.bytes) else { return false };
+            match command.operation {
                 Operation::Acquire(_) | Operation::Resume(..) | Operation::Append(_) | Operation::Checkpoint { .. } => {
                     true
                 }
-                Operation::Drop | Operation::Ban(_) => votes,
+                Operation::Drop | Operation::Ban(_) => is_voter,
                 Operation::Acknowledge(..) => false,
-            };
-            trusted && decode(&request.bytes).is_some_and(allowed)
+            }
         }
         (Group::Programs, _) => false,
     }

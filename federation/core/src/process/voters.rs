@@ -1,7 +1,7 @@
 //! Tracks which nodes a process treats as voters during membership changes.
 //!
-//! A node's replicas stay empty until a leader adds the node. `Node` computes each step of a membership change. This
-//! module submits the steps to the groups and decides which peers to trust as voters.
+//! A node's replicas stay empty until a leader adds the node. `AgentHost` computes each step of a membership change.
+//! This module submits the steps to the groups and decides which peers to trust as voters.
 
 use quorumscope_core::protocol::Input;
 use quorumscope_core::types::{LogIndex, NodeId, TimeDelta};
@@ -29,10 +29,11 @@ impl Process {
 
     /// Advances membership changes and announces the voters. Called after each tick.
     pub(super) fn maintain_voters(&mut self, cx: &mut Context) {
-        let (now, platform) = (cx.now.mono, cx.platform);
+        let now = cx.now.mono;
+        let platform = cx.platform;
         for group in Group::ALL {
-            let raft = platform.raft(group);
-            if let Some(change) = raft.and_then(|raft| self.node.align(now, group as u8, raft, &mut self.effects)) {
+            let Some(raft) = platform.raft(group) else { continue };
+            if let Some(change) = self.node.align(now, group as u8, raft, &mut self.effects) {
                 cx.out.push(Output::Submit(group, Input::Reconfigure(Box::new(change))));
             }
         }
@@ -41,35 +42,43 @@ impl Process {
                 self.send(node, Packet::Node(message.clone()), cx);
             }
         }
-        self.review_voters(cx);
+        self.refresh_voters(cx);
     }
 
     /// Handles a voter announcement. A voter that knows its leader trusts only that leader, so that a false
     /// announcement does not spread. Other nodes trust any voter. Nodes known to be quarantined are never trusted.
     pub(super) fn on_announcement(&mut self, from: NodeId, voters: Voters, cx: &mut Context) {
-        let is_believed = match cx.leader(Group::Cluster).filter(|_| self.is_voter(cx.platform)) {
-            Some(leader) => from == leader,
-            None => self.voters.contains(&from) || self.is_lost(cx),
+        let is_sender_trusted = match cx.leader(Group::Cluster) {
+            Some(leader) if self.is_voter(cx.platform) => from == leader,
+            Some(_) | None => self.voters.contains(&from) || self.is_lost(cx),
         };
         let admission = self.cluster(cx.platform).and_then(|cluster| cluster.roster.members().get(&from));
-        if self.guard(Rule::VotersNameVoters, is_believed && admission.is_none_or(|it| !it.quarantined)) {
+        let is_quarantined = admission.is_some_and(|admission| admission.quarantined);
+        if self.guard(Rule::VotersNameVoters, is_sender_trusted && !is_quarantined) {
             self.node.receive(cx.now.mono, from, Message::Voters(voters), &mut self.effects);
-            self.review_voters(cx);
+            self.refresh_voters(cx);
         }
     }
 
     /// Computes the trusted voters. Includes those in the local Raft configurations, which may be needed for an
     /// election before any announcement names them.
-    pub(super) fn count_voters(&self, platform: &dyn Platform) -> Vec<NodeId> {
-        let known = self.node.voters();
-        let (mut voters, has_heard) = (known.counted(), known.index > LogIndex::ZERO);
+    pub(super) fn trusted_voters(&self, platform: &dyn Platform) -> Vec<NodeId> {
+        let announced_voters = self.node.voters();
+        let has_announcement = announced_voters.index > LogIndex::ZERO;
+        let mut voters = announced_voters.counted();
         for group in Group::ALL {
-            match platform.raft(group).filter(|_| self.rules.on(Rule::LogNamesVoters)).map(|raft| raft.membership()) {
-                Some(members) if !has_heard || members.contains(self.id) && !self.is_demoted() => {
-                    voters.extend(members.members());
+            if self.rules.on(Rule::LogNamesVoters)
+                && let Some(raft) = platform.raft(group)
+            {
+                let membership = raft.membership();
+                let is_member = membership.contains(self.id) && !self.is_demoted();
+                if !has_announcement || is_member {
+                    voters.extend(membership.members());
                 }
-                None if !has_heard => voters.extend(&self.founders[usize::from(group != Group::Cluster)]),
-                Some(_) | None => {}
+            } else if !has_announcement {
+                let initial_voters =
+                    if group == Group::Cluster { &self.initial_cluster_voters } else { &self.initial_data_voters };
+                voters.extend(initial_voters);
             }
         }
         voters.sort_unstable();
@@ -77,8 +86,8 @@ impl Process {
         voters
     }
 
-    fn review_voters(&mut self, cx: &mut Context) {
-        let voters = self.count_voters(cx.platform);
+    fn refresh_voters(&mut self, cx: &mut Context) {
+        let voters = self.trusted_voters(cx.platform);
         if voters != self.voters {
             self.voters = voters;
             cx.out.push(Output::VotersChanged);
@@ -88,10 +97,12 @@ impl Process {
     /// Returns whether the node has had no lease for a while and cannot reach a majority. Most of the voters that it
     /// knows may have been replaced, so it then accepts announcements from any authenticated node.
     fn is_lost(&self, cx: &Context) -> bool {
-        let reached = || self.voters.iter().filter(|voter| self.reaches(**voter, cx)).count();
-        self.rules.on(Rule::LostNodeListens)
-            && cx.now.mono >= self.node.lease_end() + LOST_AFTER
-            && 2 * reached() <= self.voters.len()
+        let is_in_grace_period = cx.now.mono < self.node.lease_end() + LOST_AFTER;
+        if !self.rules.on(Rule::LostNodeListens) || is_in_grace_period {
+            return false;
+        }
+        let reachable_voters = self.voters.iter().filter(|voter| self.is_reachable(**voter, cx)).count();
+        2 * reachable_voters <= self.voters.len()
     }
 
     /// A node that was down while it was demoted is still a voter according to its own Raft log.

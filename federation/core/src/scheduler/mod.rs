@@ -24,13 +24,13 @@ use crate::rules::{Rule, Rules};
 use crate::types::{NodeKind, NodeProfile, Resources, Zone};
 
 /// The score for a node that has the agent's data. No other single component exceeds it.
-const DATA: u32 = 1_000;
+const DATA_SCORE: u32 = 1_000;
 /// The score for a node that runs a related agent.
-const AFFINITY: u32 = 500;
+const AFFINITY_SCORE: u32 = 500;
 /// The score for a node in the preferred zone.
-const ZONE: u32 = 400;
+const ZONE_SCORE: u32 = 400;
 /// The score for an empty node. It is scaled by the free fraction of the node's scarcest resource.
-const LOAD: u64 = 1_000;
+const LOAD_SCORE: u64 = 1_000;
 
 /// A node, as the scheduler sees it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -48,15 +48,22 @@ pub struct Candidate {
 }
 
 impl Candidate {
-    fn usable(&self) -> bool {
+    fn is_usable(&self) -> bool {
         self.up && self.may_host && !self.is_leaving
     }
 
-    fn load(&self) -> u32 {
-        let share = |free: u32, of: u32| (LOAD * u64::from(free.min(of))).checked_div(u64::from(of)).unwrap_or(0);
-        let (free, all) = (self.free, self.profile.capacity);
-        share(free.cpu_milli, all.cpu_milli).min(share(free.memory_mib, all.memory_mib)) as u32
+    fn load_score(&self) -> u32 {
+        let capacity = self.profile.capacity;
+        let cpu_score = free_share(self.free.cpu_milli, capacity.cpu_milli);
+        let memory_score = free_share(self.free.memory_mib, capacity.memory_mib);
+        cpu_score.min(memory_score) as u32
     }
+}
+
+/// Returns the free fraction of one resource, from 0 to [`LOAD_SCORE`]. Zero if the node has none of that resource.
+fn free_share(free: u32, capacity: u32) -> u64 {
+    let scaled_free = LOAD_SCORE * u64::from(free.min(capacity));
+    scaled_free.checked_div(u64::from(capacity)).unwrap_or(0)
 }
 
 /// The placement requirements and preferences for one new copy of an agent.
@@ -120,10 +127,10 @@ impl Score {
     fn of(id: NodeId, node: &Candidate, demand: &Demand) -> Self {
         Self {
             copies_in_zone: demand.zones.iter().filter(|zone| **zone == node.profile.zone).count() as u32,
-            data: DATA * u32::from(demand.data.contains(&id)),
-            zone: ZONE * u32::from(demand.zone == Some(node.profile.zone)),
-            affinity: AFFINITY * u32::from(demand.related.contains(&id)),
-            load: node.load(),
+            data: if demand.data.contains(&id) { DATA_SCORE } else { 0 },
+            zone: if demand.zone == Some(node.profile.zone) { ZONE_SCORE } else { 0 },
+            affinity: if demand.related.contains(&id) { AFFINITY_SCORE } else { 0 },
+            load: node.load_score(),
         }
     }
 
@@ -155,11 +162,13 @@ pub struct Scheduler {
 type EmptiestFirst = BTreeSet<(Reverse<u32>, NodeId)>;
 
 impl Scheduler {
-    /// Creates a board with the given nodes.
+    /// Creates a scheduler with the given nodes.
     pub fn new(nodes: impl IntoIterator<Item = (NodeId, Candidate)>, rules: Rules) -> Self {
-        let mut board = Self { rules, nodes: BTreeMap::new(), by_load: BTreeMap::new() };
-        nodes.into_iter().for_each(|(id, node)| board.set(id, node));
-        board
+        let mut scheduler = Self { rules, nodes: BTreeMap::new(), by_load: BTreeMap::new() };
+        for (id, node) in nodes {
+            scheduler.set(id, node);
+        }
+        scheduler
     }
 
     /// Returns the node with this ID.
@@ -173,10 +182,13 @@ impl Scheduler {
         if let Some(old) = self.nodes.insert(id, node)
             && let Some(nodes) = self.by_load.get_mut(&(old.profile.zone, old.profile.kind))
         {
-            nodes.remove(&(Reverse(old.load()), id));
+            nodes.remove(&(Reverse(old.load_score()), id));
         }
-        if node.usable() {
-            self.by_load.entry((node.profile.zone, node.profile.kind)).or_default().insert((Reverse(node.load()), id));
+        if node.is_usable() {
+            self.by_load
+                .entry((node.profile.zone, node.profile.kind))
+                .or_default()
+                .insert((Reverse(node.load_score()), id));
         }
     }
 
@@ -207,8 +219,9 @@ impl Scheduler {
     /// Returns the score of a node that already hosts the copy, as if the copy's reservation were free.
     #[must_use]
     pub fn score_in_place(&self, id: NodeId, demand: &Demand) -> Option<Score> {
-        self.get(id)
-            .map(|node| Score::of(id, &Candidate { free: node.free.saturating_add(demand.need), ..node }, demand))
+        let mut node = self.get(id)?;
+        node.free = node.free.saturating_add(demand.need);
+        Some(Score::of(id, &node, demand))
     }
 
     /// Filters and ranks every node.
@@ -231,11 +244,13 @@ impl Scheduler {
     /// in `demand` or the least loaded eligible node of its zone.
     #[must_use]
     pub fn choose(&self, demand: &Demand) -> Option<(NodeId, Score)> {
-        let judged = |id: &NodeId| Some((*id, self.evaluate(*id, demand).ok()?));
-        let allowed = self.by_load.iter().filter(|((_, kind), _)| demand.kind.is_none_or(|only| only == *kind));
-        let emptiest = allowed.filter_map(|(_, nodes)| nodes.iter().find_map(|(_, id)| judged(id)));
-        let named = demand.data.iter().chain(demand.related).filter_map(judged);
-        emptiest.chain(named).min_by_key(|entry| self.rank(entry))
+        let score_if_eligible = |id: &NodeId| Some((*id, self.evaluate(*id, demand).ok()?));
+        let allowed_groups =
+            self.by_load.iter().filter(|((_, kind), _)| demand.kind.is_none_or(|required_kind| required_kind == *kind));
+        let emptiest_nodes =
+            allowed_groups.filter_map(|(_, nodes)| nodes.iter().find_map(|(_, id)| score_if_eligible(id)));
+        let named_nodes = demand.data.iter().chain(demand.related).filter_map(score_if_eligible);
+        emptiest_nodes.chain(named_nodes).min_by_key(|entry| self.rank(entry))
     }
 
     /// Subtracts `need` from a node's free capacity.
@@ -258,7 +273,8 @@ impl Scheduler {
         if self.rules.on(Rule::ZoneFirst) {
             (score.copies_in_zone, Reverse(score.total()), *id)
         } else {
-            (0, Reverse(score.total() + ZONE * u32::from(score.copies_in_zone == 0)), *id)
+            let spread_bonus = if score.copies_in_zone == 0 { ZONE_SCORE } else { 0 };
+            (0, Reverse(score.total() + spread_bonus), *id)
         }
     }
 }

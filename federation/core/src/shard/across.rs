@@ -22,18 +22,32 @@ impl CrossShardView<'_> {
     /// Returns one page of keys, or `None` if a range is in transit between two replicas and the caller should retry.
     #[must_use]
     pub fn list(&self, list: &ListRequest) -> Option<Page> {
-        let mut ranges: Vec<_> = self.0.iter().flat_map(|store| store.served()).collect();
-        ranges.sort_unstable_by_key(|range| range.start);
-        let covered = ranges.iter().try_fold(Slot(0), |end, range| (range.start <= end).then_some(end.max(range.end)));
-        if covered != Some(Slot(SLOTS)) {
+        if !self.serves_all_slots() {
             return None;
         }
-        let most = list.limit.clamp(1, MAX_PAGE_KEYS) as usize + 1;
-        let mut items: Vec<_> = self.0.iter().flat_map(|store| store.sorted(list).take(most)).collect();
+
+        // One more item than fits shows whether another page follows.
+        let max_items = list.limit.clamp(1, MAX_PAGE_KEYS) as usize + 1;
+        let mut items: Vec<_> = self.0.iter().flat_map(|store| store.sorted(list).take(max_items)).collect();
         // A lagging source may still serve keys that have moved to the target. Keep the newer revision.
-        items.sort_unstable_by(|(a, first), (b, second)| a.cmp(b).then(second.revision.cmp(&first.revision)));
+        items.sort_unstable_by(|(first_key, first), (second_key, second)| {
+            first_key.cmp(second_key).then(second.revision.cmp(&first.revision))
+        });
         items.dedup_by_key(|(key, _)| *key);
         Some(list.fill(items.into_iter(), PAGE_BYTES))
+    }
+
+    fn serves_all_slots(&self) -> bool {
+        let mut ranges: Vec<_> = self.0.iter().flat_map(|store| store.served()).collect();
+        ranges.sort_unstable_by_key(|range| range.start);
+        let mut covered_end = Slot(0);
+        for range in ranges {
+            if range.start > covered_end {
+                return false;
+            }
+            covered_end = covered_end.max(range.end);
+        }
+        covered_end == Slot(SLOTS)
     }
 
     /// Returns the cursor after all changes applied by these replicas. Returns `None` if a move's source lags behind
@@ -42,7 +56,8 @@ impl CrossShardView<'_> {
     pub fn cursor(&self) -> Option<Cursor> {
         let cursor = Cursor(self.0.iter().map(|store| store.revision).collect());
         let mut sources = self.0.iter().flat_map(|store| store.sources());
-        sources.all(|(from, through)| has_heard(&cursor, *from, *through)).then_some(cursor)
+        let has_lagging_source = sources.any(|(from, through)| !has_reached(&cursor, *from, *through));
+        if has_lagging_source { None } else { Some(cursor) }
     }
 
     /// Returns the next changes to keys with `prefix`, from each group in turn. Repeat until the cursor stops moving.
@@ -54,22 +69,24 @@ impl CrossShardView<'_> {
             return Err(WatchError::Foreign);
         }
         let oldest = Cursor(self.0.iter().map(|store| store.history().oldest()).collect());
-        if after.0.iter().zip(&oldest.0).any(|(heard, oldest)| heard < oldest) {
+        if after.0.iter().zip(&oldest.0).any(|(position, oldest)| position < oldest) {
             return Err(WatchError::Gone { oldest });
         }
-        let mut run = ChangeBatch { changes: Vec::new(), next: after.clone() };
+
+        let mut batch = ChangeBatch { changes: Vec::new(), next: after.clone() };
         // Only groups with unread changes share the budget, or a watcher could not keep up with a single busy group.
-        let busy = self.0.iter().zip(&after.0).filter(|(store, heard)| store.history().last() > **heard).count();
+        let busy_groups =
+            self.0.iter().zip(&after.0).filter(|(store, position)| store.history().last() > **position).count();
         for (index, store) in self.0.iter().enumerate() {
-            read(store, index, prefix, BATCH_BYTES / busy.max(1), &mut run);
+            read_changes(store, index, prefix, BATCH_BYTES / busy_groups.max(1), &mut batch);
         }
-        Ok(run)
+        Ok(batch)
     }
 
     /// Keeps the changes after `cursor` in the histories of these replicas until the hold is dropped.
     #[must_use]
     pub fn hold(&self, cursor: &Cursor) -> HistoryHold {
-        self.0.iter().zip(&cursor.0).map(|(store, heard)| store.history().hold(*heard)).collect()
+        self.0.iter().zip(&cursor.0).map(|(store, position)| store.history().hold(*position)).collect()
     }
 
     /// Revokes the largest hold if the holds on all these replicas together retain more than [`MAX_HELD_BYTES`].
@@ -84,22 +101,29 @@ impl CrossShardView<'_> {
 }
 
 /// Appends one group's changes to the batch, until they cost `budget` bytes or it must wait for another group.
-fn read(store: &Store, index: usize, prefix: &str, budget: usize, ChangeBatch { changes, next }: &mut ChangeBatch) {
-    let (heard, mut bytes) = (next.0[index], 0);
-    for note in store.history().since(heard) {
-        let waits = matches!(note.kind, HistoryEventKind::Arrived { from, through } if !has_heard(next, from, through));
-        if waits || bytes >= budget {
-            // Advance to just before this note: another group may be waiting for a revision between two notes.
-            next.0[index] = note.revision - 1;
+fn read_changes(store: &Store, index: usize, prefix: &str, budget: usize, batch: &mut ChangeBatch) {
+    let ChangeBatch { changes, next: cursor } = batch;
+    let start_revision = cursor.0[index];
+    let mut bytes = 0;
+    for event in store.history().since(start_revision) {
+        let waits_for_source =
+            matches!(event.kind, HistoryEventKind::Arrived { from, through } if !has_reached(cursor, from, through));
+        if waits_for_source || bytes >= budget {
+            // Advance to just before this event: another group may be waiting for a revision between two events.
+            cursor.0[index] = event.revision - 1;
             return;
         }
-        next.0[index] = note.revision;
-        changes.extend(note.change(prefix).map(|change| (change, next.clone())));
-        bytes += note.cost(prefix);
+        cursor.0[index] = event.revision;
+        if let Some(change) = event.change(prefix) {
+            changes.push((change, cursor.clone()));
+        }
+        bytes += event.cost(prefix);
     }
-    next.0[index] = heard.max(store.revision);
+    cursor.0[index] = start_revision.max(store.revision);
 }
 
-fn has_heard(cursor: &Cursor, group: u16, through: u64) -> bool {
-    usize::from(group).checked_sub(1).and_then(|index| cursor.0.get(index)).is_none_or(|heard| *heard >= through)
+/// Returns whether `cursor` has reached `revision` in the shard group with this number, or does not cover that group.
+fn has_reached(cursor: &Cursor, group: u16, revision: u64) -> bool {
+    let Some(index) = usize::from(group).checked_sub(1) else { return true };
+    cursor.0.get(index).is_none_or(|position| *position >= revision)
 }

@@ -30,13 +30,16 @@ impl TestNode {
     }
 
     fn execute(&mut self, id: GroupId, command: &Command) -> ShardResponse {
-        let place = IDS.iter().position(|other| *other == id).unwrap();
+        let group_index = IDS.iter().position(|other| *other == id).unwrap();
         let (client, number, class, tags) = Default::default();
-        let (index, term, log_time) = (LogIndex(self.logs[place].len() as u64 + 1), Term(1), WallTime(self.time));
-        let (kind, payload) = (EntryKind::Command, encode(command));
+        let index = LogIndex(self.logs[group_index].len() as u64 + 1);
+        let term = Term(1);
+        let log_time = WallTime(self.time);
+        let kind = EntryKind::Command;
+        let payload = encode(command);
         let entry = Entry { index, term, log_time, kind, client, number, class, tags, payload };
-        let response = decode(&self.groups[place].apply(entry.borrowed()).unwrap().result).unwrap();
-        self.logs[place].push(entry);
+        let response = decode(&self.groups[group_index].apply(entry.borrowed()).unwrap().result).unwrap();
+        self.logs[group_index].push(entry);
         response
     }
 
@@ -45,7 +48,7 @@ impl TestNode {
         self.execute(id, &Command::Update(Box::new(update), request))
     }
 
-    fn order(&mut self, slot: Slot, to: u16) {
+    fn start_move(&mut self, slot: Slot, to: u16) {
         if self.mover.is_none() && matches!(self.execute(IDS[0], &Command::Move(slot, to)), ShardResponse::Ordered(_)) {
             self.mover = Some(Mover::new(self.groups[0].map().unwrap().moves()[0], Rules::default(), MonoTime(0)));
         }
@@ -58,8 +61,8 @@ impl TestNode {
         let response = match request {
             ShardRequest::Command(command) => self.execute(id, &command),
             ShardRequest::Query(query) => {
-                let place = IDS.iter().position(|other| *other == id).unwrap();
-                decode(&self.groups[place].read(&encode(&query))).unwrap()
+                let group_index = IDS.iter().position(|other| *other == id).unwrap();
+                decode(&self.groups[group_index].read(&encode(&query))).unwrap()
             }
         };
         mover.on_response(MonoTime(0), response);
@@ -67,23 +70,26 @@ impl TestNode {
         true
     }
 
-    /// Applies up to `most` more entries from the leader's log of group `place`.
-    fn follow(&mut self, leader: &Self, place: usize, most: usize) {
-        for entry in leader.logs[place].iter().skip(self.logs[place].len()).take(most) {
-            self.groups[place].apply(entry.borrowed());
-            self.logs[place].push(entry.clone());
+    /// Applies up to `max_entries` more entries from the leader's log of group `group_index`.
+    fn follow(&mut self, leader: &Self, group_index: usize, max_entries: usize) {
+        for entry in leader.logs[group_index].iter().skip(self.logs[group_index].len()).take(max_entries) {
+            self.groups[group_index].apply(entry.borrowed());
+            self.logs[group_index].push(entry.clone());
         }
     }
 
-    fn reload(&mut self, place: usize) {
-        let before = self.groups[place].digest();
-        let (digest, data) = self.groups[place].freeze().unwrap().snapshot(None);
-        let (index, term, log_time, membership) = (LogIndex(1), Term(1), WallTime(0), Membership::of(Vec::new()));
+    fn reload(&mut self, group_index: usize) {
+        let before = self.groups[group_index].digest();
+        let (digest, data) = self.groups[group_index].freeze().unwrap().snapshot(None);
+        let index = LogIndex(1);
+        let term = Term(1);
+        let log_time = WallTime(0);
+        let membership = Membership::of(Vec::new());
         let meta = SnapshotMeta { index, term, log_time, membership, digest, subscription: None };
-        self.groups[place] = Group::new(IDS[place], settings());
-        self.groups[place].restore(&Snapshot { meta, data: stored(data) }).unwrap();
-        assert_eq!(self.groups[place].digest(), before);
-        assert_eq!(self.groups[place].snapshot(None).0, digest);
+        self.groups[group_index] = Group::new(IDS[group_index], settings());
+        self.groups[group_index].restore(&Snapshot { meta, data: stored(data) }).unwrap();
+        assert_eq!(self.groups[group_index].digest(), before);
+        assert_eq!(self.groups[group_index].snapshot(None).0, digest);
     }
 
     fn across(&self) -> CrossShardView<'_> {
@@ -121,9 +127,12 @@ fn revision(response: ShardResponse) -> u64 {
 #[test]
 fn watch_delivers_changes_once_in_order_across_moves() {
     for seed in 0..12 {
-        let (mut rng, mut leader, mut nodes) = (Rng::new(seed, 1), TestNode::new(), [TestNode::new(), TestNode::new()]);
-        let (mut cursor, mut heard) = (leader.across().cursor().unwrap(), Vec::<KeyChange>::new());
-        let mut written = Vec::new();
+        let mut rng = Rng::new(seed, 1);
+        let mut leader = TestNode::new();
+        let mut nodes = [TestNode::new(), TestNode::new()];
+        let mut cursor = leader.across().cursor().unwrap();
+        let mut received_changes = Vec::<KeyChange>::new();
+        let mut writes = Vec::new();
         for round in 0..400 {
             leader.time += 1;
             let key = format!("k{}", rng.below(6));
@@ -134,75 +143,89 @@ fn watch_delivers_changes_once_in_order_across_moves() {
                 _ => Update::set(&key, "set"),
             };
             if let ShardResponse::Written(WriteResult::Done { revision, .. }) = leader.update(update, None) {
-                written.push((key, revision));
+                writes.push((key, revision));
             }
-            leader.order(Slot(u32::try_from(rng.below(SLOTS.into())).unwrap()), 1 + round % 3);
-            (0..rng.below(6)).for_each(|_| _ = leader.step());
-            let (node, place) =
-                (&mut nodes[usize::from(rng.below(2) == 0)], usize::try_from(1 + rng.below(3)).unwrap());
-            node.follow(&leader, place, usize::try_from(rng.below(30)).unwrap());
+
+            leader.start_move(Slot(u32::try_from(rng.below(SLOTS.into())).unwrap()), 1 + round % 3);
+            for _ in 0..rng.below(6) {
+                leader.step();
+            }
+            let node_index = if rng.below(2) == 0 { 1 } else { 0 };
+            let node = &mut nodes[node_index];
+            let group_index = usize::try_from(1 + rng.below(3)).unwrap();
+            node.follow(&leader, group_index, usize::try_from(rng.below(30)).unwrap());
             if rng.below(20) == 0 {
-                node.reload(place);
+                node.reload(group_index);
             }
-            let run = node.across().changes("k", &cursor).unwrap();
+
+            let batch = node.across().changes("k", &cursor).unwrap();
             let taken = usize::try_from(rng.below(8)).unwrap();
-            cursor = run.changes.get(taken).map_or(run.next, |(_, cursor)| cursor.clone());
-            heard.extend(run.changes.into_iter().take(taken + 1).map(|(change, _)| change));
+            cursor = batch.changes.get(taken).map_or(batch.next, |(_, cursor)| cursor.clone());
+            received_changes.extend(batch.changes.into_iter().take(taken + 1).map(|(change, _)| change));
         }
         while leader.step() {}
-        while let Some(run) = leader.across().changes("k", &cursor).ok().filter(|run| run.next != cursor) {
-            heard.extend(run.changes.into_iter().map(|(change, _)| change));
-            cursor = run.next;
+        while let Some(batch) = leader.across().changes("k", &cursor).ok().filter(|batch| batch.next != cursor) {
+            received_changes.extend(batch.changes.into_iter().map(|(change, _)| change));
+            cursor = batch.next;
         }
-        let (mut last, mut state) = (BTreeMap::new(), BTreeMap::new());
-        for KeyChange { revision, key, kind: effect } in heard.clone() {
+
+        let mut last = BTreeMap::new();
+        let mut state = BTreeMap::new();
+        for KeyChange { revision, key, kind } in received_changes.clone() {
             assert!(last.insert(key.clone(), revision) < Some(revision), "seed {seed}: {key} at {revision}");
-            match effect {
-                ChangeKind::Set(_) => _ = state.insert(key, revision),
+            match kind {
+                ChangeKind::Set(_) => {
+                    state.insert(key, revision);
+                }
                 ChangeKind::Deleted | ChangeKind::Expired => assert!(state.remove(&key).is_some(), "seed {seed}"),
             }
         }
         assert_eq!(leader.keys(), Some(state.into_iter().collect()), "seed {seed}");
-        let (expired, asked): (Vec<_>, Vec<_>) =
-            heard.into_iter().partition(|change| change.kind == ChangeKind::Expired);
-        let mut asked: Vec<_> = asked.into_iter().map(|change| (change.key, change.revision)).collect();
-        asked.sort();
-        written.sort();
-        assert!(asked == written && !expired.is_empty(), "seed {seed}");
+
+        let (expired, requested_changes): (Vec<_>, Vec<_>) =
+            received_changes.into_iter().partition(|change| change.kind == ChangeKind::Expired);
+        let mut requested_changes: Vec<_> =
+            requested_changes.into_iter().map(|change| (change.key, change.revision)).collect();
+        requested_changes.sort();
+        writes.sort();
+        assert!(requested_changes == writes && !expired.is_empty(), "seed {seed}");
     }
 }
 
 #[test]
 fn expiry_and_cached_rejection_move_with_range() {
-    let (mut node, request) = (TestNode::new(), Some((Session { opened: LogIndex(1), nonce: 0 }, RequestNumber(2))));
-    let (key, slot) = ("abc", Slot::of("abc"));
+    let mut node = TestNode::new();
+    let request = Some((Session { opened: LogIndex(1), nonce: 0 }, RequestNumber(2)));
+    let key = "abc";
+    let slot = Slot::of("abc");
     let token = revision(node.update(lease(key, 10), None));
     let renewal = Update { action: Action::Renew { ttl: TimeDelta(50) }, ..Update::delete(key) };
     assert_eq!(revision(node.update(renewal.when(Condition::revision(token)), None)), token);
-    let take = || lease(key, 10).when(Condition::absent());
+    let acquire_lease = || lease(key, 10).when(Condition::absent());
     let rejected = ShardResponse::Written(WriteResult::Unmet { current: Some(token) });
-    assert_eq!(node.update(take(), request), rejected);
-    node.order(slot, 1);
+    assert_eq!(node.update(acquire_lease(), request), rejected);
+    node.start_move(slot, 1);
     while node.groups[3].store.serves(slot) {
         node.step();
     }
     assert_eq!((node.groups[3].next_expiry(), node.keys()), (None, None), "no group serves the key");
     while node.step() {}
     node.reload(1);
-    assert_eq!([1, 3].map(|place| node.groups[place].next_expiry()), [Some(WallTime(50)), None]);
+    assert_eq!([1, 3].map(|group_index| node.groups[group_index].next_expiry()), [Some(WallTime(50)), None]);
     node.time = 50;
-    assert_eq!(node.update(take(), request), rejected, "a retry gets the first response");
-    assert!(revision(node.update(take(), None)) > token);
+    assert_eq!(node.update(acquire_lease(), request), rejected, "a retry gets the first response");
+    assert!(revision(node.update(acquire_lease(), None)) > token);
 }
 
 #[test]
 fn lagging_source_blocks_watch_and_list_deduplicates() {
-    let (mut leader, mut node) = (TestNode::new(), TestNode::new());
+    let mut leader = TestNode::new();
+    let mut node = TestNode::new();
     let key = (0..).map(|number| format!("k{number}")).find(|key| Slot::of(key).0 < SLOTS / 3).unwrap();
     leader.update(Update::set(&key, "1"), None);
     node.follow(&leader, 1, 1);
     leader.update(Update::set(&key, "2"), None);
-    leader.order(Slot(0), 2);
+    leader.start_move(Slot(0), 2);
     while leader.step() {}
     node.follow(&leader, 2, usize::MAX);
     assert_eq!((node.across().cursor(), node.keys()), (None, Some(vec![(key, 2)])));
@@ -225,9 +248,11 @@ fn format_only_rises_and_survives_snapshot() {
 fn restored_revisions_exceed_all_groups_and_clock() {
     let mut node = TestNode::new();
     let cursor = node.across().cursor().unwrap();
-    for (highest, floor, above) in [(7, 0, 7 + kv::RESTORE_REVISION_GAP), (0, 1 << 50, 1 << 50)] {
-        node.groups.iter_mut().for_each(|group| group.store.restart_revisions(highest, floor));
-        assert_eq!(revision(node.update(Update::set("abc", "1"), None)), above + 1);
+    for (highest, floor, base_revision) in [(7, 0, 7 + kv::RESTORE_REVISION_GAP), (0, 1 << 50, 1 << 50)] {
+        for group in &mut node.groups {
+            group.store.restart_revisions(highest, floor);
+        }
+        assert_eq!(revision(node.update(Update::set("abc", "1"), None)), base_revision + 1);
         assert!(matches!(node.across().changes("", &cursor), Err(WatchError::Gone { .. })));
     }
 }

@@ -30,28 +30,30 @@ pub fn join(index: LogIndex, groups: &mut [Group]) -> Result<(), InconsistentBac
     if shards.iter().any(|shard| shard.store.latest.0 > index.0) {
         return Err(InconsistentBackup);
     }
+
     for RangeMove { id, range, from, to, .. } in map.moves().to_vec() {
-        let ShardResponse::Decided(verdict) = numbered(shards, to)?.store.reject(id) else {
+        let ShardResponse::Decided(outcome) = shard_group(shards, to)?.store.reject(id) else {
             return Err(InconsistentBackup);
         };
-        let source = &mut numbered(shards, from)?.store;
-        if verdict == MoveOutcome::Installed {
+        let source = &mut shard_group(shards, from)?.store;
+        if outcome == MoveOutcome::Installed {
             source.freeze(id, range);
         }
-        source.release(id, verdict);
-        map.record(id, verdict);
+        source.release(id, outcome);
+        map.record(id, outcome);
         map.finish(id);
     }
+
     for (range, owner) in map.ranges() {
         let covers = |served: Range| served.start <= range.start && range.end <= served.end;
         let GroupId::Shard(number) = owner else { return Err(InconsistentBackup) };
-        if !numbered(shards, number)?.store.served().any(covers) {
+        if !shard_group(shards, number)?.store.served().any(covers) {
             return Err(InconsistentBackup);
         }
     }
     Ok(())
 }
 
-fn numbered(shards: &mut [Group], number: u16) -> Result<&mut Group, InconsistentBackup> {
+fn shard_group(shards: &mut [Group], number: u16) -> Result<&mut Group, InconsistentBackup> {
     shards.get_mut(usize::from(number).wrapping_sub(1)).ok_or(InconsistentBackup)
 }

@@ -34,7 +34,8 @@ impl Group {
             GroupId::Global | GroupId::Local(_) => Store::serving([Range::ALL]),
             GroupId::Shard(_) => Store::serving(map.ranges().filter(|(_, group)| *group == id).map(|(range, _)| range)),
         };
-        Self { id, settings, store, map: (id == GroupId::Global).then_some(map), format: 0 }
+        let map = if id == GroupId::Global { Some(map) } else { None };
+        Self { id, settings, store, map, format: 0 }
     }
 
     /// Returns the shard map, or `None` if this is not the global group.
@@ -57,14 +58,15 @@ impl Group {
 
     /// Applies the command at this index of the log.
     pub fn execute(&mut self, index: LogIndex, command: Command) -> ShardResponse {
-        let (store, settings) = (&mut self.store, &self.settings);
+        let store = &mut self.store;
+        let settings = &self.settings;
         match (command, &mut self.map) {
             (Command::Write(Write { key, value, request }), _) => match value {
                 Some(value) => store.write(Update::set(key, value), request, None, settings),
                 None => store.write(Update::delete(key), request, None, settings),
             },
             (Command::Update(update, request), _) => {
-                let fingerprint = request.map(|_| Digest::of(&encode(&update)));
+                let fingerprint = if request.is_some() { Some(Digest::of(&encode(&update))) } else { None };
                 store.write(*update, request, fingerprint, settings)
             }
             (Command::Close(session), _) => store.close(session, settings),
@@ -78,12 +80,14 @@ impl Group {
             (Command::Reject(id), _) => store.reject(id),
             (Command::Release(id, verdict), _) => store.release(id, verdict),
             (Command::Open, Some(_)) => ShardResponse::Opened(index),
-            (Command::Split(at), Some(map)) => {
-                map.split(at).map_or_else(ShardResponse::Rejected, |()| ShardResponse::Map(map.clone()))
-            }
-            (Command::Move(slot, to), Some(map)) => {
-                map.start_move(MoveId(index.0), slot, to).map_or_else(ShardResponse::Rejected, ShardResponse::Ordered)
-            }
+            (Command::Split(slot), Some(map)) => match map.split(slot) {
+                Ok(()) => ShardResponse::Map(map.clone()),
+                Err(rejection) => ShardResponse::Rejected(rejection),
+            },
+            (Command::Move(slot, to), Some(map)) => match map.start_move(MoveId(index.0), slot, to) {
+                Ok(id) => ShardResponse::Ordered(id),
+                Err(rejection) => ShardResponse::Rejected(rejection),
+            },
             (Command::Record(id, verdict), Some(map)) => map.record(id, verdict),
             (Command::Finish(id), Some(map)) => map.finish(id),
             (
@@ -112,13 +116,16 @@ impl Group {
 impl LogApplier for Group {
     fn apply(&mut self, entry: EntryRef<'_>) -> Option<ApplyResult> {
         self.store.advance(entry.log_time, &self.settings);
-        (entry.kind == EntryKind::Command).then(|| {
-            let response =
-                decode(entry.payload).map_or(ShardResponse::Malformed, |command| self.execute(entry.index, command));
-            // Expire keys again, because a range that the command activated may contain expired keys.
-            self.store.advance(entry.log_time, &self.settings);
-            ApplyResult { index: entry.index, client: entry.client, number: entry.number, result: encode(&response) }
-        })
+        if entry.kind != EntryKind::Command {
+            return None;
+        }
+        let response = match decode(entry.payload) {
+            Some(command) => self.execute(entry.index, command),
+            None => ShardResponse::Malformed,
+        };
+        // Expire keys again, because a range that the command activated may contain expired keys.
+        self.store.advance(entry.log_time, &self.settings);
+        Some(ApplyResult { index: entry.index, client: entry.client, number: entry.number, result: encode(&response) })
     }
 
     fn read(&self, query: &[u8]) -> Bytes {
@@ -153,7 +160,9 @@ impl LogApplier for Group {
         self.store = Store::default();
         let (mut store, trailer, map, format): (Store, _, _, _) = snapshot.data.decode()?;
         store.apply_trailer(trailer);
-        (self.store, self.map, self.format) = (store, map, format);
+        self.store = store;
+        self.map = map;
+        self.format = format;
         Ok(())
     }
 

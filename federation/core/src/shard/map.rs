@@ -73,7 +73,7 @@ impl ShardMap {
     /// Returns the group that requests for `slot` should be routed to.
     #[must_use]
     pub fn group_of(&self, slot: Slot) -> GroupId {
-        GroupId::Shard(self.find(slot).map_or(1, |(_, number)| number))
+        GroupId::Shard(self.range_of(slot).map_or(1, |(_, number)| number))
     }
 
     /// Returns the moves in progress.
@@ -82,10 +82,10 @@ impl ShardMap {
         &self.moves
     }
 
-    /// Splits a range at `at`. Both parts stay in the same group, which need not be notified. Idempotent.
-    pub(super) fn split(&mut self, at: Slot) -> Result<(), MapRejection> {
-        let (range, number) = self.find(at).ok_or(MapRejection::NoSlot)?;
-        if range.start == at {
+    /// Splits a range at `slot`. Both parts stay in the same group, which need not be notified. Idempotent.
+    pub(super) fn split(&mut self, slot: Slot) -> Result<(), MapRejection> {
+        let (range, number) = self.range_of(slot).ok_or(MapRejection::NoSlot)?;
+        if range.start == slot {
             return Ok(());
         }
         if let Some(other) = self.moves.iter().find(|other| other.range == range) {
@@ -94,21 +94,21 @@ impl ShardMap {
         if self.starts.len() >= MAX_RANGES {
             return Err(MapRejection::TooManyRanges);
         }
-        self.starts.insert(at, number);
+        self.starts.insert(slot, number);
         Ok(())
     }
 
     /// Starts a move. If the same move is already in progress, returns its ID.
     pub(super) fn start_move(&mut self, id: MoveId, slot: Slot, to: u16) -> Result<MoveId, MapRejection> {
-        let (range, from) = self.find(slot).ok_or(MapRejection::NoSlot)?;
+        let (range, from) = self.range_of(slot).ok_or(MapRejection::NoSlot)?;
         if !(1..=self.shards).contains(&to) {
             return Err(MapRejection::NoGroup(self.shards));
         }
-        if let Some(same) = self.moves.iter().find(|other| (other.range, other.to) == (range, to)) {
-            return Ok(same.id);
+        if let Some(same_move) = self.moves.iter().find(|other| (other.range, other.to) == (range, to)) {
+            return Ok(same_move.id);
         }
-        let involved = |number| number == from || number == to;
-        if let Some(other) = self.moves.iter().find(|other| involved(other.from) || involved(other.to)) {
+        let is_involved = |number| number == from || number == to;
+        if let Some(other) = self.moves.iter().find(|other| is_involved(other.from) || is_involved(other.to)) {
             return Err(MapRejection::Busy(other.id));
         }
         if from == to {
@@ -119,10 +119,12 @@ impl ShardMap {
     }
 
     pub(super) fn record(&mut self, id: MoveId, verdict: MoveOutcome) -> ShardResponse {
-        let Some(found) = self.moves.iter_mut().find(|found| found.id == id) else { return ShardResponse::Over };
-        let verdict = *found.verdict.get_or_insert(verdict);
+        let Some(range_move) = self.moves.iter_mut().find(|range_move| range_move.id == id) else {
+            return ShardResponse::Over;
+        };
+        let verdict = *range_move.verdict.get_or_insert(verdict);
         if verdict == MoveOutcome::Installed {
-            self.starts.insert(found.range.start, found.to);
+            self.starts.insert(range_move.range.start, range_move.to);
         }
         ShardResponse::Recorded(verdict)
     }
@@ -132,8 +134,12 @@ impl ShardMap {
         ShardResponse::Over
     }
 
-    fn find(&self, slot: Slot) -> Option<(Range, u16)> {
-        let (&start, &number) = self.starts.range(..=slot).next_back().filter(|_| slot.0 < SLOTS)?;
+    /// Returns the range that contains `slot`, and the number of its group.
+    fn range_of(&self, slot: Slot) -> Option<(Range, u16)> {
+        if slot.0 >= SLOTS {
+            return None;
+        }
+        let (&start, &number) = self.starts.range(..=slot).next_back()?;
         let end = self.starts.range(Slot(slot.0 + 1)..).next().map_or(Slot(SLOTS), |(end, _)| *end);
         Some((Range { start, end }, number))
     }

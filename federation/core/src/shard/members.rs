@@ -32,13 +32,11 @@ impl<'a> GroupMembership<'a> {
     /// Reads the membership from a replica.
     #[must_use]
     pub fn of(group: GroupId, raft: &'a Raft) -> Self {
-        let (members, mut open) =
-            (raft.membership(), raft.log().between(raft.commit_index().next(), raft.log().last_index()));
-        Self {
-            group,
-            members,
-            is_settled: !members.is_joint() && open.all(|entry| entry.kind != EntryKind::Configuration),
-        }
+        let members = raft.membership();
+        let log = raft.log();
+        let mut uncommitted_entries = log.between(raft.commit_index().next(), log.last_index());
+        let is_settled = !members.is_joint() && uncommitted_entries.all(|entry| entry.kind != EntryKind::Configuration);
+        Self { group, members, is_settled }
     }
 }
 
@@ -94,68 +92,96 @@ impl MemberChange {
         is_up: impl Fn(NodeId) -> bool,
     ) -> Result<ChangeStep, MemberChangeError> {
         // A removed node remains a member until the group leaves the joint configuration.
-        let Some(members) = groups.first().filter(|global| global.is_settled).map(|global| global.members) else {
-            return Ok(ChangeStep::Wait);
+        let members = match groups.first() {
+            Some(global) if global.is_settled => global.members,
+            Some(_) | None => return Ok(ChangeStep::Wait),
         };
-        let joining = || self.add.iter().chain(&self.promote);
-        let last = groups.iter().flat_map(|seen| seen.members.members()).fold(last, NodeId::max);
-        if let Some(node) = self.remove.iter().find(|node| **node > last || joining().any(|other| other == *node)) {
-            return Err(InvalidMembershipChange::IsNoMember(*node).into());
-        } else if let Some(node) = self.promote.iter().find(|node| !members.contains(**node)) {
-            return Err(InvalidMembershipChange::IsNoLearner(*node).into());
-        } else if let Some(node) = self.add.iter().find(|node| !is_up(**node)) {
-            return Err(MemberChangeError::NotConnected(*node));
-        } else if joining().next().is_none() && self.remove.is_empty() {
-            return Err(InvalidMembershipChange::Nothing.into());
-        }
+        let highest_id = groups.iter().flat_map(|group| group.members.members()).fold(last, NodeId::max);
+        self.validate(members, highest_id, &is_up)?;
+
+        // If the global group has made the change, wait for the other groups.
         let add: Vec<_> = self.add.iter().copied().filter(|node| !members.contains(*node)).collect();
         let remove: Vec<_> = self.remove.iter().copied().filter(|node| members.contains(*node)).collect();
         if add.is_empty() && remove.is_empty() {
-            let is_done = |GroupMembership { members, is_settled, .. }: &GroupMembership<'_>| {
-                let have_left = !self.remove.iter().any(|node| members.contains(*node));
-                *is_settled && have_left && joining().all(|node| members.is_voter(*node))
-            };
-            return Ok(ChangeStep::Pending(
-                groups.iter().filter(|seen| !is_done(seen)).map(|seen| seen.group).collect(),
-            ));
+            let pending_groups = groups.iter().filter(|membership| !self.is_complete_in(membership));
+            return Ok(ChangeStep::Pending(pending_groups.map(|membership| membership.group).collect()));
         }
+
         let change = MembershipChange { add, remove, ..MembershipChange::default() };
         members.after(&change)?;
         for GroupMembership { group, members, .. } in groups {
             if let Some(node) = change.add.iter().find(|node| members.contains(**node)) {
                 return Err(MemberChangeError::Leaving(*node, *group));
-            } else if !change.remove.is_empty() && !can_spare(members, &change.remove, &is_up) {
+            }
+            if !change.remove.is_empty() && !can_spare(members, &change.remove, &is_up) {
                 return Err(MemberChangeError::NoMajority(*group));
             }
         }
         Ok(ChangeStep::Propose(Box::new(change)))
     }
+
+    /// Checks the request against the `members` of the global group.
+    fn validate(
+        &self,
+        members: &Membership,
+        highest_id: NodeId,
+        is_up: impl Fn(NodeId) -> bool,
+    ) -> Result<(), MemberChangeError> {
+        for node in &self.remove {
+            let is_joining = self.add.contains(node) || self.promote.contains(node);
+            if *node > highest_id || is_joining {
+                return Err(InvalidMembershipChange::IsNoMember(*node).into());
+            }
+        }
+        if let Some(node) = self.promote.iter().find(|node| !members.contains(**node)) {
+            return Err(InvalidMembershipChange::IsNoLearner(*node).into());
+        }
+        if let Some(node) = self.add.iter().find(|node| !is_up(**node)) {
+            return Err(MemberChangeError::NotConnected(*node));
+        }
+        if self.add.is_empty() && self.promote.is_empty() && self.remove.is_empty() {
+            return Err(InvalidMembershipChange::Nothing.into());
+        }
+        Ok(())
+    }
+
+    fn is_complete_in(&self, group: &GroupMembership<'_>) -> bool {
+        let have_left = !self.remove.iter().any(|node| group.members.contains(*node));
+        let have_joined = self.add.iter().chain(&self.promote).all(|node| group.members.is_voter(*node));
+        group.is_settled && have_left && have_joined
+    }
 }
 
 /// Returns whether a majority of the remaining voters is up. Without one, the change could neither finish nor revert.
 fn can_spare(members: &Membership, leaving: &[NodeId], is_up: impl Fn(NodeId) -> bool) -> bool {
-    let staying = || members.voters.iter().filter(|voter| !leaving.contains(voter));
-    staying().filter(|voter| is_up(**voter)).count() as u32 >= majority(staying().count() as u32)
+    let remaining_voters = members.voters.iter().filter(|voter| !leaving.contains(voter));
+    let voter_count = remaining_voters.clone().count() as u32;
+    let live_count = remaining_voters.filter(|voter| is_up(**voter)).count() as u32;
+    live_count >= majority(voter_count)
 }
 
-/// Returns the changes that move a group towards the voter set `wanted`, in priority order.
+/// Returns the changes that move a group towards the voter set `target_voters`, in priority order.
 ///
 /// The leader proposes all of them, and Raft accepts the first that it can. Raft rejects the promotion of a learner
 /// that has not caught up.
 #[must_use]
-pub fn next_changes(members: &Membership, wanted: &[NodeId], is_up: impl Fn(NodeId) -> bool) -> Vec<MembershipChange> {
-    let (mut changes, none) = (Vec::new(), MembershipChange::default);
-    let remove: Vec<_> = members.members().filter(|node| !wanted.contains(node)).collect();
+pub fn next_changes(
+    members: &Membership,
+    target_voters: &[NodeId],
+    is_up: impl Fn(NodeId) -> bool,
+) -> Vec<MembershipChange> {
+    let mut changes = Vec::new();
+    let remove: Vec<_> = members.members().filter(|node| !target_voters.contains(node)).collect();
     if !remove.is_empty() && can_spare(members, &remove, &is_up) {
-        changes.push(MembershipChange { remove, ..none() });
+        changes.push(MembershipChange { remove, ..MembershipChange::default() });
     }
-    let add: Vec<_> = wanted.iter().copied().filter(|node| !members.contains(*node)).collect();
+    let add: Vec<_> = target_voters.iter().copied().filter(|node| !members.contains(*node)).collect();
     if !add.is_empty() {
-        changes.push(MembershipChange { add, ..none() });
+        changes.push(MembershipChange { add, ..MembershipChange::default() });
     }
     // Check `is_up`, because in an idle group a failed learner still appears to be caught up.
-    let learners = members.learners.iter().filter(|node| wanted.contains(node) && is_up(**node));
-    changes.extend(learners.map(|node| MembershipChange { promote: vec![*node], ..none() }));
+    let learners = members.learners.iter().filter(|node| target_voters.contains(node) && is_up(**node));
+    changes.extend(learners.map(|node| MembershipChange { promote: vec![*node], ..MembershipChange::default() }));
     changes
 }
 
@@ -166,11 +192,22 @@ pub fn next_changes(members: &Membership, wanted: &[NodeId], is_up: impl Fn(Node
 /// forth.
 #[must_use]
 pub fn preferred_leaders(group: GroupId, founders: &[NodeId]) -> Vec<Vec<NodeId>> {
-    let turn = if let GroupId::Shard(number) = group { number.into() } else { 0 };
-    let (count, last) = (founders.len() as u32, founders.iter().map(|node| node.0).max().unwrap_or(0));
-    let later = |rank| (last.saturating_add(1)..=LAST_PREFERRED).filter(move |node| (node + turn) % count == rank);
-    let zones = (0..count).map(|rank| later(rank).map(NodeId).collect::<Vec<_>>()).filter(|zone| !zone.is_empty());
-    group.preferred_leader(founders).map(|founder| vec![founder]).into_iter().chain(zones).collect()
+    let mut zones = Vec::new();
+    if let Some(founder) = group.preferred_leader(founders) {
+        zones.push(vec![founder]);
+    }
+
+    let group_number: u32 = if let GroupId::Shard(number) = group { number.into() } else { 0 };
+    let founder_count = founders.len() as u32;
+    let last_founder = founders.iter().map(|node| node.0).max().unwrap_or(0);
+    for rank in 0..founder_count {
+        let later_ids = last_founder.saturating_add(1)..=LAST_PREFERRED;
+        let zone: Vec<_> = later_ids.filter(|id| (id + group_number) % founder_count == rank).map(NodeId).collect();
+        if !zone.is_empty() {
+            zones.push(zone);
+        }
+    }
+    zones
 }
 
 #[cfg(test)]
@@ -183,19 +220,23 @@ mod tests {
 
     #[test]
     fn reconfiguration_reaches_target_without_losing_majority() {
-        for (wanted, up) in (1..32).flat_map(|wanted| (1..32).map(move |up| (nodes(wanted), nodes(up)))) {
-            let (mut members, is_up) = (Membership::of(nodes(0b111)), |node| up.contains(&node));
-            let has_majority =
-                |it: &Membership| 2 * it.voters.iter().filter(|it| is_up(**it)).count() > it.voters.len();
+        for (target_voters, up) in
+            (1..32).flat_map(|target_voters| (1..32).map(move |up| (nodes(target_voters), nodes(up))))
+        {
+            let mut members = Membership::of(nodes(0b111));
+            let is_up = |node| up.contains(&node);
+            let has_majority = |members: &Membership| {
+                2 * members.voters.iter().filter(|voter| is_up(**voter)).count() > members.voters.len()
+            };
             if !has_majority(&members) {
                 continue;
             }
-            while let Some(change) = next_changes(&members, &wanted, is_up).first() {
+            while let Some(change) = next_changes(&members, &target_voters, is_up).first() {
                 members = members.after(change).unwrap();
                 assert!(has_majority(&members), "{members:?} with {up:?}");
             }
-            if wanted.iter().all(|node| is_up(*node)) {
-                assert_eq!(members, Membership::of(wanted));
+            if target_voters.iter().all(|node| is_up(*node)) {
+                assert_eq!(members, Membership::of(target_voters));
             }
         }
     }
@@ -203,14 +244,17 @@ mod tests {
     /// Returns the next step when the global group has these members, g1 has n1 to n3, and n3 is down.
     fn step(change: &MemberChange, global: &Membership) -> Result<ChangeStep, MemberChangeError> {
         let shard = Membership::of(nodes(0b111));
-        let seen = |(group, members)| GroupMembership { group, members, is_settled: !Membership::is_joint(members) };
-        change.step(&[(GroupId::Global, global), (GroupId::Shard(1), &shard)].map(seen), NodeId(4), |node| node.0 != 3)
+        let membership =
+            |(group, members)| GroupMembership { group, members, is_settled: !Membership::is_joint(members) };
+        change.step(&[(GroupId::Global, global), (GroupId::Shard(1), &shard)].map(membership), NodeId(4), |node| {
+            node.0 != 3
+        })
     }
 
     #[test]
     fn removal_is_idempotent_at_each_step() {
-        let (change, before) =
-            (MemberChange { remove: nodes(0b100), ..MemberChange::default() }, Membership::of(nodes(0b111)));
+        let change = MemberChange { remove: nodes(0b100), ..MemberChange::default() };
+        let before = Membership::of(nodes(0b111));
         let Ok(ChangeStep::Propose(proposed)) = step(&change, &before) else { panic!("the removal is not proposed") };
         let after = before.after(&proposed).unwrap();
         assert_eq!(step(&change, &Membership { outgoing: before.voters, ..after.clone() }), Ok(ChangeStep::Wait));
@@ -221,7 +265,8 @@ mod tests {
     fn change_is_rejected_if_invalid_for_any_group() {
         let add = |bits| MemberChange { add: nodes(bits), ..MemberChange::default() };
         let remove = |bits| MemberChange { remove: nodes(bits), ..MemberChange::default() };
-        let (shard, four) = (GroupId::Shard(1), Membership::of(nodes(0b1111)));
+        let shard = GroupId::Shard(1);
+        let four = Membership::of(nodes(0b1111));
         assert_eq!(step(&remove(0b1), &four), Err(MemberChangeError::NoMajority(shard)), "n4 does not vote there yet");
         assert_eq!(step(&add(0b10), &Membership::of(nodes(0b1))), Err(MemberChangeError::Leaving(NodeId(2), shard)));
         assert_eq!(step(&add(0b100), &four), Err(MemberChangeError::NotConnected(NodeId(3))));

@@ -10,7 +10,7 @@ use quorumscope_core::machine::kv::{Action, Item, Update, WriteResult};
 use quorumscope_core::types::{LogIndex, RequestNumber, WallTime};
 use serde::{Deserialize, Serialize};
 
-use super::sessions::{Owned, Receipt};
+use super::sessions::{OwnerShares, Receipt};
 use super::{MapRejection, Range, Session, ShardMap, Slot};
 
 /// Identifies a move by the index of the global log entry that started it. Later moves have higher IDs.
@@ -81,7 +81,7 @@ pub struct Chunk {
     /// The deadline of each of `keys`.
     pub(super) deadlines: Vec<Option<WallTime>>,
     /// The fingerprints and watermarks of the owners of `sessions`.
-    pub(super) owned: Owned,
+    pub(super) owned: OwnerShares,
 }
 
 /// A command in a group's log.

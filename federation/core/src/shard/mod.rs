@@ -106,8 +106,9 @@ impl GroupId {
     /// Returns the group's preferred leader. Groups are assigned to voters round-robin to balance leadership.
     #[must_use]
     pub fn preferred_leader(self, voters: &[NodeId]) -> Option<NodeId> {
-        let turn = if let Self::Shard(number) = self { number.into() } else { 0_usize };
-        voters.get(turn.checked_rem(voters.len())?).copied()
+        let group_number: usize = if let Self::Shard(number) = self { number.into() } else { 0 };
+        let index = group_number.checked_rem(voters.len())?;
+        voters.get(index).copied()
     }
 }
 

@@ -38,30 +38,38 @@ impl Stage {
     /// Returns the stage's name in scenario files.
     #[must_use]
     pub fn name(self) -> &'static str {
-        ["expect", "freeze", "export", "install", "record", "release", "finish"][self as usize]
+        match self {
+            Self::Expect => "expect",
+            Self::Freeze => "freeze",
+            Self::Export => "export",
+            Self::Install => "install",
+            Self::Record => "record",
+            Self::Release => "release",
+            Self::Finish => "finish",
+        }
     }
 }
 
 /// Drives one move. The caller retries [`Mover::next_request`] until it has a response for [`Mover::on_response`].
 #[derive(Clone, Debug)]
 pub struct Mover {
-    order: RangeMove,
+    range_move: RangeMove,
     rules: Rules,
     /// The next request, or `None` once the mover has finished.
     next: Option<(Stage, ShardRequest)>,
     /// The start of the next chunk that the target needs.
     cursor: Option<Cursor>,
-    frozen: bool,
+    is_frozen: bool,
     last_response: MonoTime,
 }
 
 impl Mover {
     /// Starts or resumes a move listed in the map.
     #[must_use]
-    pub fn new(order: RangeMove, rules: Rules, now: MonoTime) -> Self {
-        let mut mover = Self { order, rules, next: None, cursor: None, frozen: false, last_response: now };
-        match order.verdict {
-            None => mover.command(Stage::Expect, Command::Expect(order.id, order.range)),
+    pub fn new(range_move: RangeMove, rules: Rules, now: MonoTime) -> Self {
+        let mut mover = Self { range_move, rules, next: None, cursor: None, is_frozen: false, last_response: now };
+        match range_move.verdict {
+            None => mover.set_next_command(Stage::Expect, Command::Expect(range_move.id, range_move.range)),
             Some(verdict) => mover.on_response(now, ShardResponse::Recorded(verdict)),
         }
         mover
@@ -69,18 +77,20 @@ impl Mover {
 
     /// Returns the next request with its stage and destination group, or `None` if the mover has finished.
     pub fn next_request(&mut self, now: MonoTime) -> Option<(Stage, GroupId, ShardRequest)> {
-        if self.order.verdict.is_none() && self.next.is_some() && now >= self.last_response + RESPONSE_TIMEOUT {
+        let is_undecided = self.range_move.verdict.is_none() && self.next.is_some();
+        if is_undecided && now >= self.last_response + RESPONSE_TIMEOUT {
             if self.rules.on(Rule::ThawAfterRefuse) {
                 // The last chunk may be in flight, so only the target's log can decide that the move has failed.
-                self.command(Stage::Install, Command::Reject(self.order.id));
+                self.set_next_command(Stage::Install, Command::Reject(self.range_move.id));
             } else {
                 self.on_response(now, ShardResponse::Decided(MoveOutcome::Rejected));
             }
         }
+
         let (stage, request) = self.next.clone()?;
         let group = match stage {
-            Stage::Expect | Stage::Install => GroupId::Shard(self.order.to),
-            Stage::Freeze | Stage::Export | Stage::Release => GroupId::Shard(self.order.from),
+            Stage::Expect | Stage::Install => GroupId::Shard(self.range_move.to),
+            Stage::Freeze | Stage::Export | Stage::Release => GroupId::Shard(self.range_move.from),
             Stage::Record | Stage::Finish => GroupId::Global,
         };
         Some((stage, group, request))
@@ -88,24 +98,24 @@ impl Mover {
 
     /// Handles the response to any of this mover's requests.
     pub fn on_response(&mut self, now: MonoTime, response: ShardResponse) {
-        let id = self.order.id;
+        let id = self.range_move.id;
         self.last_response = now;
         match response {
             ShardResponse::Wants(cursor) => {
                 self.cursor = Some(cursor);
-                self.fetch();
+                self.freeze_or_export();
             }
             ShardResponse::Frozen => {
-                self.frozen = true;
-                self.fetch();
+                self.is_frozen = true;
+                self.freeze_or_export();
             }
-            ShardResponse::Chunk(chunk) => self.command(Stage::Install, Command::Install(id, chunk)),
+            ShardResponse::Chunk(chunk) => self.set_next_command(Stage::Install, Command::Install(id, chunk)),
             ShardResponse::Decided(verdict) => {
-                self.order.verdict = Some(verdict);
-                self.command(Stage::Record, Command::Record(id, verdict));
+                self.range_move.verdict = Some(verdict);
+                self.set_next_command(Stage::Record, Command::Record(id, verdict));
             }
-            ShardResponse::Recorded(verdict) => self.command(Stage::Release, Command::Release(id, verdict)),
-            ShardResponse::Released => self.command(Stage::Finish, Command::Finish(id)),
+            ShardResponse::Recorded(verdict) => self.set_next_command(Stage::Release, Command::Release(id, verdict)),
+            ShardResponse::Released => self.set_next_command(Stage::Finish, Command::Finish(id)),
             // Stop. If the move is still in the map, the global leader starts a new mover.
             ShardResponse::Over
             | ShardResponse::Malformed
@@ -124,15 +134,18 @@ impl Mover {
         }
     }
 
-    fn fetch(&mut self) {
-        let RangeMove { id, range, .. } = self.order;
-        match self.cursor.clone().filter(|_| self.frozen) {
-            Some(cursor) => self.next = Some((Stage::Export, ShardRequest::Query(Query::Export(id, cursor)))),
-            None => self.command(Stage::Freeze, Command::Freeze(id, range)),
+    fn freeze_or_export(&mut self) {
+        let RangeMove { id, range, .. } = self.range_move;
+        if self.is_frozen
+            && let Some(cursor) = self.cursor.clone()
+        {
+            self.next = Some((Stage::Export, ShardRequest::Query(Query::Export(id, cursor))));
+        } else {
+            self.set_next_command(Stage::Freeze, Command::Freeze(id, range));
         }
     }
 
-    fn command(&mut self, stage: Stage, command: Command) {
+    fn set_next_command(&mut self, stage: Stage, command: Command) {
         self.next = Some((stage, ShardRequest::Command(command)));
     }
 }

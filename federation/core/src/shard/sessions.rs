@@ -34,7 +34,8 @@ impl Session {
     /// Creates a session for `owner`.
     #[must_use]
     pub fn of(owner: Owner, opened: LogIndex, random: u32) -> Self {
-        Self { opened, nonce: owner.0 >> 32 << 32 | u64::from(random) }
+        let owner_bits = owner.0 >> 32;
+        Self { opened, nonce: (owner_bits << 32) | u64::from(random) }
     }
 
     /// Returns whether [`Self::of`] created the session for `owner`.
@@ -56,99 +57,134 @@ pub(super) struct Sessions {
     /// The last receipt of each session. All these sessions are newer than `forgotten`.
     pub last: BTreeMap<Session, Receipt>,
     pub forgotten: Session,
-    pub owned: Owned,
+    pub owned: OwnerShares,
 }
 
 /// The session state of each owner.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub(super) struct Owned(BTreeMap<u64, Share>);
+pub(super) struct OwnerShares(BTreeMap<u64, OwnerShare>);
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
-struct Share {
+struct OwnerShare {
     /// The fingerprint of each session's last request.
     requests: BTreeMap<Session, Digest>,
     /// The owner's eviction watermark: its sessions up to this one have expired.
     forgotten: Option<Session>,
 }
 
-impl Owned {
+impl OwnerShares {
     /// Returns the subset to transfer with `sessions`: their fingerprints and all watermarks.
-    pub fn part(&self, sessions: &[(Session, Receipt)]) -> Self {
-        let bounded = self.0.iter().filter(|(_, share)| share.forgotten.is_some());
-        let bound = |share: &Share| Share { requests: BTreeMap::new(), forgotten: share.forgotten };
-        let mut part: BTreeMap<_, _> = bounded.map(|(owner, share)| (*owner, bound(share))).collect();
-        for (session, request) in sessions.iter().filter_map(|(session, _)| Some((*session, self.request(*session)?))) {
-            part.entry(session.owner()).or_default().requests.insert(session, request);
+    pub fn subset_for(&self, sessions: &[(Session, Receipt)]) -> Self {
+        let mut shares = BTreeMap::new();
+        for (owner, share) in &self.0 {
+            if share.forgotten.is_some() {
+                shares.insert(*owner, OwnerShare { requests: BTreeMap::new(), forgotten: share.forgotten });
+            }
         }
-        Self(part)
+        for (session, _) in sessions {
+            if let Some(fingerprint) = self.fingerprint(*session) {
+                shares.entry(session.owner()).or_default().requests.insert(*session, fingerprint);
+            }
+        }
+        Self(shares)
     }
 
-    fn request(&self, session: Session) -> Option<Digest> {
+    fn fingerprint(&self, session: Session) -> Option<Digest> {
         self.0.get(&session.owner())?.requests.get(&session).copied()
+    }
+
+    /// Returns whether the eviction watermark of the session's owner covers the session.
+    fn has_evicted(&self, session: Session) -> bool {
+        let watermark = self.0.get(&session.owner()).and_then(|share| share.forgotten);
+        watermark.is_some_and(|watermark| session <= watermark)
     }
 }
 
 impl Sessions {
-    /// Returns the cached response or rejection if the request must not run. `request` is its fingerprint, which only
-    /// a plain [`Write`](super::Write) lacks.
+    /// Returns the cached response or rejection if the request must not run. Only a plain [`Write`](super::Write) has
+    /// no `fingerprint`.
     pub fn cached_response(
         &self,
         session: Session,
         number: RequestNumber,
-        request: Option<Digest>,
+        fingerprint: Option<Digest>,
     ) -> Option<ShardResponse> {
-        let is_other = || request.zip(self.owned.request(session)).is_some_and(|(new, old)| new != old);
-        let own_bound = || self.owned.0.get(&session.owner())?.forgotten;
-        match self.last.get(&session) {
-            Some(&CLOSED) => Some(ShardResponse::NoSession),
-            Some((last, _)) if *last == number && is_other() => Some(ShardResponse::Reused),
-            Some((last, written)) if *last == number => Some(ShardResponse::Written(*written)),
-            Some((last, _)) => (*last > number).then_some(ShardResponse::Outdated),
-            None => (session <= self.forgotten || Some(session) <= own_bound()).then_some(ShardResponse::NoSession),
+        let Some(&receipt) = self.last.get(&session) else {
+            let is_evicted = session <= self.forgotten || self.owned.has_evicted(session);
+            return if is_evicted { Some(ShardResponse::NoSession) } else { None };
+        };
+        if receipt == CLOSED {
+            return Some(ShardResponse::NoSession);
+        }
+
+        let (last_number, result) = receipt;
+        if number > last_number {
+            return None;
+        }
+        if number < last_number {
+            return Some(ShardResponse::Outdated);
+        }
+        match (fingerprint, self.owned.fingerprint(session)) {
+            (Some(new), Some(old)) if new != old => Some(ShardResponse::Reused),
+            _ => Some(ShardResponse::Written(result)),
         }
     }
 
-    /// Stores a receipt unless a later one exists. Evicts the oldest session if there are more than `most`.
-    pub fn store_receipt(&mut self, session: Session, receipt: Receipt, request: Option<Digest>, most: u32) {
-        if self.cached_response(session, receipt.0, None).is_none() {
+    /// Stores a receipt unless a later one exists. Evicts the oldest session if there are more than `max_sessions`.
+    pub fn store_receipt(
+        &mut self,
+        session: Session,
+        receipt: Receipt,
+        fingerprint: Option<Digest>,
+        max_sessions: u32,
+    ) {
+        let (number, _) = receipt;
+        if self.cached_response(session, number, None).is_none() {
             self.last.insert(session, receipt);
-            match request {
-                Some(request) => self.bind(session, request, most),
-                None => self.unbind(session),
+            match fingerprint {
+                Some(fingerprint) => self.store_fingerprint(session, fingerprint, max_sessions),
+                None => self.remove_fingerprint(session),
             }
         }
-        if self.last.len() > most as usize
+        if self.last.len() > max_sessions as usize
             && let Some((oldest, _)) = self.last.pop_first()
         {
             self.forgotten = oldest;
-            self.unbind(oldest);
+            self.remove_fingerprint(oldest);
         }
     }
 
     /// Merges in another group's sessions. Sessions that the other group has evicted are dropped here too, because the
     /// local receipts may not be their latest.
-    pub fn merge(&mut self, forgotten: Session, receipts: Vec<(Session, Receipt)>, owned: &Owned, most: u32) {
+    pub fn merge(
+        &mut self,
+        forgotten: Session,
+        receipts: Vec<(Session, Receipt)>,
+        owned: &OwnerShares,
+        max_sessions: u32,
+    ) {
         self.forgotten = self.forgotten.max(forgotten);
-        for (owner, theirs) in owned.0.iter().filter(|(_, share)| share.forgotten.is_some()) {
+        for (owner, source_share) in owned.0.iter().filter(|(_, share)| share.forgotten.is_some()) {
             let share = self.owned.0.entry(*owner).or_default();
-            share.forgotten = share.forgotten.max(theirs.forgotten);
+            share.forgotten = share.forgotten.max(source_share.forgotten);
         }
-        let Self { last, forgotten, owned: Owned(shares) } = &mut *self;
-        let bound = |session: &Session| shares.get(&session.owner()).and_then(|share| share.forgotten);
-        last.retain(|kept, _| *kept > *forgotten && Some(*kept) > bound(kept));
-        shares.retain(|_, share| {
-            share.requests.retain(|session, _| last.contains_key(session));
-            share.is_needed(*forgotten)
+
+        self.last.retain(|session, _| *session > self.forgotten && !self.owned.has_evicted(*session));
+        self.owned.0.retain(|_, share| {
+            share.requests.retain(|session, _| self.last.contains_key(session));
+            share.is_needed(self.forgotten)
         });
+
         for (session, receipt) in receipts {
-            self.store_receipt(session, receipt, owned.request(session), most);
+            self.store_receipt(session, receipt, owned.fingerprint(session), max_sessions);
         }
     }
 
-    fn bind(&mut self, session: Session, request: Digest, most: u32) {
+    /// Stores the fingerprint of a session's last request. Evicts the owner's oldest session if it exceeds its share.
+    fn store_fingerprint(&mut self, session: Session, fingerprint: Digest, max_sessions: u32) {
         let share = self.owned.0.entry(session.owner()).or_default();
-        share.requests.insert(session, request);
-        if share.requests.len() > most.div_ceil(4) as usize
+        share.requests.insert(session, fingerprint);
+        if share.requests.len() > max_sessions.div_ceil(4) as usize
             && let Some((oldest, _)) = share.requests.pop_first()
         {
             share.forgotten = share.forgotten.max(Some(oldest));
@@ -156,7 +192,7 @@ impl Sessions {
         }
     }
 
-    fn unbind(&mut self, session: Session) {
+    fn remove_fingerprint(&mut self, session: Session) {
         let Some(share) = self.owned.0.get_mut(&session.owner()) else { return };
         share.requests.remove(&session);
         if !share.is_needed(self.forgotten) {
@@ -165,9 +201,9 @@ impl Sessions {
     }
 }
 
-impl Share {
-    fn is_needed(&self, all_forgotten: Session) -> bool {
-        !self.requests.is_empty() || self.forgotten > Some(all_forgotten)
+impl OwnerShare {
+    fn is_needed(&self, table_watermark: Session) -> bool {
+        !self.requests.is_empty() || self.forgotten > Some(table_watermark)
     }
 }
 
@@ -182,29 +218,37 @@ mod tests {
     }
 
     /// Returns the sessions of an empty group after it has received `source` in a move.
-    fn moved(source: &Sessions) -> Sessions {
-        let (mut target, receipts) = (Sessions::default(), Vec::from_iter(source.last.clone()));
-        target.merge(source.forgotten, receipts.clone(), &source.owned.part(&receipts), 8);
+    fn after_move(source: &Sessions) -> Sessions {
+        let mut target = Sessions::default();
+        let receipts = Vec::from_iter(source.last.clone());
+        target.merge(source.forgotten, receipts.clone(), &source.owned.subset_for(&receipts), 8);
         target
     }
 
     #[test]
     fn cached_response_matches_request_until_session_closes() {
-        let (mut sessions, own) = (Sessions::default(), session("app", 1));
-        assert!(own.belongs_to(Owner::named("app")) && !own.belongs_to(Owner::named("admin")));
-        sessions.store_receipt(own, DONE, Some(Digest(1)), 8);
-        let responses = [1, 2].map(|request| moved(&sessions).cached_response(own, DONE.0, Some(Digest(request))));
+        let mut sessions = Sessions::default();
+        let app_session = session("app", 1);
+        assert!(app_session.belongs_to(Owner::named("app")) && !app_session.belongs_to(Owner::named("admin")));
+        sessions.store_receipt(app_session, DONE, Some(Digest(1)), 8);
+        let responses =
+            [1, 2].map(|request| after_move(&sessions).cached_response(app_session, DONE.0, Some(Digest(request))));
         assert_eq!(responses, [Some(ShardResponse::Written(DONE.1)), Some(ShardResponse::Reused)]);
-        sessions.store_receipt(own, CLOSED, Some(Digest(0)), 8);
-        assert_eq!(moved(&sessions).cached_response(own, RequestNumber(3), None), Some(ShardResponse::NoSession));
+        sessions.store_receipt(app_session, CLOSED, Some(Digest(0)), 8);
+        assert_eq!(
+            after_move(&sessions).cached_response(app_session, RequestNumber(3), None),
+            Some(ShardResponse::NoSession)
+        );
     }
 
     #[test]
     fn owner_evicts_only_own_sessions() {
         let mut sessions = Sessions::default();
         sessions.store_receipt(session("admin", 1), DONE, Some(Digest(1)), 8);
-        (2..20).for_each(|opened| sessions.store_receipt(session("app", opened), DONE, Some(Digest(1)), 8));
-        let sessions = moved(&sessions);
+        for opened in 2..20 {
+            sessions.store_receipt(session("app", opened), DONE, Some(Digest(1)), 8);
+        }
+        let sessions = after_move(&sessions);
         let next = |session| sessions.cached_response(session, RequestNumber(3), None);
         assert_eq!([session("admin", 1), session("app", 17)].map(next), [None, Some(ShardResponse::NoSession)]);
         assert_eq!(sessions.last.len(), 3);

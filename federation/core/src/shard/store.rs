@@ -16,7 +16,7 @@ use quorumscope_core::machine::kv::Update;
 use quorumscope_core::types::{Digest, RequestNumber};
 use serde::{Deserialize, Serialize};
 
-use super::sessions::{CLOSED, Owned, Sessions};
+use super::sessions::{CLOSED, OwnerShares, Sessions};
 use super::{Chunk, Cursor, MoveId, MoveOutcome, Range, Rule, Session, Settings, ShardResponse, Slot, Usage, Value};
 use recent::Recent;
 
@@ -60,13 +60,21 @@ pub struct Store {
 impl Store {
     /// Returns a cheap copy that shares the keys and contains only what a snapshot needs.
     pub(super) fn for_snapshot(&self, settings: &Settings) -> Self {
-        let (edges, keys, sessions) = (self.edges.clone(), self.keys.clone(), self.sessions.clone());
-        Self { edges, keys, sessions, part: self.part.clone(), recent: self.recent.for_snapshot(settings), ..*self }
+        Self {
+            edges: self.edges.clone(),
+            keys: self.keys.clone(),
+            sessions: self.sessions.clone(),
+            part: self.part.clone(),
+            recent: self.recent.for_snapshot(settings),
+            ..*self
+        }
     }
 
     pub(super) fn serving(ranges: impl IntoIterator<Item = Range>) -> Self {
         let mut store = Self::default();
-        ranges.into_iter().for_each(|range| store.toggle(range));
+        for range in ranges {
+            store.toggle_serving(range);
+        }
         store
     }
 
@@ -82,7 +90,8 @@ impl Store {
 
     /// Returns the frozen range and the range being received, if any.
     pub fn in_transit(&self) -> (Option<Range>, Option<Range>) {
-        (self.frozen(self.latest), if let MoveState::Receiving(range, _) = self.part { Some(range) } else { None })
+        let incoming_range = if let MoveState::Receiving(range, _) = self.part { Some(range) } else { None };
+        (self.frozen_range(self.latest), incoming_range)
     }
 
     pub(super) fn usage(&self) -> Usage {
@@ -112,16 +121,17 @@ impl Store {
         if !self.serves(slot) && settings.rules.on(Rule::CheckAtApply) {
             return ShardResponse::NotHere;
         }
-        if let Some(response) =
-            request.and_then(|(session, number)| self.sessions.cached_response(session, number, fingerprint))
+        if let Some((session, number)) = request
+            && let Some(response) = self.sessions.cached_response(session, number, fingerprint)
         {
             return response;
         }
-        let written = self.change(slot, update, settings);
+
+        let result = self.apply_update(slot, update, settings);
         if let Some((session, number)) = request {
-            self.sessions.store_receipt(session, (number, written), fingerprint, settings.sessions);
+            self.sessions.store_receipt(session, (number, result), fingerprint, settings.sessions);
         }
-        ShardResponse::Written(written)
+        ShardResponse::Written(result)
     }
 
     /// A closed session counts against its owner's share, like an open one.
@@ -132,16 +142,17 @@ impl Store {
 
     pub(super) fn freeze(&mut self, id: MoveId, range: Range) -> ShardResponse {
         if id > self.latest {
-            (self.latest, self.part) = (id, MoveState::Frozen(range));
-            self.toggle(range);
+            self.latest = id;
+            self.part = MoveState::Frozen(range);
+            self.toggle_serving(range);
         }
-        if self.frozen(id).is_some() { ShardResponse::Frozen } else { ShardResponse::Over }
+        if self.frozen_range(id).is_some() { ShardResponse::Frozen } else { ShardResponse::Over }
     }
 
     /// Exports the next chunk. Frozen keys cannot change. Sessions can, but a newer receipt is equally valid for the
     /// target.
     pub(super) fn export(&self, source: u16, id: MoveId, from: Cursor, settings: &Settings) -> ShardResponse {
-        let Some(range) = self.frozen(id) else { return ShardResponse::Over };
+        let Some(range) = self.frozen_range(id) else { return ShardResponse::Over };
         let mut chunk = Chunk {
             from,
             keys: Vec::new(),
@@ -151,98 +162,115 @@ impl Store {
             next: None,
             source,
             deadlines: Vec::new(),
-            owned: Owned::default(),
+            owned: OwnerShares::default(),
         };
-        chunk.next = self.fill(&mut chunk, range, settings);
-        chunk.deadlines = chunk.keys.iter().map(|(place, _)| self.deadline(place)).collect();
-        chunk.owned = self.sessions.owned.part(&chunk.sessions);
+        chunk.next = self.fill_chunk(&mut chunk, range, settings);
+        chunk.deadlines = chunk.keys.iter().map(|(slot_key, _)| self.deadline(slot_key)).collect();
+        chunk.owned = self.sessions.owned.subset_for(&chunk.sessions);
         ShardResponse::Chunk(Box::new(chunk))
     }
 
     /// A move may be rejected before its `Freeze` arrives. Recording its ID here makes the late `Freeze` a no-op.
-    pub(super) fn release(&mut self, id: MoveId, verdict: MoveOutcome) -> ShardResponse {
-        match (self.frozen(id), verdict) {
-            (Some(range), MoveOutcome::Installed) => self.delete(range),
-            (Some(range), MoveOutcome::Rejected) => self.toggle(range),
+    pub(super) fn release(&mut self, id: MoveId, outcome: MoveOutcome) -> ShardResponse {
+        match (self.frozen_range(id), outcome) {
+            (Some(range), MoveOutcome::Installed) => self.delete_range(range),
+            (Some(range), MoveOutcome::Rejected) => self.toggle_serving(range),
             (None, _) => {}
         }
         if id >= self.latest {
-            (self.latest, self.part) = (id, MoveState::Released);
+            self.latest = id;
+            self.part = MoveState::Released;
         }
         ShardResponse::Released
     }
 
     pub(super) fn expect(&mut self, id: MoveId, range: Range) -> ShardResponse {
         if id > self.latest {
-            (self.latest, self.part) = (id, MoveState::Receiving(range, Cursor::Key(range.start, String::new())));
+            self.latest = id;
+            self.part = MoveState::Receiving(range, Cursor::Key(range.start, String::new()));
         }
-        self.progress(id)
+        self.target_response(id)
     }
 
     pub(super) fn install(&mut self, id: MoveId, chunk: Chunk, settings: &Settings) -> ShardResponse {
         let range = match &self.part {
             MoveState::Receiving(range, cursor) if id == self.latest && *cursor == chunk.from => *range,
             MoveState::Receiving(..) | MoveState::Decided(_) | MoveState::Frozen(_) | MoveState::Released => {
-                return self.progress(id);
+                return self.target_response(id);
             }
         };
-        let bytes: u64 = chunk.keys.iter().map(|(index, value)| size(index, value)).sum();
+        let bytes: u64 = chunk.keys.iter().map(|(slot_key, value)| entry_bytes(slot_key, value)).sum();
         if self.bytes + bytes > settings.group_bytes {
             return self.reject(id);
         }
-        self.take_deadlines(&chunk, settings);
+
+        self.import_deadlines(&chunk, settings);
         self.keys.extend(chunk.keys);
-        (self.bytes, self.revision) = (self.bytes + bytes, self.revision.max(chunk.revision));
+        self.bytes += bytes;
+        self.revision = self.revision.max(chunk.revision);
         if settings.rules.on(Rule::SessionsTravel) {
             // The merged receipts remain valid even if the move is rejected later.
             self.sessions.merge(chunk.forgotten, chunk.sessions, &chunk.owned, settings.sessions);
         }
-        if chunk.next.is_none() {
-            self.toggle(range);
+
+        match chunk.next {
+            Some(next_cursor) => self.part = MoveState::Receiving(range, next_cursor),
+            None => {
+                self.toggle_serving(range);
+                self.part = MoveState::Decided(MoveOutcome::Installed);
+            }
         }
-        self.part =
-            chunk.next.map_or(MoveState::Decided(MoveOutcome::Installed), |next| MoveState::Receiving(range, next));
-        self.progress(id)
+        self.target_response(id)
     }
 
     pub(super) fn reject(&mut self, id: MoveId) -> ShardResponse {
         if id > self.latest {
-            (self.latest, self.part) = (id, MoveState::Decided(MoveOutcome::Rejected));
-        } else if let (true, MoveState::Receiving(range, _)) = (id == self.latest, &self.part) {
-            self.delete(*range);
+            self.latest = id;
+            self.part = MoveState::Decided(MoveOutcome::Rejected);
+        } else if id == self.latest
+            && let MoveState::Receiving(range, _) = self.part
+        {
+            self.delete_range(range);
             self.part = MoveState::Decided(MoveOutcome::Rejected);
         }
-        self.progress(id)
+        self.target_response(id)
     }
 
     /// Returns the target's current state in move `id`, which is its response to every step.
-    fn progress(&self, id: MoveId) -> ShardResponse {
+    fn target_response(&self, id: MoveId) -> ShardResponse {
         match &self.part {
             MoveState::Receiving(_, cursor) if id == self.latest => ShardResponse::Wants(cursor.clone()),
-            MoveState::Decided(verdict) if id == self.latest => ShardResponse::Decided(*verdict),
+            MoveState::Decided(outcome) if id == self.latest => ShardResponse::Decided(*outcome),
             MoveState::Receiving(..) | MoveState::Decided(_) | MoveState::Frozen(_) | MoveState::Released => {
                 ShardResponse::Over
             }
         }
     }
 
-    fn frozen(&self, id: MoveId) -> Option<Range> {
-        if let (true, MoveState::Frozen(range)) = (id == self.latest, &self.part) { Some(*range) } else { None }
+    fn frozen_range(&self, id: MoveId) -> Option<Range> {
+        if id == self.latest
+            && let MoveState::Frozen(range) = self.part
+        {
+            Some(range)
+        } else {
+            None
+        }
     }
 
     /// Adds keys, then sessions, until the chunk is full. Returns where the next chunk begins.
-    fn fill(&self, chunk: &mut Chunk, range: Range, settings: &Settings) -> Option<Cursor> {
+    fn fill_chunk(&self, chunk: &mut Chunk, range: Range, settings: &Settings) -> Option<Cursor> {
         let mut bytes = 0;
         let first_session = match &chunk.from {
             Cursor::Session(session) => *session,
             Cursor::Key(slot, key) => {
                 let keys = self.keys.iter_from(Bound::Included(&(*slot, key.clone())));
-                for (index, value) in keys.take_while(|((slot, _), _)| *slot < range.end) {
+                for (slot_key, value) in keys.take_while(|((slot, _), _)| *slot < range.end) {
                     if bytes >= settings.chunk_bytes {
-                        return Some(Cursor::Key(index.0, index.1.clone()));
+                        let (slot, key) = slot_key.clone();
+                        return Some(Cursor::Key(slot, key));
                     }
-                    bytes += size(index, value);
-                    chunk.keys.push((index.clone(), value.clone()));
+                    bytes += entry_bytes(slot_key, value);
+                    chunk.keys.push((slot_key.clone(), value.clone()));
                 }
                 Session::default()
             }
@@ -258,30 +286,34 @@ impl Store {
     }
 
     /// Starts or stops serving `range`, which must be either entirely served or entirely unserved.
-    fn toggle(&mut self, range: Range) {
+    fn toggle_serving(&mut self, range: Range) {
         for edge in [range.start, range.end] {
             match self.edges.binary_search(&edge) {
-                Ok(index) => drop(self.edges.remove(index)),
+                Ok(index) => {
+                    self.edges.remove(index);
+                }
                 Err(index) => self.edges.insert(index, edge),
             }
         }
         self.reschedule(range);
     }
 
-    fn delete(&mut self, range: Range) {
-        for index in within(&self.keys, range).map(|(index, _)| index.clone()).collect::<Vec<_>>() {
-            let freed = self.keys.remove(&index).map_or(0, |value| size(&index, &value));
-            self.bytes = self.bytes.saturating_sub(freed);
+    fn delete_range(&mut self, range: Range) {
+        let slot_keys: Vec<SlotKey> = entries_in(&self.keys, range).map(|(slot_key, _)| slot_key.clone()).collect();
+        for slot_key in slot_keys {
+            if let Some(value) = self.keys.remove(&slot_key) {
+                self.bytes = self.bytes.saturating_sub(entry_bytes(&slot_key, &value));
+            }
         }
-        self.forget(range);
+        self.forget_deadlines(range);
     }
 }
 
 /// Iterates over the entries of `map` whose slots are in `range`.
-fn within<V>(map: &PagedMap<SlotKey, V>, range: Range) -> impl Iterator<Item = (&SlotKey, &V)> {
+fn entries_in<V>(map: &PagedMap<SlotKey, V>, range: Range) -> impl Iterator<Item = (&SlotKey, &V)> {
     map.iter_from(Bound::Included(&(range.start, String::new()))).take_while(move |((slot, _), _)| *slot < range.end)
 }
 
-fn size((_, key): &SlotKey, value: &Value) -> u64 {
+fn entry_bytes((_, key): &SlotKey, value: &Value) -> u64 {
     ITEM_BYTES + (key.len() + value.bytes.len()) as u64
 }

@@ -22,14 +22,15 @@ impl Groups {
         Self { groups, index: LogIndex::ZERO, sent: Vec::new() }
     }
 
-    fn of(&mut self, id: GroupId) -> &mut Group {
-        &mut self.groups[if let GroupId::Shard(number) = id { number.into() } else { 0 }]
+    fn group_mut(&mut self, id: GroupId) -> &mut Group {
+        let index: usize = if let GroupId::Shard(number) = id { number.into() } else { 0 };
+        &mut self.groups[index]
     }
 
     fn execute(&mut self, id: GroupId, command: Command) -> ShardResponse {
         self.index = self.index.next();
         let index = self.index;
-        self.of(id).execute(index, command)
+        self.group_mut(id).execute(index, command)
     }
 
     fn map(&self) -> &ShardMap {
@@ -44,12 +45,12 @@ impl Groups {
     }
 
     /// Moves the range with this slot, and returns the group that has it afterwards.
-    fn shift(&mut self, slot: Slot, to: u16) -> GroupId {
+    fn move_range(&mut self, slot: Slot, to: u16) -> GroupId {
         assert!(matches!(self.execute(GroupId::Global, Command::Move(slot, to)), ShardResponse::Ordered(_)));
         let mut mover = Mover::new(self.map().moves()[0], Rules::default(), MonoTime(0));
         while let Some((_, id, request)) = mover.next_request(MonoTime(0)) {
             let response = match request {
-                ShardRequest::Query(query) => self.of(id).query(query),
+                ShardRequest::Query(query) => self.group_mut(id).query(query),
                 ShardRequest::Command(command) => {
                     self.sent.push((id, command.clone()));
                     self.execute(id, command)
@@ -76,13 +77,15 @@ fn large_range_moves_in_entries_below_one_mib() {
     let settings = Settings::new(2);
     let mut groups = Groups::new(settings);
     let small = keys().nth(9).unwrap();
-    keys()
-        .take(8)
-        .enumerate()
-        .for_each(|(place, key)| drop(groups.write(&key, [255 << 10, 512 << 10][place % 2], None)));
-    (1..=settings.sessions).for_each(|opened| drop(groups.write(&small, 1, Some((opened.into(), 1)))));
+    for (index, key) in keys().take(8).enumerate() {
+        let bytes = if index.is_multiple_of(2) { 255 << 10 } else { 512 << 10 };
+        groups.write(&key, bytes, None);
+    }
+    for opened in 1..=settings.sessions {
+        groups.write(&small, 1, Some((opened.into(), 1)));
+    }
     let usage = groups.groups[1].usage();
-    assert_eq!(groups.shift(Slot(0), 2), GroupId::Shard(2));
+    assert_eq!(groups.move_range(Slot(0), 2), GroupId::Shard(2));
     assert!(groups.sent.iter().all(|(_, command)| encode(command).len() < 1 << 20));
     assert_eq!([groups.groups[1].usage(), groups.groups[2].usage()], [Usage { keys: 0, bytes: 0 }, usage]);
 }
@@ -90,10 +93,14 @@ fn large_range_moves_in_entries_below_one_mib() {
 #[test]
 fn replayed_move_steps_are_ignored() {
     let mut groups = Groups::new(Settings { chunk_bytes: 1, ..Settings::new(2) });
-    keys().take(3).for_each(|key| drop(groups.write(&key, 1, None)));
+    for key in keys().take(3) {
+        groups.write(&key, 1, None);
+    }
     for to in [2, 1, 2] {
-        groups.shift(Slot(0), to);
-        keys().take(3).for_each(|key| drop(groups.write(&key, 2, None)));
+        groups.move_range(Slot(0), to);
+        for key in keys().take(3) {
+            groups.write(&key, 2, None);
+        }
         let before = groups.groups.each_ref().map(Group::digest);
         for (id, command) in groups.sent.clone() {
             groups.execute(id, command);
@@ -114,10 +121,12 @@ fn freeze_after_aborted_move_is_ignored() {
 #[test]
 fn full_group_rejects_write_and_move_atomically() {
     let mut groups = Groups::new(Settings { group_bytes: 1_000, chunk_bytes: 1, ..Settings::new(2) });
-    keys().take(2).for_each(|key| drop(groups.write(&key, 300, None)));
+    for key in keys().take(2) {
+        groups.write(&key, 300, None);
+    }
     assert_eq!(groups.write(&keys().nth(2).unwrap(), 300, None), ShardResponse::Written(WriteResult::Full));
     groups.write("abc", 300, None);
-    assert_eq!(groups.shift(Slot(0), 2), GroupId::Shard(1));
+    assert_eq!(groups.move_range(Slot(0), 2), GroupId::Shard(1));
     assert_eq!(groups.groups.each_ref().map(|group| group.usage().keys), [0, 2, 1]);
     assert!(groups.groups[1].store.serves(Slot(0)));
 }
@@ -127,9 +136,11 @@ fn move_target_does_not_rerun_source_requests() {
     let mut groups = Groups::new(Settings { sessions: 2, ..Settings::new(2) });
     let key = keys().next().unwrap();
     groups.write("abc", 1, Some((2, 1)));
-    [(2, 2), (3, 1), (3, 2)].into_iter().for_each(|request| drop(groups.write(&key, 1, Some(request))));
+    for request in [(2, 2), (3, 1), (3, 2)] {
+        groups.write(&key, 1, Some(request));
+    }
     let last = groups.write(&key, 1, Some((4, 1)));
-    groups.shift(Slot(0), 2);
+    groups.move_range(Slot(0), 2);
     let responses = [(2, 2), (3, 1), (4, 1)].map(|request| groups.write(&key, 1, Some(request)));
     assert_eq!(responses, [ShardResponse::NoSession, ShardResponse::Outdated, last]);
 }
@@ -139,13 +150,14 @@ fn merge_drops_session_evicted_by_source() {
     let mut target = sessions::Sessions::default();
     let session = Session { opened: LogIndex(1), nonce: 0 };
     target.store_receipt(session, (RequestNumber(1), WriteResult::Full), None, 8);
-    target.merge(session, Vec::new(), &sessions::Owned::default(), 8);
+    target.merge(session, Vec::new(), &sessions::OwnerShares::default(), 8);
     assert_eq!(target.cached_response(session, RequestNumber(2), None), Some(ShardResponse::NoSession));
 }
 
 #[test]
 fn map_rejects_invalid_moves_and_splits() {
-    let (mut map, first) = (ShardMap::new(3), MoveId(1));
+    let mut map = ShardMap::new(3);
+    let first = MoveId(1);
     assert_eq!(map.split(Slot(SLOTS)), Err(MapRejection::NoSlot));
     assert_eq!(map.start_move(first, Slot(0), 4), Err(MapRejection::NoGroup(3)));
     assert_eq!(map.start_move(first, Slot(0), 1), Err(MapRejection::AlreadyThere));

@@ -17,7 +17,7 @@ use quorumscope_core::machine::kv::{
 use quorumscope_core::types::{TimeDelta, WallTime};
 use serde::{Deserialize, Serialize};
 
-use super::{SlotKey, Store, size, within};
+use super::{SlotKey, Store, entries_in, entry_bytes};
 use crate::shard::{Chunk, Range, Settings, ShardResponse, Slot, Value, WriteResult};
 
 /// The groups split the history budget of an unsharded store, but into at most this many shares, so that each history
@@ -56,7 +56,7 @@ impl Hash for Recent {
 
 impl Recent {
     pub(super) fn for_snapshot(&self, settings: &Settings) -> Self {
-        let history = self.history.save(share(SAVED_HISTORY_BYTES, settings)).into();
+        let history = self.history.save(history_share(SAVED_HISTORY_BYTES, settings)).into();
         Self { history, deadlines: self.deadlines.clone(), sources: self.sources.clone(), ..Self::default() }
     }
 }
@@ -78,13 +78,14 @@ impl Store {
     /// [`restored`](quorumscope_core::machine::kv::restored).
     pub fn restart_revisions(&mut self, highest: u64, floor: u64) {
         self.revision = highest.max(self.revision).saturating_add(RESTORE_REVISION_GAP).max(floor);
-        (self.recent.history, self.recent.sources) = (History::after(self.revision), BTreeMap::new());
+        self.recent.history = History::after(self.revision);
+        self.recent.sources = BTreeMap::new();
     }
 
     /// Moves all deadlines back, for a restored cluster whose log time starts before its backup's.
-    pub fn rewind_deadlines(&mut self, by: TimeDelta) {
-        for (slot_key, at) in self.recent.deadlines.clone().iter() {
-            self.set_deadline(slot_key, Some(WallTime(at.0.saturating_sub(by.0))));
+    pub fn rewind_deadlines(&mut self, offset: TimeDelta) {
+        for (slot_key, deadline) in self.recent.deadlines.clone().iter() {
+            self.set_deadline(slot_key, Some(WallTime(deadline.0.saturating_sub(offset.0))));
         }
     }
 
@@ -97,7 +98,7 @@ impl Store {
     pub(in crate::shard) fn advance(&mut self, log_time: WallTime, settings: &Settings) {
         self.recent.now = log_time;
         self.recent.history.trim();
-        while self.next_expiry().is_some_and(|at| at <= log_time)
+        while self.next_expiry().is_some_and(|deadline| deadline <= log_time)
             && let Some((_, slot_key)) = self.recent.due.pop_first()
         {
             self.remove(&slot_key, HistoryEventKind::Expired, settings);
@@ -105,7 +106,7 @@ impl Store {
     }
 
     pub(in crate::shard) fn next_expiry(&self) -> Option<WallTime> {
-        self.recent.due.first().map(|(at, _)| *at)
+        self.recent.due.first().map(|(deadline, _)| *deadline)
     }
 
     pub(in crate::shard) fn history(&self) -> &History {
@@ -118,27 +119,31 @@ impl Store {
 
     /// Iterates in key order over the served keys that match the list's prefix, from its start position.
     pub(in crate::shard) fn sorted(&self, list: &ListRequest) -> impl Iterator<Item = (&str, Item)> {
-        let all = self.recent.sorted.get_or_init(|| self.keys.keys().map(|(slot, key)| (key.clone(), *slot)).collect());
+        let index =
+            self.recent.sorted.get_or_init(|| self.keys.keys().map(|(slot, key)| (key.clone(), *slot)).collect());
         let start = match list.start() {
             Bound::Excluded(key) => Bound::Excluded((key.to_owned(), Slot(u32::MAX))),
             other => other.map(|key| (key.to_owned(), Slot(0))),
         };
-        let keys = all.range((start, Bound::Unbounded)).take_while(|(key, _)| key.starts_with(&list.prefix));
+        let keys = index.range((start, Bound::Unbounded)).take_while(|(key, _)| key.starts_with(&list.prefix));
         let served = keys.filter(|(_, slot)| self.serves(*slot));
         served.filter_map(|(key, slot)| Some((key.as_str(), self.item(&(*slot, key.clone()))?)))
     }
 
     pub(in crate::shard) fn trailer(&self, settings: &Settings) -> Trailer {
         Trailer {
-            history: self.history().save(share(SAVED_HISTORY_BYTES, settings)),
-            deadlines: self.recent.deadlines.iter().map(|(slot_key, at)| (slot_key.clone(), *at)).collect(),
+            history: self.history().save(history_share(SAVED_HISTORY_BYTES, settings)),
+            deadlines: self.recent.deadlines.iter().map(|(slot_key, deadline)| (slot_key.clone(), *deadline)).collect(),
             sources: self.recent.sources.clone(),
         }
     }
 
     pub(in crate::shard) fn apply_trailer(&mut self, Trailer { history, deadlines, sources }: Trailer) {
-        (self.recent.history, self.recent.sources) = (history.into(), sources);
-        deadlines.into_iter().for_each(|(slot_key, at)| self.set_deadline(&slot_key, Some(at)));
+        self.recent.history = history.into();
+        self.recent.sources = sources;
+        for (slot_key, deadline) in deadlines {
+            self.set_deadline(&slot_key, Some(deadline));
+        }
     }
 
     pub(super) fn deadline(&self, slot_key: &SlotKey) -> Option<WallTime> {
@@ -147,9 +152,11 @@ impl Store {
 
     /// Imports a chunk's deadlines. After the last chunk, records the move in the history, so that watchers see the
     /// source's changes to the range before the target's.
-    pub(super) fn take_deadlines(&mut self, chunk: &Chunk, settings: &Settings) {
+    pub(super) fn import_deadlines(&mut self, chunk: &Chunk, settings: &Settings) {
         self.recent.sorted.take();
-        chunk.keys.iter().zip(&chunk.deadlines).for_each(|((slot_key, _), at)| self.set_deadline(slot_key, *at));
+        for ((slot_key, _), deadline) in chunk.keys.iter().zip(&chunk.deadlines) {
+            self.set_deadline(slot_key, *deadline);
+        }
         if chunk.next.is_none() {
             self.revision = self.revision.max(chunk.revision) + 1;
             self.recent.sources.insert(chunk.source, chunk.revision);
@@ -163,14 +170,16 @@ impl Store {
     }
 
     /// Atomically evaluates the update's condition and applies its action.
-    pub(super) fn change(&mut self, slot: Slot, update: Update, settings: &Settings) -> WriteResult {
+    pub(super) fn apply_update(&mut self, slot: Slot, update: Update, settings: &Settings) -> WriteResult {
         let Update { key, action, condition } = update;
         let slot_key = (slot, key);
-        let held = self.keys.get(&slot_key);
-        let (current, old) = (held.map(|value| value.revision), held.map_or(0, |value| size(&slot_key, value)));
-        if let Some(rejection) = action.rejection(&condition, current) {
+        let old_value = self.keys.get(&slot_key);
+        let current_revision = old_value.map(|value| value.revision);
+        let old_bytes = old_value.map_or(0, |value| entry_bytes(&slot_key, value));
+        if let Some(rejection) = action.rejection(&condition, current_revision) {
             return rejection;
         }
+
         match action {
             Action::Delete => self.remove(&slot_key, HistoryEventKind::Deleted, settings),
             Action::Set { ttl: Some(TimeDelta(0)), .. } | Action::Renew { ttl: TimeDelta(0) } => {
@@ -178,77 +187,87 @@ impl Store {
             }
             Action::Renew { ttl } => {
                 self.set_deadline(&slot_key, Some(self.recent.now + ttl));
-                return WriteResult::Done { revision: current.unwrap_or_default(), existed: true };
+                return WriteResult::Done { revision: current_revision.unwrap_or_default(), existed: true };
             }
             Action::Set { value, ttl } => {
                 let value = Value { bytes: value, revision: self.revision + 1 };
-                let new = size(&slot_key, &value);
-                if new > old && self.bytes - old + new > settings.group_bytes {
+                let new_bytes = entry_bytes(&slot_key, &value);
+                if new_bytes > old_bytes && self.bytes - old_bytes + new_bytes > settings.group_bytes {
                     return WriteResult::Full;
                 }
-                (self.revision, self.bytes) = (value.revision, self.bytes - old + new);
-                self.record_event(HistoryEventKind::Set, &slot_key.1, &value.bytes, settings);
+
+                self.revision = value.revision;
+                self.bytes = self.bytes - old_bytes + new_bytes;
+                let (_, key) = &slot_key;
+                self.record_event(HistoryEventKind::Set, key, &value.bytes, settings);
                 self.set_deadline(&slot_key, ttl.map(|ttl| self.recent.now + ttl));
-                if let (None, Some(sorted)) = (current, self.recent.sorted.get_mut()) {
-                    sorted.insert((slot_key.1.clone(), slot));
+                if current_revision.is_none()
+                    && let Some(sorted) = self.recent.sorted.get_mut()
+                {
+                    sorted.insert((key.clone(), slot));
                 }
                 self.keys.insert(slot_key, value);
             }
         }
-        WriteResult::Done { revision: self.revision, existed: current.is_some() }
+        WriteResult::Done { revision: self.revision, existed: current_revision.is_some() }
     }
 
     /// Updates the expiry queue after the group has started or stopped serving `range`.
     pub(super) fn reschedule(&mut self, range: Range) {
-        let serves = self.serves(range.start);
+        let is_served = self.serves(range.start);
         let Recent { deadlines, due, .. } = &mut self.recent;
-        for (slot_key, at) in within(deadlines, range) {
-            let planned = (*at, slot_key.clone());
-            if serves {
-                due.insert(planned)
+        for (slot_key, deadline) in entries_in(deadlines, range) {
+            let expiry = (*deadline, slot_key.clone());
+            if is_served {
+                due.insert(expiry);
             } else {
-                due.remove(&planned)
-            };
+                due.remove(&expiry);
+            }
         }
     }
 
     /// Removes the deadlines of a dropped range and invalidates the key index.
-    pub(super) fn forget(&mut self, range: Range) {
+    pub(super) fn forget_deadlines(&mut self, range: Range) {
         self.recent.sorted.take();
-        let places: Vec<_> = within(&self.recent.deadlines, range).map(|(slot_key, _)| slot_key.clone()).collect();
-        places.iter().for_each(|slot_key| _ = self.recent.deadlines.remove(slot_key));
+        let slot_keys: Vec<_> =
+            entries_in(&self.recent.deadlines, range).map(|(slot_key, _)| slot_key.clone()).collect();
+        for slot_key in &slot_keys {
+            self.recent.deadlines.remove(slot_key);
+        }
     }
 
     /// Deletes a key. Consumes a revision even if the key is absent, because the response reports one.
     fn remove(&mut self, slot_key: &SlotKey, kind: HistoryEventKind, settings: &Settings) {
         self.revision += 1;
         let Some(value) = self.keys.remove(slot_key) else { return };
-        self.bytes = self.bytes.saturating_sub(size(slot_key, &value));
+        self.bytes = self.bytes.saturating_sub(entry_bytes(slot_key, &value));
         self.set_deadline(slot_key, None);
-        self.record_event(kind, &slot_key.1, &[], settings);
+        let (slot, key) = slot_key;
+        self.record_event(kind, key, &[], settings);
         if let Some(sorted) = self.recent.sorted.get_mut() {
-            sorted.remove(&(slot_key.1.clone(), slot_key.0));
+            sorted.remove(&(key.clone(), *slot));
         }
     }
 
-    fn set_deadline(&mut self, slot_key: &SlotKey, at: Option<WallTime>) {
-        if let Some(before) = self.recent.deadlines.remove(slot_key) {
-            self.recent.due.remove(&(before, slot_key.clone()));
+    fn set_deadline(&mut self, slot_key: &SlotKey, deadline: Option<WallTime>) {
+        if let Some(old_deadline) = self.recent.deadlines.remove(slot_key) {
+            self.recent.due.remove(&(old_deadline, slot_key.clone()));
         }
-        let Some(at) = at else { return };
-        self.recent.deadlines.insert(slot_key.clone(), at);
-        if self.serves(slot_key.0) {
-            self.recent.due.insert((at, slot_key.clone()));
+        let Some(deadline) = deadline else { return };
+        self.recent.deadlines.insert(slot_key.clone(), deadline);
+        let (slot, _) = slot_key;
+        if self.serves(*slot) {
+            self.recent.due.insert((deadline, slot_key.clone()));
         }
     }
 
     fn record_event(&mut self, kind: HistoryEventKind, key: &str, value: &[u8], settings: &Settings) {
         self.recent
             .history
-            .push(HistoryEvent { revision: self.revision, kind, key, value }, share(HISTORY_BYTES, settings));
+            .push(HistoryEvent { revision: self.revision, kind, key, value }, history_share(HISTORY_BYTES, settings));
     }
 }
 
-fn share(bytes: usize, settings: &Settings) -> usize {
+fn history_share(bytes: usize, settings: &Settings) -> usize {
     bytes / usize::from(settings.shards.clamp(1, MAX_HISTORY_SHARES))
 }

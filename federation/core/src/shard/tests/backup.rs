@@ -3,72 +3,80 @@
 use super::*;
 
 /// The groups after one step, and the length of each key's latest value.
-struct Moment {
+struct ClusterSnapshot {
     groups: [Group; 3],
     index: LogIndex,
     lengths: Vec<usize>,
 }
 
 /// Splits a range, moves it away, has one move back rejected, and then moves it back. One value grows at each step.
-fn history(keys: &[String]) -> Vec<Moment> {
+fn history(keys: &[String]) -> Vec<ClusterSnapshot> {
     let mut groups = Groups::new(Settings { chunk_bytes: 1, ..Settings::new(2) });
-    let (mut moments, mut lengths) = (Vec::<Moment>::new(), vec![1; keys.len()]);
-    keys.iter().for_each(|key| drop(groups.write(key, 1, None)));
-    let mut note = |groups: &mut Groups| {
-        let place = moments.len() % keys.len();
-        if matches!(groups.write(&keys[place], lengths[place] + 1, None), ShardResponse::Written(_)) {
-            lengths[place] += 1;
+    let mut snapshots = Vec::<ClusterSnapshot>::new();
+    let mut lengths = vec![1; keys.len()];
+    for key in keys {
+        groups.write(key, 1, None);
+    }
+    let mut write_and_snapshot = |groups: &mut Groups| {
+        let key_index = snapshots.len() % keys.len();
+        if matches!(groups.write(&keys[key_index], lengths[key_index] + 1, None), ShardResponse::Written(_)) {
+            lengths[key_index] += 1;
         }
-        moments.push(Moment { groups: groups.groups.clone(), index: groups.index, lengths: lengths.clone() });
+        snapshots.push(ClusterSnapshot {
+            groups: groups.groups.clone(),
+            index: groups.index,
+            lengths: lengths.clone(),
+        });
     };
-    note(&mut groups);
+    write_and_snapshot(&mut groups);
     groups.execute(GroupId::Global, Command::Split(Slot(Slot::of(&keys[1]).0 + 1)));
     for (to, rejected_at) in [(2, None), (1, Some(4)), (1, None)] {
-        note(&mut groups);
+        write_and_snapshot(&mut groups);
         groups.execute(GroupId::Global, Command::Move(Slot(0), to));
         let mut mover = Mover::new(groups.map().moves()[0], Rules::default(), MonoTime(0));
         for step in 0.. {
-            note(&mut groups);
+            write_and_snapshot(&mut groups);
             let now = MonoTime(if rejected_at == Some(step) { 60_000_000 } else { 0 });
             let Some((_, id, request)) = mover.next_request(now) else { break };
             let response = match request {
-                ShardRequest::Query(query) => groups.of(id).query(query),
+                ShardRequest::Query(query) => groups.group_mut(id).query(query),
                 ShardRequest::Command(command) => groups.execute(id, command),
             };
             mover.on_response(MonoTime(0), response);
         }
         assert_eq!(groups.map().group_of(Slot(0)) == GroupId::Shard(to), rejected_at.is_none());
     }
-    moments
+    snapshots
 }
 
 #[test]
 fn backup_during_move_is_consistent_or_rejected() {
     let mut keys: Vec<_> = keys().take(3).chain(["abc".into()]).collect();
     keys.sort_by_key(|key| Slot::of(key));
-    let (moments, mut torn) = (history(&keys), 0);
-    for (start, began) in moments.iter().enumerate() {
-        let later = &moments[start..];
+    let snapshots = history(&keys);
+    let mut rejected_backups = 0;
+    for (start, backup_start) in snapshots.iter().enumerate() {
+        let later = &snapshots[start..];
         for (first, second) in later.iter().flat_map(|first| later.iter().map(move |second| (first, second))) {
-            let case = (began.index, first.index, second.index);
-            let mut copies = [began.groups[0].clone(), first.groups[1].clone(), second.groups[2].clone()];
-            if join(began.index, &mut copies).is_err() {
-                assert!(first.index > began.index || second.index > began.index, "{case:?}");
-                torn += 1;
+            let case = (backup_start.index, first.index, second.index);
+            let mut copies = [backup_start.groups[0].clone(), first.groups[1].clone(), second.groups[2].clone()];
+            if join(backup_start.index, &mut copies).is_err() {
+                assert!(first.index > backup_start.index || second.index > backup_start.index, "{case:?}");
+                rejected_backups += 1;
                 continue;
             }
             let map = copies[0].map().unwrap();
             assert!(map.moves().is_empty() && copies.iter().all(|copy| copy.store.in_transit() == (None, None)));
             assert_eq!(copies.iter().map(|copy| copy.usage().keys).sum::<u64>(), keys.len() as u64, "{case:?}");
-            for (key, length) in keys.iter().zip(&began.lengths) {
+            for (key, length) in keys.iter().zip(&backup_start.lengths) {
                 let slot = Slot::of(key);
                 let servers: Vec<_> =
-                    [1, 2].into_iter().filter(|it| copies[usize::from(*it)].store.serves(slot)).collect();
+                    [1, 2].into_iter().filter(|number| copies[usize::from(*number)].store.serves(slot)).collect();
                 assert!(servers.len() == 1 && map.group_of(slot) == GroupId::Shard(servers[0]), "{case:?}");
                 let value = copies[usize::from(servers[0])].store.keys.get(&(slot, key.clone())).unwrap();
                 assert!(value.bytes.len() >= *length, "{key} has lost a write: {case:?}");
             }
         }
     }
-    assert!(torn > 0);
+    assert!(rejected_backups > 0);
 }
