@@ -27,11 +27,12 @@ pub fn check(kind: &str, lines: &str) {
     if is_whole() && std::env::var_os("BLESS").is_some() {
         fs::write(&path, &text).unwrap();
     }
-    let kept = fs::read_to_string(&path).unwrap();
-    let changed = text.lines().find(|line| !kept.lines().any(|kept| kept == *line));
-    assert_eq!(changed, None, "a run differs from {path}; if this is intended, rerun the test with BLESS=1");
+
+    let golden_text = fs::read_to_string(&path).unwrap();
+    let changed_line = text.lines().find(|line| !golden_text.lines().any(|golden_line| golden_line == *line));
+    assert_eq!(changed_line, None, "a run differs from {path}; if this is intended, rerun the test with BLESS=1");
     assert!(
-        !is_whole() || kept == text,
+        !is_whole() || golden_text == text,
         "{path} lists different runs; if this is intended, rerun the test with BLESS=1"
     );
 }

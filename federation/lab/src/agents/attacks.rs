@@ -21,11 +21,11 @@ use quorumscope_federation::types::{AgentId, Epoch, Resources, Seq, encode};
 use super::check::PROGRAM;
 use super::machine::Packet;
 use super::programs::upload_name;
-use super::world::{Due, World};
+use super::world::{SimEvent, World};
 use crate::sim::{LOOPBACK, Traffic};
 
 /// A record number, log index or term higher than any run reaches.
-const FAR: u64 = 1 << 30;
+const UNREACHABLE: u64 = 1 << 30;
 /// The number of request numbers that an attacker guesses.
 const GUESSES: u64 = 200;
 
@@ -75,32 +75,37 @@ impl Display for Forgery {
 }
 
 impl World {
-    pub fn send_forgery(&mut self, byzantine: NodeId, lie: Forgery) {
-        for (to, packet) in self.forge(byzantine, lie).unwrap_or_default() {
-            self.sim.after(LOOPBACK, Due::Packet(byzantine, to, packet));
+    pub fn send_forgery(&mut self, byzantine: NodeId, forgery: Forgery) {
+        for (to, packet) in self.forge(byzantine, forgery).unwrap_or_default() {
+            self.sim.after(LOOPBACK, SimEvent::Packet(byzantine, to, packet));
         }
     }
 
     /// Returns the forged packets with their receivers, or `None` if the attack currently has no target.
-    fn forge(&self, byzantine: NodeId, lie: Forgery) -> Option<Vec<(NodeId, Packet)>> {
-        let (cluster, leader) = (self.cluster(), self.leader(Group::Cluster));
-        let resign = |node| Some(encode(&Command::Resign(node, cluster.members.get(&node)?.process)));
-        let (start, number, response) = (Incarnation(1), RequestNumber(1), || Ok(Bytes::new()));
-        let ask = |group, bytes| Peer::Ask(GroupRequest { group, start, number, read: false, bytes });
-        let packets = match lie {
-            Forgery::Resign(node) => vec![(leader?, ask(Group::Cluster, resign(node)?))],
+    fn forge(&self, byzantine: NodeId, forgery: Forgery) -> Option<Vec<(NodeId, Packet)>> {
+        let cluster = self.cluster();
+        let leader = self.leader(Group::Cluster);
+        let resignation = |node| Some(encode(&Command::Resign(node, cluster.members.get(&node)?.process)));
+        let start = Incarnation(1);
+        let number = RequestNumber(1);
+        let group_command = |group, bytes| Peer::Ask(GroupRequest { group, start, number, read: false, bytes });
+
+        let packets = match forgery {
+            Forgery::Resign(node) => vec![(leader?, group_command(Group::Cluster, resignation(node)?))],
             Forgery::Lead(node) => {
                 let raft = self.machines.get(leader?.0 as usize - 1)?.host.raft(Group::Cluster)?;
-                return Some(vec![(leader?, Packet::Raft(Group::Cluster, append(raft, resign(node)?)?))]);
+                return Some(vec![(leader?, Packet::Raft(Group::Cluster, forge_append(raft, resignation(node)?)?))]);
             }
             Forgery::Accept(node) => {
-                let receipt = Receipt { number, epoch: Epoch(1), seq: Seq(FAR), answer: response() };
-                let outcome =
-                    Outcome::Applied { index: LogIndex(FAR), result: encode(&data::Outcome::Recorded(receipt)) };
+                let receipt = Receipt { number, epoch: Epoch(1), seq: Seq(UNREACHABLE), answer: Ok(Bytes::new()) };
+                let outcome = Outcome::Applied {
+                    index: LogIndex(UNREACHABLE),
+                    result: encode(&data::Outcome::Recorded(receipt)),
+                };
                 let start = cluster.members.get(&node)?.process.start.0;
-                let told =
+                let forged_response =
                     |number| Message::Response { start, number: RequestNumber(number), outcome: outcome.clone() };
-                (1..=GUESSES).map(|number| (node, Peer::Node(told(number)))).collect()
+                (1..=GUESSES).map(|number| (node, Peer::Node(forged_response(number)))).collect()
             }
             Forgery::Rumour(node) => {
                 let verdict =
@@ -108,18 +113,22 @@ impl World {
                 vec![(leader?, Peer::Node(Message::Rumours(vec![verdict])))]
             }
             Forgery::Call(agent) => {
-                let (client, bytes) = (ClientId(FAR), Bytes::copy_from_slice(&FAR.to_le_bytes()));
+                let client = ClientId(UNREACHABLE);
+                let bytes = Bytes::copy_from_slice(&UNREACHABLE.to_le_bytes());
                 let request = Request { agent, client, number, seen: Seq(0), read: false, bytes };
                 vec![(cluster.agents.get(&agent)?.holder()?, Peer::Call(request))]
             }
             Forgery::Reply => {
-                let reply = Reply::Completed { answer: response(), seq: Seq(FAR), epoch: Epoch(1), stale: false };
+                let reply =
+                    Reply::Completed { answer: Ok(Bytes::new()), seq: Seq(UNREACHABLE), epoch: Epoch(1), stale: false };
                 let calls = self.clients.iter().filter_map(|client| client.open_call());
                 let writes = calls.filter(|(_, request)| !request.read);
-                writes.map(|(voter, it)| (voter, Peer::Reply(it.client, it.number, reply.clone()))).collect()
+                writes
+                    .map(|(voter, request)| (voter, Peer::Reply(request.client, request.number, reply.clone())))
+                    .collect()
             }
             Forgery::Announce(node) => {
-                let voters = Voters { index: LogIndex(FAR), votes: [(byzantine, VoterStatus::Held)].into() };
+                let voters = Voters { index: LogIndex(UNREACHABLE), votes: [(byzantine, VoterStatus::Held)].into() };
                 vec![(node, Peer::Node(Message::Voters(voters)))]
             }
             Forgery::Fetch => vec![(leader?, Peer::Fetch(upload_name()))],
@@ -127,12 +136,12 @@ impl World {
             Forgery::Acquire(agent) => {
                 let epoch = cluster.agents.get(&agent)?.epoch.next().in_region().next();
                 let command = data::Command { agent, epoch, operation: Operation::Acquire(String::new()) };
-                vec![(self.leader(Group::Data)?, ask(Group::Data, encode(&command)))]
+                vec![(self.leader(Group::Data)?, group_command(Group::Data, encode(&command)))]
             }
             Forgery::Mirror(agent) => {
                 let agents = [(agent, (Epoch(1), PROGRAM.into(), Resources::default()))].into();
-                let mirror = Mirror { index: LogIndex(FAR), agents };
-                vec![(leader?, ask(Group::Cluster, encode(&Command::Mirror(mirror))))]
+                let mirror = Mirror { index: LogIndex(UNREACHABLE), agents };
+                vec![(leader?, group_command(Group::Cluster, encode(&Command::Mirror(mirror))))]
             }
         };
         Some(packets.into_iter().map(|(to, packet)| (to, Packet::Peer(Traffic::Any, packet))).collect())
@@ -140,9 +149,10 @@ impl World {
 }
 
 /// Forges an AppendEntries request that extends this replica's log with a committed command.
-fn append(raft: &raft::Raft, payload: Bytes) -> Option<raft::Message> {
+fn forge_append(raft: &raft::Raft, payload: Bytes) -> Option<raft::Message> {
     let last = raft.log().get(raft.log().last_index())?;
-    let (index, term) = (last.index.next(), Term(FAR));
+    let index = last.index.next();
+    let term = Term(UNREACHABLE);
     let entry = Entry { index, term, kind: EntryKind::Command, payload, ..last.into() };
     Some(raft::Message::AppendEntries(AppendEntries {
         term,

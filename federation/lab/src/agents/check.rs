@@ -11,7 +11,7 @@ use quorumscope_core::membership::Membership;
 use quorumscope_core::protocol::ApplyResult;
 use quorumscope_core::types::{ClientId, Digest, LogIndex, NodeId, RequestNumber};
 use quorumscope_federation::agent::{AgentResponse, Fault, Runtime, State};
-use quorumscope_federation::cluster::{Agent, ClusterGroup, ClusterState, Decision, Health, Role};
+use quorumscope_federation::cluster::{Agent, ClusterGroup, ClusterState, Decision, Health, Role, Spec};
 use quorumscope_federation::data::{Command, DataGroup, LoadedState, MAILBOX, Operation, Outcome, Receipt, Record};
 use quorumscope_federation::node::{AgentHost, Group, Reply, Request};
 use quorumscope_federation::process::Programs;
@@ -22,7 +22,7 @@ use super::programs::shipped;
 use super::rate_limits::RateLimitCheck;
 use crate::sim::ViolationSink;
 
-/// The program of a simulated agent that sends no effects.
+/// The program of a simulated agent that sends no messages.
 pub(super) const PROGRAM: &str = "counter";
 
 /// A property that must hold in every run.
@@ -70,7 +70,7 @@ pub enum Invariant {
          up"
     )]
     Progress,
-    /// A healthy node is not suspected, if the script's `promise` says so.
+    /// A healthy node is not suspected, if the script's `assertion` says so.
     #[error("a healthy node is never suspected")]
     Steady,
     /// No Raft node halts on an internal invariant violation.
@@ -91,54 +91,54 @@ pub enum Invariant {
     /// A node that has lost its disk takes no part in a group, because it may have forgotten its votes.
     #[error("a node that has lost its disk does not participate in any group")]
     LostDisk,
-    /// No effect is sent before its record is accepted.
+    /// No message is sent before its record is accepted.
     #[error("every agent message comes from an accepted record")]
     EffectIsRecorded,
-    /// No effect is lost or executed twice.
+    /// No message is lost or executed twice.
     #[error("every agent message stays queued until it is processed, exactly once and in order")]
     EffectRunsOnce,
     /// Mailboxes stay within their size limit.
     #[error("a mailbox rejects messages only when full, and stays within its limit")]
     MailboxFits,
-    /// No node bypasses client authentication: every record stems from a client request or an effect.
+    /// No node bypasses client authentication: every record stems from a client request or a message.
     #[error("every record comes from a client request or an agent message")]
     Requested,
     /// Programs are sent only to members in good standing, and hosts install only programs that agents use.
     #[error("no program is sent to a quarantined node, and hosts install only programs that agents use")]
     Programs,
-    /// A node whose disk hangs is declared down by the time given in the script's `promise`.
+    /// A node whose disk hangs is declared down by the time given in the script's `assertion`.
     #[error("a node whose disk hangs is declared down in time")]
     HungDisk,
 }
 
 /// One agent's accepted records.
 #[derive(Debug, Default)]
-struct Model {
+struct AgentModel {
     /// Each record, with the state after it.
     records: Vec<(Record, State)>,
     epoch: Epoch,
-    done: BTreeSet<(ClientId, RequestNumber)>,
+    executed_requests: BTreeSet<(ClientId, RequestNumber)>,
     /// The latest record that a client has seen.
     seen: Seq,
     dropped: bool,
-    /// The agent's name and program, known from its first command on.
-    spec: Option<(String, String)>,
+    /// The agent's specification, known from its first command on.
+    spec: Option<Spec>,
 }
 
-impl Model {
-    fn at(&self, seq: Seq) -> Option<&(Record, State)> {
+impl AgentModel {
+    fn record_at(&self, seq: Seq) -> Option<&(Record, State)> {
         self.records.get(usize::try_from(seq.0.checked_sub(1)?).ok()?)
     }
 
     fn state(&self, seq: Seq) -> Option<State> {
-        if seq == Seq(0) { Some(State::default()) } else { self.at(seq).map(|(_, state)| state.clone()) }
+        if seq == Seq(0) { Some(State::default()) } else { self.record_at(seq).map(|(_, state)| state.clone()) }
     }
 
     fn program(&self) -> &str {
-        self.spec.as_ref().map_or(PROGRAM, |(_, program)| shipped(program))
+        self.spec.as_ref().map_or(PROGRAM, |spec| shipped(&spec.program))
     }
 
-    fn last(&self) -> Seq {
+    fn last_seq(&self) -> Seq {
         Seq(self.records.len() as u64)
     }
 }
@@ -157,17 +157,16 @@ pub struct Checker {
     /// For each group, the digest after each entry.
     digests: [Vec<Digest>; 3],
     owners: BTreeMap<(AgentId, Epoch), (NodeId, ProcessId)>,
-    models: BTreeMap<AgentId, Model>,
+    models: BTreeMap<AgentId, AgentModel>,
     banned: BTreeSet<NodeId>,
-    restraint: RateLimitCheck,
+    rate_limits: RateLimitCheck,
     /// Each request, with the latest record that any client had seen when it was invoked.
     requests: BTreeMap<(ClientId, RequestNumber), (Request, Seq)>,
 }
 
 impl Checker {
-    pub fn new(cluster: ClusterState, runtime: Arc<dyn Runtime>, judge: ViolationSink<Invariant>) -> Self {
+    pub fn new(cluster: ClusterState, runtime: Arc<dyn Runtime>, violations: ViolationSink<Invariant>) -> Self {
         let invited = cluster.roster.members().keys().copied().collect();
-        let (owners, models, banned, restraint, requests) = Default::default();
         Self {
             runtime,
             cluster,
@@ -175,13 +174,13 @@ impl Checker {
             members: [None, None, None],
             mailboxes: Mailboxes::default(),
             decisions: Vec::new(),
-            violations: judge,
+            violations,
             digests: Default::default(),
-            owners,
-            models,
-            banned,
-            restraint,
-            requests,
+            owners: BTreeMap::new(),
+            models: BTreeMap::new(),
+            banned: BTreeSet::new(),
+            rate_limits: RateLimitCheck::default(),
+            requests: BTreeMap::new(),
         }
     }
 
@@ -189,9 +188,13 @@ impl Checker {
         self.violations.require(holds, invariant, detail);
     }
 
+    fn fail(&self, invariant: Invariant, detail: String) {
+        self.violations.require(false, invariant, || detail);
+    }
+
     /// The number of accepted records.
     pub fn records(&self) -> u64 {
-        self.models.values().map(|model| model.last().0).sum()
+        self.models.values().map(|model| model.last_seq().0).sum()
     }
 
     /// An agent's last accepted record, and the state after it.
@@ -205,53 +208,58 @@ impl Checker {
     }
 
     /// Checks an entry that a replica of the cluster group has applied.
-    pub fn cluster_applied(&mut self, entry: EntryRef<'_>, group: &ClusterGroup) {
+    pub fn on_cluster_entry(&mut self, entry: EntryRef<'_>, group: &ClusterGroup) {
         let cluster = group.state();
-        if !self.is_first(Group::Cluster, cluster.index, digest(cluster)) {
+        let is_new_entry = self.record_digest(Group::Cluster, cluster.index, digest(cluster));
+        if !is_new_entry {
             return;
         }
-        let before = core::mem::replace(&mut self.cluster, cluster.clone());
-        let stranger = cluster.roster.members().keys().find(|node| !self.invited.contains(node)).copied();
-        self.require(stranger.is_none(), Invariant::Invited, || format!("{} has joined", stranger.unwrap_or_default()));
-        for id in before.agents.keys().filter(|id| !cluster.agents.contains_key(id) && !cluster.adopts(**id)) {
+
+        let old_cluster = core::mem::replace(&mut self.cluster, cluster.clone());
+        if let Some(node) = cluster.roster.members().keys().find(|node| !self.invited.contains(node)) {
+            self.fail(Invariant::Invited, format!("{node} has joined"));
+        }
+        for id in old_cluster.agents.keys().filter(|id| !cluster.agents.contains_key(id) && !cluster.adopts(**id)) {
             let dropped = self.models.get(id).is_some_and(|model| model.dropped);
             self.require(dropped, Invariant::Dropped, || format!("{id} was removed before its data was dropped"));
         }
-        let rush = self.restraint.applied(&before, cluster);
-        self.require(rush.is_none(), Invariant::Restraint, || rush.unwrap_or_default());
+        if let Some(detail) = self.rate_limits.applied(&old_cluster, cluster) {
+            self.fail(Invariant::Restraint, detail);
+        }
+
         let free = self.check_capacity(cluster);
         for (id, agent) in &cluster.agents {
-            let earlier = before.agents.get(id);
-            self.require(earlier.is_none_or(|earlier| earlier.epoch <= agent.epoch), Invariant::OneOwner, || {
+            let old_agent = old_cluster.agents.get(id);
+            self.require(old_agent.is_none_or(|old_agent| old_agent.epoch <= agent.epoch), Invariant::OneOwner, || {
                 format!("the epoch of {id} decreased")
             });
             if let Some((node, member)) = agent.holder().and_then(|node| cluster.members.get_key_value(&node)) {
                 // A region outlives the processes of its gateway.
-                self.owns(
-                    (*node, if cluster.is_global() { ProcessId::default() } else { member.process }),
-                    *id,
-                    agent.epoch,
-                );
+                let process = if cluster.is_global() { ProcessId::default() } else { member.process };
+                self.record_owner((*node, process), *id, agent.epoch);
             }
-            self.check_placement(cluster, &free, (*id, agent), earlier);
+            self.check_placement(cluster, &free, *id, agent, old_agent);
         }
         self.check_members(Group::Cluster, entry);
         self.decisions.extend_from_slice(group.decisions());
     }
 
     /// Records that a log has granted an epoch to a process, and checks that no other process had it.
-    pub fn owns(&mut self, owner: (NodeId, ProcessId), agent: AgentId, epoch: Epoch) {
-        let first = *self.owners.entry((agent, epoch)).or_insert(owner);
-        self.require(first == owner, Invariant::OneOwner, || {
-            format!("{epoch} of {agent} passed to a new process of {}", owner.0)
+    pub fn record_owner(&mut self, owner: (NodeId, ProcessId), agent: AgentId, epoch: Epoch) {
+        let first_owner = *self.owners.entry((agent, epoch)).or_insert(owner);
+        let (node, _) = owner;
+        self.require(first_owner == owner, Invariant::OneOwner, || {
+            format!("{epoch} of {agent} passed to a new process of {node}")
         });
     }
 
     /// Checks an entry that a replica of the data group has applied.
-    pub fn data_applied(&mut self, entry: EntryRef<'_>, applied: Option<&ApplyResult>, group: &DataGroup) {
-        let (node, digest) = (sender(entry.client), group.digest());
-        let unchanged = self.digests[Group::Data as usize].last() == Some(&digest);
-        if !self.is_first(Group::Data, entry.index, digest) {
+    pub fn on_data_entry(&mut self, entry: EntryRef<'_>, applied: Option<&ApplyResult>, group: &DataGroup) {
+        let node = sender(entry.client);
+        let digest = group.digest();
+        let is_unchanged = self.digests[Group::Data as usize].last() == Some(&digest);
+        let is_new_entry = self.record_digest(Group::Data, entry.index, digest);
+        if !is_new_entry {
             return;
         }
         self.check_members(Group::Data, entry);
@@ -259,61 +267,44 @@ impl Checker {
             return;
         }
         if self.banned.contains(&node) {
-            return self.require(unchanged, Invariant::Banned, || format!("{node} modified an agent's history"));
+            return self.require(is_unchanged, Invariant::Banned, || format!("{node} modified an agent's history"));
         }
+
         let Some(Command { agent, epoch, operation }) = decode(entry.payload) else { return };
-        let owns = self.owners.get(&(agent, epoch)).is_some_and(|(owner, _)| *owner == node);
-        self.require(
-            owns || !matches!(operation, Operation::Acquire(_) | Operation::Resume(..)),
-            Invariant::OneOwner,
-            || format!("{node} acquired {epoch} of {agent}, which the log did not assign to it"),
-        );
+        if matches!(operation, Operation::Acquire(_) | Operation::Resume(..)) {
+            let is_owner = self.owners.get(&(agent, epoch)).is_some_and(|(owner, _)| *owner == node);
+            self.require(is_owner, Invariant::OneOwner, || {
+                format!("{node} acquired {epoch} of {agent}, which the log did not assign to it")
+            });
+        }
+
         let model = self.models.entry(agent).or_default();
         if model.spec.is_none() {
-            model.spec = self.cluster.agents.get(&agent).map(|it| (it.spec.name.clone(), it.spec.program.clone()));
+            model.spec = self.cluster.agents.get(&agent).map(|agent| agent.spec.clone());
         }
-        let mut state = model.state(model.last()).unwrap_or_default();
         match operation {
-            Operation::Ban(node) => self.banned.extend([node]),
-            Operation::Acknowledge(name, number) => self.mailboxes.acknowledged(&name, number),
+            Operation::Ban(node) => {
+                self.banned.insert(node);
+            }
+            Operation::Acknowledge(name, number) => self.mailboxes.on_acknowledged(&name, number),
             _ if model.dropped || operation == Operation::Drop => {
                 model.dropped = true;
-                let ended = self.cluster.agents.get(&agent).is_none_or(|agent| agent.ended);
-                self.require(ended, Invariant::Loadable, || format!("{agent} was dropped without being terminated"));
+                let is_terminated = self.cluster.agents.get(&agent).is_none_or(|agent| agent.ended);
+                self.require(is_terminated, Invariant::Loadable, || {
+                    format!("{agent} was dropped without being terminated")
+                });
                 self.require(!group.has_history(agent), Invariant::Dropped, || {
                     format!("{agent} still has a history after being dropped")
                 });
             }
-            Operation::Append(_) if group.seq(agent) == model.last() => {}
-            Operation::Append(mut record) => {
-                let (seq, client, number) = (record.seq, record.client, record.number);
-                let expected = state.run(&*self.runtime, model.program(), &record.request);
-                let continues = (seq, record.before) == (model.last().next(), state.digest()) && epoch >= model.epoch;
-                let chained = continues
-                    && (&record.answer, &record.change, &record.effects)
-                        == (&expected.response, &expected.change, &expected.messages);
-                let first = client == MAILBOX || model.done.insert((client, number));
-                let outcome = applied.and_then(|applied| decode(&applied.result));
-                let rejected = matches!(outcome, Some(Outcome::Recorded(Receipt { answer: Err(Fault::Full), .. })));
-                let name = model.spec.as_ref().map_or("", |(name, _)| name);
-                let sent = self.mailboxes.accepted((name, agent, epoch), &mut record, rejected, group.mail());
-                state.apply(&record.change);
-                model.epoch = epoch;
-                model.records.push((record, state));
-                let is_requested = client == MAILBOX || self.requests.contains_key(&(client, number));
-                self.require(is_requested, Invariant::Requested, || format!("no client requested {seq} of {agent}"));
-                self.require(first, Invariant::AtMostOnce, || {
-                    format!("request {number} of {client} ran again as {seq} of {agent}")
-                });
-                self.require(chained, Invariant::OneChain, || {
-                    format!("{seq} of {agent} in {epoch} does not extend the history")
-                });
-                self.violations.check(sent);
-            }
+            // The data group did not accept the record.
+            Operation::Append(_) if group.seq(agent) == model.last_seq() => {}
+            Operation::Append(record) => self.check_record(agent, epoch, record, applied, group),
             Operation::Acquire(_) | Operation::Resume(..) | Operation::Checkpoint { .. } | Operation::Drop => {
-                let mut rebuilt = LoadedState::default();
-                while !rebuilt.apply_chunk(group.load(rebuilt.next_load(agent))) {}
-                self.require(rebuilt.state == state, Invariant::Loadable, || {
+                let expected_state = model.state(model.last_seq()).unwrap_or_default();
+                let mut loaded = LoadedState::default();
+                while !loaded.apply_chunk(group.load(loaded.next_load(agent))) {}
+                self.require(loaded.state == expected_state, Invariant::Loadable, || {
                     format!("loading {agent} returns a different state")
                 });
             }
@@ -321,90 +312,139 @@ impl Checker {
         self.violations.check(self.mailboxes.compare(group.mail(), self.models.len() as u64));
     }
 
+    /// Re-executes a record that the data group has accepted, and appends it to the agent's model.
+    fn check_record(
+        &mut self,
+        agent: AgentId,
+        epoch: Epoch,
+        mut record: Record,
+        applied: Option<&ApplyResult>,
+        group: &DataGroup,
+    ) {
+        let Record { seq, client, number, .. } = record;
+        let model = self.models.entry(agent).or_default();
+        let mut state = model.state(model.last_seq()).unwrap_or_default();
+
+        let expected = state.run(&*self.runtime, model.program(), &record.request);
+        let extends_history = seq == model.last_seq().next() && record.before == state.digest() && epoch >= model.epoch;
+        let has_expected_result = record.answer == expected.response
+            && record.change == expected.change
+            && record.effects == expected.messages;
+        let is_first_run = client == MAILBOX || model.executed_requests.insert((client, number));
+
+        let outcome = applied.and_then(|applied| decode(&applied.result));
+        let is_mailbox_full = matches!(outcome, Some(Outcome::Recorded(Receipt { answer: Err(Fault::Full), .. })));
+        let name = model.spec.as_ref().map_or("", |spec| spec.name.as_str());
+        let mailbox_check =
+            self.mailboxes.on_record_accepted((name, agent, epoch), &mut record, is_mailbox_full, group.mail());
+        state.apply(&record.change);
+        model.epoch = epoch;
+        model.records.push((record, state));
+
+        let is_requested = client == MAILBOX || self.requests.contains_key(&(client, number));
+        self.require(is_requested, Invariant::Requested, || format!("no client requested {seq} of {agent}"));
+        self.require(is_first_run, Invariant::AtMostOnce, || {
+            format!("request {number} of {client} ran again as {seq} of {agent}")
+        });
+        self.require(extends_history && has_expected_result, Invariant::OneChain, || {
+            format!("{seq} of {agent} in {epoch} does not extend the history")
+        });
+        self.violations.check(mailbox_check);
+    }
+
     /// Checks an entry that a replica of the programs group has applied.
-    pub fn programs_applied(&mut self, entry: EntryRef<'_>, programs: &Programs) {
-        if self.is_first(Group::Programs, entry.index, digest(&programs.0)) {
+    pub fn on_programs_entry(&mut self, entry: EntryRef<'_>, programs: &Programs) {
+        let is_new_entry = self.record_digest(Group::Programs, entry.index, digest(&programs.0));
+        if is_new_entry {
             self.check_members(Group::Programs, entry);
         }
     }
 
     /// Checks after each node step that the node has a reservation for every copy that it holds.
-    pub fn stepped(&mut self, id: NodeId, node: &AgentHost) {
+    pub fn on_node_stepped(&mut self, id: NodeId, node: &AgentHost) {
+        // The log has released the reservations of an old process, which may not know that yet.
+        let member = self.cluster.members.get(&id);
+        let is_current_process =
+            member.is_some_and(|member| member.process == node.process() && member.health != Health::Down);
+        if !is_current_process {
+            return;
+        }
         for agent in node.copies() {
-            let counts = self
-                .cluster
-                .members
-                .get(&id)
-                .is_some_and(|member| member.process == node.process() && member.health != Health::Down);
-            let reserved = self.cluster.agents.get(&agent).is_some_and(|agent| agent.copy(id).is_some());
-            self.require(reserved || !counts, Invariant::Capacity, || {
+            let is_reserved = self.cluster.agents.get(&agent).is_some_and(|agent| agent.copy(id).is_some());
+            self.require(is_reserved, Invariant::Capacity, || {
                 format!("{id} has a copy of {agent} without a reservation")
             });
         }
     }
 
     /// Records the invocation of a client request.
-    pub fn invoked(&mut self, request: &Request) {
+    pub fn on_request_invoked(&mut self, request: &Request) {
         let seen = self.models.entry(request.agent).or_default().seen;
         self.requests.insert((request.client, request.number), (request.clone(), seen));
     }
 
     /// Checks a reply as a host sends it.
-    pub fn replied(&mut self, host: (NodeId, ProcessId), asked: (ClientId, RequestNumber), reply: &Reply) {
-        let (Reply::Completed { answer: response, seq, epoch, stale }, Some((request, _))) =
-            (reply, self.requests.get(&asked))
-        else {
-            return;
-        };
-        let (agent, node) = (request.agent, host.0);
+    pub fn on_reply_sent(&mut self, host: (NodeId, ProcessId), request_id: (ClientId, RequestNumber), reply: &Reply) {
+        let Reply::Completed { answer: response, seq, epoch, stale } = reply else { return };
+        let Some((request, _)) = self.requests.get(&request_id) else { return };
+        let agent = request.agent;
+        let (node, _) = host;
+        let (client, _) = request_id;
         let Some(model) = self.models.get(&agent) else { return };
+
         if !request.read {
-            let recorded = model
-                .at(*seq)
-                .is_some_and(|(record, _)| (record.client, record.number) == asked && record.answer == *response);
-            return self.require(recorded, Invariant::AnswerIsRecorded, || {
-                format!("{node} responded to {} with {seq} of {agent}, which the data group does not have", asked.0)
+            let is_recorded = model
+                .record_at(*seq)
+                .is_some_and(|(record, _)| (record.client, record.number) == request_id && record.answer == *response);
+            return self.require(is_recorded, Invariant::AnswerIsRecorded, || {
+                format!("{node} responded to {client} with {seq} of {agent}, which the data group does not have")
             });
         }
+
         let expected: Option<AgentResponse> =
             model.state(*seq).map(|state| state.run(&*self.runtime, model.program(), &request.bytes).response);
         self.require(expected.as_ref() == Some(response), Invariant::Linearizable, || {
             format!("{node} read a value that {agent} never had")
         });
-        let later =
-            self.owners.range((agent, epoch.next())..=(agent, Epoch(u64::MAX))).find(|(_, owner)| **owner != host);
-        if let Some((&(_, later), &(other, _))) = later {
+
+        let mut later_owners = self.owners.range((agent, epoch.next())..=(agent, Epoch(u64::MAX)));
+        if let Some((&(_, later_epoch), &(successor, _))) = later_owners.find(|(_, owner)| **owner != host) {
             self.require(*stale, Invariant::OneReader, || {
-                format!("{node} read {agent} in {epoch} after {other} had acquired {later}")
+                format!("{node} read {agent} in {epoch} after {successor} had acquired {later_epoch}")
             });
         }
     }
 
     /// Checks a reply that a voter forwards from another node. Reads were already checked when the host sent them.
-    pub fn passed_on(&mut self, host: NodeId, asked: (ClientId, RequestNumber), reply: &Reply) {
-        if self.requests.get(&asked).is_some_and(|(request, _)| !request.read) {
-            self.replied((host, ProcessId::default()), asked, reply);
+    pub fn on_reply_forwarded(&mut self, host: NodeId, request_id: (ClientId, RequestNumber), reply: &Reply) {
+        if self.requests.get(&request_id).is_some_and(|(request, _)| !request.read) {
+            self.on_reply_sent((host, ProcessId::default()), request_id, reply);
         }
     }
 
     /// Checks a completed request. The records define a total order of requests, which must be consistent with real
     /// time.
-    pub fn completed(&mut self, asked: (ClientId, RequestNumber), seq: Seq) {
-        let Some((request, floor)) = self.requests.get(&asked) else { return };
-        let (agent, floor, in_order) = (request.agent, *floor, if request.read { seq >= *floor } else { seq > *floor });
-        self.models.entry(agent).and_modify(|model| model.seen = model.seen.max(seq));
-        self.require(in_order, Invariant::Linearizable, || {
-            format!("{} saw {seq} of {agent} after a client had seen {floor}", asked.0)
+    pub fn on_request_completed(&mut self, request_id: (ClientId, RequestNumber), seq: Seq) {
+        let Some(&(ref request, seen_at_invocation)) = self.requests.get(&request_id) else { return };
+        let agent = request.agent;
+        let is_in_order = if request.read { seq >= seen_at_invocation } else { seq > seen_at_invocation };
+        if let Some(model) = self.models.get_mut(&agent) {
+            model.seen = model.seen.max(seq);
+        }
+        let (client, _) = request_id;
+        self.require(is_in_order, Invariant::Linearizable, || {
+            format!("{client} saw {seq} of {agent} after a client had seen {seen_at_invocation}")
         });
     }
 
-    fn is_first(&mut self, group: Group, index: LogIndex, digest: Digest) -> bool {
+    /// Returns whether this is the first replica to apply the entry. If not, checks that the replicas agree.
+    fn record_digest(&mut self, group: Group, index: LogIndex, digest: Digest) -> bool {
         let digests = &mut self.digests[group as usize];
-        let Some(known) = digests.get(index.previous().0 as usize).copied() else {
+        let Some(first_digest) = digests.get(index.previous().0 as usize).copied() else {
             digests.push(digest);
             return true;
         };
-        self.require(known == digest, Invariant::Agreement, || {
+        self.require(first_digest == digest, Invariant::Agreement, || {
             format!("replicas of the {group:?} group diverge at entry {index}")
         });
         false
@@ -417,55 +457,71 @@ impl Checker {
             members.map(|(node, admission)| (*node, admission.applicant.profile.capacity)).collect();
         for (id, agent) in &cluster.agents {
             for (node, _) in &agent.copies {
-                let left = free.entry(*node).or_default();
-                self.require(left.covers(agent.spec.need), Invariant::Capacity, || {
+                let remaining = free.entry(*node).or_default();
+                self.require(remaining.covers(agent.spec.need), Invariant::Capacity, || {
                     format!("{node} lacks capacity for its copy of {id}")
                 });
-                *left = left.saturating_sub(agent.spec.need);
+                *remaining = remaining.saturating_sub(agent.spec.need);
             }
         }
         free
     }
 
+    /// Checks that the agent gets the copies that fit, and that new standbys are spread across zones.
     fn check_placement(
-        &mut self,
+        &self,
         cluster: &ClusterState,
         free: &BTreeMap<NodeId, Resources>,
-        (id, agent): (AgentId, &Agent),
-        earlier: Option<&Agent>,
+        id: AgentId,
+        agent: &Agent,
+        old_agent: Option<&Agent>,
     ) {
-        let applicant = |node: NodeId| cluster.roster.members().get(&node).map(|admission| admission.applicant);
-        let zone = |node: NodeId| applicant(node).map(|applicant| applicant.profile.zone);
-        let fitting = free.iter().filter(|(node, free)| {
-            let allowed = applicant(**node)
-                .is_some_and(|it| it.permissions.host && agent.spec.kind.is_none_or(|kind| kind == it.profile.kind));
-            allowed
-                && cluster.roster.departure(**node).is_none()
-                && cluster.is_up(**node)
-                && free.covers(agent.spec.need)
-                && agent.copy(**node).is_none()
-        });
-        let mut fitting = fitting.map(|(node, _)| *node);
-        let lacks_copy = agent.holder().is_none_or(|holder| {
-            let stuck = cluster.roster.departure(holder).is_some() && cluster.is_up(holder) && agent.moving.is_none();
-            stuck || agent.nodes(Role::Standby).count() + 1 < agent.spec.replicas.into()
-        });
-        if lacks_copy
-            && !agent.ended
+        let mut eligible_nodes =
+            free.iter().filter(|(node, free)| can_host(cluster, **node, **free, agent)).map(|(node, _)| *node);
+        if needs_placement(cluster, agent)
             && !cluster.backlog
-            && let Some(node) = fitting.clone().next()
+            && let Some(node) = eligible_nodes.clone().next()
         {
-            self.require(false, Invariant::Placed, || format!("{id} needs a node although {node} has capacity"));
+            self.fail(Invariant::Placed, format!("{id} needs a node although {node} has capacity"));
         }
-        let staying = || agent.copies.iter().filter(|(_, copy)| copy.role != Role::Leaving).map(|(node, _)| *node);
-        let mut new =
-            agent.nodes(Role::Standby).filter(|node| earlier.is_none_or(|earlier| earlier.copy(*node).is_none()));
-        if let Some(crowded) = new.find(|new| staying().any(|other| other != *new && zone(other) == zone(*new)))
-            && let Some(better) = fitting.find(|node| staying().all(|other| zone(other) != zone(*node)))
+
+        let zone_of =
+            |node: NodeId| cluster.roster.members().get(&node).map(|admission| admission.applicant.profile.zone);
+        let shares_zone = |node: NodeId| {
+            let mut staying_copies = agent.copies.iter().filter(|(_, copy)| copy.role != Role::Leaving);
+            staying_copies.any(|(host, _)| *host != node && zone_of(*host) == zone_of(node))
+        };
+        let is_new = |node: NodeId| old_agent.is_none_or(|old_agent| old_agent.copy(node).is_none());
+        if let Some(standby) = agent.nodes(Role::Standby).find(|node| is_new(*node) && shares_zone(*node))
+            && let Some(better_node) = eligible_nodes.find(|node| !shares_zone(*node))
         {
-            self.require(false, Invariant::Zones, || {
-                format!("the copy of {id} on {crowded} shares a zone although {better} has capacity")
-            });
+            self.fail(
+                Invariant::Zones,
+                format!("the copy of {id} on {standby} shares a zone although {better_node} has capacity"),
+            );
         }
     }
+}
+
+/// Returns whether `node`, with this `free` capacity, is eligible for another copy of `agent`.
+fn can_host(cluster: &ClusterState, node: NodeId, free: Resources, agent: &Agent) -> bool {
+    let Some(admission) = cluster.roster.members().get(&node) else { return false };
+    let has_required_kind = agent.spec.kind.is_none_or(|kind| kind == admission.applicant.profile.kind);
+    admission.applicant.permissions.host
+        && has_required_kind
+        && admission.departure.is_none()
+        && cluster.is_up(node)
+        && free.covers(agent.spec.need)
+        && agent.copy(node).is_none()
+}
+
+/// Returns whether `agent` lacks a holder, a standby, or a migration away from a leaving node.
+fn needs_placement(cluster: &ClusterState, agent: &Agent) -> bool {
+    if agent.ended {
+        return false;
+    }
+    let Some(holder) = agent.holder() else { return true };
+    let must_drain = cluster.roster.departure(holder).is_some() && cluster.is_up(holder) && agent.moving.is_none();
+    let lacks_standby = agent.nodes(Role::Standby).count() + 1 < usize::from(agent.spec.replicas);
+    must_drain || lacks_standby
 }

@@ -12,9 +12,10 @@ use quorumscope_federation::node::{Reply, Request};
 use quorumscope_federation::types::{AgentId, Resources, Seq};
 use serde::{Deserialize, Serialize};
 
-use super::machine::{Packet, SimPlatform};
+use super::machine::Packet;
 use super::regions::LEVEL_ID_OFFSET;
-use super::world::{Due, World};
+use super::script::{READ_ONLY, WRITE_ONLY};
+use super::world::{SimEvent, World};
 use crate::sim::{LOOPBACK, OUTSIDE};
 
 const TIMEOUT: TimeDelta = TimeDelta::from_millis(400);
@@ -47,7 +48,7 @@ pub struct Client {
     number: RequestNumber,
     /// The latest record mentioned in a reply.
     seen: Seq,
-    open: Option<(Request, Time)>,
+    pending: Option<(Request, Time)>,
     host: NodeId,
     /// The host to which the last reply redirected.
     hint: Option<NodeId>,
@@ -60,38 +61,40 @@ pub struct Client {
 impl Client {
     /// Returns a caller's voter and the request that is pending there.
     pub fn open_call(&self) -> Option<(NodeId, &Request)> {
-        self.connection.and(self.open.as_ref()).map(|(request, _)| (self.host, request))
+        let (request, _) = self.pending.as_ref()?;
+        if self.connection.is_some() { Some((self.host, request)) } else { None }
     }
 }
 
 impl World {
-    /// Returns the service level of the agent's first read-only client if `reads` is set, or else of its first
+    /// Returns the service level of the agent's first read-only client if `is_reader` is set, or else of its first
     /// write-only client. `None` if there is no such client.
-    pub fn service(&self, agent: AgentId, reads: bool) -> Option<ServiceLevel> {
-        let client = self.client_of(agent, reads)?;
-        Some(match &client.open {
+    pub fn service(&self, agent: AgentId, is_reader: bool) -> Option<ServiceLevel> {
+        let client = self.client_of(agent, is_reader)?;
+        Some(match &client.pending {
             Some(_) if client.stale => ServiceLevel::Stale,
-            Some((_, began)) if self.sim.now - *began > WAITING_AFTER => ServiceLevel::Waiting,
+            Some((_, invoked_at)) if self.sim.now - *invoked_at > WAITING_AFTER => ServiceLevel::Waiting,
             Some(_) | None => ServiceLevel::Answered,
         })
     }
 
     /// Whether that client has observed `level`. Before its first response, it has not observed `Answered`.
-    pub fn has_service(&self, agent: AgentId, reads: bool, level: ServiceLevel) -> bool {
-        let was_served = self.client_of(agent, reads).is_some_and(|client| client.served.is_some());
-        self.service(agent, reads) == Some(level) && (was_served || level != ServiceLevel::Answered)
+    pub fn has_service(&self, agent: AgentId, is_reader: bool, level: ServiceLevel) -> bool {
+        let was_served = self.client_of(agent, is_reader).is_some_and(|client| client.served.is_some());
+        self.service(agent, is_reader) == Some(level) && (was_served || level != ServiceLevel::Answered)
     }
 
-    fn client_of(&self, agent: AgentId, reads: bool) -> Option<&Client> {
-        let wanted = (agent, if reads { 1_000_000 } else { 0 });
-        self.clients.iter().find(|it| (it.agent, it.reads_ppm) == wanted)
+    fn client_of(&self, agent: AgentId, is_reader: bool) -> Option<&Client> {
+        let reads_ppm = if is_reader { READ_ONLY } else { WRITE_ONLY };
+        self.clients.iter().find(|client| client.agent == agent && client.reads_ppm == reads_ppm)
     }
 
     /// Adds a client that sends its first request after `wait`.
     pub fn add_client(&mut self, (agent, reads_ppm): (AgentId, u32), is_caller: bool, wait: TimeDelta) {
         let index = self.clients.len();
-        let (id, number, host) =
-            (ClientId(self.first_client() + index as u64), RequestNumber(0), self.host_after(OUTSIDE));
+        let id = ClientId(self.first_client() + index as u64);
+        let number = RequestNumber(0);
+        let host = self.host_after(OUTSIDE);
         self.clients.push(Client {
             id,
             agent,
@@ -100,7 +103,7 @@ impl World {
             stale: false,
             number,
             seen: Seq(0),
-            open: None,
+            pending: None,
             host,
             hint: None,
             timer: self.sim.now,
@@ -117,35 +120,54 @@ impl World {
         if self.clients[index].is_caller {
             return self.call(index);
         }
-        let next = self.host_after(self.clients[index].host);
-        let client = &mut self.clients[index];
-        let hint = client.hint.take();
-        if client.open.is_some() {
-            let listed = || self.checker.borrow().cluster.agents.get(&client.agent)?.holder();
-            client.host = hint.or_else(|| self.script.directory.then(listed)?).unwrap_or(next);
+
+        // A retry goes to the hinted host, else to the one in the directory, else to the next one.
+        let hint = self.clients[index].hint.take();
+        let Client { agent, host, .. } = self.clients[index];
+        if self.clients[index].pending.is_some() {
+            self.clients[index].host =
+                hint.or_else(|| self.look_up_holder(agent)).unwrap_or_else(|| self.host_after(host));
         }
-        let (request, began) = client.open.take().unwrap_or_else(|| (self.next_request(index), self.sim.now));
+
+        let (request, invoked_at) = self.pending_or_new_request(index);
         let client = &mut self.clients[index];
-        let (host, packet) = (client.host, Packet::Request(request.clone()));
-        client.open = Some((request, began));
+        let host = client.host;
+        let packet = Packet::Request(request.clone());
+        client.pending = Some((request, invoked_at));
         self.send(OUTSIDE, host, packet);
         self.set_timer(index, TIMEOUT);
     }
 
+    /// Returns the holder of `agent`, if the script gives its clients a directory.
+    fn look_up_holder(&self, agent: AgentId) -> Option<NodeId> {
+        if !self.script.directory {
+            return None;
+        }
+        self.cluster().agents.get(&agent)?.holder()
+    }
+
+    /// Takes the client's pending request with its invocation time, or else invokes a new request.
+    fn pending_or_new_request(&mut self, index: usize) -> (Request, Time) {
+        match self.clients[index].pending.take() {
+            Some(pending) => pending,
+            None => (self.next_request(index), self.sim.now),
+        }
+    }
+
     pub fn on_reply(&mut self, id: ClientId, number: RequestNumber, reply: &Reply) {
         let index = id.0.wrapping_sub(self.first_client()) as usize;
-        let Some(client) =
-            self.clients.get_mut(index).filter(|client| client.open.is_some() && client.number == number)
-        else {
+        let Some(client) = self.clients.get_mut(index) else { return };
+        if client.pending.is_none() || client.number != number {
             return;
-        };
+        }
+
         client.connection = None;
         client.stale = matches!(reply, Reply::Completed { stale: true, .. });
         let wait = match reply {
             Reply::Completed { seq, stale: false, .. } => {
-                client.served = client.open.take().map(|(_, began)| began);
+                client.served = client.pending.take().map(|(_, invoked_at)| invoked_at);
                 client.seen = client.seen.max(*seq);
-                self.checker.borrow_mut().completed((id, number), *seq);
+                self.checker.borrow_mut().on_request_completed((id, number), *seq);
                 self.coverage.answers += 1;
                 self.sim.rng.duration(THINK_TIME)
             }
@@ -155,11 +177,13 @@ impl World {
             }
             Reply::Elsewhere(holder) => {
                 // Hosts with stale views may redirect to each other, so a client sometimes ignores the hint.
-                client.hint = holder.filter(|_| self.sim.rng.below(4) > 0);
+                let follows_hint = holder.is_some() && self.sim.rng.below(4) > 0;
+                client.hint = if follows_hint { *holder } else { None };
                 REJECTION_BACKOFF
             }
             Reply::Expired(seq) => {
-                (client.open, client.seen) = (None, client.seen.max(*seq));
+                client.pending = None;
+                client.seen = client.seen.max(*seq);
                 self.coverage.expired += 1;
                 REJECTION_BACKOFF
             }
@@ -176,25 +200,31 @@ impl World {
             if connection == self.voting_process(host) {
                 return;
             }
-            self.sim.after(LOOPBACK, Due::Packet(OUTSIDE, host, Packet::Cancel(id, number)));
+            self.sim.after(LOOPBACK, SimEvent::Packet(OUTSIDE, host, Packet::Cancel(id, number)));
         }
+
         let count = self.machines.len() as u32;
         let mut nodes = (0..count).map(|step| NodeId((host.0 + step) % count + 1));
         let voter = nodes.find_map(|node| Some((node, self.voting_process(node)?)));
-        let open = self.clients[index].open.take().unwrap_or_else(|| (self.next_request(index), self.sim.now));
+        let (request, invoked_at) = self.pending_or_new_request(index);
         let client = &mut self.clients[index];
         client.connection = voter.map(|(_, start)| start);
         if let Some((voter, _)) = voter {
             client.host = voter;
-            self.sim.after(LOOPBACK, Due::Packet(OUTSIDE, voter, Packet::Call(open.0.clone())));
+            self.sim.after(LOOPBACK, SimEvent::Packet(OUTSIDE, voter, Packet::Call(request.clone())));
         }
-        client.open = Some(open);
+        client.pending = Some((request, invoked_at));
     }
 
     /// Returns the incarnation of a node's process if its API accepts calls.
     fn voting_process(&self, node: NodeId) -> Option<Incarnation> {
-        let machine = self.machines.get((node.0 as usize).checked_sub(1)?).filter(|machine| !machine.gone)?;
-        machine.process.as_ref()?.is_voter(&SimPlatform(self, node)).then_some(machine.host.starts)
+        let machine = self.machines.get((node.0 as usize).checked_sub(1)?)?;
+        let process = machine.process.as_ref()?;
+        if !machine.is_permanently_down && process.is_voter(&self.platform(node)) {
+            Some(machine.host.starts)
+        } else {
+            None
+        }
     }
 
     fn next_request(&mut self, index: usize) -> Request {
@@ -203,13 +233,13 @@ impl World {
         let bytes = if read { Bytes::new() } else { self.request_to(agent) };
         self.clients[index].number.0 += 1;
         let request = Request { agent, client, number: self.clients[index].number, seen, read, bytes };
-        self.checker.borrow_mut().invoked(&request);
+        self.checker.borrow_mut().on_request_invoked(&request);
         request
     }
 
     fn set_timer(&mut self, index: usize, wait: TimeDelta) {
         self.clients[index].timer = self.sim.now + wait;
-        self.sim.after(wait, Due::Client(index));
+        self.sim.after(wait, SimEvent::Client(index));
     }
 
     fn first_client(&self) -> u64 {
@@ -222,10 +252,10 @@ impl World {
             return *host;
         }
         let count = self.machines.len();
-        let hosts = |index: &usize| {
+        let has_capacity = |index: &usize| {
             self.script.founders.get(*index).is_none_or(|(_, capacity)| *capacity != Resources::default())
         };
-        let index = (0..count).map(|step| (node.0 as usize + step) % count).find(hosts);
+        let index = (0..count).map(|step| (node.0 as usize + step) % count).find(has_capacity);
         NodeId(index.unwrap_or(0) as u32 + 1)
     }
 }

@@ -8,7 +8,7 @@ use quorumscope_federation::node::Event;
 
 use super::regions::LEVEL_ID_OFFSET;
 use super::script::{Action, Invitation};
-use crate::sim::{FOREVER, length};
+use crate::sim::{FOREVER, format_duration};
 
 /// The text of [`TimelineEntry::NoLeader`].
 pub(crate) const NO_LEADER: &str = "there is no leader, so the step that targets it is skipped";
@@ -43,17 +43,17 @@ impl Display for TimelineEntry {
 impl Display for Action {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         match *self {
-            Self::Crash(node, lasts) => write!(f, "{node} crashes for {}", length(lasts)),
+            Self::Crash(node, duration) => write!(f, "{node} crashes for {}", format_duration(duration)),
             Self::Restart(node) => write!(f, "{node} restarts"),
             Self::Cut(zones) => {
                 let names: Vec<String> = zones.iter().map(|zone| zone.to_string()).collect();
                 write!(f, "the network cuts {} off from the other zones", names.join(" and "))
             }
             Self::Isolate(node, FOREVER) => write!(f, "the network cuts {node} off from the other nodes"),
-            Self::Isolate(node, lasts) => write!(f, "the network cuts {node} off for {}", length(lasts)),
+            Self::Isolate(node, duration) => write!(f, "the network cuts {node} off for {}", format_duration(duration)),
             Self::Heal => f.write_str("the network heals"),
             Self::Start { .. } => f.write_str("the operator starts an agent"),
-            Self::Pause { node, lasts, .. } => write!(f, "{node} pauses for {}", length(lasts)),
+            Self::Pause { node, duration, .. } => write!(f, "{node} pauses for {}", format_duration(duration)),
             Self::Disturb(fault) => fault.fmt(f),
             Self::Jump(node, millis) => write!(f, "the wall clock of {node} jumps by {millis} ms"),
             Self::Migrate(agent, to, mode) => {
@@ -79,10 +79,10 @@ impl Display for Action {
             Self::Demote(node) => write!(f, "the operator demotes {node}"),
             Self::LoseDisk(node) => write!(f, "{node} restarts with an empty disk"),
             Self::Stall(node, fault) => write!(f, "the disk of {node} {fault}"),
-            Self::Lie(node, lie) if node.0 > LEVEL_ID_OFFSET => {
-                write!(f, "a node at the other federation level forges {lie}")
+            Self::Lie(node, forgery) if node.0 > LEVEL_ID_OFFSET => {
+                write!(f, "a node at the other federation level forges {forgery}")
             }
-            Self::Lie(node, lie) => write!(f, "{node} forges {lie}"),
+            Self::Lie(node, forgery) => write!(f, "{node} forges {forgery}"),
             Self::Upgrade(node) => write!(f, "{node} restarts with the latest program"),
             Self::Skip(span) => write!(f, "all wall clocks advance by {} s", span.0 / 1_000_000),
         }

@@ -1,7 +1,7 @@
-//! Generates effects and checks that each is executed exactly once.
+//! Generates messages between agents, and checks that each is processed exactly once.
 //!
-//! Agents with the program `relay` send effects along the script's routes. One device reads its mailbox from an
-//! arbitrary replica, so it sees delayed and duplicate effects. The checker keeps its own model of the mailboxes and
+//! Agents with the program `relay` send messages along the script's routes. One device reads its mailbox from an
+//! arbitrary replica, so it sees delayed and duplicate messages. The checker keeps its own model of the mailboxes and
 //! compares it with the real ones after each entry.
 
 use std::collections::{BTreeMap, VecDeque};
@@ -17,18 +17,25 @@ use quorumscope_federation::types::{AgentId, Epoch, encode};
 use super::world::{POLL_INTERVAL, World};
 use super::{Coverage, Invariant};
 
-/// The program that sends effects.
+/// The program that sends messages.
 pub(super) const RELAY: &str = "relay";
 /// The name of the device.
 pub(super) const DEVICE: &str = "device";
 
-type Checked = Result<(), (Invariant, String)>;
+type CheckResult = Result<(), (Invariant, String)>;
 
 #[derive(Debug, Default)]
-struct Expected {
+struct ExpectedMailbox {
     effects: VecDeque<QueuedMessage>,
-    /// The mailboxes for which the first effect is waiting, if the effects that it sends did not fit.
+    /// The mailboxes for which the first message is waiting, if the messages that it sends did not fit.
     waits_for: Vec<String>,
+}
+
+impl ExpectedMailbox {
+    fn contains_all(&self, messages: &VecDeque<QueuedMessage>) -> bool {
+        // The comparison is a shortcut for the usual case.
+        self.effects == *messages || messages.iter().all(|message| self.effects.contains(message))
+    }
 }
 
 /// The checker's model of the mailboxes.
@@ -37,129 +44,156 @@ pub struct Mailboxes {
     /// The script's mailbox limit, in bytes.
     pub limit: u64,
     pub coverage: Coverage,
-    boxes: BTreeMap<String, Expected>,
+    boxes: BTreeMap<String, ExpectedMailbox>,
     posted: RequestNumber,
-    /// The latest effect posted before the fault-free period.
-    owed: RequestNumber,
-    /// The largest total size of one record's effects, in bytes.
-    largest: u64,
-    /// The latest effect that the device has processed, and the effects that it has yet to see.
-    device: (RequestNumber, VecDeque<QueuedMessage>),
+    /// The latest message posted before the fault-free period.
+    last_due: RequestNumber,
+    /// The largest total size of one record's messages, in bytes.
+    max_record_bytes: u64,
+    /// The latest message that the device has processed.
+    device_position: RequestNumber,
+    /// The messages that the device has yet to see.
+    device_backlog: VecDeque<QueuedMessage>,
 }
 
 impl Mailboxes {
-    /// Processes a record that the data group has accepted. If its effects were `rejected`, the record's result becomes
+    /// Processes a record that the data group has accepted. If its messages did not fit, the result becomes
     /// `Fault::Full`.
-    pub fn accepted(
+    pub fn on_record_accepted(
         &mut self,
         (name, from, epoch): (&str, AgentId, Epoch),
         record: &mut Record,
-        rejected: bool,
+        is_rejected: bool,
         mail: &Mail,
-    ) -> Checked {
-        let (effects, number) = (core::mem::take(&mut record.effects), record.number);
-        if rejected {
-            (record.answer, record.change) = (Err(Fault::Full), WriteSet::default());
-            let is_full = effects.iter().any(|effect| self.bytes(&effect.to) >= self.limit);
+    ) -> CheckResult {
+        let messages = core::mem::take(&mut record.effects);
+        let number = record.number;
+        if is_rejected {
+            record.answer = Err(Fault::Full);
+            record.change = WriteSet::default();
+            let is_full = messages.iter().any(|message| self.queued_bytes(&message.to) >= self.limit);
             require(is_full, Invariant::MailboxFits, || format!("{from} cannot send although no mailbox is full"))?;
         }
+
         if record.client == MAILBOX {
-            let own = self.boxes.entry(name.into()).or_default();
-            let is_first = own.effects.front().is_some_and(|it| (it.number, &it.bytes) == (number, &record.request));
+            let mailbox = self.boxes.entry(name.into()).or_default();
+            let is_first =
+                mailbox.effects.front().is_some_and(|first| first.number == number && first.bytes == record.request);
             require(is_first, Invariant::EffectRunsOnce, || {
                 format!("{from} processed message {} out of order", number.0)
             })?;
-            own.waits_for = effects.iter().filter(|_| rejected).map(|effect| effect.to.clone()).collect();
-            if rejected && mail.get(name).and_then(|it| it.effects.front()).is_some_and(|it| it.number == number) {
-                self.coverage.effects_waited += 1;
-                return Ok(());
+
+            mailbox.waits_for.clear();
+            if is_rejected {
+                mailbox.waits_for.extend(messages.iter().map(|message| message.to.clone()));
+                let actual_first = mail.get(name).and_then(|mailbox| mailbox.effects.front());
+                if actual_first.is_some_and(|first| first.number == number) {
+                    self.coverage.effects_waited += 1;
+                    return Ok(());
+                }
+                // The message was dropped, which is allowed only to avoid a deadlock.
+                let would_deadlock = self.waits_for(name, self.boxes.len(), &|other| other == name);
+                require(would_deadlock, Invariant::EffectRunsOnce, || {
+                    format!("{from} dropped message {}, which should have stayed queued", number.0)
+                })?;
+                self.coverage.effects_failed += 1;
+            } else {
+                self.coverage.effects_run += 1;
             }
-            let may_go = !rejected || self.waits_for(name, self.boxes.len(), &|other| other == name);
-            require(may_go, Invariant::EffectRunsOnce, || {
-                format!("{from} dropped message {}, which should have stayed queued", number.0)
-            })?;
-            let own = self.boxes.entry(name.into()).or_default();
-            own.effects.pop_front();
-            own.waits_for.clear();
-            *if rejected { &mut self.coverage.effects_failed } else { &mut self.coverage.effects_run } += 1;
-        } else {
-            self.coverage.mailbox_full += u64::from(rejected);
+            let mailbox = self.boxes.entry(name.into()).or_default();
+            mailbox.effects.pop_front();
+            mailbox.waits_for.clear();
+        } else if is_rejected {
+            self.coverage.mailbox_full += 1;
         }
-        self.largest = self.largest.max(effects.iter().map(|effect| message_bytes(&effect.bytes)).sum());
-        for effect in effects.into_iter().filter(|_| !rejected) {
+
+        let sent_bytes: u64 = messages.iter().map(|message| message_bytes(&message.bytes)).sum();
+        self.max_record_bytes = self.max_record_bytes.max(sent_bytes);
+        if is_rejected {
+            return Ok(());
+        }
+        for message in messages {
             self.posted.0 += 1;
-            let posted = QueuedMessage { number: self.posted, from, epoch, seq: record.seq, bytes: effect.bytes };
-            self.device.1.extend((effect.to == DEVICE).then(|| posted.clone()));
-            self.boxes.entry(effect.to).or_default().effects.push_back(posted);
+            let queued = QueuedMessage { number: self.posted, from, epoch, seq: record.seq, bytes: message.bytes };
+            if message.to == DEVICE {
+                self.device_backlog.push_back(queued.clone());
+            }
+            self.boxes.entry(message.to).or_default().effects.push_back(queued);
         }
         Ok(())
     }
 
-    pub fn acknowledged(&mut self, name: &str, number: RequestNumber) {
-        self.boxes.entry(name.into()).or_default().effects.retain(|effect| effect.number > number);
+    pub fn on_acknowledged(&mut self, name: &str, number: RequestNumber) {
+        self.boxes.entry(name.into()).or_default().effects.retain(|message| message.number > number);
     }
 
     /// Compares the data group's mailboxes with the model. Each sender may exceed the limit by one record.
-    pub fn compare(&self, mail: &Mail, senders: u64) -> Checked {
+    pub fn compare(&self, mail: &Mail, senders: u64) -> CheckResult {
         for (name, mailbox) in mail.iter().filter(|(_, mailbox)| !mailbox.effects.is_empty()) {
-            let known = |effect| self.boxes.get(name).is_some_and(|it| it.effects.contains(effect));
-            let is_equal = self.boxes.get(name).is_some_and(|it| it.effects == mailbox.effects);
-            require(is_equal || mailbox.effects.iter().all(known), Invariant::EffectIsRecorded, || {
+            let are_all_expected = self.boxes.get(name).is_some_and(|expected| expected.contains_all(&mailbox.effects));
+            require(are_all_expected, Invariant::EffectIsRecorded, || {
                 format!("the mailbox of {name} contains an unexpected message")
             })?;
         }
         for (name, expected) in self.boxes.iter().filter(|(_, expected)| !expected.effects.is_empty()) {
-            let is_whole = mail.get(name).is_some_and(|mailbox| mailbox.effects == expected.effects);
-            require(is_whole, Invariant::EffectRunsOnce, || format!("the mailbox of {name} lost a message"))?;
-            require(self.bytes(name) <= 2 * self.limit + (senders + 1) * self.largest, Invariant::MailboxFits, || {
+            let is_complete = mail.get(name).is_some_and(|mailbox| mailbox.effects == expected.effects);
+            require(is_complete, Invariant::EffectRunsOnce, || format!("the mailbox of {name} lost a message"))?;
+            let max_bytes = 2 * self.limit + (senders + 1) * self.max_record_bytes;
+            require(self.queued_bytes(name) <= max_bytes, Invariant::MailboxFits, || {
                 format!("{} messages are queued for {name}", expected.effects.len())
             })?;
         }
         Ok(())
     }
 
-    /// Describes a mailbox that still holds an effect from before the fault-free period, unless it is blocked by a
+    /// Describes a mailbox that still holds a message from before the fault-free period, unless it is blocked by a
     /// receiver that is not running.
     pub fn undelivered(&self, cluster: &ClusterState) -> Option<String> {
         let holder = |name: &str| cluster.agents.get(&cluster.named(name)?)?.holder();
         let is_absent = |name: &str| name != DEVICE && holder(name).is_none();
-        let (name, _) = self.boxes.iter().find(|(name, expected)| {
-            expected.effects.front().is_some_and(|first| first.number <= self.owed)
-                && !is_absent(name)
-                && !self.waits_for(name, self.boxes.len(), &is_absent)
-        })?;
-        Some(format!("a message was never delivered to {name}"))
+        for (name, expected) in &self.boxes {
+            let is_overdue = expected.effects.front().is_some_and(|first| first.number <= self.last_due);
+            if is_overdue && !is_absent(name) && !self.waits_for(name, self.boxes.len(), &is_absent) {
+                return Some(format!("a message was never delivered to {name}"));
+            }
+        }
+        None
     }
 
-    /// Models a read by the device, which processes each effect numbered higher than all that it has seen.
-    fn device_read(&mut self, effects: &VecDeque<QueuedMessage>) -> Checked {
-        let (seen, unseen) = &mut self.device;
-        for effect in effects {
-            if effect.number <= *seen {
+    /// Models a read by the device, which processes each message numbered higher than all that it has seen.
+    fn device_read(&mut self, messages: &VecDeque<QueuedMessage>) -> CheckResult {
+        for message in messages {
+            if message.number <= self.device_position {
                 self.coverage.device_repeats += 1;
                 continue;
             }
-            *seen = effect.number;
-            require(unseen.pop_front().as_ref() == Some(effect), Invariant::EffectRunsOnce, || {
-                format!("the device received message {} out of order", effect.number.0)
+            self.device_position = message.number;
+            let expected = self.device_backlog.pop_front();
+            require(expected.as_ref() == Some(message), Invariant::EffectRunsOnce, || {
+                format!("the device received message {} out of order", message.number.0)
             })?;
         }
         Ok(())
     }
 
-    fn bytes(&self, name: &str) -> u64 {
-        self.boxes.get(name).map_or(0, |it| it.effects.iter().map(|effect| message_bytes(&effect.bytes)).sum())
+    fn queued_bytes(&self, name: &str) -> u64 {
+        let Some(mailbox) = self.boxes.get(name) else { return 0 };
+        mailbox.effects.iter().map(|message| message_bytes(&message.bytes)).sum()
     }
 
-    /// Whether a chain of at most `links` full mailboxes leads from `name` to a mailbox that satisfies `is_wanted`.
-    fn waits_for(&self, name: &str, links: usize, is_wanted: &dyn Fn(&str) -> bool) -> bool {
-        let next = self.boxes.get(name).into_iter().flat_map(|it| &it.waits_for);
-        let mut full = next.filter(|next| links > 0 && self.bytes(next) >= 2 * self.limit);
-        full.any(|next| is_wanted(next) || self.waits_for(next, links - 1, is_wanted))
+    /// Whether a chain of at most `max_hops` full mailboxes leads from `name` to a mailbox that satisfies `is_wanted`.
+    fn waits_for(&self, name: &str, max_hops: usize, is_wanted: &dyn Fn(&str) -> bool) -> bool {
+        if max_hops == 0 {
+            return false;
+        }
+        let Some(mailbox) = self.boxes.get(name) else { return false };
+        let mut full_receivers =
+            mailbox.waits_for.iter().filter(|receiver| self.queued_bytes(receiver) >= 2 * self.limit);
+        full_receivers.any(|receiver| is_wanted(receiver) || self.waits_for(receiver, max_hops - 1, is_wanted))
     }
 }
 
-fn require(holds: bool, invariant: Invariant, detail: impl FnOnce() -> String) -> Checked {
+fn require(holds: bool, invariant: Invariant, detail: impl FnOnce() -> String) -> CheckResult {
     if holds { Ok(()) } else { Err((invariant, detail())) }
 }
 
@@ -167,10 +201,14 @@ impl World {
     /// Generates the payload of a write: a random number, preceded by a route if the agent is a relay.
     pub fn request_to(&mut self, agent: AgentId) -> Bytes {
         let number = (1 + self.sim.rng.below(9)).to_le_bytes();
-        let routes = || self.script.routes.iter().filter(move |(relay, _)| *relay == agent);
-        let count = routes().count() as u64;
-        let route = if count == 0 { None } else { routes().nth(self.sim.rng.below(count) as usize) };
-        [route.map_or("", |(_, route)| route).as_bytes(), &number].concat().into()
+        let routes: Vec<_> = self.script.routes.iter().filter(|(relay, _)| *relay == agent).collect();
+        let mut payload = Vec::new();
+        if !routes.is_empty() {
+            let (_, route) = routes[self.sim.rng.below(routes.len() as u64) as usize];
+            payload.extend_from_slice(route.as_bytes());
+        }
+        payload.extend_from_slice(&number);
+        payload.into()
     }
 
     /// Lets the device read its mailbox from a random replica and send an acknowledgement to the leader.
@@ -185,14 +223,16 @@ impl World {
             _ => checker.cluster.voters.counted(),
         };
         if self.sim.now < self.sim.fault_free_at + POLL_INTERVAL {
-            checker.mailboxes.owed = checker.mailboxes.posted;
+            checker.mailboxes.last_due = checker.mailboxes.posted;
         }
+
         let voter = voters.get(self.sim.rng.below(voters.len() as u64) as usize).copied().unwrap_or_default();
         let data = self.machine(voter).and_then(|machine| machine.host.state::<DataGroup>(Group::Data));
         let Some(mailbox) = data.and_then(|data| data.mail().get(DEVICE)) else { return };
-        let read = checker.mailboxes.device_read(&mailbox.effects);
-        checker.violations.check(read);
-        let operation = Operation::Acknowledge(DEVICE.into(), checker.mailboxes.device.0);
+        let read_check = checker.mailboxes.device_read(&mailbox.effects);
+        checker.violations.check(read_check);
+
+        let operation = Operation::Acknowledge(DEVICE.into(), checker.mailboxes.device_position);
         let bytes = encode(&Command { agent: AgentId(0), epoch: Epoch(0), operation });
         self.propose(self.leader(Group::Data).unwrap_or(voter), Group::Data, bytes);
     }

@@ -11,9 +11,13 @@ use quorumscope_federation::types::{AgentId, Epoch, NodeKind, NodeProfile, Resou
 
 use super::machine::{Packet, SimHost};
 use super::named;
-use super::script::{Action, Invitation, Script};
-use super::world::{Due, World};
+use super::script::{Action, Invitation, READ_ONLY, Script, WRITE_ONLY};
+use super::world::{SimEvent, World};
 use crate::sim::{self, Drive, FOREVER, NodeSet, OUTSIDE};
+
+const EXACT_RATE_PPM: u64 = 1_000_000;
+/// The rates of the slowest, the exact and the fastest clock.
+const CLOCK_RATES_PPM: [u64; 3] = [EXACT_RATE_PPM - DRIFT_PPM, EXACT_RATE_PPM, EXACT_RATE_PPM + DRIFT_PPM];
 
 /// Derives a node's key from its id. Simulated keys need not be secret.
 fn signer(node: NodeId) -> Ed25519Signer {
@@ -21,9 +25,13 @@ fn signer(node: NodeId) -> Ed25519Signer {
 }
 
 fn applicant(script: &Script, node: NodeId, (zone, capacity): (Zone, Resources)) -> Applicant {
-    let other = if script.edges.contains(&node) { NodeKind::Edge } else { NodeKind::Observer };
-    let votes = script.cluster_voters.contains(&node) || script.data_voters.contains(&node);
-    let kind = if votes { NodeKind::Voter } else { other };
+    let kind = if script.cluster_voters.contains(&node) || script.data_voters.contains(&node) {
+        NodeKind::Voter
+    } else if script.edges.contains(&node) {
+        NodeKind::Edge
+    } else {
+        NodeKind::Observer
+    };
     Applicant {
         node,
         key: signer(node).public_key(),
@@ -37,72 +45,95 @@ pub(super) fn genesis(script: &Script) -> Genesis {
     Genesis { nonce: script.seed, founders: founders.collect(), topology: script.topology }
 }
 
+/// Returns how long `action` postpones the fault-free period. A disturbance and a join postpone it themselves.
+fn disruption_time(action: Action) -> TimeDelta {
+    match action {
+        Action::Crash(_, duration) | Action::Isolate(_, duration) | Action::Pause { duration, .. } => duration,
+        Action::Stall(_, fault) => fault.duration,
+        Action::Lie(..)
+        | Action::Upgrade(_)
+        | Action::Skip(_)
+        | Action::Promote(_)
+        | Action::Demote(_)
+        | Action::LoseDisk(_) => TimeDelta::from_secs(1),
+        Action::Disturb(_)
+        | Action::Restart(_)
+        | Action::Cut(_)
+        | Action::Heal
+        | Action::Start { .. }
+        | Action::Jump(..)
+        | Action::Migrate(..)
+        | Action::Abort(_)
+        | Action::Quarantine(_)
+        | Action::End(_)
+        | Action::Leave(_)
+        | Action::Join(_) => TimeDelta(0),
+    }
+}
+
 impl World {
     pub fn add_machine(&mut self, application: Option<Box<JoinRequest>>) {
-        let (id, timing) = (NodeId(self.machines.len() as u32 + 1), self.genesis.timing());
-        let (cluster_voters, data_voters) = (self.script.cluster_voters.clone(), self.script.data_voters.clone());
-        let (rules, runtime) = (self.options.rules, self.options.runtime.clone());
-        // Use only the extreme rates and the exact one, because drift does the most harm at its bounds.
-        let rate = 1_000_000 - DRIFT_PPM + DRIFT_PPM * if self.script.drift { self.sim.rng.below(3) } else { 1 };
+        let id = NodeId(self.machines.len() as u32 + 1);
+        let timing = self.genesis.timing();
+        let cluster_voters = self.script.cluster_voters.clone();
+        let data_voters = self.script.data_voters.clone();
+        let rules = self.options.rules;
+        let runtime = self.options.runtime.clone();
         let config = Config { id, cluster_voters, data_voters, application, timing, rules, runtime };
-        let drive = Drive::new(self.script.sync, self.script.seed ^ u64::from(id.0) << 32);
+
+        // Use only the extreme rates and the exact one, because drift does the most harm at its bounds.
+        let rate = if self.script.drift { CLOCK_RATES_PPM[self.sim.rng.below(3) as usize] } else { EXACT_RATE_PPM };
+        let drive = Drive::new(self.script.sync, self.script.seed ^ (u64::from(id.0) << 32));
         self.machines.push(SimHost::new(config, rate as u32, drive));
         let start = self.sim.now + self.sim.rng.duration((TimeDelta(0), timing.detection.probe));
-        self.sim.at(start, Due::Start(id));
+        self.sim.at(start, SimEvent::Start(id));
     }
 
     /// Requests the script's agents if they do not all exist yet.
     pub fn spawn(&mut self) {
-        let are_missing = self.cluster().born.0 % AgentId::GLOBAL.0 < self.script.agents.len() as u64;
-        if are_missing && (!self.script.uploads || self.upload()) {
-            self.operate(&Command::Spawn(self.script.agents.clone()));
+        let spawned_count = self.cluster().born.0 % AgentId::GLOBAL.0;
+        if spawned_count >= self.script.agents.len() as u64 {
+            return;
+        }
+        let is_program_ready = !self.script.uploads || self.upload();
+        if is_program_ready {
+            self.send_operator_command(&Command::Spawn(self.script.agents.clone()));
         }
     }
 
     pub fn act(&mut self, action: Action) {
         let now = self.sim.now;
-        let lasts = match action {
-            Action::Crash(_, lasts) | Action::Isolate(_, lasts) | Action::Pause { lasts, .. } => lasts,
-            Action::Stall(_, fault) => fault.lasts,
-            Action::Lie(..)
-            | Action::Upgrade(_)
-            | Action::Skip(_)
-            | Action::Promote(_)
-            | Action::Demote(_)
-            | Action::LoseDisk(_) => TimeDelta::from_secs(1),
-            Action::Disturb(_)
-            | Action::Restart(_)
-            | Action::Cut(_)
-            | Action::Heal
-            | Action::Start { .. }
-            | Action::Jump(..)
-            | Action::Migrate(..)
-            | Action::Abort(_)
-            | Action::Quarantine(_)
-            | Action::End(_)
-            | Action::Leave(_)
-            | Action::Join(_) => TimeDelta(0),
-        };
-        self.sim.fault_lasts(if lasts == FOREVER { TimeDelta(0) } else { lasts });
+        let disruption = disruption_time(action);
+        self.sim.fault_lasts(if disruption == FOREVER { TimeDelta(0) } else { disruption });
         match action {
-            Action::Crash(node, lasts) => {
+            Action::Crash(node, duration) => {
                 let Some(machine) = self.machine(node) else { return };
                 machine.crash();
-                machine.gone |= lasts == FOREVER;
-                if !machine.gone {
-                    self.sim.at(now + lasts, Due::Start(node));
+                if duration == FOREVER {
+                    machine.is_permanently_down = true;
+                }
+                if !machine.is_permanently_down {
+                    self.sim.at(now + duration, SimEvent::Start(node));
                 }
             }
             Action::Restart(node) => {
-                self.machine(node)
-                    .into_iter()
-                    .for_each(|machine| machine.gone &= machine.process.is_some() || machine.barred);
-                self.sim.at(now, Due::Start(node));
+                if let Some(machine) = self.machine(node)
+                    && machine.process.is_none()
+                    && !machine.is_rejected
+                {
+                    machine.is_permanently_down = false;
+                }
+                self.sim.at(now, SimEvent::Start(node));
             }
-            Action::Cut(zones) => self.cuts.extend(Some(zones).filter(|zones| !self.cuts.contains(zones))),
-            Action::Isolate(node, lasts) => {
+            Action::Cut(zones) => {
+                if !self.cuts.contains(&zones) {
+                    self.cuts.push(zones);
+                }
+            }
+            Action::Isolate(node, duration) => {
                 self.isolated.retain(|(_, end)| end.is_none_or(|end| now < end));
-                self.isolated.push((node, (lasts != FOREVER).then(|| now + lasts)));
+                let end = if duration == FOREVER { None } else { Some(now + duration) };
+                self.isolated.push((node, end));
             }
             Action::Heal => {
                 self.cuts.clear();
@@ -112,52 +143,65 @@ impl World {
                 let number = self.script.agents.len() as u32 + 1;
                 self.script.agents.push(Spec { replicas, zone, data: Vec::new(), ..named::agent(number) });
                 self.spawn();
-                for reads_ppm in [0, 1_000_000] {
+                for reads_ppm in [WRITE_ONLY, READ_ONLY] {
                     self.add_client((AgentId(number.into()), reads_ppm), false, TimeDelta(0));
                 }
             }
-            Action::Pause { node, lasts, timers_first } => {
-                self.machine(node)
-                    .into_iter()
-                    .for_each(|machine| machine.paused = (machine.paused.0.max(now + lasts), timers_first));
+            Action::Pause { node, duration, timers_first } => {
+                if let Some(machine) = self.machine(node) {
+                    machine.paused_until = machine.paused_until.max(now + duration);
+                    machine.timers_first = timers_first;
+                }
             }
             Action::Disturb(fault) => {
                 self.sim.disturb(fault);
                 for (node, machine) in (1..).map(NodeId).zip(&mut self.machines) {
-                    machine.gone |= fault.lasts == FOREVER && fault.from.contains(node);
+                    if fault.duration == FOREVER && fault.from.contains(node) {
+                        machine.is_permanently_down = true;
+                    }
                 }
             }
             Action::Jump(node, millis) => {
-                self.machine(node).into_iter().for_each(|machine| machine.host.wall_offset += i64::from(millis) * 1_000)
-            }
-            Action::Migrate(agent, to, mode) => {
-                self.operate_on(agent, |epoch| Command::Migrate { agent, epoch, to, mode })
-            }
-            Action::Abort(agent) => self.operate_on(agent, |epoch| Command::Abort(agent, epoch)),
-            Action::Quarantine(node) => self.operate(&Command::Quarantine(node)),
-            Action::Join(invitation) => self.join(invitation),
-            Action::End(agent) => self.operate(&Command::End(agent)),
-            Action::Leave(node) => self.operate(&Command::Leave(node)),
-            Action::Promote(node) => self.operate(&Command::Promote(node)),
-            Action::Demote(node) => self.operate(&Command::Demote(node)),
-            Action::LoseDisk(node) => self.lose_disk(node),
-            Action::Stall(node, fault) => self.machine(node).into_iter().for_each(|it| it.host.drive.stall(now, fault)),
-            Action::Lie(node, lie) => self.send_forgery(node, lie),
-            Action::Upgrade(node) => {
-                self.script.old.0 &= !NodeSet::of(&[node.0]).0;
-                if self.machine(node).is_some_and(SimHost::crash) {
-                    self.sim.at(now, Due::Start(node));
+                if let Some(machine) = self.machine(node) {
+                    machine.host.wall_offset += i64::from(millis) * 1_000;
                 }
             }
-            Action::Skip(span) => self.machines.iter_mut().for_each(|machine| {
-                machine.host.wall_offset = machine.host.wall_offset.saturating_add_unsigned(span.0)
-            }),
+            Action::Migrate(agent, to, mode) => {
+                self.send_agent_command(agent, |epoch| Command::Migrate { agent, epoch, to, mode })
+            }
+            Action::Abort(agent) => self.send_agent_command(agent, |epoch| Command::Abort(agent, epoch)),
+            Action::Quarantine(node) => self.send_operator_command(&Command::Quarantine(node)),
+            Action::Join(invitation) => self.join(invitation),
+            Action::End(agent) => self.send_operator_command(&Command::End(agent)),
+            Action::Leave(node) => self.send_operator_command(&Command::Leave(node)),
+            Action::Promote(node) => self.send_operator_command(&Command::Promote(node)),
+            Action::Demote(node) => self.send_operator_command(&Command::Demote(node)),
+            Action::LoseDisk(node) => self.lose_disk(node),
+            Action::Stall(node, fault) => {
+                if let Some(machine) = self.machine(node) {
+                    machine.host.drive.stall(now, fault);
+                }
+            }
+            Action::Lie(node, forgery) => self.send_forgery(node, forgery),
+            Action::Upgrade(node) => {
+                self.script.old.0 &= !NodeSet::of(&[node.0]).0;
+                let Some(machine) = self.machine(node) else { return };
+                let was_running = machine.crash();
+                if was_running {
+                    self.sim.at(now, SimEvent::Start(node));
+                }
+            }
+            Action::Skip(span) => {
+                for machine in &mut self.machines {
+                    machine.host.wall_offset = machine.host.wall_offset.saturating_add_unsigned(span.0);
+                }
+            }
         }
     }
 
-    fn operate_on(&mut self, agent: AgentId, command: impl FnOnce(Epoch) -> Command) {
+    fn send_agent_command(&mut self, agent: AgentId, command: impl FnOnce(Epoch) -> Command) {
         let epoch = self.cluster().agents.get(&agent).map(|agent| agent.epoch);
-        self.operate(&command(epoch.unwrap_or_default()));
+        self.send_operator_command(&command(epoch.unwrap_or_default()));
     }
 
     /// Returns the group's leader with the highest term.
@@ -166,7 +210,7 @@ impl World {
     }
 
     /// Sends an operator command to the current leader, without retries.
-    fn operate(&mut self, command: &Command) {
+    fn send_operator_command(&mut self, command: &Command) {
         if let Some(leader) = self.leader(Group::Cluster) {
             self.propose(leader, Group::Cluster, encode(command));
         }
@@ -174,42 +218,55 @@ impl World {
 
     /// Sends a command from outside the cluster to a voter.
     pub fn propose(&mut self, voter: NodeId, group: Group, bytes: Bytes) {
-        let ask = GroupRequest { group, start: Incarnation(1), number: RequestNumber(1), read: false, bytes };
-        self.send(OUTSIDE, voter, Packet::Command(ask));
+        let request = GroupRequest { group, start: Incarnation(1), number: RequestNumber(1), read: false, bytes };
+        self.send(OUTSIDE, voter, Packet::Command(request));
     }
 
     /// Wipes a node's disk. The node stays down if a majority of the founders would have empty disks, because they
     /// would bootstrap a second federation.
     fn lose_disk(&mut self, node: NodeId) {
-        let is_empty =
-            |id: &&NodeId| **id == node || self.machines.get(id.0 as usize - 1).is_some_and(|it| it.disk > 0);
-        let founds = |voters: &Vec<NodeId>| 2 * voters.iter().filter(is_empty).count() > voters.len();
-        let diskless = founds(&self.script.cluster_voters) || founds(&self.script.data_voters);
-        let is_known = self.cluster().members.contains_key(&node);
-        if let Some(machine) = self.machine(node).filter(|_| is_known) {
-            machine.lose_disk();
-            machine.diskless = diskless;
-            self.sim.at(self.sim.now, Due::Start(node));
+        if !self.cluster().members.contains_key(&node) {
+            return;
         }
+        let has_empty_disk =
+            |id: NodeId| id == node || self.machines.get(id.0 as usize - 1).is_some_and(|machine| machine.disk > 0);
+        let would_bootstrap =
+            |voters: &[NodeId]| 2 * voters.iter().filter(|id| has_empty_disk(**id)).count() > voters.len();
+        let stays_down = would_bootstrap(&self.script.cluster_voters) || would_bootstrap(&self.script.data_voters);
+
+        let Some(machine) = self.machine(node) else { return };
+        machine.lose_disk();
+        machine.is_diskless = stays_down;
+        self.sim.at(self.sim.now, SimEvent::Start(node));
     }
 
     fn join(&mut self, invitation: Invitation) {
-        let (node, roster) = (NodeId(self.machines.len() as u32 + 1), self.cluster().roster.clone());
-        let mut entitled = roster.members().iter().filter(|(_, it)| !it.quarantined && it.departure.is_none());
-        let issuer = entitled.next().map_or(NodeId(1), |(issuer, _)| *issuer);
-        let (Some(first), Some(like)) = (self.machines.first(), self.script.founders.last()) else { return };
-        let wall = first.host.now(self.sim.now).wall;
+        let node = NodeId(self.machines.len() as u32 + 1);
+        let roster = self.cluster().roster.clone();
+        let mut possible_issuers =
+            roster.members().iter().filter(|(_, member)| !member.quarantined && member.departure.is_none());
+        let issuer = possible_issuers.next().map_or(NodeId(1), |(issuer, _)| *issuer);
+        let Some(first_machine) = self.machines.first() else { return };
+        let Some(&zone_and_capacity) = self.script.founders.last() else { return };
+
+        let wall = first_machine.host.now(self.sim.now).wall;
         let expires =
             if invitation == Invitation::Expired { WallTime(0) } else { wall + TimeDelta::from_secs(12 * 3_600) };
         let cluster = if invitation == Invitation::Foreign { Hash256::of(b"another") } else { self.genesis.id() };
         let grant = Grant { cluster, issuer, expires, permissions: Permissions::ALL };
         let secret = Hash256::of(&self.sim.rng.bits().to_le_bytes()).0;
-        let token = Token::issue(grant, &signer(if invitation == Invitation::Forged { node } else { issuer }), secret);
-        let known = if invitation == Invitation::Stolen { [0; 32] } else { secret };
-        self.add_machine(Some(Box::new(token.redeem(known, applicant(&self.script, node, *like)))));
-        let is_valid = invitation == Invitation::Valid;
-        self.machine(node).into_iter().for_each(|machine| (machine.gone, machine.barred) = (!is_valid, !is_valid));
-        self.checker.borrow_mut().invited.extend(is_valid.then_some(node));
+        let signing_node = if invitation == Invitation::Forged { node } else { issuer };
+        let token = Token::issue(grant, &signer(signing_node), secret);
+        let presented_secret = if invitation == Invitation::Stolen { [0; 32] } else { secret };
+        let request = token.redeem(presented_secret, applicant(&self.script, node, zone_and_capacity));
+        self.add_machine(Some(Box::new(request)));
+
+        if invitation == Invitation::Valid {
+            self.checker.borrow_mut().invited.insert(node);
+        } else if let Some(machine) = self.machine(node) {
+            machine.is_permanently_down = true;
+            machine.is_rejected = true;
+        }
         self.sim.fault_lasts(TimeDelta::from_secs(2));
     }
 }

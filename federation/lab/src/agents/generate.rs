@@ -11,8 +11,10 @@ use quorumscope_federation::types::{AgentId, Resources, Zone};
 use super::effects::DEVICE;
 use super::guards;
 use super::named::{self, SOURCE, TARGET, agent, resources_for};
-use super::script::{Action, Invitation, Script, When};
+use super::script::{Action, Invitation, READ_ONLY, Script, WRITE_ONLY, When};
 use crate::sim::{Disturbance, FOREVER, NodeSet, ScriptRng, Traffic};
+
+const ROUTES_PER_RELAY: usize = 3;
 
 impl ScriptRng {
     /// Generates a random action. A third of them target `home`, where the first agent has its data.
@@ -20,23 +22,30 @@ impl ScriptRng {
         let node = if self.one_in(3) { home } else { NodeId(self.number(1, nodes)) };
         let agent = AgentId(self.number(1, agents).into());
         match self.number(1, 50) {
-            1..=6 => Action::Crash(node, self.length()),
-            7..=11 => Action::Pause { node, lasts: self.length(), timers_first: self.one_in(2) },
+            1..=6 => Action::Crash(node, self.fault_duration()),
+            7..=11 => Action::Pause { node, duration: self.fault_duration(), timers_first: self.one_in(2) },
             12..=23 => Action::Disturb(self.disturbance(nodes, node)),
             24..=25 => Action::Jump(node, self.pick([-4_000, -300, 2_500, 6_000])),
-            26..=36 => Action::Migrate(
-                agent,
-                self.one_in(3).then_some(node),
-                self.pick([MigrationMode::Live, MigrationMode::StopStart]),
-            ),
+            26..=36 => {
+                let target = if self.one_in(3) { Some(node) } else { None };
+                Action::Migrate(agent, target, self.pick([MigrationMode::Live, MigrationMode::StopStart]))
+            }
             37..=38 => Action::Abort(agent),
             41 => Action::End(agent),
             42..=43 => Action::Leave(node),
             // Long enough for the node to resign.
             44..=45 => {
-                let (from, to) = (NodeSet::of(&[node.0]), NodeSet(!1));
-                let lasts = self.millis(3_000, 9_000);
-                Action::Disturb(Disturbance { from, to, both_ways: true, traffic: Traffic::Data, delay: None, lasts })
+                let from = NodeSet::of(&[node.0]);
+                let to = NodeSet(!1);
+                let duration = self.millis(3_000, 9_000);
+                Action::Disturb(Disturbance {
+                    from,
+                    to,
+                    both_ways: true,
+                    traffic: Traffic::Data,
+                    delay: None,
+                    duration,
+                })
             }
             46..=48 => Action::Skip(TimeDelta::from_secs(self.pick([60, 360, 660, 660]))),
             49..=50 => Action::Upgrade(node),
@@ -48,42 +57,49 @@ impl ScriptRng {
 }
 
 /// Generates a script with four to seven low-capacity nodes, and 8 to 20 faults and commands within twelve seconds.
-/// Half of the scripts also have membership changes, and a third have effects. Each has up to four disk stalls.
+/// Half of the scripts also have membership changes, and a third have relays. Each has up to four disk stalls.
 #[must_use]
 pub fn heavy(seed: u64) -> Script {
-    guards::add_faults(super::voters::add_changes(faults(seed)))
+    guards::add_faults(super::voters::add_changes(random_script(seed)))
 }
 
-fn faults(seed: u64) -> Script {
+/// Returns the number of faults and commands in a script, from 8 to 20.
+fn step_count(seed: u64) -> u64 {
+    8 + seed % 13
+}
+
+/// Generates an agent whose data node and related agent may not exist.
+fn random_spec(rng: &mut ScriptRng, number: u32, nodes: u32) -> Spec {
+    let zone = if rng.one_in(3) { Some(Zone(1)) } else { None };
+    let data = vec![NodeId(rng.number(1, nodes + 3))];
+    let related = vec![AgentId(rng.number(1, 8).into())];
+    let need = resources_for(rng.pick([1, 1, 2]));
+    let replicas = rng.pick([1, 1, 1, 2, 3]);
+    Spec { need, replicas, zone, data, related, ..agent(number) }
+}
+
+fn random_script(seed: u64) -> Script {
     let mut rng = ScriptRng(Rng::new(seed, 2));
-    let (nodes, agents) = (rng.number(4, 7), rng.number(1, 4));
+    let nodes = rng.number(4, 7);
+    let agents = rng.number(1, 4);
     let voters = if nodes > 4 && rng.one_in(5) { 5 } else { 3 };
     let first_data_voter = rng.number(1, nodes - 2);
-    let spec = |number| {
-        let (zone, data) = (rng.one_in(3).then_some(Zone(1)), vec![NodeId(rng.number(1, nodes + 3))]);
-        let related = vec![AgentId(rng.number(1, 8).into())];
-        Spec {
-            need: resources_for(rng.pick([1, 1, 2])),
-            replicas: rng.pick([1, 1, 1, 2, 3]),
-            zone,
-            data,
-            related,
-            ..agent(number)
-        }
-    };
-    let mut specs: Vec<Spec> = (1..=agents).map(spec).collect();
+
+    let mut specs: Vec<Spec> = (1..=agents).map(|number| random_spec(&mut rng, number, nodes)).collect();
     let home = NodeId(nodes);
     specs[0].data = vec![home];
-    let step = |_| {
+
+    let mut steps = Vec::new();
+    for _ in 0..step_count(seed) {
         let time = Time(0) + rng.millis(2_000, 14_000);
         let when = if rng.one_in(6) {
             When::During(rng.pick(MigrationStep::ALL), rng.millis(0, 10), time)
         } else {
             When::At(time)
         };
-        (when, rng.action(nodes, agents, home))
-    };
-    let steps = (0..8 + seed % 13).map(step).collect();
+        steps.push((when, rng.action(nodes, agents, home)));
+    }
+
     let sessions = if rng.one_in(4) { 1 } else { MAX_SESSIONS };
     let script = Script {
         seed,
@@ -101,8 +117,8 @@ fn faults(seed: u64) -> Script {
         agents: specs,
         // The first agent has a writer and a reader, which may stick to different hosts.
         clients: vec![
-            (AgentId(1), 0),
-            (AgentId(1), 1_000_000),
+            (AgentId(1), WRITE_ONLY),
+            (AgentId(1), READ_ONLY),
             (AgentId(if sessions == 1 { 1 } else { agents.into() }), 500_000),
         ],
         sessions,
@@ -114,85 +130,113 @@ fn faults(seed: u64) -> Script {
         assertion: None,
         regions: Vec::new(),
     };
-    if seed % 3 == 2 { with_effects(script) } else { script }
+    if seed % 3 == 2 { with_relays(script) } else { script }
 }
 
 /// Turns some agents into relays. Their routes may fork, loop back, and end at the device or at an unknown receiver.
-fn with_effects(mut script: Script) -> Script {
+fn with_relays(mut script: Script) -> Script {
     let mut rng = ScriptRng(Rng::new(script.seed, 7));
     let count = script.agents.len() as u32;
-    let sure = rng.number(1, count);
-    let relays: Vec<u32> = (1..=count).filter(|number| *number == sure || rng.one_in(2)).collect();
+    let first_relay = rng.number(1, count);
+    let relays: Vec<u32> = (1..=count).filter(|number| *number == first_relay || rng.one_in(2)).collect();
     for (number, spec) in (1..).zip(&mut script.agents).filter(|(number, _)| relays.contains(number)) {
         let Spec { name, program, .. } = named::relay(number);
-        (spec.name, spec.program) = (name, program);
-        script.clients.push((AgentId(number.into()), 0));
+        spec.name = name;
+        spec.program = program;
+        script.clients.push((AgentId(number.into()), WRITE_ONLY));
     }
-    for relay in relays.iter().flat_map(|relay| [AgentId((*relay).into()); 3]) {
-        let mut route = String::new();
-        let hops = rng.number(1, 4);
-        for hop in 1..=hops {
-            for separator in [',', ' '].into_iter().skip(rng.number(0, 1) as usize) {
-                let number = match rng.number(1, 40) {
-                    1 => None,
-                    2..=8 => Some(0),
-                    _ if hop == hops => Some(rng.number(1, count)),
-                    _ => relays.get(rng.0.below(relays.len() as u64) as usize).copied(),
-                };
-                let agent = |number: u32| script.agents.get((number as usize).wrapping_sub(1));
-                route += number.map_or("nobody", |number| agent(number).map_or(DEVICE, |spec| &spec.name));
-                route.push(separator);
-            }
+    for relay in &relays {
+        for _ in 0..ROUTES_PER_RELAY {
+            let route = random_route(&mut rng, &script.agents, &relays);
+            script.routes.push((AgentId((*relay).into()), route));
         }
-        script.routes.push((relay, route));
     }
     Script { mailbox_bytes: rng.pick([256, 512, 2_048]), ..script }
+}
+
+/// Generates a route of one to four hops, each with one or two receivers. `relays` are agent numbers.
+fn random_route(rng: &mut ScriptRng, agents: &[Spec], relays: &[u32]) -> String {
+    let name_of = |number: u32| agents[number as usize - 1].name.as_str();
+    let mut route = String::new();
+    let hops = rng.number(1, 4);
+    for hop in 1..=hops {
+        let has_two_receivers = rng.number(0, 1) == 0;
+        let separators = if has_two_receivers { ", " } else { " " };
+        for separator in separators.chars() {
+            let receiver = match rng.number(1, 40) {
+                1 => "nobody",
+                2..=8 => DEVICE,
+                _ if hop == hops => name_of(rng.number(1, agents.len() as u32)),
+                _ => name_of(relays[rng.0.below(relays.len() as u64) as usize]),
+            };
+            route.push_str(receiver);
+            route.push(separator);
+        }
+    }
+    route
 }
 
 /// Generates a script with three or four regions, with heavy faults both within each region and in the global group.
 #[must_use]
 pub fn regions(seed: u64) -> Script {
     // Give every node capacity for the global agents, because a region does not return agents that it cannot place.
-    let small = |agents: u32| Resources { cpu_milli: agents, memory_mib: agents };
+    let small_resources = |agents: u32| Resources { cpu_milli: agents, memory_mib: agents };
     let mut rng = ScriptRng(Rng::new(seed, 6));
-    let (count, agents, lost) = (rng.number(3, 4), rng.number(1, 3), rng.number(1, 24));
-    let region = |number: u32| {
-        let mut region = super::voters::add_changes(faults(rng.0.bits()));
-        region.founders.iter_mut().for_each(|(_, capacity)| *capacity = capacity.saturating_add(small(8)));
+    let count = rng.number(3, 4);
+    let agents = rng.number(1, 3);
+    let lost_region = rng.number(1, 24);
+
+    let mut regions = Vec::new();
+    for number in 1..=count {
+        let mut region = super::voters::add_changes(random_script(rng.0.bits()));
+        for (_, capacity) in &mut region.founders {
+            *capacity = capacity.saturating_add(small_resources(8));
+        }
         // A gateway knows only the initial voters of its region.
-        region.steps.retain(|(_, it)| !matches!(it, Action::Promote(_) | Action::Demote(_) | Action::LoseDisk(_)));
+        region
+            .steps
+            .retain(|(_, action)| !matches!(action, Action::Promote(_) | Action::Demote(_) | Action::LoseDisk(_)));
         region.steps.truncate(6);
         region = guards::add_faults(region);
-        if number == lost {
+        if number == lost_region {
             let time = When::At(Time(0) + rng.millis(2_000, 10_000));
             region.steps = region.cluster_voters.iter().map(|voter| (time, Action::Crash(*voter, FOREVER))).collect();
         }
-        region
-    };
-    let regions = (1..=count).map(region).collect();
+        regions.push(region);
+    }
+
     let global = |agent: AgentId| AgentId::global(agent.0 as u32);
-    let step = |_| {
+    let mut steps = Vec::new();
+    for _ in 0..step_count(seed) {
         let action = match rng.action(count, agents, NodeId(count)) {
             Action::Migrate(agent, to, mode) => Action::Migrate(global(agent), to, mode),
             Action::Abort(agent) => Action::Abort(global(agent)),
             Action::End(agent) => Action::End(global(agent)),
-            // A new gateway would have no region, and one voter must stay up to process the chores.
-            Action::Join(_) | Action::Quarantine(NodeId(..=3)) => return None,
+            // A new gateway would have no region, and one voter must stay up to process the data tasks.
+            Action::Join(_) | Action::Quarantine(NodeId(..=3)) => continue,
             action => action,
         };
-        Some((When::At(Time(0) + rng.millis(2_000, 14_000)), action))
+        steps.push((When::At(Time(0) + rng.millis(2_000, 14_000)), action));
+    }
+
+    let spec = |number| Spec {
+        need: small_resources(1),
+        replicas: rng.pick([1, 1, 2]),
+        data: vec![NodeId(count)],
+        ..agent(number)
     };
-    let steps = (0..8 + seed % 13).filter_map(step).collect();
-    let spec =
-        |number| Spec { need: small(1), replicas: rng.pick([1, 1, 2]), data: vec![NodeId(count)], ..agent(number) };
     guards::add_faults(Script {
         seed,
         agents: (1..=agents).map(spec).collect(),
-        founders: (1..=count).map(|region| (Zone(region), small(rng.number(1, 3)))).collect(),
+        founders: (1..=count).map(|region| (Zone(region), small_resources(rng.number(1, 3)))).collect(),
         latency: (TimeDelta::from_millis(5), rng.millis(10, 80)),
         loss_ppm: rng.pick([0, 5_000, 30_000]),
         drift: true,
-        clients: vec![(AgentId::global(1), 0), (AgentId::global(1), 1_000_000), (AgentId::global(agents), 500_000)],
+        clients: vec![
+            (AgentId::global(1), WRITE_ONLY),
+            (AgentId::global(1), READ_ONLY),
+            (AgentId::global(agents), 500_000),
+        ],
         steps,
         regions,
         ..named::fault_free()
@@ -215,22 +259,22 @@ pub fn kills() -> impl Iterator<Item = Kills> {
 #[must_use]
 pub fn migration(seed: u64, (source, target): Kills) -> Script {
     let mut rng = ScriptRng(Rng::new(seed, 3));
-    let begin = Time(0) + rng.millis(2_000, 2_300);
-    let mut steps = vec![(
-        When::At(begin),
-        Action::Migrate(AgentId(1), Some(TARGET), rng.pick([MigrationMode::Live, MigrationMode::StopStart])),
-    )];
+    let start_time = Time(0) + rng.millis(2_000, 2_300);
+    let mode = rng.pick([MigrationMode::Live, MigrationMode::StopStart]);
+    let mut steps = vec![(When::At(start_time), Action::Migrate(AgentId(1), Some(TARGET), mode))];
     for (node, step) in [(SOURCE, source), (TARGET, target)] {
         let delay = if rng.one_in(3) { TimeDelta(0) } else { rng.millis(0, 12) };
-        let lasts = if rng.one_in(4) { FOREVER } else { rng.millis(20, 4_000) };
-        let latest = begin + rng.millis(1_000, 4_000);
-        steps.extend(step.map(|step| (When::During(step, delay, latest), Action::Crash(node, lasts))));
+        let duration = if rng.one_in(4) { FOREVER } else { rng.millis(20, 4_000) };
+        let latest = start_time + rng.millis(1_000, 4_000);
+        if let Some(step) = step {
+            steps.push((When::During(step, delay, latest), Action::Crash(node, duration)));
+        }
     }
     let mut script = Script { seed, steps, drift: true, topology: Some(Topology::HubAndSpoke), ..named::fault_free() };
     if rng.one_in(2) {
         let (first, second) = rng.pick([(SOURCE, TARGET), (TARGET, SOURCE)]);
-        (script.cluster_voters, script.data_voters) =
-            (vec![NodeId(1), NodeId(2), first], vec![NodeId(2), NodeId(3), second]);
+        script.cluster_voters = vec![NodeId(1), NodeId(2), first];
+        script.data_voters = vec![NodeId(2), NodeId(3), second];
     }
     script
 }

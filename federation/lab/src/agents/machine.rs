@@ -4,7 +4,7 @@
 
 use std::sync::Arc;
 
-use quorumscope_core::executor::Output as Executed;
+use quorumscope_core::executor::Output as ReplicaOutput;
 use quorumscope_core::protocol;
 use quorumscope_core::protocols::raft::Raft;
 use quorumscope_core::sim::Clock;
@@ -17,7 +17,7 @@ use quorumscope_federation::types::decode;
 use serde::Serialize;
 
 use super::check::Invariant;
-use super::programs::Installed;
+use super::programs::HostRuntime;
 use super::regions::LEVEL_ID_OFFSET;
 use super::world::World;
 use crate::sim::{Drive, RaftMessage, ReplicaHost, Traffic};
@@ -57,30 +57,44 @@ pub struct SimHost {
     /// The process, while it runs.
     pub process: Option<Box<Process>>,
     /// The runtime of that process.
-    pub installed: Arc<Installed>,
-    /// The end of the current pause, and whether timers then fire before queued packets.
-    pub paused: (Time, bool),
+    pub installed: Arc<HostRuntime>,
+    /// The end of the current pause.
+    pub paused_until: Time,
+    /// Whether timers fire before the queued packets when the pause ends.
+    pub timers_first: bool,
     /// Whether the machine is permanently down.
-    pub gone: bool,
+    pub is_permanently_down: bool,
     /// Whether the cluster permanently rejects the machine, so that a restart does not help.
-    pub barred: bool,
+    pub is_rejected: bool,
     /// Whether the machine lost its disk and gets no replacement.
-    pub diskless: bool,
+    pub is_diskless: bool,
 }
 
 impl SimHost {
     pub fn new(config: Config, rate_ppm: u32, drive: Drive) -> Self {
         // Wall clocks start high enough to be able to jump back.
-        let (host, paused) =
-            (ReplicaHost::new(config.id, Clock::of(TimeDelta(0), rate_ppm), 1 << 40, drive), (Time(0), false));
-        let installed = Installed::new(config.runtime.clone());
-        Self { config, host, disk: 0, process: None, installed, paused, gone: false, barred: false, diskless: false }
+        let host = ReplicaHost::new(config.id, Clock::of(TimeDelta(0), rate_ppm), 1 << 40, drive);
+        let installed = HostRuntime::new(config.runtime.clone());
+        Self {
+            config,
+            host,
+            disk: 0,
+            process: None,
+            installed,
+            paused_until: Time(0),
+            timers_first: false,
+            is_permanently_down: false,
+            is_rejected: false,
+            is_diskless: false,
+        }
     }
 
     /// Starts a new incarnation and returns the configuration of its process.
     pub fn boot(&mut self, time: Time) -> Config {
-        (self.host.starts.0, self.paused) = (self.host.starts.0 + 1, (time, false));
-        self.installed = Installed::new(self.config.runtime.clone());
+        self.host.starts.0 += 1;
+        self.paused_until = time;
+        self.timers_first = false;
+        self.installed = HostRuntime::new(self.config.runtime.clone());
         Config { runtime: self.installed.clone(), ..self.config.clone() }
     }
 
@@ -99,26 +113,38 @@ impl SimHost {
     pub fn lose_disk(&mut self) {
         self.crash();
         self.host.stores.clear();
-        (self.host.starts, self.disk, self.gone, self.barred) = (Incarnation(0), self.disk + 1, true, true);
+        self.host.starts = Incarnation(0);
+        self.disk += 1;
+        self.is_permanently_down = true;
+        self.is_rejected = true;
     }
 
-    pub fn first_voters(&self, group: Group) -> &[NodeId] {
+    pub fn initial_voters(&self, group: Group) -> &[NodeId] {
         if group == Group::Cluster { &self.config.cluster_voters } else { &self.config.data_voters }
     }
 
     /// Returns the machine's next deadline in simulation time.
     pub fn deadline(&self) -> Option<Time> {
-        let own = self.host.clock.time_of(self.process.as_ref()?.next_deadline());
-        Some(Group::ALL.into_iter().filter_map(|group| self.host.next_wake(group)).fold(own, Time::min))
+        let process_deadline = self.host.clock.time_of(self.process.as_ref()?.next_deadline());
+        Some(Group::ALL.into_iter().filter_map(|group| self.host.next_wake(group)).fold(process_deadline, Time::min))
     }
 }
 
 /// The `Platform` that a machine presents to its process.
-pub struct SimPlatform<'a>(pub &'a World, pub NodeId);
+pub struct SimPlatform<'a> {
+    world: &'a World,
+    id: NodeId,
+}
+
+impl World {
+    pub fn platform(&self, id: NodeId) -> SimPlatform<'_> {
+        SimPlatform { world: self, id }
+    }
+}
 
 impl SimPlatform<'_> {
     fn machine(&self) -> &SimHost {
-        &self.0.machines[self.1.0 as usize - 1]
+        &self.world.machines[self.id.0 as usize - 1]
     }
 }
 
@@ -140,7 +166,7 @@ impl Platform for SimPlatform<'_> {
     }
 
     fn disk_wait(&self) -> TimeDelta {
-        self.machine().host.disk_wait(self.0.sim.now)
+        self.machine().host.disk_wait(self.world.sim.now)
     }
 
     fn has_free_space(&self) -> bool {
@@ -149,16 +175,20 @@ impl Platform for SimPlatform<'_> {
 
     /// Only a crash or a partition closes a link. Other faults merely drop its packets.
     fn is_linked(&self, node: NodeId) -> bool {
-        let runs = self.0.machines.get((node.0 as usize).wrapping_sub(1)).is_some_and(|it| it.process.is_some());
-        node.0 > LEVEL_ID_OFFSET || runs && !self.0.are_partitioned(self.1, node)
+        if node.0 > LEVEL_ID_OFFSET {
+            return true;
+        }
+        let machine = self.world.machines.get((node.0 as usize).wrapping_sub(1));
+        let is_running = machine.is_some_and(|machine| machine.process.is_some());
+        is_running && !self.world.are_partitioned(self.id, node)
     }
 
     fn links(&self) -> Vec<NodeId> {
-        (1..=self.0.machines.len() as u32).map(NodeId).filter(|node| self.is_linked(*node)).collect()
+        (1..=self.world.machines.len() as u32).map(NodeId).filter(|node| self.is_linked(*node)).collect()
     }
 
     fn origin(&self, node: NodeId) -> Origin {
-        self.0.origin(node)
+        self.world.origin(node)
     }
 
     fn can_run(&self, program: &str) -> bool {
@@ -191,12 +221,12 @@ impl HostStep<'_> {
         match packet {
             Packet::Peer(_, packet) => self.run_process(Input::Packet(from, packet), None),
             Packet::Raft(group, message) => {
-                let site = SimPlatform(self.world, self.id);
-                if site.raft(group).is_some_and(|raft| self.process.admits(from, raft, &message)) {
+                let platform = self.world.platform(self.id);
+                if platform.raft(group).is_some_and(|raft| self.process.admits(from, raft, &message)) {
                     self.run_replica(group, Some(protocol::Input::Receive { from, message }));
                 }
             }
-            Packet::Command(ask) => self.run_replica(ask.group, Some(ask.input(from))),
+            Packet::Command(request) => self.run_replica(request.group, Some(request.input(from))),
             Packet::Request(request) => self.run_process(Input::Request(from, request), None),
             Packet::Call(request) => self.run_process(Input::Call { request, takes_stale: false }, None),
             Packet::Cancel(client, number) => self.run_process(Input::Cancel(client, number), None),
@@ -217,22 +247,24 @@ impl HostStep<'_> {
         }
     }
 
-    /// Steps the process. `responding` is the responding group if the input is a response.
-    fn run_process(&mut self, input: Input, responding: Option<Group>) {
-        let (time, mut outputs) = (self.world.sim.now, Vec::new());
-        let (now, is_question) = (self.host().now(time), matches!(input, Input::Packet(_, process::Packet::Ask(_))));
-        self.process.step(now, input, &SimPlatform(self.world, self.id), &mut outputs);
+    /// Steps the process. `responding_group` is set if the input is a response.
+    fn run_process(&mut self, input: Input, responding_group: Option<Group>) {
+        let time = self.world.sim.now;
+        let mut outputs = Vec::new();
+        let now = self.host().now(time);
+        let is_peer_request = matches!(input, Input::Packet(_, process::Packet::Ask(_)));
+        self.process.step(now, input, &self.world.platform(self.id), &mut outputs);
         for output in outputs {
             match output {
                 // A join request goes to the API.
-                Output::Send(to, process::Packet::Ask(ask)) if self.is_application(&ask) => {
-                    self.out.packets.push((to, Packet::Command(ask)));
+                Output::Send(to, process::Packet::Ask(request)) if self.is_join_request(&request) => {
+                    self.out.packets.push((to, Packet::Command(request)));
                 }
                 Output::Send(to, packet) => {
-                    self.out.packets.push((to, Packet::Peer(traffic(&packet, responding), packet)));
+                    self.out.packets.push((to, Packet::Peer(traffic(&packet, responding_group), packet)));
                 }
                 Output::Submit(group, input @ (protocol::Input::Propose(_) | protocol::Input::Read(_)))
-                    if !is_question =>
+                    if !is_peer_request =>
                 {
                     self.out.packets.push((self.id, Packet::Submit(group, input)));
                 }
@@ -244,51 +276,58 @@ impl HostStep<'_> {
         }
     }
 
-    fn is_application(&self, ask: &GroupRequest) -> bool {
+    fn is_join_request(&self, request: &GroupRequest) -> bool {
         self.id.0 as usize > self.world.script.founders.len()
-            && (ask.group, ask.read) == (Group::Cluster, false)
-            && matches!(decode(&ask.bytes), Some(Command::Join(_)))
+            && (request.group, request.read) == (Group::Cluster, false)
+            && matches!(decode(&request.bytes), Some(Command::Join(_)))
     }
 
     /// Steps a replica. Without an input, it only processes disk completions.
     fn run_replica(&mut self, group: Group, input: Option<protocol::Input<RaftMessage>>) {
-        let (time, id, applied) = (self.world.sim.now, self.id, self.host().applied(group));
-        let (outputs, broken) = self.host().step(time, group, input);
+        let time = self.world.sim.now;
+        let id = self.id;
+        let applied_before = self.host().applied(group);
+        let (outputs, stop_reason) = self.host().step(time, group, input);
+
         let has_term = self.host().raft(group).is_some_and(|raft| raft.current_term() > Term(0));
-        let (judge, has_lost_disk) = (&self.world.sim.violations, self.world.machines[id.0 as usize - 1].disk > 0);
-        judge.check(broken.map_or(Ok(()), |fact| Err((Invariant::RaftRuns, fact))));
-        judge.require(!(has_lost_disk && has_term), Invariant::LostDisk, || {
+        let violations = &self.world.sim.violations;
+        let has_lost_disk = self.world.machines[id.0 as usize - 1].disk > 0;
+        if let Some(reason) = stop_reason {
+            violations.require(false, Invariant::RaftRuns, || reason);
+        }
+        violations.require(!(has_lost_disk && has_term), Invariant::LostDisk, || {
             format!("{id} has a term in the {group:?} group")
         });
+
         for output in outputs {
             match output {
-                Executed::Send(to, message) => self.out.packets.push((to, Packet::Raft(group, message))),
-                Executed::Response(client, number, outcome) => {
+                ReplicaOutput::Send(to, message) => self.out.packets.push((to, Packet::Raft(group, message))),
+                ReplicaOutput::Response(client, number, outcome) => {
                     self.run_process(Input::Response(client, number, outcome), Some(group));
                 }
-                Executed::Operator(_) => {}
+                ReplicaOutput::Operator(_) => {}
             }
         }
-        if self.host().applied(group) > applied {
+        if self.host().applied(group) > applied_before {
             self.run_process(Input::Applied(group), None);
         }
     }
 }
 
-pub fn traffic_of(ask: &GroupRequest) -> Traffic {
-    match ask.group {
-        Group::Cluster if ask.read => Traffic::Views,
+pub fn traffic_of(request: &GroupRequest) -> Traffic {
+    match request.group {
+        Group::Cluster if request.read => Traffic::Views,
         Group::Cluster => Traffic::Commands,
         Group::Data | Group::Programs => Traffic::Data,
     }
 }
 
-fn traffic(packet: &process::Packet, responding: Option<Group>) -> Traffic {
+fn traffic(packet: &process::Packet, responding_group: Option<Group>) -> Traffic {
     use process::Packet::{Ask, Call, Fetch, Leads, Node, Program, Relayed, Reply};
     match packet {
-        Ask(ask) => traffic_of(ask),
+        Ask(request) => traffic_of(request),
         Node(Message::Probe(_)) => Traffic::Probes,
-        Node(Message::Response { .. }) if responding != Some(Group::Cluster) => Traffic::Data,
+        Node(Message::Response { .. }) if responding_group != Some(Group::Cluster) => Traffic::Data,
         Node(Message::Response { .. } | Message::Hint | Message::Voters(_)) => Traffic::Views,
         Node(Message::Rumours(_) | Message::Request(_) | Message::TryData | Message::DataAnswers)
         | Call(_)

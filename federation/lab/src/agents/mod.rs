@@ -36,6 +36,7 @@ use quorumscope_federation::cluster::{ClusterRejection, DataTask, Decision, Plac
 use quorumscope_federation::join::Departure;
 use quorumscope_federation::node::Event;
 use quorumscope_federation::rules::Rules;
+use quorumscope_federation::types::Epoch;
 
 pub use attacks::Forgery;
 pub use check::Invariant;
@@ -60,33 +61,48 @@ pub struct Options {
 
 impl Default for Options {
     fn default() -> Self {
-        Self { rules: Rules::default(), timeline: false, runtime: Arc::new(Twins) }
+        Self { rules: Rules::default(), timeline: false, runtime: Arc::new(NativePrograms) }
     }
 }
 
+/// Rust implementations of the programs `counter` and `relay`.
 #[derive(Debug)]
-struct Twins;
+struct NativePrograms;
 
-impl Runtime for Twins {
+impl Runtime for NativePrograms {
     fn call(&self, program: &str, state: &State, request: &Bytes) -> RunResult {
-        let number = |bytes: &Bytes| bytes[..].try_into().ok().map(u64::from_le_bytes);
-        let relays = program == effects::RELAY;
-        let added = if relays { request.first().map(|_| 1) } else { number(request) };
+        let decode_number = |bytes: &Bytes| bytes[..].try_into().ok().map(u64::from_le_bytes);
+        let is_relay = program == effects::RELAY;
+
+        // A counter adds the number in the request, and a relay counts its requests. An empty request is a read.
+        let increment = if !is_relay {
+            decode_number(request)
+        } else if request.is_empty() {
+            None
+        } else {
+            Some(1)
+        };
         let key = Bytes::from_static(b"count");
-        let count = state.get(&key).and_then(number).unwrap_or(0).wrapping_add(added.unwrap_or(0));
-        let count = Bytes::copy_from_slice(&count.to_le_bytes());
-        let mut ran = RunResult::with_response(Ok(count.clone()));
-        ran.change = WriteSet(added.map(|_| (key, Some(count))).into_iter().collect());
-        if let Some(space) = request.iter().position(|byte| relays && *byte == b' ') {
-            let effect =
-                |name| AgentMessage { to: String::from_utf8_lossy(name).into(), bytes: request.slice(space + 1..) };
-            ran.messages = request[..space].split(|byte| *byte == b',').map(effect).collect();
+        let old_count = state.get(&key).and_then(decode_number).unwrap_or(0);
+        let new_count = Bytes::copy_from_slice(&old_count.wrapping_add(increment.unwrap_or(0)).to_le_bytes());
+        let mut result = RunResult::with_response(Ok(new_count.clone()));
+        if increment.is_some() {
+            result.change = WriteSet([(key, Some(new_count))].into());
         }
-        ran
+
+        // A relay's request is a comma-separated list of receivers, a space, and the payload.
+        if is_relay && let Some(space) = request.iter().position(|byte| *byte == b' ') {
+            for name in request[..space].split(|byte| *byte == b',') {
+                result
+                    .messages
+                    .push(AgentMessage { to: String::from_utf8_lossy(name).into(), bytes: request.slice(space + 1..) });
+            }
+        }
+        result
     }
 }
 
-/// The result of a run. Includes a timeline if `Options::describe` is set.
+/// The result of a run. Includes a timeline if `Options::timeline` is set.
 pub type Report = sim::Report<Invariant, Coverage, TimelineEntry>;
 
 counters! {
@@ -174,8 +190,10 @@ impl Coverage {
                 Decision::Quarantined(_) => &mut self.quarantines,
                 Decision::Refuted(_) => &mut self.refutations,
                 Decision::Confirmed(_) => &mut self.confirmations,
-                Decision::Placed { role: Role::Holder, epoch, choice, .. } if epoch.parts().1 > 1 => {
-                    self.promotions += u64::from(matches!(choice, PlacementReason::Promoted(_)));
+                Decision::Placed { role: Role::Holder, epoch, choice, .. } if !is_first_epoch(*epoch) => {
+                    if matches!(choice, PlacementReason::Promoted(_)) {
+                        self.promotions += 1;
+                    }
                     &mut self.recoveries
                 }
                 Decision::Pending(..) => &mut self.pending,
@@ -201,6 +219,11 @@ impl Coverage {
         };
         *counter += 1;
     }
+}
+
+fn is_first_epoch(epoch: Epoch) -> bool {
+    let (_, regional_epoch) = epoch.parts();
+    regional_epoch <= 1
 }
 
 /// Runs a script until an invariant is violated or the cluster has settled after the last fault.

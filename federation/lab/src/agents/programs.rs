@@ -13,21 +13,22 @@ use quorumscope_federation::node::Group;
 use quorumscope_federation::process::{Platform as _, program_name};
 
 use super::check::{Invariant, PROGRAM};
-use super::machine::SimPlatform;
 use super::script::Script;
-use super::world::{Due, World};
+use super::world::{SimEvent, World};
 
 /// The simulated time to compile a program.
-const COMPILING: TimeDelta = TimeDelta::from_millis(300);
+const COMPILE_TIME: TimeDelta = TimeDelta::from_millis(300);
+/// The length of an uploaded program's name. No built-in program has such a long name.
+const HASH_NAME_LENGTH: usize = 64;
 
 /// The runtime of one process.
 #[derive(Debug)]
-pub struct Installed {
+pub struct HostRuntime {
     shipped: Arc<dyn Runtime>,
     has_upload: AtomicBool,
 }
 
-impl Installed {
+impl HostRuntime {
     pub fn new(shipped: Arc<dyn Runtime>) -> Arc<Self> {
         Arc::new(Self { shipped, has_upload: AtomicBool::new(false) })
     }
@@ -41,12 +42,12 @@ impl Installed {
     }
 }
 
-impl Runtime for Installed {
+impl Runtime for HostRuntime {
     fn call(&self, program: &str, state: &State, request: &Bytes) -> RunResult {
-        match self.has(program) {
-            true => self.shipped.call(shipped(program), state, request),
-            false => RunResult::with_response(Err(Fault::NoProgram)),
+        if !self.has(program) {
+            return RunResult::with_response(Err(Fault::NoProgram));
         }
+        self.shipped.call(shipped(program), state, request)
     }
 
     fn is_fetching(&self, program: &str) -> bool {
@@ -54,9 +55,9 @@ impl Runtime for Installed {
     }
 }
 
-/// Maps a program name to a built-in program. Only a hash is 64 characters long.
+/// Maps a program name to a built-in program.
 pub(super) fn shipped(program: &str) -> &str {
-    if program.len() == 64 { PROGRAM } else { program }
+    if program.len() == HASH_NAME_LENGTH { PROGRAM } else { program }
 }
 
 pub(super) fn upload_name() -> String {
@@ -65,7 +66,9 @@ pub(super) fn upload_name() -> String {
 
 /// Makes the script's counters use the uploaded program. As on native nodes, all groups have the same voters.
 pub(super) fn with_upload(mut script: Script) -> Script {
-    script.agents.iter_mut().filter(|spec| spec.program == PROGRAM).for_each(|spec| spec.program = upload_name());
+    for spec in script.agents.iter_mut().filter(|spec| spec.program == PROGRAM) {
+        spec.program = upload_name();
+    }
     Script { uploads: true, data_voters: script.cluster_voters.clone(), ..script }
 }
 
@@ -73,7 +76,7 @@ impl World {
     /// Uploads the program unless it is already stored. Returns whether it is stored.
     pub fn upload(&mut self) -> bool {
         let Some(leader) = self.leader(Group::Programs) else { return false };
-        let is_stored = SimPlatform(self, leader).programs().is_some_and(|programs| !programs.0.is_empty());
+        let is_stored = self.platform(leader).programs().is_some_and(|programs| !programs.0.is_empty());
         if !is_stored {
             self.propose(leader, Group::Programs, Bytes::from_static(PROGRAM.as_bytes()));
         }
@@ -85,14 +88,15 @@ impl World {
             format!("{id} installed a program that no agent uses")
         });
         if let Some(installed) = self.machine(id).map(|machine| machine.installed.clone()) {
-            self.sim.after(COMPILING, Due::Compiled(installed));
+            self.sim.after(COMPILE_TIME, SimEvent::Compiled(installed));
         }
     }
 
     /// Checks that a voter does not send a program to a quarantined node.
     pub fn check_receiver(&self, from: NodeId, to: NodeId) {
-        let site = SimPlatform(self, from);
-        let is_banned = site.cluster().and_then(|it| it.roster.members().get(&to)).is_some_and(|it| it.quarantined);
+        let platform = self.platform(from);
+        let admission = platform.cluster().and_then(|cluster| cluster.roster.members().get(&to));
+        let is_banned = admission.is_some_and(|admission| admission.quarantined);
         self.sim.violations.require(!is_banned, Invariant::Programs, || format!("{from} sent a program to {to}"));
     }
 }

@@ -10,38 +10,43 @@ use quorumscope_federation::types::AgentId;
 
 #[derive(Debug, Default)]
 pub(super) struct RateLimitCheck {
-    came_up: BTreeMap<NodeId, WallTime>,
-    got_epoch: BTreeMap<AgentId, WallTime>,
+    up_since: BTreeMap<NodeId, WallTime>,
+    epoch_since: BTreeMap<AgentId, WallTime>,
 }
 
 impl RateLimitCheck {
     /// Compares the states before and after one entry. Returns the limit that the entry violated, if any.
-    pub fn applied(&mut self, before: &ClusterState, after: &ClusterState) -> Option<String> {
-        let now = after.log_time;
-        for (node, member) in &after.members {
-            if !before.is_up(*node) || before.members.get(node).is_some_and(|earlier| earlier.process != member.process)
-            {
-                self.came_up.insert(*node, now);
+    pub fn applied(&mut self, old_state: &ClusterState, new_state: &ClusterState) -> Option<String> {
+        let now = new_state.log_time;
+        for (node, member) in &new_state.members {
+            let has_restarted = old_state.members.get(node).is_some_and(|previous| previous.process != member.process);
+            if !old_state.is_up(*node) || has_restarted {
+                self.up_since.insert(*node, now);
             }
         }
-        let moving = after.agents.values().filter(|agent| agent.moving.is_some()).count();
-        let mut broken = None;
-        for (id, agent) in &after.agents {
-            let earlier = before.agents.get(id).filter(|earlier| earlier.epoch == agent.epoch);
-            if earlier.is_none() {
-                self.got_epoch.insert(*id, now);
+
+        let migration_count = new_state.agents.values().filter(|agent| agent.moving.is_some()).count();
+        let mut violation = None;
+        for (id, agent) in &new_state.agents {
+            let previous = old_state.agents.get(id).filter(|previous| previous.epoch == agent.epoch);
+            if previous.is_none() {
+                self.epoch_since.insert(*id, now);
             }
-            let by_choice = agent.moving.is_some_and(|moving| moving.reason == MigrationReason::Balance);
-            let begins = by_choice && earlier.is_none_or(|earlier| earlier.moving.is_none());
-            let Some(target) = agent.nodes(Role::Target).next().filter(|_| begins) else { continue };
-            if self.came_up.get(&target).is_some_and(|since| now < *since + MIN_UPTIME) {
-                broken = Some(format!("{id} moves to {target}, which has just come up"));
-            } else if self.got_epoch.get(id).is_some_and(|since| now < *since + MOVE_COOLDOWN) {
-                broken = Some(format!("{id} moves again before its cooldown has ended"));
-            } else if moving > (after.agents.len() / AGENTS_PER_MOVE).max(1) {
-                broken = Some(format!("{moving} agents move at once"));
+
+            let is_rebalancing = agent.moving.is_some_and(|moving| moving.reason == MigrationReason::Balance);
+            let starts_rebalancing = is_rebalancing && previous.is_none_or(|previous| previous.moving.is_none());
+            if !starts_rebalancing {
+                continue;
+            }
+            let Some(target) = agent.nodes(Role::Target).next() else { continue };
+            if self.up_since.get(&target).is_some_and(|since| now < *since + MIN_UPTIME) {
+                violation = Some(format!("{id} moves to {target}, which has just come up"));
+            } else if self.epoch_since.get(id).is_some_and(|since| now < *since + MOVE_COOLDOWN) {
+                violation = Some(format!("{id} moves again before its cooldown has ended"));
+            } else if migration_count > (new_state.agents.len() / AGENTS_PER_MOVE).max(1) {
+                violation = Some(format!("{migration_count} agents move at once"));
             }
         }
-        broken
+        violation
     }
 }

@@ -10,7 +10,7 @@ use quorumscope_federation::process::{Level, Origin, Packet as Peer};
 use quorumscope_federation::types::{AgentId, ProcessId, digest};
 
 use super::machine::Packet;
-use super::world::{Due, POLL_INTERVAL, RECOVERY_TIMEOUT, World};
+use super::world::{POLL_INTERVAL, RECOVERY_TIMEOUT, SimEvent, World};
 use super::{Invariant, Options, Report, Script};
 use crate::sim::{OUTSIDE, World as _};
 
@@ -28,7 +28,7 @@ pub struct Border {
     /// In the global world: the nodes of all regions, sorted.
     pub hosts: Vec<NodeId>,
     /// Outgoing packets for the other level, each with its sending node and process and its receiver.
-    pub leaving: Vec<((NodeId, ProcessId), NodeId, Packet)>,
+    pub outgoing: Vec<((NodeId, ProcessId), NodeId, Packet)>,
 }
 
 pub(super) fn other_level_id(level: u32, node: NodeId) -> NodeId {
@@ -41,7 +41,7 @@ pub(super) fn gateway(node: NodeId) -> NodeId {
 }
 
 /// Translates the leader or holder hint in a packet to the other level's node ids.
-fn rename(mut packet: Packet, level: u32) -> Packet {
+fn translate_hint(mut packet: Packet, level: u32) -> Packet {
     if let Packet::Peer(
         _,
         Peer::Node(Message::Response { outcome: Outcome::NotLeader { leader: Some(node) }, .. })
@@ -58,8 +58,8 @@ impl World {
     pub fn level(&self, id: NodeId) -> Level {
         match (&self.border.global, self.script.regions.get((id.0 as usize).wrapping_sub(1))) {
             (Some(global), _) => Level::Region(global.clone(), self.border.gateways.clone()),
-            (None, Some(it)) => {
-                Level::Gateway(it.cluster_voters.iter().map(|voter| other_level_id(id.0, *voter)).collect())
+            (None, Some(region)) => {
+                Level::Gateway(region.cluster_voters.iter().map(|voter| other_level_id(id.0, *voter)).collect())
             }
             (None, None) => Level::Standalone,
         }
@@ -67,61 +67,60 @@ impl World {
 
     /// Returns the federation that a node belongs to, from this world's point of view.
     pub fn origin(&self, node: NodeId) -> Origin {
-        match self.border.global {
-            _ if node.0 < LEVEL_ID_OFFSET => Origin::Home,
-            Some(_) => Origin::Gateway(NodeId(node.0 % LEVEL_ID_OFFSET)),
-            None => Origin::Region(gateway(node)),
+        if node.0 < LEVEL_ID_OFFSET {
+            Origin::Home
+        } else if self.border.global.is_some() {
+            Origin::Gateway(NodeId(node.0 % LEVEL_ID_OFFSET))
+        } else {
+            Origin::Region(gateway(node))
         }
     }
 
     /// Whether a region's packet is for the global world.
-    pub fn crosses(&self, to: NodeId, packet: &Packet) -> bool {
-        let is_global = matches!(packet, Packet::Peer(_, Peer::Reply(client, ..)) if client.0 > LEVEL_ID_OFFSET.into());
-        self.border.global.is_some() && (to.0 > LEVEL_ID_OFFSET || to == OUTSIDE && is_global)
+    pub fn is_for_other_level(&self, to: NodeId, packet: &Packet) -> bool {
+        let is_for_gateway = to.0 > LEVEL_ID_OFFSET;
+        let is_global_reply =
+            matches!(packet, Packet::Peer(_, Peer::Reply(client, ..)) if client.0 > LEVEL_ID_OFFSET.into());
+        self.border.global.is_some() && (is_for_gateway || (to == OUTSIDE && is_global_reply))
     }
 
     pub fn export(&mut self, from: NodeId, to: NodeId, packet: Packet) {
         let process = self.machine(from).and_then(|machine| machine.node()).map(AgentHost::process);
-        self.border.leaving.push(((from, process.unwrap_or_default()), to, packet));
+        self.border.outgoing.push(((from, process.unwrap_or_default()), to, packet));
     }
 }
 
 pub(super) fn run(script: &Script, options: &Options) -> Report {
     let mut global = World::new(script, options);
-    let voters = |voters: &[NodeId]| voters.iter().map(|voter| other_level_id(1, *voter)).collect();
-    let region = |(number, region)| {
-        let (cluster_voters, data_voters) = (voters(&script.cluster_voters), voters(&script.data_voters));
-        let mut world = World::new(region, options);
-        world.border.global =
-            Some(GlobalConfig { region: NodeId(number), cluster_voters, data_voters, timing: global.genesis.timing() });
-        world.border.gateways = (1..=script.regions.len() as u32).map(|node| other_level_id(1, NodeId(node))).collect();
-        world.border.gateways.rotate_left(number as usize - 1);
-        world.sim.endless = true;
-        world
-    };
-    let mut regions: Vec<World> = (1..).zip(&script.regions).map(region).collect();
+    let mut regions: Vec<World> =
+        (1..).zip(&script.regions).map(|(number, region)| new_region(number, region, &global)).collect();
     global.sim.endless = true;
-    let mut review = Time(0);
+
+    let mut next_poll = Time(0);
     while let Some(now) = regions.iter().chain([&global]).filter_map(|world| world.sim.next_time()).min() {
         global.run_until(now);
         global.sim.now = now;
-        for ((from, _), to, packet) in global.border.leaving.drain(..) {
+        for ((from, _), to, packet) in global.border.outgoing.drain(..) {
             let from = if from == OUTSIDE { from } else { other_level_id(1, from) };
             if let Some(region) = regions.get_mut(gateway(to).0 as usize - 1) {
-                region.sim.at(now, Due::Packet(from, NodeId(to.0 % LEVEL_ID_OFFSET), rename(packet, 1)));
+                region.sim.at(now, SimEvent::Packet(from, NodeId(to.0 % LEVEL_ID_OFFSET), translate_hint(packet, 1)));
             }
         }
-        (1..).zip(&mut regions).for_each(|(number, region)| advance(number, region, &mut global));
+        for (number, region) in (1..).zip(&mut regions) {
+            advance(number, region, &mut global);
+        }
+
         if regions.iter().chain([&global]).any(|world| world.sim.violation().is_some()) {
             break;
         }
-        if now >= review {
-            review = now + POLL_INTERVAL;
+        if now >= next_poll {
+            next_poll = now + POLL_INTERVAL;
             if is_over(&mut global, &mut regions) {
                 break;
             }
         }
     }
+
     let mut report = global.report();
     for region in regions.into_iter().map(World::report) {
         report.violation = report.violation.or(region.violation);
@@ -133,23 +132,48 @@ pub(super) fn run(script: &Script, options: &Options) -> Report {
     report
 }
 
+/// Creates the world of region `number`, connected to all gateways and starting with its own.
+fn new_region(number: u32, script: &Script, global: &World) -> World {
+    let remote_ids = |nodes: &[NodeId]| -> Vec<NodeId> { nodes.iter().map(|node| other_level_id(1, *node)).collect() };
+    let mut world = World::new(script, &global.options);
+    world.border.global = Some(GlobalConfig {
+        region: NodeId(number),
+        cluster_voters: remote_ids(&global.script.cluster_voters),
+        data_voters: remote_ids(&global.script.data_voters),
+        timing: global.genesis.timing(),
+    });
+    let region_count = global.script.regions.len() as u32;
+    world.border.gateways = (1..=region_count).map(|node| other_level_id(1, NodeId(node))).collect();
+    world.border.gateways.rotate_left(number as usize - 1);
+    world.sim.endless = true;
+    world
+}
+
 /// Runs a region up to the global world's time, and reports its epochs and replies to the global checker.
 fn advance(number: u32, region: &mut World, global: &mut World) {
-    let applied = region.cluster().index;
+    let applied_before = region.cluster().index;
     region.run_until(global.sim.now);
     let checker = &region.checker.borrow();
-    if checker.cluster.index > applied {
+    if checker.cluster.index > applied_before {
         for (id, agent) in checker.cluster.agents.range(AgentId::GLOBAL..) {
             if let Some((host, member)) = agent.holder().and_then(|host| checker.cluster.members.get_key_value(&host)) {
-                global.checker.borrow_mut().owns((other_level_id(number, *host), member.process), *id, agent.epoch);
+                global.checker.borrow_mut().record_owner(
+                    (other_level_id(number, *host), member.process),
+                    *id,
+                    agent.epoch,
+                );
             }
         }
     }
-    for ((from, process), to, packet) in region.border.leaving.drain(..) {
-        if let Packet::Peer(_, Peer::Reply(client, asked, reply)) = &packet {
-            global.checker.borrow_mut().replied((other_level_id(number, from), process), (*client, *asked), reply);
+    for ((from, process), to, packet) in region.border.outgoing.drain(..) {
+        if let Packet::Peer(_, Peer::Reply(client, request_number, reply)) = &packet {
+            global.checker.borrow_mut().on_reply_sent(
+                (other_level_id(number, from), process),
+                (*client, *request_number),
+                reply,
+            );
         }
-        global.send(other_level_id(number, from), NodeId(to.0 % LEVEL_ID_OFFSET), rename(packet, number));
+        global.send(other_level_id(number, from), NodeId(to.0 % LEVEL_ID_OFFSET), translate_hint(packet, number));
     }
 }
 
@@ -157,27 +181,49 @@ fn advance(number: u32, region: &mut World, global: &mut World) {
 /// declare it down.
 fn is_over(global: &mut World, regions: &mut [World]) -> bool {
     let fault_free_at = regions.iter().map(|region| region.sim.fault_free_at).fold(global.sim.fault_free_at, Time::max);
-    (global.sim.fault_free_at, global.border.hosts) = (fault_free_at, Vec::new());
-    let (mut steps_left, mut unsettled) = (false, None);
+    global.sim.fault_free_at = fault_free_at;
+    global.border.hosts = Vec::new();
+
+    let mut has_steps_left = false;
+    let mut unsettled_reason = None;
     for (number, region) in (1..).zip(regions) {
         region.sim.fault_free_at = fault_free_at;
-        steps_left |= region.sim.steps.iter().any(Option::is_some);
+        if region.sim.steps.iter().any(Option::is_some) {
+            has_steps_left = true;
+        }
         global.border.hosts.extend((1..=region.machines.len() as u32).map(|node| other_level_id(number, NodeId(node))));
-        if region.is_exempt() {
-            global.machine(NodeId(number)).into_iter().for_each(|gateway| gateway.gone = true);
+        if region.is_exempt_from_progress() {
+            if let Some(gateway) = global.machine(NodeId(number)) {
+                gateway.is_permanently_down = true;
+            }
             continue;
         }
-        let (above, below) = (&global.cluster(), &region.cluster());
-        let held = above.agents.iter().filter(|(_, agent)| agent.holder() == Some(NodeId(number)));
-        let run = below.agents.range(AgentId::GLOBAL..).map(|(id, agent)| (id, agent.epoch.parts().0));
-        let agree = held.map(|(id, agent)| (id, agent.epoch)).eq(run);
-        let what =
-            region.unsettled().or_else(|| (!agree).then(|| "the running agents differ from the assigned ones".into()));
-        unsettled = unsettled.or(what.map(|what| format!("in region {number}: {what}")));
+
+        let mut reason = region.unsettled_reason();
+        if reason.is_none() && !runs_assigned_agents(number, region, global) {
+            reason = Some("the running agents differ from the assigned ones".into());
+        }
+        if unsettled_reason.is_none()
+            && let Some(reason) = reason
+        {
+            unsettled_reason = Some(format!("in region {number}: {reason}"));
+        }
     }
-    if steps_left || !global.sim.is_fault_free() {
+
+    if has_steps_left || !global.sim.is_fault_free() {
         return false;
     }
-    let unsettled = unsettled.or_else(|| global.unsettled());
-    global.sim.has_settled(unsettled, RECOVERY_TIMEOUT, Invariant::Progress) || global.sim.violation().is_some()
+    let unsettled_reason = unsettled_reason.or_else(|| global.unsettled_reason());
+    global.sim.has_settled(unsettled_reason, RECOVERY_TIMEOUT, Invariant::Progress) || global.sim.violation().is_some()
+}
+
+/// Whether region `number` runs exactly the agents that the global group has assigned to it, in the same epochs.
+fn runs_assigned_agents(number: u32, region: &World, global: &World) -> bool {
+    let global_cluster = global.cluster();
+    let regional_cluster = region.cluster();
+    let held_agents = global_cluster.agents.iter().filter(|(_, agent)| agent.holder() == Some(NodeId(number)));
+    let assigned_epochs = held_agents.map(|(id, agent)| (id, agent.epoch));
+    let running_epochs =
+        regional_cluster.agents.range(AgentId::GLOBAL..).map(|(id, agent)| (id, agent.epoch.parts().0));
+    assigned_epochs.eq(running_epochs)
 }

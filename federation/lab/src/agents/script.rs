@@ -11,6 +11,11 @@ use quorumscope_federation::types::{AgentId, Resources, Zone};
 use super::Forgery;
 use crate::sim::{self, Disturbance, NodeSet, Stall};
 
+/// The share of reads, in parts per million, of a client that only writes.
+pub(crate) const WRITE_ONLY: u32 = 0;
+/// The share of reads, in parts per million, of a client that only reads.
+pub(crate) const READ_ONLY: u32 = 1_000_000;
+
 /// The configuration and steps of one run.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Script {
@@ -141,7 +146,7 @@ pub enum Action {
         /// The node.
         node: NodeId,
         /// The length of the pause.
-        lasts: TimeDelta,
+        duration: TimeDelta,
         /// Whether the node's timers fire before the queued messages when it resumes.
         timers_first: bool,
     },
@@ -181,16 +186,17 @@ pub enum Action {
 impl Action {
     /// Returns the action's node field if it holds the [`LEADER`] placeholder.
     pub(crate) fn leader(&mut self) -> Option<&mut NodeId> {
-        match self {
-            Self::Crash(node, _)
-            | Self::Isolate(node, _)
-            | Self::Pause { node, .. }
-            | Self::Stall(node, _)
-            | Self::Quarantine(node)
-            | Self::Leave(node)
-            | Self::Demote(node)
-            | Self::LoseDisk(node) => Some(node).filter(|node| **node == LEADER),
-            _ => None,
-        }
+        let (Self::Crash(node, _)
+        | Self::Isolate(node, _)
+        | Self::Pause { node, .. }
+        | Self::Stall(node, _)
+        | Self::Quarantine(node)
+        | Self::Leave(node)
+        | Self::Demote(node)
+        | Self::LoseDisk(node)) = self
+        else {
+            return None;
+        };
+        if *node == LEADER { Some(node) } else { None }
     }
 }

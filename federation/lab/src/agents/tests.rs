@@ -11,7 +11,7 @@ fn without(rule: Rule) -> Options {
     Options { rules: Rules::default().without(rule), ..Options::default() }
 }
 
-fn passes(script: &Script, replay: &str) -> Report {
+fn run_expecting_success(script: &Script, replay: &str) -> Report {
     let report = run(script, &Options::default());
     assert_eq!(report.violation, None, "replay: quorumscope federation run {replay}");
     report
@@ -22,26 +22,34 @@ fn witnesses_fail_only_without_their_rule() {
     let mut lines = String::new();
     for rule in Rule::ALL.iter().step_by(sweep::stride()) {
         let (script, invariant) = named::witness(*rule);
-        let report = passes(&script, rule.name());
+        let report = run_expecting_success(&script, rule.name());
         lines += &golden::line(rule.name(), &report);
         let report = run(&script, &without(*rule));
         lines += &golden::line(&format!("without-{rule}"), &report);
-        let broken = report.violation.map(|violation| violation.invariant);
-        assert_eq!(broken, Some(invariant), "replay: quorumscope federation run {rule} --rule-off {rule}");
+        let violated_invariant = report.violation.map(|violation| violation.invariant);
+        assert_eq!(violated_invariant, Some(invariant), "replay: quorumscope federation run {rule} --rule-off {rule}");
     }
     golden::check("federation-witnesses", &lines);
 }
 
 #[test]
 fn heavy_seeds_keep_invariants_and_cover_counters() {
-    let heavy =
-        golden::seeds(30).map(|seed| ("heavy", seed, passes(&generate::heavy(seed), &format!("--seed {seed}"))));
-    let regions = golden::seeds(4)
-        .map(|seed| ("regions", seed, passes(&generate::regions(seed), &format!("--multi-region --seed {seed}"))));
-    let (mut coverage, mut lines) = (Coverage::default(), String::new());
-    for (kind, seed, report) in heavy.chain(regions) {
+    let mut runs = Vec::new();
+    for seed in golden::seeds(30) {
+        runs.push((format!("heavy-{seed}"), run_expecting_success(&generate::heavy(seed), &format!("--seed {seed}"))));
+    }
+    for seed in golden::seeds(4) {
+        runs.push((
+            format!("regions-{seed}"),
+            run_expecting_success(&generate::regions(seed), &format!("--multi-region --seed {seed}")),
+        ));
+    }
+
+    let mut coverage = Coverage::default();
+    let mut lines = String::new();
+    for (name, report) in runs {
         coverage.add(&report.coverage);
-        lines += &golden::line(&format!("{kind}-{seed}"), &report);
+        lines += &golden::line(&name, &report);
     }
     golden::check("federation", &lines);
     assert!(!sweep::is_whole() || coverage.counters().iter().all(|(_, count)| *count > 0), "{coverage:?}");
@@ -52,9 +60,10 @@ fn heavy_seeds_keep_invariants_and_cover_counters() {
 fn migration_survives_crashes_at_every_step() {
     let mut coverage = Coverage::default();
     for (case, kills) in sweep::seeds(1..1 + generate::kills().count() as u64).zip(generate::kills()) {
-        let one = passes(&generate::migration(case, kills), &format!("--kills {case} --seed {case}")).coverage;
-        assert!(one.faults_at_steps > 0, "case {case} killed no node at its step");
-        coverage.add(&one);
+        let case_coverage =
+            run_expecting_success(&generate::migration(case, kills), &format!("--kills {case} --seed {case}")).coverage;
+        assert!(case_coverage.faults_at_steps > 0, "case {case} killed no node at its step");
+        coverage.add(&case_coverage);
     }
     if sweep::is_whole() {
         assert!(coverage.moves_done > 0 && coverage.moves_aborted > 0 && coverage.promotions > 0, "{coverage:?}");
@@ -64,9 +73,10 @@ fn migration_survives_crashes_at_every_step() {
 #[test]
 fn wasm_runtime_and_timeline_do_not_change_run() {
     for script in ["host-lost", "no-circular-wait"].map(|name| named::script(name).unwrap()) {
-        let told = run(&script, &Options { timeline: true, runtime: Arc::new(Wasm::builtin()), ..Options::default() });
-        assert!(told.coverage.records > 10);
-        assert_eq!(Report { lines: Vec::new(), ..told }, run(&script, &Options::default()));
+        let report =
+            run(&script, &Options { timeline: true, runtime: Arc::new(Wasm::builtin()), ..Options::default() });
+        assert!(report.coverage.records > 10);
+        assert_eq!(Report { lines: Vec::new(), ..report }, run(&script, &Options::default()));
     }
 }
 
@@ -92,14 +102,15 @@ fn example_timelines_explain_placements() {
 
 #[test]
 fn shrink_keeps_only_necessary_step() {
-    let (needed, mut padded) = (named::witness(Rule::RestartNewEpoch).0, named::witness(Rule::TokenProof).0);
-    padded.steps.extend(&needed.steps);
-    assert_eq!(shrink(padded, &without(Rule::RestartNewEpoch)), needed);
+    let minimal_script = named::witness(Rule::RestartNewEpoch).0;
+    let mut padded_script = named::witness(Rule::TokenProof).0;
+    padded_script.steps.extend(&minimal_script.steps);
+    assert_eq!(shrink(padded_script, &without(Rule::RestartNewEpoch)), minimal_script);
 }
 
 #[test]
 fn effects_reach_device_after_founders_are_demoted() {
-    passes(&generate::heavy(6_200), "--seed 6200");
+    run_expecting_success(&generate::heavy(6_200), "--seed 6200");
 }
 
 #[test]

@@ -7,38 +7,71 @@ use quorumscope_core::types::{LogIndex, NodeId, Time, TimeDelta};
 use quorumscope_federation::node::Group;
 
 use super::check::{Checker, Invariant};
-use super::named::{SOURCE, TARGET, at, disturb, fault, millis, with};
+use super::named::{SOURCE, TARGET, at, disturb, fault, millis, with_steps};
 use super::script::{Action, Script, When};
 use crate::sim::{FOREVER, ScriptRng, Traffic};
 
 const SPARE: NodeId = NodeId(6);
 
+/// Two of the four equally likely kinds of script. The others have no membership changes.
+const REPLACE_VOTER: u32 = 1;
+const RANDOM_CHANGES: u32 = 2;
+
 /// Adds membership changes. A quarter of the scripts replace a voter that lost its disk; another quarter change the
 /// voters at random.
 pub(super) fn add_changes(mut script: Script) -> Script {
     let mut rng = ScriptRng(Rng::new(script.seed, 11));
-    let (nodes, voters) = (script.founders.len() as u32, script.cluster_voters.len() as u32);
-    let (mut actions, kind) = (Vec::new(), rng.number(1, 4));
+    let nodes = script.founders.len() as u32;
+    let voters = script.cluster_voters.len() as u32;
+    let kind = rng.number(1, 4);
+
     // Limit quarantines, which could cost the run its majority: the log cannot foresee a lost disk and does not know
     // that the two groups may start with different voters.
-    let mut quarantines = 0..[0, usize::MAX, 1, 1][kind as usize - 1];
-    script.steps.retain(|(_, action)| !matches!(action, Action::Quarantine(_)) || quarantines.next().is_some());
+    let max_quarantines = match kind {
+        REPLACE_VOTER => 0,
+        RANDOM_CHANGES => usize::MAX,
+        _ => 1,
+    };
+    let mut quarantines = 0;
+    for (when, action) in core::mem::take(&mut script.steps) {
+        if matches!(action, Action::Quarantine(_)) {
+            if quarantines == max_quarantines {
+                continue;
+            }
+            quarantines += 1;
+        }
+        script.steps.push((when, action));
+    }
+
+    let mut actions = Vec::new();
     match kind {
-        1 => {
-            let (lost, new) = (NodeId(rng.number(1, voters)), NodeId(rng.number(voters + 1, nodes + 1)));
-            actions.extend([Action::LoseDisk(lost), Action::Promote(new), Action::Demote(lost), Action::Leave(lost)]);
+        REPLACE_VOTER => {
+            let lost_voter = NodeId(rng.number(1, voters));
+            let replacement = NodeId(rng.number(voters + 1, nodes + 1));
+            actions.extend([
+                Action::LoseDisk(lost_voter),
+                Action::Promote(replacement),
+                Action::Demote(lost_voter),
+                Action::Leave(lost_voter),
+            ]);
             actions.swap(1, rng.number(1, 2) as usize);
         }
-        2 => actions.extend((0..rng.number(2, 7)).map(|_| match rng.number(1, 7) {
-            1..=3 => Action::Promote(NodeId(rng.number(1, nodes + 1))),
-            4..=6 => Action::Demote(NodeId(rng.number(1, nodes))),
-            _ => Action::Quarantine(NodeId(rng.number(2, nodes))),
-        })),
+        RANDOM_CHANGES => {
+            for _ in 0..rng.number(2, 7) {
+                actions.push(match rng.number(1, 7) {
+                    1..=3 => Action::Promote(NodeId(rng.number(1, nodes + 1))),
+                    4..=6 => Action::Demote(NodeId(rng.number(1, nodes))),
+                    _ => Action::Quarantine(NodeId(rng.number(2, nodes))),
+                });
+            }
+        }
         _ => return script,
     }
+
     let mut time = Time(0) + TimeDelta::from_secs(2);
     for action in actions {
-        time = time + if rng.one_in(3) { rng.millis(0, 300) } else { rng.millis(300, 4_000) };
+        let gap = if rng.one_in(3) { rng.millis(0, 300) } else { rng.millis(300, 4_000) };
+        time = time + gap;
         script.steps.push((When::At(time), action));
     }
     // n1 issues the tokens.
@@ -48,7 +81,7 @@ pub(super) fn add_changes(mut script: Script) -> Script {
 
 /// n2 loses its disk and is replaced by n6. The cluster then survives the loss of n1.
 pub(super) fn voter_replaced() -> Script {
-    with([
+    with_steps([
         at(2_000, Action::LoseDisk(NodeId(2))),
         at(4_000, Action::Promote(SPARE)),
         at(5_000, Action::Demote(NodeId(2))),
@@ -58,8 +91,8 @@ pub(super) fn voter_replaced() -> Script {
 }
 
 /// The operator demotes n2 while n3 is down.
-pub(super) fn demotion_beside_a_dead_voter() -> Script {
-    with([at(2_000, Action::Crash(NodeId(3), FOREVER)), at(6_000, Action::Demote(NodeId(2)))])
+pub(super) fn demotion_while_voter_is_down() -> Script {
+    with_steps([at(2_000, Action::Crash(NodeId(3), FOREVER)), at(6_000, Action::Demote(NodeId(2)))])
 }
 
 /// n6 is promoted. The voters then restart three times and miss the announcements for a while after each restart.
@@ -68,19 +101,19 @@ pub(super) fn restarts_after_a_promotion() -> Script {
         let crashes = [1, 2, 3, 6].map(|node| at(ms, Action::Crash(NodeId(node), millis(100))));
         crashes.into_iter().chain([disturb(ms, fault(&[1, 2, 3, 6], &[1, 2, 3, 6], Traffic::Views, millis(1_500)))])
     };
-    with([4_000, 6_000, 8_000].into_iter().flat_map(restart).chain([at(2_000, Action::Promote(SPARE))]))
+    with_steps([4_000, 6_000, 8_000].into_iter().flat_map(restart).chain([at(2_000, Action::Promote(SPARE))]))
 }
 
 /// n5 and n6 replace all founders. The host then restarts, knowing only the founders.
 pub(super) fn all_voters_replaced() -> Script {
-    let promoted = [TARGET, SPARE].map(|node| at(2_000, Action::Promote(node)));
-    let demoted = (1..=3).map(|node| at(3_000 + 1_500 * u64::from(node), Action::Demote(NodeId(node))));
-    with(demoted.chain(promoted).chain([at(10_000, Action::Crash(SOURCE, millis(100)))]))
+    let promotions = [TARGET, SPARE].map(|node| at(2_000, Action::Promote(node)));
+    let demotions = (1..=3).map(|node| at(3_000 + 1_500 * u64::from(node), Action::Demote(NodeId(node))));
+    with_steps(demotions.chain(promotions).chain([at(10_000, Action::Crash(SOURCE, millis(100)))]))
 }
 
 /// n2 loses its disk and hears from a leader before it gets a response to its `Up`.
 pub(super) fn disk_lost() -> Script {
-    with([
+    with_steps([
         at(3_000, Action::LoseDisk(NodeId(2))),
         disturb(3_000, fault(&[2], &[1, 3], Traffic::Commands, millis(2_000))),
     ])
@@ -96,10 +129,10 @@ impl Checker {
         if voters.index == LogIndex::ZERO || voters.are_changing() {
             return;
         }
-        let decided = Membership::of(voters.wanted());
-        let other = self.members.iter().flatten().find(|members| **members != decided).cloned();
-        self.require(other.is_none(), Invariant::Voters, || {
-            let names: Vec<String> = other.unwrap_or_default().members().map(|node| node.to_string()).collect();
+        let expected = Membership::of(voters.wanted());
+        let Some(unexpected) = self.members.iter().flatten().find(|members| **members != expected) else { return };
+        self.require(false, Invariant::Voters, || {
+            let names: Vec<String> = unexpected.members().map(|node| node.to_string()).collect();
             format!("a group has unexpected members: {}", names.join(" "))
         });
     }

@@ -23,8 +23,8 @@ use quorumscope_federation::types::{ProcessId, Resources, Version, Zone, decode,
 use super::check::{Checker, Invariant};
 use super::clients::Client;
 use super::describe::TimelineEntry;
-use super::machine::{HostStep, Outbox, Packet, SimHost, SimPlatform, traffic_of};
-use super::programs::Installed;
+use super::machine::{HostStep, Outbox, Packet, SimHost, traffic_of};
+use super::programs::HostRuntime;
 use super::regions::{Border, LEVEL_ID_OFFSET, gateway};
 use super::script::{Action, DetectorAssertion, Script, Zones};
 use super::{Coverage, Options, Report};
@@ -34,14 +34,18 @@ use crate::sim::{self, LOOPBACK, Network, OUTSIDE, Observed, Sim, Traffic};
 pub(super) const RECOVERY_TIMEOUT: TimeDelta = TimeDelta::from_secs(90);
 /// The interval at which the world checks whether the run is over.
 pub(super) const POLL_INTERVAL: TimeDelta = TimeDelta::from_millis(250);
+/// The time of the first poll, which spawns the agents. The groups have leaders by then.
+const FIRST_POLL: Time = Time(1_500_000);
+/// The time that the clients wait before their first request.
+const CLIENT_START_DELAY: TimeDelta = TimeDelta::from_millis(1_600);
 
 #[derive(Clone)]
-pub enum Due {
+pub enum SimEvent {
     Packet(NodeId, NodeId, Packet),
     Start(NodeId),
     Client(usize),
     /// A process has compiled the uploaded program.
-    Compiled(Arc<Installed>),
+    Compiled(Arc<HostRuntime>),
     Poll,
 }
 
@@ -68,7 +72,7 @@ pub(crate) struct World {
 }
 
 impl sim::World for World {
-    type Event = Due;
+    type Event = SimEvent;
     type Process = NodeId;
     type Stage = MigrationStep;
     type Action = Action;
@@ -83,15 +87,15 @@ impl sim::World for World {
         &mut self.sim
     }
 
-    fn on_event(&mut self, event: Due) {
+    fn on_event(&mut self, event: SimEvent) {
         match event {
-            Due::Packet(_, OUTSIDE, packet) => self.on_outside(packet),
-            Due::Packet(from, to, packet) if to.0 > LEVEL_ID_OFFSET => self.export(from, to, packet),
-            Due::Packet(from, to, packet) => self.on_node(to, Some((from, packet))),
-            Due::Start(node) => self.start(node),
-            Due::Client(client) => self.on_client_timer(client),
-            Due::Compiled(installed) => installed.add_upload(),
-            Due::Poll => self.poll(),
+            SimEvent::Packet(_, OUTSIDE, packet) => self.on_outside(packet),
+            SimEvent::Packet(from, to, packet) if to.0 > LEVEL_ID_OFFSET => self.export(from, to, packet),
+            SimEvent::Packet(from, to, packet) => self.on_node(to, Some((from, packet))),
+            SimEvent::Start(node) => self.start(node),
+            SimEvent::Client(client) => self.on_client_timer(client),
+            SimEvent::Compiled(installed) => installed.add_upload(),
+            SimEvent::Poll => self.poll(),
         }
     }
 
@@ -113,7 +117,7 @@ impl World {
     pub fn new(script: &Script, options: &Options) -> Self {
         let sim = Sim::new(script.seed, Network::new(script.latency, script.loss_ppm), &script.steps);
         let genesis = super::faults::genesis(script);
-        let cluster = ClusterGroup::new(&genesis, options.rules).with_groups(2 + u8::from(script.uploads));
+        let cluster = ClusterGroup::new(&genesis, options.rules).with_groups(group_count(script));
         let cluster = if script.regions.is_empty() { cluster } else { cluster.of_regions() };
         let mut checker = Checker::new(cluster.state().clone(), options.runtime.clone(), sim.violations.clone());
         checker.mailboxes.limit = script.mailbox_bytes;
@@ -133,11 +137,16 @@ impl World {
             blank: if options.timeline { cluster.explaining() } else { cluster },
             outbox: Outbox::default(),
         };
-        script.founders.iter().for_each(|_| world.add_machine(None));
-        for (clients, are_callers) in [(&script.clients, false), (&script.callers, true)] {
-            clients.iter().for_each(|client| world.add_client(*client, are_callers, TimeDelta::from_millis(1_600)));
+
+        for _ in &script.founders {
+            world.add_machine(None);
         }
-        world.sim.at(Time(1_500_000), Due::Poll);
+        for (clients, are_callers) in [(&script.clients, false), (&script.callers, true)] {
+            for client in clients {
+                world.add_client(*client, are_callers, CLIENT_START_DELAY);
+            }
+        }
+        world.sim.at(FIRST_POLL, SimEvent::Poll);
         world
     }
 
@@ -168,10 +177,11 @@ impl World {
     }
 
     /// Whether a partition separates the two nodes.
-    pub fn are_partitioned(&self, one: NodeId, other: NodeId) -> bool {
-        let is_alone = one != other && self.isolated_nodes().any(|node| node == one || node == other);
-        let (Some((one, _)), Some((other, _))) = (self.site(one), self.site(other)) else { return false };
-        is_alone || self.cuts.iter().any(|cut| cut.contains(one) != cut.contains(other))
+    pub fn are_partitioned(&self, first: NodeId, second: NodeId) -> bool {
+        let Some((first_zone, _)) = self.site(first) else { return false };
+        let Some((second_zone, _)) = self.site(second) else { return false };
+        let is_isolated = first != second && self.isolated_nodes().any(|node| node == first || node == second);
+        is_isolated || self.cuts.iter().any(|cut| cut.contains(first_zone) != cut.contains(second_zone))
     }
 
     pub fn note(&mut self, line: TimelineEntry) {
@@ -182,66 +192,75 @@ impl World {
     }
 
     pub fn send(&mut self, from: NodeId, to: NodeId, packet: Packet) {
-        if self.crosses(to, &packet) {
+        if self.is_for_other_level(to, &packet) {
             return self.export(from, to, packet);
         }
         if from == to {
-            return self.sim.after(LOOPBACK, Due::Packet(from, to, packet));
+            return self.sim.after(LOOPBACK, SimEvent::Packet(from, to, packet));
         }
         if let Some(sent) = self.meter.as_mut().and_then(|meter| meter.get_mut(from.0 as usize)) {
             *sent = (sent.0 + 1, sent.1 + encode(&packet).len() as u64);
         }
         if !self.are_partitioned(from, to) {
-            self.sim.send(gateway(from), gateway(to), traffic(&packet), Due::Packet(from, to, packet));
+            self.sim.send(gateway(from), gateway(to), traffic(&packet), SimEvent::Packet(from, to, packet));
         }
     }
 
     /// Returns the scheduler version that a node supports.
-    fn program(&self, node: NodeId) -> Version {
+    fn scheduler_version(&self, node: NodeId) -> Version {
         if self.script.old.contains(node) { Version::FIRST } else { Version::LATEST }
     }
 
     /// Returns the initial state of a node's replica, connected to the checker.
-    fn blank(&self, node: NodeId, group: Group) -> Observed {
+    fn initial_state(&self, node: NodeId, group: Group) -> Observed {
         let checker = self.checker.clone();
         if group == Group::Cluster {
-            let mut blank = self.blank.clone();
-            blank.program = self.program(node);
-            return Observed::new(blank, move |entry, group, _| checker.borrow_mut().cluster_applied(entry, group));
+            let mut state = self.blank.clone();
+            state.program = self.scheduler_version(node);
+            return Observed::new(state, move |entry, group, _| checker.borrow_mut().on_cluster_entry(entry, group));
         }
         if group == Group::Programs {
-            return Observed::new(Programs::default(), move |entry, it, _| {
-                checker.borrow_mut().programs_applied(entry, it)
+            return Observed::new(Programs::default(), move |entry, programs, _| {
+                checker.borrow_mut().on_programs_entry(entry, programs)
             });
         }
         // A chunk holds one change or key, or two changes. With the smaller size, even a counter needs two loads.
-        let chunk = if self.script.seed.is_multiple_of(2) { 64 } else { 200 };
-        let blank = DataGroup::new(self.options.rules).with_sessions(self.script.sessions).with_chunks(chunk);
-        let blank = blank.with_mailboxes(self.script.mailbox_bytes);
-        Observed::new(blank, move |entry, group, applied| checker.borrow_mut().data_applied(entry, applied, group))
+        let chunk_bytes = if self.script.seed.is_multiple_of(2) { 64 } else { 200 };
+        let state = DataGroup::new(self.options.rules).with_sessions(self.script.sessions).with_chunks(chunk_bytes);
+        let state = state.with_mailboxes(self.script.mailbox_bytes);
+        Observed::new(state, move |entry, group, applied| checker.borrow_mut().on_data_entry(entry, applied, group))
     }
 
     fn start(&mut self, id: NodeId) {
-        let (now, seed) = (self.sim.now, self.sim.rng.bits());
-        let count = 2 + usize::from(self.script.uploads);
-        let Some(machine) = self.machine(id).filter(|machine| machine.process.is_none() && !machine.diskless) else {
+        let now = self.sim.now;
+        let seed = self.sim.rng.bits();
+        let group_count = usize::from(group_count(&self.script));
+        let Some(machine) = self.machine(id) else { return };
+        if machine.process.is_some() || machine.is_diskless {
             return;
-        };
-        let has = |group: &Group| machine.first_voters(*group).contains(&id) || machine.host.stores.contains_key(group);
-        let groups: Vec<_> = Group::ALL.into_iter().take(count).filter(has).collect();
+        }
+
+        let has_replica =
+            |group: &Group| machine.initial_voters(*group).contains(&id) || machine.host.stores.contains_key(group);
+        let groups: Vec<_> = Group::ALL.into_iter().take(group_count).filter(has_replica).collect();
         let config = machine.boot(now);
-        let (identity, now) = ((machine.host.starts, machine.disk), machine.host.now(now).mono);
-        groups.into_iter().for_each(|group| self.start_replica(id, group, seed));
-        let process = Process::start(config, self.level(id), identity, now, &SimPlatform(self, id));
-        self.machines[id.0 as usize - 1].process = Some(Box::new(process.with_scheduler(self.program(id))));
+        let identity = (machine.host.starts, machine.disk);
+        let now = machine.host.now(now).mono;
+        for group in groups {
+            self.start_replica(id, group, seed);
+        }
+        let process = Process::start(config, self.level(id), identity, now, &self.platform(id));
+        self.machines[id.0 as usize - 1].process = Some(Box::new(process.with_scheduler(self.scheduler_version(id))));
         self.sim.wake_now(id);
     }
 
     fn start_replica(&mut self, id: NodeId, group: Group, seed: u64) {
-        let (now, salt, blank) = (self.sim.now, group as u64, self.blank(id, group));
+        let now = self.sim.now;
+        let salt = group as u64;
+        let state = self.initial_state(id, group);
         let Some(machine) = self.machine(id) else { return };
-        let config = sim::settings(machine.first_voters(group));
-        machine.host.recover(now, (group, salt + 1), &config, blank, seed ^ salt);
+        let config = sim::settings(machine.initial_voters(group));
+        machine.host.recover(now, (group, salt + 1), &config, state, seed ^ salt);
     }
 
     /// Delivers a packet to a node, or a wake-up if `input` is `None`. A group's first message creates its replica.
@@ -254,39 +273,54 @@ impl World {
             self.start_replica(id, group, seed);
         }
         let Some(machine) = self.machine(id) else { return };
-        let (awake, timers_first) = machine.paused;
+
+        // When a pause ends, either the timers or the queued packets come one microsecond before the others.
+        let pause_end = machine.paused_until;
+        let (timers_resume, packets_resume) = if machine.timers_first {
+            (pause_end, pause_end + TimeDelta(1))
+        } else {
+            (pause_end + TimeDelta(1), pause_end)
+        };
         let Some(mut process) = machine.process.take() else { return };
         let mut outbox = core::mem::take(&mut self.outbox);
-        let mut turn = HostStep { world: self, id, process: &mut process, out: &mut outbox };
+        let mut host_step = HostStep { world: self, id, process: &mut process, out: &mut outbox };
         match input {
-            Some((from, packet)) if now < awake => {
-                self.sim.at(awake + TimeDelta(timers_first.into()), Due::Packet(from, id, packet));
+            Some((from, packet)) if now < pause_end => {
+                self.sim.at(packets_resume, SimEvent::Packet(from, id, packet));
             }
-            Some((from, packet)) => turn.on_packet(from, packet),
-            None if now < awake => {}
-            None => turn.on_wake(),
+            Some((from, packet)) => host_step.on_packet(from, packet),
+            None if now < pause_end => {}
+            None => host_step.on_wake(),
         }
-        self.checker.borrow_mut().stepped(id, process.node());
-        let (machine, identity) = (&mut self.machines[id.0 as usize - 1], process.node().process());
+
+        self.checker.borrow_mut().on_node_stepped(id, process.node());
+        let machine = &mut self.machines[id.0 as usize - 1];
+        let identity = process.node().process();
         machine.process = Some(process);
         if let Some(deadline) = machine.deadline() {
-            self.sim.wake(id, deadline.max(awake + TimeDelta((!timers_first).into())));
+            self.sim.wake(id, deadline.max(timers_resume));
         }
 
         let decisions = core::mem::take(&mut self.checker.borrow_mut().decisions);
-        decisions.into_iter().for_each(|decision| self.on_decision(decision));
+        for decision in decisions {
+            self.on_decision(decision);
+        }
         for (to, packet) in outbox.packets.drain(..) {
             if let Packet::Peer(_, packet) = &packet {
                 self.check_packet((id, identity), to, packet);
             }
             self.send(id, to, packet);
         }
-        outbox.outputs.drain(..).for_each(|output| self.execute((id, identity), output));
+        for output in outbox.outputs.drain(..) {
+            self.execute((id, identity), output);
+        }
         self.outbox = outbox;
-        if let Some(DetectorAssertion::Unsuspected(steady)) = self.script.assertion {
+
+        if let Some(DetectorAssertion::Unsuspected(healthy_node)) = self.script.assertion {
             let checker = self.checker.borrow();
-            let suspect = checker.cluster.members.get(&steady).is_some_and(|member| member.health != Health::Up);
-            checker.require(!suspect, Invariant::Steady, || format!("{steady} became suspect"));
+            let is_suspect =
+                checker.cluster.members.get(&healthy_node).is_some_and(|member| member.health != Health::Up);
+            checker.require(!is_suspect, Invariant::Steady, || format!("{healthy_node} became suspect"));
         }
     }
 
@@ -294,7 +328,9 @@ impl World {
         if let Decision::Suspected(verdict) = decision {
             let now = self.sim.now;
             let is_slow = self.machine(verdict.node).is_some_and(|machine| machine.host.disk_wait(now) >= SLOW_DISK);
-            self.coverage.slow_disk_suspicions += u64::from(is_slow);
+            if is_slow {
+                self.coverage.slow_disk_suspicions += 1;
+            }
         }
         self.note(TimelineEntry::Decided(decision));
     }
@@ -302,14 +338,17 @@ impl World {
     /// Checks a packet as a process sends it.
     fn check_packet(&mut self, (id, process): (NodeId, ProcessId), to: NodeId, packet: &Peer) {
         match (packet, self.script.assertion) {
-            (Peer::Node(Message::Probe(Probe::PingFor(node))), Some(DetectorAssertion::Undoubted(steady, from))) => {
-                let is_kept = *node != steady || self.sim.now < from;
-                self.sim
-                    .violations
-                    .require(is_kept, Invariant::Steady, || format!("{id} requested an indirect probe of {steady}"));
+            (
+                Peer::Node(Message::Probe(Probe::PingFor(node))),
+                Some(DetectorAssertion::Undoubted(healthy_node, from)),
+            ) => {
+                let is_allowed = *node != healthy_node || self.sim.now < from;
+                self.sim.violations.require(is_allowed, Invariant::Steady, || {
+                    format!("{id} requested an indirect probe of {healthy_node}")
+                });
             }
             (Peer::Reply(client, number, reply), _) => {
-                self.checker.borrow_mut().replied((id, process), (*client, *number), reply);
+                self.checker.borrow_mut().on_reply_sent((id, process), (*client, *number), reply);
             }
             (Peer::Program(_), _) => self.check_receiver(id, to),
             _ => {}
@@ -319,9 +358,10 @@ impl World {
     fn execute(&mut self, (id, process): (NodeId, ProcessId), output: Output) {
         match output {
             Output::Respond(client, number, CallResult { host, reply }) => {
-                match host == id {
-                    true => self.checker.borrow_mut().replied((id, process), (client, number), &reply),
-                    false => self.checker.borrow_mut().passed_on(host, (client, number), &reply),
+                if host == id {
+                    self.checker.borrow_mut().on_reply_sent((id, process), (client, number), &reply);
+                } else {
+                    self.checker.borrow_mut().on_reply_forwarded(host, (client, number), &reply);
                 }
                 self.coverage.calls += 1;
                 self.on_reply(client, number, &reply);
@@ -336,8 +376,11 @@ impl World {
                 }
                 // A rejected process exits. A gateway keeps running to inform its region; only simulations remove
                 // gateways.
-                if matches!(event, Event::Rejected(_)) && self.script.regions.is_empty() {
-                    self.machine(id).map(SimHost::crash);
+                if matches!(event, Event::Rejected(_))
+                    && self.script.regions.is_empty()
+                    && let Some(machine) = self.machine(id)
+                {
+                    machine.crash();
                 }
                 self.note(TimelineEntry::Node(id, event));
             }
@@ -365,47 +408,53 @@ impl World {
             let is_down = self.cluster().members.get(&node).is_some_and(|member| member.health == Health::Down);
             self.sim.violations.require(is_down, Invariant::HungDisk, || format!("{node} was not declared down"));
         }
-        if !self.sim.settled && self.sim.is_fault_free() && !self.is_exempt() {
-            self.sim.settled = self.sim.has_settled(self.unsettled(), RECOVERY_TIMEOUT, Invariant::Progress);
+        if !self.sim.settled && self.sim.is_fault_free() && !self.is_exempt_from_progress() {
+            self.sim.settled = self.sim.has_settled(self.unsettled_reason(), RECOVERY_TIMEOUT, Invariant::Progress);
         }
-        self.sim.after(POLL_INTERVAL, Due::Poll);
+        self.sim.after(POLL_INTERVAL, SimEvent::Poll);
     }
 
     /// Whether the cluster is exempt from making progress. An endless run may keep a partition, permanently lose a
     /// majority, or promote a dead node.
-    pub fn is_exempt(&self) -> bool {
-        let cluster = &self.cluster();
-        let is_banned = |id: &NodeId| cluster.roster.members().get(id).is_some_and(|it| it.quarantined);
-        let runs = |id: &NodeId| {
-            self.machines.get((id.0 as usize).wrapping_sub(1)).is_some_and(|it| !it.gone) && !is_banned(id)
+    pub fn is_exempt_from_progress(&self) -> bool {
+        let is_partitioned = !self.cuts.is_empty() || self.isolated_nodes().next().is_some();
+        self.sim.endless && (is_partitioned || !self.has_live_quorums())
+    }
+
+    /// Whether enough voters are alive for each group to commit, and to finish any membership change.
+    fn has_live_quorums(&self) -> bool {
+        let cluster = self.cluster();
+        let is_alive = |id: &NodeId| {
+            let machine = self.machines.get((id.0 as usize).wrapping_sub(1));
+            let is_banned = cluster.roster.members().get(id).is_some_and(|admission| admission.quarantined);
+            machine.is_some_and(|machine| !machine.is_permanently_down) && !is_banned
         };
-        let has_majority = |voters: &[NodeId]| 2 * voters.iter().filter(|id| runs(id)).count() > voters.len();
-        let with = |votes: &[VoterStatus]| cluster.voters.with(votes);
-        let whole = match cluster.voters.index {
-            LogIndex::ZERO => has_majority(&self.script.cluster_voters) && has_majority(&self.script.data_voters),
-            // With this rule disabled, it is the log's fault if the remaining voters lack a majority.
-            _ if !self.options.rules.on(Rule::KeepMajority) => has_majority(&cluster.voters.counted()),
-            _ => {
-                let stages = [
-                    with(&[VoterStatus::Held, VoterStatus::Losing]),
-                    with(&[VoterStatus::Held]),
-                    cluster.voters.wanted(),
-                ];
-                stages.iter().all(|voters| has_majority(voters)) && with(&[VoterStatus::Gaining]).iter().all(runs)
-            }
-        };
-        self.sim.endless && !(whole && self.cuts.is_empty() && self.isolated_nodes().next().is_none())
+        let has_majority = |voters: &[NodeId]| 2 * voters.iter().filter(|id| is_alive(id)).count() > voters.len();
+
+        let voters = &cluster.voters;
+        if voters.index == LogIndex::ZERO {
+            return has_majority(&self.script.cluster_voters) && has_majority(&self.script.data_voters);
+        }
+        // With this rule disabled, it is the log's fault if the remaining voters lack a majority.
+        if !self.options.rules.on(Rule::KeepMajority) {
+            return has_majority(&voters.counted());
+        }
+        // A change first removes the demoted voters and then adds the promoted ones.
+        has_majority(&voters.with(&[VoterStatus::Held, VoterStatus::Losing]))
+            && has_majority(&voters.with(&[VoterStatus::Held]))
+            && has_majority(&voters.wanted())
+            && voters.with(&[VoterStatus::Gaining]).iter().all(is_alive)
     }
 
     /// Returns the first reason why the run has not settled, if any.
-    pub fn unsettled(&self) -> Option<String> {
+    pub fn unsettled_reason(&self) -> Option<String> {
         let cluster = &self.cluster();
         for (id, machine) in (1..).map(NodeId).zip(&self.machines) {
             let admission = cluster.roster.members().get(&id);
             let process = machine.node().map(AgentHost::process);
             let member = cluster.members.get(&id).copied().unwrap_or_default();
-            let left = cluster.roster.departure(id) == Some(Departure::Left);
-            if machine.gone || left || admission.is_some_and(|admission| admission.quarantined) {
+            let has_left = cluster.roster.departure(id) == Some(Departure::Left);
+            if machine.is_permanently_down || has_left || admission.is_some_and(|admission| admission.quarantined) {
                 if member.health != Health::Down {
                     return Some(format!("{id} is gone, but the log does not mark it as down"));
                 }
@@ -413,37 +462,46 @@ impl World {
                 return Some(format!("{id} is running, but the log does not mark it as up"));
             }
         }
-        let mut agents = cluster.agents.iter();
-        if let Some((id, _)) =
-            agents.find(|(_, agent)| agent.moving.is_some() || agent.nodes(Role::Leaving).next().is_some())
-        {
-            return Some(format!("the move of {id} never finishes"));
+
+        for (id, agent) in &cluster.agents {
+            if agent.moving.is_some() || agent.nodes(Role::Leaving).next().is_some() {
+                return Some(format!("the move of {id} never finishes"));
+            }
         }
         if cluster.voters.are_changing() {
             return Some("the membership change never finishes".into());
         }
-        if let Some(chore) = cluster.chores.first() {
-            return Some(format!("the data group never learns that {chore}"));
+        if let Some(task) = cluster.chores.first() {
+            return Some(format!("the data group never learns that {task}"));
         }
-        if let Some(what) = self.checker.borrow().mailboxes.undelivered(cluster) {
-            return Some(what);
+        if let Some(reason) = self.checker.borrow().mailboxes.undelivered(cluster) {
+            return Some(reason);
         }
-        // The checker has already verified that no node has capacity for a pending agent.
-        let pending = |client: &Client| {
-            cluster.agents.get(&client.agent).map_or(client.agent <= cluster.born, |agent| agent.holder().is_none())
-        };
-        let waiting = self
-            .clients
-            .iter()
-            .find(|client| client.served.is_none_or(|began| began < self.sim.fault_free_at) && !pending(client));
-        waiting.map(|client| format!("{} gets no response from {}", client.id, client.agent))
+
+        for client in &self.clients {
+            // The checker has already verified that no node has capacity for a pending agent.
+            let is_pending_or_ended = match cluster.agents.get(&client.agent) {
+                Some(agent) => agent.holder().is_none(),
+                None => client.agent <= cluster.born,
+            };
+            let was_served = client.served.is_some_and(|invoked_at| invoked_at >= self.sim.fault_free_at);
+            if !was_served && !is_pending_or_ended {
+                return Some(format!("{} gets no response from {}", client.id, client.agent));
+            }
+        }
+        None
     }
+}
+
+/// Returns the number of Raft groups. The programs group runs only if the script uploads a program.
+fn group_count(script: &Script) -> u8 {
+    if script.uploads { 3 } else { 2 }
 }
 
 fn traffic(packet: &Packet) -> Traffic {
     match packet {
         Packet::Peer(traffic, _) => *traffic,
-        Packet::Command(ask) => traffic_of(ask),
+        Packet::Command(request) => traffic_of(request),
         Packet::Raft(..) | Packet::Request(_) | Packet::Call(_) | Packet::Cancel(..) | Packet::Submit(..) => {
             Traffic::Any
         }

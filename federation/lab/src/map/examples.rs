@@ -36,7 +36,7 @@ pub fn sandbox(nodes: u32) -> String {
     text
 }
 
-/// Returns the rules whose witness is a single cluster of counters. The map cannot show a global group or effects.
+/// Returns the rules whose witness is a single cluster of counters. The map cannot show a global group or messages.
 pub fn rules() -> impl Iterator<Item = &'static Rule> {
     Rule::ALL.iter().filter(|rule| {
         let (script, _) = named::witness(**rule);
@@ -48,6 +48,10 @@ pub fn rules() -> impl Iterator<Item = &'static Rule> {
 /// recover.
 #[must_use]
 pub fn witness(rule: &str) -> String {
-    let table = if shard::Rule::ALL.iter().any(|it| it.name() == rule) { "[shards]" } else { "until = \"105s\"" };
+    let table = if shard::Rule::ALL.iter().any(|shard_rule| shard_rule.name() == rule) {
+        "[shards]"
+    } else {
+        "until = \"105s\""
+    };
     format!("name = \"Without {rule}\"\nrule-off = [\"{rule}\"]\n{table}\nscript = \"{rule}\"\n")
 }

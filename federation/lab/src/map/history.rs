@@ -16,9 +16,9 @@ use crate::agents::{TimelineEntry, World};
 use crate::map::millis;
 use crate::sim::FOREVER;
 
-const RECOVERY: [&str; 5] = ["suspend", "confirm", "reassign", "recover", "resume"];
+const RECOVERY_STEPS: [&str; 5] = ["suspend", "confirm", "reassign", "recover", "resume"];
 /// A procedure that makes no progress for this long counts as waiting and is not shown in slow motion.
-const HURRY_MS: u32 = 120;
+const SLOW_MOTION_MS: u32 = 120;
 /// The maximum number of nodes whose scores an explanation shows.
 const MAX_SCORES: usize = 5;
 
@@ -83,11 +83,15 @@ pub struct PlacementScores {
 impl From<&Explanation> for PlacementScores {
     fn from(Explanation { ranked, filtered }: &Explanation) -> Self {
         let mut reasons: BTreeMap<_, Vec<u32>> = BTreeMap::new();
-        filtered.iter().for_each(|(node, reason)| reasons.entry(*reason).or_default().push(node.0));
+        for (node, reason) in filtered {
+            reasons.entry(*reason).or_default().push(node.0);
+        }
         let best = ranked.iter().take(MAX_SCORES);
         Self {
             scores: best
-                .map(|(node, it)| (node.0, [it.data, it.zone, it.affinity, it.load, it.copies_in_zone]))
+                .map(|(node, score)| {
+                    (node.0, [score.data, score.zone, score.affinity, score.load, score.copies_in_zone])
+                })
                 .collect(),
             others: ranked.len().saturating_sub(MAX_SCORES),
             filtered: reasons.into_iter().map(|(reason, nodes)| (reason.to_string(), nodes)).collect(),
@@ -99,14 +103,20 @@ impl Procedure {
     fn new(agent: AgentId, from: NodeId, mode: Option<MigrationMode>, now: u32) -> Self {
         let mut order = MigrationStep::ALL;
         if mode == Some(MigrationMode::Live) {
+            // A live migration quiesces after the transfer.
             order[..3].rotate_left(1);
         }
-        let (kind, steps) = match mode {
-            Some(MigrationMode::Live) => ("live", order.map(|step| (step.to_string(), None)).into()),
-            Some(MigrationMode::StopStart) => ("stop-start", order.map(|step| (step.to_string(), None)).into()),
-            None => ("recovery", RECOVERY.map(|step| (step.into(), None)).into()),
+        let kind = match mode {
+            Some(MigrationMode::Live) => "live",
+            Some(MigrationMode::StopStart) => "stop-start",
+            None => "recovery",
         };
-        let (agent, from) = (agent.0, from.0);
+        let steps = match mode {
+            Some(_) => order.map(|step| (step.to_string(), None)).into(),
+            None => RECOVERY_STEPS.map(|step| (step.into(), None)).into(),
+        };
+        let agent = agent.0;
+        let from = from.0;
         Self {
             agent,
             kind,
@@ -121,23 +131,29 @@ impl Procedure {
     }
 
     pub(crate) fn is_hurried(&self, now: u32) -> bool {
-        self.outcome.is_none() && self.to.is_some() && now - self.changed < HURRY_MS
+        self.outcome.is_none() && self.to.is_some() && now - self.changed < SLOW_MOTION_MS
+    }
+
+    fn has_reached(&self, step: &str) -> bool {
+        self.steps.iter().any(|(name, time)| name == step && time.is_some())
     }
 
     fn reach(&mut self, step: &str, now: u32) {
         if let Some((_, time)) = self.steps.iter_mut().find(|(name, _)| name == step) {
-            (*time, self.changed) = (Some(now), now);
+            *time = Some(now);
+            self.changed = now;
         }
     }
 
     fn end(&mut self, outcome: &'static str, now: u32) {
-        (self.outcome, self.changed) = (Some(outcome), now);
+        self.outcome = Some(outcome);
+        self.changed = now;
     }
 }
 
 /// The tracked state of one agent.
 #[derive(Debug, Default)]
-struct Track {
+struct AgentTracker {
     /// The current holder, or the previous one while the agent is pending.
     host: Option<NodeId>,
     /// The decision that triggers the next migration.
@@ -145,41 +161,48 @@ struct Track {
     moving: Option<Procedure>,
     recovery: Option<Procedure>,
     /// The scheduler's reasons for each node's latest copy.
-    judgements: BTreeMap<NodeId, PlacementScores>,
-    why: PlacementReasons,
+    scores: BTreeMap<NodeId, PlacementScores>,
+    reasons: PlacementReasons,
 }
 
-fn open(procedure: &mut Option<Procedure>) -> Option<&mut Procedure> {
-    procedure.as_mut().filter(|it| it.outcome.is_none())
+/// Returns the procedure unless it has ended.
+fn ongoing(procedure: &mut Option<Procedure>) -> Option<&mut Procedure> {
+    procedure.as_mut().filter(|procedure| procedure.outcome.is_none())
 }
 
-impl Track {
+impl AgentTracker {
     /// Returns the ongoing recovery from the current host, starting one if there is none.
     fn recovery(&mut self, agent: AgentId, now: u32) -> Option<&mut Procedure> {
         let host = self.host?;
-        if open(&mut self.recovery).is_none_or(|it| it.to.is_some()) {
+        if ongoing(&mut self.recovery).is_none_or(|procedure| procedure.to.is_some()) {
             self.recovery = Some(Procedure::new(agent, host, None, now));
         }
         self.recovery.as_mut()
     }
 
     fn arrive(&mut self, node: NodeId, entry: &Entry, timeline: Option<Vec<Entry>>) {
-        if self.host.replace(node).is_some_and(|old| old != node) {
-            self.why.moved = timeline.unwrap_or_default();
+        let old_host = self.host.replace(node);
+        if old_host.is_some_and(|old_host| old_host != node) {
+            self.reasons.moved = timeline.unwrap_or_default();
         }
-        (self.why.here, self.why.judgement) = (Some(entry.clone()), self.judgements.get(&node).cloned());
+        self.reasons.here = Some(entry.clone());
+        self.reasons.judgement = self.scores.get(&node).cloned();
     }
 
     /// Handles a decision about a node's health.
     fn on_health(&mut self, agent: AgentId, node: NodeId, decision: &Decision, entry: &Entry) {
-        let is_gone = matches!(decision, Decision::Confirmed(_) | Decision::Resigned(_) | Decision::Up(..));
+        let has_lost_copies = matches!(decision, Decision::Confirmed(_) | Decision::Resigned(_) | Decision::Up(..));
         // A source that dies after the fourth step has nothing left to delete.
-        if let Some(moving) =
-            open(&mut self.moving).filter(|it| is_gone && it.from == node.0 && self.host != Some(node))
+        if has_lost_copies
+            && self.host != Some(node)
+            && let Some(migration) = ongoing(&mut self.moving)
+            && migration.from == node.0
         {
-            moving.end("done", entry.time);
+            migration.end("done", entry.time);
         }
-        let is_pending = self.recovery.as_ref().is_some_and(|it| it.to.is_none() && it.steps[1].1.is_some());
+
+        let is_pending =
+            self.recovery.as_ref().is_some_and(|recovery| recovery.to.is_none() && recovery.has_reached("confirm"));
         if self.host != Some(node) || is_pending {
             return;
         }
@@ -188,34 +211,43 @@ impl Track {
         match decision {
             Decision::Refuted(_) => recovery.end("refuted", entry.time),
             // A restart confirms the failure just as the timeout does.
-            _ if is_gone => recovery.reach("confirm", entry.time),
+            _ if has_lost_copies => recovery.reach("confirm", entry.time),
             _ => recovery.reach("suspend", entry.time),
         }
     }
 
-    fn on_placed(&mut self, (agent, node, role): (AgentId, NodeId, Role), mode: Option<MigrationMode>, entry: &Entry) {
+    fn on_placed(&mut self, agent: AgentId, node: NodeId, role: Role, mode: Option<MigrationMode>, entry: &Entry) {
         if role == Role::Target {
-            let timeline = self.cause.take().into_iter().chain([entry.clone()]).collect();
-            let begin = |from| Procedure::new(agent, from, mode.or(Some(MigrationMode::Live)), entry.time);
-            self.moving = self.host.map(|from| Procedure { to: Some(node.0), timeline, ..begin(from) });
+            let mut timeline = Vec::from_iter(self.cause.take());
+            timeline.push(entry.clone());
+            let mode = mode.unwrap_or(MigrationMode::Live);
+            self.moving = self.host.map(|from| Procedure {
+                to: Some(node.0),
+                timeline,
+                ..Procedure::new(agent, from, Some(mode), entry.time)
+            });
         } else if role == Role::Holder {
-            open(&mut self.moving).into_iter().for_each(|moving| moving.end("lost", entry.time));
-            let timeline = self.recovery(agent, entry.time).map(|recovery| {
+            if let Some(migration) = ongoing(&mut self.moving) {
+                migration.end("lost", entry.time);
+            }
+            let mut timeline = None;
+            if let Some(recovery) = self.recovery(agent, entry.time) {
                 recovery.to = Some(node.0);
                 recovery.reach("reassign", entry.time);
                 recovery.timeline.push(entry.clone());
-                recovery.timeline.clone()
-            });
+                timeline = Some(recovery.timeline.clone());
+            }
             self.arrive(node, entry, timeline);
         }
     }
 
     fn on_resumed(&mut self, node: NodeId, entry: &Entry) {
         // The source was suspect, but it had stopped serving already.
-        self.recovery.take_if(|it| it.outcome.is_none());
-        let begun = self.moving.as_ref().map(|it| it.timeline.clone()).unwrap_or_default();
-        let choice = begun.last().unwrap_or(entry).clone();
-        self.arrive(node, &choice, Some(begun.into_iter().chain([entry.clone()]).collect()));
+        self.recovery.take_if(|procedure| procedure.outcome.is_none());
+        let mut timeline = self.moving.as_ref().map(|migration| migration.timeline.clone()).unwrap_or_default();
+        let placement = timeline.last().unwrap_or(entry).clone();
+        timeline.push(entry.clone());
+        self.arrive(node, &placement, Some(timeline));
     }
 }
 
@@ -223,10 +255,11 @@ impl Track {
 pub(crate) struct History {
     /// Log entries up to this time are omitted as startup noise, except for agent placements.
     start: u32,
-    folded: usize,
+    /// The number of timeline lines that have been processed.
+    processed_lines: usize,
     log: Vec<Entry>,
     leaders: [Option<NodeId>; 2],
-    tracks: BTreeMap<AgentId, Track>,
+    tracks: BTreeMap<AgentId, AgentTracker>,
 }
 
 impl History {
@@ -247,15 +280,15 @@ impl History {
     }
 
     pub fn placement_reasons(&self, agent: AgentId) -> Option<&PlacementReasons> {
-        self.tracks.get(&agent).map(|track| &track.why)
+        self.tracks.get(&agent).map(|track| &track.reasons)
     }
 
     /// Processes everything that has happened since the last call.
     pub fn follow(&mut self, live: &World) {
         let now = millis(live.sim.now);
-        for (_, line) in live.sim.lines.iter().skip(self.folded) {
+        for (_, line) in live.sim.lines.iter().skip(self.processed_lines) {
             let entry = entry(now, line);
-            let is_news = match line {
+            let is_shown = match line {
                 TimelineEntry::Decided(decision) => {
                     self.on_decision(decision, &entry, live);
                     now > self.start || matches!(decision, Decision::Placed { .. } | Decision::Pending(..))
@@ -263,22 +296,28 @@ impl History {
                 TimelineEntry::Node(node, event) => self.on_event(*node, event, now) && now > self.start,
                 TimelineEntry::Action(_) | TimelineEntry::Rejected(_) | TimelineEntry::NoLeader => true,
             };
-            self.log.extend(is_news.then_some(entry));
+            if is_shown {
+                self.log.push(entry);
+            }
         }
-        self.folded = live.sim.lines.len();
+        self.processed_lines = live.sim.lines.len();
 
-        for (known, (group, name)) in self.leaders.iter_mut().zip([(Group::Cluster, "cluster"), (Group::Data, "data")])
+        for (known_leader, (group, name)) in
+            self.leaders.iter_mut().zip([(Group::Cluster, "cluster"), (Group::Data, "data")])
         {
             let leader = live.leader(group);
-            if let Some(node) = leader.filter(|_| leader != *known) {
+            if leader != *known_leader
+                && let Some(node) = leader
+            {
                 self.log.push(Entry { time: now, kind: "event", text: format!("{node} leads the {name} group") });
             }
-            *known = leader;
+            *known_leader = leader;
         }
+
         for (agent, track) in &mut self.tracks {
-            if let Some(recovery) = open(&mut track.recovery)
-                && let Some(before) = recovery.serves_after
-                && live.checker.borrow().latest(*agent).is_some_and(|(seq, _)| seq > before)
+            if let Some(recovery) = ongoing(&mut track.recovery)
+                && let Some(last_old_seq) = recovery.serves_after
+                && live.checker.borrow().latest(*agent).is_some_and(|(seq, _)| seq > last_old_seq)
             {
                 recovery.reach("resume", now);
                 recovery.end("done", now);
@@ -289,7 +328,9 @@ impl History {
 
     fn on_decision(&mut self, decision: &Decision, entry: &Entry, live: &World) {
         let mut on_health = |node: NodeId| {
-            self.tracks.iter_mut().for_each(|(agent, track)| track.on_health(*agent, node, decision, entry));
+            for (agent, track) in &mut self.tracks {
+                track.on_health(*agent, node, decision, entry);
+            }
         };
         match decision {
             Decision::Suspected(verdict) => on_health(verdict.node),
@@ -304,33 +345,42 @@ impl History {
                 let track = self.tracks.entry(*agent).or_default();
                 match choice {
                     PlacementReason::Scheduled(Some(explanation)) => {
-                        drop(track.judgements.insert(*node, explanation.into()))
+                        track.scores.insert(*node, explanation.into());
+                    }
+                    PlacementReason::Scheduled(None) | PlacementReason::Named => {
+                        track.scores.remove(node);
                     }
                     PlacementReason::Promoted(_) => {}
-                    _ => drop(track.judgements.remove(node)),
                 }
                 let mode = live.cluster().agents.get(agent).and_then(|agent| Some(agent.moving?.mode));
-                track.on_placed((*agent, *node, *role), mode, entry);
+                track.on_placed(*agent, *node, *role, mode, entry);
             }
             Decision::Pending(agent, explanation) => {
-                let why = &mut self.tracks.entry(*agent).or_default().why;
-                (why.here, why.judgement) = (Some(entry.clone()), explanation.as_ref().map(PlacementScores::from));
+                let reasons = &mut self.tracks.entry(*agent).or_default().reasons;
+                reasons.here = Some(entry.clone());
+                reasons.judgement = explanation.as_ref().map(PlacementScores::from);
             }
             Decision::Resumed(node, agent, _) => self.tracks.entry(*agent).or_default().on_resumed(*node, entry),
             Decision::Aborted(agent, ..) => {
-                self.moving(*agent).into_iter().for_each(|it| it.end("aborted", entry.time))
+                if let Some(migration) = self.ongoing_migration(*agent) {
+                    migration.end("aborted", entry.time);
+                }
             }
             Decision::Reported(node, agent, CompletedStep::Cleaned(_)) => {
-                self.moving(*agent)
-                    .filter(|it| it.from == node.0)
-                    .into_iter()
-                    .for_each(|it| it.end("done", entry.time));
+                if let Some(migration) = self.ongoing_migration(*agent)
+                    && migration.from == node.0
+                {
+                    migration.end("done", entry.time);
+                }
             }
-            Decision::Ended(agent) => drop(self.tracks.remove(agent)),
+            Decision::Ended(agent) => {
+                self.tracks.remove(agent);
+            }
             Decision::Rebalanced(agent, _) => self.tracks.entry(*agent).or_default().cause = Some(entry.clone()),
             Decision::Departed(node, _) => {
-                let hosted = self.tracks.values_mut().filter(|track| track.host == Some(*node));
-                hosted.for_each(|track| track.cause = Some(entry.clone()));
+                for track in self.tracks.values_mut().filter(|track| track.host == Some(*node)) {
+                    track.cause = Some(entry.clone());
+                }
             }
             Decision::Joined(_)
             | Decision::Vote(..)
@@ -348,11 +398,13 @@ impl History {
             // Every watcher has its own verdict. The suspicion already quotes the decisive one.
             Event::Detected(_) | Event::Gossiped(_) => return false,
             Event::Began(agent, step) => {
-                self.moving(*agent).into_iter().for_each(|it| it.reach(&step.to_string(), now))
+                if let Some(migration) = self.ongoing_migration(*agent) {
+                    migration.reach(&step.to_string(), now);
+                }
             }
             Event::Serving(agent, _, seq) => {
-                let recovery = self.tracks.get_mut(agent).and_then(|track| open(&mut track.recovery));
-                if let Some(recovery) = recovery.filter(|it| it.to == Some(node.0)) {
+                let recovery = self.tracks.get_mut(agent).and_then(|track| ongoing(&mut track.recovery));
+                if let Some(recovery) = recovery.filter(|procedure| procedure.to == Some(node.0)) {
                     recovery.reach("recover", now);
                     recovery.serves_after = Some(*seq);
                 }
@@ -362,8 +414,8 @@ impl History {
         true
     }
 
-    fn moving(&mut self, agent: AgentId) -> Option<&mut Procedure> {
-        open(&mut self.tracks.get_mut(&agent)?.moving)
+    fn ongoing_migration(&mut self, agent: AgentId) -> Option<&mut Procedure> {
+        ongoing(&mut self.tracks.get_mut(&agent)?.moving)
     }
 }
 

@@ -62,11 +62,11 @@ pub trait Run {
     /// # Errors
     /// Fails if the extended scenario is invalid. The run and `text` are left unchanged.
     fn act(&mut self, text: &mut String, step: &str) -> Result<(), ScenarioError> {
-        let at = self.now() + 1;
-        let longer = format!("{}\n\n[[step]]\nat = \"{at}ms\"\n{step}\n", text.trim_end());
-        self.extend(&longer)?;
-        *text = longer;
-        self.run_until(at);
+        let step_time = self.now() + 1;
+        let extended_text = format!("{}\n\n[[step]]\nat = \"{step_time}ms\"\n{step}\n", text.trim_end());
+        self.extend(&extended_text)?;
+        *text = extended_text;
+        self.run_until(step_time);
         Ok(())
     }
 }
@@ -98,11 +98,13 @@ impl Map {
 
     /// Returns the current frame, with the new log entries and, if it has changed, the layout.
     pub fn frame(&mut self) -> Frame<'_> {
-        let (layout, over) = (Layout::of(&self.player.live), self.is_over());
-        let changed = layout != self.layout;
+        let layout = Layout::of(&self.player.live);
+        let over = self.is_over();
+        let has_changed = layout != self.layout;
         self.layout = layout;
         let log = self.history.take_log();
-        Frame { layout: changed.then_some(&self.layout), log, over, ..Frame::of(&self.player, &self.history) }
+        let layout = if has_changed { Some(&self.layout) } else { None };
+        Frame { layout, log, over, ..Frame::of(&self.player, &self.history) }
     }
 
     /// Explains an agent's current placement and its last move.
@@ -131,7 +133,8 @@ impl Run for Map {
     }
 
     fn extend(&mut self, text: &str) -> Result<(), ScenarioError> {
-        Scenario::read(text).map(|longer| self.player.extend(longer))
+        self.player.extend(Scenario::read(text)?);
+        Ok(())
     }
 }
 

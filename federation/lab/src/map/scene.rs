@@ -1,6 +1,7 @@
 //! The view model that the map draws. Nodes, zones and agents are identified by numbers starting at 1.
 
 use quorumscope_core::types::{NodeId, Time};
+use quorumscope_federation::agent::State;
 use quorumscope_federation::cluster::Agent;
 use quorumscope_federation::detector::Phi;
 use quorumscope_federation::node::Group;
@@ -114,8 +115,8 @@ pub(crate) struct AgentView {
 
 /// Returns a time by which the nodes are up and the agents are serving. Large clusters take longer.
 pub(crate) fn start(scenario: &Scenario) -> u32 {
-    let settled = if scenario.script.founders.len() < 50 { 1_900 } else { 4_000 };
-    scenario.questions.first().map_or(settled, |question| millis(question.at).min(settled))
+    let settled_ms = if scenario.script.founders.len() < 50 { 1_900 } else { 4_000 };
+    scenario.questions.first().map_or(settled_ms, |question| millis(question.at).min(settled_ms))
 }
 
 fn verdicts(page: &quorumscope_lesson::Page) -> Vec<Vec<String>> {
@@ -123,21 +124,21 @@ fn verdicts(page: &quorumscope_lesson::Page) -> Vec<Vec<String>> {
     choices().map(|answer| choices().map(|chosen| page.verdict(chosen, answer)).collect()).collect()
 }
 
-fn numbers(zones: &Zones) -> Vec<u32> {
+fn zone_numbers(zones: &Zones) -> Vec<u32> {
     zones.iter().map(|zone| zone.0).collect()
 }
 
 impl<'a> Setup<'a> {
     pub(crate) fn of(scenario: &'a Scenario) -> Self {
-        let questions = scenario.questions.iter().map(|it| Question {
-            at: millis(it.at),
-            by: it.choices.iter().map(|choice| millis(choice.by)).max().unwrap_or_default(),
-            text: &it.page.text.text,
-            ask: &it.page.question.text,
-            choices: it.page.choices.iter().map(|choice| choice.statement.as_str()).collect(),
-            why: &it.page.explanation.text,
-            source: &it.page.source,
-            verdicts: verdicts(&it.page),
+        let questions = scenario.questions.iter().map(|question| Question {
+            at: millis(question.at),
+            by: question.choices.iter().map(|choice| millis(choice.by)).max().unwrap_or_default(),
+            text: &question.page.text.text,
+            ask: &question.page.question.text,
+            choices: question.page.choices.iter().map(|choice| choice.statement.as_str()).collect(),
+            why: &question.page.explanation.text,
+            source: &question.page.source,
+            verdicts: verdicts(&question.page),
         });
         Self {
             name: &scenario.name,
@@ -145,7 +146,7 @@ impl<'a> Setup<'a> {
             seed: scenario.script.seed.to_string(),
             start: start(scenario),
             shards: false,
-            regions: scenario.regions.iter().map(numbers).collect(),
+            regions: scenario.regions.iter().map(zone_numbers).collect(),
             without: scenario.without.iter().map(|rule| rule.name()).collect(),
             expectations: scenario.expectations.iter().map(ToString::to_string).collect(),
             questions: questions.collect(),
@@ -158,7 +159,7 @@ impl Layout {
         let cluster = live.cluster();
         let sites = (1..=live.machines.len() as u32).map(NodeId).map(|node| {
             let (zone, capacity) = live.site(node).unwrap_or_default();
-            let kind = match cluster.roster.members().get(&node).map(|it| it.applicant.profile.kind) {
+            let kind = match cluster.roster.members().get(&node).map(|admission| admission.applicant.profile.kind) {
                 Some(NodeKind::Voter) => "voter",
                 Some(NodeKind::Observer) | None => "observer",
                 Some(NodeKind::Edge) => "edge",
@@ -168,7 +169,7 @@ impl Layout {
         Self {
             sites: sites.collect(),
             links: watches(live).map(|(watcher, watched, _)| (watcher.0, watched.0)).collect(),
-            cuts: live.cuts.iter().map(numbers).collect(),
+            cuts: live.cuts.iter().map(zone_numbers).collect(),
             alone: live.isolated_nodes().map(|node| node.0).collect(),
             topology: cluster.topology().into(),
         }
@@ -177,29 +178,32 @@ impl Layout {
 
 impl<'a> Frame<'a> {
     pub(crate) fn of(player: &'a Player, history: &'a History) -> Self {
-        let (live, scenario) = (&player.live, player.scenario());
-        let met =
-            player.expectations().map(|(it, met)| (met.is_some() || live.now() >= it.by).then_some(met.is_some()));
+        let live = &player.live;
+        let scenario = player.scenario();
+        let met = player.expectations().map(|(expectation, met_at)| match met_at {
+            Some(_) => Some(true),
+            None if live.now() >= expectation.by => Some(false),
+            None => None,
+        });
+        let cluster = live.cluster();
+        let live_agents = cluster.agents.iter().filter(|(_, agent)| !agent.ended);
+        let agents = live_agents.map(|(id, agent)| agent_view(live, *id, agent)).collect();
         Self {
             time: millis(live.now()),
             end: millis(scenario.end),
             over: false,
-            hurried: history.procedures().any(|it| it.is_hurried(millis(live.now()))),
+            hurried: history.procedures().any(|procedure| procedure.is_hurried(millis(live.now()))),
             layout: None,
             leaders: [Group::Cluster, Group::Data].map(|group| live.leader(group).map(|node| node.0)),
-            nodes: nodes(live),
-            agents: live
-                .cluster()
-                .agents
-                .iter()
-                .filter(|(_, it)| !it.ended)
-                .map(|(id, it)| agent(live, *id, it))
-                .collect(),
+            nodes: node_views(live),
+            agents,
             procedures: history.procedures().collect(),
             log: Vec::new(),
-            violation: live.violation().map(|it| (it.invariant.to_string(), it.detail.clone())),
+            violation: live.violation().map(|violation| (violation.invariant.to_string(), violation.detail.clone())),
             met: met.collect(),
-            answers: (0..scenario.questions.len()).map(|it| player.answer(it).map(|(choice, _)| choice)).collect(),
+            answers: (0..scenario.questions.len())
+                .map(|question| player.answer(question).map(|(choice, _)| choice))
+                .collect(),
         }
     }
 }
@@ -213,39 +217,58 @@ fn watches(live: &World) -> impl Iterator<Item = (NodeId, NodeId, Phi)> {
     })
 }
 
-/// Builds the nodes' view models. Each watcher has its own φ; the map shows the leader's, or else the highest among the
-/// watchers that are up and not partitioned from the leader.
-fn nodes(live: &World) -> Vec<MapNode> {
-    let (cluster, leader) = (live.cluster(), live.leader(Group::Cluster));
-    let (now, machines) = (live.sim.now, || (1..).map(NodeId).zip(&live.machines));
-    let index = |node: NodeId| (node.0 as usize).wrapping_sub(1);
-    let is_heard = |node| cluster.is_up(node) && leader.is_none_or(|leader| !live.are_partitioned(node, leader));
-    let counts: Vec<bool> = machines().map(|(id, machine)| now >= machine.paused.0 && is_heard(id)).collect();
-    let mut levels: Vec<Option<(bool, Phi, NodeId)>> = vec![None; counts.len()];
-    for (watcher, watched, phi) in watches(live).filter(|(watcher, ..)| counts.get(index(*watcher)) == Some(&true)) {
-        if let Some(level) = levels.get_mut(index(watched)) {
-            *level = (*level).max(Some((leader == Some(watcher), phi, watcher)));
-        }
-    }
-    let nodes = machines().zip(levels).map(|((id, machine), level)| MapNode {
-        status: Status::of(&cluster, id),
-        power: match machine.node() {
-            Some(_) if now < machine.paused.0 => "paused",
-            Some(_) => "on",
-            None => "off",
-        },
-        phi: level.map(|(_, phi, watcher)| (watcher.0, phi.0 / 100)),
-        lease: machine.node().map_or(0, |node| millis(Time(0) + (node.lease_end() - machine.host.now(now).mono))),
-    });
-    nodes.collect()
+/// One watcher's suspicion of a node. The map shows the greatest, so the order of the fields matters.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Suspicion {
+    is_from_leader: bool,
+    phi: Phi,
+    watcher: NodeId,
 }
 
-fn agent(live: &World, id: AgentId, agent: &Agent) -> AgentView {
-    let count = live
-        .checker
-        .borrow()
-        .latest(id)
-        .and_then(|(_, state)| Some(u64::from_le_bytes(state.get(b"count")?[..].try_into().ok()?)));
+/// Builds the nodes' view models. Each watcher has its own φ; the map shows the leader's, or else the highest among the
+/// watchers that are up and not partitioned from the leader.
+fn node_views(live: &World) -> Vec<MapNode> {
+    let cluster = live.cluster();
+    let leader = live.leader(Group::Cluster);
+    let now = live.sim.now;
+    let index_of = |node: NodeId| (node.0 as usize).wrapping_sub(1);
+
+    let mut is_valid_watcher = Vec::new();
+    for (id, machine) in (1..).map(NodeId).zip(&live.machines) {
+        let reaches_leader = leader.is_none_or(|leader| !live.are_partitioned(id, leader));
+        is_valid_watcher.push(now >= machine.paused_until && cluster.is_up(id) && reaches_leader);
+    }
+
+    let mut suspicions: Vec<Option<Suspicion>> = vec![None; live.machines.len()];
+    for (watcher, watched, phi) in watches(live) {
+        if is_valid_watcher[index_of(watcher)]
+            && let Some(highest) = suspicions.get_mut(index_of(watched))
+        {
+            let suspicion = Suspicion { is_from_leader: leader == Some(watcher), phi, watcher };
+            *highest = (*highest).max(Some(suspicion));
+        }
+    }
+
+    let mut views = Vec::new();
+    for ((id, machine), suspicion) in (1..).map(NodeId).zip(&live.machines).zip(suspicions) {
+        let power = match machine.node() {
+            Some(_) if now < machine.paused_until => "paused",
+            Some(_) => "on",
+            None => "off",
+        };
+        let lease = match machine.node() {
+            Some(node) => millis(Time(0) + (node.lease_end() - machine.host.now(now).mono)),
+            None => 0,
+        };
+        let phi = suspicion.map(|Suspicion { watcher, phi, .. }| (watcher.0, phi.0 / 100));
+        views.push(MapNode { status: Status::of(&cluster, id), power, phi, lease });
+    }
+    views
+}
+
+fn agent_view(live: &World, id: AgentId, agent: &Agent) -> AgentView {
+    let latest = live.checker.borrow().latest(id);
+    let count = latest.and_then(|(_, state)| counter_value(&state));
     AgentView {
         id: id.0,
         epoch: agent.epoch.0,
@@ -254,4 +277,9 @@ fn agent(live: &World, id: AgentId, agent: &Agent) -> AgentView {
         writes: live.service(id, false),
         reads: live.service(id, true),
     }
+}
+
+fn counter_value(state: &State) -> Option<u64> {
+    let bytes = state.get(b"count")?;
+    bytes[..].try_into().ok().map(u64::from_le_bytes)
 }

@@ -1,7 +1,7 @@
 //! The view model that the map draws for shards. Slot ranges are half-open: `[start, end)`.
 
 use quorumscope_core::types::{NodeId, TimeDelta};
-use quorumscope_federation::shard::{GroupId, Range};
+use quorumscope_federation::shard::{GroupId, Range, RangeMove, ShardMap, Store};
 use serde::Serialize;
 
 use crate::map::history::Entry;
@@ -12,11 +12,11 @@ use crate::shards::{ActiveMove, Decision, TimelineEntry, World};
 use crate::sim::{self, LiveRun, ReplicaHost};
 
 /// By this time the groups have their preferred leaders and some keys.
-const START: u32 = 1_900;
+const START_MS: u32 = 1_900;
 /// A move that makes no progress for this long counts as waiting and is not shown in slow motion.
-const HURRY: TimeDelta = TimeDelta::from_millis(120);
+const SLOW_MOTION_TIME: TimeDelta = TimeDelta::from_millis(120);
 /// A request that has been pending for this long counts as waiting.
-const WAITING: TimeDelta = TimeDelta::from_millis(600);
+const WAITING_AFTER: TimeDelta = TimeDelta::from_millis(600);
 
 /// One run of a scenario with the table `[shards]`.
 pub struct Shards {
@@ -67,7 +67,34 @@ pub(crate) struct MoveView {
     pub outcome: Option<&'static str>,
 }
 
-fn ends(range: Range) -> [u32; 2] {
+impl GroupView {
+    fn of(world: &World, id: GroupId, voters: &[NodeId], store: &Store) -> Self {
+        let mut parts: Vec<_> = store.served().map(|range| (slot_bounds(range), "served")).collect();
+        let (frozen_range, arriving_range) = store.in_transit();
+        if let Some(range) = frozen_range {
+            parts.push((slot_bounds(range), "frozen"));
+        }
+        if let Some(range) = arriving_range {
+            parts.push((slot_bounds(range), "arriving"));
+        }
+        Self {
+            name: id.to_string(),
+            voters: voters.iter().map(|node| node.0).collect(),
+            leader: sim::leader(world.hosts.values(), id).map(|node| node.0),
+            parts,
+            keys: store.keys.iter().map(|((slot, key), value)| (key.clone(), slot.0, value.revision)).collect(),
+        }
+    }
+}
+
+impl MoveView {
+    fn of(active: &ActiveMove, outcome: Option<&'static str>) -> Self {
+        let RangeMove { range, from, to, .. } = active.range_move;
+        Self { range: slot_bounds(range), from, to, driver: active.driver.0, stage: active.stage.name(), outcome }
+    }
+}
+
+fn slot_bounds(range: Range) -> [u32; 2] {
     [range.start.0, range.end.0]
 }
 
@@ -85,49 +112,55 @@ impl Shards {
     #[must_use]
     pub fn setup(&self) -> Setup<'_> {
         let ShardScenario { name, about, script, without, .. } = &self.scenario;
-        let (seed, without) = (script.seed.to_string(), without.iter().map(|rule| rule.name()).collect());
-        Setup { name, about, seed, start: START, without, shards: true, ..Setup::default() }
+        let seed = script.seed.to_string();
+        let without = without.iter().map(|rule| rule.name()).collect();
+        Setup { name, about, seed, start: START_MS, without, shards: true, ..Setup::default() }
     }
 
     /// Returns the current frame, with the new log entries.
     pub fn frame(&mut self) -> Frame {
-        let (live, script, checker) = (&self.live, &self.scenario.script, self.live.checker.borrow());
+        let live = &self.live;
+        let script = &self.scenario.script;
+        let checker = self.live.checker.borrow();
         let map = checker.group(GroupId::Global).and_then(|group| group.map());
-        let is_open = |it: &&ActiveMove| map.iter().flat_map(|map| map.moves()).any(|open| open.id == it.order.id);
-        let open = live.driven.values().find(is_open);
-        let moving = open.or(live.driven.values().next_back()).map(|&ActiveMove { order, driver, stage, .. }| {
-            let outcome = if checker.installed.contains(&order.id) { "done" } else { "rejected" };
-            let (range, from, to, outcome) =
-                (ends(order.range), order.from, order.to, open.is_none().then_some(outcome));
-            MoveView { range, from, to, driver: driver.0, stage: stage.name(), outcome }
-        });
-        let groups = script.groups.iter().filter_map(|(id, voters)| {
-            let store = &checker.group(*id)?.store;
-            let (frozen, arriving) = store.in_transit();
-            let served = store.served().map(|range| (Some(range), "served"));
-            let parts = served.chain([(frozen, "frozen"), (arriving, "arriving")]);
-            Some(GroupView {
-                name: id.to_string(),
-                voters: voters.iter().map(|node| node.0).collect(),
-                leader: sim::leader(live.hosts.values(), *id).map(|node| node.0),
-                parts: parts.filter_map(|(range, word)| Some((ends(range?), word))).collect(),
-                keys: store.keys.iter().map(|((slot, key), value)| (key.clone(), slot.0, value.revision)).collect(),
-            })
-        });
-        let waiting = live.clients().filter(|client| client.began().is_some_and(|began| began + WAITING <= live.now()));
+
+        let moves_in_map = map.map(ShardMap::moves).unwrap_or_default();
+        let ongoing_move = live
+            .active_moves
+            .values()
+            .find(|active| moves_in_map.iter().any(|listed| listed.id == active.range_move.id));
+        let moving = if let Some(active) = ongoing_move {
+            Some(MoveView::of(active, None))
+        } else if let Some(latest) = live.active_moves.values().next_back() {
+            let outcome = if checker.installed.contains(&latest.range_move.id) { "done" } else { "rejected" };
+            Some(MoveView::of(latest, Some(outcome)))
+        } else {
+            None
+        };
+
+        let groups = script
+            .groups
+            .iter()
+            .filter_map(|(id, voters)| Some(GroupView::of(live, *id, voters, &checker.group(*id)?.store)));
+        let waiting_clients =
+            live.clients().filter(|client| client.began().is_some_and(|began| began + WAITING_AFTER <= live.now()));
         Frame {
             time: self.now(),
             end: millis(self.scenario.end),
             over: self.is_over(),
-            hurried: open.is_some_and(|it| live.now() < it.since + HURRY),
-            violation: live.violation().map(|it| (it.invariant.to_string(), it.detail.clone())),
+            hurried: ongoing_move.is_some_and(|active| live.now() < active.since + SLOW_MOTION_TIME),
+            violation: live.violation().map(|violation| (violation.invariant.to_string(), violation.detail.clone())),
             up: (1..=script.nodes())
                 .map(|node| live.hosts.get(&NodeId(node)).is_some_and(ReplicaHost::is_up))
                 .collect(),
-            ranges: map.iter().flat_map(|map| map.ranges()).map(|(range, id)| (ends(range), id.to_string())).collect(),
+            ranges: map
+                .iter()
+                .flat_map(|map| map.ranges())
+                .map(|(range, id)| (slot_bounds(range), id.to_string()))
+                .collect(),
             groups: groups.collect(),
             moving,
-            clients: [script.clients.len(), waiting.count()],
+            clients: [script.clients.len(), waiting_clients.count()],
             log: core::mem::take(&mut self.log),
         }
     }
@@ -143,16 +176,17 @@ impl Run for Shards {
     }
 
     fn tick(&mut self) {
-        let known = self.live.sim.lines.len();
+        let old_line_count = self.live.sim.lines.len();
         self.live.run_until(self.live.now() + TICK);
-        for (_, line) in &self.live.sim.lines[known..] {
+        for (_, line) in &self.live.sim.lines[old_line_count..] {
             let (kind, text) = match line {
                 TimelineEntry::Action(action) => ("action", format!("{action:#}")),
-                TimelineEntry::Drives(node, order) => ("event", format!("{node} coordinates {order}")),
+                TimelineEntry::Drives(node, move_id) => ("event", format!("{node} coordinates {move_id}")),
                 TimelineEntry::Decided(group, decision) => {
                     let kind = if matches!(decision, Decision::Declined(_)) { "rejection" } else { "decision" };
-                    let who = if *group == GroupId::Global { "the global group".into() } else { group.to_string() };
-                    (kind, format!("{who} {decision}"))
+                    let group_name =
+                        if *group == GroupId::Global { "the global group".into() } else { group.to_string() };
+                    (kind, format!("{group_name} {decision}"))
                 }
             };
             self.log.push(Entry { time: self.now(), kind, text });
@@ -164,9 +198,9 @@ impl Run for Shards {
     }
 
     fn extend(&mut self, text: &str) -> Result<(), ScenarioError> {
-        let longer = ShardScenario::read(text)?;
-        self.live.extend(&longer.script.steps);
-        self.scenario = longer;
+        let extended_scenario = ShardScenario::read(text)?;
+        self.live.extend(&extended_scenario.script.steps);
+        self.scenario = extended_scenario;
         Ok(())
     }
 }

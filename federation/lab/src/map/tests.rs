@@ -12,7 +12,7 @@ fn map(text: &str) -> Map {
     Map::new(text, Options::default().runtime).unwrap()
 }
 
-fn started() -> Map {
+fn started_map() -> Map {
     let mut map = map(&examples::sandbox(12));
     map.run_until(map.setup().start);
     map
@@ -20,7 +20,8 @@ fn started() -> Map {
 
 /// The agent's procedure of this kind, and its steps in the order in which they were reached.
 fn procedure(map: &Map, agent: u64, kind: &str) -> (Procedure, String) {
-    let procedure = map.history.procedures().find(|it| (it.agent, it.kind) == (agent, kind)).unwrap().clone();
+    let procedure =
+        map.history.procedures().find(|procedure| (procedure.agent, procedure.kind) == (agent, kind)).unwrap().clone();
     let mut reached: Vec<_> = procedure.steps.iter().filter(|(_, time)| time.is_some()).collect();
     reached.sort_by_key(|(_, time)| *time);
     let reached = reached.iter().map(|(name, _)| name.as_str()).collect::<Vec<_>>().join(" ");
@@ -29,23 +30,29 @@ fn procedure(map: &Map, agent: u64, kind: &str) -> (Procedure, String) {
 
 fn answers(lesson: &str) -> Vec<String> {
     let mut map = map(examples::LESSONS.iter().find(|(name, _)| *name == lesson).unwrap().1);
-    let (end, questions) = (map.player.scenario().end, map.player.scenario().questions.clone());
-    map.run_until(questions.iter().flat_map(|it| &it.choices).map(|choice| millis(choice.by)).max().unwrap());
+    let end = map.player.scenario().end;
+    let questions = map.player.scenario().questions.clone();
+    map.run_until(
+        questions.iter().flat_map(|question| &question.choices).map(|choice| millis(choice.by)).max().unwrap(),
+    );
     assert_eq!(map.player.live.violation(), None);
     for (event, met) in map.player.expectations() {
         assert!(met.is_some(), "an event that the lesson names does not occur: {event}");
     }
-    let next = questions.iter().skip(1).map(|question| question.at).chain([end]);
-    let answers = questions.iter().zip(next).enumerate().map(|(number, (question, next))| {
-        let (choice, time) =
-            map.player.answer(number).unwrap_or_else(|| panic!("no answer to: {}", question.page.question.text));
-        assert!(time <= next, "the run reveals the next answer");
+    let next_times = questions.iter().skip(1).map(|question| question.at).chain([end]);
+
+    let mut answers = Vec::new();
+    for (number, (question, next_time)) in questions.iter().zip(next_times).enumerate() {
+        let Some((choice, time)) = map.player.answer(number) else {
+            panic!("no answer to: {}", question.page.question.text)
+        };
+        assert!(time <= next_time, "the run reveals the next answer");
         // The numbers in these lessons are the federation's constants, which no fact states.
         let is_name = |word: &SpannedString| word.text.starts_with(char::is_alphabetic);
         assert_eq!(question.page.unverified(choice).into_iter().find(is_name), None, "no event names it");
-        question.page.choices[choice].statement.clone()
-    });
-    answers.collect()
+        answers.push(question.page.choices[choice].statement.clone());
+    }
+    answers
 }
 
 /// A node loses its agent only if it is silent for longer than its lease.
@@ -74,7 +81,7 @@ fn bad_update_lesson_has_expected_answers() {
 
 #[test]
 fn crash_raises_phi_and_recovery_is_explained() {
-    let mut map = started();
+    let mut map = started_map();
     map.act(&mut examples::sandbox(12), "crash = 'n4'").unwrap();
     map.run_until(map.now() + 800);
     let phi = |map: &mut Map, node: usize| map.frame().nodes[node - 1].phi.unwrap().1;
@@ -84,25 +91,27 @@ fn crash_raises_phi_and_recovery_is_explained() {
     let (recovery, reached) = procedure(&map, 1, "recovery");
     assert_eq!((recovery.from, recovery.outcome), (4, Some("done")));
     assert_eq!(reached, "suspend confirm reassign recover resume");
-    let why = map.placement_reasons(1).unwrap();
-    let timeline: Vec<_> = why.moved.iter().map(|entry| &entry.text[..10]).collect();
+    let reasons = map.placement_reasons(1).unwrap();
+    let timeline: Vec<_> = reasons.moved.iter().map(|entry| &entry.text[..10]).collect();
     assert_eq!(timeline, ["n4 is susp", "n4 is down", "a1 is plac"]);
-    let judgement = why.judgement.as_ref().unwrap();
-    assert_eq!(Some(judgement.scores[0].0), recovery.to);
-    assert!(judgement.filtered.contains(&("is not up".into(), vec![4])));
+    let scores = reasons.judgement.as_ref().unwrap();
+    assert_eq!(Some(scores.scores[0].0), recovery.to);
+    assert!(scores.filtered.contains(&("is not up".into(), vec![4])));
 }
 
 #[test]
 fn migration_step_order_depends_on_mode() {
     for (mode, order) in [("live", "serialize transfer quiesce"), ("stop-start", "quiesce serialize transfer")] {
-        let mut map = started();
+        let mut map = started_map();
         map.act(&mut examples::sandbox(12), &format!("move = {{ agent = 'a1', to = 'n9', mode = '{mode}' }}")).unwrap();
         map.run_until(map.now() + 600);
         let (moved, reached) = procedure(&map, 1, mode);
         assert!(reached.starts_with(order) && moved.steps.iter().all(|(_, time)| time.is_some()), "{reached}");
         assert_eq!((moved.to, moved.outcome), (Some(9), Some("done")));
-        let why = map.placement_reasons(1).unwrap();
-        assert!(why.judgement.is_none() && why.here.as_ref().unwrap().text.ends_with("at the operator's request"));
+        let reasons = map.placement_reasons(1).unwrap();
+        assert!(
+            reasons.judgement.is_none() && reasons.here.as_ref().unwrap().text.ends_with("at the operator's request")
+        );
     }
 }
 
@@ -119,7 +128,8 @@ fn automatic_migration_reports_its_cause() {
 /// The scenario text reproduces the run, and a rejected action changes neither.
 #[test]
 fn scenario_text_reproduces_interactive_run() {
-    let (mut first, mut text) = (started(), examples::sandbox(12));
+    let mut first = started_map();
+    let mut text = examples::sandbox(12);
     for step in ["cut = 'z2'", "start = {}", "join = 'valid'", "crash = 'z3'", "heal = true"] {
         first.act(&mut text, step).unwrap();
         first.step(first.now() + 1_000);
@@ -136,38 +146,45 @@ fn witnesses_violate_their_invariants_on_map() {
     for rule in examples::rules().step_by(crate::sweep::stride()) {
         let mut map = map(&examples::witness(rule.name()));
         map.run_until(millis(map.player.scenario().end));
-        assert_eq!(map.player.live.violation().map(|it| it.invariant), Some(named::witness(*rule).1), "{rule}");
+        assert_eq!(
+            map.player.live.violation().map(|violation| violation.invariant),
+            Some(named::witness(*rule).1),
+            "{rule}"
+        );
     }
 }
 
 #[test]
 fn range_move_survives_driver_crash_and_replays() {
-    let (mut run, mut text) = (Shards::new(examples::SHARDS).unwrap(), examples::SHARDS.to_owned());
+    let mut run = Shards::new(examples::SHARDS).unwrap();
+    let mut text = examples::SHARDS.to_owned();
     run.run_until(3_000);
     for step in ["split = 10000", "move = 10000\nto = 'g3'"] {
         run.act(&mut text, step).unwrap();
         run.run_until(run.now() + 50);
     }
     let mut log = Vec::new();
-    let mut watch = |run: &mut Shards, holds: &dyn Fn(&shards::Frame) -> bool| loop {
+    let mut run_until_frame = |run: &mut Shards, predicate: &dyn Fn(&shards::Frame) -> bool| loop {
         assert!(run.now() < 20_000 && !run.is_over());
         run.tick();
         let frame = run.frame();
         log.extend(frame.log.clone());
-        if holds(&frame) {
+        if predicate(&frame) {
             return frame;
         }
     };
-    let frame = watch(&mut run, &|frame| frame.groups[0].parts.contains(&([10_000, 21_845], "frozen")));
+    let frame = run_until_frame(&mut run, &|frame| frame.groups[0].parts.contains(&([10_000, 21_845], "frozen")));
     assert!(frame.groups[2].parts.contains(&([10_000, 21_845], "arriving")));
     run.act(&mut text, &format!("crash = 'n{}'", frame.moving.unwrap().driver)).unwrap();
-    let frame = watch(&mut run, &|frame| frame.moving.as_ref().is_some_and(|it| it.outcome == Some("done")));
+    let frame = run_until_frame(&mut run, &|frame| {
+        frame.moving.as_ref().is_some_and(|range_move| range_move.outcome == Some("done"))
+    });
     assert_eq!((frame.ranges[1].1.as_str(), frame.up.iter().filter(|up| **up).count()), ("g3", 2));
     assert_eq!(frame.groups[0].parts, [([0, 10_000], "served")]);
 
-    let mut again = Shards::new(&text).unwrap();
-    again.run_until(run.now());
-    assert_eq!(again.frame().log, log);
+    let mut replay = Shards::new(&text).unwrap();
+    replay.run_until(run.now());
+    assert_eq!(replay.frame().log, log);
 }
 
 #[test]
@@ -175,7 +192,10 @@ fn shard_witnesses_violate_their_invariants_on_map() {
     for rule in shard::Rule::ALL {
         let mut run = Shards::new(&examples::witness(rule.name())).unwrap();
         run.run_until(14_000);
-        assert_eq!(run.frame().violation.map(|it| it.0), Some(crate::shards::witness(*rule).1.to_string()));
+        assert_eq!(
+            run.frame().violation.map(|(invariant, _)| invariant),
+            Some(crate::shards::witness(*rule).1.to_string())
+        );
     }
 }
 
@@ -184,8 +204,8 @@ fn shard_witnesses_violate_their_invariants_on_map() {
 #[expect(clippy::disallowed_methods, reason = "no run reads this file")]
 fn bundled_counter_wasm_matches_source() {
     let root = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
-    let (source, copy) =
-        (root.join("federation/core/agents/counter.wat"), root.join("federation/map/static/map/counter.wasm"));
+    let source = root.join("federation/core/agents/counter.wat");
+    let copy = root.join("federation/map/static/map/counter.wasm");
     let program = wat::parse_file(source).unwrap();
     if std::env::var_os("BLESS").is_some() {
         std::fs::write(&copy, &program).unwrap();

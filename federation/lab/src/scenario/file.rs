@@ -52,7 +52,7 @@ pub(super) struct Step {
     pub stall: Option<SpannedString>,
     pub delay: Option<SpannedString>,
     #[serde(rename = "for")]
-    pub lasts: Option<SpannedString>,
+    pub duration: Option<SpannedString>,
     pub cut: Option<SpannedString>,
     #[serde(default)]
     pub heal: bool,

@@ -140,9 +140,13 @@ impl Status {
     /// Returns the status of `node`. A node that has never been up is `Down`.
     #[must_use]
     pub fn of(cluster: &ClusterState, node: NodeId) -> Self {
+        if cluster.roster.members().get(&node).is_some_and(|admission| admission.quarantined) {
+            return Self::Quarantined;
+        }
+        if cluster.roster.departure(node) == Some(Departure::Left) {
+            return Self::Left;
+        }
         match cluster.members.get(&node).map(|member| member.health).unwrap_or_default() {
-            _ if cluster.roster.members().get(&node).is_some_and(|it| it.quarantined) => Self::Quarantined,
-            _ if cluster.roster.departure(node) == Some(Departure::Left) => Self::Left,
             Health::Up if cluster.roster.departure(node).is_some() => Self::Leaving,
             Health::Up => Self::Up,
             Health::Suspect(..) => Self::Suspect,
@@ -151,32 +155,45 @@ impl Status {
     }
 }
 
+impl Location {
+    /// Whether `node` is in this location. `None` matches only the location `none`.
+    fn matches(&self, node: Option<NodeId>) -> bool {
+        match node {
+            Some(node) => self.nodes.contains(&node),
+            None => self.nodes.is_empty(),
+        }
+    }
+}
+
+impl Expectation {
+    fn is_met(&self, now: Time, live: &World) -> bool {
+        (self.from..=self.by).contains(&now) && self.facts.iter().all(|fact| fact.holds(live))
+    }
+}
+
 impl Fact {
     fn holds(&self, live: &World) -> bool {
-        let is_in = |node: Option<NodeId>, location: &Location| {
-            node.map_or(location.nodes.is_empty(), |it| location.nodes.contains(&it))
-        };
         match self {
             Self::Status(node, status) => Status::of(&live.cluster(), *node) == *status,
-            Self::Holder(agent, location) => is_in(live.cluster().agents.get(agent).and_then(Agent::holder), location),
-            Self::Epoch(agent, epoch) => live.cluster().agents.get(agent).is_some_and(|it| it.epoch == *epoch),
+            Self::Holder(agent, location) => location.matches(live.cluster().agents.get(agent).and_then(Agent::holder)),
+            Self::Epoch(agent, epoch) => live.cluster().agents.get(agent).is_some_and(|agent| agent.epoch == *epoch),
             Self::Writes(agent, service) => live.has_service(*agent, false, *service),
             Self::Reads(agent, service) => live.has_service(*agent, true, *service),
-            Self::Leader(location) => is_in(live.leader(Group::Cluster), location),
+            Self::Leader(location) => location.matches(live.leader(Group::Cluster)),
         }
     }
 }
 
 impl Display for Fact {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        let word = |value: &dyn fmt::Debug| format!("{value:?}").to_lowercase();
+        let lowercase = |value: &dyn fmt::Debug| format!("{value:?}").to_lowercase();
         match self {
-            Self::Status(node, status) => write!(f, "{node} is {}", word(status)),
+            Self::Status(node, status) => write!(f, "{node} is {}", lowercase(status)),
             Self::Holder(agent, location) if location.nodes.is_empty() => write!(f, "{agent} has no host"),
             Self::Holder(agent, location) => write!(f, "{agent} is on {}", location.name),
             Self::Epoch(agent, epoch) => write!(f, "{agent} is in {epoch}"),
-            Self::Writes(agent, service) => write!(f, "writes to {agent} are {}", word(service)),
-            Self::Reads(agent, service) => write!(f, "reads of {agent} are {}", word(service)),
+            Self::Writes(agent, service) => write!(f, "writes to {agent} are {}", lowercase(service)),
+            Self::Reads(agent, service) => write!(f, "reads of {agent} are {}", lowercase(service)),
             Self::Leader(location) if location.nodes.is_empty() => f.write_str("no node leads"),
             Self::Leader(location) => write!(f, "{} leads", location.name),
         }
@@ -210,7 +227,8 @@ impl Player {
     pub fn new(scenario: Scenario, runtime: Arc<dyn Runtime>) -> Self {
         let rules = scenario.without.iter().copied().fold(Rules::default(), Rules::without);
         let live = LiveRun::new(World::new(&scenario.script, &Options { rules, timeline: true, runtime }));
-        let (met, answers) = (vec![None; scenario.expectations.len()], vec![None; scenario.questions.len()]);
+        let met = vec![None; scenario.expectations.len()];
+        let answers = vec![None; scenario.questions.len()];
         Self { scenario, live, was_unmet: vec![false; met.len()], met, answers }
     }
 
@@ -220,31 +238,36 @@ impl Player {
         &self.scenario
     }
 
-    /// Continues the run with `longer`, which must be the current scenario plus additional steps in the future.
-    pub fn extend(&mut self, longer: Scenario) {
-        self.live.extend(&longer.script.steps);
-        (self.scenario.script.steps, self.scenario.end) = (longer.script.steps, longer.end);
+    /// Continues the run with `extended`, which must be the current scenario plus additional steps in the future.
+    pub fn extend(&mut self, extended: Scenario) {
+        self.live.extend(&extended.script.steps);
+        self.scenario.script.steps = extended.script.steps;
+        self.scenario.end = extended.end;
     }
 
     /// Runs until `end`, [`MAX_TIME`] or the first violation, whichever comes first.
     pub fn run_until(&mut self, end: Time) {
         while self.live.now() + TICK <= end.min(MAX_TIME) && self.live.violation().is_none() {
             self.live.run_until(self.live.now() + TICK);
-            let (now, live) = (self.live.now(), &self.live);
-            let is_met =
-                |it: &Expectation| (it.from..=it.by).contains(&now) && it.facts.iter().all(|it| it.holds(live));
+            let now = self.live.now();
+            let live = &self.live;
+
             for (index, expectation) in self.scenario.expectations.iter().enumerate() {
                 if self.met[index].is_some() {
                     continue;
                 }
-                if !is_met(expectation) {
+                if !expectation.is_met(now, live) {
                     self.was_unmet[index] = true;
                 } else if self.was_unmet[index] || now == expectation.by {
                     self.met[index] = Some(now);
                 }
             }
             for (answer, question) in self.answers.iter_mut().zip(&self.scenario.questions) {
-                *answer = answer.or_else(|| Some((question.choices.iter().position(is_met)?, now)));
+                if answer.is_none()
+                    && let Some(choice) = question.choices.iter().position(|choice| choice.is_met(now, live))
+                {
+                    *answer = Some((choice, now));
+                }
             }
         }
     }

@@ -14,7 +14,7 @@ use toml::Spanned;
 use super::file::{self, File, SpannedString};
 use super::lesson;
 use super::{Expectation, Fact, Location, MAX_BYTES, MAX_TIME, Scenario, ScenarioError, TICK};
-use crate::agents::script::{Action, Invitation, LEADER, When, Zones};
+use crate::agents::script::{Action, Invitation, LEADER, READ_ONLY, WRITE_ONLY, When, Zones};
 use crate::agents::{Script, named};
 use crate::sim::{FOREVER, Stall};
 
@@ -56,12 +56,12 @@ impl Scenario {
     pub fn read(text: &str) -> Result<Self, ScenarioError> {
         let read =
             if Lesson::is_lesson(text) { lesson::read(text) } else { parse(text).and_then(|file| scenario(&file)) };
-        read.map_err(|error| located(text, error))
+        read.map_err(|error| locate_error(text, error))
     }
 }
 
-pub(super) fn located(text: &str, ParseError(at, message): ParseError) -> ScenarioError {
-    let before = text.get(..at).unwrap_or_default();
+pub(super) fn locate_error(text: &str, ParseError(offset, message): ParseError) -> ScenarioError {
+    let before = text.get(..offset).unwrap_or_default();
     let column = before.chars().rev().take_while(|letter| *letter != '\n').count() + 1;
     ScenarioError { line: before.matches('\n').count() + 1, column, message }
 }
@@ -78,7 +78,7 @@ pub(super) fn parse<T: DeserializeOwned>(text: &str) -> ParseResult<T> {
 
 pub(super) fn scenario(file: &File) -> ParseResult<Scenario> {
     let mut script = match &file.script {
-        Some(name) => written(file, name)?,
+        Some(name) => named_script(file, name)?,
         None => cluster(file)?,
     };
     script.seed = file.seed.unwrap_or(script.seed);
@@ -88,26 +88,32 @@ pub(super) fn scenario(file: &File) -> ParseResult<Scenario> {
             return Err(error_at(name, format!("a mesh can have at most {MAX_MESH} nodes: choose another topology")));
         }
     }
-    let starts = file.step.iter().filter(|step| step.get_ref().start.is_some());
-    let new = file.agent.iter().map(Spanned::span).chain(starts.map(Spanned::span));
-    if let Some(span) = new.clone().nth(MAX_AGENTS - script.agents.len()) {
+
+    let start_steps = file.step.iter().filter(|step| step.get_ref().start.is_some());
+    let new_agents = file.agent.iter().map(Spanned::span).chain(start_steps.map(Spanned::span));
+    if let Some(span) = new_agents.clone().nth(MAX_AGENTS - script.agents.len()) {
         return Err(ParseError(span.start, format!("a scenario can have at most {MAX_AGENTS} agents")));
     }
+
     let zones = script.founders.iter().map(|(zone, _)| *zone).collect();
-    let mut names = Names { zones, regions: Vec::new(), agents: script.agents.len() + new.count() };
+    let mut names = NameResolver { zones, regions: Vec::new(), agents: script.agents.len() + new_agents.count() };
     for region in &file.regions {
         names.add_region(region)?;
     }
     for agent in &file.agent {
         let number = script.agents.len() as u32 + 1;
         script.agents.push(names.spec(number, agent.get_ref())?);
-        script.clients.extend([0, 1_000_000].map(|reads_ppm| (AgentId(number.into()), reads_ppm)));
+        script.clients.extend([WRITE_ONLY, READ_ONLY].map(|reads_ppm| (AgentId(number.into()), reads_ppm)));
     }
+
     for step in &file.step {
         let when = when(step.get_ref())?;
         script.steps.extend(names.actions(step)?.into_iter().map(|action| (when, action)));
         if step.get_ref().join.is_some() {
-            names.zones.extend(names.zones.last().copied());
+            // A new node joins the zone of the last one.
+            if let Some(&zone) = names.zones.last() {
+                names.zones.push(zone);
+            }
             if names.zones.len() > MAX_NODES as usize {
                 return Err(error_at(step, format!("a scenario can have at most {MAX_NODES} nodes")));
             }
@@ -119,18 +125,20 @@ pub(super) fn scenario(file: &File) -> ParseResult<Scenario> {
             ));
         }
     }
-    let expectations: Vec<_> = file.expect.iter().map(|it| names.expectation(it)).collect::<ParseResult<_>>()?;
+    let expectations: Vec<_> =
+        file.expect.iter().map(|expect| names.expectation(expect)).collect::<ParseResult<_>>()?;
 
     let last_step = script.steps.iter().map(|(when, _)| when.latest()).max().unwrap_or_default();
-    let until = file.until.as_ref().map_or(Ok(last_step + DEFAULT_TAIL), time)?;
-    let end = expectations.iter().map(|it| it.by).fold(until.max(last_step), Time::max).min(MAX_TIME);
+    let requested_end = optional(&file.until, time)?.unwrap_or(last_step + DEFAULT_TAIL);
+    let end = expectations.iter().map(|expect| expect.by).fold(requested_end.max(last_step), Time::max).min(MAX_TIME);
     let rule = |name: &SpannedString| name.get_ref().parse().map_err(|error| error_at(name, format!("{error}")));
     let without = file.without.iter().map(rule).collect::<ParseResult<_>>()?;
-    let (name, about) = (file.name.clone(), file.about.clone());
+    let name = file.name.clone();
+    let about = file.about.clone();
     Ok(Scenario { name, about, script, regions: names.regions, without, expectations, questions: Vec::new(), end })
 }
 
-fn written(file: &File, name: &SpannedString) -> ParseResult<Script> {
+fn named_script(file: &File, name: &SpannedString) -> ParseResult<Script> {
     if let Some(size) = [&file.nodes, &file.zones, &file.voters, &file.edges, &file.room].into_iter().flatten().next() {
         return Err(error_at(size, "`script` defines its own cluster: remove this key"));
     }
@@ -152,9 +160,9 @@ fn cluster(file: &File) -> ParseResult<Script> {
     let zones = number(&file.zones, 3, 1..=MAX_ZONES.min(nodes))?;
     let voters = number(&file.voters, 3, 1..=7.min(nodes - 1))?;
     let edges = number(&file.edges, 0, 0..=nodes - voters)?;
-    let room = number(&file.room, 2, 1..=4)?;
+    let agents_per_node = number(&file.room, 2, 1..=4)?;
     let founder =
-        |location| (Zone(location % zones + 1), named::resources_for(if location < voters { 0 } else { room }));
+        |index| (Zone(index % zones + 1), named::resources_for(if index < voters { 0 } else { agents_per_node }));
     Ok(Script {
         founders: (0..nodes).map(founder).collect(),
         cluster_voters: (1..=voters).map(NodeId).collect(),
@@ -168,8 +176,8 @@ fn cluster(file: &File) -> ParseResult<Script> {
     })
 }
 
-pub(super) fn number(given: &Option<Spanned<u32>>, default: u32, range: RangeInclusive<u32>) -> ParseResult<u32> {
-    match given {
+pub(super) fn number(value: &Option<Spanned<u32>>, default: u32, range: RangeInclusive<u32>) -> ParseResult<u32> {
+    match value {
         None => Ok(default),
         Some(number) if range.contains(number.get_ref()) => Ok(*number.get_ref()),
         Some(number) => Err(error_at(number, format!("expected a number from {} to {}", range.start(), range.end()))),
@@ -177,16 +185,21 @@ pub(super) fn number(given: &Option<Spanned<u32>>, default: u32, range: RangeInc
 }
 
 pub(super) fn one_of<T: Copy>(word: &SpannedString, choices: &[(impl AsRef<str>, T)]) -> ParseResult<T> {
-    let found = choices.iter().find(|(name, _)| name.as_ref() == word.get_ref());
-    let names = || choices.iter().map(|(name, _)| name.as_ref()).collect::<Vec<_>>().join(", ");
-    found.map(|(_, value)| *value).ok_or_else(|| error_at(word, format!("expected one of: {}", names())))
+    if let Some((_, value)) = choices.iter().find(|(name, _)| name.as_ref() == word.get_ref()) {
+        return Ok(*value);
+    }
+    let names: Vec<&str> = choices.iter().map(|(name, _)| name.as_ref()).collect();
+    Err(error_at(word, format!("expected one of: {}", names.join(", "))))
 }
 
 pub(super) fn time(word: &SpannedString) -> ParseResult<Time> {
-    let span =
-        word.get_ref().trim_start_matches('+').parse::<TimeDelta>().ok().filter(|span| span.0.is_multiple_of(TICK.0));
-    let time = span.map(|span| Time(span.0)).filter(|time| (Time(TICK.0)..=MAX_TIME).contains(time));
-    time.ok_or_else(|| error_at(word, "expected a time from \"1ms\" to \"600s\", in whole milliseconds"))
+    if let Ok(span) = word.get_ref().trim_start_matches('+').parse::<TimeDelta>()
+        && span.0.is_multiple_of(TICK.0)
+        && (TICK.0..=MAX_TIME.0).contains(&span.0)
+    {
+        return Ok(Time(span.0));
+    }
+    Err(error_at(word, "expected a time from \"1ms\" to \"600s\", in whole milliseconds"))
 }
 
 fn when(step: &file::Step) -> ParseResult<When> {
@@ -210,42 +223,43 @@ pub(super) fn delay(stall: &Option<SpannedString>, delay: &Option<SpannedString>
 }
 
 /// Parses the number in a name such as `n4`. Returns `None` unless it is in `1..=count`.
-pub(super) fn numbered(word: &SpannedString, letter: char, count: usize) -> Option<u32> {
-    word.get_ref().strip_prefix(letter)?.parse().ok().filter(|number| (1..=count).contains(&(*number as usize)))
+pub(super) fn parse_numbered_name(word: &SpannedString, letter: char, count: usize) -> Option<u32> {
+    let number: u32 = word.get_ref().strip_prefix(letter)?.parse().ok()?;
+    if (1..=count).contains(&(number as usize)) { Some(number) } else { None }
 }
 
 /// Resolves the names in a file.
-struct Names {
+struct NameResolver {
     /// The zone of each node.
     zones: Vec<Zone>,
     regions: Vec<Zones>,
     agents: usize,
 }
 
-impl Names {
+impl NameResolver {
     fn node(&self, word: &SpannedString) -> ParseResult<NodeId> {
         let count = self.zones.len();
-        numbered(word, 'n', count)
+        parse_numbered_name(word, 'n', count)
             .map(NodeId)
             .ok_or_else(|| error_at(word, format!("expected a node from n1 to n{count}")))
     }
 
     /// Resolves a node name, or `leader` for whichever node is leader when the step runs.
-    fn victim(&self, word: &SpannedString) -> ParseResult<NodeId> {
+    fn node_or_leader(&self, word: &SpannedString) -> ParseResult<NodeId> {
         match word.get_ref().as_str() {
             "leader" => Ok(LEADER),
-            _ => self.node(word).map_err(|ParseError(at, message)| ParseError(at, message + ", or leader")),
+            _ => self.node(word).map_err(|ParseError(offset, message)| ParseError(offset, message + ", or leader")),
         }
     }
 
     fn agent(&self, word: &SpannedString) -> ParseResult<AgentId> {
         let unknown = || error_at(word, format!("unknown agent: the scenario has {}, numbered from a1", self.agents));
-        numbered(word, 'a', self.agents).map(|number| AgentId(number.into())).ok_or_else(unknown)
+        parse_numbered_name(word, 'a', self.agents).map(|number| AgentId(number.into())).ok_or_else(unknown)
     }
 
     fn zone(&self, word: &SpannedString) -> ParseResult<Zone> {
         let count = self.zones.iter().max().map_or(0, |zone| zone.0 as usize);
-        numbered(word, 'z', count)
+        parse_numbered_name(word, 'z', count)
             .map(Zone)
             .ok_or_else(|| error_at(word, format!("expected a zone from z1 to z{count}")))
     }
@@ -255,7 +269,8 @@ impl Names {
         if !word.get_ref().starts_with('r') {
             return Ok(Zones::of([self.zone(word)?]));
         }
-        let region = numbered(word, 'r', self.regions.len()).and_then(|number| self.regions.get(number as usize - 1));
+        let region =
+            parse_numbered_name(word, 'r', self.regions.len()).and_then(|number| self.regions.get(number as usize - 1));
         region.copied().ok_or_else(|| error_at(word, format!("unknown region: `regions` lists {}", self.regions.len())))
     }
 
@@ -295,96 +310,121 @@ impl Names {
 
     fn actions(&self, table: &Spanned<file::Step>) -> ParseResult<Vec<Action>> {
         let step = table.get_ref();
-        let lasts = optional(&step.lasts, time)?.map(|time| TimeDelta(time.0));
-        let each = |word: &SpannedString, action: &dyn Fn(NodeId) -> Action| -> ParseResult<Vec<Action>> {
-            let nodes = if is_area(word) { self.nodes(word)? } else { vec![self.victim(word)?] };
+        let duration = optional(&step.duration, time)?.map(|time| TimeDelta(time.0));
+        let per_node = |word: &SpannedString, action: &dyn Fn(NodeId) -> Action| -> ParseResult<Vec<Action>> {
+            let nodes = if is_area(word) { self.nodes(word)? } else { vec![self.node_or_leader(word)?] };
             Ok(nodes.into_iter().map(action).collect())
         };
-        let cut = |word: &SpannedString| match is_area(word) {
-            true => Ok(vec![Action::Cut(self.area(word)?)]),
-            false => each(word, &|node| Action::Isolate(node, lasts.unwrap_or(FOREVER))),
+        let cut = |word: &SpannedString| {
+            if is_area(word) {
+                return Ok(vec![Action::Cut(self.area(word)?)]);
+            }
+            per_node(word, &|node| Action::Isolate(node, duration.unwrap_or(FOREVER)))
         };
         let pause = |word: &SpannedString| {
-            let lasts = lasts.ok_or_else(|| error_at(word, "a pause needs a duration, such as for = \"2s\""))?;
-            each(word, &|node| Action::Pause { node, lasts, timers_first: false })
+            let duration = duration.ok_or_else(|| error_at(word, "a pause needs a duration, such as for = \"2s\""))?;
+            per_node(word, &|node| Action::Pause { node, duration, timers_first: false })
         };
         let delay = delay(&step.stall, &step.delay)?;
         let stall = |word: &SpannedString| {
-            let lasts = lasts.ok_or_else(|| error_at(word, "a stall needs a duration, such as for = \"5s\""))?;
-            each(word, &|node| Action::Stall(node, Stall { delay, lasts }))
+            let duration = duration.ok_or_else(|| error_at(word, "a stall needs a duration, such as for = \"5s\""))?;
+            per_node(word, &|node| Action::Stall(node, Stall { delay, duration }))
         };
-        let migrate = |it: &file::Move| -> ParseResult<Vec<Action>> {
-            let mode = optional(&it.mode, |mode| one_of(mode, &MODES))?.unwrap_or(MigrationMode::Live);
-            Ok(vec![Action::Migrate(self.agent(&it.agent)?, optional(&it.to, |node| self.node(node))?, mode)])
+        let migrate = |table: &file::Move| -> ParseResult<Vec<Action>> {
+            let mode = optional(&table.mode, |mode| one_of(mode, &MODES))?.unwrap_or(MigrationMode::Live);
+            let agent = self.agent(&table.agent)?;
+            let target = optional(&table.to, |node| self.node(node))?;
+            Ok(vec![Action::Migrate(agent, target, mode)])
         };
-        let start = |it: &file::Start| -> ParseResult<Vec<Action>> {
-            Ok(vec![Action::Start { replicas: replicas(&it.replicas)?, zone: optional(&it.zone, |it| self.zone(it))? }])
+        let start = |table: &file::Start| -> ParseResult<Vec<Action>> {
+            let replicas = replicas(&table.replicas)?;
+            let zone = optional(&table.zone, |zone| self.zone(zone))?;
+            Ok(vec![Action::Start { replicas, zone }])
         };
-        let given = [
-            optional(&step.crash, |word| each(word, &|node| Action::Crash(node, lasts.unwrap_or(FOREVER))))?,
+
+        let candidates = [
+            optional(&step.crash, |word| per_node(word, &|node| Action::Crash(node, duration.unwrap_or(FOREVER))))?,
             optional(&step.restart, |word| Ok(self.nodes(word)?.into_iter().map(Action::Restart).collect()))?,
             optional(&step.pause, pause)?,
             optional(&step.stall, stall)?,
             optional(&step.cut, cut)?,
-            step.heal.then(|| vec![Action::Heal]),
+            if step.heal { Some(vec![Action::Heal]) } else { None },
             step.migrate.as_ref().map(migrate).transpose()?,
             step.start.as_ref().map(start).transpose()?,
             optional(&step.end, |word| Ok(vec![Action::End(self.agent(word)?)]))?,
-            optional(&step.leave, |word| Ok(vec![Action::Leave(self.victim(word)?)]))?,
-            optional(&step.quarantine, |word| Ok(vec![Action::Quarantine(self.victim(word)?)]))?,
+            optional(&step.leave, |word| Ok(vec![Action::Leave(self.node_or_leader(word)?)]))?,
+            optional(&step.quarantine, |word| Ok(vec![Action::Quarantine(self.node_or_leader(word)?)]))?,
             optional(&step.join, |word| Ok(vec![Action::Join(one_of(word, &INVITATIONS)?)]))?,
             optional(&step.promote, |word| Ok(vec![Action::Promote(self.node(word)?)]))?,
-            optional(&step.demote, |word| Ok(vec![Action::Demote(self.victim(word)?)]))?,
-            optional(&step.lose_disk, |word| Ok(vec![Action::LoseDisk(self.victim(word)?)]))?,
+            optional(&step.demote, |word| Ok(vec![Action::Demote(self.node_or_leader(word)?)]))?,
+            optional(&step.lose_disk, |word| Ok(vec![Action::LoseDisk(self.node_or_leader(word)?)]))?,
         ];
-        let has_length = [&step.crash, &step.pause, &step.stall].iter().any(|it| it.is_some())
-            || step.cut.as_ref().is_some_and(|word| !is_area(word));
-        if let Some(lasts) = step.lasts.as_ref().filter(|_| !has_length) {
+
+        let cuts_node = step.cut.as_ref().is_some_and(|word| !is_area(word));
+        let takes_duration = step.crash.is_some() || step.pause.is_some() || step.stall.is_some() || cuts_node;
+        if !takes_duration && let Some(duration) = &step.duration {
             return Err(error_at(
-                lasts,
+                duration,
                 "only `crash`, `pause`, `stall` and a node's `cut` take a duration: remove `for`",
             ));
         }
-        let mut given = given.into_iter().flatten();
-        let actions = given.next().filter(|_| given.next().is_none());
-        actions.ok_or_else(|| {
-            let faults = "crash, restart, pause, stall, lose-disk, cut, heal";
-            error_at(
-                table,
-                format!(
-                    "a step needs exactly one of: {faults}, move, start, end, join, leave, quarantine, promote, demote"
-                ),
-            )
-        })
+
+        let mut candidates = candidates.into_iter().flatten();
+        if let Some(actions) = candidates.next()
+            && candidates.next().is_none()
+        {
+            return Ok(actions);
+        }
+        let faults = "crash, restart, pause, stall, lose-disk, cut, heal";
+        let commands = "move, start, end, join, leave, quarantine, promote, demote";
+        Err(error_at(table, format!("a step needs exactly one of: {faults}, {commands}")))
     }
 
     /// Parses an expectation. One with `at` must hold at that instant; one with `by` may be met from time zero on.
     fn expectation(&self, table: &Spanned<file::Expect>) -> ParseResult<Expectation> {
-        let it = table.get_ref();
-        let (from, by) = match (optional(&it.at, time)?, optional(&it.by, time)?) {
+        let expect = table.get_ref();
+        let (from, by) = match (optional(&expect.at, time)?, optional(&expect.by, time)?) {
             (Some(at), None) => (at, at),
             (None, Some(by)) => (Time(0), by),
             (Some(_), Some(_)) | (None, None) => {
                 return Err(error_at(table, "an expectation needs exactly one of `at` and `by`"));
             }
         };
+
         let mut facts = Vec::new();
-        if it.node.is_some() != it.is.is_some() {
+        if expect.node.is_some() != expect.is.is_some() {
             return Err(error_at(table, "`node` and `is` must be used together"));
         }
-        facts.extend(optional(&it.node, |node| self.node(node))?.zip(it.is).map(|(node, is)| Fact::Status(node, is)));
-        if it.agent.is_some() != (it.on.is_some() || it.epoch.is_some() || it.writes.is_some() || it.reads.is_some()) {
+        if let Some(node) = &expect.node
+            && let Some(status) = expect.is
+        {
+            facts.push(Fact::Status(self.node(node)?, status));
+        }
+
+        let has_agent_fact =
+            expect.on.is_some() || expect.epoch.is_some() || expect.writes.is_some() || expect.reads.is_some();
+        if expect.agent.is_some() != has_agent_fact {
             return Err(error_at(table, "`agent` must be used together with `on`, `epoch`, `writes` or `reads`"));
         }
-        if let Some(agent) = optional(&it.agent, |agent| self.agent(agent))? {
-            facts.extend(
-                optional(&it.on, |location| self.location(location))?.map(|location| Fact::Holder(agent, location)),
-            );
-            facts.extend(it.epoch.map(|epoch| Fact::Epoch(agent, Epoch(epoch))));
-            facts.extend(it.writes.map(|service| Fact::Writes(agent, service)));
-            facts.extend(it.reads.map(|service| Fact::Reads(agent, service)));
+        if let Some(agent) = &expect.agent {
+            let agent = self.agent(agent)?;
+            if let Some(location) = &expect.on {
+                facts.push(Fact::Holder(agent, self.location(location)?));
+            }
+            if let Some(epoch) = expect.epoch {
+                facts.push(Fact::Epoch(agent, Epoch(epoch)));
+            }
+            if let Some(service) = expect.writes {
+                facts.push(Fact::Writes(agent, service));
+            }
+            if let Some(service) = expect.reads {
+                facts.push(Fact::Reads(agent, service));
+            }
         }
-        facts.extend(optional(&it.leader, |location| self.location(location))?.map(Fact::Leader));
+
+        if let Some(location) = &expect.leader {
+            facts.push(Fact::Leader(self.location(location)?));
+        }
         if facts.is_empty() {
             return Err(error_at(table, "an expectation needs `node`, `agent` or `leader`"));
         }
@@ -397,6 +437,6 @@ fn is_area(word: &SpannedString) -> bool {
     word.get_ref().starts_with(['z', 'r'])
 }
 
-fn replicas(given: &Option<Spanned<u32>>) -> ParseResult<u8> {
-    number(given, 1, 1..=3).map(|count| count as u8)
+fn replicas(value: &Option<Spanned<u32>>) -> ParseResult<u8> {
+    number(value, 1, 1..=3).map(|count| count as u8)
 }

@@ -7,7 +7,8 @@ use toml::Spanned;
 
 use super::file::SpannedString;
 use super::read::{
-    DEFAULT_TAIL, ParseResult, delay, error_at, located, number, numbered, one_of, optional, parse, time,
+    DEFAULT_TAIL, ParseResult, delay, error_at, locate_error, number, one_of, optional, parse, parse_numbered_name,
+    time,
 };
 use super::{MAX_TIME, ScenarioError};
 use crate::shards::{self, Action, Script};
@@ -16,7 +17,7 @@ use crate::sim::{Disturbance, NodeSet, Stall, Traffic, When};
 /// The largest number of groups that the visualization can show.
 const MAX_GROUPS: u32 = 6;
 /// The duration of a fault that does not set `for`.
-const FAULT: TimeDelta = TimeDelta::from_secs(3);
+const DEFAULT_FAULT_DURATION: TimeDelta = TimeDelta::from_secs(3);
 
 /// A parsed and validated sharding scenario.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -62,7 +63,7 @@ struct Step {
     stall: Option<SpannedString>,
     delay: Option<SpannedString>,
     #[serde(rename = "for")]
-    lasts: Option<SpannedString>,
+    duration: Option<SpannedString>,
     split: Option<Spanned<u32>>,
     #[serde(rename = "move")]
     slot: Option<Spanned<u32>>,
@@ -81,7 +82,7 @@ impl ShardScenario {
     /// # Errors
     /// Returns the first error in the file, with its position.
     pub fn read(text: &str) -> Result<Self, ScenarioError> {
-        parse(text).and_then(scenario).map_err(|error| located(text, error))
+        parse(text).and_then(scenario).map_err(|error| locate_error(text, error))
     }
 }
 
@@ -92,6 +93,7 @@ fn scenario(file: File) -> ParseResult<ShardScenario> {
             .ok_or_else(|| error_at(name, format!("unknown script: expected a rule name, or {}", shards::EXAMPLE)))?,
         (None, groups) => shards::small_chunks(1, number(groups, 3, 2..=MAX_GROUPS)? as u16),
     };
+
     let rules: Vec<_> = Rule::ALL.iter().map(|rule| (rule.name(), *rule)).collect();
     let without: Vec<_> = file.without.iter().map(|name| one_of(name, &rules)).collect::<ParseResult<_>>()?;
     script.seed = file.seed.unwrap_or(script.seed);
@@ -101,44 +103,52 @@ fn scenario(file: File) -> ParseResult<ShardScenario> {
         let during = optional(&step.get_ref().during, |stage| one_of(stage, &stages))?;
         script.steps.push((When::new(time(&step.get_ref().at)?, during), action(step, &script)?));
     }
+
     let last_step = script.steps.iter().map(|(when, _)| when.latest()).max().unwrap_or_default();
-    let (name, about, end) = (file.name, file.about, (last_step + DEFAULT_TAIL).min(MAX_TIME));
+    let name = file.name;
+    let about = file.about;
+    let end = (last_step + DEFAULT_TAIL).min(MAX_TIME);
     Ok(ShardScenario { name, about, script, without, end })
 }
 
 fn action(table: &Spanned<Step>, script: &Script) -> ParseResult<Action> {
-    let (step, nodes) = (table.get_ref(), script.nodes());
-    let lasts = optional(&step.lasts, time)?.map_or(FAULT, |time| TimeDelta(time.0));
+    let step = table.get_ref();
+    let nodes = script.nodes();
+    let duration = optional(&step.duration, time)?.map_or(DEFAULT_FAULT_DURATION, |time| TimeDelta(time.0));
     let node = |word: &SpannedString| {
-        let node = numbered(word, 'n', nodes as usize).map(|number| NodeSet::of(&[number]));
-        node.ok_or_else(|| error_at(word, format!("expected a node from n1 to n{nodes}")))
+        parse_numbered_name(word, 'n', nodes as usize)
+            .ok_or_else(|| error_at(word, format!("expected a node from n1 to n{nodes}")))
     };
     let slot = |slot: &Option<Spanned<u32>>| number(slot, 0, 0..=SLOTS - 1).map(Slot);
-    let one = || {
-        error_at(
+    let delay = delay(&step.stall, &step.delay)?;
+
+    let action_keys =
+        [step.crash.is_some(), step.cut.is_some(), step.stall.is_some(), step.split.is_some(), step.slot.is_some()];
+    let has_one_action = action_keys.iter().filter(|is_set| **is_set).count() == 1;
+    let is_command = step.split.is_some() || step.slot.is_some();
+    let has_stray_duration = is_command && step.duration.is_some();
+    if !has_one_action || has_stray_duration || step.slot.is_some() != step.to.is_some() {
+        return Err(error_at(
             table,
             "a step needs exactly one of: crash, cut or stall (optionally with `for`); split; move with `to`",
-        )
-    };
-    let delay = delay(&step.stall, &step.delay)?;
-    match (&step.crash, &step.cut, &step.split, &step.slot, &step.to, &step.lasts) {
-        (None, None, None, None, None, _) => {
-            let node = NodeId(node(step.stall.as_ref().ok_or_else(one)?)?.0.trailing_zeros());
-            Ok(Action::Stall(node, Stall { delay, lasts }))
-        }
-        _ if step.stall.is_some() => Err(one()),
-        (Some(word), None, None, None, None, _) => Ok(Action::Crash(node(word)?, lasts)),
-        (None, Some(word), None, None, None, _) => {
-            let from = node(word)?;
-            let to = NodeSet(NodeSet::of(&(1..=nodes).collect::<Vec<_>>()).0 & !from.0);
-            Ok(Action::Disturb(Disturbance { from, to, both_ways: true, traffic: Traffic::Any, delay: None, lasts }))
-        }
-        (None, None, Some(_), None, None, None) => Ok(Action::Split(slot(&step.split)?)),
-        (None, None, None, Some(_), Some(to), None) => {
-            let last = script.settings.shards;
-            let unknown = || error_at(to, format!("expected a group from g1 to {}", GroupId::Shard(last)));
-            Ok(Action::Move(slot(&step.slot)?, numbered(to, 'g', last.into()).ok_or_else(unknown)? as u16))
-        }
-        _ => Err(one()),
+        ));
+    }
+
+    if let Some(word) = &step.stall {
+        Ok(Action::Stall(NodeId(node(word)?), Stall { delay, duration }))
+    } else if let Some(word) = &step.crash {
+        Ok(Action::Crash(NodeSet::of(&[node(word)?]), duration))
+    } else if let Some(word) = &step.cut {
+        let isolated_node = node(word)?;
+        let other_nodes: Vec<u32> = (1..=nodes).filter(|number| *number != isolated_node).collect();
+        let from = NodeSet::of(&[isolated_node]);
+        let to = NodeSet::of(&other_nodes);
+        Ok(Action::Disturb(Disturbance { from, to, both_ways: true, traffic: Traffic::Any, delay: None, duration }))
+    } else if let Some(to) = &step.to {
+        let last_group = script.settings.shards;
+        let unknown = || error_at(to, format!("expected a group from g1 to {}", GroupId::Shard(last_group)));
+        Ok(Action::Move(slot(&step.slot)?, parse_numbered_name(to, 'g', last_group.into()).ok_or_else(unknown)? as u16))
+    } else {
+        Ok(Action::Split(slot(&step.split)?))
     }
 }

@@ -7,7 +7,7 @@ fn player(text: &str) -> Player {
     Player::new(Scenario::read(text).unwrap(), Options::default().runtime)
 }
 
-fn played(text: &str) -> Player {
+fn run_to_end(text: &str) -> Player {
     let mut player = player(text);
     player.run_until(player.scenario().end);
     player
@@ -15,7 +15,7 @@ fn played(text: &str) -> Player {
 
 #[test]
 fn each_step_kind_takes_effect() {
-    let player = played(
+    let player = run_to_end(
         r#"
         nodes = 7
         edges = 1
@@ -42,13 +42,17 @@ fn each_step_kind_takes_effect() {
             { by = "12s", node = "n6", is = "left", agent = "a1", on = "none" },
         ]"#,
     );
-    let unmet: Vec<_> = player.expectations().filter(|(_, met)| met.is_none()).map(|(it, _)| it.to_string()).collect();
+    let unmet: Vec<_> = player
+        .expectations()
+        .filter(|(_, met)| met.is_none())
+        .map(|(expectation, _)| expectation.to_string())
+        .collect();
     assert_eq!((unmet, player.live.violation()), (Vec::new(), None));
 }
 
 #[test]
 fn initial_state_meets_no_expectation() {
-    let player = played(
+    let player = run_to_end(
         r#"
         nodes = 4
         until = "2s"
@@ -66,7 +70,7 @@ fn initial_state_meets_no_expectation() {
 /// Only a valid invitation admits a node, and that node can then replace a voter.
 #[test]
 fn join_requires_valid_invitation() {
-    let player = played(
+    let player = run_to_end(
         r#"
         nodes = 4
         until = "1s"
@@ -86,10 +90,10 @@ fn join_requires_valid_invitation() {
     );
     assert!(player.expectations().all(|(_, met)| met.is_some()) && player.live.violation().is_none());
     let lines: String = player.live.sim.lines.iter().map(|(_, line)| format!("{line}\n")).collect();
-    for (node, why) in
+    for (node, reason) in
         [(5, "token's secret"), (6, "has expired"), (7, "not signed by a member"), (8, "another cluster")]
     {
-        assert!(lines.lines().any(|line| line.starts_with(&format!("n{node} ")) && line.contains(why)), "{lines}");
+        assert!(lines.lines().any(|line| line.starts_with(&format!("n{node} ")) && line.contains(reason)), "{lines}");
     }
 }
 
@@ -100,23 +104,23 @@ fn steps_can_target_leader_or_isolate_node() {
     for fault in ["crash = 'leader', for = '3s'", "pause = 'leader', for = '3s'", "cut = 'leader'"] {
         let mut player = player(&format!("{cluster}step = [{{ at = '3s', {fault} }}]"));
         player.run_until(Time(2_999_000));
-        let old = leader(&player);
+        let old_leader = leader(&player);
         player.run_until(Time(5_900_000));
-        assert_ne!(leader(&player), old, "{fault}");
+        assert_ne!(leader(&player), old_leader, "{fault}");
     }
     let expect = "expect = [{ at = '6900ms', node = 'n4', is = 'down' }, { at = '6900ms', node = 'n1', is = 'up' }, \
                   { at = '9s', node = 'n4', is = 'up', agent = 'a1', writes = 'answered' }]";
     for steps in ["{ at = '3s', cut = 'n4', for = '4s' }", "{ at = '3s', cut = 'n4' }, { at = '7s', heal = true }"] {
-        let player = played(&format!("{cluster}step = [{steps}]\n{expect}"));
+        let player = run_to_end(&format!("{cluster}step = [{steps}]\n{expect}"));
         assert!(player.expectations().all(|(_, met)| met.is_some()) && player.live.violation().is_none(), "{steps}");
     }
-    let early = played(&format!("{cluster}step = [{{ at = '1ms', crash = 'leader' }}]"));
-    assert!(early.live.sim.lines.iter().any(|(_, line)| line.to_string().contains("there is no leader")));
+    let early_crash = run_to_end(&format!("{cluster}step = [{{ at = '1ms', crash = 'leader' }}]"));
+    assert!(early_crash.live.sim.lines.iter().any(|(_, line)| line.to_string().contains("there is no leader")));
 }
 
 #[test]
 fn disk_stall_delays_writes_or_expires_lease() {
-    let player = played(
+    let player = run_to_end(
         r#"
         nodes = 4
         until = "1s"
@@ -132,7 +136,11 @@ fn disk_stall_delays_writes_or_expires_lease() {
             { at = "15s", node = "n1", is = "up" },
         ]"#,
     );
-    let unmet: Vec<_> = player.expectations().filter(|(_, met)| met.is_none()).map(|(it, _)| it.to_string()).collect();
+    let unmet: Vec<_> = player
+        .expectations()
+        .filter(|(_, met)| met.is_none())
+        .map(|(expectation, _)| expectation.to_string())
+        .collect();
     assert_eq!((unmet, player.live.violation()), (Vec::new(), None));
 }
 
@@ -160,7 +168,7 @@ fn expectation_is_unmet_outside_its_interval() {
     let expect = |when| format!("[[expect]]\n{when}\nnode = 'n4'\nis = 'suspect'\n");
     let times = ["by = '2s'", "by = '4s'", "at = '4s'"].map(expect).concat();
     let player =
-        played(&format!("nodes = 4\nuntil = '4s'\n[[step]]\nat = '2s'\npause = 'n4'\nfor = '1500ms'\n{times}"));
+        run_to_end(&format!("nodes = 4\nuntil = '4s'\n[[step]]\nat = '2s'\npause = 'n4'\nfor = '1500ms'\n{times}"));
     assert_eq!(player.expectations().map(|(_, met)| met.is_some()).collect::<Vec<_>>(), [false, true, false]);
 }
 
@@ -175,16 +183,20 @@ fn extending_run_matches_longer_scenario() {
         live.extend(Scenario::read(&text).unwrap());
     }
     live.run_until(live.scenario().end);
-    assert_eq!(live.report(), played(&text).report());
+    assert_eq!(live.report(), run_to_end(&text).report());
 }
 
 #[test]
 fn liveness_requires_majority_and_no_partition() {
-    let broken = |rest| played(&format!("until = '95s'\n{rest}")).live.violation().map(|it| it.invariant);
-    assert_eq!(broken("nodes = 4\nvoters = 1\nstep = [{ at = '2s', crash = 'z1' }]"), None);
-    assert_eq!(broken("script = 'no-lease-is-suspect'\nrule-off = ['no-lease-is-suspect']"), Some(Invariant::Progress));
+    let violated_invariant =
+        |rest| run_to_end(&format!("until = '95s'\n{rest}")).live.violation().map(|violation| violation.invariant);
+    assert_eq!(violated_invariant("nodes = 4\nvoters = 1\nstep = [{ at = '2s', crash = 'z1' }]"), None);
+    assert_eq!(
+        violated_invariant("script = 'no-lease-is-suspect'\nrule-off = ['no-lease-is-suspect']"),
+        Some(Invariant::Progress)
+    );
     let cut = "nodes = 4\nvoters = 1\ntopology = 'hub-and-spoke'\nstep = [{ at = '2s', cut = 'z2' }]";
-    assert_eq!(broken(cut), None);
+    assert_eq!(violated_invariant(cut), None);
 }
 
 #[test]
@@ -196,7 +208,11 @@ fn operator_mistakes_cause_no_false_violation() {
         "{ at = '2s', crash = 'n4' }, { at = '2100ms', promote = 'n4' }",
         "{ at = '2s', lose-disk = 'n1' }, { at = '2100ms', demote = 'n3' }",
     ] {
-        assert_eq!(played(&format!("nodes = 4\nuntil = '98s'\nstep = [{steps}]")).live.violation(), None, "{steps}");
+        assert_eq!(
+            run_to_end(&format!("nodes = 4\nuntil = '98s'\nstep = [{steps}]")).live.violation(),
+            None,
+            "{steps}"
+        );
     }
 }
 

@@ -16,7 +16,7 @@ use quorumscope_federation::shard::{
 use quorumscope_federation::types::{decode, encode};
 
 use super::check::Request;
-use super::world::{Due, World};
+use super::world::{SimEvent, World};
 use crate::sim::OUTSIDE;
 
 const TIMEOUT: TimeDelta = TimeDelta::from_millis(300);
@@ -26,8 +26,10 @@ const THINK_TIME: (TimeDelta, TimeDelta) = (TimeDelta::from_millis(5), TimeDelta
 pub struct Caller {
     pub home: NodeId,
     pub job: Job,
-    /// The request numbers of the first and the latest attempt of the outstanding request.
-    attempts: (u64, u64),
+    /// The request number of the outstanding request's first attempt.
+    first_attempt: u64,
+    /// The request number of the latest attempt.
+    last_attempt: u64,
     /// The voter to contact next.
     to: NodeId,
     timer: Time,
@@ -52,7 +54,7 @@ pub struct Client {
     number: RequestNumber,
     /// The cached shard map. Cleared when a group rejects a key.
     map: Option<ShardMap>,
-    open: Option<(Request, Time)>,
+    pending: Option<(Request, Time)>,
     /// The last revision that this client observed for each key.
     revisions: BTreeMap<String, Option<u64>>,
 }
@@ -60,30 +62,40 @@ pub struct Client {
 impl Client {
     /// Returns the start time of the outstanding request.
     pub fn began(&self) -> Option<Time> {
-        self.open.as_ref().map(|(_, began)| *began)
+        self.pending.as_ref().map(|(_, began)| *began)
     }
 }
 
 impl World {
     pub fn add_clients(&mut self) {
         for (scope, reads_ppm) in self.script.clients.clone() {
-            let (served, session, map, open) = (None, None, None, None);
-            let (longest_wait, number, revisions) = (TimeDelta(0), RequestNumber(0), BTreeMap::new());
-            let client =
-                Client { served, longest_wait, scope, reads_ppm, session, owner: None, number, map, open, revisions };
+            let client = Client {
+                served: None,
+                longest_wait: TimeDelta(0),
+                scope,
+                reads_ppm,
+                session: None,
+                owner: None,
+                number: RequestNumber(0),
+                map: None,
+                pending: None,
+                revisions: BTreeMap::new(),
+            };
             self.add_caller(OUTSIDE, Job::Client(Box::new(client)));
         }
     }
 
     pub fn clients(&self) -> impl Iterator<Item = &Client> {
-        self.callers.values().filter_map(|caller| if let Job::Client(it) = &caller.job { Some(&**it) } else { None })
+        self.callers
+            .values()
+            .filter_map(|caller| if let Job::Client(client) = &caller.job { Some(&**client) } else { None })
     }
 
     pub fn add_caller(&mut self, home: NodeId, job: Job) {
-        self.called += 1;
-        self.callers
-            .insert(ClientId(self.called), Caller { home, job, attempts: (1, 0), to: home, timer: self.sim.now });
-        self.sim.at(self.sim.now, Due::Timer(ClientId(self.called)));
+        self.caller_count += 1;
+        let id = ClientId(self.caller_count);
+        self.callers.insert(id, Caller { home, job, first_attempt: 1, last_attempt: 0, to: home, timer: self.sim.now });
+        self.sim.at(self.sim.now, SimEvent::Timer(id));
     }
 
     pub fn on_timer(&mut self, id: ClientId) {
@@ -92,34 +104,40 @@ impl World {
             return;
         }
         let Some(mut caller) = self.callers.remove(&id) else { return };
-        let (group, question) = match &mut caller.job {
+        let (group, request) = match &mut caller.job {
             Job::Client(client) => self.request_of(client),
             Job::Operator(command) => (GroupId::Global, ShardRequest::Command(command.clone())),
-            Job::Mover(order, mover) => {
-                let Some((stage, group, question)) = mover.next_request(MonoTime(now.0)) else { return };
+            Job::Mover(move_id, mover) => {
+                let Some((stage, group, request)) = mover.next_request(MonoTime(now.0)) else { return };
                 let triggered = self.sim.trigger(stage, |rng| rng.duration((TimeDelta(0), self.script.latency.0)));
                 self.checker.borrow_mut().coverage.faults_at_stages += triggered;
-                if let Some(progress) = self.driven.get_mut(order).filter(|it| it.stage != stage) {
-                    (progress.driver, progress.stage, progress.since) = (caller.home, stage, now);
+                if let Some(progress) = self.active_moves.get_mut(move_id)
+                    && progress.stage != stage
+                {
+                    progress.driver = caller.home;
+                    progress.stage = stage;
+                    progress.since = now;
                 }
-                (group, question)
+                (group, request)
             }
         };
+
         let voters = self.voters(group);
-        let place = voters.iter().position(|voter| *voter == caller.to).unwrap_or(0);
-        let to = voters[place];
-        (caller.to, caller.attempts.1) = (voters[(place + 1) % voters.len()], caller.attempts.1 + 1);
-        let number = RequestNumber(caller.attempts.1);
-        let input = match question {
+        let voter_index = voters.iter().position(|voter| *voter == caller.to).unwrap_or(0);
+        let to = voters[voter_index];
+        caller.to = voters[(voter_index + 1) % voters.len()];
+        caller.last_attempt += 1;
+        let number = RequestNumber(caller.last_attempt);
+        let input = match request {
             ShardRequest::Command(command) => Input::Propose(vec![Proposal::new(id, number, encode(&command))]),
             ShardRequest::Query(query) => Input::Read(vec![ReadRequest::linearizable(id, number, encode(&query))]),
         };
-        self.send(caller.home, to, Due::Input(to, group, input));
-        self.rest(id, caller, TIMEOUT);
+        self.send(caller.home, to, SimEvent::Input(to, group, input));
+        self.set_timer(id, caller, TIMEOUT);
     }
 
     pub fn on_outcome(&mut self, id: ClientId, number: RequestNumber, outcome: Outcome) {
-        if self.callers.get(&id).is_none_or(|caller| number.0 < caller.attempts.0) {
+        if self.callers.get(&id).is_none_or(|caller| number.0 < caller.first_attempt) {
             return;
         }
         let Some(mut caller) = self.callers.remove(&id) else { return };
@@ -127,10 +145,10 @@ impl World {
             if let Outcome::NotLeader { leader: Some(leader) } = outcome {
                 caller.to = leader;
             }
-            return self.rest(id, caller, REJECTION_BACKOFF);
+            return self.set_timer(id, caller, REJECTION_BACKOFF);
         };
         let response = decode(&result).unwrap_or(ShardResponse::Malformed);
-        caller.attempts.0 = caller.attempts.1 + 1;
+        caller.first_attempt = caller.last_attempt + 1;
         let wait = match &mut caller.job {
             Job::Client(client) => self.on_response(client, response),
             Job::Operator(_) => return,
@@ -139,45 +157,62 @@ impl World {
                 TimeDelta(1)
             }
         };
-        self.rest(id, caller, wait);
+        self.set_timer(id, caller, wait);
     }
 
-    fn rest(&mut self, id: ClientId, mut caller: Caller, wait: TimeDelta) {
+    fn set_timer(&mut self, id: ClientId, mut caller: Caller, wait: TimeDelta) {
         caller.timer = self.sim.now + wait;
-        self.sim.at(caller.timer, Due::Timer(id));
+        self.sim.at(caller.timer, SimEvent::Timer(id));
         self.callers.insert(id, caller);
     }
 
+    /// Returns the client's next request and its group. A client first needs a session and the shard map.
     fn request_of(&mut self, client: &mut Client) -> (GroupId, ShardRequest) {
         let Some(session) = client.session else { return (GroupId::Global, ShardRequest::Command(Command::Open)) };
-        let Some(map) = &client.map else { return (GroupId::Global, ShardRequest::Query(Query::Map)) };
-        let (request, _) = client.open.get_or_insert_with(|| {
-            let key = format!("k{}", self.sim.rng.below(self.script.keys));
-            let question = if self.sim.rng.chance_ppm(client.reads_ppm) {
-                ShardRequest::Query(Query::Get(key.clone()))
-            } else {
-                client.number.0 += 1;
-                let value = (self.sim.rng.below(5) > 0).then(|| Bytes::from(self.sim.rng.bits().to_string()));
-                let (key, request) = (key.clone(), Some((session, client.number)));
-                ShardRequest::Command(if self.script.swaps && self.sim.rng.below(4) > 0 {
-                    let heard = client.revisions.get(&key).copied().flatten();
-                    let condition = heard.map_or_else(Condition::absent, Condition::revision);
-                    let action = value.map_or(Action::Delete, |value| Action::Set { value, ttl: None });
-                    Command::Update(Box::new(Update { key, action, condition }), request)
-                } else {
-                    Command::Write(Write { key, value, request })
-                })
-            };
-            (self.checker.borrow().invoked((client.scope, key), question), self.sim.now)
-        });
-        (client.scope.unwrap_or_else(|| map.group_of(Slot::of(&request.key.1))), request.question.clone())
+        if client.map.is_some() && client.pending.is_none() {
+            client.pending = Some((self.invoke(client, session), self.sim.now));
+        }
+        let (Some(map), Some((request, _))) = (&client.map, &client.pending) else {
+            return (GroupId::Global, ShardRequest::Query(Query::Map));
+        };
+        let (_, key) = &request.key;
+        let group = client.scope.unwrap_or_else(|| map.group_of(Slot::of(key)));
+        (group, request.operation.clone())
+    }
+
+    /// Generates a read or write of a random key, and records its invocation.
+    fn invoke(&mut self, client: &mut Client, session: Session) -> Request {
+        let key = format!("k{}", self.sim.rng.below(self.script.keys));
+        let operation = if self.sim.rng.chance_ppm(client.reads_ppm) {
+            ShardRequest::Query(Query::Get(key.clone()))
+        } else {
+            ShardRequest::Command(self.random_write(client, session, key.clone()))
+        };
+        self.checker.borrow().on_request_invoked((client.scope, key), operation)
+    }
+
+    fn random_write(&mut self, client: &mut Client, session: Session, key: String) -> Command {
+        client.number.0 += 1;
+        let request = Some((session, client.number));
+        let is_delete = self.sim.rng.below(5) == 0;
+        let value = if is_delete { None } else { Some(Bytes::from(self.sim.rng.bits().to_string())) };
+        let is_conditional = self.script.swaps && self.sim.rng.below(4) > 0;
+        if !is_conditional {
+            return Command::Write(Write { key, value, request });
+        }
+
+        let known_revision = client.revisions.get(&key).copied().flatten();
+        let condition = known_revision.map_or_else(Condition::absent, Condition::revision);
+        let action = value.map_or(Action::Delete, |value| Action::Set { value, ttl: None });
+        Command::Update(Box::new(Update { key, action, condition }), request)
     }
 
     /// Handles a response. Returns how long the client waits before its next request.
     fn on_response(&mut self, client: &mut Client, response: ShardResponse) -> TimeDelta {
         let checker = &mut *self.checker.borrow_mut();
         if let ShardResponse::Opened(opened) = response {
-            client.session = Some(Session { opened, nonce: client.owner.get_or_insert(opened).0 << 32 });
+            let owner = *client.owner.get_or_insert(opened);
+            client.session = Some(Session { opened, nonce: owner.0 << 32 });
         } else if let ShardResponse::Map(map) = response {
             client.map = Some(map);
         } else if response == ShardResponse::NotHere {
@@ -186,19 +221,23 @@ impl World {
         } else if response == ShardResponse::NoSession {
             // The outcome is unknown: the write may have been applied, or may be applied later.
             checker.coverage.sessions_forgotten += 1;
-            (client.session, client.open) = (None, None);
-        } else if let Some((request, began)) = client.open.take() {
-            checker.completed(&request, &response);
-            let heard = match response {
+            client.session = None;
+            client.pending = None;
+        } else if let Some((request, began)) = client.pending.take() {
+            checker.on_request_completed(&request, &response);
+            let revision_seen = match response {
                 ShardResponse::Value(value) => value.map(|value| value.revision),
                 ShardResponse::Written(WriteResult::Done { revision, .. }) => Some(revision),
                 ShardResponse::Written(WriteResult::Unmet { current }) => current,
                 _ => None,
             };
-            client.revisions.insert(request.key.1, heard);
-            if client.served.replace(began).is_some() {
+            let (_, key) = request.key;
+            client.revisions.insert(key, revision_seen);
+            // The first request also waits for the initial elections, so it does not count.
+            if client.served.is_some() {
                 client.longest_wait = client.longest_wait.max(TimeDelta(self.sim.now.0 - began.0));
             }
+            client.served = Some(began);
             return self.sim.rng.duration(THINK_TIME);
         }
         REJECTION_BACKOFF

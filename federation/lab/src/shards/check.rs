@@ -53,9 +53,9 @@ type Key = (Option<GroupId>, String);
 /// An outstanding get or write.
 pub struct Request {
     pub key: Key,
-    pub question: ShardRequest,
+    pub operation: ShardRequest,
     /// The number of writes to the key that any client had observed when the request started.
-    floor: usize,
+    seen_at_invocation: usize,
 }
 
 #[derive(Debug, Default)]
@@ -68,8 +68,35 @@ struct History {
 }
 
 impl History {
-    fn after(&self, writes: usize) -> Option<&Value> {
+    fn value_after(&self, writes: usize) -> Option<&Value> {
         self.values.get(writes.checked_sub(1)?)?.as_ref()
+    }
+}
+
+struct GroupState {
+    /// The latest state that any replica has reached.
+    latest: Group,
+    /// The state digest after each entry.
+    digests: Vec<Digest>,
+}
+
+/// The first execution of a write request.
+#[derive(Clone, Copy)]
+struct Execution {
+    group: GroupId,
+    result: WriteResult,
+    /// The number of writes to the key up to and including this request.
+    write_count: usize,
+}
+
+impl Execution {
+    /// Whether the request took effect after the first `write_count` writes to its key.
+    fn is_after(&self, write_count: usize) -> bool {
+        match self.result {
+            WriteResult::Done { .. } => self.write_count > write_count,
+            WriteResult::Unmet { .. } | WriteResult::NoKey => self.write_count >= write_count,
+            WriteResult::Full => true,
+        }
     }
 }
 
@@ -80,31 +107,40 @@ pub struct Checker {
     pub lines: Vec<TimelineEntry>,
     /// The moves whose target has installed the range.
     pub installed: BTreeSet<MoveId>,
-    /// For each group, the latest state that any replica has reached, and the state digest after each entry.
-    groups: BTreeMap<GroupId, (Group, Vec<Digest>)>,
+    groups: BTreeMap<GroupId, GroupState>,
     histories: BTreeMap<Key, History>,
-    /// For each executed request: its group, its result, and the number of writes to its key up to that point.
-    done: BTreeMap<(Session, RequestNumber), (GroupId, WriteResult, usize)>,
+    executions: BTreeMap<(Session, RequestNumber), Execution>,
 }
 
+/// Returns the key space of a group: its own, or `None` for the one that all shard groups share.
 fn scope(group: GroupId) -> Option<GroupId> {
-    Some(group).filter(|group| !matches!(group, GroupId::Shard(_)))
+    match group {
+        GroupId::Global | GroupId::Local(_) => Some(group),
+        GroupId::Shard(_) => None,
+    }
 }
 
 impl Checker {
-    pub fn new(script: &Script, judge: ViolationSink<Invariant>) -> Self {
-        let groups = script.groups.iter().map(|(id, _)| (*id, (Group::new(*id, script.settings), Vec::new())));
-        let (coverage, lines, installed, histories, done) = Default::default();
-        Self { violations: judge, coverage, lines, installed, groups: groups.collect(), histories, done }
+    pub fn new(script: &Script, violations: ViolationSink<Invariant>) -> Self {
+        let initial_state = |id: GroupId| GroupState { latest: Group::new(id, script.settings), digests: Vec::new() };
+        Self {
+            violations,
+            coverage: Coverage::default(),
+            lines: Vec::new(),
+            installed: BTreeSet::new(),
+            groups: script.groups.iter().map(|(id, _)| (*id, initial_state(*id))).collect(),
+            histories: BTreeMap::new(),
+            executions: BTreeMap::new(),
+        }
     }
 
     pub fn group(&self, id: GroupId) -> Option<&Group> {
-        self.groups.get(&id).map(|(group, _)| group)
+        self.groups.get(&id).map(|state| &state.latest)
     }
 
     /// A digest of all groups' states after each of their entries.
     pub fn digest(&self) -> Digest {
-        digest(&self.groups.values().map(|(_, digests)| digests).collect::<Vec<_>>())
+        digest(&self.groups.values().map(|state| &state.digests).collect::<Vec<_>>())
     }
 
     fn require(&self, holds: bool, invariant: Invariant, detail: impl FnOnce() -> String) {
@@ -113,174 +149,200 @@ impl Checker {
 
     /// Checks and records an entry that a replica has applied.
     pub fn applied(&mut self, id: GroupId, entry: EntryRef<'_>, group: &Group, applied: Option<&ApplyResult>) {
-        let (Some((latest, digests)), digest) = (self.groups.get_mut(&id), group.digest()) else { return };
-        if let Some(known) = digests.get(entry.index.previous().0 as usize).copied() {
+        let Some(GroupState { latest, digests }) = self.groups.get_mut(&id) else { return };
+        let digest = group.digest();
+        if let Some(first_digest) = digests.get(entry.index.previous().0 as usize).copied() {
             let detail = || format!("replicas of {id} diverge at entry {}", entry.index);
-            return self.require(known == digest, Invariant::Agreement, detail);
+            return self.require(first_digest == digest, Invariant::Agreement, detail);
         }
-        let changed = digests.last() != Some(&digest);
+
+        let has_changed = digests.last() != Some(&digest);
         digests.push(digest);
-        let before = core::mem::replace(latest, group.clone());
-        let ran = group.store.revision != before.store.revision;
+        let old_group = core::mem::replace(latest, group.clone());
+        let has_new_revision = group.store.revision != old_group.store.revision;
         let response = applied.and_then(|applied| decode(&applied.result));
         match (decode(entry.payload), response) {
             (Some(Command::Write(Write { key, value, request })), Some(ShardResponse::Written(written))) => {
                 let action = value.map_or(Action::Delete, |value| Action::Set { value, ttl: None });
-                self.wrote(id, Update { action, ..Update::delete(key) }, request, written, ran);
+                self.check_write(id, Update { action, ..Update::delete(key) }, request, written, has_new_revision);
             }
             (Some(Command::Update(update, request)), Some(ShardResponse::Written(written))) => {
-                self.wrote(id, *update, request, written, ran);
+                self.check_write(id, *update, request, written, has_new_revision);
             }
-            (Some(command), Some(response)) if changed || matches!(response, ShardResponse::Rejected(_)) => {
+            (Some(command), Some(response)) if has_changed || matches!(response, ShardResponse::Rejected(_)) => {
                 self.describe(id, group, &command, &response);
             }
             _ => {}
         }
-        if changed {
+        if has_changed {
             self.check_state(id, group);
         }
     }
 
     /// Records the invocation of a client request.
-    pub fn invoked(&self, key: Key, question: ShardRequest) -> Request {
-        Request { floor: self.histories.get(&key).map_or(0, |history| history.seen), key, question }
+    pub fn on_request_invoked(&self, key: Key, operation: ShardRequest) -> Request {
+        Request { seen_at_invocation: self.histories.get(&key).map_or(0, |history| history.seen), key, operation }
     }
 
     /// Checks the response to a client request for linearizability.
-    pub fn completed(&mut self, Request { key, question, floor }: &Request, response: &ShardResponse) {
+    pub fn on_request_completed(
+        &mut self,
+        Request { key, operation, seen_at_invocation }: &Request,
+        response: &ShardResponse,
+    ) {
         self.coverage.answers += 1;
         let history = self.histories.entry(key.clone()).or_default();
-        let seen = match (question, response) {
-            (ShardRequest::Query(_), ShardResponse::Value(value)) => {
-                (*floor..=history.values.len()).find(|writes| history.after(*writes) == value.as_ref())
-            }
+        let observed_writes = match (operation, response) {
+            (ShardRequest::Query(_), ShardResponse::Value(value)) => (*seen_at_invocation..=history.values.len())
+                .find(|writes| history.value_after(*writes) == value.as_ref()),
             (
                 ShardRequest::Command(Command::Write(Write { request, .. }) | Command::Update(_, request)),
                 ShardResponse::Written(written),
             ) => {
-                let done = request.and_then(|request| self.done.get(&request));
-                let in_order = |writes: &usize| match written {
-                    WriteResult::Done { .. } => writes > floor,
-                    WriteResult::Unmet { .. } | WriteResult::NoKey => writes >= floor,
-                    WriteResult::Full => true,
-                };
-                done.filter(|(_, first, _)| first == written).map(|(.., writes)| *writes).filter(in_order)
+                let execution = request.and_then(|request| self.executions.get(&request));
+                match execution {
+                    Some(execution) if execution.result == *written && execution.is_after(*seen_at_invocation) => {
+                        Some(execution.write_count)
+                    }
+                    Some(_) | None => None,
+                }
             }
             _ => None,
         };
-        history.seen = history.seen.max(seen.unwrap_or(0));
-        self.require(seen.is_some(), Invariant::Linearizable, || {
-            format!("a client got {response:?} for {} after {floor} of its writes were seen", key.1)
+        history.seen = history.seen.max(observed_writes.unwrap_or(0));
+        let (_, key_name) = key;
+        self.require(observed_writes.is_some(), Invariant::Linearizable, || {
+            format!("a client got {response:?} for {key_name} after {seen_at_invocation} of its writes were seen")
         });
     }
 
     /// Returns the reason why the cluster has not converged yet, if any.
-    pub fn unsettled(&self) -> Option<String> {
-        let map = self.groups.get(&GroupId::Global)?.0.map()?;
-        if let Some(order) = map.moves().first() {
-            return Some(format!("{} never finishes", order.id));
+    pub fn unsettled_reason(&self) -> Option<String> {
+        let map = self.group(GroupId::Global)?.map()?;
+        if let Some(range_move) = map.moves().first() {
+            return Some(format!("{} never finishes", range_move.id));
         }
         for (range, id) in map.ranges() {
-            let store = &self.groups.get(&id)?.0.store;
+            let store = &self.group(id)?.store;
             if !store.served().any(|served| served.start <= range.start && range.end <= served.end) {
                 return Some(format!("{id} does not serve {range}"));
             }
         }
-        self.groups.iter().find_map(|(id, (group, _))| {
+        self.groups.iter().find_map(|(id, GroupState { latest: group, .. })| {
             let (_, key) = group.store.keys.keys().find(|(slot, _)| !group.store.serves(*slot))?;
             Some(format!("{id} keeps {key}, which it does not serve"))
         })
     }
 
-    /// Checks an applied write. `ran` is true if the write changed the group's revision.
-    fn wrote(
+    /// Checks an applied write. `has_new_revision` is true if the write changed the group's revision.
+    fn check_write(
         &mut self,
         id: GroupId,
         Update { key, action, condition }: Update,
         request: Option<(Session, RequestNumber)>,
         written: WriteResult,
-        ran: bool,
+        has_new_revision: bool,
     ) {
         let Some(request) = request else { return };
-        if let Some(&(first, result, _)) = self.done.get(&request) {
+        if let Some(&Execution { group: first_group, result, .. }) = self.executions.get(&request) {
             self.coverage.retries_recalled += 1;
-            self.coverage.recalled_after_a_move += u64::from(first != id);
-            return self.require(!ran && result == written, Invariant::AtMostOnce, || {
-                format!("{first} and then {id} both executed request {} of session {}", request.1, request.0.opened)
+            if first_group != id {
+                self.coverage.recalled_after_a_move += 1;
+            }
+            let (session, number) = request;
+            return self.require(!has_new_revision && result == written, Invariant::AtMostOnce, || {
+                format!("{first_group} and then {id} both executed request {number} of session {}", session.opened)
             });
         }
+
         let slot = Slot::of(&key);
-        if let Some(other) = self.rival(id, |group| group.store.serves(slot)) {
+        if let Some(other) = self.find_other_group(id, |group| group.store.serves(slot)) {
             self.require(false, Invariant::OneGroup, || format!("{id} wrote {key}, which {other} serves"));
         }
+
         let history = self.histories.entry((scope(id), key.clone())).or_default();
-        let current = history.after(history.values.len()).map(|value| value.revision);
-        let is_unmet = written == WriteResult::Unmet { current };
-        self.coverage.conditions_unmet += u64::from(is_unmet);
-        let mut continues =
-            if condition.holds(current) { !matches!(written, WriteResult::Unmet { .. }) } else { is_unmet };
+        let current_revision = history.value_after(history.values.len()).map(|value| value.revision);
+        let is_unmet = written == WriteResult::Unmet { current: current_revision };
+        if is_unmet {
+            self.coverage.conditions_unmet += 1;
+        }
+        let mut is_consistent =
+            if condition.holds(current_revision) { !matches!(written, WriteResult::Unmet { .. }) } else { is_unmet };
         if let WriteResult::Done { revision, existed } = written {
-            continues &= revision > history.revision && existed == current.is_some();
+            is_consistent &= revision > history.revision && existed == current_revision.is_some();
             let value = if let Action::Set { value, .. } = action { Some(value) } else { None };
             history.values.push(value.map(|bytes| Value { bytes, revision }));
-            (history.revision, self.coverage.writes) = (revision, self.coverage.writes + 1);
+            history.revision = revision;
+            self.coverage.writes += 1;
         }
-        self.done.insert(request, (id, written, history.values.len()));
-        self.require(continues, Invariant::Linearizable, || {
+        self.executions.insert(request, Execution { group: id, result: written, write_count: history.values.len() });
+        self.require(is_consistent, Invariant::Linearizable, || {
             format!("a write in {id} does not follow the latest write to {key}")
         });
     }
 
     fn check_state(&mut self, id: GroupId, group: &Group) {
         for range in group.store.served() {
-            let overlaps = |other: &Group| other.store.served().any(|it| it.start < range.end && range.start < it.end);
-            if let Some(other) = self.rival(id, overlaps) {
+            let overlaps =
+                |other: &Group| other.store.served().any(|served| served.start < range.end && range.start < served.end);
+            if let Some(other) = self.find_other_group(id, overlaps) {
                 self.require(false, Invariant::OneGroup, || {
                     format!("{id} serves {range}, but {other} also serves some of them")
                 });
             }
         }
-        let lost = self.histories.iter().filter(|((of, _), _)| *of == scope(id)).find(|((_, key), history)| {
-            let last = history.after(history.values.len());
-            matches!(group.store.get(key.clone()), ShardResponse::Value(value) if value.as_ref() != last)
-        });
-        if let Some(key) = lost.map(|((_, key), _)| key.clone()) {
-            self.require(false, Invariant::NothingLost, || format!("{id} has the wrong value for {key}"));
+
+        for ((key_scope, key), history) in &self.histories {
+            if *key_scope != scope(id) {
+                continue;
+            }
+            let latest_value = history.value_after(history.values.len());
+            if let ShardResponse::Value(value) = group.store.get(key.clone())
+                && value.as_ref() != latest_value
+            {
+                return self.require(false, Invariant::NothingLost, || format!("{id} has the wrong value for {key}"));
+            }
         }
     }
 
-    /// Finds another group that shares the key space of `id` and satisfies `such`.
-    fn rival(&self, id: GroupId, such: impl Fn(&Group) -> bool) -> Option<GroupId> {
+    /// Finds another group that shares the key space of `id` and satisfies `predicate`.
+    fn find_other_group(&self, id: GroupId, predicate: impl Fn(&Group) -> bool) -> Option<GroupId> {
         let mut others = self.groups.iter().filter(|(other, _)| **other != id && scope(**other) == scope(id));
-        others.find(|(_, (group, _))| such(group)).map(|(other, _)| *other)
+        others.find(|(_, state)| predicate(&state.latest)).map(|(other, _)| *other)
     }
 
     fn describe(&mut self, id: GroupId, group: &Group, command: &Command, response: &ShardResponse) {
         let decision = match (command, response) {
             (_, ShardResponse::Rejected(rejection)) => Decision::Declined(*rejection),
-            (Command::Split(at), _) => {
+            (Command::Split(slot), _) => {
                 self.coverage.splits += 1;
-                Decision::Split(*at)
+                Decision::Split(*slot)
             }
             (Command::Move(..), _) => {
-                let Some(order) = group.map().and_then(|map| map.moves().last()) else { return };
-                Decision::Ordered(*order)
+                let Some(range_move) = group.map().and_then(|map| map.moves().last()) else { return };
+                Decision::Ordered(*range_move)
             }
-            (Command::Expect(order, _), _) => Decision::Expected(*order),
-            (Command::Freeze(order, range), _) => Decision::Frozen(*order, *range),
-            (Command::Reject(order) | Command::Install(order, _), ShardResponse::Decided(MoveOutcome::Rejected)) => {
+            (Command::Expect(move_id, _), _) => Decision::Expected(*move_id),
+            (Command::Freeze(move_id, range), _) => Decision::Frozen(*move_id, *range),
+            (
+                Command::Reject(move_id) | Command::Install(move_id, _),
+                ShardResponse::Decided(MoveOutcome::Rejected),
+            ) => {
                 self.coverage.moves_rejected += 1;
-                Decision::Rejected(*order)
+                Decision::Rejected(*move_id)
             }
-            (Command::Install(order, chunk), _) => {
+            (Command::Install(move_id, chunk), _) => {
                 self.coverage.chunks += 1;
-                self.coverage.moves_done += u64::from(chunk.next.is_none());
-                self.installed.extend(chunk.next.is_none().then_some(*order));
-                Decision::Took(*order, [chunk.keys.len(), chunk.sessions.len()], chunk.next.is_none())
+                let is_last = chunk.next.is_none();
+                if is_last {
+                    self.coverage.moves_done += 1;
+                    self.installed.insert(*move_id);
+                }
+                Decision::Took(*move_id, [chunk.keys.len(), chunk.sessions.len()], is_last)
             }
-            (Command::Record(order, verdict), _) => Decision::Recorded(*order, *verdict),
-            (Command::Release(order, verdict), _) => Decision::Released(*order, *verdict),
-            (Command::Finish(order), _) => Decision::Finished(*order),
+            (Command::Record(move_id, verdict), _) => Decision::Recorded(*move_id, *verdict),
+            (Command::Release(move_id, verdict), _) => Decision::Released(*move_id, *verdict),
+            (Command::Finish(move_id), _) => Decision::Finished(*move_id),
             (
                 Command::Write(_)
                 | Command::Update(..)

@@ -6,7 +6,7 @@ use quorumscope_core::types::NodeId;
 use quorumscope_federation::shard::{GroupId, MapRejection, MoveId, MoveOutcome, Range, RangeMove, Slot};
 
 use super::Action;
-use crate::sim::length;
+use crate::sim::format_duration;
 
 /// One entry of the timeline.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -48,7 +48,7 @@ impl Display for TimelineEntry {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         match self {
             Self::Action(action) => write!(f, "script  {action}"),
-            Self::Drives(node, order) => write!(f, "{:<7} coordinates {order}", node.to_string()),
+            Self::Drives(node, move_id) => write!(f, "{:<7} coordinates {move_id}", node.to_string()),
             Self::Decided(group, decision) => write!(f, "{:<7} {decision}", group.to_string()),
         }
     }
@@ -57,10 +57,12 @@ impl Display for TimelineEntry {
 impl Display for Action {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Crash(nodes, lasts) => write!(f, "a crash stops {} for {}", nodes.names(f), length(*lasts)),
+            Self::Crash(nodes, duration) => {
+                write!(f, "a crash stops {} for {}", nodes.names(f), format_duration(*duration))
+            }
             Self::Disturb(fault) => fault.fmt(f),
             Self::Stall(node, fault) => write!(f, "the disk of {node} {fault}"),
-            Self::Split(at) => write!(f, "the operator splits at slot {}", at.0),
+            Self::Split(slot) => write!(f, "the operator splits at slot {}", slot.0),
             Self::Move(slot, to) => write!(f, "the operator moves the range with slot {} to g{to}", slot.0),
         }
     }
@@ -70,22 +72,26 @@ impl Display for Decision {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         match self {
             Self::Declined(rejection) => write!(f, "rejects the operator's command: {rejection}"),
-            Self::Split(at) => write!(f, "starts a new range at slot {}", at.0),
+            Self::Split(slot) => write!(f, "starts a new range at slot {}", slot.0),
             Self::Ordered(RangeMove { id, range, from, to, .. }) => {
                 write!(f, "starts {id}: {range} from g{from} to g{to}")
             }
-            Self::Expected(order) => write!(f, "prepares to receive {order}"),
-            Self::Frozen(order, range) => write!(f, "freezes {range} for {order}"),
-            Self::Rejected(order) => write!(f, "rejects {order}"),
-            Self::Took(order, [keys, sessions], is_last) => {
+            Self::Expected(move_id) => write!(f, "prepares to receive {move_id}"),
+            Self::Frozen(move_id, range) => write!(f, "freezes {range} for {move_id}"),
+            Self::Rejected(move_id) => write!(f, "rejects {move_id}"),
+            Self::Took(move_id, [keys, sessions], is_last) => {
                 let end = if *is_last { ", and serves the range" } else { "" };
-                write!(f, "receives a chunk of {order} (keys: {keys}, sessions: {sessions}){end}")
+                write!(f, "receives a chunk of {move_id} (keys: {keys}, sessions: {sessions}){end}")
             }
-            Self::Recorded(order, MoveOutcome::Installed) => write!(f, "assigns the range of {order} to the target"),
-            Self::Recorded(order, MoveOutcome::Rejected) => write!(f, "leaves the range of {order} with the source"),
-            Self::Released(order, MoveOutcome::Installed) => write!(f, "drops the range of {order}"),
-            Self::Released(order, MoveOutcome::Rejected) => write!(f, "serves the range of {order} again"),
-            Self::Finished(order) => write!(f, "finishes {order}"),
+            Self::Recorded(move_id, MoveOutcome::Installed) => {
+                write!(f, "assigns the range of {move_id} to the target")
+            }
+            Self::Recorded(move_id, MoveOutcome::Rejected) => {
+                write!(f, "leaves the range of {move_id} with the source")
+            }
+            Self::Released(move_id, MoveOutcome::Installed) => write!(f, "drops the range of {move_id}"),
+            Self::Released(move_id, MoveOutcome::Rejected) => write!(f, "serves the range of {move_id} again"),
+            Self::Finished(move_id) => write!(f, "finishes {move_id}"),
         }
     }
 }

@@ -13,8 +13,11 @@ pub const EXAMPLE: &str = "range-moves";
 /// Returns the example script, or the witness of the rule called `name`.
 #[must_use]
 pub fn named(name: &str) -> Option<Script> {
-    let witness = Rule::ALL.iter().find(|rule| rule.name() == name).map(|rule| witness(*rule).0);
-    witness.or_else(|| (name == EXAMPLE).then(|| killed(1, NodeSet::of(&[1]), Stage::Install)))
+    if name == EXAMPLE {
+        return Some(move_with_crash(1, NodeSet::of(&[1]), Stage::Install));
+    }
+    let (script, _) = witness(name.parse().ok()?);
+    Some(script)
 }
 
 /// Returns a script that passes with all rules enabled, and the invariant that it violates if `rule` is disabled.
@@ -24,9 +27,11 @@ pub fn named(name: &str) -> Option<Script> {
 pub fn witness(rule: Rule) -> (Script, Invariant) {
     let slot = Slot::of("k0");
     let (from, to) = if ShardMap::new(2).group_of(slot) == GroupId::Shard(1) { (1, 2) } else { (2, 1) };
-    let lose = |from, to, lasts_ms| {
-        let (from, to, lasts) = (NodeSet::of(&[from]), NodeSet::of(&[to]), TimeDelta::from_millis(lasts_ms));
-        Action::Disturb(Disturbance { from, to, both_ways: false, traffic: Traffic::Any, delay: None, lasts })
+    let lose = |from, to, duration_ms| {
+        let from = NodeSet::of(&[from]);
+        let to = NodeSet::of(&[to]);
+        let duration = TimeDelta::from_millis(duration_ms);
+        Action::Disturb(Disturbance { from, to, both_ways: false, traffic: Traffic::Any, delay: None, duration })
     };
     let (fault, invariant) = match rule {
         // The client does not learn of the move and contacts the source again with its stale map.
@@ -68,7 +73,7 @@ pub(super) fn fault_free(seed: u64, shards: u16) -> Script {
 
 /// A split followed by a multi-chunk move, during which `nodes` crash at `stage`. n1 drives the move, n2 leads the
 /// source, and n3 leads the target.
-pub(super) fn killed(seed: u64, nodes: NodeSet, stage: Stage) -> Script {
+pub(super) fn move_with_crash(seed: u64, nodes: NodeSet, stage: Stage) -> Script {
     let slot = Slot(SLOTS / 8);
     let steps = vec![
         (at(3_500), Action::Split(slot)),
@@ -88,7 +93,8 @@ pub(crate) fn small_chunks(seed: u64, shards: u16) -> Script {
 #[must_use]
 pub fn heavy(seed: u64) -> Script {
     let mut rng = ScriptRng(Rng::new(seed, 4));
-    let (nodes, shards) = (rng.pick([3, 3, 4, 5]), rng.number(2, 4));
+    let nodes = rng.pick([3, 3, 4, 5]);
+    let shards = rng.number(2, 4);
     let mut script = fault_free(seed, shards as u16);
     for (_, voters) in script.groups.iter_mut().filter(|(id, _)| matches!(id, GroupId::Shard(_))) {
         let first = rng.number(1, nodes - 2);
@@ -99,21 +105,29 @@ pub fn heavy(seed: u64) -> Script {
     script.settings.sessions = rng.pick([3, 64, 64]);
     script.swaps = Rng::new(seed, 0xCA5).below(2) == 0;
     script.clients.extend([(None, 0), (None, 200_000), (None, 1_000_000)]);
-    (script.latency, script.loss_ppm) = ((TimeDelta(200), rng.millis(1, 30)), rng.pick([0, 10_000, 50_000]));
+    script.latency = (TimeDelta(200), rng.millis(1, 30));
+    script.loss_ppm = rng.pick([0, 10_000, 50_000]);
+
     for _ in 0..12 + seed % 13 {
-        let (node, slot) = (NodeId(rng.number(1, nodes)), Slot(rng.number(0, SLOTS - 1)));
-        let lasts = if rng.one_in(6) { rng.millis(5_000, 8_000) } else { rng.millis(20, 2_500) };
+        let node = NodeId(rng.number(1, nodes));
+        let slot = Slot(rng.number(0, SLOTS - 1));
+        let duration = if rng.one_in(6) { rng.millis(5_000, 8_000) } else { rng.millis(20, 2_500) };
         let action = match rng.number(1, 20) {
-            1..=3 => Action::Crash(NodeSet::of(&[node.0]), lasts),
-            4 => Action::Crash(NodeSet(rng.0.below(1 << nodes) << 1 | 1 << node.0), lasts),
-            5..=9 => Action::Disturb(Disturbance { traffic: Traffic::Any, lasts, ..rng.disturbance(nodes, node) }),
+            1..=3 => Action::Crash(NodeSet::of(&[node.0]), duration),
+            4 => {
+                // Crash the node and a random set of others. Bit 0 is for the clients.
+                let random_nodes = rng.0.below(1 << nodes) << 1;
+                Action::Crash(NodeSet(random_nodes | (1 << node.0)), duration)
+            }
+            5..=9 => Action::Disturb(Disturbance { traffic: Traffic::Any, duration, ..rng.disturbance(nodes, node) }),
             10..=11 => Action::Split(slot),
             _ => Action::Move(slot, rng.number(1, shards) as u16),
         };
         let is_fault = matches!(action, Action::Crash(..) | Action::Disturb(_));
-        let stage = (is_fault && rng.one_in(3)).then(|| rng.pick(Stage::ALL));
+        let stage = if is_fault && rng.one_in(3) { Some(rng.pick(Stage::ALL)) } else { None };
         script.steps.push((When::new(Time(0) + rng.millis(1_000, 11_000), stage), action));
     }
+
     let mut rng = ScriptRng(Rng::new(seed, 12));
     script.sync = rng.sync();
     for _ in 0..rng.number(0, 3) {

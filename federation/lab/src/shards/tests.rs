@@ -7,18 +7,18 @@ use quorumscope_core::types::{LogIndex, RequestNumber};
 use quorumscope_federation::shard::{Command, Group, Rule, Session};
 use quorumscope_federation::types::encode;
 
-use super::scripts::{at, fault_free, killed};
+use super::scripts::{at, fault_free, move_with_crash};
 use super::*;
 use crate::{golden, sweep};
 
-fn passes(script: &Script, replay: &str) -> Report {
+fn run_expecting_success(script: &Script, replay: &str) -> Report {
     let report = run(script);
     assert_eq!(report.violation, None, "{replay}");
     report
 }
 
 /// Runs a script that must pass. Returns each client's longest request latency, excluding its first request.
-fn waits(script: &Script) -> Vec<TimeDelta> {
+fn longest_waits(script: &Script) -> Vec<TimeDelta> {
     let mut world = World::new(script);
     world.run_until(Time(u64::MAX));
     assert_eq!(world.sim.violation(), None);
@@ -29,24 +29,27 @@ fn waits(script: &Script) -> Vec<TimeDelta> {
 fn witnesses_fail_only_without_their_rule() {
     let mut lines = String::new();
     for rule in Rule::ALL {
-        let ((mut script, invariant), name) = (witness(*rule), rule.name());
-        let report = passes(&script, name);
+        let (mut script, invariant) = witness(*rule);
+        let name = rule.name();
+        let report = run_expecting_success(&script, name);
         assert_eq!(report.coverage.moves_done, 1);
         lines += &golden::line(name, &report);
         script.settings.rules = script.settings.rules.without(*rule);
         let report = run(&script);
         lines += &golden::line(&format!("without-{name}"), &report);
-        let broken = report.violation.map(|violation| violation.invariant);
-        assert_eq!(broken, Some(invariant), "replay: quorumscope federation run {name} --rule-off {name}");
+        let violated_invariant = report.violation.map(|violation| violation.invariant);
+        assert_eq!(violated_invariant, Some(invariant), "replay: quorumscope federation run {name} --rule-off {name}");
     }
     golden::check("shards-witnesses", &lines);
 }
 
 #[test]
 fn heavy_seeds_keep_invariants_and_cover_counters() {
-    let (mut coverage, mut lines) = (Coverage::default(), String::new());
+    let mut coverage = Coverage::default();
+    let mut lines = String::new();
     for seed in golden::seeds(30) {
-        let report = passes(&heavy(seed), &format!("replay: quorumscope federation run --sharded --seed {seed}"));
+        let report =
+            run_expecting_success(&heavy(seed), &format!("replay: quorumscope federation run --sharded --seed {seed}"));
         coverage.add(&report.coverage);
         lines += &golden::line(&format!("heavy-{seed}"), &report);
     }
@@ -60,7 +63,7 @@ fn move_survives_crashes_at_every_stage() {
         for nodes in [&[1][..], &[2], &[3], &[1, 2, 3]] {
             let case = format!("{nodes:?} at {stage:?}");
             let Coverage { faults_at_stages, moves_done, .. } =
-                passes(&killed(seed, NodeSet::of(nodes), stage), &case).coverage;
+                run_expecting_success(&move_with_crash(seed, NodeSet::of(nodes), stage), &case).coverage;
             assert_eq!((faults_at_stages, moves_done), (1, 1), "{case}");
         }
     }
@@ -70,7 +73,7 @@ fn move_survives_crashes_at_every_stage() {
 fn local_keys_stay_available_while_peers_are_down() {
     let outage = TimeDelta::from_secs(3);
     let script = Script { steps: vec![(at(2_000), Action::Crash(NodeSet::of(&[1, 2]), outage))], ..fault_free(1, 2) };
-    let [sharded, _, global, local] = waits(&script)[..] else { panic!("there are four clients") };
+    let [sharded, _, global, local] = longest_waits(&script)[..] else { panic!("there are four clients") };
     assert!(
         sharded > TimeDelta::from_secs(2) && global > TimeDelta::from_secs(2) && local < TimeDelta::from_millis(50)
     );
@@ -80,15 +83,17 @@ fn local_keys_stay_available_while_peers_are_down() {
 fn target_without_quorum_does_not_freeze_range() {
     let (mut script, _) = witness(Rule::CheckAtApply);
     script.steps[0].1 = Action::Crash(NodeSet::of(&[3]), TimeDelta::from_secs(8));
-    assert_eq!(passes(&script, "").coverage.moves_rejected, 1);
-    assert!(waits(&script)[0] < TimeDelta::from_millis(50));
+    assert_eq!(run_expecting_success(&script, "").coverage.moves_rejected, 1);
+    assert!(longest_waits(&script)[0] < TimeDelta::from_millis(50));
 }
 
 #[test]
 fn checker_detects_ignored_write_condition() {
-    let (script, id) = (fault_free(1, 1), GroupId::Shard(1));
+    let script = fault_free(1, 1);
+    let id = GroupId::Shard(1);
     let violation = |executed: Condition| {
-        let (world, mut group) = (World::new(&script), Group::new(id, script.settings));
+        let world = World::new(&script);
+        let mut group = Group::new(id, script.settings);
         let entry = |condition| {
             let request = Some((Session { opened: LogIndex(1), nonce: 0 }, RequestNumber(1)));
             let payload = encode(&Command::Update(Box::new(Update::set("k0", "1").when(condition)), request));

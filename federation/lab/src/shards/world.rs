@@ -25,7 +25,7 @@ const LIVENESS_TIMEOUT: TimeDelta = TimeDelta::from_secs(30);
 const POLL_INTERVAL: TimeDelta = TimeDelta::from_millis(100);
 
 #[derive(Clone)]
-pub enum Due {
+pub enum SimEvent {
     Input(NodeId, GroupId, Input<RaftMessage>),
     Response(ClientId, RequestNumber, Outcome),
     Timer(ClientId),
@@ -37,7 +37,7 @@ pub enum Due {
 #[derive(Clone, Copy)]
 pub struct ActiveMove {
     /// The move, as its latest mover read it from the shard map.
-    pub order: RangeMove,
+    pub range_move: RangeMove,
     /// The node of the mover that most recently started or changed the stage.
     pub driver: NodeId,
     /// The stage that this mover requested.
@@ -52,14 +52,14 @@ pub(crate) struct World {
     pub checker: Rc<RefCell<Checker>>,
     pub callers: BTreeMap<ClientId, Caller>,
     /// The number of callers created so far, used to assign IDs.
-    pub called: u64,
+    pub caller_count: u64,
     pub hosts: BTreeMap<NodeId, ReplicaHost<GroupId>>,
     /// The moves for which a mover has been started, oldest first.
-    pub driven: BTreeMap<MoveId, ActiveMove>,
+    pub active_moves: BTreeMap<MoveId, ActiveMove>,
 }
 
 impl sim::World for World {
-    type Event = Due;
+    type Event = SimEvent;
     type Process = (NodeId, GroupId);
     type Stage = Stage;
     type Action = Action;
@@ -74,17 +74,17 @@ impl sim::World for World {
         &mut self.sim
     }
 
-    fn on_event(&mut self, event: Due) {
+    fn on_event(&mut self, event: SimEvent) {
         match event {
-            Due::Input(node, group, input) => self.step(node, group, input),
-            Due::Response(caller, number, outcome) => self.on_outcome(caller, number, outcome),
-            Due::Timer(caller) => self.on_timer(caller),
-            Due::Start(node) => self.start(node),
-            Due::Poll => {
+            SimEvent::Input(node, group, input) => self.step(node, group, input),
+            SimEvent::Response(caller, number, outcome) => self.on_outcome(caller, number, outcome),
+            SimEvent::Timer(caller) => self.on_timer(caller),
+            SimEvent::Start(node) => self.start(node),
+            SimEvent::Poll => {
                 self.sim.settled = self.sim.is_fault_free()
-                    && self.sim.has_settled(self.unsettled(), LIVENESS_TIMEOUT, Invariant::Progress);
+                    && self.sim.has_settled(self.unsettled_reason(), LIVENESS_TIMEOUT, Invariant::Progress);
                 self.start_movers();
-                self.sim.after(POLL_INTERVAL, Due::Poll);
+                self.sim.after(POLL_INTERVAL, SimEvent::Poll);
             }
         }
     }
@@ -96,22 +96,28 @@ impl sim::World for World {
     fn on_step(&mut self, action: Action) {
         self.sim.note(TimelineEntry::Action(action));
         match action {
-            Action::Crash(nodes, lasts) => {
+            Action::Crash(nodes, duration) => {
                 for (node, host) in &mut self.hosts {
-                    if nodes.contains(*node) && host.crash() {
+                    if !nodes.contains(*node) {
+                        continue;
+                    }
+                    let was_up = host.crash();
+                    if was_up {
                         self.callers.retain(|_, caller| caller.home != *node);
-                        self.sim.after(lasts, Due::Start(*node));
+                        self.sim.after(duration, SimEvent::Start(*node));
                     }
                 }
-                self.sim.fault_lasts(lasts);
+                self.sim.fault_lasts(duration);
             }
             Action::Disturb(fault) => self.sim.disturb(fault),
             Action::Stall(node, fault) => {
-                self.hosts.get_mut(&node).into_iter().for_each(|host| host.drive.stall(self.sim.now, fault));
-                self.sim.fault_lasts(fault.lasts);
+                if let Some(host) = self.hosts.get_mut(&node) {
+                    host.drive.stall(self.sim.now, fault);
+                }
+                self.sim.fault_lasts(fault.duration);
             }
-            Action::Split(at) => self.operate(Command::Split(at)),
-            Action::Move(slot, to) => self.operate(Command::Move(slot, to)),
+            Action::Split(at) => self.send_operator_command(Command::Split(at)),
+            Action::Move(slot, to) => self.send_operator_command(Command::Move(slot, to)),
         }
     }
 }
@@ -120,11 +126,20 @@ impl World {
     pub fn new(script: &Script) -> Self {
         let sim = Sim::new(script.seed, Network::new(script.latency, script.loss_ppm), &script.steps);
         let checker = Rc::new(RefCell::new(Checker::new(script, sim.violations.clone())));
-        let (callers, hosts, driven) = Default::default();
-        let mut world = Self { sim, script: Rc::new(script.clone()), checker, callers, called: 0, hosts, driven };
-        script.groups.iter().flat_map(|(_, voters)| voters).for_each(|node| world.start(*node));
+        let mut world = Self {
+            sim,
+            script: Rc::new(script.clone()),
+            checker,
+            callers: BTreeMap::new(),
+            caller_count: 0,
+            hosts: BTreeMap::new(),
+            active_moves: BTreeMap::new(),
+        };
+        for node in script.groups.iter().flat_map(|(_, voters)| voters) {
+            world.start(*node);
+        }
         world.add_clients();
-        world.sim.at(Time(0), Due::Poll);
+        world.sim.at(Time(0), SimEvent::Poll);
         world
     }
 
@@ -137,12 +152,12 @@ impl World {
         self.script.groups.iter().find(|(id, _)| *id == group).map_or(&[], |(_, voters)| voters)
     }
 
-    pub fn send(&mut self, from: NodeId, to: NodeId, due: Due) {
-        if from == to { self.sim.after(LOOPBACK, due) } else { self.sim.send(from, to, Traffic::Any, due) }
+    pub fn send(&mut self, from: NodeId, to: NodeId, event: SimEvent) {
+        if from == to { self.sim.after(LOOPBACK, event) } else { self.sim.send(from, to, Traffic::Any, event) }
     }
 
     fn start(&mut self, node: NodeId) {
-        let drive = Drive::new(self.script.sync, self.script.seed ^ u64::from(node.0) << 32);
+        let drive = Drive::new(self.script.sync, self.script.seed ^ (u64::from(node.0) << 32));
         let host = self.hosts.entry(node).or_insert_with(|| ReplicaHost::new(node, Clock::default(), 0, drive));
         if host.is_up() {
             return;
@@ -153,30 +168,34 @@ impl World {
             let leader_zones = vec![group.preferred_leader(voters).into_iter().collect()];
             let config = raft::Config { leader_zones, ..sim::settings(voters) };
             let checker = self.checker.clone();
-            let blank = Observed::new(Group::new(group, self.script.settings), move |entry, state, applied| {
+            let initial_state = Observed::new(Group::new(group, self.script.settings), move |entry, state, applied| {
                 checker.borrow_mut().applied(group, entry, state, applied);
             });
-            host.recover(self.sim.now, (group, cluster), &config, blank, self.sim.rng.bits());
+            host.recover(self.sim.now, (group, cluster), &config, initial_state, self.sim.rng.bits());
             self.sim.wake_now((node, group));
         }
     }
 
     fn step(&mut self, node: NodeId, group: GroupId, input: Input<RaftMessage>) {
         let Some(host) = self.hosts.get_mut(&node) else { return };
-        let (outputs, broken) = host.step(self.sim.now, group, Some(input));
-        self.sim.violations.check(broken.map_or(Ok(()), |fact| Err((Invariant::RaftRuns, fact))));
-        self.checker.borrow_mut().lines.drain(..).for_each(|line| self.sim.note(line));
+        let (outputs, stop_reason) = host.step(self.sim.now, group, Some(input));
+        if let Some(reason) = stop_reason {
+            self.sim.violations.require(false, Invariant::RaftRuns, || reason);
+        }
+        for line in self.checker.borrow_mut().lines.drain(..) {
+            self.sim.note(line);
+        }
         if let Some(wake) = host.next_wake(group) {
             self.sim.wake((node, group), wake);
         }
         for output in outputs {
             match output {
                 Output::Send(to, message) => {
-                    self.send(node, to, Due::Input(to, group, Input::Receive { from: node, message }));
+                    self.send(node, to, SimEvent::Input(to, group, Input::Receive { from: node, message }));
                 }
                 Output::Response(id, number, outcome) => {
                     if let Some(home) = self.callers.get(&id).map(|caller| caller.home) {
-                        self.send(node, home, Due::Response(id, number, outcome));
+                        self.send(node, home, SimEvent::Response(id, number, outcome));
                     }
                 }
                 Output::Operator(_) => {}
@@ -185,7 +204,7 @@ impl World {
     }
 
     /// Submits an operator command. The clients keep running for at least one second afterwards.
-    fn operate(&mut self, command: Command) {
+    fn send_operator_command(&mut self, command: Command) {
         self.add_caller(OUTSIDE, Job::Operator(command));
         self.sim.fault_lasts(TimeDelta::from_secs(1));
     }
@@ -194,29 +213,43 @@ impl World {
     /// several movers may drive the same move.
     fn start_movers(&mut self) {
         for node in self.voters(GroupId::Global).to_vec() {
-            let leader = self.hosts.get(&node).filter(|host| host.leads(GroupId::Global).is_some());
-            let map = leader.and_then(|host| host.state::<Group>(GroupId::Global)?.map());
-            for order in map.map(|map| map.moves().to_vec()).unwrap_or_default() {
-                let drives =
-                    |caller: &Caller| caller.home == node && matches!(caller.job, Job::Mover(id, _) if id == order.id);
-                if !self.callers.values().any(drives) {
-                    let progress = ActiveMove { order, driver: node, stage: Stage::Expect, since: self.sim.now };
-                    let resumed = self.driven.insert(order.id, progress).is_some();
-                    self.checker.borrow_mut().coverage.moves_resumed += u64::from(resumed);
-                    self.sim.note(TimelineEntry::Drives(node, order.id));
-                    let mover = Mover::new(order, self.script.settings.rules, MonoTime(self.sim.now.0));
-                    self.add_caller(node, Job::Mover(order.id, Box::new(mover)));
+            let Some(host) = self.hosts.get(&node) else { continue };
+            if host.leads(GroupId::Global).is_none() {
+                continue;
+            }
+            let Some(map) = host.state::<Group>(GroupId::Global).and_then(Group::map) else { continue };
+            let moves = map.moves().to_vec();
+            for range_move in moves {
+                if !self.has_mover(node, range_move.id) {
+                    self.start_mover(node, range_move);
                 }
             }
         }
     }
 
+    fn has_mover(&self, node: NodeId, move_id: MoveId) -> bool {
+        self.callers
+            .values()
+            .any(|caller| caller.home == node && matches!(caller.job, Job::Mover(id, _) if id == move_id))
+    }
+
+    fn start_mover(&mut self, node: NodeId, range_move: RangeMove) {
+        let progress = ActiveMove { range_move, driver: node, stage: Stage::Expect, since: self.sim.now };
+        let earlier_progress = self.active_moves.insert(range_move.id, progress);
+        if earlier_progress.is_some() {
+            self.checker.borrow_mut().coverage.moves_resumed += 1;
+        }
+        self.sim.note(TimelineEntry::Drives(node, range_move.id));
+        let mover = Mover::new(range_move, self.script.settings.rules, MonoTime(self.sim.now.0));
+        self.add_caller(node, Job::Mover(range_move.id, Box::new(mover)));
+    }
+
     /// Returns the first reason why the run cannot end yet, if any.
-    fn unsettled(&self) -> Option<String> {
-        let waiting = self.callers.iter().find(|(_, caller)| match &caller.job {
+    fn unsettled_reason(&self) -> Option<String> {
+        let waiting_caller = self.callers.iter().find(|(_, caller)| match &caller.job {
             Job::Client(client) => client.served.is_none_or(|began| began < self.sim.fault_free_at),
             Job::Operator(_) | Job::Mover(..) => true,
         });
-        self.checker.borrow().unsettled().or(waiting.map(|(id, _)| format!("{id} gets no response")))
+        self.checker.borrow().unsettled_reason().or(waiting_caller.map(|(id, _)| format!("{id} gets no response")))
     }
 }

@@ -1,6 +1,6 @@
 //! A simulated machine that runs one replica per group.
 //!
-//! Each replica runs the core crate's Raft in a [`DurableExecutor`] executor, as on a native node. A crash preserves
+//! Each replica runs the core crate's Raft in a [`DurableExecutor`], as on a native node. A crash preserves
 //! synced writes and possibly some unsynced ones. Taking a snapshot is instantaneous.
 
 use core::any::Any;
@@ -21,92 +21,97 @@ use quorumscope_core::types::{Digest, Incarnation, LogIndex, MonoTime, NodeId, N
 use super::store::{Drive, Store};
 
 pub type RaftMessage = <Raft as Protocol>::Message;
-type Watch = dyn Fn(EntryRef<'_>, &dyn Any, Option<&ApplyResult>);
+type Observer = dyn Fn(EntryRef<'_>, &dyn Any, Option<&ApplyResult>);
 
 trait AnyMachine: LogApplier + Any {
-    fn copy(&self) -> Box<dyn AnyMachine>;
+    fn clone_boxed(&self) -> Box<dyn AnyMachine>;
 }
 
 impl<M: LogApplier + Clone + Any> AnyMachine for M {
-    fn copy(&self) -> Box<dyn AnyMachine> {
+    fn clone_boxed(&self) -> Box<dyn AnyMachine> {
         Box::new(self.clone())
     }
 }
 
 /// A state machine that reports each applied entry to a checker. It is type-erased so that all groups can use the same
 /// executor type.
-pub struct Observed(Box<dyn AnyMachine>, Box<Watch>);
+pub struct Observed {
+    machine: Box<dyn AnyMachine>,
+    observer: Box<Observer>,
+}
 
 impl Observed {
-    /// Wraps `machine`. `watch` is called with each entry, the state after applying it, and its result.
+    /// Wraps `machine`. `observer` is called with each entry, the state after applying it, and its result.
     pub fn new<M: LogApplier + Clone + Any>(
         machine: M,
-        watch: impl Fn(EntryRef<'_>, &M, Option<&ApplyResult>) + 'static,
+        observer: impl Fn(EntryRef<'_>, &M, Option<&ApplyResult>) + 'static,
     ) -> Self {
-        let watch = move |entry: EntryRef<'_>, machine: &dyn Any, applied: Option<&ApplyResult>| {
-            watch(entry, machine.downcast_ref().expect("a state machine's type never changes"), applied);
+        let observer = move |entry: EntryRef<'_>, machine: &dyn Any, applied: Option<&ApplyResult>| {
+            observer(entry, machine.downcast_ref().expect("a state machine's type never changes"), applied);
         };
-        Self(Box::new(machine), Box::new(watch))
+        Self { machine: Box::new(machine), observer: Box::new(observer) }
     }
 }
 
 /// Clones are only used to take snapshots, so they do not report to the checker.
 impl Clone for Observed {
     fn clone(&self) -> Self {
-        Self(self.0.copy(), Box::new(|_, _, _| {}))
+        Self { machine: self.machine.clone_boxed(), observer: Box::new(|_, _, _| {}) }
     }
 }
 
 impl LogApplier for Observed {
     fn apply(&mut self, entry: EntryRef<'_>) -> Option<ApplyResult> {
-        let applied = self.0.apply(entry);
-        (self.1)(entry, &*self.0, applied.as_ref());
+        let applied = self.machine.apply(entry);
+        (self.observer)(entry, &*self.machine, applied.as_ref());
         applied
     }
 
     fn read(&self, query: &[u8]) -> Bytes {
-        self.0.read(query)
+        self.machine.read(query)
     }
 
     fn snapshot(&self, ranges: Option<&[u64]>) -> (Digest, Bytes) {
-        self.0.snapshot(ranges)
+        self.machine.snapshot(ranges)
     }
 
     fn allows_replay(&self) -> bool {
-        self.0.allows_replay()
+        self.machine.allows_replay()
     }
 
     fn restore(&mut self, snapshot: &Snapshot) -> Result<(), InvalidSnapshot> {
-        self.0.restore(snapshot)
+        self.machine.restore(snapshot)
     }
 
     fn next_expiry(&self) -> Option<WallTime> {
-        self.0.next_expiry()
+        self.machine.next_expiry()
     }
 }
 
 struct Replica {
     executor: DurableExecutor<Raft, Observed>,
     /// The state before the first entry.
-    blank: Observed,
+    initial_state: Observed,
     store: Store,
 }
 
 impl Replica {
     /// Processes pending writes and snapshots, and reports their completion to Raft.
-    fn settle(&mut self, time: Time, now: Now, drive: &mut Drive) {
-        let Self { executor, blank, store } = self;
+    fn flush(&mut self, time: Time, now: Now, drive: &mut Drive) {
+        let Self { executor, initial_state, store } = self;
         loop {
-            executor.outbox.writes.drain(..).for_each(|write| store.write(now.mono, write));
-            let report = match store.advance(time, drive) {
+            for write in executor.outbox.writes.drain(..) {
+                store.write(now.mono, write);
+            }
+            let completion = match store.advance(time, drive) {
                 Some(written) => written.map(Input::Written).map_err(|gap| StopReason::Storage(gap.to_string())),
                 None => {
                     let Some(state) = executor.outbox.snapshots.pop() else { return };
-                    let taken = state.make(blank.clone());
-                    taken.map(|taken| Input::SnapshotTaken(Box::new(taken)))
+                    let snapshot = state.make(initial_state.clone());
+                    snapshot.map(|snapshot| Input::SnapshotTaken(Box::new(snapshot)))
                 }
             };
-            match report {
+            match completion {
                 Ok(input) => executor.step(now, input),
                 Err(reason) => executor.halt(reason),
             }
@@ -130,8 +135,15 @@ pub struct ReplicaHost<G> {
 
 impl<G: Copy + Ord> ReplicaHost<G> {
     pub fn new(id: NodeId, clock: Clock, wall_offset: i64, drive: Drive) -> Self {
-        let (replicas, stores) = Default::default();
-        Self { id, clock, wall_offset, starts: Incarnation(0), drive, replicas, stores }
+        Self {
+            id,
+            clock,
+            wall_offset,
+            starts: Incarnation(0),
+            drive,
+            replicas: BTreeMap::new(),
+            stores: BTreeMap::new(),
+        }
     }
 
     pub fn now(&self, time: Time) -> Now {
@@ -144,22 +156,26 @@ impl<G: Copy + Ord> ReplicaHost<G> {
         time: Time,
         (group, cluster): (G, u64),
         config: &raft::Config,
-        blank: Observed,
+        initial_state: Observed,
         seed: u64,
     ) {
         let formatted = || DiskImage::formatted(cluster, self.id, Membership::of(config.voters.clone()));
         let mut store = self.stores.remove(&group).unwrap_or_else(formatted);
         store.incarnation = self.starts;
-        let (unwatched, now) = (blank.clone(), self.now(time));
-        let executor = DurableExecutor::recover(config, self.id, &store, blank, (), seed, now);
-        self.replicas.insert(group, Box::new(Replica { executor, blank: unwatched, store: Store::new(store) }));
+        let unobserved_state = initial_state.clone();
+        let now = self.now(time);
+        let executor = DurableExecutor::recover(config, self.id, &store, initial_state, (), seed, now);
+        self.replicas
+            .insert(group, Box::new(Replica { executor, initial_state: unobserved_state, store: Store::new(store) }));
     }
 
     /// Crashes all replicas. Returns whether any was running.
     pub fn crash(&mut self) -> bool {
         let replicas = core::mem::take(&mut self.replicas);
         let was_up = !replicas.is_empty();
-        self.stores.extend(replicas.into_iter().map(|(group, replica)| (group, replica.store.crash(&mut self.drive))));
+        for (group, replica) in replicas {
+            self.stores.insert(group, replica.store.crash(&mut self.drive));
+        }
         was_up
     }
 
@@ -174,7 +190,7 @@ impl<G: Copy + Ord> ReplicaHost<G> {
 
     /// Returns the state machine of the replica of `group`.
     pub fn state<M: Any>(&self, group: G) -> Option<&M> {
-        <dyn Any>::downcast_ref(&*self.replicas.get(&group)?.executor.machine().0)
+        <dyn Any>::downcast_ref(&*self.replicas.get(&group)?.executor.machine().machine)
     }
 
     /// Returns the current term if this host is the leader of `group`.
@@ -193,13 +209,17 @@ impl<G: Copy + Ord> ReplicaHost<G> {
 
     /// Returns the replica's next deadline or the end of its disk sync, whichever is earlier, in true time.
     pub fn next_wake(&self, group: G) -> Option<Time> {
-        let due = self.replicas.get(&group)?.store.due();
-        self.deadline(group).map(|deadline| self.clock.time_of(deadline)).into_iter().chain(due).min()
+        let sync_end = self.replicas.get(&group)?.store.due();
+        let deadline = self.deadline(group).map(|deadline| self.clock.time_of(deadline));
+        [deadline, sync_end].into_iter().flatten().min()
     }
 
     /// Returns a group whose disk sync has finished but has not been reported to its replica yet.
     pub fn synced(&self, time: Time) -> Option<G> {
-        self.replicas.iter().find(|(_, it)| it.store.due().is_some_and(|due| due <= time)).map(|(group, _)| *group)
+        self.replicas
+            .iter()
+            .find(|(_, replica)| replica.store.due().is_some_and(|due| due <= time))
+            .map(|(group, _)| *group)
     }
 
     /// Returns the age of the oldest unsynced write of any replica.
@@ -217,15 +237,20 @@ impl<G: Copy + Ord> ReplicaHost<G> {
     ) -> (Vec<Output<Raft>>, Option<String>) {
         let now = self.now(time);
         let Some(replica) = self.replicas.get_mut(&group) else { return (Vec::new(), None) };
-        replica.settle(time, now, &mut self.drive);
+        replica.flush(time, now, &mut self.drive);
         if let Some(input) = input {
             replica.executor.step(now, input);
-            replica.settle(time, now, &mut self.drive);
+            replica.flush(time, now, &mut self.drive);
         }
+
         let outbox = &mut replica.executor.outbox;
-        let sent = outbox.messages.drain(..).map(|it| Output::Send(it.to, it.message));
-        let answers = outbox.responses.drain(..).map(|it| Output::Response(it.client, it.number, it.outcome));
-        let outputs = sent.chain(answers).chain(outbox.operator.drain(..).map(Output::Operator)).collect();
+        let messages = outbox.messages.drain(..).map(|envelope| Output::Send(envelope.to, envelope.message));
+        let responses = outbox
+            .responses
+            .drain(..)
+            .map(|response| Output::Response(response.client, response.number, response.outcome));
+        let outputs = messages.chain(responses).chain(outbox.operator.drain(..).map(Output::Operator)).collect();
+
         // WebAssembly builds omit this check to keep the download small.
         if cfg!(not(target_family = "wasm"))
             && let Err(invariant) = replica.executor.protocol().check_invariants()

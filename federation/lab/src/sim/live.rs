@@ -9,47 +9,49 @@ use super::world::{Step, World};
 
 /// A run that advances incrementally and continues after the groups have converged. Only a violation ends it. A caller
 /// can read the world, but can change it only by adding steps.
-pub struct LiveRun<W>(W);
+pub struct LiveRun<W> {
+    world: W,
+}
 
 impl<W> Deref for LiveRun<W> {
     type Target = W;
 
     fn deref(&self) -> &W {
-        &self.0
+        &self.world
     }
 }
 
 impl<W: World> LiveRun<W> {
     pub fn new(mut world: W) -> Self {
         world.sim_mut().endless = true;
-        Self(world)
+        Self { world }
     }
 
     /// Returns the current simulated time. All events up to this time have been processed.
     pub fn now(&self) -> Time {
-        self.0.sim().now
+        self.world.sim().now
     }
 
     /// Runs until `end` or the first violation.
     pub fn run_until(&mut self, end: Time) {
-        self.0.run_until(end);
+        self.world.run_until(end);
         if self.violation().is_none() {
-            self.0.sim_mut().now = self.now().max(end);
+            self.world.sim_mut().now = self.now().max(end);
         }
     }
 
     /// Extends the script. `steps` holds the existing steps followed by the new ones. If the new steps are in the
     /// future, the run is identical to a fresh run of the longer script.
     pub fn extend(&mut self, steps: &[Step<W>]) {
-        self.0.sim_mut().extend(steps);
+        self.world.sim_mut().extend(steps);
     }
 
     pub fn violation(&self) -> Option<&Violation<W::Invariant>> {
-        self.0.sim().violation()
+        self.world.sim().violation()
     }
 
     /// Ends the run and returns the world.
     pub fn into_world(self) -> W {
-        self.0
+        self.world
     }
 }

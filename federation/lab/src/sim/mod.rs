@@ -19,7 +19,7 @@ use quorumscope_core::types::{Digest, Time};
 pub(crate) use host::{Observed, RaftMessage, ReplicaHost, leader, settings};
 pub(crate) use live::LiveRun;
 pub use network::{Disturbance, FOREVER, NodeSet, Traffic};
-pub(crate) use network::{LOOPBACK, Network, OUTSIDE, length};
+pub(crate) use network::{LOOPBACK, Network, OUTSIDE, format_duration};
 pub(crate) use script_rng::ScriptRng;
 pub(crate) use store::Drive;
 pub use store::Stall;
@@ -47,8 +47,8 @@ impl<I> ViolationSink<I> {
         }
     }
 
-    pub fn check(&self, checked: Result<(), (I, String)>) {
-        if let Err((invariant, detail)) = checked {
+    pub fn check(&self, result: Result<(), (I, String)>) {
+        if let Err((invariant, detail)) = result {
             self.require(false, invariant, || detail);
         }
     }
@@ -104,10 +104,10 @@ pub(crate) fn shrink<S, T, I: PartialEq>(
     run: impl Fn(&S) -> Option<Violation<I>>,
 ) {
     let Some(Violation { invariant, .. }) = run(script) else { return };
-    for place in (0..steps(script).len()).rev() {
-        let step = steps(script).remove(place);
+    for index in (0..steps(script).len()).rev() {
+        let step = steps(script).remove(index);
         if run(script).is_none_or(|violation| violation.invariant != invariant) {
-            steps(script).insert(place, step);
+            steps(script).insert(index, step);
         }
     }
 }

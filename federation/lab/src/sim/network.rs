@@ -58,8 +58,11 @@ pub enum Traffic {
 impl Traffic {
     /// Returns whether a disturbance of this class affects a message of class `message`.
     fn includes(self, message: Self) -> bool {
-        let control = matches!(message, Self::Probes | Self::Commands | Self::Views);
-        self == message || self == Self::Any || self == Self::Control && control
+        match self {
+            Self::Any => true,
+            Self::Control => matches!(message, Self::Control | Self::Probes | Self::Commands | Self::Views),
+            Self::Probes | Self::Commands | Self::Views | Self::Data => self == message,
+        }
     }
 }
 
@@ -77,12 +80,20 @@ pub struct Disturbance {
     /// The additional latency, or `None` to drop the messages.
     pub delay: Option<TimeDelta>,
     /// The duration of the fault.
-    pub lasts: TimeDelta,
+    pub duration: TimeDelta,
+}
+
+impl Disturbance {
+    fn affects(&self, sender: NodeId, receiver: NodeId, traffic: Traffic) -> bool {
+        let is_forward = self.from.contains(sender) && self.to.contains(receiver);
+        let is_reverse = self.from.contains(receiver) && self.to.contains(sender);
+        (is_forward || (self.both_ways && is_reverse)) && self.traffic.includes(traffic)
+    }
 }
 
 impl Display for Disturbance {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        let what = match self.traffic {
+        let messages = match self.traffic {
             Traffic::Any => "all messages",
             Traffic::Probes => "probes",
             Traffic::Commands => "commands to the cluster group",
@@ -90,15 +101,16 @@ impl Display for Disturbance {
             Traffic::Data => "records, loads and their responses",
             Traffic::Control => "probes, views and commands to the cluster group",
         };
-        let fate = self.delay.map_or("are lost".into(), |delay| format!("take {} longer", length(delay)));
+        let effect = self.delay.map_or("are lost".into(), |delay| format!("take {} longer", format_duration(delay)));
         let (first, second) = if self.both_ways { ("between", "and") } else { ("from", "to") };
-        let (from, to) = (self.from.names(f), self.to.names(f));
-        write!(f, "{what} {first} {from} {second} {to} {fate}, for {}", length(self.lasts))
+        let from = self.from.names(f);
+        let to = self.to.names(f);
+        write!(f, "{messages} {first} {from} {second} {to} {effect}, for {}", format_duration(self.duration))
     }
 }
 
 /// Formats the duration of a fault to follow the word "for": "250 ms", or "good" if the fault is permanent.
-pub fn length(span: TimeDelta) -> String {
+pub fn format_duration(span: TimeDelta) -> String {
     if span == FOREVER { "good".into() } else { format!("{} ms", span.0 / 1_000) }
 }
 
@@ -120,9 +132,9 @@ impl Network {
 impl<W: World> Sim<W> {
     pub fn disturb(&mut self, fault: Disturbance) {
         self.network.disturbances.retain(|(_, end)| self.now < *end);
-        self.network.disturbances.push((fault, self.now + fault.lasts));
-        if fault.lasts != FOREVER {
-            self.fault_lasts(TimeDelta(fault.lasts.0 + fault.delay.unwrap_or_default().0));
+        self.network.disturbances.push((fault, self.now + fault.duration));
+        if fault.duration != FOREVER {
+            self.fault_lasts(TimeDelta(fault.duration.0 + fault.delay.unwrap_or_default().0));
         }
     }
 
@@ -130,18 +142,19 @@ impl<W: World> Sim<W> {
     pub fn send(&mut self, from: NodeId, to: NodeId, traffic: Traffic, message: W::Event) {
         let mut arrival = self.now + self.rng.duration(self.network.latency);
         for (fault, _) in self.network.disturbances.iter().filter(|(_, end)| self.now < *end) {
-            let crosses = |from, to| fault.from.contains(from) && fault.to.contains(to);
-            if (crosses(from, to) || fault.both_ways && crosses(to, from)) && fault.traffic.includes(traffic) {
+            if fault.affects(from, to, traffic) {
                 let Some(delay) = fault.delay else { return };
                 arrival = arrival + delay;
             }
         }
+
+        // Random loss and duplication are equally likely.
         if self.now < self.fault_free_at && self.rng.chance_ppm(self.network.loss_ppm.saturating_mul(2)) {
             if self.rng.below(2) == 0 {
                 return;
             }
-            let echo = arrival + self.rng.duration((TimeDelta(0), TimeDelta::from_secs(3)));
-            self.at(echo, message.clone());
+            let duplicate_arrival = arrival + self.rng.duration((TimeDelta(0), TimeDelta::from_secs(3)));
+            self.at(duplicate_arrival, message.clone());
         }
         self.at(arrival, message);
     }

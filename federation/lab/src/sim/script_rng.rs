@@ -25,7 +25,7 @@ impl ScriptRng {
     }
 
     /// A fault duration: either too short for the node to be declared down, or long enough to confirm the failure.
-    pub fn length(&mut self) -> TimeDelta {
+    pub fn fault_duration(&mut self) -> TimeDelta {
         if self.one_in(3) { self.millis(20, 1_200) } else { self.millis(1_200, 6_000) }
     }
 
@@ -40,19 +40,30 @@ impl ScriptRng {
 
     /// A disk that hangs or syncs slowly. The delay can exceed what a node tolerates.
     pub fn stall(&mut self) -> Stall {
-        Stall { delay: self.one_in(2).then(|| self.millis(50, 1_500)), lasts: self.millis(300, 8_000) }
+        let delay = if self.one_in(2) { Some(self.millis(50, 1_500)) } else { None };
+        Stall { delay, duration: self.millis(300, 8_000) }
     }
 
     pub fn disturbance(&mut self, nodes: u32, node: NodeId) -> Disturbance {
         use Traffic::{Any, Commands, Control, Data, Probes, Views};
-        let all = (2 << nodes) - 1;
-        let from = if self.one_in(4) { self.0.below(all) & !1 } else { 1 << node.0 };
+
+        // These are the bits of a `NodeSet`.
+        let clients: u64 = 1;
+        let everyone: u64 = (2 << nodes) - 1;
+        let from = if self.one_in(4) { self.0.below(everyone) & !clients } else { 1 << node.0 };
+        let mut to = everyone & !from;
         // Usually keep the clients connected: an isolated node that clients can still reach does the most harm.
-        let to = all & !from & !u64::from(!self.one_in(4)) & if self.one_in(5) { self.0.bits() } else { all };
+        if !self.one_in(4) {
+            to &= !clients;
+        }
+        if self.one_in(5) {
+            to &= self.0.bits();
+        }
+
         let traffic = self.pick([Any, Any, Any, Control, Control, Control, Probes, Commands, Views, Data]);
-        let delay = self.one_in(3).then(|| self.millis(50, 3_500));
+        let delay = if self.one_in(3) { Some(self.millis(50, 3_500)) } else { None };
         let (from, to) = if self.one_in(2) { (from, to) } else { (to, from) };
         let both_ways = !self.one_in(3);
-        Disturbance { from: NodeSet(from), to: NodeSet(to), both_ways, traffic, delay, lasts: self.length() }
+        Disturbance { from: NodeSet(from), to: NodeSet(to), both_ways, traffic, delay, duration: self.fault_duration() }
     }
 }

@@ -11,7 +11,7 @@ use quorumscope_core::sim::Disk;
 use quorumscope_core::storage::{DiskImage, LogGap, Write};
 use quorumscope_core::types::{MonoTime, RecordId, Time, TimeDelta, WriteId};
 
-use super::length;
+use super::format_duration;
 
 /// A disk fault that slows down or blocks syncs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -19,14 +19,16 @@ pub struct Stall {
     /// The additional latency of each sync. If `None`, the disk hangs: no sync completes until the fault ends.
     pub delay: Option<TimeDelta>,
     /// The duration of the fault.
-    pub lasts: TimeDelta,
+    pub duration: TimeDelta,
 }
 
 impl Display for Stall {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         match self.delay {
-            Some(delay) => write!(f, "takes {} longer per sync, for {}", length(delay), length(self.lasts)),
-            None => write!(f, "hangs for {}", length(self.lasts)),
+            Some(delay) => {
+                write!(f, "takes {} longer per sync, for {}", format_duration(delay), format_duration(self.duration))
+            }
+            None => write!(f, "hangs for {}", format_duration(self.duration)),
         }
     }
 }
@@ -49,14 +51,20 @@ impl Drive {
     /// Injects a stall, which affects syncs that start at or after `now`.
     pub fn stall(&mut self, now: Time, fault: Stall) {
         self.stalls.retain(|(_, end)| now < *end);
-        self.stalls.push((fault.delay, now + fault.lasts));
+        self.stalls.push((fault.delay, now + fault.duration));
     }
 
     fn latency(&self, now: Time) -> (TimeDelta, TimeDelta) {
-        let stalls = self.stalls.iter().filter(|(_, end)| now < *end);
-        let delay = stalls.map(|(delay, end)| delay.map_or(*end - now, |delay| delay.min(*end - now))).max();
-        let longer = |span: TimeDelta| TimeDelta(span.0.saturating_add(delay.unwrap_or_default().0));
-        (longer(self.latency.0), longer(self.latency.1))
+        let mut extra_latency = TimeDelta(0);
+        for &(delay, end) in &self.stalls {
+            if now < end {
+                // No stall delays a sync beyond the stall's own end.
+                let remaining = end - now;
+                extra_latency = extra_latency.max(delay.unwrap_or(remaining).min(remaining));
+            }
+        }
+        let (min, max) = self.latency;
+        (TimeDelta(min.0.saturating_add(extra_latency.0)), TimeDelta(max.0.saturating_add(extra_latency.0)))
     }
 }
 
@@ -66,30 +74,30 @@ pub struct Store {
     /// The completion time of the sync in progress.
     due: Option<Time>,
     /// The unsynced writes with their submission times.
-    unwritten: VecDeque<(WriteId, MonoTime)>,
+    unsynced_writes: VecDeque<(WriteId, MonoTime)>,
 }
 
 impl Store {
     pub fn new(image: DiskImage<HardState>) -> Self {
-        Self { disk: Disk::new(image, Default::default()), due: None, unwritten: VecDeque::new() }
+        Self { disk: Disk::new(image, Default::default()), due: None, unsynced_writes: VecDeque::new() }
     }
 
     pub fn write(&mut self, now: MonoTime, write: Write<HardState>) {
-        self.unwritten.push_back((write.write_id, now));
+        self.unsynced_writes.push_back((write.write_id, now));
         self.disk.write(write, RecordId::default());
     }
 
     /// Starts a sync if writes are pending, and completes a sync that is due. Returns the last write that the completed
     /// sync made durable.
     pub fn advance(&mut self, now: Time, drive: &mut Drive) -> Option<Result<WriteId, LogGap>> {
-        if self.due.is_none() && !self.unwritten.is_empty() {
+        if self.due.is_none() && !self.unsynced_writes.is_empty() {
             self.disk.latency = drive.latency(now);
             self.due = self.disk.begin_sync(now, &mut drive.rng);
         }
         self.due.take_if(|due| *due <= now)?;
         let written = self.disk.complete(now)?.map(|completed| completed.write_id);
         self.disk.synced.clear();
-        self.unwritten.retain(|(write_id, _)| Some(*write_id) > self.disk.durable);
+        self.unsynced_writes.retain(|(write_id, _)| Some(*write_id) > self.disk.durable);
         Some(written)
     }
 
@@ -99,7 +107,7 @@ impl Store {
 
     /// Returns the age of the oldest unsynced write.
     pub fn wait(&self, now: MonoTime) -> TimeDelta {
-        self.unwritten.front().map_or(TimeDelta(0), |(_, since)| now - *since)
+        self.unsynced_writes.front().map_or(TimeDelta(0), |(_, since)| now - *since)
     }
 
     /// Simulates a power failure. A prefix of the unsynced writes survives.

@@ -57,18 +57,18 @@ pub trait World: Sized {
     /// Runs until `end`, the first violation or the end of the run.
     fn run_until(&mut self, end: Time) {
         while let sim = self.sim_mut()
-            && let Some(due) = sim.next(end)
+            && let Some(item) = sim.next(end)
         {
-            match due {
-                Due::Event(event) => self.on_event(event),
-                Due::Wake(process) if sim.wakes.get(&process) == Some(&sim.now) => {
+            match item {
+                QueueItem::Event(event) => self.on_event(event),
+                QueueItem::Wake(process) if sim.wakes.get(&process) == Some(&sim.now) => {
                     sim.wakes.remove(&process);
                     self.on_wake(process);
                 }
                 // This wake-up was superseded by an earlier one.
-                Due::Wake(_) => {}
-                Due::Step(place) => {
-                    let Some((_, action)) = sim.steps[place].take() else { continue };
+                QueueItem::Wake(_) => {}
+                QueueItem::Step(index) => {
+                    let Some((_, action)) = sim.steps[index].take() else { continue };
                     sim.settled = false;
                     self.on_step(action);
                 }
@@ -77,7 +77,7 @@ pub trait World: Sized {
     }
 }
 
-enum Due<W: World> {
+enum QueueItem<W: World> {
     Event(W::Event),
     Wake(W::Process),
     /// The script step with this index.
@@ -100,7 +100,7 @@ pub struct Sim<W: World> {
     pub lines: Vec<(Time, W::Line)>,
     /// The script's steps. A step is replaced by `None` when it runs.
     pub steps: Vec<Option<Step<W>>>,
-    queue: Queue<Due<W>>,
+    queue: Queue<QueueItem<W>>,
     /// The earliest queued wake-up of each process.
     wakes: BTreeMap<W::Process, Time>,
 }
@@ -127,22 +127,23 @@ impl<W: World> Sim<W> {
 
     /// Schedules the new steps of an extended script. `steps` includes the existing ones.
     pub fn extend(&mut self, steps: &[Step<W>]) {
-        for (place, step) in steps.iter().enumerate().skip(self.steps.len()) {
+        for (index, step) in steps.iter().enumerate().skip(self.steps.len()) {
             self.steps.push(Some(*step));
-            self.queue.push_urgent(step.0.latest().max(self.now), Due::Step(place));
+            let (when, _) = step;
+            self.queue.push_urgent(when.latest().max(self.now), QueueItem::Step(index));
         }
     }
 
     /// Schedules each step that waits for `stage`, after its delay plus `jitter`. Returns the number of such steps.
     pub fn trigger(&mut self, stage: W::Stage, jitter: impl Fn(&mut Rng) -> TimeDelta) -> u64 {
         let mut count = 0;
-        for (place, step) in self.steps.iter_mut().enumerate() {
+        for (index, step) in self.steps.iter_mut().enumerate() {
             if let Some((when, _)) = step
                 && let When::During(awaited, delay, _) = *when
                 && awaited == stage
             {
                 *when = When::At(self.now + delay + jitter(&mut self.rng));
-                self.queue.push(when.latest(), Due::Step(place));
+                self.queue.push(when.latest(), QueueItem::Step(index));
                 count += 1;
             }
         }
@@ -150,7 +151,7 @@ impl<W: World> Sim<W> {
     }
 
     pub fn at(&mut self, time: Time, event: W::Event) {
-        self.queue.push(time, Due::Event(event));
+        self.queue.push(time, QueueItem::Event(event));
     }
 
     pub fn after(&mut self, wait: TimeDelta, event: W::Event) {
@@ -160,7 +161,7 @@ impl<W: World> Sim<W> {
     /// Wakes a process that has just started.
     pub fn wake_now(&mut self, process: W::Process) {
         self.wakes.insert(process, self.now);
-        self.queue.push(self.now, Due::Wake(process));
+        self.queue.push(self.now, QueueItem::Wake(process));
     }
 
     /// Schedules a wake-up of `process` at `deadline`, unless an earlier one is already queued.
@@ -168,7 +169,7 @@ impl<W: World> Sim<W> {
         let time = deadline.max(self.now + TimeDelta(1));
         if self.wakes.get(&process).is_none_or(|wake| time < *wake) {
             self.wakes.insert(process, time);
-            self.queue.push(time, Due::Wake(process));
+            self.queue.push(time, QueueItem::Wake(process));
         }
     }
 
@@ -189,8 +190,8 @@ impl<W: World> Sim<W> {
     /// Returns whether the run has converged, that is, `unsettled` is `None`. Otherwise reports a violation of
     /// `progress` once `timeout` has elapsed since the last fault.
     pub fn has_settled(&self, unsettled: Option<String>, timeout: TimeDelta, progress: W::Invariant) -> bool {
-        let Some(what) = unsettled else { return true };
-        self.violations.require(self.now < self.fault_free_at + timeout, progress, || what);
+        let Some(reason) = unsettled else { return true };
+        self.violations.require(self.now < self.fault_free_at + timeout, progress, || reason);
         false
     }
 
@@ -203,16 +204,19 @@ impl<W: World> Sim<W> {
     }
 
     pub fn report<C>(self, digest: Digest, coverage: C) -> Report<W::Invariant, C, W::Line> {
-        let (violation, events) = (self.violation().cloned(), self.events);
+        let violation = self.violation().cloned();
+        let events = self.events;
         Report { violation, ended: self.now, digest, events, coverage, lines: self.lines, regions: Vec::new() }
     }
 
-    fn next(&mut self, end: Time) -> Option<Due<W>> {
-        if self.settled && !self.endless || self.violation().is_some() || self.next_time()? > end {
+    fn next(&mut self, end: Time) -> Option<QueueItem<W>> {
+        let has_ended = (self.settled && !self.endless) || self.violation().is_some();
+        if has_ended || self.next_time()? > end {
             return None;
         }
-        let (time, due) = self.queue.pop()?;
-        (self.now, self.events) = (time, self.events + 1);
-        Some(due)
+        let (time, item) = self.queue.pop()?;
+        self.now = time;
+        self.events += 1;
+        Some(item)
     }
 }

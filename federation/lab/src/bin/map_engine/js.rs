@@ -28,20 +28,20 @@ extern "C" {
 
 /// Runs programs in the browser's WebAssembly engine. It has no fuel limit, so the page runs only the built-in counter.
 #[derive(Debug)]
-struct Browser;
+struct BrowserRuntime;
 
-impl Runtime for Browser {
+impl Runtime for BrowserRuntime {
     fn call(&self, program: &str, state: &State, request: &Bytes) -> RunResult {
         let change = core::cell::RefCell::new(WriteSet::default());
         let get = |key: Vec<u8>| {
-            let changed = change.borrow().0.get(&key[..]).cloned();
-            changed.unwrap_or_else(|| state.get(&key).cloned()).map(Vec::from)
+            let pending_write = change.borrow().0.get(&key[..]).cloned();
+            pending_write.unwrap_or_else(|| state.get(&key).cloned()).map(Vec::from)
         };
         let mut set = |key: Vec<u8>, value: Option<Vec<u8>>| {
             change.borrow_mut().0.insert(key.into(), value.map(Bytes::from));
         };
-        let ran = run_agent(program, request, &get, &mut set).map_err(|_| Fault::Trap);
-        let answer = ran.and_then(|answer| answer.map(Bytes::from).ok_or(Fault::NoProgram));
+        let result = run_agent(program, request, &get, &mut set).map_err(|_| Fault::Trap);
+        let answer = result.and_then(|answer| answer.map(Bytes::from).ok_or(Fault::NoProgram));
         RunResult { change: change.take(), ..RunResult::with_response(answer) }
     }
 }
@@ -71,20 +71,23 @@ pub fn witness(rule: &str) -> String {
     examples::witness(rule)
 }
 
-enum Kind {
+enum RunKind {
     Agents(Box<Map>),
     Shards(Box<Shards>),
 }
 
 /// One run, and its scenario.
 #[wasm_bindgen]
-pub struct Run(Kind, String);
+pub struct Run {
+    kind: RunKind,
+    scenario: String,
+}
 
 impl Run {
-    fn any(kind: &mut Kind) -> &mut dyn quorumscope_federation_lab::map::Run {
+    fn as_dyn(kind: &mut RunKind) -> &mut dyn quorumscope_federation_lab::map::Run {
         match kind {
-            Kind::Agents(map) => &mut **map,
-            Kind::Shards(shards) => &mut **shards,
+            RunKind::Agents(map) => &mut **map,
+            RunKind::Shards(shards) => &mut **shards,
         }
     }
 }
@@ -94,48 +97,57 @@ impl Run {
     /// Parses a scenario. Throws an `Error` with the position of any mistake.
     #[wasm_bindgen(constructor)]
     pub fn new(text: String) -> Result<Run, JsError> {
-        let kind = match ShardScenario::is_shard_scenario(&text) {
-            true => Kind::Shards(Box::new(Shards::new(&text)?)),
-            false => Kind::Agents(Box::new(Map::new(&text, Arc::new(Browser))?)),
+        let kind = if ShardScenario::is_shard_scenario(&text) {
+            RunKind::Shards(Box::new(Shards::new(&text)?))
+        } else {
+            RunKind::Agents(Box::new(Map::new(&text, Arc::new(BrowserRuntime))?))
         };
-        Ok(Self(kind, text))
+        Ok(Self { kind, scenario: text })
     }
 
     /// Advances by one millisecond, unless the run is over or has reached `end`. Returns whether it advanced.
     pub fn tick(&mut self, end: u32) -> bool {
-        let run = Self::any(&mut self.0);
-        (run.now() < end && !run.is_over()).then(|| run.tick()).is_some()
+        let run = Self::as_dyn(&mut self.kind);
+        if run.now() >= end || run.is_over() {
+            return false;
+        }
+        run.tick();
+        true
     }
 
     /// Runs to the next entry of the log.
     pub fn step(&mut self, end: u32) {
-        Self::any(&mut self.0).step(end);
+        Self::as_dyn(&mut self.kind).step(end);
     }
 
     /// Applies a step and returns the extended scenario. Throws an `Error` if the step is rejected.
     pub fn act(&mut self, step: &str) -> Result<String, JsError> {
-        Self::any(&mut self.0).act(&mut self.1, step).map_err(|error| JsError::new(&error.message))?;
-        Ok(self.1.clone())
+        Self::as_dyn(&mut self.kind).act(&mut self.scenario, step).map_err(|error| JsError::new(&error.message))?;
+        Ok(self.scenario.clone())
     }
 
     /// A [`quorumscope_federation_lab::map::scene::Setup`].
     pub fn setup(&self) -> String {
-        json(&match &self.0 {
-            Kind::Agents(map) => map.setup(),
-            Kind::Shards(shards) => shards.setup(),
+        json(&match &self.kind {
+            RunKind::Agents(map) => map.setup(),
+            RunKind::Shards(shards) => shards.setup(),
         })
     }
 
     /// A [`quorumscope_federation_lab::map::scene::Frame`], or a [`quorumscope_federation_lab::map::shards::Frame`].
     pub fn frame(&mut self) -> String {
-        match &mut self.0 {
-            Kind::Agents(map) => json(&map.frame()),
-            Kind::Shards(shards) => json(&shards.frame()),
+        match &mut self.kind {
+            RunKind::Agents(map) => json(&map.frame()),
+            RunKind::Shards(shards) => json(&shards.frame()),
         }
     }
 
     /// A [`quorumscope_federation_lab::map::history::PlacementReasons`], or `null`.
     pub fn why(&self, agent: u32) -> String {
-        json(&if let Kind::Agents(map) = &self.0 { map.placement_reasons(agent) } else { None })
+        let reasons = match &self.kind {
+            RunKind::Agents(map) => map.placement_reasons(agent),
+            RunKind::Shards(_) => None,
+        };
+        json(&reasons)
     }
 }
