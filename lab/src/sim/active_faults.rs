@@ -50,13 +50,13 @@ impl<P: SimProtocol> World<P> {
     pub(super) fn active_faults(&self) -> ActiveFaults {
         let conditions = &self.links.conditions;
         let is_away = |liveness| matches!(liveness, Liveness::Crashed | Liveness::Paused);
-        let between = conditions.between.iter().map(|pair| pair.latency.1);
+        let zone_latencies = conditions.between.iter().map(|pair| pair.latency.1);
         ActiveFaults {
             cut: self.links.cut.len() as u64,
             away: self.nodes.iter().filter(|node| is_away(node.liveness)).count() as u64,
             drop_ppm: conditions.drop_ppm,
             duplicate_ppm: conditions.duplicate_ppm,
-            latency: between.chain([conditions.latency.1]).max().unwrap_or_default(),
+            latency: zone_latencies.chain([conditions.latency.1]).max().unwrap_or_default(),
             disk: self.nodes.iter().map(|node| node.disk.latency.1).max().unwrap_or_default(),
         }
     }

@@ -89,14 +89,14 @@ impl<P: Registered> MessageHistory<P::Message> for TypedHistory<'_, P> {
     }
 }
 
-/// Runs `make` with an attacker of the concrete protocol, which shares the random generator.
-fn with_own<P: Registered, T>(
+/// Runs `action` with an attacker of the concrete protocol, which shares the random generator.
+fn with_typed_attacker<P: Registered, T>(
     config: &P::Config,
     attacker: &mut Attacker<'_, AnyProtocol>,
-    make: impl FnOnce(&mut Attacker<'_, P>) -> T,
+    action: impl FnOnce(&mut Attacker<'_, P>) -> T,
 ) -> T {
     let memory = &TypedHistory(attacker.memory, PhantomData::<P>);
-    make(&mut Attacker { config, plan: attacker.plan, me: attacker.me, rng: attacker.rng, memory })
+    action(&mut Attacker { config, plan: attacker.plan, me: attacker.me, rng: attacker.rng, memory })
 }
 
 /// Defines `AnyProtocol` and `AnyConfig`. Each argument pairs a variant name, which must match the variants of
@@ -344,22 +344,34 @@ macro_rules! one_of {
         }
 
         impl Attackable for AnyProtocol {
-            fn attack(trick: Attack, message: &AnyMessage, attacker: &mut Attacker<'_, Self>) -> Option<Vec<AnyMessage>> {
+            fn attack(
+                attack: Attack,
+                message: &AnyMessage,
+                attacker: &mut Attacker<'_, Self>,
+            ) -> Option<Vec<AnyMessage>> {
                 match attacker.config {
                     $(AnyConfig::$name(config) => {
                         let message = <$protocol>::as_message(message)?;
-                        let lies = with_own(config, attacker, |attacker| <$protocol>::attack(trick, message, attacker))?;
-                        Some(lies.into_iter().map(Into::into).collect())
+                        let forgeries = with_typed_attacker(config, attacker, |attacker| {
+                            <$protocol>::attack(attack, message, attacker)
+                        })?;
+                        Some(forgeries.into_iter().map(Into::into).collect())
                     })+
                 }
             }
 
-            fn react(trick: Attack, heard: &AnyMessage, attacker: &mut Attacker<'_, Self>) -> Vec<(NodeId, AnyMessage)> {
+            fn react(
+                attack: Attack,
+                received: &AnyMessage,
+                attacker: &mut Attacker<'_, Self>,
+            ) -> Vec<(NodeId, AnyMessage)> {
                 match attacker.config {
                     $(AnyConfig::$name(config) => {
-                        let Some(heard) = <$protocol>::as_message(heard) else { return Vec::new() };
-                        let said = with_own(config, attacker, |attacker| <$protocol>::react(trick, heard, attacker));
-                        said.into_iter().map(|(to, message)| (to, message.into())).collect()
+                        let Some(received) = <$protocol>::as_message(received) else { return Vec::new() };
+                        let reactions = with_typed_attacker(config, attacker, |attacker| {
+                            <$protocol>::react(attack, received, attacker)
+                        });
+                        reactions.into_iter().map(|(to, message)| (to, message.into())).collect()
                     })+
                 }
             }
@@ -370,9 +382,9 @@ macro_rules! one_of {
                 }
             }
 
-            fn should_store(heard: &AnyMessage) -> bool {
-                match heard {
-                    $(AnyMessage::$name(heard) => <$protocol>::should_store(heard),)+
+            fn should_store(received: &AnyMessage) -> bool {
+                match received {
+                    $(AnyMessage::$name(received) => <$protocol>::should_store(received),)+
                 }
             }
 

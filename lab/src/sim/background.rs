@@ -5,7 +5,7 @@ use std::hash::Hash as _;
 use quorumscope_core::executor::FrozenState;
 use quorumscope_core::protocol::Input;
 use quorumscope_core::record::Body;
-use quorumscope_core::types::{Digest, RecordId, TimeDelta};
+use quorumscope_core::types::{Digest, RecordId, Time, TimeDelta};
 
 use super::execute::tag;
 use super::machine::SimMachine;
@@ -25,12 +25,25 @@ pub(crate) enum Job<M> {
     Report(Input<M>),
 }
 
+/// A batch of deferred tasks that a node's state machine is working on.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct TaskBatch {
+    count: usize,
+    /// The record of the step that started the batch.
+    cause: RecordId,
+    pub(super) started_at: Time,
+}
+
 impl<P: SimProtocol> World<P> {
     /// Starts the jobs in the node's outbox. A simulated disk always has space for a snapshot.
     pub(super) fn start_jobs(&mut self, index: usize, cause: RecordId) {
         while let Some(executor) = self.executor_mut(index) {
             let outbox = &mut executor.outbox;
-            let job = if let Some(state) = outbox.snapshots.pop().or_else(|| Some(outbox.checkpoints.pop()?.0)) {
+            let state = match outbox.snapshots.pop() {
+                Some(state) => Some(state),
+                None => outbox.checkpoints.pop().map(|(state, _)| state),
+            };
+            let job = if let Some(state) = state {
                 Job::Snapshot(state, executor.machine().0.digest())
             } else if let Some(snapshot) = outbox.staging.pop() {
                 Job::Report(Input::Staged { index: snapshot.meta.index, fits: true })
@@ -49,21 +62,24 @@ impl<P: SimProtocol> World<P> {
 
     /// Reports the node's oldest job to its protocol.
     pub(super) fn on_job_finished(&mut self, index: usize) {
-        let Some(node) = self.nodes.get_mut(index).filter(|node| !node.jobs.is_empty()) else { return };
+        let Some(node) = self.nodes.get_mut(index) else { return };
+        if node.jobs.is_empty() {
+            return;
+        }
         let (job, mut cause) = node.jobs.remove(0);
         let report = match job {
             Job::Snapshot(state, digest) => {
-                let taken = match state.make(node.blank.clone()) {
-                    Ok(taken) => taken,
+                let snapshot = match state.make(node.blank.clone()) {
+                    Ok(snapshot) => snapshot,
                     Err(reason) => return self.halt(index, cause, reason),
                 };
-                let bytes = taken.data.len() as u64;
+                let bytes = snapshot.data.len() as u64;
                 self.coverage.snapshots_taken += 1;
-                (tag::SNAPSHOT, number(index), taken.index, taken.digest, bytes).hash(&mut self.chain);
+                (tag::SNAPSHOT, number(index), snapshot.index, snapshot.digest, bytes).hash(&mut self.chain);
                 let stamp = self.stamp(index, Some(cause));
-                cause = self.recorder.emit(stamp, || Body::SnapshotTaken { index: taken.index, bytes });
-                self.watch_state(index, taken.index, digest);
-                Input::SnapshotTaken(Box::new(taken))
+                cause = self.recorder.emit(stamp, || Body::SnapshotTaken { index: snapshot.index, bytes });
+                self.watch_state(index, snapshot.index, digest);
+                Input::SnapshotTaken(Box::new(snapshot))
             }
             Job::Report(report) => report,
         };
@@ -83,7 +99,7 @@ impl<P: SimProtocol> World<P> {
         let Some(node) = self.nodes.get_mut(index) else { return };
         let count = node.executor.as_ref().map_or(0, |executor| executor.pending_tasks());
         if count > 0 && node.running_tasks.is_none() {
-            node.running_tasks = Some((count, cause, self.now));
+            node.running_tasks = Some(TaskBatch { count, cause, started_at: self.now });
             let event = Event::TasksFinished { node: number(index), incarnation: node.incarnation };
             self.queue.push(self.now + self.disks.duration(latency), event);
         }
@@ -91,9 +107,8 @@ impl<P: SimProtocol> World<P> {
 
     /// Completes the state machine's batch of tasks.
     pub(super) fn on_tasks_finished(&mut self, index: usize) {
-        let Some((count, cause, _)) = self.nodes.get_mut(index).and_then(|node| node.running_tasks.take()) else {
-            return;
-        };
+        let Some(node) = self.nodes.get_mut(index) else { return };
+        let Some(TaskBatch { count, cause, .. }) = node.running_tasks.take() else { return };
         for _ in 0..count {
             let counted = self.counted;
             let Some(executor) = self.executor_mut(index) else { return };

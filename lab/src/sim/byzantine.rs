@@ -17,17 +17,20 @@ use super::epochs::is_operator;
 use super::execute::tag;
 use super::network::Packet;
 use super::protocol::SimProtocol;
-use super::world::{SimNode, World, concern, number};
+use super::world::{SimNode, World, number, rng_stream};
 use crate::adversary::{Attack, ByzantineNode, MessageInspector, Outgoing, TwinCopy};
 
 impl<P: SimProtocol> SimNode<P> {
     /// The node's next deadline; for a twin, the earlier one of its two copies.
     #[inline]
-    pub(super) fn wanted_deadline(&self) -> Option<MonoTime> {
-        let own = self.running().and_then(|executor| executor.next_deadline());
-        let Some(adversary) = &self.adversary else { return own };
-        let second = adversary.copy.as_ref().and_then(TwinCopy::deadline);
-        own.into_iter().chain(second).min()
+    pub(super) fn next_deadline(&self) -> Option<MonoTime> {
+        let first_deadline = self.running().and_then(|executor| executor.next_deadline());
+        let Some(adversary) = &self.adversary else { return first_deadline };
+        let second_deadline = adversary.copy.as_ref().and_then(TwinCopy::deadline);
+        match (first_deadline, second_deadline) {
+            (Some(first), Some(second)) => Some(first.min(second)),
+            _ => first_deadline.or(second_deadline),
+        }
     }
 }
 
@@ -37,15 +40,16 @@ impl<P: SimProtocol> World<P> {
         self.nodes.get(index).is_some_and(|node| node.adversary.is_some())
     }
 
-    /// Calls `ask` with the node's adversary, if it has one, and counts the attacks used.
+    /// Calls `action` with the node's adversary, if it has one, and counts the attacks used.
     fn with_adversary<T>(
         &mut self,
         index: usize,
-        ask: impl FnOnce(&mut ByzantineNode<P>, &P::Config, &mut dyn FnMut(Attack)) -> T,
+        action: impl FnOnce(&mut ByzantineNode<P>, &P::Config, &mut dyn FnMut(Attack)) -> T,
     ) -> Option<T> {
-        let (config, coverage) = (self.config.as_ref(), &mut self.coverage);
+        let config = self.config.as_ref();
+        let coverage = &mut self.coverage;
         let adversary = self.nodes.get_mut(index)?.adversary.as_mut()?;
-        Some(ask(adversary, config, &mut |attack| coverage.count_attack(attack)))
+        Some(action(adversary, config, &mut |attack| coverage.count_attack(attack)))
     }
 
     /// Resets the adversary when a node starts or turns Byzantine. A twin's second copy recovers from the first copy's
@@ -55,12 +59,13 @@ impl<P: SimProtocol> World<P> {
         let Some(node) = self.nodes.get_mut(index) else { return };
         let now = node.agreed_time(self.now);
         let Some(adversary) = &mut node.adversary else { return };
-        let seed =
-            Rng::new(self.setup.seed, concern::BYZANTINE + u64::from(node.id.0)).bits() ^ u64::from(node.incarnation.0);
-        adversary.copy = adversary
-            .plan
-            .has(Attack::Twins)
-            .then(|| TwinCopy::recover(self.config.as_ref(), node.id, &node.disk.image, blank, seed, now));
+        if !adversary.plan.has(Attack::Twins) {
+            adversary.copy = None;
+            return;
+        }
+        let mut rng = Rng::new(self.setup.seed, rng_stream::BYZANTINE + u64::from(node.id.0));
+        let seed = rng.bits() ^ u64::from(node.incarnation.0);
+        adversary.copy = Some(TwinCopy::recover(self.config.as_ref(), node.id, &node.disk.image, blank, seed, now));
     }
 
     /// Applies a Byzantine node's attacks to an outgoing message and sends the resulting messages.
@@ -68,12 +73,12 @@ impl<P: SimProtocol> World<P> {
     pub(super) fn send_byzantine(
         &mut self,
         index: usize,
-        first: RecordId,
+        cause: RecordId,
         to: NodeId,
         message: P::Message,
         second: bool,
     ) {
-        let said = Outgoing { to, message, delay: TimeDelta(0), second };
+        let outgoing = Outgoing { to, message, delay: TimeDelta(0), second };
         // The adversary leaves its node for a moment, so that it can consult the recipient's protocol.
         let Some(mut adversary) = self.nodes[index].adversary.take() else { return };
         let from = self.nodes[index].id;
@@ -86,26 +91,25 @@ impl<P: SimProtocol> World<P> {
             claims
         };
         let inspector = MessageInspector { claims: &claims, serves_state: P::serves_state };
-        let saying =
-            adversary.on_send(&self.config, said, &inspector, &mut |attack| self.coverage.count_attack(attack));
+        let messages =
+            adversary.on_send(&self.config, outgoing, &inspector, &mut |attack| self.coverage.count_attack(attack));
         self.nodes[index].adversary = Some(adversary);
-        self.send_unsynced(index, first, saying);
+        self.send_unsynced(index, cause, messages);
     }
 
     /// Sends a Byzantine node's messages without waiting for its disk.
-    fn send_unsynced(&mut self, index: usize, first: RecordId, saying: Vec<Outgoing<P::Message>>) {
+    fn send_unsynced(&mut self, index: usize, cause: RecordId, messages: Vec<Outgoing<P::Message>>) {
         let Some(from) = self.nodes.get(index).map(|node| Endpoint::Node(node.id)) else { return };
-        for Outgoing { to, message, delay: late, second } in saying {
-            (tag::SEND, number(index), to, late, second).hash(&mut self.chain);
+        for Outgoing { to, message, delay, second } in messages {
+            (tag::SEND, number(index), to, delay, second).hash(&mut self.chain);
             message.hash(&mut self.chain);
-            let said = &message;
-            let id = self.recorder.emit_routine(self.stamp(index, Some(first)), || Body::Sent {
+            let id = self.recorder.emit_routine(self.stamp(index, Some(cause)), || Body::Sent {
                 to,
-                message: said.clone().into(),
+                message: message.clone().into(),
                 after: None,
             });
             let packet = if second { Packet::Twin(message) } else { Packet::Peer(message) };
-            self.depart_late(id, from, Endpoint::Node(to), packet, late, first);
+            self.depart_late(id, from, Endpoint::Node(to), packet, delay, cause);
         }
     }
 
@@ -115,91 +119,83 @@ impl<P: SimProtocol> World<P> {
         index: usize,
         from: NodeId,
         message: P::Message,
-        of_second: bool,
-        first: RecordId,
+        is_from_second: bool,
+        cause: RecordId,
     ) {
         if !self.is_byzantine(index) {
-            return self.receive_verified(index, from, message, first);
+            return self.receive_verified(index, from, message, cause);
         }
-        let incoming = self.with_adversary(index, |adversary, config, done| {
-            adversary.on_receive(config, from, message, of_second, done)
+        let incoming = self.with_adversary(index, |adversary, config, count_attack| {
+            adversary.on_receive(config, from, message, is_from_second, count_attack)
         });
         let Some(incoming) = incoming else { return };
-        self.send_unsynced(index, first, incoming.reactions);
+        self.send_unsynced(index, cause, incoming.reactions);
         match incoming.message {
-            Some(message) if incoming.second => self.receive_second(index, from, message, first),
-            Some(message) => self.receive_verified(index, from, message, first),
+            Some(message) if incoming.second => self.receive_second(index, from, message, cause),
+            Some(message) => self.receive_verified(index, from, message, cause),
             None => {}
         }
     }
 
     /// Delivers a message to the second copy, which verifies signatures like an honest node.
-    fn receive_second(&mut self, index: usize, from: NodeId, message: P::Message, first: RecordId) {
+    fn receive_second(&mut self, index: usize, from: NodeId, message: P::Message, cause: RecordId) {
         let mut claims = Vec::new();
         let copy = self.nodes.get(index).and_then(|node| node.adversary.as_ref()?.copy.as_ref());
         if let Some(copy) = copy {
             copy.protocol().claims(from, &message, &mut claims);
         }
         let input = if self.verify(index, &claims) { Input::Receive { from, message } } else { Input::Forged { from } };
-        self.step_second(index, first, input);
+        self.step_second(index, cause, input);
     }
 
     /// Steps a twin's second copy with `input`. Does nothing if the node is not a twin.
-    pub(super) fn step_second(&mut self, index: usize, first: RecordId, input: Input<P::Message>) {
+    pub(super) fn step_second(&mut self, index: usize, cause: RecordId, input: Input<P::Message>) {
         let Some(node) = self.nodes.get_mut(index) else { return };
         let now = node.agreed_time(self.now);
         let Some(copy) = node.adversary.as_mut().and_then(|adversary| adversary.copy.as_mut()) else { return };
         for output in copy.step(now, input) {
             match output {
-                Output::Send(to, message) => self.send_byzantine(index, first, to, message, true),
+                Output::Send(to, message) => self.send_byzantine(index, cause, to, message, true),
                 Output::Response(client, ..) if is_operator(client) => {}
-                Output::Response(client, request, outcome) => self.respond(index, first, client, request, outcome),
+                Output::Response(client, request, outcome) => self.respond(index, cause, client, request, outcome),
                 Output::Operator(_) => {}
             }
         }
         if let Some(node) = self.nodes.get_mut(index) {
-            node.armed_by = first;
+            node.armed_by = cause;
         }
         self.arm(index);
     }
 
     /// Wakes a twin's second copy if its deadline has passed.
-    pub(super) fn wake_second(&mut self, index: usize, first: RecordId) {
-        let now = self.now;
-        let due = |node: &SimNode<P>| {
-            let deadline = node.adversary.as_ref()?.copy.as_ref()?.deadline()?;
-            (node.clock.time_of(deadline) <= now).then_some(())
-        };
-        if self.nodes.get(index).and_then(due).is_some() {
-            self.step_second(index, first, Input::DeadlineReached);
+    pub(super) fn wake_second(&mut self, index: usize, cause: RecordId) {
+        let Some(node) = self.nodes.get(index) else { return };
+        let Some(adversary) = &node.adversary else { return };
+        let Some(deadline) = adversary.copy.as_ref().and_then(TwinCopy::deadline) else { return };
+        if node.clock.time_of(deadline) <= self.now {
+            self.step_second(index, cause, Input::DeadlineReached);
         }
     }
 
     /// Returns the outcome to send to a client. A Byzantine node may falsify it.
     pub(super) fn client_outcome(&mut self, index: usize, outcome: Outcome) -> Outcome {
-        let (Some(cluster), Outcome::Replied(reply)) = (self.signing.as_ref().map(|trust| trust.cluster()), &outcome)
-        else {
-            return outcome;
-        };
-        let lie: Option<Reply> = self
-            .with_adversary(index, |adversary, _, done| {
-                let lie = adversary.replies(cluster, reply);
-                lie.iter().for_each(|_| done(Attack::FalseReply));
-                lie
-            })
-            .flatten();
-        lie.map_or(outcome, |lie| Outcome::Replied(Box::new(lie)))
+        let Some(signing) = &self.signing else { return outcome };
+        let Outcome::Replied(reply) = &outcome else { return outcome };
+        let cluster = signing.cluster();
+        let false_reply: Option<Reply> =
+            self.with_adversary(index, |adversary, _, _| adversary.replies(cluster, reply)).flatten();
+        let Some(false_reply) = false_reply else { return outcome };
+        self.coverage.count_attack(Attack::FalseReply);
+        Outcome::Replied(Box::new(false_reply))
     }
 
     /// Returns whether the node accepts a request from `client`. A Byzantine node may censor it.
     pub(super) fn accepts_request(&mut self, index: usize, client: ClientId) -> bool {
-        let takes = |adversary: &mut ByzantineNode<P>, _: &P::Config, done: &mut dyn FnMut(Attack)| {
-            let takes = adversary.accepts_client(client);
-            if !takes {
-                done(Attack::Censor);
-            }
-            takes
-        };
-        self.with_adversary(index, takes).unwrap_or(true)
+        let is_accepted =
+            self.with_adversary(index, |adversary, _, _| adversary.accepts_client(client)).unwrap_or(true);
+        if !is_accepted {
+            self.coverage.count_attack(Attack::Censor);
+        }
+        is_accepted
     }
 }

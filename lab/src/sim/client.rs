@@ -98,22 +98,22 @@ impl SimClient {
 }
 
 /// Records a replica's reply for display. Keeps only the newest reply of each replica.
-pub(crate) fn record_reply(seen: &mut OperationView, word: ReplyView) {
-    seen.replies.retain(|known| known.by != word.by);
-    if seen.replies.len() < MAX_MEMBERS {
-        seen.replies.push(word);
+pub(crate) fn record_reply(operation: &mut OperationView, reply: ReplyView) {
+    operation.replies.retain(|earlier| earlier.by != reply.by);
+    if operation.replies.len() < MAX_MEMBERS {
+        operation.replies.push(reply);
     }
 }
 
 /// Records a sent request for display.
-pub(crate) fn record_request(view: &mut ClientView, seen: OperationView) {
-    if let Some(known) = view.operations.iter_mut().rev().find(|operation| operation.number == seen.number) {
-        known.attempts = seen.attempts;
-        known.to = seen.to;
+pub(crate) fn record_request(view: &mut ClientView, request: OperationView) {
+    if let Some(existing) = view.operations.iter_mut().rfind(|operation| operation.number == request.number) {
+        existing.attempts = request.attempts;
+        existing.to = request.to;
         return;
     }
     if view.operations.len() >= VISIBLE_OPERATIONS {
         view.operations.remove(0);
     }
-    view.operations.push(seen);
+    view.operations.push(request);
 }

@@ -11,7 +11,7 @@ use quorumscope_core::machine::session::{SessionResponse, Sessions};
 use quorumscope_core::membership::Membership;
 use quorumscope_core::record::Role;
 use quorumscope_core::replica::{epoch, evidence};
-use quorumscope_core::types::WallTime;
+use quorumscope_core::types::{NodeId, WallTime};
 
 use super::coverage::Coverage;
 use super::driver_port::DriverInput;
@@ -61,9 +61,9 @@ impl FirstExecution {
         if !is_due(state.next_expiry()) || matches!(state.machine(), AnyMachine::User(_)) {
             return Self::default();
         }
-        let mut later = state.clone();
-        later.advance(log_time);
-        let expired_sessions = state.open_count() - later.open_count();
+        let mut advanced = state.clone();
+        advanced.advance(log_time);
+        let expired_sessions = state.open_count() - advanced.open_count();
         Self { expires_value: is_due(state.machine().next_expiry()), expired_sessions, response: None }
     }
 }
@@ -72,7 +72,9 @@ impl<P: SimProtocol> World<P> {
     /// Counts an entry that was applied for the first time.
     pub(super) fn count_entry(&mut self, entry: &Entry, execution: &FirstExecution) {
         self.counted = entry.index;
-        self.coverage.values_expired += u64::from(execution.expires_value);
+        if execution.expires_value {
+            self.coverage.values_expired += 1;
+        }
         self.coverage.sessions_expired += execution.expired_sessions;
         match entry.kind {
             EntryKind::Command => match self.setup.machine.kind {
@@ -85,26 +87,35 @@ impl<P: SimProtocol> World<P> {
             EntryKind::NoOp | EntryKind::Elided => {}
         }
         if let Some(SessionResponse::Result(_)) = execution.response.as_deref().and_then(SessionResponse::decode) {
-            let known = self.history.executed(entry.client, entry.number, entry.log_time);
-            self.coverage.duplicates += u64::from(known == Some(true));
+            let was_executed = self.history.executed(entry.client, entry.number, entry.log_time);
+            if was_executed == Some(true) {
+                self.coverage.duplicates += 1;
+            }
             self.notify_drivers(DriverInput::Executed { name: (entry.client, entry.number), log_time: entry.log_time });
         }
     }
 
     fn count_members(&mut self, entry: &Entry) {
         let Some(members) = Membership::decode(&entry.payload) else { return };
-        let before = std::mem::replace(&mut self.members, members);
-        let now = &self.members;
-        let promoted = now.voters.iter().filter(|node| before.learners.contains(node));
-        let replaces = |node: &&quorumscope_core::types::NodeId| !P::voters(&self.config).contains(node);
+        let old = std::mem::replace(&mut self.members, members);
+        let new = &self.members;
+
+        let promoted = new.voters.iter().filter(|node| old.learners.contains(node));
+        let is_spare = |node: &&NodeId| !P::voters(&self.config).contains(node);
         self.coverage.promoted += promoted.clone().count() as u64;
         if self.coverage.lost_disks > 0 {
-            self.coverage.replaced += promoted.filter(replaces).count() as u64;
+            self.coverage.replaced += promoted.filter(is_spare).count() as u64;
         }
-        self.coverage.joint += u64::from(now.is_joint());
-        let leaders = self.nodes.iter().filter(|node| node.role_and_term.0 == Role::Leader);
-        let leader = leaders.max_by_key(|node| node.role_and_term.1).map(|node| node.id);
-        let leaves = leader.filter(|leader| before.voters.contains(leader) && !now.voters.contains(leader));
-        self.coverage.leaders_removed += u64::from(leaves.is_some());
+        if new.is_joint() {
+            self.coverage.joint += 1;
+        }
+
+        let leaders = self.nodes.iter().filter(|node| node.role == Role::Leader);
+        if let Some(leader) = leaders.max_by_key(|node| node.term)
+            && old.voters.contains(&leader.id)
+            && !new.voters.contains(&leader.id)
+        {
+            self.coverage.leaders_removed += 1;
+        }
     }
 }

@@ -19,11 +19,11 @@ macro_rules! counters {
         impl Coverage {
             /// The names of all counters, in a fixed order.
             pub const NAMES: &'static [&'static str] = &{
-                const OWN: &[&str] = &[$($name),*];
-                let mut names = [""; OWN.len() + Attack::ALL.len()];
-                let (own, lies) = names.split_at_mut(OWN.len());
-                own.copy_from_slice(OWN);
-                lies.copy_from_slice(&Attack::COUNTERS);
+                const FIELD_NAMES: &[&str] = &[$($name),*];
+                let mut names = [""; FIELD_NAMES.len() + Attack::ALL.len()];
+                let (field_names, attack_names) = names.split_at_mut(FIELD_NAMES.len());
+                field_names.copy_from_slice(FIELD_NAMES);
+                attack_names.copy_from_slice(&Attack::COUNTERS);
                 names
             };
 
@@ -35,7 +35,9 @@ macro_rules! counters {
             /// Adds the counters of another run.
             pub fn add(&mut self, other: &Self) {
                 $(self.$field += other.$field;)*
-                self.lies.iter_mut().zip(other.lies).for_each(|(own, other)| *own += other);
+                for (total, count) in self.lies.iter_mut().zip(other.lies) {
+                    *total += count;
+                }
             }
         }
     };

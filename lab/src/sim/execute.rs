@@ -59,9 +59,9 @@ impl<P: SimProtocol> World<P> {
         node.armed = None;
         let cause = node.armed_by;
         (tag::DEADLINE, number(index)).hash(&mut self.chain);
-        let first = self.recorder.emit(self.stamp(index, Some(cause)), || Body::DeadlineReached);
-        self.step_node(index, first, Input::DeadlineReached);
-        self.wake_second(index, first);
+        let timeout_record = self.recorder.emit(self.stamp(index, Some(cause)), || Body::DeadlineReached);
+        self.step_node(index, timeout_record, Input::DeadlineReached);
+        self.wake_second(index, timeout_record);
     }
 
     /// Handles the completion of a disk sync.
@@ -78,9 +78,10 @@ impl<P: SimProtocol> World<P> {
         };
         let write_id = completed.write_id;
         (tag::WRITTEN, number(index), write_id).hash(&mut self.chain);
-        let first = self.recorder.emit_routine(self.stamp(index, Some(completed.began)), || Body::Written { write_id });
+        let written_record =
+            self.recorder.emit_routine(self.stamp(index, Some(completed.began)), || Body::Written { write_id });
         self.watch_durable(index, completed.from);
-        self.step_node(index, first, Input::Written(write_id));
+        self.step_node(index, written_record, Input::Written(write_id));
     }
 
     /// Sends a message. Reports a violation if the write that it depends on is not durable.
@@ -99,18 +100,18 @@ impl<P: SimProtocol> World<P> {
     }
 
     /// Steps a node with `input` and with any follow-up inputs, and executes the effects.
-    pub(crate) fn step_node(&mut self, index: usize, first: RecordId, input: Input<P::Message>) {
+    pub(crate) fn step_node(&mut self, index: usize, cause: RecordId, input: Input<P::Message>) {
         let Some(now) = self.update_agreed_time(index) else { return };
         let mut effects = self.effects.take().unwrap_or_else(|| Box::new(Effects::listening()));
         effects.set_explaining(self.recorder.level() == RecordingLevel::Evaluations);
-        self.step_once(index, first, now, input, &mut effects);
+        self.step_once(index, cause, now, input, &mut effects);
         while self.executor_mut(index).is_some_and(|executor| executor.may_report())
-            && let Some(report) = self.next_report(index, first)
+            && let Some(report) = self.next_report(index, cause)
         {
-            self.step_once(index, first, now, report, &mut effects);
+            self.step_once(index, cause, now, report, &mut effects);
         }
         self.effects = Some(effects);
-        self.after_step(index, first);
+        self.after_step(index, cause);
     }
 
     /// The executor of a node that is up.
@@ -121,14 +122,14 @@ impl<P: SimProtocol> World<P> {
 
     /// The next report from the node's state machine to its protocol.
     #[inline]
-    pub(super) fn next_report(&mut self, index: usize, first: RecordId) -> Option<Input<P::Message>> {
+    pub(super) fn next_report(&mut self, index: usize, cause: RecordId) -> Option<Input<P::Message>> {
         let report = self.executor_mut(index)?.next_report()?;
-        if let Input::Convicted(all) = &report {
-            self.watch_convictions(index, first, all);
+        if let Input::Convicted(convictions) = &report {
+            self.watch_convictions(index, cause, convictions);
         }
         // A projection is the executor's last report.
         if let Input::Projected { .. } = report {
-            self.start_job(index, Job::Report(report), first);
+            self.start_job(index, Job::Report(report), cause);
             return None;
         }
         Some(report)
@@ -137,7 +138,7 @@ impl<P: SimProtocol> World<P> {
     fn step_once(
         &mut self,
         index: usize,
-        first: RecordId,
+        cause: RecordId,
         now: Now,
         input: Input<P::Message>,
         effects: &mut EffectsOf<P>,
@@ -149,7 +150,7 @@ impl<P: SimProtocol> World<P> {
         // Before its first effect, a step can only have released held messages or halted the node.
         let mut is_running = true;
         if !executor.outbox.messages.is_empty() || executor.stop_reason().is_some() {
-            is_running = self.take_outputs(index, first);
+            is_running = self.take_outputs(index, cause);
         }
         self.watch_role(index);
         let is_byzantine = self.is_byzantine(index);
@@ -157,34 +158,37 @@ impl<P: SimProtocol> World<P> {
             if !is_running {
                 return;
             }
-            if let Effect::Note(event) = effect {
-                let event = event.into();
-                self.coverage.count_event(&event);
-                self.recorder.emit(self.stamp(index, Some(first)), || Body::Event(event));
-            } else if let Effect::Send { to, message, after } = effect {
-                if is_byzantine {
-                    self.send_byzantine(index, first, to, message, false);
-                } else {
-                    self.send(index, first, to, message, after);
+            match effect {
+                Effect::Note(event) => {
+                    let event = event.into();
+                    self.coverage.count_event(&event);
+                    self.recorder.emit(self.stamp(index, Some(cause)), || Body::Event(event));
                 }
-            } else if let Effect::Evaluated(evaluation) = effect {
-                self.recorder.attach(first, self.now, evaluation);
-            } else {
-                self.watch_effect(index, first, &effect);
-                let Some(executor) = self.executor_mut(index) else { return };
-                executor.execute(effect);
-                is_running = self.take_outputs(index, first);
+                Effect::Send { to, message, after } => {
+                    if is_byzantine {
+                        self.send_byzantine(index, cause, to, message, false);
+                    } else {
+                        self.send(index, cause, to, message, after);
+                    }
+                }
+                Effect::Evaluated(evaluation) => self.recorder.attach(cause, self.now, evaluation),
+                _ => {
+                    self.watch_effect(index, cause, &effect);
+                    let Some(executor) = self.executor_mut(index) else { return };
+                    executor.execute(effect);
+                    is_running = self.take_outputs(index, cause);
+                }
             }
         }
         // WebAssembly builds omit this check to keep the download small.
         if cfg!(not(target_family = "wasm")) {
-            self.watch_invariants(index, first);
+            self.watch_invariants(index, cause);
         }
     }
 
     /// Records and checks an effect before the executor receives it.
     #[inline]
-    fn watch_effect(&mut self, index: usize, first: RecordId, effect: &EffectOf<P>) {
+    fn watch_effect(&mut self, index: usize, cause: RecordId, effect: &EffectOf<P>) {
         let Some(node) = self.nodes.get_mut(index) else { return };
         match effect {
             Effect::Apply { from, through } => {
@@ -196,21 +200,23 @@ impl<P: SimProtocol> World<P> {
                 {
                     node.unapplied.extend(executor.log().entries(*from, *through).shared());
                 } else {
-                    self.halt(index, first, APPLIED_FROM_DISK);
+                    self.halt(index, cause, APPLIED_FROM_DISK);
                 }
             }
             Effect::Restore { index: through } => {
                 if node.disk.image.snapshot.as_ref().is_none_or(|snapshot| snapshot.meta.index != *through) {
-                    self.halt(index, first, StopReason::Invariant("state is restored only from a durable snapshot"));
+                    self.halt(index, cause, StopReason::Invariant("state is restored only from a durable snapshot"));
                 }
                 self.coverage.snapshots_installed += 1;
             }
-            Effect::Read { index: wanted, consistency, .. } => {
-                (tag::READ, number(index), wanted, consistency).hash(&mut self.chain);
+            Effect::Read { index: read_index, consistency, .. } => {
+                (tag::READ, number(index), read_index, consistency).hash(&mut self.chain);
                 match consistency {
                     ReadConsistency::Index => {
                         self.coverage.index_reads += 1;
-                        self.coverage.observer_reads += u64::from(node.role_and_term.0 == Role::Observer);
+                        if node.role == Role::Observer {
+                            self.coverage.observer_reads += 1;
+                        }
                     }
                     ReadConsistency::Lease => self.coverage.lease_reads += 1,
                     ReadConsistency::Stale => self.coverage.stale_reads += 1,
@@ -233,22 +239,22 @@ impl<P: SimProtocol> World<P> {
 
     /// Passes the contents of the executor's outbox to the network, the disk and the checkers. Returns false if the
     /// node has halted.
-    pub(super) fn take_outputs(&mut self, index: usize, first: RecordId) -> bool {
+    pub(super) fn take_outputs(&mut self, index: usize, cause: RecordId) -> bool {
         while let Some(executor) = self.executor_mut(index) {
             let outbox = &mut executor.outbox;
             if !outbox.messages.is_empty() {
                 let outgoing = outbox.messages.remove(0);
-                self.transmit(index, outgoing, first);
+                self.transmit(index, outgoing, cause);
             } else if let Some(write) = outbox.writes.pop() {
-                self.start_write(index, first, write);
+                self.start_write(index, cause, write);
             } else if let Some(observation) = executor.hook.observations.pop_front() {
-                self.on_observation(index, first, observation);
+                self.on_observation(index, cause, observation);
             } else if let Some(response) = outbox.responses.pop() {
                 if !is_operator(response.client) {
-                    self.respond(index, first, response.client, response.number, response.outcome);
+                    self.respond(index, cause, response.client, response.number, response.outcome);
                 }
-            } else if outbox.snapshots.len() + outbox.checkpoints.len() + outbox.staging.len() > 0 {
-                self.start_jobs(index, first);
+            } else if !outbox.snapshots.is_empty() || !outbox.checkpoints.is_empty() || !outbox.staging.is_empty() {
+                self.start_jobs(index, cause);
             } else {
                 // The operator is not a simulated client: it observes the results of its changes directly.
                 outbox.operator.clear();
@@ -261,7 +267,7 @@ impl<P: SimProtocol> World<P> {
     pub(super) fn respond(
         &mut self,
         index: usize,
-        first: RecordId,
+        cause: RecordId,
         client: ClientId,
         request: RequestNumber,
         outcome: Outcome,
@@ -272,61 +278,58 @@ impl<P: SimProtocol> World<P> {
         let outcome = self.client_outcome(index, outcome);
         (tag::RESPONSE, number(index), client, request).hash(&mut self.chain);
         outcome.hash(&mut self.chain);
-        self.coverage.overloaded += u64::from(outcome == Outcome::Overloaded);
-        if let Outcome::Accepted { index: place, term } = outcome {
-            self.watch_early_ack(index, first, place, term);
+        if outcome == Outcome::Overloaded {
+            self.coverage.overloaded += 1;
+        }
+        if let Outcome::Accepted { index: entry_index, term } = outcome {
+            self.watch_early_ack(index, cause, entry_index, term);
         }
         let client = crate::session_ids::owner(client);
-        let said = &outcome;
-        let id = self.recorder.emit_routine(self.stamp(index, Some(first)), || Body::ResponseSent {
+        let id = self.recorder.emit_routine(self.stamp(index, Some(cause)), || Body::ResponseSent {
             client,
             number: request,
-            outcome: said.clone(),
+            outcome: outcome.clone(),
         });
         let Some(node) = self.nodes.get(index) else { return };
         let packet = Packet::Response { number: request, outcome };
-        self.depart(id, Endpoint::Node(node.id), Endpoint::Client(client), packet, first);
+        self.depart(id, Endpoint::Node(node.id), Endpoint::Client(client), packet, cause);
     }
 
     /// Checks that an early-acknowledged entry is durable on the leader's own disk.
-    fn watch_early_ack(&mut self, index: usize, first: RecordId, place: LogIndex, term: Term) {
-        let held = self
-            .nodes
-            .get(index)
-            .and_then(|node| node.disk.image.entries(place, place).first())
-            .map(|entry| entry.term);
-        if held != Some(term) {
-            let detail = format!("entry {place} of term {} was acknowledged early before it was durable", term.0);
-            self.violate(Some(index), Some(first), "a promise waits for its write", detail);
+    fn watch_early_ack(&mut self, index: usize, cause: RecordId, entry_index: LogIndex, term: Term) {
+        let stored_entry =
+            self.nodes.get(index).and_then(|node| node.disk.image.entries(entry_index, entry_index).first());
+        if stored_entry.map(|entry| entry.term) != Some(term) {
+            let detail = format!("entry {entry_index} of term {} was acknowledged early before it was durable", term.0);
+            self.violate(Some(index), Some(cause), "a promise waits for its write", detail);
         }
     }
 
     /// Records a message, and transmits it unless the executor holds it.
     #[inline]
-    fn send(&mut self, index: usize, first: RecordId, to: NodeId, message: P::Message, after: Option<WriteId>) {
+    fn send(&mut self, index: usize, cause: RecordId, to: NodeId, message: P::Message, after: Option<WriteId>) {
         (tag::SEND, number(index), to, after).hash(&mut self.chain);
         message.hash(&mut self.chain);
         if let Some(protocol) = self.nodes.get(index).and_then(|node| node.protocol()) {
             protocol.count_sent(&message, &self.config, &mut self.coverage);
         }
-        let id = self.recorder.emit_routine(self.stamp(index, Some(first)), || Body::Sent {
+        let id = self.recorder.emit_routine(self.stamp(index, Some(cause)), || Body::Sent {
             to,
             message: message.clone().into(),
             after,
         });
         let Some(executor) = self.executor_mut(index) else { return };
-        if let Some(outgoing) = executor.send_or_hold(Outgoing { to, id, cause: first, after, message }) {
-            self.transmit(index, outgoing, first);
+        if let Some(outgoing) = executor.send_or_hold(Outgoing { to, id, cause, after, message }) {
+            self.transmit(index, outgoing, cause);
         } else if !executor.hook.observations.is_empty() {
-            self.take_outputs(index, first);
+            self.take_outputs(index, cause);
         }
     }
 
-    fn start_write(&mut self, index: usize, first: RecordId, write: Write<P::Hard>) {
+    fn start_write(&mut self, index: usize, cause: RecordId, write: Write<P::Hard>) {
         (tag::WRITE, number(index)).hash(&mut self.chain);
         write.hash(&mut self.chain);
-        let said = &write;
-        let began = self.recorder.emit_routine(self.stamp(index, Some(first)), || Body::WriteBegan(said.recorded()));
+        let began = self.recorder.emit_routine(self.stamp(index, Some(cause)), || Body::WriteBegan(write.recorded()));
         self.watch_log(index, &write);
         let Some(node) = self.nodes.get_mut(index) else { return };
         node.disk.write(write, began);
@@ -360,17 +363,23 @@ impl<P: SimProtocol> World<P> {
         index: usize,
         cause: RecordId,
         position: (LogIndex, Term),
-        first: Option<FirstExecution>,
+        first_execution: Option<FirstExecution>,
     ) {
         let Some(node) = self.nodes.get_mut(index) else { return };
         let Some(entry) = node.unapplied.pop_front_if(|entry| (entry.index, entry.term) == position) else {
             return self.halt(index, cause, APPLIED_FROM_DISK);
         };
         self.coverage.applied += 1;
-        self.coverage.bodies_left_out += u64::from(entry.kind == EntryKind::Elided);
-        self.coverage.observer_entries += u64::from(node.role_and_term.0 == Role::Observer);
-        self.coverage.edge_entries += u64::from(node.machine().subscription().is_some());
-        if let Some(execution) = first {
+        if entry.kind == EntryKind::Elided {
+            self.coverage.bodies_left_out += 1;
+        }
+        if node.role == Role::Observer {
+            self.coverage.observer_entries += 1;
+        }
+        if node.machine().subscription().is_some() {
+            self.coverage.edge_entries += 1;
+        }
+        if let Some(execution) = first_execution {
             self.count_entry(&entry, &execution);
         }
         self.watch_applied(index, &entry);
@@ -418,7 +427,7 @@ impl<P: SimProtocol> World<P> {
     }
 
     /// Finishes a step: starts a disk sync, arms the timer, collects the checkers' findings and records the status.
-    pub(crate) fn after_step(&mut self, index: usize, first: RecordId) {
+    pub(crate) fn after_step(&mut self, index: usize, cause: RecordId) {
         let Some(node) = self.nodes.get_mut(index) else { return };
         if node.liveness == Liveness::Up {
             if node.running().is_some_and(|executor| executor.may_defer_writes(node.disk.pending.len())) {
@@ -428,28 +437,28 @@ impl<P: SimProtocol> World<P> {
                 self.queue.push(at, event);
             }
             node.follow_log_time(self.now);
-            node.armed_by = first;
+            node.armed_by = cause;
             self.arm(index);
-            self.start_tasks(index, first);
-            self.record_backlog(index, first);
+            self.start_tasks(index, cause);
+            self.record_backlog(index, cause);
         }
         if self.events.is_multiple_of(BUFFER_CHECK_INTERVAL) {
-            self.watch_buffers(index, first);
+            self.watch_buffers(index, cause);
         }
-        self.watch_findings(first);
-        self.record_status(index, first);
+        self.watch_findings(cause);
+        self.record_status(index, cause);
         if self.drivers.is_some() {
-            self.notify_drivers(DriverInput::Stepped { node: index, cause: first });
+            self.notify_drivers(DriverInput::Stepped { node: index, cause });
         }
     }
 
     /// Records the status if it changed and recording is on.
-    fn record_status(&mut self, index: usize, first: RecordId) {
+    fn record_status(&mut self, index: usize, cause: RecordId) {
         if !self.recorder.is_on() {
             return self.recorder.skip();
         }
         let Some(change) = self.status_change(index) else { return self.recorder.skip() };
-        self.recorder.emit(self.stamp(index, Some(first)), || Body::Status(change));
+        self.recorder.emit(self.stamp(index, Some(cause)), || Body::Status(change));
     }
 
     fn status_change(&mut self, index: usize) -> Option<StatusChange> {

@@ -62,10 +62,13 @@ impl<P: SimProtocol> World<P> {
         // A hung disk has no effect until the first write.
         let is_idle = |node: &SimNode<P>| node.liveness == Liveness::Up && node.disk.pending.is_empty();
         let working = || self.nodes.iter().filter(|node| node.is_healthy() || is_idle(node));
-        let leaders = working().filter(|node| node.role_and_term.0 == Role::Leader);
-        let leader = leaders.max_by_key(|leader| leader.role_and_term.1)?;
-        let reached: Vec<_> = working().filter(|node| self.are_linked(leader.id, node.id)).collect();
-        (!self.rotates_leaders() && self.can_commit(&self.members.voters, &reached)).then_some(leader)
+        let leaders = working().filter(|node| node.role == Role::Leader);
+        let leader = leaders.max_by_key(|leader| leader.term)?;
+        let reachable: Vec<_> = working().filter(|node| self.are_linked(leader.id, node.id)).collect();
+        if self.rotates_leaders() || !self.can_commit(&self.members.voters, &reachable) {
+            return None;
+        }
+        Some(leader)
     }
 
     /// Whether a Raft or Paxos leader is too slow for the liveness bound, but too fast to be replaced.
@@ -90,9 +93,9 @@ impl<P: SimProtocol> World<P> {
         }
         let last_entry =
             |node: &SimNode<P>| node.protocol().map(|raft| (raft.log().last_term(), raft.log().last_index()));
-        for centre in nodes.iter().filter(|node| self.members.is_voter(node.id)) {
+        for candidate in nodes.iter().filter(|node| self.members.is_voter(node.id)) {
             let mut supporters = nodes.to_vec();
-            supporters.retain(|node| are_linked(centre, node) && last_entry(node) <= last_entry(centre));
+            supporters.retain(|node| are_linked(candidate, node) && last_entry(node) <= last_entry(candidate));
             if self.has_quorum(&supporters) {
                 return Some(supporters);
             }
@@ -102,16 +105,18 @@ impl<P: SimProtocol> World<P> {
 
     /// Whether the protocol tolerates the number of `voters` that are not among `nodes`.
     pub(super) fn can_commit(&self, voters: &[NodeId], nodes: &[&SimNode<P>]) -> bool {
-        let working = nodes.iter().filter(|node| voters.contains(&node.id)).count();
-        working + self.setup.protocol.tolerated_faults(voters.len() as u32) as usize >= voters.len()
+        let working_voters = nodes.iter().filter(|node| voters.contains(&node.id)).count();
+        let tolerated_faults = self.setup.protocol.tolerated_faults(voters.len() as u32) as usize;
+        working_voters + tolerated_faults >= voters.len()
     }
 
     fn has_quorum(&self, nodes: &[&SimNode<P>]) -> bool {
         // In Raft, a configuration takes effect before it commits.
-        let furthest = nodes.iter().filter_map(|node| node.protocol()).max_by_key(|node| node.log().last_index());
-        let newest = furthest.and_then(SimProtocol::members).unwrap_or(&self.members);
-        let sets = [&self.members.voters, &newest.voters, &newest.outgoing];
-        sets.iter().all(|voters| voters.is_empty() || self.can_commit(voters, nodes))
+        let longest_log_holder =
+            nodes.iter().filter_map(|node| node.protocol()).max_by_key(|node| node.log().last_index());
+        let newest_members = longest_log_holder.and_then(SimProtocol::members).unwrap_or(&self.members);
+        let voter_sets = [&self.members.voters, &newest_members.voters, &newest_members.outgoing];
+        voter_sets.iter().all(|voters| voters.is_empty() || self.can_commit(voters, nodes))
     }
 
     fn reaches(&self, from: NodeId, to: NodeId) -> bool {
@@ -135,8 +140,8 @@ impl<P: SimProtocol> World<P> {
     /// Whether the liveness bound holds for the disk and the state machine of `node`, behind a link of this `latency`.
     fn is_timely(&self, latency: TimeDelta, node: &SimNode<P>) -> bool {
         let protocol = self.setup.protocol;
-        let (_, apply) = self.setup.machine.apply_latency.unwrap_or_default();
-        let hop = latency.0.saturating_add(node.disk.latency.1.max(apply).0);
+        let (_, apply_latency) = self.setup.machine.apply_latency.unwrap_or_default();
+        let hop = latency.0.saturating_add(node.disk.latency.1.max(apply_latency).0);
         let hops = if protocol.signs() { VIEW_HOPS } else { ELECTION_HOPS };
         hop.saturating_mul(hops) <= self.setup.settings.of(protocol).longest_timeout().0
     }
@@ -163,11 +168,11 @@ impl<P: SimProtocol> World<P> {
 
     /// Whether `node` is a voter that can campaign among `healthy`, but has a cut link to another working voter.
     fn can_disrupt(&self, node: &SimNode<P>, healthy: &[&SimNode<P>]) -> bool {
-        let is_heard = |node: &SimNode<P>| {
+        let can_campaign = |node: &SimNode<P>| {
             let is_working_voter = node.is_healthy() && self.members.is_voter(node.id);
             is_working_voter && healthy.iter().any(|other| self.reaches(node.id, other.id))
         };
-        is_heard(node) && self.nodes.iter().any(|other| is_heard(other) && !self.are_linked(node.id, other.id))
+        can_campaign(node) && self.nodes.iter().any(|other| can_campaign(other) && !self.are_linked(node.id, other.id))
     }
 }
 

@@ -67,7 +67,7 @@ impl ApplyHook<SimMachine> for SimHook {
     fn apply(&mut self, machine: &mut SimMachine, entry: EntryRef<'_>) -> Option<ApplyResult> {
         // An edge does not count, because its state is partial.
         let is_first = entry.index > self.counted && machine.0.subscription().is_none();
-        let mut first = is_first.then(|| FirstExecution::before(&machine.0, entry.log_time));
+        let mut first = if is_first { Some(FirstExecution::before(&machine.0, entry.log_time)) } else { None };
         let applied = machine.apply(entry);
         if let Some(ApplyResult { result, .. }) = &applied {
             result.hash(&mut self.results);

@@ -33,26 +33,26 @@ pub struct InvalidStart {
 }
 
 /// Returns whether any node has an explicit initial state.
-fn has_initial_state(own: &[NodeSetup]) -> bool {
-    own.iter().any(|node| !node.log.is_empty() || node.term.is_some() || node.voted_for.is_some())
+fn has_initial_state(nodes: &[NodeSetup]) -> bool {
+    nodes.iter().any(|node| !node.log.is_empty() || node.term.is_some() || node.voted_for.is_some())
 }
 
 /// The highest term in any log, which is each node's default term.
-fn highest(own: &[NodeSetup]) -> Term {
-    own.iter().filter_map(|node| node.log.last()).max().copied().unwrap_or_default()
+fn highest_term(nodes: &[NodeSetup]) -> Term {
+    nodes.iter().filter_map(|node| node.log.last()).max().copied().unwrap_or_default()
 }
 
 /// Rejects an unreachable initial state.
-pub(crate) fn check(own: &[NodeSetup], voters: &[NodeId], committed: LogIndex) -> Result<(), InvalidStart> {
-    for (index, node) in own.iter().enumerate() {
+pub(crate) fn check(nodes: &[NodeSetup], voters: &[NodeId], committed: LogIndex) -> Result<(), InvalidStart> {
+    for (index, node) in nodes.iter().enumerate() {
         check_node(node).map_err(|reason| InvalidStart { node: Some(node.node), reason })?;
-        for other in own.iter().take(index) {
+        for other in nodes.iter().take(index) {
             check_pair(other, node).map_err(|reason| InvalidStart { node: Some(node.node), reason })?;
         }
     }
-    check_elections(own, voters)?;
-    check_committed(own, voters, committed).map_err(|reason| InvalidStart { node: None, reason })?;
-    check_leaders_up_to_date(own, voters)
+    check_elections(nodes, voters)?;
+    check_committed(nodes, voters, committed).map_err(|reason| InvalidStart { node: None, reason })?;
+    check_leaders_up_to_date(nodes, voters)
 }
 
 fn check_node(NodeSetup { node, log, term, voted_for, .. }: &NodeSetup) -> Result<(), String> {
@@ -81,29 +81,43 @@ fn check_node(NodeSetup { node, log, term, voted_for, .. }: &NodeSetup) -> Resul
     }
 }
 
-/// Yields, for each term in `log`, the term, its first index and the preceding term.
-fn beginnings(log: &[Term]) -> impl Iterator<Item = (Term, u64, Term)> {
-    let before = [Term(0)].into_iter().chain(log.iter().copied());
-    let indexes = log.iter().copied().zip(before).zip(1..);
-    indexes.filter(|((term, before), _)| term != before).map(|((term, before), index)| (term, index, before))
+/// The first entry of a term in a log.
+struct TermStart {
+    term: Term,
+    index: u64,
+    /// The term of the preceding entry; 0 at the start of the log.
+    previous_term: Term,
+}
+
+/// Returns the first entry of each term in `log`.
+fn term_starts(log: &[Term]) -> Vec<TermStart> {
+    let mut starts = Vec::new();
+    let mut previous_term = Term(0);
+    for (index, &term) in (1..).zip(log) {
+        if term != previous_term {
+            starts.push(TermStart { term, index, previous_term });
+        }
+        previous_term = term;
+    }
+    starts
 }
 
 /// Checks that two logs agree on where each term starts and on the term before it (Log Matching).
-fn check_pair(one: &NodeSetup, other: &NodeSetup) -> Result<(), String> {
-    for (term, here, before) in beginnings(&one.log) {
-        let Some((_, there, earlier)) = beginnings(&other.log).find(|(same, ..)| *same == term) else { continue };
-        let (one, other, term) = (one.node, other.node, term.0);
-        if here != there {
+fn check_pair(first: &NodeSetup, second: &NodeSetup) -> Result<(), String> {
+    let second_starts = term_starts(&second.log);
+    for start in term_starts(&first.log) {
+        let Some(other_start) = second_starts.iter().find(|other| other.term == start.term) else { continue };
+        if start.index != other_start.index {
             return Err(format!(
-                "term {term} starts at index {here} in {one}'s log but at index {there} in {other}'s, although one \
-                 leader wrote both"
+                "term {} starts at index {} in {}'s log but at index {} in {}'s, although one leader wrote both",
+                start.term.0, start.index, first.node, other_start.index, second.node
             ));
         }
-        if before != earlier {
+        if start.previous_term != other_start.previous_term {
             return Err(format!(
-                "term {term} follows term {} in {one}'s log but term {} in {other}'s: logs that share an entry must be \
-                 identical up to it (Log Matching)",
-                before.0, earlier.0
+                "term {} follows term {} in {}'s log but term {} in {}'s: logs that share an entry must be identical \
+                 up to it (Log Matching)",
+                start.term.0, start.previous_term.0, first.node, other_start.previous_term.0, second.node
             ));
         }
     }
@@ -111,47 +125,46 @@ fn check_pair(one: &NodeSetup, other: &NodeSetup) -> Result<(), String> {
 }
 
 /// Checks that no second leader can be elected in a term that already has entries (Election Safety).
-fn check_elections(own: &[NodeSetup], voters: &[NodeId]) -> Result<(), InvalidStart> {
-    let highest = highest(own);
-    let standing = |voter: &NodeId| {
-        let node = own.iter().find(|node| node.node == *voter);
-        (node.and_then(|node| node.term).unwrap_or(highest), node.and_then(|node| node.voted_for))
-    };
+fn check_elections(nodes: &[NodeSetup], voters: &[NodeId]) -> Result<(), InvalidStart> {
+    let highest_term = highest_term(nodes);
+    let setup_of = |voter: NodeId| nodes.iter().find(|node| node.node == voter);
+    let term_of = |voter: NodeId| setup_of(voter).and_then(|node| node.term).unwrap_or(highest_term);
     let quorum = Majority::of(&Membership::of(voters.to_vec()), false);
-    for (term, ..) in own.iter().flat_map(|node| beginnings(&node.log)) {
-        let Some(behind) = voters.iter().find(|voter| standing(voter).0 < term) else { continue };
-        let has_vote = |voter| {
-            let (its, vote) = standing(&voter);
-            its < term || (its == term && vote.is_none())
+    for TermStart { term, .. } in nodes.iter().flat_map(|node| term_starts(&node.log)) {
+        let Some(candidate) = voters.iter().find(|voter| term_of(**voter) < term) else { continue };
+        let has_vote = |voter: NodeId| {
+            let voter_term = term_of(voter);
+            let voted_for = setup_of(voter).and_then(|node| node.voted_for);
+            voter_term < term || (voter_term == term && voted_for.is_none())
         };
         if quorum.is_quorum(has_vote) {
             let reason = format!(
-                "{behind} could become a second leader of term {}, because no quorum has voted in it. Set voted_for on \
-                 the voters, or omit the term of {behind}",
+                "{candidate} could become a second leader of term {}, because no quorum has voted in it. Set voted_for \
+                 on the voters, or omit the term of {candidate}",
                 term.0
             );
-            return Err(InvalidStart { node: Some(*behind), reason });
+            return Err(InvalidStart { node: Some(*candidate), reason });
         }
     }
     Ok(())
 }
 
 /// Checks that the leader of each term had a log for which a quorum could vote (Raft paper, §5.4.1).
-fn check_leaders_up_to_date(own: &[NodeSetup], voters: &[NodeId]) -> Result<(), InvalidStart> {
-    let highest = highest(own);
+fn check_leaders_up_to_date(nodes: &[NodeSetup], voters: &[NodeId]) -> Result<(), InvalidStart> {
+    let highest_term = highest_term(nodes);
     let quorum = Majority::of(&Membership::of(voters.to_vec()), false);
-    for node in own {
-        for (term, first, before) in beginnings(&node.log) {
+    for node in nodes {
+        for TermStart { term, index, previous_term } in term_starts(&node.log) {
             let may_have_voted = |voter| {
-                let Some(voter) = own.iter().find(|other| other.node == voter) else { return true };
+                let Some(voter) = nodes.iter().find(|other| other.node == voter) else { return true };
                 let last_term = voter.log.last().copied().unwrap_or_default();
                 // This leader or a later one may have changed the voter's log since the election.
-                let may_have_changed = last_term >= term || voter.term.unwrap_or(highest) > term;
-                may_have_changed || (last_term, voter.log.len() as u64) < (before, first)
+                let may_have_changed = last_term >= term || voter.term.unwrap_or(highest_term) > term;
+                may_have_changed || (last_term, voter.log.len() as u64) < (previous_term, index)
             };
             if !quorum.is_quorum(may_have_voted) {
                 let reason = format!(
-                    "term {} starts at index {first} in {}'s log, but its leader could not have been elected: too many \
+                    "term {} starts at index {index} in {}'s log, but its leader could not have been elected: too many \
                      voters have logs that are more up to date than the entries before that index",
                     term.0, node.node
                 );
@@ -163,14 +176,14 @@ fn check_leaders_up_to_date(own: &[NodeSetup], voters: &[NodeId]) -> Result<(), 
 }
 
 /// Returns the first node whose entry at `index` is stored on a quorum.
-fn holder<'a>(own: &'a [NodeSetup], voters: &[NodeId], index: LogIndex) -> Option<&'a NodeSetup> {
+fn holder<'a>(nodes: &'a [NodeSetup], voters: &[NodeId], index: LogIndex) -> Option<&'a NodeSetup> {
     let quorum = Majority::of(&Membership::of(voters.to_vec()), false);
-    let same = |node: &NodeSetup, voter: NodeId| {
-        let other = own.iter().find(|other| other.node == voter);
+    let has_same_entry = |node: &NodeSetup, voter: NodeId| {
+        let other = nodes.iter().find(|other| other.node == voter);
         other.and_then(|other| term_at(other, index)) == term_at(node, index)
     };
-    let mut holding = own.iter().filter(|node| term_at(node, index).is_some());
-    holding.find(|node| quorum.is_quorum(|voter| same(node, voter)))
+    let mut holders = nodes.iter().filter(|node| term_at(node, index).is_some());
+    holders.find(|node| quorum.is_quorum(|voter| has_same_entry(node, voter)))
 }
 
 fn term_at(node: &NodeSetup, index: LogIndex) -> Option<Term> {
@@ -179,29 +192,29 @@ fn term_at(node: &NodeSetup, index: LogIndex) -> Option<Term> {
 
 /// Checks that a quorum holds the committed entry, as does every node with an entry of a later term (Leader
 /// Completeness).
-fn check_committed(own: &[NodeSetup], voters: &[NodeId], index: LogIndex) -> Result<(), String> {
+fn check_committed(nodes: &[NodeSetup], voters: &[NodeId], index: LogIndex) -> Result<(), String> {
     if index == LogIndex::ZERO {
         return Ok(());
     }
-    let Some(term) = holder(own, voters, index).and_then(|node| term_at(node, index)) else {
+    let Some(term) = holder(nodes, voters, index).and_then(|node| term_at(node, index)) else {
         return Err(format!("index {index} cannot be committed: no quorum of voters has the same entry there"));
     };
-    let later = own.iter().find_map(|node| {
-        let newer = node.log.iter().find(|newer| **newer > term)?;
-        (term_at(node, index) != Some(term)).then_some((node.node, newer.0))
-    });
-    match later {
-        None => Ok(()),
-        Some((node, newer)) => Err(format!(
-            "index {index} of term {} cannot be committed: {node} lacks it but has an entry of term {newer}, whose \
-             leader must have had it (Leader Completeness)",
-            term.0
-        )),
+    for node in nodes {
+        if let Some(newer_term) = node.log.iter().find(|other| **other > term)
+            && term_at(node, index) != Some(term)
+        {
+            return Err(format!(
+                "index {index} of term {} cannot be committed: {} lacks it but has an entry of term {}, whose leader \
+                 must have had it (Leader Completeness)",
+                term.0, node.node, newer_term.0
+            ));
+        }
     }
+    Ok(())
 }
 
 /// Creates a no-op entry with the given index and term. Its request number tells it from a leader's no-op, which has 0.
-fn entry(index: u64, term: Term) -> Arc<Entry> {
+fn no_op_entry(index: u64, term: Term) -> Arc<Entry> {
     Arc::new(Entry {
         index: LogIndex(index),
         term,
@@ -216,41 +229,44 @@ fn entry(index: u64, term: Term) -> Arc<Entry> {
 }
 
 impl<P: SimProtocol> World<P> {
-    /// Writes the initial state to a node's disk. Returns the emitted record, or `before` if there is no such state.
-    pub(super) fn write_initial_state(&mut self, index: usize, before: RecordId) -> RecordId {
+    /// Writes the initial state to a node's disk. Returns the emitted record, or `cause` if there is no such state.
+    pub(super) fn write_initial_state(&mut self, index: usize, cause: RecordId) -> RecordId {
         if !has_initial_state(&self.setup.own) {
-            return before;
+            return cause;
         }
-        let highest = highest(&self.setup.own);
-        let Some(node) = self.nodes.get_mut(index) else { return before };
-        let own = self.setup.own.iter().find(|own| own.node == node.id);
-        let term = own.and_then(|own| own.term).unwrap_or(highest);
-        let Some(hard) = P::initial_hard_state(term, own.and_then(|own| own.voted_for)) else { return before };
-        let terms = own.map_or(&[][..], |own| &own.log);
-        let log: Vec<_> = (1..).zip(terms).map(|(index, term)| entry(index, *term)).collect();
+        let highest_term = highest_term(&self.setup.own);
+        let Some(node) = self.nodes.get_mut(index) else { return cause };
+        let overrides = self.setup.own.iter().find(|overrides| overrides.node == node.id);
+        let term = overrides.and_then(|overrides| overrides.term).unwrap_or(highest_term);
+        let Some(hard) = P::initial_hard_state(term, overrides.and_then(|overrides| overrides.voted_for)) else {
+            return cause;
+        };
+        let terms = overrides.map_or(&[][..], |overrides| &overrides.log);
+        let log: Vec<_> = (1..).zip(terms).map(|(index, term)| no_op_entry(index, *term)).collect();
         let image = Arc::make_mut(&mut node.disk.image);
-        (image.log, image.hard) = (log.clone(), hard.clone());
+        image.log = log.clone();
+        image.hard = hard.clone();
         node.disk.has_hard = true;
         (tag::INITIAL, &log, &hard).hash(&mut self.chain);
-        let (incarnation, hard) = (node.incarnation, hard.into());
-        let stamp = self.stamp(index, Some(before));
+        let incarnation = node.incarnation;
+        let hard = hard.into();
+        let stamp = self.stamp(index, Some(cause));
         self.recorder.emit(stamp, || {
-            let (status, base, snapshot) = (NodeStatus::default(), LogBase::NONE, None);
             Body::NodeState(Box::new(NodeState {
                 incarnation,
                 new_disk: false,
                 up: false,
-                status,
+                status: NodeStatus::default(),
                 hard,
                 log,
-                base,
-                snapshot,
+                base: LogBase::NONE,
+                snapshot: None,
             }))
         })
     }
 
     /// Passes the initial state to the checkers, which assume that it is valid.
-    pub(super) fn watch_initial_state(&mut self, began: RecordId) {
+    pub(super) fn watch_initial_state(&mut self, cause: RecordId) {
         if !self.checking || !has_initial_state(&self.setup.own) {
             return;
         }
@@ -263,6 +279,6 @@ impl<P: SimProtocol> World<P> {
         if let Some(node) = holder.and_then(|holder| self.nodes.get(holder)) {
             self.checks.initial_entries(node.disk.image.entries(LogIndex(1), committed));
         }
-        self.watch_findings(began);
+        self.watch_findings(cause);
     }
 }

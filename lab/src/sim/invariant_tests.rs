@@ -16,6 +16,6 @@ fn forgotten_term_breaks_an_invariant() {
     let Inner::Raft(world) = &mut run.simulation_mut().0 else { panic!("a Raft run") };
     Arc::make_mut(&mut world.nodes[0].disk.image).hard.current_term = Term(0);
     run.run_to_end();
-    let details: Vec<_> = run.simulation().violations().iter().map(|found| &found.detail).collect();
+    let details: Vec<_> = run.simulation().violations().iter().map(|violation| &violation.detail).collect();
     assert_eq!(details, ["no entry is from a term after currentTerm"]);
 }

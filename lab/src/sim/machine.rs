@@ -64,7 +64,10 @@ impl LogApplier for SimMachine {
 
     /// Clones of an application's machine share its state, so that needs a real copy.
     fn freeze(&self) -> Option<Self> {
-        Some(self.0.freeze().map_or_else(|| self.clone(), |copy| Self(Arc::new(copy))))
+        match self.0.freeze() {
+            Some(copy) => Some(Self(Arc::new(copy))),
+            None => Some(self.clone()),
+        }
     }
 
     fn checkpoint(&mut self) -> Option<StateTree> {

@@ -134,8 +134,8 @@ pub struct NodeRef<'a> {
 /// Validates a setup. Returns the protocol's configuration, and the keys if the protocol uses signatures.
 fn configure(setup: &Setup) -> Result<(AnyConfig, Option<Signing>), SetupError> {
     setup.validate()?;
-    let trust = setup.protocol.signs().then(|| Signing::new(setup, CLUSTER));
-    Ok((setup.settings.of(setup.protocol).configure(setup), trust))
+    let signing = if setup.protocol.signs() { Some(Signing::new(setup, CLUSTER)) } else { None };
+    Ok((setup.settings.of(setup.protocol).configure(setup), signing))
 }
 
 /// Evaluates an expression on the `World` of either `Inner` variant.
@@ -168,14 +168,14 @@ impl Simulation {
     /// Like `new`, but `factory` may replace the built-in state machine. Such a run must not be forked, because the
     /// forks would share their state machines.
     pub(crate) fn with_factory(setup: Setup, factory: Option<MachineFactory>) -> Result<Self, SetupError> {
-        let (config, trust) = configure(&setup)?;
+        let (config, signing) = configure(&setup)?;
         #[cfg(not(feature = "one-world"))]
         if !setup.has_drivers()
             && let AnyConfig::Raft(config) = config
         {
-            return Ok(Self(Inner::Raft(Box::new(World::new(config, setup, trust, factory)))));
+            return Ok(Self(Inner::Raft(Box::new(World::new(config, setup, signing, factory)))));
         }
-        Self::with_dispatch(World::new(config, setup, trust, factory))
+        Self::with_dispatch(World::new(config, setup, signing, factory))
     }
 
     fn with_dispatch(mut world: World<AnyProtocol>) -> Result<Self, SetupError> {
@@ -188,15 +188,15 @@ impl Simulation {
     /// Like `new`, but always uses the `Inner::Any` variant, even for Raft.
     #[cfg(all(test, not(feature = "one-world")))]
     pub(crate) fn in_one_world(setup: Setup) -> Result<Self, SetupError> {
-        let (config, trust) = configure(&setup)?;
-        Self::with_dispatch(World::new(config, setup, trust, None))
+        let (config, signing) = configure(&setup)?;
+        Self::with_dispatch(World::new(config, setup, signing, None))
     }
 
     /// Replaces the signature verifier of nodes and clients, so that tests can make them accept forgeries.
     #[cfg(test)]
     pub(crate) fn set_verifier(&mut self, verifier: Arc<dyn quorumscope_core::crypto::Verifier>) {
-        if let Some(trust) = world!(mut self, world => world.signing.as_mut()) {
-            trust.set_verifier(verifier);
+        if let Some(signing) = world!(mut self, world => world.signing.as_mut()) {
+            signing.set_verifier(verifier);
         }
     }
 

@@ -138,7 +138,7 @@ pub(crate) struct Links<M> {
     rng: Rng,
     slots: Vec<Option<Box<Flight<M>>>>,
     free: Vec<u32>,
-    numbers: u64,
+    last_number: u64,
 }
 
 /// The network's decision about a departing message.
@@ -163,8 +163,8 @@ impl<M: Clone> Links<M> {
             respond_twice: Vec::new(),
             busy_until: LiteMap::new(),
             slots: Vec::new(),
-            free: Vec::new(),
-            numbers: 0,
+            free_slots: Vec::new(),
+            last_number: 0,
         }
     }
 
@@ -187,21 +187,24 @@ impl<M: Clone> Links<M> {
         }
         let latency = self.latency(from, to);
         let first = self.rng.duration(latency);
-        let doubled = self.conditions.duplicate_ppm > 0 && self.rng.chance_ppm(self.conditions.duplicate_ppm);
-        let doubled = doubled || (matches!(to, Endpoint::Client(_)) && self.respond_twice.contains(&from));
-        Fate::Arrives(first, doubled.then(|| self.rng.duration(latency)))
+        let is_random_duplicate =
+            self.conditions.duplicate_ppm > 0 && self.rng.chance_ppm(self.conditions.duplicate_ppm);
+        let is_duplicated =
+            is_random_duplicate || (matches!(to, Endpoint::Client(_)) && self.respond_twice.contains(&from));
+        let second = if is_duplicated { Some(self.rng.duration(latency)) } else { None };
+        Fate::Arrives(first, second)
     }
 
     /// Queues a message of this size. Returns the time until the link has transmitted it, or `None` if the queue is
     /// full.
     pub(crate) fn enqueue(&mut self, now: Time, link: (Endpoint, Endpoint), bytes: u64) -> Option<TimeDelta> {
-        let begins = self.busy_until.get(&link).map_or(now, |busy| now.max(*busy));
-        if begins - now > MAX_QUEUE_DELAY {
+        let start = self.busy_until.get(&link).map_or(now, |busy| now.max(*busy));
+        if start - now > MAX_QUEUE_DELAY {
             return None;
         }
-        let ends = begins + self.conditions.transmission_time(bytes);
-        self.busy_until.insert(link, ends);
-        Some(ends - now)
+        let end = start + self.conditions.transmission_time(bytes);
+        self.busy_until.insert(link, end);
+        Some(end - now)
     }
 
     /// Samples the latency of a manually duplicated message.
@@ -215,31 +218,33 @@ impl<M: Clone> Links<M> {
         if between.is_empty() {
             return *latency;
         }
-        let zones = self.zone(from).zip(self.zone(to)).map(|(one, other)| (one.min(other), one.max(other)));
-        let own = between.iter().find(|pair| Some(pair.zones) == zones);
-        own.map_or(*latency, |pair| pair.latency)
+        let Some(from_zone) = self.zone(from) else { return *latency };
+        let Some(to_zone) = self.zone(to) else { return *latency };
+        let zones = (from_zone.min(to_zone), from_zone.max(to_zone));
+        between.iter().find(|pair| pair.zones == zones).map_or(*latency, |pair| pair.latency)
     }
 
-    fn zone(&self, end: Endpoint) -> Option<u32> {
-        let Endpoint::Node(node) = end else { return None };
-        let at = self.zones.binary_search_by(|(zoned, _)| zoned.cmp(&node)).ok()?;
-        self.zones.get(at).map(|(_, zone)| *zone)
+    fn zone(&self, endpoint: Endpoint) -> Option<u32> {
+        let Endpoint::Node(node) = endpoint else { return None };
+        let position = self.zones.binary_search_by(|(id, _)| id.cmp(&node)).ok()?;
+        self.zones.get(position).map(|(_, zone)| *zone)
     }
 
     /// Sets the latency of all links, including those between zones.
     pub(crate) fn set_latency(&mut self, latency: (TimeDelta, TimeDelta)) {
-        (self.conditions.latency, self.conditions.between) = (latency, Vec::new());
+        self.conditions.latency = latency;
+        self.conditions.between = Vec::new();
     }
 
     /// Allocates the next message sequence number.
     pub(crate) fn next_number(&mut self) -> u64 {
-        self.numbers += 1;
-        self.numbers
+        self.last_number += 1;
+        self.last_number
     }
 
     /// Reserves a slot for `put` to fill.
     pub(crate) fn reserve(&mut self) -> u32 {
-        self.free.pop().unwrap_or_else(|| {
+        self.free_slots.pop().unwrap_or_else(|| {
             self.slots.push(None);
             u32::try_from(self.slots.len() - 1).expect("the number of messages in flight fits in a u32")
         })
@@ -247,8 +252,8 @@ impl<M: Clone> Links<M> {
 
     /// Puts a message into a reserved slot.
     pub(crate) fn put(&mut self, slot: u32, flight: Box<Flight<M>>) {
-        if let Some(index) = self.slots.get_mut(slot as usize) {
-            *index = Some(flight);
+        if let Some(content) = self.slots.get_mut(slot as usize) {
+            *content = Some(flight);
         }
     }
 
@@ -262,11 +267,11 @@ impl<M: Clone> Links<M> {
 
     /// Removes the message from a slot and frees the slot.
     pub(crate) fn take(&mut self, slot: u32) -> Option<Box<Flight<M>>> {
-        let index = self.slots.get_mut(slot as usize)?;
-        if index.is_some() {
-            self.free.push(slot);
+        let content = self.slots.get_mut(slot as usize)?;
+        if content.is_some() {
+            self.free_slots.push(slot);
         }
-        index.take()
+        content.take()
     }
 
     /// Returns the send record ids of the messages in flight.
@@ -291,12 +296,14 @@ impl<M: Clone> Links<M> {
     }
 
     /// Swaps the copy numbers and arrival times of two copies of one message.
-    pub(crate) fn exchange(&mut self, one: u32, other: u32) {
-        let Some((copy, arrives)) = self.get(one).map(|flight| (flight.copy, flight.arrives)) else { return };
-        let Some(second) = self.get_mut(other) else { return };
-        let taken = (std::mem::replace(&mut second.copy, copy), std::mem::replace(&mut second.arrives, arrives));
-        if let Some(first) = self.get_mut(one) {
-            (first.copy, first.arrives) = taken;
+    pub(crate) fn exchange(&mut self, first_slot: u32, second_slot: u32) {
+        let Some(&Flight { copy: first_copy, arrives: first_arrival, .. }) = self.get(first_slot) else { return };
+        let Some(second) = self.get_mut(second_slot) else { return };
+        let second_copy = std::mem::replace(&mut second.copy, first_copy);
+        let second_arrival = std::mem::replace(&mut second.arrives, first_arrival);
+        if let Some(first) = self.get_mut(first_slot) {
+            first.copy = second_copy;
+            first.arrives = second_arrival;
         }
     }
 }
@@ -304,23 +311,25 @@ impl<M: Clone> Links<M> {
 /// Chooses the copy that a record refers to if it names only the message: the earliest that is due and not held, else a
 /// held one, else the next to arrive. The simulator and `View::fold` both use this rule.
 pub(crate) fn choose_copy<T>(now: Time, copies: impl Iterator<Item = (Option<Time>, u32, bool, T)>) -> Option<T> {
-    copies
-        .map(|(arrives, copy, held, name)| {
-            let arrives = arrives.unwrap_or(Time(u64::MAX));
-            let class = if held {
-                1u8
-            } else if arrives <= now {
-                0
-            } else {
-                2
-            };
-            ((class, if held { Time(0) } else { arrives }, copy), name)
-        })
-        .min_by_key(|(key, _)| *key)
-        .map(|(_, name)| name)
+    const DUE: u8 = 0;
+    const HELD: u8 = 1;
+    const IN_FLIGHT: u8 = 2;
+
+    let (.., handle) = copies.min_by_key(|&(arrives, copy, is_held, _)| {
+        let arrives = arrives.unwrap_or(Time(u64::MAX));
+        if is_held {
+            (HELD, Time(0), copy)
+        } else if arrives <= now {
+            (DUE, arrives, copy)
+        } else {
+            (IN_FLIGHT, arrives, copy)
+        }
+    })?;
+    Some(handle)
 }
 
+/// The bit of a link in `cut_filter`, which is an 8 × 8 matrix of senders and receivers.
 fn link_bit(from: Endpoint, to: Endpoint) -> u64 {
-    let column = |end| if let Endpoint::Node(node) = end { node.0 % 8 } else { 0 };
+    let column = |endpoint| if let Endpoint::Node(node) = endpoint { node.0 % 8 } else { 0 };
     1 << (column(from) * 8 + column(to))
 }

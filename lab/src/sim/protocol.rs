@@ -83,8 +83,7 @@ pub(crate) trait SimProtocol: Attackable {
     }
 
     /// Builds an initial hard state; `None` if the protocol does not support one.
-    fn initial_hard_state(term: Term, voted_for: Option<NodeId>) -> Option<Self::Hard> {
-        let _ = (term, voted_for);
+    fn initial_hard_state(_term: Term, _voted_for: Option<NodeId>) -> Option<Self::Hard> {
         None
     }
 }
@@ -162,7 +161,8 @@ impl<P: Replica> SimProtocol for Epochs<P> {
     }
 
     fn role_and_term(&self) -> (Role, Term) {
-        self.instance().observe().0
+        let (role_and_term, _) = self.instance().observe();
+        role_and_term
     }
 
     fn commit(&self) -> LogIndex {
@@ -170,7 +170,8 @@ impl<P: Replica> SimProtocol for Epochs<P> {
     }
 
     fn log(&self) -> &Log {
-        self.instance().observe().1
+        let (_, log) = self.instance().observe();
+        log
     }
 
     fn members(&self) -> Option<&Membership> {
@@ -178,7 +179,9 @@ impl<P: Replica> SimProtocol for Epochs<P> {
     }
 
     fn count_sent(&self, message: &Self::Message, _config: &Self::Config, coverage: &mut Coverage) {
-        coverage.snapshot_parts += u64::from(Self::serves_state(message));
+        if Self::serves_state(message) {
+            coverage.snapshot_parts += 1;
+        }
     }
 
     fn serves_state(message: &Self::Message) -> bool {

@@ -72,14 +72,14 @@ pub(crate) struct Due {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Queue {
     events: Vec<Due>,
-    stamps: u64,
+    last_stamp: u64,
 }
 
 impl Queue {
     /// Schedules an event and returns its stamp.
     pub(crate) fn push(&mut self, at: Time, event: Event) -> u64 {
-        self.stamps += 1;
-        let due = Due { at, stamp: self.stamps, event };
+        self.last_stamp += 1;
+        let due = Due { at, stamp: self.last_stamp, event };
         let mut index = self.events.len();
         self.events.push(due);
         // The new stamp is the highest, so the event fires after all others with the same time.
@@ -89,7 +89,7 @@ impl Queue {
             index -= 1;
         }
         events[index] = due;
-        self.stamps
+        self.last_stamp
     }
 
     /// Returns the next event without removing it.

@@ -105,7 +105,10 @@ impl Recorder {
         if self.level >= level {
             // Long runs record nothing, so keep the recording code off their hot path.
             std::hint::cold_path();
-            let (node, mono) = stamp.node.map_or((None, MonoTime(0)), |(node, mono)| (Some(node), mono));
+            let (node, mono) = match stamp.node {
+                Some((node, mono)) => (Some(node), mono),
+                None => (None, MonoTime(0)),
+            };
             self.records.push(Record {
                 id,
                 cause: stamp.cause,

@@ -43,7 +43,7 @@ impl<P: SimProtocol> World<P> {
         let Some(node) = self.nodes.get(index) else { return };
         let can_act = match node.protocol().and_then(SimProtocol::epoch) {
             Some(epoch) => epoch == self.epoch,
-            None => node.role_and_term.0 == Role::Leader,
+            None => node.role == Role::Leader,
         };
         if can_act {
             watch.changes.push((node.id, change.clone()));
@@ -58,7 +58,7 @@ impl<P: SimProtocol> World<P> {
         let voters = || healthy.iter().filter(|node| self.members.voters.contains(&node.id) && !self.is_left_out(node));
         changes.retain(|(to, change)| voters().any(|node| node.id == *to) && self.is_feasible(change, &healthy));
         let expects_votes = self.expects_votes(&healthy);
-        let voter = |node: &&SimNode<P>| VoterSample {
+        let sample_voter = |node: &&SimNode<P>| VoterSample {
             node: node.id,
             applied: node.applied(),
             next_expiry: node.machine().next_expiry(),
@@ -72,7 +72,7 @@ impl<P: SimProtocol> World<P> {
             time: self.sample_time(),
             committed: self.committed(),
             members: self.members.clone(),
-            voters: voters().map(voter).collect(),
+            voters: voters().map(sample_voter).collect(),
             oldest_request: self.oldest_request(),
             backlog: self.backlog(&healthy),
             changes,
@@ -112,13 +112,14 @@ impl<P: SimProtocol> World<P> {
     fn expects_votes(&self, healthy: &[&SimNode<P>]) -> bool {
         let settings = self.setup.settings.of(self.setup.protocol);
         let quorum = ByzantineQuorum::of(self.voters(), false);
-        let mut leaders = healthy.iter().filter_map(|node| quorum.primary_of(node.role_and_term.1.within_instance()));
+        let mut leaders = healthy.iter().filter_map(|node| quorum.primary_of(node.term.within_instance()));
         let attacker_leads = !settings.rotates_leaders() && leaders.any(|leader| self.is_attacker(leader));
         self.members.voters.len() > 1 && settings.keeps_voting() && !attacker_leads
     }
 
     fn is_ready(&self, node: NodeId) -> bool {
-        self.driver_layer().zip(self.position(node)).is_none_or(|(layer, index)| layer.is_ready(index))
+        let Some(layer) = self.driver_layer() else { return true };
+        self.position(node).is_none_or(|index| layer.is_ready(index))
     }
 
     fn oldest_call(&self, node: NodeId) -> Option<Time> {

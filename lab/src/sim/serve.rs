@@ -41,8 +41,11 @@ impl<P: SimProtocol> World<P> {
 
     /// Returns the client for manual operations: the first one without a workload, or else the first one.
     pub(crate) fn manual_client(&self) -> Option<usize> {
-        let idle = self.clients.iter().position(|client| client.setup.workload.is_none());
-        idle.or((!self.clients.is_empty()).then_some(0))
+        if self.clients.is_empty() {
+            return None;
+        }
+        let without_workload = self.clients.iter().position(|client| client.setup.workload.is_none());
+        Some(without_workload.unwrap_or(0))
     }
 
     /// Submits an operation for a client, which queues it until its session is open.
@@ -77,7 +80,7 @@ impl<P: SimProtocol> World<P> {
     }
 
     /// Handles a response that arrived at a client.
-    pub(crate) fn on_response(&mut self, index: usize, request: RequestNumber, outcome: Outcome, first: RecordId) {
+    pub(crate) fn on_response(&mut self, index: usize, request: RequestNumber, outcome: Outcome, delivery: RecordId) {
         let now = MonoTime(self.now.0);
         let Some(client) = self.clients.get_mut(index) else { return };
         if client.session.pending(request).is_none() {
@@ -90,7 +93,9 @@ impl<P: SimProtocol> World<P> {
                 self.coverage.forged += 1;
                 return;
             };
-            self.coverage.replies_believed += u64::from(client.session.pending(request).is_none());
+            if client.session.pending(request).is_none() {
+                self.coverage.replies_believed += 1;
+            }
             actions
         } else {
             client.session.on_response(now, request, outcome)
@@ -99,7 +104,7 @@ impl<P: SimProtocol> World<P> {
         if client.deadline(request) != old_deadline {
             self.arm_request_timer(index, request);
         }
-        let cause = self.run_client_actions(index, actions, Some(first));
+        let cause = self.run_client_actions(index, actions, Some(delivery));
         if has_expired {
             self.coverage.sessions_reopened += 1;
             self.open_session(index, cause);
@@ -312,35 +317,41 @@ impl<P: SimProtocol> World<P> {
         }
         let Some(index) = turns::next_client(&self.clients, index) else { return };
         let Some(client) = self.clients.get_mut(index) else { return };
-        let Some(workload) = client.setup.workload.filter(|_| client.left > 0) else { return };
-        let span = client.rng.duration(workload.think);
-        client.think = self.queue.push(self.now + span, Event::Think { client: number(index) });
+        let Some(workload) = client.setup.workload else { return };
+        if client.left == 0 {
+            return;
+        }
+        let think_time = client.rng.duration(workload.think);
+        client.think = self.queue.push(self.now + think_time, Event::Think { client: number(index) });
     }
 
     /// Issues the workload's next operation when the think time has elapsed.
     pub(crate) fn on_think(&mut self, index: usize) {
         let write_in_turn = turns::next_write(&self.clients, index);
         let Some(client) = self.clients.get_mut(index) else { return };
-        let Some(workload) = client.setup.workload.filter(|_| client.left > 0) else { return };
+        let Some(workload) = client.setup.workload else { return };
+        if client.left == 0 {
+            return;
+        }
         client.left -= 1;
         client.think = 0;
         let operation = match write_in_turn {
             Some(write) => write.into(),
             None => client.generate_command(self.setup.machine.kind, &workload),
         };
-        let consistency = workload
-            .reads
-            .filter(|_| matches!(operation, AnyCommand::Kv(Operation::Get { .. } | Operation::Read { .. })));
+        let is_read = matches!(operation, AnyCommand::Kv(Operation::Get { .. } | Operation::Read { .. }));
+        let consistency = if is_read { workload.reads } else { None };
         let class = if workload.mixed { client.generate_class() } else { client.setup.class };
+
         // Any node can serve these reads, so all stale reads and half of the index reads go to a random node.
-        let anywhere = match consistency {
+        let uses_random_node = match consistency {
             Some(ReadConsistency::Stale) => true,
             Some(ReadConsistency::Index) => client.rng.below(2) == 0,
             Some(ReadConsistency::Lease) | None => false,
         };
-        let to = if anywhere && !client.setup.driver {
-            let drawn = client.rng.below(self.nodes.len() as u64);
-            usize::try_from(drawn).ok().and_then(|drawn| self.nodes.get(drawn)).map(|node| node.id)
+        let to = if uses_random_node && !client.setup.driver {
+            let position = client.rng.below(self.nodes.len() as u64);
+            usize::try_from(position).ok().and_then(|position| self.nodes.get(position)).map(|node| node.id)
         } else {
             None
         };

@@ -82,15 +82,14 @@ impl NodeSetup {
     /// Creates a setup without overrides for `node`.
     #[must_use]
     pub fn of(node: NodeId) -> Self {
-        let (skew, rate_ppm) = (TimeDelta(0), TRUE_RATE_PPM);
         Self {
             node,
             settings: None,
             restarts: Vec::new(),
             disk: None,
             low_space: None,
-            skew,
-            rate_ppm,
+            skew: TimeDelta(0),
+            rate_ppm: TRUE_RATE_PPM,
             log: Vec::new(),
             term: None,
             voted_for: None,
@@ -204,14 +203,13 @@ impl ClientSetup {
     /// Creates a client without a workload, with a 500 ms timeout, a 50 ms backoff and unlimited attempts.
     #[must_use]
     pub fn manual(id: ClientId) -> Self {
-        let (timeout, pause) = (TimeDelta::from_millis(500), TimeDelta::from_millis(50));
         Self {
             id,
             workload: None,
             driver: false,
             one_off: false,
-            timeout,
-            pause,
+            timeout: TimeDelta::from_millis(500),
+            pause: TimeDelta::from_millis(50),
             attempts: 0,
             class: DurabilityClass::Critical,
             attacks: Vec::new(),
@@ -383,12 +381,21 @@ impl Setup {
     /// # Errors
     /// Returns an error for the first invalid setting.
     pub fn validate(&self) -> Result<(), SetupError> {
+        self.validate_ids()?;
+        self.validate_timing()?;
+        self.validate_clients()?;
+        self.validate_protocol()
+    }
+
+    /// Checks that there is a node, and that the IDs of nodes and clients are positive and unique.
+    fn validate_ids(&self) -> Result<(), SetupError> {
         if self.nodes.is_empty() {
             return Err(SetupError::NoNodes);
         }
         let mut names = std::collections::BTreeSet::new();
         let nodes = self.nodes.iter().map(|node| (u64::from(node.0), node.to_string()));
-        for (number, name) in nodes.chain(self.clients.iter().map(|client| (client.id.0, client.id.to_string()))) {
+        let clients = self.clients.iter().map(|client| (client.id.0, client.id.to_string()));
+        for (number, name) in nodes.chain(clients) {
             if number == 0 {
                 return Err(SetupError::Zero);
             }
@@ -396,6 +403,11 @@ impl Setup {
                 return Err(SetupError::Twice(name));
             }
         }
+        Ok(())
+    }
+
+    /// Checks the latency ranges, and the rates of loss and duplication.
+    fn validate_timing(&self) -> Result<(), SetupError> {
         check_range("network latency", self.network.latency)?;
         for pair in &self.network.between {
             check_range("network latency", pair.latency)?;
@@ -409,6 +421,10 @@ impl Setup {
                 return Err(SetupError::Rate { what });
             }
         }
+        Ok(())
+    }
+
+    fn validate_clients(&self) -> Result<(), SetupError> {
         for client in &self.clients {
             if client.timeout == TimeDelta(0) || client.pause == TimeDelta(0) {
                 return Err(SetupError::ZeroTimeout(client.id));
@@ -427,10 +443,12 @@ impl Setup {
                     return Err(SetupError::EndlessChurn(client.id));
                 }
                 check_range("think time", workload.think)?;
-                workload.ttl.map_or(Ok(()), |ttl| check_range("time to live", ttl))?;
+                if let Some(ttl) = workload.ttl {
+                    check_range("time to live", ttl)?;
+                }
             }
         }
-        self.validate_protocol()
+        Ok(())
     }
 
     fn validate_protocol(&self) -> Result<(), SetupError> {
@@ -441,11 +459,13 @@ impl Setup {
         if let Some(voter) = self.voters.iter().find(|voter| !self.nodes.contains(voter)) {
             return Err(SetupError::UnknownVoter(*voter));
         }
-        if let Some(client) =
-            self.clients.iter().find(|client| client.reads().is_some_and(|consistency| !protocol.reads(consistency)))
-        {
-            let error = if protocol.signs() { SetupError::ReadsBypassLog } else { SetupError::UnsupportedReads };
-            return Err(error(client.id, protocol.name()));
+        for client in &self.clients {
+            if let Some(consistency) = client.reads()
+                && !protocol.reads(consistency)
+            {
+                let error = if protocol.signs() { SetupError::ReadsBypassLog } else { SetupError::UnsupportedReads };
+                return Err(error(client.id, protocol.name()));
+            }
         }
         if let Some(client) = self.clients.iter().find(|client| client.is_byzantine() && !protocol.signs()) {
             return Err(SetupError::ByzantineClient(client.id, protocol.name()));

@@ -33,7 +33,7 @@ pub(crate) struct Signing {
     keys: Keys,
     verifier: Arc<dyn Verifier>,
     /// Whether signatures are expensive enough for nodes to cache the valid ones.
-    remembers: bool,
+    uses_cache: bool,
 }
 
 /// The keys of the nodes of a run.
@@ -77,7 +77,7 @@ impl Signing {
         if setup.clients.iter().filter_map(|client| client.workload).any(|workload| workload.session_operations > 0) {
             verifier = Arc::new(OwnerVerifier(verifier));
         }
-        Self { cluster, keys, verifier, remembers: setup.signer == Scheme::Real }
+        Self { cluster, keys, verifier, uses_cache: setup.signer == Scheme::Real }
     }
 
     /// Replaces the signature verifier of nodes and clients, so that tests can make them accept forgeries.
@@ -93,12 +93,12 @@ impl Signing {
 
     /// Returns the signers of the given Byzantine nodes.
     pub(crate) fn keys_of(&self, byzantine: &[NodeId]) -> Vec<(NodeId, Arc<dyn Signer>)> {
-        byzantine.iter().map(|liar| (*liar, self.keys.signer(Identity::Node(*liar)))).collect()
+        byzantine.iter().map(|node| (*node, self.keys.signer(Identity::Node(*node)))).collect()
     }
 
     /// An empty cache of verified signatures for one node.
     pub(crate) fn new_cache(&self) -> SignatureCache {
-        SignatureCache::new(if self.remembers { CACHE_CAPACITY } else { 0 })
+        SignatureCache::new(if self.uses_cache { CACHE_CAPACITY } else { 0 })
     }
 
     /// Signs a client's command.
@@ -147,21 +147,24 @@ impl<P: SimProtocol> World<P> {
 
     /// Whether all these signatures are valid.
     pub(super) fn verify(&mut self, index: usize, claims: &[SignatureCheck]) -> bool {
-        let (Some(trust), Some(node)) = (&self.signing, self.nodes.get_mut(index)) else { return true };
+        let Some(signing) = &self.signing else { return true };
+        let Some(node) = self.nodes.get_mut(index) else { return true };
         if claims.is_empty() {
             return true;
         }
-        let held = if trust.remembers {
-            node.verified.check(trust.verifier.as_ref(), claims)
+        let result = if signing.uses_cache {
+            node.verified.check(signing.verifier.as_ref(), claims)
         } else {
-            trust.verifier.verify(claims)
+            signing.verifier.verify(claims)
         };
-        self.coverage.forged += u64::from(held.is_err());
-        held.is_ok()
+        if result.is_err() {
+            self.coverage.forged += 1;
+        }
+        result.is_ok()
     }
 
     /// Delivers a peer's message to the node, or reports it as forged if a signature is invalid.
-    pub(super) fn receive_verified(&mut self, index: usize, from: NodeId, message: P::Message, first: RecordId) {
+    pub(super) fn receive_verified(&mut self, index: usize, from: NodeId, message: P::Message, cause: RecordId) {
         let mut claims = std::mem::take(&mut self.claims);
         claims.clear();
         if let Some(protocol) = self.nodes.get(index).and_then(|node| node.protocol()) {
@@ -169,20 +172,20 @@ impl<P: SimProtocol> World<P> {
         }
         let input = if self.verify(index, &claims) { Input::Receive { from, message } } else { Input::Forged { from } };
         self.claims = claims;
-        self.step_node(index, first, input);
+        self.step_node(index, cause, input);
     }
 
     /// Delivers a client's requests to the node if their signature is valid.
-    pub(super) fn receive_signed(&mut self, index: usize, from: Endpoint, bundle: Arc<Bundle>, first: RecordId) {
+    pub(super) fn receive_signed(&mut self, index: usize, from: Endpoint, bundle: Arc<Bundle>, cause: RecordId) {
         let mut claims = Vec::new();
         if let Some(protocol) = self.nodes.get(index).and_then(|node| node.protocol()) {
             protocol.request_claims(&bundle, &mut claims);
         }
         let number = bundle.proposals().first().map_or(RequestNumber(0), |proposal| proposal.number);
         let client = session_ids::owner(bundle.client());
-        let proposed = self.recorder.emit(self.stamp(index, Some(first)), || Body::Proposed { client, number });
-        let own = from == Endpoint::Client(client);
-        if own && self.accepts_request(index, client) && self.verify(index, &claims) {
+        let proposed = self.recorder.emit(self.stamp(index, Some(cause)), || Body::Proposed { client, number });
+        let is_from_signer = from == Endpoint::Client(client);
+        if is_from_signer && self.accepts_request(index, client) && self.verify(index, &claims) {
             self.step_second(index, proposed, Input::Requests(vec![Arc::clone(&bundle)]));
             self.step_node(index, proposed, Input::Requests(vec![bundle]));
         }

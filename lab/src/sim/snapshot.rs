@@ -92,15 +92,16 @@ fn view_of_node<P: SimProtocol>(node: &SimNode<P>) -> NodeView {
         Some(protocol) => (protocol.log().base(), protocol.log().shared()),
         None => (disk.image.base, disk.image.log.clone()),
     };
-    let last = LogIndex(base.index.0 + log.len() as u64);
+    let last_index = LogIndex(base.index.0 + log.len() as u64);
     let stored_snapshot = disk.image.snapshot.as_ref().map(|snapshot| snapshot.meta.clone());
-    let newer = disk.pending.iter().rev().find_map(|pending| pending.write.snapshot.as_ref());
-    let snapshot = newer.map(|snapshot| snapshot.meta.clone()).or(stored_snapshot.clone());
-    let untouched = disk.pending.iter().filter_map(|pending| lowest_changed(&pending.write)).min();
+    let pending_snapshot = disk.pending.iter().rev().find_map(|pending| pending.write.snapshot.as_ref());
+    let snapshot = pending_snapshot.map(|snapshot| snapshot.meta.clone()).or(stored_snapshot.clone());
+    let first_unsynced = disk.pending.iter().filter_map(|pending| lowest_changed(&pending.write)).min();
     let waiting = node.held_messages().map(|waiting| {
         let message = waiting.message.clone().into();
         (waiting.id, WaitingMessage { to: waiting.to, message, after: waiting.after })
     });
+    let has_state = node.applied() > LogIndex::ZERO && node.liveness != Liveness::Crashed;
     NodeView {
         liveness: node.liveness,
         is_byzantine: node.adversary.is_some(),
@@ -108,7 +109,10 @@ fn view_of_node<P: SimProtocol>(node: &SimNode<P>) -> NodeView {
         new_disk: disk.image.format.is_none(),
         clock: ClockView { at: node.clock.at, mono: node.clock.mono, rate_ppm: node.clock.rate_ppm },
         status: node.protocol().map(|protocol| protocol.node_status()).unwrap_or_default(),
-        durable: untouched.map_or(LogIndex(u64::MAX), LogIndex::previous).min(disk.image.last_index()).min(last),
+        durable: first_unsynced
+            .map_or(LogIndex(u64::MAX), LogIndex::previous)
+            .min(disk.image.last_index())
+            .min(last_index),
         base,
         log,
         snapshot,
@@ -120,7 +124,6 @@ fn view_of_node<P: SimProtocol>(node: &SimNode<P>) -> NodeView {
         writing: writing.collect(),
         writing_since: disk.pending_since(),
         waiting: small_sort::map(waiting),
-        state: (node.applied() > LogIndex::ZERO && node.liveness != Liveness::Crashed)
-            .then(|| (node.applied(), node.machine().digest())),
+        state: if has_state { Some((node.applied(), node.machine().digest())) } else { None },
     }
 }

@@ -47,14 +47,14 @@ fn simulation(seed: u64) -> Simulation {
 }
 
 /// Generates a random command, which may be invalid in the current state.
-fn draw(rng: &mut Rng, simulation: &Simulation) -> Command {
+fn random_command(rng: &mut Rng, simulation: &Simulation) -> Command {
     let node = |rng: &mut Rng| NodeId(u32::try_from(rng.below(3)).unwrap_or(0) + 1);
     let messages: Vec<RecordId> = simulation.messages().collect();
     let message = |rng: &mut Rng| {
         let position = usize::try_from(rng.below(messages.len() as u64)).unwrap_or(0);
         messages.get(position).copied().unwrap_or_default()
     };
-    let end = |rng: &mut Rng| match rng.below(4) {
+    let endpoint = |rng: &mut Rng| match rng.below(4) {
         0 => Endpoint::Client(ClientId(rng.below(2) + 1)),
         _ => Endpoint::Node(node(rng)),
     };
@@ -64,7 +64,7 @@ fn draw(rng: &mut Rng, simulation: &Simulation) -> Command {
         6 => Command::Pause(node(rng)),
         7 | 8 => Command::Resume(node(rng)),
         9 => Command::Timeout(node(rng)),
-        10 => Command::Cut(Direction { from: end(rng), to: end(rng) }),
+        10 => Command::Cut(Direction { from: endpoint(rng), to: endpoint(rng) }),
         11 => Command::Partition(vec![vec![node(rng)]]),
         12 | 13 => Command::Heal,
         14 => Command::Hold(message(rng)),
@@ -76,11 +76,17 @@ fn draw(rng: &mut Rng, simulation: &Simulation) -> Command {
         21 => Command::Disk { node: node(rng), latency: (TimeDelta(500), TimeDelta(1_000 + rng.below(30_000))) },
         22 => Command::LoseDisk(node(rng)),
         24 | 25 => Command::Snapshot(node(rng)),
-        23 => Command::HealLink(Direction { from: end(rng), to: end(rng) }),
+        23 => Command::HealLink(Direction { from: endpoint(rng), to: endpoint(rng) }),
         26..=28 => {
-            let (whom, mut change) = (vec![node(rng)], MembershipChange::default());
-            let MembershipChange { add, promote, remove, observe, demote, edge: _ } = &mut change;
-            *[add, promote, remove, observe, demote][usize::try_from(rng.below(5)).unwrap_or(0)] = whom;
+            let nodes = vec![node(rng)];
+            let mut change = MembershipChange::default();
+            match rng.below(5) {
+                0 => change.add = nodes,
+                1 => change.promote = nodes,
+                2 => change.remove = nodes,
+                3 => change.observe = nodes,
+                _ => change.demote = nodes,
+            }
             Command::Reconfigure { node: node(rng), change }
         }
         29 | 30 => Command::Transfer { from: node(rng), to: node(rng) },
@@ -97,16 +103,16 @@ fn draw(rng: &mut Rng, simulation: &Simulation) -> Command {
     }
 }
 
-/// Runs with random faults until `until`, calling `look` after each event and each command.
-fn faulty(simulation: &mut Simulation, seed: u64, until: Time, mut look: impl FnMut(&mut Simulation)) {
+/// Runs with random faults until `until`, calling `observe` after each event and each command.
+fn run_with_faults(simulation: &mut Simulation, seed: u64, until: Time, mut observe: impl FnMut(&mut Simulation)) {
     let mut rng = Rng::new(seed, 99);
-    look(simulation);
+    observe(simulation);
     while simulation.now() < until && simulation.step() {
-        look(simulation);
+        observe(simulation);
         if rng.chance_ppm(25_000) {
-            let command = draw(&mut rng, simulation);
+            let command = random_command(&mut rng, simulation);
             let _ = simulation.command(&command).is_ok();
-            look(simulation);
+            observe(simulation);
         }
     }
 }
@@ -117,20 +123,21 @@ fn folded_records_match_world_view_after_every_event() {
     for seed in sweep::seeds(0..80) {
         let mut view = View::default();
         let mut simulation = simulation(seed);
-        faulty(&mut simulation, seed, Time(20_000_000), |simulation| {
+        run_with_faults(&mut simulation, seed, Time(20_000_000), |simulation| {
             for record in simulation.take_records() {
                 view.fold(&record);
             }
             let world = simulation.view();
             // Time and record ids also advance without an emitted record, so exclude them from the comparison.
-            (view.at, view.last) = (world.at, world.last);
+            view.at = world.at;
+            view.last = world.last;
             assert!(view == world, "seed {seed} at {}: {}", world.at, difference(&view, &world));
         });
         coverage.add(simulation.coverage());
     }
     let Coverage { crashes, restarts, pauses, lost_writes, lost_disks, duplicated, reordered, joint, .. } = coverage;
-    let least = [crashes, restarts, pauses, lost_writes, lost_disks, duplicated, reordered, joint];
-    assert!(!sweep::is_whole() || least.iter().all(|count| *count > 0), "{coverage:?}");
+    let counters = [crashes, restarts, pauses, lost_writes, lost_disks, duplicated, reordered, joint];
+    assert!(!sweep::is_whole() || counters.iter().all(|count| *count > 0), "{coverage:?}");
 }
 
 fn difference(fold: &View, world: &View) -> String {
@@ -158,12 +165,12 @@ fn recording_does_not_change_digest_or_event_count() {
         let run = |recording| {
             let mut simulation = simulation(seed);
             simulation.set_recording(recording);
-            faulty(&mut simulation, seed, Time(3_000_000), |_| {});
+            run_with_faults(&mut simulation, seed, Time(3_000_000), |_| {});
             (simulation.digest(), simulation.events(), simulation.take_records().is_empty())
         };
-        let (on, off) = (run(true), run(false));
-        assert_eq!((on.0, on.1), (off.0, off.1), "seed {seed}");
-        assert!(!on.2 && off.2);
+        let (recorded_digest, recorded_events, lacks_records) = run(true);
+        assert!(!lacks_records);
+        assert_eq!(run(false), (recorded_digest, recorded_events, true), "seed {seed}");
     }
 }
 
@@ -196,8 +203,9 @@ fn fault_free_run_commits_all_operations() {
 fn invalid_command_fails_without_changing_state() {
     let mut simulation = simulation(5);
     simulation.run_until(Time(500_000));
-    let (digest, view) = (simulation.digest(), simulation.view());
-    let nonsense = [
+    let digest = simulation.digest();
+    let view = simulation.view();
+    let invalid_commands = [
         Command::Crash(NodeId(9)),
         Command::Restart(NodeId(1)),
         Command::Resume(NodeId(1)),
@@ -210,7 +218,7 @@ fn invalid_command_fails_without_changing_state() {
         Command::Cut(Direction { from: Endpoint::Client(ClientId(7)), to: Endpoint::Node(NodeId(1)) }),
         Command::Partition(vec![vec![NodeId(4)]]),
     ];
-    for command in nonsense {
+    for command in invalid_commands {
         assert!(simulation.command(&command).is_err(), "{command:?}");
     }
     assert_eq!(simulation.digest(), digest);
@@ -224,7 +232,7 @@ fn messages_wait_for_durable_write() {
         let mut simulation = simulation(seed);
         let mut written = std::collections::BTreeSet::new();
         let mut after = std::collections::BTreeMap::new();
-        faulty(&mut simulation, seed, Time(4_000_000), |simulation| {
+        run_with_faults(&mut simulation, seed, Time(4_000_000), |simulation| {
             for Record { id, node, body, .. } in simulation.take_records() {
                 match body {
                     Body::Written { write_id } => drop(written.insert((node, write_id))),
@@ -263,17 +271,20 @@ fn client_reports_failure_only_if_all_attempts_rejected() {
         } else {
             // Followers without a leader reject the request.
             let leader =
-                nodes.into_iter().find(|id| simulation.node(*id).is_some_and(|n| n.status.role == Role::Leader));
+                nodes.into_iter().find(|id| simulation.node(*id).is_some_and(|node| node.status.role == Role::Leader));
             simulation.command(&Command::Crash(leader.expect("a leader"))).expect("the node is up");
             simulation.command(&Command::Partition(nodes.map(|node| vec![node]).to_vec())).expect("known");
             simulation.run_until(Time(3_000_000));
         }
-        let to = nodes.into_iter().find(|id| simulation.node(*id).is_some_and(|n| n.liveness == Liveness::Up));
+        let to = nodes.into_iter().find(|id| simulation.node(*id).is_some_and(|node| node.liveness == Liveness::Up));
         let operation = Operation::Get { key: "x".into() }.encode();
         simulation.command(&Command::Propose { to, operation }).expect("a client");
         simulation.run_until(Time(6_000_000));
-        let told = simulation.view().clients[&ClientId(1)].operations.last().and_then(|seen| seen.completion.clone());
-        told.expect("the client gave up").1
+        let view = simulation.view();
+        let completion =
+            view.clients[&ClientId(1)].operations.last().and_then(|operation| operation.completion.clone());
+        let (_, verdict, _) = completion.expect("the client gave up");
+        verdict
     };
     assert_eq!(isolated(true), Verdict::Unknown);
     assert_eq!(isolated(false), Verdict::Failed);
@@ -315,7 +326,7 @@ fn random_faults_preserve_safety_and_linearizability() {
     for seed in sweep::seeds(0..30) {
         let mut simulation = simulation(seed);
         simulation.set_recording(false);
-        faulty(&mut simulation, seed, Time(20_000_000), |_| {});
+        run_with_faults(&mut simulation, seed, Time(20_000_000), |_| {});
         assert_eq!(simulation.violations(), [], "seed {seed}");
         let verdict = linearizable::check(simulation.history(), 1_000_000);
         assert_eq!(verdict, linearizable::Verdict::Linearizable, "seed {seed}");
@@ -330,7 +341,7 @@ fn checkers_detect_disabled_majority_quorum() {
         let mut setup = setup(seed);
         setup.rules = Switches::all_on().without(Rule::MajorityQuorum);
         let mut simulation = Simulation::new(setup).expect("valid");
-        faulty(&mut simulation, seed, Time(10_000_000), |_| {});
+        run_with_faults(&mut simulation, seed, Time(10_000_000), |_| {});
         !simulation.violations().is_empty()
     });
     assert!(broken);

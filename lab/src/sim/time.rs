@@ -20,15 +20,15 @@ use crate::view::Liveness;
 
 impl<P: SimProtocol> SimNode<P> {
     /// Returns the node's local clocks, including wall clock jumps. The wall clock saturates at 0.
-    fn own_time(&self, steady: WallTime) -> Now {
+    fn local_time(&self, steady: WallTime) -> Now {
         Now { mono: MonoTime(steady.0), wall: WallTime(steady.0.saturating_add_signed(self.jumped_us)) }
     }
 
     /// Returns the time to pass to a protocol step. The wall clock is the agreed time as of the last
     /// `update_agreed_time`.
     pub(crate) fn agreed_time(&self, at: Time) -> Now {
-        let read = self.clock.read(at);
-        Now { mono: read.mono, wall: self.clocks.agreed().read(self.own_time(read.wall)).wall }
+        let reading = self.clock.read(at);
+        Now { mono: reading.mono, wall: self.clocks.agreed().read(self.local_time(reading.wall)).wall }
     }
 
     /// Reports the log time of the last applied entry to the node's clocks.
@@ -42,25 +42,32 @@ impl<P: SimProtocol> SimNode<P> {
 impl<P: SimProtocol> World<P> {
     /// The stamp for a record at a node. Reads the node's clock only if recording is on.
     pub(crate) fn stamp(&self, index: usize, cause: Option<RecordId>) -> Stamp {
-        let node = self.nodes.get(index).filter(|_| self.recorder.is_on());
-        let node = node.map(|node| (node.id, node.clock.read(self.now).mono));
+        let node = match self.nodes.get(index) {
+            Some(node) if self.recorder.is_on() => Some((node.id, node.clock.read(self.now).mono)),
+            _ => None,
+        };
         Stamp { at: self.now, cause, node }
     }
 
     /// Initializes a starting node's agreed time from its own clock and the last log time on its disk.
     pub(crate) fn start_clocks(&mut self, index: usize) {
         let Some(node) = self.nodes.get_mut(index) else { return };
-        let (now, image) = (node.own_time(node.clock.read(self.now).wall), &node.disk.image);
+        let now = node.local_time(node.clock.read(self.now).wall);
         node.clocks = Clocks::new(node.id, P::stamp_tolerance(&self.config), &P::rules(&self.config), now);
-        let of_snapshot = image.snapshot.as_ref().map(|snapshot| snapshot.meta.log_time);
-        node.clocks.resume(now.mono, image.log.last().map(|last| last.log_time).max(of_snapshot).unwrap_or_default());
+
+        let image = &node.disk.image;
+        let entry_time = image.log.last().map(|entry| entry.log_time);
+        let snapshot_time = image.snapshot.as_ref().map(|snapshot| snapshot.meta.log_time);
+        node.clocks.resume(now.mono, entry_time.max(snapshot_time).unwrap_or_default());
     }
 
     /// Returns the clock reading to attach to a message that `from` sends now.
     pub(crate) fn reading_of(&self, from: Endpoint) -> ClockReading {
         let Endpoint::Node(from) = from else { return ClockReading::default() };
-        let node = self.position(from).and_then(|index| self.nodes.get(index));
-        node.map(|node| node.clocks.reading(node.own_time(node.clock.read(self.now).wall))).unwrap_or_default()
+        let Some(index) = self.position(from) else { return ClockReading::default() };
+        let node = &self.nodes[index];
+        let now = node.local_time(node.clock.read(self.now).wall);
+        node.clocks.reading(now)
     }
 
     /// Passes the clock reading of a received message to the node.
@@ -103,21 +110,22 @@ impl<P: SimProtocol> World<P> {
     /// Recomputes a node's agreed time before a step, if an update is due, and returns it.
     pub(crate) fn update_agreed_time(&mut self, index: usize) -> Option<Now> {
         let node = self.nodes.get_mut(index)?;
-        let read = node.clock.read(self.now);
-        let now = node.own_time(read.wall);
+        let reading = node.clock.read(self.now);
+        let now = node.local_time(reading.wall);
         if node.clocks.is_due(now) {
             let protocol = node.executor.as_ref().map(|executor| executor.protocol());
             let voters = &protocol.and_then(SimProtocol::members).unwrap_or(&self.members).voters;
             node.clocks.review(now, voters);
             self.time_bound.voters(voters.len());
         }
-        Some(Now { mono: read.mono, wall: node.clocks.agreed().read(now).wall })
+        Some(Now { mono: reading.mono, wall: node.clocks.agreed().read(now).wall })
     }
 
     /// Reports all clocks to the log time checker. Must be called before and after changing a clock.
     pub(crate) fn watch_clocks(&mut self) {
-        let ahead = |node: &SimNode<P>| TimeDelta(node.jumped_us.try_into().unwrap_or_default());
-        self.time_bound.observe(&mut self.nodes.iter().map(|node| (node.clock.read(self.now).wall, ahead(node))));
+        let forward_jump = |node: &SimNode<P>| TimeDelta(node.jumped_us.try_into().unwrap_or_default());
+        self.time_bound
+            .observe(&mut self.nodes.iter().map(|node| (node.clock.read(self.now).wall, forward_jump(node))));
     }
 
     /// Samples log time for the expiry check, without consulting any node's agreed time.

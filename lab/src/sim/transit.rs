@@ -6,7 +6,7 @@ use quorumscope_core::edge;
 use quorumscope_core::machine::any::AnyMachine;
 use quorumscope_core::protocol::Input;
 use quorumscope_core::record::{Body, DropReason, Endpoint, Role};
-use quorumscope_core::types::{RecordId, Time, TimeDelta};
+use quorumscope_core::types::{NodeId, RecordId, Time, TimeDelta};
 
 use super::execute::tag;
 use super::network::{Fate, Flight, Packet};
@@ -38,8 +38,8 @@ impl<P: SimProtocol> World<P> {
         packet: &Packet<P::Message>,
         arrived: bool,
     ) {
-        if let Some(passing) = &mut self.message_events {
-            passing.push(MessageEvent { name, arrived, from, to, content: content_of(packet) });
+        if let Some(events) = &mut self.message_events {
+            events.push(MessageEvent { name, arrived, from, to, content: content_of(packet) });
         }
     }
 
@@ -55,14 +55,14 @@ impl<P: SimProtocol> World<P> {
         self.depart_late(id, from, to, packet, TimeDelta(0), cause);
     }
 
-    /// Like `depart`, with an extra delay of `late`.
+    /// Like `depart`, with an extra delay of `delay`.
     pub(crate) fn depart_late(
         &mut self,
         id: RecordId,
         from: Endpoint,
         to: Endpoint,
         packet: Packet<P::Message>,
-        late: TimeDelta,
+        delay: TimeDelta,
         cause: RecordId,
     ) {
         let number = self.links.next_number();
@@ -71,11 +71,11 @@ impl<P: SimProtocol> World<P> {
         match self.links.decide(from, to) {
             Fate::Cut => self.lose(id, number, DropReason::Cut, cause),
             Fate::Lost => self.lose(id, number, DropReason::Loss, cause),
-            Fate::Arrives(span, second) => {
-                let Some(queued) = self.transmit_time((from, to), &packet) else {
+            Fate::Arrives(latency, duplicate_latency) => {
+                let Some(queue_delay) = self.transmit_time((from, to), &packet) else {
                     return self.lose(id, number, DropReason::Loss, cause);
                 };
-                let arrives = self.now + queued + late + span;
+                let arrives = self.now + queue_delay + delay + latency;
                 // Allocating first lets the compiler build the `Flight` in place.
                 let flight = Box::write(
                     Box::new_uninit(),
@@ -90,15 +90,15 @@ impl<P: SimProtocol> World<P> {
                         departed: self.now,
                         arrives,
                         held: false,
-                        doubled: second.is_some(),
+                        doubled: duplicate_latency.is_some(),
                         stamp: 0,
                     },
                 );
                 let slot = self.launch(flight, cause);
-                if let Some(span) = second
+                if let Some(latency) = duplicate_latency
                     && let Some(flight) = self.links.get(slot).cloned()
                 {
-                    self.launch_copy(&flight, TimeDelta(queued.0 + span.0), cause);
+                    self.launch_copy(&flight, TimeDelta(queue_delay.0 + latency.0), cause);
                 }
             }
         }
@@ -116,24 +116,26 @@ impl<P: SimProtocol> World<P> {
     }
 
     /// Sends a duplicate. A duplicated request may be appended although one copy was rejected.
-    pub(crate) fn launch_copy(&mut self, original: &Flight<P::Message>, span: TimeDelta, cause: RecordId) {
+    pub(crate) fn launch_copy(&mut self, original: &Flight<P::Message>, latency: TimeDelta, cause: RecordId) {
         self.coverage.duplicated += 1;
         self.mark_uncertain(original);
         let copy = self.links.next_copy(original.id);
         self.collect_message_event((original.id, copy), (original.from, original.to), &original.packet, false);
-        let arrives = self.now + span;
+        let arrives = self.now + latency;
         let flight = Flight { copy, departed: self.now, arrives, held: false, doubled: true, ..original.clone() };
         self.launch(Box::new(flight), cause);
     }
 
     /// Schedules a message's arrival. Returns its slot in the network.
     fn launch(&mut self, mut flight: Box<Flight<P::Message>>, cause: RecordId) -> u32 {
-        let (message, arrives, duplicate) = (flight.id, Some(flight.arrives), flight.copy > 0);
+        let message = flight.id;
+        let arrives = Some(flight.arrives);
+        let duplicate = flight.copy > 0;
         let slot = self.links.reserve();
         flight.stamp = self.queue.push(flight.arrives, Event::Arrive { slot });
         self.links.put(slot, flight);
-        let at = Stamp { at: self.now, cause: Some(cause), node: None };
-        self.recorder.emit_routine(at, || Body::Departed { message, arrives, duplicate });
+        let stamp = Stamp { at: self.now, cause: Some(cause), node: None };
+        self.recorder.emit_routine(stamp, || Body::Departed { message, arrives, duplicate });
         slot
     }
 
@@ -151,10 +153,10 @@ impl<P: SimProtocol> World<P> {
         let id = flight.id;
         if flight.doubled {
             // Records name only the message, so the copy that they refer to must be the one that arrives.
-            if let Some(meant) = self.links.resolve_copy(id, self.now)
-                && meant != slot
+            if let Some(recorded_slot) = self.links.resolve_copy(id, self.now)
+                && recorded_slot != slot
             {
-                self.links.exchange(slot, meant);
+                self.links.exchange(slot, recorded_slot);
             }
         }
         if let Some(flight) = self.links.take(slot) {
@@ -164,25 +166,26 @@ impl<P: SimProtocol> World<P> {
 
     /// Delivers a message, either on schedule or manually.
     #[allow(clippy::boxed_local, reason = "a flight is large, and unboxing would copy it")]
-    pub(crate) fn deliver(&mut self, flight: Box<Flight<P::Message>>, by_hand: Option<RecordId>) {
+    pub(crate) fn deliver(&mut self, flight: Box<Flight<P::Message>>, manual_cause: Option<RecordId>) {
         (tag::ARRIVED, flight.number, flight.copy).hash(&mut self.chain);
-        let cause = by_hand.unwrap_or(flight.id);
-        if by_hand.is_none() && self.links.is_cut(flight.from, flight.to) {
+        let cause = manual_cause.unwrap_or(flight.id);
+        if manual_cause.is_none() && self.links.is_cut(flight.from, flight.to) {
             return self.lose(flight.id, flight.number, DropReason::Cut, cause);
         }
         let message = flight.id;
-        let (name, ends) = ((message, flight.copy), (flight.from, flight.to));
+        let name = (message, flight.copy);
+        let link = (flight.from, flight.to);
         match flight.to {
             Endpoint::Client(client) => {
                 let Ok(index) = self.clients.binary_search_by_key(&client, |client| client.setup.id) else {
                     return self.lose(flight.id, flight.number, DropReason::ReceiverDown, cause);
                 };
                 self.coverage.delivered += 1;
-                self.collect_message_event(name, ends, &flight.packet, true);
+                self.collect_message_event(name, link, &flight.packet, true);
                 let stamp = Stamp { at: self.now, cause: Some(cause), node: None };
-                let first = self.recorder.emit_routine(stamp, || Body::Delivered { message });
+                let delivery = self.recorder.emit_routine(stamp, || Body::Delivered { message });
                 match flight.packet {
-                    Packet::Response { number, outcome } => self.on_response(index, number, outcome, first),
+                    Packet::Response { number, outcome } => self.on_response(index, number, outcome, delivery),
                     Packet::Peer(_)
                     | Packet::Twin(_)
                     | Packet::Request { .. }
@@ -191,41 +194,43 @@ impl<P: SimProtocol> World<P> {
                 }
             }
             Endpoint::Node(node) => {
-                let up = self.position(node).filter(|index| self.nodes[*index].liveness == Liveness::Up);
-                let Some(index) = up else {
+                let running_receiver = self.position(node).filter(|index| self.nodes[*index].liveness == Liveness::Up);
+                let Some(index) = running_receiver else {
                     return self.lose(flight.id, flight.number, DropReason::ReceiverDown, cause);
                 };
                 self.coverage.delivered += 1;
-                self.collect_message_event(name, ends, &flight.packet, true);
-                let first = self.recorder.emit_routine(self.stamp(index, Some(cause)), || Body::Delivered { message });
+                self.collect_message_event(name, link, &flight.packet, true);
+                let delivery =
+                    self.recorder.emit_routine(self.stamp(index, Some(cause)), || Body::Delivered { message });
                 self.receive_clock(index, flight.from, flight.reading);
-                self.receive(index, flight.from, flight.number, flight.packet, first);
+                self.receive(index, flight.from, flight.number, flight.packet, delivery);
             }
         }
     }
 
-    fn receive(&mut self, index: usize, from: Endpoint, number: u64, packet: Packet<P::Message>, first: RecordId) {
+    fn receive(&mut self, index: usize, from: Endpoint, number: u64, packet: Packet<P::Message>, cause: RecordId) {
         match packet {
             Packet::Twin(message) => {
                 let Endpoint::Node(from) = from else { return };
-                self.receive_peer(index, from, message, true, first);
+                self.receive_peer(index, from, message, true, cause);
             }
             Packet::Peer(message) => {
                 let Endpoint::Node(from) = from else { return };
-                self.count_order(from, index, number);
+                self.count_reordering(from, index, number);
                 if self.with_drivers(|layer, world| layer.on_message(world, index, from, &message)) == Some(false) {
                     return;
                 }
-                let before = self.nodes[index].role_and_term.0;
+                let old_role = self.nodes[index].role;
                 if self.signing.is_none() {
                     // Crash-tolerant protocols skip the Byzantine path, which would copy each message.
-                    self.step_node(index, first, Input::Receive { from, message });
+                    self.step_node(index, cause, Input::Receive { from, message });
                 } else {
-                    self.receive_peer(index, from, message, false, first);
+                    self.receive_peer(index, from, message, false, cause);
                 }
                 // A message makes a follower campaign only in a leadership transfer.
-                let campaigns = self.nodes[index].role_and_term.0 == Role::Candidate;
-                self.coverage.transfers += u64::from(before == Role::Follower && campaigns);
+                if old_role == Role::Follower && self.nodes[index].role == Role::Candidate {
+                    self.coverage.transfers += 1;
+                }
             }
             Packet::Request { mut proposal, .. } => {
                 if self.has_edges(index) {
@@ -233,23 +238,24 @@ impl<P: SimProtocol> World<P> {
                 }
                 let client = crate::session_ids::owner(proposal.client);
                 let number = proposal.number;
-                let stamp = self.stamp(index, Some(first));
+                let stamp = self.stamp(index, Some(cause));
                 let proposed = self.recorder.emit(stamp, || Body::Proposed { client, number });
                 self.step_node(index, proposed, Input::Propose(vec![proposal]));
             }
             Packet::Read { request, .. } => {
                 let client = crate::session_ids::owner(request.client);
                 let number = request.number;
-                let stamp = self.stamp(index, Some(first));
+                let stamp = self.stamp(index, Some(cause));
                 let proposed = self.recorder.emit(stamp, || Body::Proposed { client, number });
                 self.step_node(index, proposed, Input::Read(vec![request]));
             }
-            Packet::Signed { bundle, .. } => self.receive_signed(index, from, bundle, first),
+            Packet::Signed { bundle, .. } => self.receive_signed(index, from, bundle, cause),
             Packet::Response { .. } => {}
         }
     }
 
-    fn count_order(&mut self, from: quorumscope_core::types::NodeId, to: usize, number: u64) {
+    /// Counts a message that a later one has overtaken on its link.
+    fn count_reordering(&mut self, from: NodeId, to: usize, number: u64) {
         let Some(from) = self.position(from) else { return };
         if let Some(latest) = self.latest.get_mut(from * self.nodes.len() + to) {
             if number < *latest {

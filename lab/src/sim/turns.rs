@@ -13,7 +13,7 @@ const MAX_VALUE: u64 = 9;
 /// The number of writes that `client` has issued, or `None` if it does not take turns.
 fn turns_taken(client: &SimClient) -> Option<u32> {
     let workload = client.setup.workload?;
-    workload.takes_turns.then(|| workload.operations.saturating_sub(client.left))
+    if workload.takes_turns { Some(workload.operations.saturating_sub(client.left)) } else { None }
 }
 
 /// The index of the client whose operation to schedule once the client at `idle` has none. That is `idle` itself,

@@ -34,25 +34,30 @@ impl<P: SimProtocol> World<P> {
         }
         let Some(node) = watched(&self.nodes, index, self.checking) else { return };
         let Some(protocol) = node.protocol() else { return };
-        let ((role, term), log) = (protocol.role_and_term(), protocol.log());
+        let (role, term) = protocol.role_and_term();
+        let log = protocol.log();
         let leads = role == Role::Leader;
-        let seen = AfterStep { at: self.now, node: node.id, leads, term, log, members: protocol.members() };
+        let state = AfterStep { at: self.now, node: node.id, leads, term, log, members: protocol.members() };
         let append: SmallVec<[_; 4]> = write.append.shared().collect();
-        self.checks.log_changed(&seen, write.truncate, &append);
+        self.checks.log_changed(&state, write.truncate, &append);
     }
 
     /// Reports completed writes to the checkers. `from` is the lowest log index that may have changed on disk.
     pub(crate) fn watch_durable(&mut self, index: usize, from: Option<LogIndex>) {
         self.watch_hard_states(index);
-        let (Some(node), Some(from)) = (watched(&self.nodes, index, self.checking), from) else { return };
+        let Some(node) = watched(&self.nodes, index, self.checking) else { return };
+        let Some(from) = from else { return };
         self.checks.durable(self.now, node.id, StoredLog::of(&node.disk.image), from);
     }
 
     /// Reports every hard state that became durable, because a later write in the same sync may have replaced it.
     fn watch_hard_states(&mut self, index: usize) {
         let Some(node) = self.nodes.get_mut(index) else { return };
-        for hard in node.disk.synced.drain(..).filter(|_| self.checking && node.adversary.is_none()) {
-            self.checks.hard_state_durable(self.now, node.id, &hard.into());
+        let is_watched = self.checking && node.adversary.is_none();
+        for hard in node.disk.synced.drain(..) {
+            if is_watched {
+                self.checks.hard_state_durable(self.now, node.id, &hard.into());
+            }
         }
     }
 
@@ -60,9 +65,10 @@ impl<P: SimProtocol> World<P> {
     pub(crate) fn watch_store(&mut self, index: usize) {
         let Some(node) = watched(&self.nodes, index, self.checking) else { return };
         let Some(protocol) = node.protocol() else { return };
-        let (term, log, image) = (Term(0), protocol.log(), &node.disk.image);
-        let seen = AfterStep { at: self.now, node: node.id, leads: false, term, log, members: None };
-        self.checks.log_changed(&seen, None, &image.log);
+        let image = &node.disk.image;
+        let state =
+            AfterStep { at: self.now, node: node.id, leads: false, term: Term(0), log: protocol.log(), members: None };
+        self.checks.log_changed(&state, None, &image.log);
         self.checks.durable(self.now, node.id, StoredLog::of(image), LogIndex(1));
     }
 
@@ -75,8 +81,9 @@ impl<P: SimProtocol> World<P> {
 
     /// Compares a node's state with that of other nodes after it took or installed a snapshot.
     pub(crate) fn watch_state(&mut self, index: usize, through: LogIndex, state: Digest) {
-        let whole = |node: &&SimNode<P>| node.machine().subscription().is_none();
-        if let Some(node) = watched(&self.nodes, index, self.checking).filter(whole) {
+        let Some(node) = watched(&self.nodes, index, self.checking) else { return };
+        let has_full_state = node.machine().subscription().is_none();
+        if has_full_state {
             self.checks.state(self.now, node.id, through, state);
         }
     }
@@ -101,54 +108,58 @@ impl<P: SimProtocol> World<P> {
         self.watch_epoch(index);
         let Some(node) = self.nodes.get_mut(index) else { return };
         let Some(protocol) = node.executor.as_ref().map(|executor| executor.protocol()) else { return };
-        let (role_and_term, commit) = (protocol.role_and_term(), protocol.commit());
-        let looks = self.checking && node.adversary.is_none();
-        if role_and_term != node.role_and_term {
+        let (role, term) = protocol.role_and_term();
+        let commit = protocol.commit();
+        let is_watched = self.checking && node.adversary.is_none();
+
+        if role != node.role || term != node.term {
             // A leader that steps down without a term change counts as having lost its quorum.
-            let gave_up = node.role_and_term.0 == Role::Leader
-                && role_and_term.0 != Role::Leader
-                && role_and_term.1 == node.role_and_term.1;
-            self.coverage.quorums_lost += u64::from(gave_up);
-            match role_and_term.0 {
+            if node.role == Role::Leader && role != Role::Leader && term == node.term {
+                self.coverage.quorums_lost += 1;
+            }
+            match role {
                 Role::Candidate => self.coverage.elections += 1,
                 Role::Leader => self.coverage.leaders += 1,
                 Role::Follower | Role::PreCandidate | Role::Learner | Role::Observer | Role::Edge => {}
             }
-            node.role_and_term = role_and_term;
-            if looks {
-                self.checks.status_changed(self.now, node.id, role_and_term.0, role_and_term.1, protocol.log());
+            node.role = role;
+            node.term = term;
+            if is_watched {
+                self.checks.status_changed(self.now, node.id, role, term, protocol.log());
             }
         }
+
         if commit > node.commit {
-            let ahead = role_and_term.0 == Role::Leader && node.disk.image.last_index() < commit;
-            self.coverage.ahead_of_disk += u64::from(ahead);
+            if role == Role::Leader && node.disk.image.last_index() < commit {
+                self.coverage.ahead_of_disk += 1;
+            }
             node.commit = commit;
-            if looks {
+            if is_watched {
                 self.checks.commit_changed(self.now, node.id, commit, protocol.log());
             }
         }
     }
 
     /// Records the convictions that a node has newly applied, and checks that no honest node is convicted.
-    pub(crate) fn watch_convictions(&mut self, index: usize, first: RecordId, all: &[Conviction]) {
+    pub(crate) fn watch_convictions(&mut self, index: usize, cause: RecordId, convictions: &[Conviction]) {
         let Some(node) = self.nodes.get_mut(index) else { return };
-        let new = all.get(node.convicted..).unwrap_or_default();
-        node.convicted = all.len();
+        let new_convictions = convictions.get(node.convicted..).unwrap_or_default();
+        node.convicted = convictions.len();
         if node.adversary.is_some() {
             return;
         }
         let id = node.id;
-        for conviction in new {
+        for conviction in new_convictions {
             if self.nodes.iter().any(|node| node.id == conviction.culprit) {
-                let seen = ConvictedView { conviction: *conviction, at: self.now, by: id };
-                self.convicted.entry(conviction.culprit).or_insert(seen);
+                let view = ConvictedView { conviction: *conviction, at: self.now, by: id };
+                self.convicted.entry(conviction.culprit).or_insert(view);
             }
             let is_honest = |name: NodeId| self.nodes.iter().any(|node| node.id == name && node.adversary.is_none());
             if let Some(detail) = honest_conviction(id, conviction, is_honest) {
-                self.violate(Some(index), Some(first), NO_HONEST_CONVICTED, detail);
+                self.violate(Some(index), Some(cause), NO_HONEST_CONVICTED, detail);
             }
         }
-        self.coverage.convictions += new.len() as u64;
+        self.coverage.convictions += new_convictions.len() as u64;
     }
 
     /// Checks the protocol's own invariants until the run's first violation, after which they need not hold.
@@ -230,8 +241,8 @@ impl<P: SimProtocol> World<P> {
             Arc::make_mut(&mut self.decided).insert(index, term);
             self.recorder.emit(stamp, || Body::Decided { index, term });
             self.watch_log_time(index, cause);
-            for judged in self.early.committed(index, &*self.checks) {
-                self.record_early_outcome(judged, cause);
+            for outcome in self.early.committed(index, &*self.checks) {
+                self.record_early_outcome(outcome, cause);
             }
         }
         for finding in self.checks.take_findings() {
@@ -297,20 +308,22 @@ impl<P: SimProtocol> World<P> {
         if !self.checking {
             return;
         }
-        if let Some(judged) = self.early.record_ack(name, index, term, &*self.checks) {
-            self.record_early_outcome(judged, cause);
+        if let Some(outcome) = self.early.record_ack(name, index, term, &*self.checks) {
+            self.record_early_outcome(outcome, cause);
         }
     }
 
     /// Records whether an early-acknowledged request committed or was lost.
-    fn record_early_outcome(&mut self, judged: EarlyOutcome, cause: RecordId) {
-        let EarlyOutcome { client, number, index, term, fate } = judged;
+    fn record_early_outcome(&mut self, outcome: EarlyOutcome, cause: RecordId) {
+        let EarlyOutcome { client, number, index, term, fate } = outcome;
         let client = crate::session_ids::owner(client);
-        self.coverage.early_lost += u64::from(fate == EarlyAckOutcome::Lost);
-        let known = self.clients.iter_mut().find(|known| known.setup.id == client);
-        let seen = known.and_then(|known| known.displayed(number));
-        if let Some(seen) = seen {
-            seen.early = Some(fate);
+        if fate == EarlyAckOutcome::Lost {
+            self.coverage.early_lost += 1;
+        }
+        if let Some(owner) = self.clients.iter_mut().find(|owner| owner.setup.id == client)
+            && let Some(operation) = owner.displayed(number)
+        {
+            operation.early = Some(fate);
         }
         let stamp = Stamp { at: self.now, cause: Some(cause), node: None };
         self.recorder.emit(stamp, || Body::EarlyAckResolved { client, number, index, term, fate });

@@ -17,7 +17,10 @@ use super::client::SimClient;
 use super::setup::Workload;
 
 /// The TTL range of generated resource allocations.
-const ALLOCATED: (TimeDelta, TimeDelta) = (TimeDelta(200_000), TimeDelta(2_000_000));
+const ALLOCATION_TTL: (TimeDelta, TimeDelta) = (TimeDelta(200_000), TimeDelta(2_000_000));
+
+/// The number of a client's requests after which its controller epoch increases.
+const REQUESTS_PER_EPOCH: u64 = 16;
 
 /// In a workload with large values, one in this many is large, on average.
 const VALUES_PER_LARGE_VALUE: u64 = 8;
@@ -28,8 +31,8 @@ impl SimClient {
         match kind {
             MachineKind::Kv if workload.swaps => self.generate_swap(workload).into(),
             MachineKind::Kv => self.generate_operation(workload).into(),
-            MachineKind::Workflow => AnyCommand::Workflow(self.generate_change(workload)),
-            MachineKind::Cluster => AnyCommand::Cluster(self.generate_order()),
+            MachineKind::Workflow => AnyCommand::Workflow(self.generate_workflow_command(workload)),
+            MachineKind::Cluster => AnyCommand::Cluster(self.generate_cluster_command()),
         }
     }
 
@@ -44,11 +47,13 @@ impl SimClient {
         let key = self.generate_key(workload);
         match self.rng.below(10) {
             0 => Operation::Delete { key },
-            drawn @ 1..=5 => {
+            choice @ 1..=5 => {
                 let value = self.generate_value(workload);
-                match workload.ttl.filter(|_| drawn <= 3) {
-                    Some(between) => Operation::SetFor { key, value, ttl: self.rng.duration(between) },
-                    None => Operation::Set { key, value },
+                match workload.ttl {
+                    Some(ttl_range) if choice <= 3 => {
+                        Operation::SetFor { key, value, ttl: self.rng.duration(ttl_range) }
+                    }
+                    _ => Operation::Set { key, value },
                 }
             }
             _ => Operation::Get { key },
@@ -58,19 +63,19 @@ impl SimClient {
     /// Generates a read (25%) or an update. Most updates are conditional on the last revision that the client saw.
     fn generate_swap(&mut self, workload: &Workload) -> Operation {
         let key = self.generate_key(workload);
-        let heard = self.versions.get(&key).copied().filter(|revision| *revision > 0);
+        let last_revision = self.versions.get(&key).copied().filter(|revision| *revision > 0);
         let condition = match self.rng.below(12) {
             0..=2 => return Operation::Read { key },
             3 => Condition::default(),
             4 => Condition::exists(),
-            5 => Condition { one_of: None, none_of: Some(Revisions::These(heard.into_iter().collect())) },
-            _ => heard.map_or_else(Condition::absent, Condition::revision),
+            5 => Condition { one_of: None, none_of: Some(Revisions::These(last_revision.into_iter().collect())) },
+            _ => last_revision.map_or_else(Condition::absent, Condition::revision),
         };
         let value = self.generate_value(workload).into();
         let action = match (self.rng.below(8), workload.ttl) {
             (0, _) => Action::Delete,
-            (1, Some(between)) => Action::Renew { ttl: self.rng.duration(between) },
-            (2, Some(between)) => Action::Set { value, ttl: Some(self.rng.duration(between)) },
+            (1, Some(ttl_range)) => Action::Renew { ttl: self.rng.duration(ttl_range) },
+            (2, Some(ttl_range)) => Action::Set { value, ttl: Some(self.rng.duration(ttl_range)) },
             _ => Action::Set { value, ttl: None },
         };
         Update { key, action, condition }.into()
@@ -81,9 +86,8 @@ impl SimClient {
         let deletes = matches!(operation, Operation::Update(update) if update.action == Action::Delete);
         let revision = match response {
             CommandResult::Item(item) => item.as_ref().map(|item| item.revision),
-            CommandResult::Written { written: WriteResult::Done { revision, .. }, .. } => {
-                (!deletes).then_some(*revision)
-            }
+            CommandResult::Written { written: WriteResult::Done { .. }, .. } if deletes => None,
+            CommandResult::Written { written: WriteResult::Done { revision, .. }, .. } => Some(*revision),
             CommandResult::Written { written: WriteResult::Unmet { current }, .. } => *current,
             CommandResult::Written { .. }
             | CommandResult::Value(_)
@@ -94,7 +98,7 @@ impl SimClient {
     }
 
     /// Generates a workflow command. Cases are named like keys, so that an edge node can subscribe to some of them.
-    fn generate_change(&mut self, workload: &Workload) -> workflow::Command {
+    fn generate_workflow_command(&mut self, workload: &Workload) -> workflow::Command {
         let case = self.generate_key(workload);
         let version = self.versions.get(&case).copied().unwrap_or(0) + 1;
         let word = format!("w{}", self.rng.below(3));
@@ -109,12 +113,13 @@ impl SimClient {
         workflow::Command { case, version, change }
     }
 
-    /// Generates a controller command. The epoch increases every 16 requests, which temporarily fences off other
-    /// clients.
-    fn generate_order(&mut self) -> cluster::Command {
+    /// Generates a controller command. Each increase of the epoch temporarily fences off other clients.
+    fn generate_cluster_command(&mut self) -> cluster::Command {
         let verb = Verb::VARIANTS[usize::try_from(self.rng.below(Verb::VARIANTS.len() as u64)).unwrap_or(0)];
-        let mut named = |letter: char, many: u64| format!("{letter}{}", self.rng.below(many));
-        let (node, agent, resource) = (named('n', 3), named('a', 4), named('r', 5));
+        let mut random_name = |prefix: char, count: u64| format!("{prefix}{}", self.rng.below(count));
+        let node = random_name('n', 3);
+        let agent = random_name('a', 4);
+        let resource = random_name('r', 5);
         let (name, word, number) = match verb {
             Verb::Join => (node, "z".into(), 8),
             Verb::Leave | Verb::Release => (node, String::new(), 0),
@@ -122,12 +127,13 @@ impl SimClient {
             Verb::Kill => (agent, String::new(), 0),
             Verb::Allocate => (resource, agent, 1 + self.rng.below(4)),
             Verb::Free => (resource, String::new(), 0),
-            Verb::Configure => ("s".into(), named('v', 2), self.versions.get("s").copied().unwrap_or(0) + 1),
+            Verb::Configure => ("s".into(), random_name('v', 2), self.versions.get("s").copied().unwrap_or(0) + 1),
             Verb::Quarantine => (node, "q".into(), 0),
-            Verb::Slash => (node, named('e', 9), 1),
+            Verb::Slash => (node, random_name('e', 9), 1),
         };
-        let ttl = if verb == Verb::Allocate { self.rng.duration(ALLOCATED) } else { TimeDelta(0) };
-        cluster::Command { epoch: self.session.last_number().0 / 16, verb, name, word, number, ttl }
+        let ttl = if verb == Verb::Allocate { self.rng.duration(ALLOCATION_TTL) } else { TimeDelta(0) };
+        let epoch = self.session.last_number().0 / REQUESTS_PER_EPOCH;
+        cluster::Command { epoch, verb, name, word, number, ttl }
     }
 
     /// Returns a value that is unique to the next request, padded to the workload's length.
@@ -146,7 +152,7 @@ impl SimClient {
 
     /// Updates `versions` from the response to `command`.
     pub(crate) fn learn(&mut self, command: &AnyCommand, response: &CommandResult) {
-        let (name, made) = match command {
+        let (name, written_version) = match command {
             AnyCommand::Kv(operation) => return self.learn_revision(operation, response),
             AnyCommand::Lookup(_) | AnyCommand::User(_) => return,
             AnyCommand::Workflow(command) => (&command.case, command.version),
@@ -154,7 +160,7 @@ impl SimClient {
             AnyCommand::Cluster(_) => return,
         };
         let version = match response {
-            CommandResult::Value(_) => made,
+            CommandResult::Value(_) => written_version,
             CommandResult::Rejected(CommandRejection::Version(version)) => *version,
             // Another client created the case: continue from its version.
             CommandResult::Rejected(CommandRejection::Taken) => self.versions.get(name).copied().unwrap_or(1),
@@ -193,7 +199,8 @@ mod tests {
                 ttl: Some((TimeDelta(1), TimeDelta(9))),
                 ..Workload::of(0, 3, (TimeDelta(0), TimeDelta(0)))
             };
-            let (mut done, mut rejected) = (0, 0);
+            let mut done = 0;
+            let mut rejected = 0;
             for index in 1..=400 {
                 client.session.skip_through(RequestNumber(index));
                 let command = client.generate_command(kind, &workload);

@@ -4,27 +4,27 @@
 //! Idle nodes cost nothing: each node has one timer event, and a postponed timer is rescheduled only when that
 //! event comes due. See `execute` for effects, `transit` for messages, `serve` for clients and `fault` for commands.
 
-use quorumscope_core::clocks::Clocks;
-use quorumscope_core::entry::Entry;
-use quorumscope_core::executor::Outgoing;
-use quorumscope_core::internal::small_sort;
-use quorumscope_core::sim::{Clock, Disk};
 use std::collections::VecDeque;
 use std::hash::{Hash, Hasher as _};
 use std::sync::Arc;
 
+use quorumscope_core::clocks::Clocks;
 use quorumscope_core::crypto::{SignatureCache, SignatureCheck};
 use quorumscope_core::digest::DigestChain;
+use quorumscope_core::entry::Entry;
+use quorumscope_core::executor::Outgoing;
+use quorumscope_core::internal::small_sort;
 use quorumscope_core::machine::any::AnyMachine;
 use quorumscope_core::machine::session::Sessions;
 use quorumscope_core::membership::Membership;
 use quorumscope_core::protocol::EffectsOf;
-use quorumscope_core::record::{AnyMessage, Body, Role, StatusTracker, StreamStart};
+use quorumscope_core::record::{AnyMessage, Body, Endpoint, Role, StatusTracker, StreamStart};
 use quorumscope_core::rng::Rng;
+use quorumscope_core::sim::{Clock, Disk};
 use quorumscope_core::storage::DiskImage;
 use quorumscope_core::types::{Digest, Incarnation, LogIndex, NodeId, RecordId, Term, Time};
 
-use super::background::Job;
+use super::background::{Job, TaskBatch};
 use super::client::SimClient;
 use super::coverage::Coverage;
 use super::driver_port::{DriverInput, DriverPort};
@@ -50,7 +50,7 @@ use crate::view::{ConvictedView, Liveness, Violation};
 pub(crate) const CLUSTER: u64 = 1;
 
 /// RNG stream ids. Each source of randomness has its own stream.
-pub(crate) mod concern {
+pub(crate) mod rng_stream {
     /// Message latency, loss and duplication.
     pub(crate) const NETWORK: u64 = 1;
     /// Disk sync latency.
@@ -80,8 +80,8 @@ pub(crate) struct SimNode<P: SimProtocol> {
     pub(crate) blank: SimMachine,
     /// The background jobs, oldest first, each with the record that caused it.
     pub(crate) jobs: Vec<(Job<P::Message>, RecordId)>,
-    /// The number of deferred tasks that the state machine is working on, and the record and time of their start.
-    pub(crate) running_tasks: Option<(usize, RecordId, Time)>,
+    /// The deferred tasks that the state machine is working on.
+    pub(crate) running_tasks: Option<TaskBatch>,
     /// The entries that the protocol has asked to apply, as the disk holds them. The executor must apply these next.
     pub(crate) unapplied: VecDeque<Arc<Entry>>,
     /// Whether the executor was backlogged after the last step.
@@ -90,8 +90,10 @@ pub(crate) struct SimNode<P: SimProtocol> {
     pub(crate) convicted: usize,
     /// The commit index after the last step.
     pub(crate) commit: LogIndex,
-    /// The role and term after the last step.
-    pub(crate) role_and_term: (Role, Term),
+    /// The role after the last step.
+    pub(crate) role: Role,
+    /// The term after the last step.
+    pub(crate) term: Term,
     /// The status that was last recorded.
     pub(crate) recorded: StatusTracker,
     /// The time and queue stamp of the current timer event.
@@ -133,7 +135,10 @@ impl<P: SimProtocol> SimNode<P> {
     /// The last hard state written, which may not be durable yet.
     pub(crate) fn hard_state(&self) -> Option<&P::Hard> {
         let is_written = self.disk.has_hard || self.disk.pending.iter().any(|pending| pending.write.hard.is_some());
-        is_written.then(|| self.running().map_or(&self.disk.image.hard, SimExecutor::hard_state))
+        if !is_written {
+            return None;
+        }
+        Some(self.running().map_or(&self.disk.image.hard, SimExecutor::hard_state))
     }
 
     /// The messages that are waiting for a write.
@@ -208,22 +213,22 @@ where
     pub(crate) fn new(
         config: P::Config,
         setup: Setup,
-        trust: Option<Signing>,
+        signing: Option<Signing>,
         factory: Option<MachineFactory>,
     ) -> Self {
         let mut ids = setup.nodes.clone();
         small_sort::sort(&mut ids, |a, b| a < b);
-        let first = Membership::of(P::voters(&config).to_vec());
-        let own = |id: NodeId| setup.own.iter().find(|own| own.node == id);
+        let initial_members = Membership::of(P::voters(&config).to_vec());
+        let overrides = |id: NodeId| setup.own.iter().find(|node| node.node == id);
         let disk = |id| {
-            let latency = own(id).and_then(|own| own.disk).unwrap_or(setup.disk);
-            Disk::new(DiskImage::formatted(CLUSTER, id, first.clone()), latency)
+            let latency = overrides(id).and_then(|node| node.disk).unwrap_or(setup.disk);
+            Disk::new(DiskImage::formatted(CLUSTER, id, initial_members.clone()), latency)
         };
-        let node = |id: &NodeId| SimNode {
+        let new_node = |id: &NodeId| SimNode {
             id: *id,
             liveness: Liveness::Down,
             incarnation: Incarnation(0),
-            clock: own(*id).map_or_else(Clock::default, |own| Clock::of(own.skew, own.rate_ppm)),
+            clock: overrides(*id).map_or_else(Clock::default, |node| Clock::of(node.skew, node.rate_ppm)),
             jumped_us: 0,
             clocks: Clocks::new(*id, None, &setup.rules, Default::default()),
             executor: None,
@@ -235,28 +240,31 @@ where
             is_backlogged: false,
             convicted: 0,
             commit: LogIndex::ZERO,
-            role_and_term: (Role::Follower, Term(0)),
+            role: Role::Follower,
+            term: Term(0),
             recorded: StatusTracker::default(),
             armed: None,
             armed_by: RecordId::default(),
             deferred: Vec::new(),
-            verified: trust.as_ref().map_or_else(|| SignatureCache::new(0), Signing::new_cache),
+            verified: signing.as_ref().map_or_else(|| SignatureCache::new(0), Signing::new_cache),
             adversary: None,
         };
-        let nodes: Vec<_> = ids.iter().map(node).collect();
+        let nodes: Vec<_> = ids.iter().map(new_node).collect();
+
         let routing = P::routing(&config);
-        let servers = if trust.is_some() { P::voters(&config) } else { &ids };
+        let servers = if signing.is_some() { P::voters(&config) } else { &ids };
         let mut clients: Vec<_> = setup
             .clients
             .iter()
             .map(|client| SimClient::new(client.clone(), setup.seed, servers.to_vec(), routing))
             .collect();
         small_sort::sort(&mut clients, |a, b| a.setup.id < b.setup.id);
+
         let mut world = Self {
             now: Time(0),
             events: 0,
             queue: Queue::default(),
-            links: Links::new(setup.network.clone(), setup.zones.clone(), Rng::new(setup.seed, concern::NETWORK)),
+            links: Links::new(setup.network.clone(), setup.zones.clone(), Rng::new(setup.seed, rng_stream::NETWORK)),
             drivers: None,
             recorder: Recorder::new(),
             chain: DigestChain::new(),
@@ -276,11 +284,11 @@ where
             progress: ProgressWatch::new(&setup),
             recovery: None,
             sends_pings: false,
-            disks: Rng::new(setup.seed, concern::DISK),
-            faults: Rng::new(setup.seed, concern::FAULTS),
-            seeds: Rng::new(setup.seed, concern::NODES),
+            disks: Rng::new(setup.seed, rng_stream::DISK),
+            faults: Rng::new(setup.seed, rng_stream::FAULTS),
+            seeds: Rng::new(setup.seed, rng_stream::NODES),
             effects: None,
-            signing: trust,
+            signing,
             claims: Vec::new(),
             latest: vec![0; nodes.len() * nodes.len()],
             message_events: None,
@@ -297,20 +305,19 @@ where
     fn begin(&mut self) {
         self.setup.seed.hash(&mut self.chain);
         let stamp = Stamp { at: self.now, cause: None, node: None };
-        let (setup, config, nodes, clients) = (&self.setup, &self.config, &self.nodes, &self.clients);
         let began = self.recorder.emit(stamp, || {
             Body::Began(StreamStart {
-                protocol: P::name(config).into(),
-                name: setup.name.clone(),
-                nodes: nodes.iter().map(|node| node.id).collect(),
-                voters: P::voters(config).to_vec(),
-                clients: clients.iter().map(|client| client.setup.id).collect(),
-                seed: Some(setup.seed),
+                protocol: P::name(&self.config).into(),
+                name: self.setup.name.clone(),
+                nodes: self.nodes.iter().map(|node| node.id).collect(),
+                voters: P::voters(&self.config).to_vec(),
+                clients: self.clients.iter().map(|client| client.setup.id).collect(),
+                seed: Some(self.setup.seed),
             })
         });
         for node in 0..self.nodes.len() {
-            let given = self.write_initial_state(node, began);
-            self.start(node, Some(given));
+            let cause = self.write_initial_state(node, began);
+            self.start(node, Some(cause));
         }
         self.watch_initial_state(began);
         for client in 0..self.clients.len() {
@@ -329,9 +336,11 @@ where
         let machine = self.initial_machine(index);
         self.start_clocks(index);
         let Some(node) = self.nodes.get_mut(index) else { return };
-        let own = self.setup.own.iter().find(|own| own.node == node.id);
-        let settings = own.and_then(|own| own.settings_after(node.incarnation.0 as usize));
-        let own_config = settings.and_then(|own| P::own_config(own.of(self.setup.protocol).configure(&self.setup)));
+        let overrides = self.setup.own.iter().find(|overrides| overrides.node == node.id);
+        let settings = overrides.and_then(|overrides| overrides.settings_after(node.incarnation.0 as usize));
+        let own_config =
+            settings.and_then(|settings| P::own_config(settings.of(self.setup.protocol).configure(&self.setup)));
+
         node.incarnation = Incarnation(node.incarnation.0 + 1);
         Arc::make_mut(&mut node.disk.image).incarnation = node.incarnation;
         node.disk.durable = None;
@@ -346,20 +355,24 @@ where
         if self.setup.machine.apply_latency.is_some() {
             executor.defer_tasks();
         }
-        node.role_and_term = executor.protocol().role_and_term();
+
+        let (role, term) = executor.protocol().role_and_term();
+        node.role = role;
+        node.term = term;
         node.executor = Some(Box::new(executor));
         node.is_backlogged = false;
         node.convicted = 0;
         node.verified = self.signing.as_ref().map_or_else(|| SignatureCache::new(0), Signing::new_cache);
         node.liveness = Liveness::Up;
-        let (incarnation, clock) = (node.incarnation, node.clock);
+
+        let incarnation = node.incarnation;
+        let rate_ppm = node.clock.rate_ppm;
+        let new_disk = node.disk.image.format.is_none();
         let stamp = self.stamp(index, cause);
-        let new_disk = self.nodes.get(index).is_some_and(|node| node.disk.image.format.is_none());
-        let (mono, rate_ppm) = (now.mono, clock.rate_ppm);
-        let started = self.recorder.emit(stamp, || Body::Started { incarnation, mono, rate_ppm, new_disk });
+        let started = self.recorder.emit(stamp, || Body::Started { incarnation, mono: now.mono, rate_ppm, new_disk });
         if let Some(node) = self.nodes.get_mut(index) {
             // Rebase the clock to match the record: it reads `mono` at this instant.
-            node.clock.drift(self.now, clock.rate_ppm);
+            node.clock.drift(self.now, rate_ppm);
         }
         self.take_outputs(index, started);
         self.start_adversary(index);
@@ -407,11 +420,11 @@ where
     /// Processes all events before `limit` (exclusive). The clock stays at the time of the last event.
     pub(crate) fn run_events(&mut self, limit: Time) {
         // Suspend the collection of message events.
-        let passing = self.message_events.take();
+        let message_events = self.message_events.take();
         while self.next_event_at().is_some_and(|at| at < limit) {
             self.step();
         }
-        self.message_events = passing;
+        self.message_events = message_events;
     }
 
     /// Processes all events up to and including `until`, then advances the clock to `until`.
@@ -436,21 +449,21 @@ where
     }
 
     fn is_live(&self, due: Due) -> bool {
-        let up = |node: u32| self.nodes.get(node as usize).filter(|node| node.liveness == Liveness::Up);
+        let running_node = |node: u32| self.nodes.get(node as usize).filter(|node| node.liveness == Liveness::Up);
         match due.event {
-            Event::Deadline { node } => up(node).is_some_and(|node| {
-                let wanted = node.wanted_deadline();
-                node.armed == Some((due.at, due.stamp))
-                    && wanted.is_some_and(|mono| node.clock.time_of(mono) <= due.at.max(self.now))
-            }),
-            Event::Arrive { slot } => self
-                .links
-                .get(slot)
-                .is_some_and(|flight| flight.stamp == due.stamp && !flight.held && !self.is_paused(flight.to)),
+            Event::Deadline { node } => {
+                let Some(node) = running_node(node) else { return false };
+                let Some(deadline) = node.next_deadline() else { return false };
+                node.armed == Some((due.at, due.stamp)) && node.clock.time_of(deadline) <= due.at.max(self.now)
+            }
+            Event::Arrive { slot } => {
+                let Some(flight) = self.links.get(slot) else { return false };
+                flight.stamp == due.stamp && !flight.held && !self.is_paused(flight.to)
+            }
             Event::Synced { node, incarnation }
             | Event::JobFinished { node, incarnation }
             | Event::TasksFinished { node, incarnation } => {
-                up(node).is_some_and(|node| node.incarnation == incarnation)
+                running_node(node).is_some_and(|node| node.incarnation == incarnation)
             }
             Event::Request { client, number } => {
                 self.clients.get(client as usize).is_some_and(|client| client.deadline(number) == Some(due.at))
@@ -462,8 +475,8 @@ where
         }
     }
 
-    fn is_paused(&self, endpoint: quorumscope_core::record::Endpoint) -> bool {
-        let quorumscope_core::record::Endpoint::Node(id) = endpoint else { return false };
+    fn is_paused(&self, endpoint: Endpoint) -> bool {
+        let Endpoint::Node(id) = endpoint else { return false };
         self.position(id).is_some_and(|node| self.nodes[node].liveness == Liveness::Paused)
     }
 
@@ -485,7 +498,7 @@ where
                 if flight.held {
                     return;
                 }
-                let quorumscope_core::record::Endpoint::Node(id) = flight.to else { return };
+                let Endpoint::Node(id) = flight.to else { return };
                 if let Some(position) = self.position(id) {
                     self.nodes[position].deferred.push(due.event);
                 }
@@ -507,8 +520,8 @@ where
     /// Schedules a node's timer event, unless one is already due at or before the deadline.
     pub(crate) fn arm(&mut self, index: usize) {
         let Some(node) = self.nodes.get_mut(index) else { return };
-        let Some(wanted) = node.wanted_deadline() else { return };
-        let at = node.clock.time_of(wanted).max(self.now);
+        let Some(deadline) = node.next_deadline() else { return };
+        let at = node.clock.time_of(deadline).max(self.now);
         if node.armed.is_none_or(|(armed, _)| armed > at) {
             let stamp = self.queue.push(at, Event::Deadline { node: number(index) });
             node.armed = Some((at, stamp));

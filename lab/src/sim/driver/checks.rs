@@ -98,8 +98,8 @@ impl DrivenNode {
     fn is_ready(&mut self, world: &World) -> bool {
         let is_ready = self.drive(world, |driver, cx, _| {
             let health = driver.health(cx);
-            let is_led = cx.status.leader.is_some() || health.peers_have_leader;
-            is_led && health.catching_up_to.is_none() && health.stall.is_none()
+            let has_leader = cx.status.leader.is_some() || health.peers_have_leader;
+            has_leader && health.catching_up_to.is_none() && health.stall.is_none()
         });
         is_ready == Some(true)
     }
@@ -127,9 +127,10 @@ impl DrivenNode {
     fn check_resubmission(&mut self, world: &mut World) {
         let now = host::now(world, self.index);
         for command in &mut self.checks.signed {
-            if command.deadline.take_if(|deadline| *deadline < now).is_some() {
-                let detail =
-                    format!("a later command has overtaken {}, which was not sent again in time", command.name.1);
+            if command.deadline.is_some_and(|deadline| deadline < now) {
+                command.deadline = None;
+                let (_, number) = command.name;
+                let detail = format!("a later command has overtaken {number}, which was not sent again in time");
                 world.violate(Some(self.index), None, RESUBMISSION, detail);
             }
         }

@@ -20,7 +20,7 @@ use quorumscope_core::protocol::ReadConsistency;
 use quorumscope_core::record::{Body, DropReason, Verdict};
 use quorumscope_core::types::{RecordId, RequestNumber, TimeDelta, WallTime};
 
-use super::{Drivers, Due, World, host};
+use super::{DriverEvent, Drivers, World, host};
 use crate::adversary::pick;
 use crate::check::property::{LINEARIZABILITY, REJECTION_IS_FINAL};
 use crate::sim::client::SimOperation;
@@ -97,7 +97,7 @@ impl Drivers {
         let lifetime = ONE_OFF_LIFETIME.min(TimeDelta(idle_limit.0 / 2));
         for max_delay_us in [lifetime.0 / 8, lifetime.0 * 3] {
             let delay = TimeDelta(world.clients[client].rng.below(max_delay_us + 1));
-            self.schedule(world, world.now + delay, Due::Copy { call });
+            self.schedule(world, world.now + delay, DriverEvent::Copy { call });
         }
         let end = world.nodes[node].clock.read(world.now).wall + lifetime;
         OneOff { nonce: call as u64, deadline: WallTime(end.0 - end.0 % DEADLINE_STEP.0) }
@@ -144,8 +144,11 @@ impl Drivers {
         let Some(call) = self.call_of(proposal) else { return };
         let original = self.calls[call].original;
         let call = &mut self.calls[original];
-        world.history.executed(call.name.0, call.name.1, log_time);
-        world.coverage.duplicates += u64::from(call.is_applied);
+        let (client, number) = call.name;
+        world.history.executed(client, number, log_time);
+        if call.is_applied {
+            world.coverage.duplicates += 1;
+        }
         call.is_applied = true;
         call.check_rejection(world);
     }
@@ -166,7 +169,7 @@ impl Drivers {
         }
         let cause = node.cause;
         let result = if world.is_byzantine(index) { Err(ProposeError::TimedOut) } else { result };
-        self.schedule(world, world.now + RETURN_TIME, Due::Return { call, result, cause });
+        self.schedule(world, world.now + RETURN_TIME, DriverEvent::Return { call, result, cause });
     }
 
     pub(super) fn on_return(
@@ -224,15 +227,16 @@ impl Call {
         let outcome = CommandResult::without_previous(&response.result);
         let first = self.first_result.get_or_insert_with(|| outcome.clone());
         if world.checking && *first != outcome {
-            let detail = format!("{}'s “{}” was applied twice", self.name.0, self.operation.operation);
+            let (client, _) = self.name;
+            let detail = format!("{client}'s “{}” was applied twice", self.operation.operation);
             world.violate(Some(self.node), None, LINEARIZABILITY, detail);
         }
     }
 
     fn check_rejection(&self, world: &mut World) {
         if world.checking && self.is_rejected && self.is_applied {
-            let detail =
-                format!("{}'s “{}” was reported as rejected, but was applied", self.name.0, self.operation.operation);
+            let (client, _) = self.name;
+            let detail = format!("{client}'s “{}” was reported as rejected, but was applied", self.operation.operation);
             world.violate(Some(self.node), None, REJECTION_IS_FINAL, detail);
         }
     }

@@ -110,8 +110,9 @@ pub(super) fn now(world: &World, index: usize) -> MonoTime {
 }
 
 pub(super) fn has_space(world: &World, index: usize) -> bool {
-    let own = world.setup.own.iter().find(|own| own.node == world.nodes[index].id);
-    own.and_then(|own| own.low_space).is_none_or(|(start, end)| !(start.0..end.0).contains(&world.now.0))
+    let overrides = world.setup.own.iter().find(|overrides| overrides.node == world.nodes[index].id);
+    let Some((start, end)) = overrides.and_then(|overrides| overrides.low_space) else { return true };
+    !(start.0..end.0).contains(&world.now.0)
 }
 
 struct SimHost<'a> {
@@ -184,8 +185,8 @@ impl Host for SimHost<'_> {
     /// A simulated batch takes the same time for any number of entries, so that time is the bound for one entry.
     fn machine_load(&self) -> Option<MachineLoad> {
         let (_, entry_time) = self.world.setup.machine.apply_latency?;
-        let running = self.world.nodes[self.index].running_tasks;
-        let busy = running.map_or(TimeDelta(0), |(_, _, began)| self.world.now - began);
+        let batch = self.world.nodes[self.index].running_tasks;
+        let busy = batch.map_or(TimeDelta(0), |batch| self.world.now - batch.started_at);
         Some(MachineLoad { entry_time, queue_wait: busy, busy })
     }
 }

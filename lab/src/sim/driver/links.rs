@@ -11,7 +11,7 @@ use quorumscope_core::record::Endpoint;
 use quorumscope_core::replica::Bundle;
 use quorumscope_core::types::{NodeId, RecordId};
 
-use super::{Drivers, Due, World, host};
+use super::{DriverEvent, Drivers, World, host};
 use crate::sim::network::Fate;
 use crate::view::Liveness;
 
@@ -30,9 +30,9 @@ pub(super) enum LinkPacket {
 
 /// The peers of node `index` that are running, and whose links work in both directions.
 pub(super) fn connected(world: &World, index: usize) -> Vec<NodeId> {
-    let own = world.nodes[index].id;
+    let id = world.nodes[index].id;
     let running = world.nodes.iter().filter(|node| node.running().is_some()).map(|node| node.id);
-    running.filter(|peer| *peer != own && !is_cut(world, own, *peer) && !is_cut(world, *peer, own)).collect()
+    running.filter(|peer| *peer != id && !is_cut(world, id, *peer) && !is_cut(world, *peer, id)).collect()
 }
 
 fn is_cut(world: &World, from: NodeId, to: NodeId) -> bool {
@@ -56,18 +56,20 @@ impl Drivers {
         for proposal in &proposals {
             let name = (proposal.client, proposal.number);
             let is_repeated = self.proposals.contains_key(&name);
-            world.coverage.resubmitted_commands += u64::from(is_repeated);
+            if is_repeated {
+                world.coverage.resubmitted_commands += 1;
+            }
             self.on_proposal(world, index, proposal);
             let call = self.call_of(name);
             self.nodes[index].checks.on_signed(host::now(world, index), name, call, is_repeated);
         }
         let Some(signing) = &world.signing else { return };
-        let own = world.nodes[index].id;
-        let bundle = signing.sign_as_node(own, proposals);
+        let id = world.nodes[index].id;
+        let bundle = signing.sign_as_node(id, proposals);
         let cause = self.nodes[index].cause;
         if broadcast {
             let voters = self.nodes[index].drive(world, |_, cx, _| cx.voters.to_vec()).unwrap_or_default();
-            for voter in voters.into_iter().filter(|voter| *voter != own) {
+            for voter in voters.into_iter().filter(|voter| *voter != id) {
                 self.send(world, index, voter, LinkPacket::Requests(Arc::clone(&bundle), cause));
             }
         }
@@ -78,7 +80,7 @@ impl Drivers {
         let from = world.nodes[index].id;
         let Some(node) = world.position(to) else { return };
         if let Fate::Arrives(latency, _) = world.links.decide(Endpoint::Node(from), Endpoint::Node(to)) {
-            self.schedule(world, world.now + latency, Due::Packet { node, from, packet });
+            self.schedule(world, world.now + latency, DriverEvent::Packet { node, from, packet });
         }
     }
 

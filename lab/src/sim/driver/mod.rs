@@ -57,7 +57,7 @@ pub(super) fn attach(world: &mut World) -> Result<(), SetupError> {
 
 /// A scheduled event of the drivers.
 #[derive(Clone)]
-enum Due {
+enum DriverEvent {
     Sweep {
         node: usize,
     },
@@ -83,7 +83,7 @@ struct Drivers {
     /// One for each of the world's nodes, in the same order.
     nodes: Vec<DrivenNode>,
     /// Sorted with the next event last. Each has an `Event::Driver` in the world's queue.
-    due: Vec<(Time, Due)>,
+    due: Vec<(Time, DriverEvent)>,
     /// All operations so far. An index is also the operation's request ID.
     calls: Vec<Call>,
     /// The call that each gateway's proposal belongs to. `None` for the gateway's own proposals.
@@ -127,7 +127,7 @@ impl Drivers {
         let mut drivers = Self::default();
         for node in 0..world.nodes.len() {
             drivers.nodes.push(DrivenNode::start(world, node));
-            drivers.schedule(world, world.now, Due::Sweep { node });
+            drivers.schedule(world, world.now, DriverEvent::Sweep { node });
         }
         if let Some(signing) = &mut world.signing {
             signing.accept_gateways();
@@ -135,9 +135,9 @@ impl Drivers {
         world.drivers = Some(DriverPort { inputs: VecDeque::new(), layer: Some(Box::new(drivers)) });
     }
 
-    fn schedule(&mut self, world: &mut World, at: Time, due: Due) {
+    fn schedule(&mut self, world: &mut World, at: Time, event: DriverEvent) {
         let position = self.due.partition_point(|(other, _)| *other > at);
-        self.due.insert(position, (at, due));
+        self.due.insert(position, (at, event));
         world.queue.push(at, Event::Driver);
     }
 
@@ -157,10 +157,12 @@ impl Drivers {
                 }
                 DriverInput::Executed { name, log_time } => self.on_executed(world, name, log_time),
                 DriverInput::Timer => match self.due.pop() {
-                    Some((_, Due::Sweep { node })) => self.on_sweep_timer(world, node),
-                    Some((_, Due::Packet { node, from, packet })) => self.arrive(world, node, from, packet),
-                    Some((_, Due::Copy { call })) => self.send_copy(world, call),
-                    Some((_, Due::Return { call, result, cause })) => self.on_return(world, call, result, cause),
+                    Some((_, DriverEvent::Sweep { node })) => self.on_sweep_timer(world, node),
+                    Some((_, DriverEvent::Packet { node, from, packet })) => self.arrive(world, node, from, packet),
+                    Some((_, DriverEvent::Copy { call })) => self.send_copy(world, call),
+                    Some((_, DriverEvent::Return { call, result, cause })) => {
+                        self.on_return(world, call, result, cause)
+                    }
                     None => {}
                 },
             }
@@ -197,7 +199,7 @@ impl Drivers {
             Liveness::Paused => {}
             Liveness::Down | Liveness::Crashed | Liveness::Halted => self.fail_calls(world, index),
         }
-        self.schedule(world, next, Due::Sweep { node: index });
+        self.schedule(world, next, DriverEvent::Sweep { node: index });
     }
 
     fn sweep(&mut self, world: &mut World, index: usize) {

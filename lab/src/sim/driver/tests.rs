@@ -25,7 +25,8 @@ fn advance(run: &mut Run, second: u64) {
 }
 
 fn verdicts(run: &Run) -> Vec<Verdict> {
-    run.simulation().operations().filter_map(|operation| Some(operation.completion.as_ref()?.1)).collect()
+    let completions = run.simulation().operations().filter_map(|operation| operation.completion.as_ref());
+    completions.map(|(_, verdict, _)| *verdict).collect()
 }
 
 fn is_ready(run: &Run, index: usize) -> bool {

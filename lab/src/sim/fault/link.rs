@@ -12,27 +12,35 @@ use crate::sim::recorder::Stamp;
 use crate::sim::world::World;
 use crate::view::Liveness;
 
+// The kinds of command that target a message, as they are hashed into the run's digest.
+const HOLD_TAG: u8 = 1;
+const DROP_TAG: u8 = 2;
+const DELIVER_TAG: u8 = 3;
+const DUPLICATE_TAG: u8 = 4;
+
 impl<P: SimProtocol> World<P> {
-    fn known_endpoint(&self, endpoint: Endpoint) -> Result<(), CommandError> {
-        let known = match endpoint {
+    fn require_endpoint(&self, endpoint: Endpoint) -> Result<(), CommandError> {
+        let exists = match endpoint {
             Endpoint::Node(node) => self.position(node).is_some(),
-            Endpoint::Client(client) => self.clients.iter().any(|known| known.setup.id == client),
+            Endpoint::Client(id) => self.clients.iter().any(|client| client.setup.id == id),
         };
-        if known { Ok(()) } else { Err(CommandError::UnknownEndpoint(endpoint)) }
+        if exists { Ok(()) } else { Err(CommandError::UnknownEndpoint(endpoint)) }
     }
 
     pub(super) fn cut(
         &mut self,
         from: Endpoint,
         to: Endpoint,
-        cut: bool,
+        is_cut: bool,
         command: &Command,
     ) -> Result<(), CommandError> {
-        self.known_endpoint(from)?;
-        self.known_endpoint(to)?;
+        self.require_endpoint(from)?;
+        self.require_endpoint(to)?;
         self.admit(command);
-        if cut {
-            self.coverage.one_way_cuts += u64::from(!self.links.cut.contains(&(to, from)));
+        if is_cut {
+            if !self.links.cut.contains(&(to, from)) {
+                self.coverage.one_way_cuts += 1;
+            }
             self.links.cut.insert((from, to));
         } else {
             self.links.cut.remove(&(from, to));
@@ -48,14 +56,15 @@ impl<P: SimProtocol> World<P> {
         }
         self.admit(command);
         let ids: Vec<NodeId> = self.nodes.iter().map(|node| node.id).collect();
-        let named = |node: &NodeId| groups.iter().any(|group| group.contains(node));
-        let together = |a: &NodeId, b: &NodeId| {
-            groups.iter().any(|group| group.contains(a) && group.contains(b)) || (!named(a) && !named(b))
-        };
+        let is_listed = |node: &NodeId| groups.iter().any(|group| group.contains(node));
         self.links.cut.clear();
-        for a in &ids {
-            for b in ids.iter().filter(|b| a != *b && !together(a, b)) {
-                self.links.cut.insert((Endpoint::Node(*a), Endpoint::Node(*b)));
+        for from in &ids {
+            for to in &ids {
+                let share_group = groups.iter().any(|group| group.contains(from) && group.contains(to));
+                let are_unlisted = !is_listed(from) && !is_listed(to);
+                if from != to && !share_group && !are_unlisted {
+                    self.links.cut.insert((Endpoint::Node(*from), Endpoint::Node(*to)));
+                }
             }
         }
         self.coverage.partitions += 1;
@@ -81,8 +90,9 @@ impl<P: SimProtocol> World<P> {
             return Err(CommandError::HeldAlready(message));
         }
         flight.held = true;
-        let (number, copy) = (flight.number, flight.copy);
-        self.admit_message(1, number, copy);
+        let number = flight.number;
+        let copy = flight.copy;
+        self.admit_message(HOLD_TAG, number, copy);
         self.recorder.emit(self.external_stamp(), || Body::Held { message });
         Ok(())
     }
@@ -90,7 +100,7 @@ impl<P: SimProtocol> World<P> {
     pub(super) fn drop_message(&mut self, message: RecordId) -> Result<(), CommandError> {
         let slot = self.resolve_slot(message)?;
         let flight = self.links.take(slot).ok_or(CommandError::NoMessage(message))?;
-        self.admit_message(2, flight.number, flight.copy);
+        self.admit_message(DROP_TAG, flight.number, flight.copy);
         self.lose(message, flight.number, DropReason::Manual, message);
         Ok(())
     }
@@ -101,7 +111,7 @@ impl<P: SimProtocol> World<P> {
             self.require(node, &[Liveness::Up], "only a running node can receive messages")?;
         }
         let flight = self.links.take(slot).ok_or(CommandError::NoMessage(message))?;
-        self.admit_message(3, flight.number, flight.copy);
+        self.admit_message(DELIVER_TAG, flight.number, flight.copy);
         self.deliver(flight, Some(message));
         Ok(())
     }
@@ -111,9 +121,9 @@ impl<P: SimProtocol> World<P> {
         let Some(flight) = self.links.get_mut(slot) else { return Err(CommandError::NoMessage(message)) };
         flight.doubled = true;
         let flight = flight.clone();
-        self.admit_message(4, flight.number, flight.copy);
-        let span = self.links.sample_latency(flight.from, flight.to);
-        self.launch_copy(&flight, span, message);
+        self.admit_message(DUPLICATE_TAG, flight.number, flight.copy);
+        let latency = self.links.sample_latency(flight.from, flight.to);
+        self.launch_copy(&flight, latency, message);
         Ok(())
     }
 }

@@ -67,7 +67,7 @@ pub enum CommandError {
     Value(String),
 }
 
-fn word(liveness: Liveness) -> &'static str {
+fn describe_liveness(liveness: Liveness) -> &'static str {
     match liveness {
         Liveness::Down => "down",
         Liveness::Up => "running",
@@ -200,7 +200,7 @@ impl<P: SimProtocol> World<P> {
         if allowed.contains(&liveness) {
             Ok(index)
         } else {
-            Err(CommandError::WrongState { node, state: word(liveness), needs })
+            Err(CommandError::WrongState { node, state: describe_liveness(liveness), needs })
         }
     }
 
@@ -223,12 +223,14 @@ fn check_rate(what: &str, ppm: u32) -> Result<(), CommandError> {
 
 /// Formats a span in milliseconds.
 fn millis(span: TimeDelta) -> String {
-    let (whole, rest) = (span.0 / 1_000, span.0 % 1_000);
-    if rest == 0 { whole.to_string() } else { format!("{whole}.{rest:03}") }
+    let whole = span.0 / 1_000;
+    let fraction = span.0 % 1_000;
+    if fraction == 0 { whole.to_string() } else { format!("{whole}.{fraction:03}") }
 }
 
 /// Formats parts per million as a percentage.
 fn percent(ppm: u32) -> String {
-    let (whole, rest) = (ppm / 10_000, ppm % 10_000);
-    if rest == 0 { whole.to_string() } else { format!("{whole}.{rest:04}").trim_end_matches('0').into() }
+    let whole = ppm / 10_000;
+    let fraction = ppm % 10_000;
+    if fraction == 0 { whole.to_string() } else { format!("{whole}.{fraction:04}").trim_end_matches('0').into() }
 }

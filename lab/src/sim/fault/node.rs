@@ -40,10 +40,10 @@ impl<P: SimProtocol> World<P> {
         let crashed = self.recorder.emit(stamp, || Body::Crashed { survived });
         self.watch_crashed(index);
         let node = &mut self.nodes[index];
-        let held: Vec<_> = node.held_messages().map(|message| message.id).collect();
+        let held_messages: Vec<_> = node.held_messages().map(|message| message.id).collect();
         node.liveness = Liveness::Crashed;
-        if let Some(liar) = &mut node.adversary {
-            liar.copy = None;
+        if let Some(adversary) = &mut node.adversary {
+            adversary.copy = None;
         }
         node.jobs.clear();
         node.running_tasks = None;
@@ -51,12 +51,13 @@ impl<P: SimProtocol> World<P> {
         node.recorded = StatusTracker::default();
         node.armed = None;
         node.commit = LogIndex::ZERO;
-        node.role_and_term = (quorumscope_core::record::Role::Follower, Term(0));
+        node.role = quorumscope_core::record::Role::Follower;
+        node.term = Term(0);
         let deferred = std::mem::take(&mut node.deferred);
         for event in deferred {
             self.defer_to_now(event);
         }
-        for message in held {
+        for message in held_messages {
             let number = self.links.next_number();
             self.lose(message, number, DropReason::SenderCrashed, crashed);
         }

@@ -39,6 +39,15 @@ const TIMEOUT_PER_TOLERATED_SYNC: u64 = 8;
 /// The number of entries that a lagging replica receives in a round trip, at least.
 const ENTRIES_PER_ROUND_TRIP: u64 = 16;
 
+/// A protocol's timers, in microseconds.
+#[derive(Default)]
+struct Timeouts {
+    shortest: u64,
+    longest: u64,
+    /// The heartbeat interval; 0 if the protocol has none.
+    heartbeat: u64,
+}
+
 /// The conditions of a steady period.
 pub(crate) struct Conditions<'a> {
     pub(crate) protocol: ProtocolName,
@@ -92,7 +101,10 @@ impl Conditions<'_> {
     /// or the timeouts are too short for the links and disks.
     pub(crate) fn bounds(&self) -> Option<Bounds> {
         let carries_load = self.network.bandwidth.is_none_or(|limit| 2 * self.write_rate() <= u64::from(limit.get()));
-        (carries_load && self.timeouts_suffice()).then(|| Bounds {
+        if !carries_load || !self.timeouts_suffice() {
+            return None;
+        }
+        Some(Bounds {
             quorum: Self::quorum(self.protocol, self.voters) as usize,
             response: self.response(),
             view_changes: self.view_changes(),
@@ -102,7 +114,7 @@ impl Conditions<'_> {
 
     /// The time between two samples. A replica may trail by `LAG_SAMPLES` of them: twice the time of a request.
     pub(crate) fn interval(&self) -> TimeDelta {
-        let lag = 2 * self.request_hops() * self.slowest_hop().0 + self.timers().2;
+        let lag = 2 * self.request_hops() * self.slowest_hop().0 + self.timeouts().heartbeat;
         TimeDelta(lag / LAG_SAMPLES).max(MIN_INTERVAL)
     }
 
@@ -113,7 +125,7 @@ impl Conditions<'_> {
             fixed: self.response(),
             transfers: 2 * (u64::from(self.byzantine) + 1),
             spare_bandwidth: bandwidth.saturating_sub(self.write_rate()).max(1),
-            round_trip: TimeDelta(2 * self.latency_of_links().0 + self.slowest_disk.0),
+            round_trip: TimeDelta(2 * self.max_link_latency().0 + self.slowest_disk.0),
             chunk_bytes: self.chunk_bytes().max(1),
         }
     }
@@ -121,26 +133,31 @@ impl Conditions<'_> {
     /// The bound of `check::liveness`, with slow disks and queues. A client may also try every node in turn. Byzantine
     /// nodes can undo one complete attempt, for example by orphaning its block.
     pub(crate) fn response(&self) -> TimeDelta {
-        let (voters, hop, longest) = (u64::from(self.voters), self.slowest_hop(), self.timers().1);
+        let voters = u64::from(self.voters);
+        let hop = self.slowest_hop();
+        let longest = self.timeouts().longest;
         let retry = self.clients.iter().map(|client| client.timeout.0 + client.pause.0).max().unwrap_or(0);
-        let usual = if self.protocol.signs() {
+        let attempt_time = if self.protocol.signs() {
             byzantine_bound(self.voters, TimeDelta(longest), TimeDelta(retry), hop).0
         } else {
             ELECTION_TIMEOUTS * longest + voters * (retry + 5 * hop.0)
         };
         let attempts = if self.byzantine > 0 { 2 } else { 1 };
-        self.settings.of(self.protocol).liveness_bound(TimeDelta(attempts * usual))
+        self.settings.of(self.protocol).liveness_bound(TimeDelta(attempts * attempt_time))
     }
 
     /// Each doubling of the timeout costs a view. So may each voter, once as a bad leader and once more because its
     /// timer lags behind the others. If leaders rotate, a bad one fails in each of its turns, and so does a view in
     /// which only some replicas have a request.
     pub(crate) fn view_changes(&self) -> Option<u64> {
-        let (shortest, longest, _) = self.timers();
+        let Timeouts { shortest, longest, .. } = self.timeouts();
         let doublings = u64::from((longest / shortest.max(1)).max(1).ilog2()) + 1;
         let is_uniform = self.is_complete && self.is_honest() && self.slowest_hop().0 <= 2 * self.quorum_hop().0;
         let rotates = self.settings.of(self.protocol).rotates_leaders();
-        (is_uniform || !rotates).then_some(doublings + 2 * u64::from(self.voters) + 2)
+        if rotates && !is_uniform {
+            return None;
+        }
+        Some(doublings + 2 * u64::from(self.voters) + 2)
     }
 
     /// A request takes at most twice its hops. A stable leader is replaced if it is far slower than a quorum and
@@ -151,10 +168,10 @@ impl Conditions<'_> {
         let mut latency = 2 * hops * self.slowest_hop().0;
         if !self.settings.of(self.protocol).rotates_leaders() {
             // The hops from and to the client wait for no sync.
-            let tolerated_syncs = (hops - 2) * self.timers().0 / TIMEOUT_PER_TOLERATED_SYNC;
+            let tolerated_syncs = (hops - 2) * self.timeouts().shortest / TIMEOUT_PER_TOLERATED_SYNC;
             latency = latency.min(tolerated_syncs.max(TOLERATED_SLOWNESS * hops * self.quorum_hop().0));
         }
-        (self.protocol.signs() && self.is_honest()).then_some(TimeDelta(latency))
+        if self.protocol.signs() && self.is_honest() { Some(TimeDelta(latency)) } else { None }
     }
 
     /// A hop between the slowest replicas.
@@ -169,12 +186,13 @@ impl Conditions<'_> {
     /// A write may wait for the sync in progress before its own. A link's queue may hold a request of each client and
     /// a chunk.
     fn hop(&self, disk: TimeDelta) -> TimeDelta {
-        let queued = self.clients.iter().map(|client| self.request_bytes(client)).sum::<u64>() + self.chunk_bytes();
-        TimeDelta(self.latency_of_links().0 + 2 * disk.0 + self.network.transmission_time(queued).0).max(MIN_HOP)
+        let request_bytes: u64 = self.clients.iter().map(|client| self.request_bytes(client)).sum();
+        let queue_delay = self.network.transmission_time(request_bytes + self.chunk_bytes());
+        TimeDelta(self.max_link_latency().0 + 2 * disk.0 + queue_delay.0).max(MIN_HOP)
     }
 
     fn timeouts_suffice(&self) -> bool {
-        let (shortest, longest, heartbeat) = self.timers();
+        let Timeouts { shortest, longest, heartbeat } = self.timeouts();
         if self.protocol.signs() {
             return longest >= HOPS_PER_TIMEOUT * self.quorum_hop().0;
         }
@@ -184,11 +202,14 @@ impl Conditions<'_> {
 
     /// An upper estimate of the load on a link, in bytes per second.
     fn write_rate(&self) -> u64 {
-        let rate = |client: &&ClientSetup| {
-            let think = client.workload.map_or(0, |workload| workload.think.0.0);
-            self.request_bytes(client) * 1_000_000 / (think + 2 * self.network.latency.0.0).max(1)
-        };
-        self.clients.iter().map(rate).sum()
+        let (min_latency, _) = self.network.latency;
+        let mut rate = 0;
+        for client in &self.clients {
+            let (min_think_time, _) = client.workload.map(|workload| workload.think).unwrap_or_default();
+            let request_interval_us = (min_think_time.0 + 2 * min_latency.0).max(1);
+            rate += self.request_bytes(client) * 1_000_000 / request_interval_us;
+        }
+        rate
     }
 
     fn request_bytes(&self, client: &ClientSetup) -> u64 {
@@ -205,16 +226,16 @@ impl Conditions<'_> {
         self.byzantine == 0 && !self.clients.iter().any(|client| client.is_byzantine())
     }
 
-    fn latency_of_links(&self) -> TimeDelta {
+    fn max_link_latency(&self) -> TimeDelta {
         self.network.between.iter().map(|pair| pair.latency.1).fold(self.network.latency.1, TimeDelta::max)
     }
 
-    /// The shortest and the longest timeout, and the heartbeat interval or 0, in microseconds.
-    fn timers(&self) -> (u64, u64, u64) {
+    fn timeouts(&self) -> Timeouts {
         let mut settings = self.settings.clone();
-        settings.timers(self.protocol).map_or((0, 0, 0), |timers| {
-            (timers.timeout.0.0, timers.timeout.1.0, timers.heartbeat.map_or(0, |heartbeat| heartbeat.0))
-        })
+        let Some(timers) = settings.timers(self.protocol) else { return Timeouts::default() };
+        let (shortest, longest) = timers.timeout;
+        let heartbeat = timers.heartbeat.map_or(0, |heartbeat| heartbeat.0);
+        Timeouts { shortest: shortest.0, longest: longest.0, heartbeat }
     }
 
     fn chunk_bytes(&self) -> u64 {

@@ -29,7 +29,7 @@ use crate::view::Liveness;
 use bounds::CatchUpBound;
 pub(crate) use bounds::Conditions;
 
-/// The time between two looks for a steady period, while there is none.
+/// The time between two attempts to begin a steady period.
 const IDLE_INTERVAL: TimeDelta = TimeDelta::from_millis(250);
 
 /// The state of the progress checks of a run.
@@ -56,7 +56,8 @@ struct SteadyPeriod {
 impl ProgressWatch {
     /// Creates the watch of a run. It never samples if no honest client has an endless workload.
     pub(crate) fn new(setup: &Setup) -> Self {
-        Self { next_sample: Time(if setup.clients.iter().any(is_watched) { 0 } else { u64::MAX }), period: None }
+        let next_sample = if setup.clients.iter().any(is_watched) { Time(0) } else { Time(u64::MAX) };
+        Self { next_sample, period: None }
     }
 
     /// Whether the current steady period has tested `property`.
@@ -102,7 +103,7 @@ impl<P: SimProtocol> World<P> {
             period.checks.forgive_view(sample.view);
         }
         let catch_up = period.catch_up;
-        let converged = period.checks.observe(&sample, &|applied| self.allowance(&catch_up, applied));
+        let converged = period.checks.observe(&sample, &|applied| self.catch_up_time(&catch_up, applied));
         self.coverage.converged += converged;
         self.coverage.progress_checks += 1;
         for finding in period.checks.take_findings() {
@@ -114,9 +115,10 @@ impl<P: SimProtocol> World<P> {
 
     /// Begins a period, or returns `None` if the cluster promises no progress in the present conditions.
     fn begin_steady_period(&self) -> Option<Box<SteadyPeriod>> {
-        let (protocol, members) = (self.setup.protocol, &self.members);
-        let is_usual = |own: &NodeSetup| {
-            own.settings.is_none() && own.restarts.is_empty() && own.skew.0 == 0 && own.rate_ppm == TRUE_RATE_PPM
+        let protocol = self.setup.protocol;
+        let members = &self.members;
+        let is_usual = |node: &NodeSetup| {
+            node.settings.is_none() && node.restarts.is_empty() && node.skew.0 == 0 && node.rate_ppm == TRUE_RATE_PPM
         };
         let has_true_clocks = self.coverage.clock_faults == 0 && self.setup.own.iter().all(is_usual);
         let voters = u32::try_from(members.voters.len()).ok()?;
@@ -126,6 +128,7 @@ impl<P: SimProtocol> World<P> {
         if !self.checking || !is_reliable || members.is_joint() {
             return None;
         }
+
         let quorum = Conditions::quorum(protocol, voters) as usize;
         let replicas = self.connected_replicas(quorum)?;
         let nodes = || replicas.iter().map(|index| &self.nodes[*index]);
@@ -165,17 +168,25 @@ impl<P: SimProtocol> World<P> {
             let has_log = self.members.is_full_member(node.id) || self.members.is_observer(node.id);
             node.is_healthy() && has_log
         };
-        self.nodes.iter().find_map(|centre| {
+        for centre in &self.nodes {
             let is_inside = |index: &usize| is_healthy(&self.nodes[*index]) && !is_cut(centre, &self.nodes[*index]);
             let side: Vec<usize> = (0..self.nodes.len()).filter(is_inside).collect();
             let nodes = || side.iter().map(|index| &self.nodes[*index]);
-            let is_partition = nodes().all(|node| {
-                let is_outside = |other| is_cut(centre, other);
-                self.nodes.iter().all(|other| [is_cut(node, other), is_cut(other, node)] == [is_outside(other); 2])
-            });
+
+            // In a partition, each node of a side is cut off from the same nodes, in both directions.
+            let has_same_cuts = |node: &SimNode<P>| {
+                self.nodes.iter().all(|other| {
+                    let is_outside = is_cut(centre, other);
+                    is_cut(node, other) == is_outside && is_cut(other, node) == is_outside
+                })
+            };
+            let is_partition = nodes().all(has_same_cuts);
             let has_quorum = nodes().filter(|node| self.members.is_voter(node.id)).count() >= quorum;
-            (is_partition && has_quorum).then_some(side)
-        })
+            if is_partition && has_quorum {
+                return Some(side);
+            }
+        }
+        None
     }
 
     fn running_clients(&self) -> impl Iterator<Item = &SimClient> {
@@ -193,11 +204,16 @@ impl<P: SimProtocol> World<P> {
             is_voter: self.members.is_voter(node.id),
             applied: node.applied(),
         };
-        let client = |client: &SimClient| {
-            let workload = client.setup.workload.filter(|_| is_watched(&client.setup))?;
-            let operations = u64::from(workload.operations - client.left);
-            Some(ClientSample { client: client.setup.id, operations, think: workload.think.1 })
-        };
+        let mut clients = Vec::new();
+        for client in &self.clients {
+            if let Some(workload) = client.setup.workload
+                && is_watched(&client.setup)
+            {
+                let operations = u64::from(workload.operations - client.left);
+                let (_, think) = workload.think;
+                clients.push(ClientSample { client: client.setup.id, operations, think });
+            }
+        }
         let view = if self.rotates_leaders() {
             nodes().filter_map(|node| timed_out_view(node.hard_state().cloned()?.into())).max()
         } else {
@@ -208,7 +224,7 @@ impl<P: SimProtocol> World<P> {
             committed: self.committed(),
             view: view.unwrap_or_default(),
             replicas: nodes().map(replica).collect(),
-            clients: self.clients.iter().filter_map(client).collect(),
+            clients,
         }
     }
 
@@ -216,7 +232,7 @@ impl<P: SimProtocol> World<P> {
     /// change that no other joins.
     pub(super) fn majority_term<'a>(&'a self, nodes: impl Iterator<Item = &'a SimNode<P>>) -> Option<Term> {
         let voters = nodes.filter(|node| self.members.is_voter(node.id));
-        let mut terms: Vec<Term> = voters.map(|node| node.role_and_term.1).collect();
+        let mut terms: Vec<Term> = voters.map(|node| node.term).collect();
         small_sort::sort(&mut terms, |a, b| a > b);
         terms.get(self.members.voters.len() / 2).copied()
     }
@@ -226,7 +242,7 @@ impl<P: SimProtocol> World<P> {
     }
 
     /// The time in which a replica that has applied this index must catch up.
-    fn allowance(&self, bound: &CatchUpBound, applied: LogIndex) -> TimeDelta {
+    fn catch_up_time(&self, bound: &CatchUpBound, applied: LogIndex) -> TimeDelta {
         let newest = self.nodes.iter().max_by_key(|node| node.applied());
         let state_bytes = newest.map_or(0, |node| node.machine().snapshot().len() as u64);
         let missing =

@@ -20,7 +20,7 @@ fn run(protocol: &str, nodes: u32, until: &str, rest: &str) -> Run {
 }
 
 fn violated(run: &Run) -> Vec<&str> {
-    run.simulation().violations().iter().map(|found| found.property.as_str()).collect()
+    run.simulation().violations().iter().map(|violation| violation.property.as_str()).collect()
 }
 
 #[test]
